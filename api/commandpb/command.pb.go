@@ -33,6 +33,7 @@ import (
 	lockpb "waypoint/api/lockpb"
 	machinepb "waypoint/api/machinepb"
 	notifypb "waypoint/api/notifypb"
+	portpb "waypoint/api/portpb"
 	projectpb "waypoint/api/projectpb"
 	runnerpb "waypoint/api/runnerpb"
 	schedulepb "waypoint/api/schedulepb"
@@ -266,6 +267,8 @@ type Command struct {
 	//	*Command_CopiesAdvance
 	//	*Command_ProjectAllow
 	//	*Command_MachineLabel
+	//	*Command_PortRangesChange
+	//	*Command_PortsReport
 	Kind          isCommand_Kind `protobuf_oneof:"kind"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1283,6 +1286,24 @@ func (x *Command) GetMachineLabel() *MachineLabel {
 	return nil
 }
 
+func (x *Command) GetPortRangesChange() *PortRangesChange {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_PortRangesChange); ok {
+			return x.PortRangesChange
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetPortsReport() *PortsReport {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_PortsReport); ok {
+			return x.PortsReport
+		}
+	}
+	return nil
+}
+
 type isCommand_Kind interface {
 	isCommand_Kind()
 }
@@ -1711,6 +1732,14 @@ type Command_MachineLabel struct {
 	MachineLabel *MachineLabel `protobuf:"bytes,321,opt,name=machine_label,json=machineLabel,proto3,oneof"` // 5
 }
 
+type Command_PortRangesChange struct {
+	PortRangesChange *PortRangesChange `protobuf:"bytes,350,opt,name=port_ranges_change,json=portRangesChange,proto3,oneof"` // 5
+}
+
+type Command_PortsReport struct {
+	PortsReport *PortsReport `protobuf:"bytes,351,opt,name=ports_report,json=portsReport,proto3,oneof"` // 5
+}
+
 func (*Command_Bootstrap) isCommand_Kind() {}
 
 func (*Command_Noop) isCommand_Kind() {}
@@ -1922,6 +1951,10 @@ func (*Command_CopiesAdvance) isCommand_Kind() {}
 func (*Command_ProjectAllow) isCommand_Kind() {}
 
 func (*Command_MachineLabel) isCommand_Kind() {}
+
+func (*Command_PortRangesChange) isCommand_Kind() {}
+
+func (*Command_PortsReport) isCommand_Kind() {}
 
 // Result is the outcome of a command. The state remembers it for retries,
 // without index and rows: it holds ids and numbers, never secrets.
@@ -6673,6 +6706,156 @@ func (x *MaintenanceSet) GetRetryAfter() *durationpb.Duration {
 	return nil
 }
 
+// PortRangesChange opens or closes ports for apps.
+type PortRangesChange struct {
+	state         protoimpl.MessageState      `protogen:"open.v1"`
+	Change        *portpb.ChangeRangesRequest `protobuf:"bytes,1,opt,name=change,proto3" json:"change,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PortRangesChange) Reset() {
+	*x = PortRangesChange{}
+	mi := &file_api_commandpb_command_proto_msgTypes[79]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PortRangesChange) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PortRangesChange) ProtoMessage() {}
+
+func (x *PortRangesChange) ProtoReflect() protoreflect.Message {
+	mi := &file_api_commandpb_command_proto_msgTypes[79]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PortRangesChange.ProtoReflect.Descriptor instead.
+func (*PortRangesChange) Descriptor() ([]byte, []int) {
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{79}
+}
+
+func (x *PortRangesChange) GetChange() *portpb.ChangeRangesRequest {
+	if x != nil {
+		return x.Change
+	}
+	return nil
+}
+
+// PortsReport records on which TCP ports of apps a server listens. For nodes only.
+type PortsReport struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	NodeId        string                 `protobuf:"bytes,1,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
+	Ports         []*PortResult          `protobuf:"bytes,2,rep,name=ports,proto3" json:"ports,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PortsReport) Reset() {
+	*x = PortsReport{}
+	mi := &file_api_commandpb_command_proto_msgTypes[80]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PortsReport) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PortsReport) ProtoMessage() {}
+
+func (x *PortsReport) ProtoReflect() protoreflect.Message {
+	mi := &file_api_commandpb_command_proto_msgTypes[80]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PortsReport.ProtoReflect.Descriptor instead.
+func (*PortsReport) Descriptor() ([]byte, []int) {
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{80}
+}
+
+func (x *PortsReport) GetNodeId() string {
+	if x != nil {
+		return x.NodeId
+	}
+	return ""
+}
+
+func (x *PortsReport) GetPorts() []*PortResult {
+	if x != nil {
+		return x.Ports
+	}
+	return nil
+}
+
+type PortResult struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Number        uint32                 `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"`
+	Error         string                 `protobuf:"bytes,2,opt,name=error,proto3" json:"error,omitempty"` // empty: the server listens
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PortResult) Reset() {
+	*x = PortResult{}
+	mi := &file_api_commandpb_command_proto_msgTypes[81]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PortResult) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PortResult) ProtoMessage() {}
+
+func (x *PortResult) ProtoReflect() protoreflect.Message {
+	mi := &file_api_commandpb_command_proto_msgTypes[81]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PortResult.ProtoReflect.Descriptor instead.
+func (*PortResult) Descriptor() ([]byte, []int) {
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{81}
+}
+
+func (x *PortResult) GetNumber() uint32 {
+	if x != nil {
+		return x.Number
+	}
+	return 0
+}
+
+func (x *PortResult) GetError() string {
+	if x != nil {
+		return x.Error
+	}
+	return ""
+}
+
 // ScheduleDue adds the run for a time of a schedule, unless that time was handled. For leader tasks only.
 type ScheduleDue struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -6688,7 +6871,7 @@ type ScheduleDue struct {
 
 func (x *ScheduleDue) Reset() {
 	*x = ScheduleDue{}
-	mi := &file_api_commandpb_command_proto_msgTypes[79]
+	mi := &file_api_commandpb_command_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6700,7 +6883,7 @@ func (x *ScheduleDue) String() string {
 func (*ScheduleDue) ProtoMessage() {}
 
 func (x *ScheduleDue) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[79]
+	mi := &file_api_commandpb_command_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6713,7 +6896,7 @@ func (x *ScheduleDue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleDue.ProtoReflect.Descriptor instead.
 func (*ScheduleDue) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{79}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *ScheduleDue) GetApp() *apppb.Ref {
@@ -6770,7 +6953,7 @@ type ScheduleStart struct {
 
 func (x *ScheduleStart) Reset() {
 	*x = ScheduleStart{}
-	mi := &file_api_commandpb_command_proto_msgTypes[80]
+	mi := &file_api_commandpb_command_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6782,7 +6965,7 @@ func (x *ScheduleStart) String() string {
 func (*ScheduleStart) ProtoMessage() {}
 
 func (x *ScheduleStart) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[80]
+	mi := &file_api_commandpb_command_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6795,7 +6978,7 @@ func (x *ScheduleStart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleStart.ProtoReflect.Descriptor instead.
 func (*ScheduleStart) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{80}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *ScheduleStart) GetApp() *apppb.Ref {
@@ -6830,7 +7013,7 @@ type ScheduleStop struct {
 
 func (x *ScheduleStop) Reset() {
 	*x = ScheduleStop{}
-	mi := &file_api_commandpb_command_proto_msgTypes[81]
+	mi := &file_api_commandpb_command_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6842,7 +7025,7 @@ func (x *ScheduleStop) String() string {
 func (*ScheduleStop) ProtoMessage() {}
 
 func (x *ScheduleStop) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[81]
+	mi := &file_api_commandpb_command_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6855,7 +7038,7 @@ func (x *ScheduleStop) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleStop.ProtoReflect.Descriptor instead.
 func (*ScheduleStop) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{81}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *ScheduleStop) GetApp() *apppb.Ref {
@@ -6884,7 +7067,7 @@ type ScheduleClaim struct {
 
 func (x *ScheduleClaim) Reset() {
 	*x = ScheduleClaim{}
-	mi := &file_api_commandpb_command_proto_msgTypes[82]
+	mi := &file_api_commandpb_command_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6896,7 +7079,7 @@ func (x *ScheduleClaim) String() string {
 func (*ScheduleClaim) ProtoMessage() {}
 
 func (x *ScheduleClaim) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[82]
+	mi := &file_api_commandpb_command_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6909,7 +7092,7 @@ func (x *ScheduleClaim) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleClaim.ProtoReflect.Descriptor instead.
 func (*ScheduleClaim) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{82}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *ScheduleClaim) GetId() string {
@@ -6949,7 +7132,7 @@ type ScheduleReport struct {
 
 func (x *ScheduleReport) Reset() {
 	*x = ScheduleReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[83]
+	mi := &file_api_commandpb_command_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6961,7 +7144,7 @@ func (x *ScheduleReport) String() string {
 func (*ScheduleReport) ProtoMessage() {}
 
 func (x *ScheduleReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[83]
+	mi := &file_api_commandpb_command_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6974,7 +7157,7 @@ func (x *ScheduleReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleReport.ProtoReflect.Descriptor instead.
 func (*ScheduleReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{83}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *ScheduleReport) GetId() string {
@@ -7028,7 +7211,7 @@ type URLSettingsSet struct {
 
 func (x *URLSettingsSet) Reset() {
 	*x = URLSettingsSet{}
-	mi := &file_api_commandpb_command_proto_msgTypes[84]
+	mi := &file_api_commandpb_command_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7040,7 +7223,7 @@ func (x *URLSettingsSet) String() string {
 func (*URLSettingsSet) ProtoMessage() {}
 
 func (x *URLSettingsSet) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[84]
+	mi := &file_api_commandpb_command_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7053,7 +7236,7 @@ func (x *URLSettingsSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use URLSettingsSet.ProtoReflect.Descriptor instead.
 func (*URLSettingsSet) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{84}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *URLSettingsSet) GetSettings() *hostnamepb.Settings {
@@ -7072,7 +7255,7 @@ type CertificatePut struct {
 
 func (x *CertificatePut) Reset() {
 	*x = CertificatePut{}
-	mi := &file_api_commandpb_command_proto_msgTypes[85]
+	mi := &file_api_commandpb_command_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7084,7 +7267,7 @@ func (x *CertificatePut) String() string {
 func (*CertificatePut) ProtoMessage() {}
 
 func (x *CertificatePut) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[85]
+	mi := &file_api_commandpb_command_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7097,7 +7280,7 @@ func (x *CertificatePut) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificatePut.ProtoReflect.Descriptor instead.
 func (*CertificatePut) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{85}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *CertificatePut) GetCertificate() *hostnamepb.Certificate {
@@ -7116,7 +7299,7 @@ type CertificateDelete struct {
 
 func (x *CertificateDelete) Reset() {
 	*x = CertificateDelete{}
-	mi := &file_api_commandpb_command_proto_msgTypes[86]
+	mi := &file_api_commandpb_command_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7128,7 +7311,7 @@ func (x *CertificateDelete) String() string {
 func (*CertificateDelete) ProtoMessage() {}
 
 func (x *CertificateDelete) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[86]
+	mi := &file_api_commandpb_command_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7141,7 +7324,7 @@ func (x *CertificateDelete) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificateDelete.ProtoReflect.Descriptor instead.
 func (*CertificateDelete) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{86}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *CertificateDelete) GetName() string {
@@ -7161,7 +7344,7 @@ type ChallengeSet struct {
 
 func (x *ChallengeSet) Reset() {
 	*x = ChallengeSet{}
-	mi := &file_api_commandpb_command_proto_msgTypes[87]
+	mi := &file_api_commandpb_command_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7173,7 +7356,7 @@ func (x *ChallengeSet) String() string {
 func (*ChallengeSet) ProtoMessage() {}
 
 func (x *ChallengeSet) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[87]
+	mi := &file_api_commandpb_command_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7186,7 +7369,7 @@ func (x *ChallengeSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChallengeSet.ProtoReflect.Descriptor instead.
 func (*ChallengeSet) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{87}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *ChallengeSet) GetChallenge() *hostnamepb.Challenge {
@@ -7206,7 +7389,7 @@ type NotifyAdd struct {
 
 func (x *NotifyAdd) Reset() {
 	*x = NotifyAdd{}
-	mi := &file_api_commandpb_command_proto_msgTypes[88]
+	mi := &file_api_commandpb_command_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7218,7 +7401,7 @@ func (x *NotifyAdd) String() string {
 func (*NotifyAdd) ProtoMessage() {}
 
 func (x *NotifyAdd) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[88]
+	mi := &file_api_commandpb_command_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7231,7 +7414,7 @@ func (x *NotifyAdd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotifyAdd.ProtoReflect.Descriptor instead.
 func (*NotifyAdd) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{88}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *NotifyAdd) GetTarget() *notifypb.Target {
@@ -7250,7 +7433,7 @@ type NotifyRemove struct {
 
 func (x *NotifyRemove) Reset() {
 	*x = NotifyRemove{}
-	mi := &file_api_commandpb_command_proto_msgTypes[89]
+	mi := &file_api_commandpb_command_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7262,7 +7445,7 @@ func (x *NotifyRemove) String() string {
 func (*NotifyRemove) ProtoMessage() {}
 
 func (x *NotifyRemove) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[89]
+	mi := &file_api_commandpb_command_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7275,7 +7458,7 @@ func (x *NotifyRemove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotifyRemove.ProtoReflect.Descriptor instead.
 func (*NotifyRemove) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{89}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *NotifyRemove) GetId() string {
@@ -7296,7 +7479,7 @@ type NotifyTest struct {
 
 func (x *NotifyTest) Reset() {
 	*x = NotifyTest{}
-	mi := &file_api_commandpb_command_proto_msgTypes[90]
+	mi := &file_api_commandpb_command_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7308,7 +7491,7 @@ func (x *NotifyTest) String() string {
 func (*NotifyTest) ProtoMessage() {}
 
 func (x *NotifyTest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[90]
+	mi := &file_api_commandpb_command_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7321,7 +7504,7 @@ func (x *NotifyTest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotifyTest.ProtoReflect.Descriptor instead.
 func (*NotifyTest) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{90}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *NotifyTest) GetId() string {
@@ -7349,7 +7532,7 @@ type NotifyAlerts struct {
 
 func (x *NotifyAlerts) Reset() {
 	*x = NotifyAlerts{}
-	mi := &file_api_commandpb_command_proto_msgTypes[91]
+	mi := &file_api_commandpb_command_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7361,7 +7544,7 @@ func (x *NotifyAlerts) String() string {
 func (*NotifyAlerts) ProtoMessage() {}
 
 func (x *NotifyAlerts) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[91]
+	mi := &file_api_commandpb_command_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7374,7 +7557,7 @@ func (x *NotifyAlerts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotifyAlerts.ProtoReflect.Descriptor instead.
 func (*NotifyAlerts) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{91}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *NotifyAlerts) GetAlerts() []*notifypb.Alert {
@@ -7405,7 +7588,7 @@ type NotifyAttempt struct {
 
 func (x *NotifyAttempt) Reset() {
 	*x = NotifyAttempt{}
-	mi := &file_api_commandpb_command_proto_msgTypes[92]
+	mi := &file_api_commandpb_command_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7417,7 +7600,7 @@ func (x *NotifyAttempt) String() string {
 func (*NotifyAttempt) ProtoMessage() {}
 
 func (x *NotifyAttempt) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[92]
+	mi := &file_api_commandpb_command_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7430,7 +7613,7 @@ func (x *NotifyAttempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotifyAttempt.ProtoReflect.Descriptor instead.
 func (*NotifyAttempt) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{92}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *NotifyAttempt) GetId() string {
@@ -7475,7 +7658,7 @@ type NotifyReport struct {
 
 func (x *NotifyReport) Reset() {
 	*x = NotifyReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[93]
+	mi := &file_api_commandpb_command_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7487,7 +7670,7 @@ func (x *NotifyReport) String() string {
 func (*NotifyReport) ProtoMessage() {}
 
 func (x *NotifyReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[93]
+	mi := &file_api_commandpb_command_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7500,7 +7683,7 @@ func (x *NotifyReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotifyReport.ProtoReflect.Descriptor instead.
 func (*NotifyReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{93}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *NotifyReport) GetId() string {
@@ -7548,7 +7731,7 @@ type LockTxn struct {
 
 func (x *LockTxn) Reset() {
 	*x = LockTxn{}
-	mi := &file_api_commandpb_command_proto_msgTypes[94]
+	mi := &file_api_commandpb_command_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7560,7 +7743,7 @@ func (x *LockTxn) String() string {
 func (*LockTxn) ProtoMessage() {}
 
 func (x *LockTxn) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[94]
+	mi := &file_api_commandpb_command_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7573,7 +7756,7 @@ func (x *LockTxn) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockTxn.ProtoReflect.Descriptor instead.
 func (*LockTxn) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{94}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *LockTxn) GetTxn() *lockpb.TxnRequest {
@@ -7594,7 +7777,7 @@ type LockGrant struct {
 
 func (x *LockGrant) Reset() {
 	*x = LockGrant{}
-	mi := &file_api_commandpb_command_proto_msgTypes[95]
+	mi := &file_api_commandpb_command_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7606,7 +7789,7 @@ func (x *LockGrant) String() string {
 func (*LockGrant) ProtoMessage() {}
 
 func (x *LockGrant) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[95]
+	mi := &file_api_commandpb_command_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7619,7 +7802,7 @@ func (x *LockGrant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockGrant.ProtoReflect.Descriptor instead.
 func (*LockGrant) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{95}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *LockGrant) GetId() int64 {
@@ -7646,7 +7829,7 @@ type LockRevoke struct {
 
 func (x *LockRevoke) Reset() {
 	*x = LockRevoke{}
-	mi := &file_api_commandpb_command_proto_msgTypes[96]
+	mi := &file_api_commandpb_command_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7658,7 +7841,7 @@ func (x *LockRevoke) String() string {
 func (*LockRevoke) ProtoMessage() {}
 
 func (x *LockRevoke) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[96]
+	mi := &file_api_commandpb_command_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7671,7 +7854,7 @@ func (x *LockRevoke) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockRevoke.ProtoReflect.Descriptor instead.
 func (*LockRevoke) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{96}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *LockRevoke) GetId() int64 {
@@ -7691,7 +7874,7 @@ type LockExpire struct {
 
 func (x *LockExpire) Reset() {
 	*x = LockExpire{}
-	mi := &file_api_commandpb_command_proto_msgTypes[97]
+	mi := &file_api_commandpb_command_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7703,7 +7886,7 @@ func (x *LockExpire) String() string {
 func (*LockExpire) ProtoMessage() {}
 
 func (x *LockExpire) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[97]
+	mi := &file_api_commandpb_command_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7716,7 +7899,7 @@ func (x *LockExpire) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockExpire.ProtoReflect.Descriptor instead.
 func (*LockExpire) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{97}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *LockExpire) GetLeases() []*lockpb.Lease {
@@ -7740,7 +7923,7 @@ type Request struct {
 
 func (x *Request) Reset() {
 	*x = Request{}
-	mi := &file_api_commandpb_command_proto_msgTypes[98]
+	mi := &file_api_commandpb_command_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7752,7 +7935,7 @@ func (x *Request) String() string {
 func (*Request) ProtoMessage() {}
 
 func (x *Request) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[98]
+	mi := &file_api_commandpb_command_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7765,7 +7948,7 @@ func (x *Request) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Request.ProtoReflect.Descriptor instead.
 func (*Request) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{98}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *Request) GetTokenId() string {
@@ -7818,7 +8001,7 @@ type Meta struct {
 
 func (x *Meta) Reset() {
 	*x = Meta{}
-	mi := &file_api_commandpb_command_proto_msgTypes[99]
+	mi := &file_api_commandpb_command_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7830,7 +8013,7 @@ func (x *Meta) String() string {
 func (*Meta) ProtoMessage() {}
 
 func (x *Meta) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[99]
+	mi := &file_api_commandpb_command_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7843,7 +8026,7 @@ func (x *Meta) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Meta.ProtoReflect.Descriptor instead.
 func (*Meta) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{99}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *Meta) GetClusterId() string {
@@ -7902,7 +8085,7 @@ type Counters struct {
 
 func (x *Counters) Reset() {
 	*x = Counters{}
-	mi := &file_api_commandpb_command_proto_msgTypes[100]
+	mi := &file_api_commandpb_command_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7914,7 +8097,7 @@ func (x *Counters) String() string {
 func (*Counters) ProtoMessage() {}
 
 func (x *Counters) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[100]
+	mi := &file_api_commandpb_command_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7927,7 +8110,7 @@ func (x *Counters) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Counters.ProtoReflect.Descriptor instead.
 func (*Counters) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{100}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *Counters) GetApp() *apppb.Ref {
@@ -7975,7 +8158,7 @@ type SnapshotEnd struct {
 
 func (x *SnapshotEnd) Reset() {
 	*x = SnapshotEnd{}
-	mi := &file_api_commandpb_command_proto_msgTypes[101]
+	mi := &file_api_commandpb_command_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7987,7 +8170,7 @@ func (x *SnapshotEnd) String() string {
 func (*SnapshotEnd) ProtoMessage() {}
 
 func (x *SnapshotEnd) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[101]
+	mi := &file_api_commandpb_command_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8000,7 +8183,7 @@ func (x *SnapshotEnd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotEnd.ProtoReflect.Descriptor instead.
 func (*SnapshotEnd) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{101}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *SnapshotEnd) GetTables() []*TableRows {
@@ -8020,7 +8203,7 @@ type TableRows struct {
 
 func (x *TableRows) Reset() {
 	*x = TableRows{}
-	mi := &file_api_commandpb_command_proto_msgTypes[102]
+	mi := &file_api_commandpb_command_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8032,7 +8215,7 @@ func (x *TableRows) String() string {
 func (*TableRows) ProtoMessage() {}
 
 func (x *TableRows) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[102]
+	mi := &file_api_commandpb_command_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8045,7 +8228,7 @@ func (x *TableRows) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TableRows.ProtoReflect.Descriptor instead.
 func (*TableRows) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{102}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *TableRows) GetTable() string {
@@ -8072,7 +8255,7 @@ type MachineSettingsSet struct {
 
 func (x *MachineSettingsSet) Reset() {
 	*x = MachineSettingsSet{}
-	mi := &file_api_commandpb_command_proto_msgTypes[103]
+	mi := &file_api_commandpb_command_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8084,7 +8267,7 @@ func (x *MachineSettingsSet) String() string {
 func (*MachineSettingsSet) ProtoMessage() {}
 
 func (x *MachineSettingsSet) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[103]
+	mi := &file_api_commandpb_command_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8097,7 +8280,7 @@ func (x *MachineSettingsSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineSettingsSet.ProtoReflect.Descriptor instead.
 func (*MachineSettingsSet) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{103}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *MachineSettingsSet) GetChange() *machinepb.SetSettingsRequest {
@@ -8119,7 +8302,7 @@ type MachineRegister struct {
 
 func (x *MachineRegister) Reset() {
 	*x = MachineRegister{}
-	mi := &file_api_commandpb_command_proto_msgTypes[104]
+	mi := &file_api_commandpb_command_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8131,7 +8314,7 @@ func (x *MachineRegister) String() string {
 func (*MachineRegister) ProtoMessage() {}
 
 func (x *MachineRegister) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[104]
+	mi := &file_api_commandpb_command_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8144,7 +8327,7 @@ func (x *MachineRegister) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineRegister.ProtoReflect.Descriptor instead.
 func (*MachineRegister) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{104}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *MachineRegister) GetMachine() *machinepb.Machine {
@@ -8171,7 +8354,7 @@ type MachineRemove struct {
 
 func (x *MachineRemove) Reset() {
 	*x = MachineRemove{}
-	mi := &file_api_commandpb_command_proto_msgTypes[105]
+	mi := &file_api_commandpb_command_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8183,7 +8366,7 @@ func (x *MachineRemove) String() string {
 func (*MachineRemove) ProtoMessage() {}
 
 func (x *MachineRemove) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[105]
+	mi := &file_api_commandpb_command_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8196,7 +8379,7 @@ func (x *MachineRemove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineRemove.ProtoReflect.Descriptor instead.
 func (*MachineRemove) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{105}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *MachineRemove) GetName() string {
@@ -8216,7 +8399,7 @@ type MachineLabel struct {
 
 func (x *MachineLabel) Reset() {
 	*x = MachineLabel{}
-	mi := &file_api_commandpb_command_proto_msgTypes[106]
+	mi := &file_api_commandpb_command_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8228,7 +8411,7 @@ func (x *MachineLabel) String() string {
 func (*MachineLabel) ProtoMessage() {}
 
 func (x *MachineLabel) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[106]
+	mi := &file_api_commandpb_command_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8241,7 +8424,7 @@ func (x *MachineLabel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineLabel.ProtoReflect.Descriptor instead.
 func (*MachineLabel) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{106}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *MachineLabel) GetRequest() *machinepb.LabelRequest {
@@ -8261,7 +8444,7 @@ type MachineReport struct {
 
 func (x *MachineReport) Reset() {
 	*x = MachineReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[107]
+	mi := &file_api_commandpb_command_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8273,7 +8456,7 @@ func (x *MachineReport) String() string {
 func (*MachineReport) ProtoMessage() {}
 
 func (x *MachineReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[107]
+	mi := &file_api_commandpb_command_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8286,7 +8469,7 @@ func (x *MachineReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineReport.ProtoReflect.Descriptor instead.
 func (*MachineReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{107}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *MachineReport) GetFacts() *machinepb.Facts {
@@ -8310,7 +8493,7 @@ type MachineDrain struct {
 
 func (x *MachineDrain) Reset() {
 	*x = MachineDrain{}
-	mi := &file_api_commandpb_command_proto_msgTypes[108]
+	mi := &file_api_commandpb_command_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8322,7 +8505,7 @@ func (x *MachineDrain) String() string {
 func (*MachineDrain) ProtoMessage() {}
 
 func (x *MachineDrain) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[108]
+	mi := &file_api_commandpb_command_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8335,7 +8518,7 @@ func (x *MachineDrain) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineDrain.ProtoReflect.Descriptor instead.
 func (*MachineDrain) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{108}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *MachineDrain) GetName() string {
@@ -8376,7 +8559,7 @@ type MachineResume struct {
 
 func (x *MachineResume) Reset() {
 	*x = MachineResume{}
-	mi := &file_api_commandpb_command_proto_msgTypes[109]
+	mi := &file_api_commandpb_command_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8388,7 +8571,7 @@ func (x *MachineResume) String() string {
 func (*MachineResume) ProtoMessage() {}
 
 func (x *MachineResume) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[109]
+	mi := &file_api_commandpb_command_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8401,7 +8584,7 @@ func (x *MachineResume) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineResume.ProtoReflect.Descriptor instead.
 func (*MachineResume) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{109}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *MachineResume) GetName() string {
@@ -8431,7 +8614,7 @@ type MachineProgress struct {
 
 func (x *MachineProgress) Reset() {
 	*x = MachineProgress{}
-	mi := &file_api_commandpb_command_proto_msgTypes[110]
+	mi := &file_api_commandpb_command_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8443,7 +8626,7 @@ func (x *MachineProgress) String() string {
 func (*MachineProgress) ProtoMessage() {}
 
 func (x *MachineProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[110]
+	mi := &file_api_commandpb_command_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8456,7 +8639,7 @@ func (x *MachineProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineProgress.ProtoReflect.Descriptor instead.
 func (*MachineProgress) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{110}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *MachineProgress) GetName() string {
@@ -8520,7 +8703,7 @@ type CopiesProvide struct {
 
 func (x *CopiesProvide) Reset() {
 	*x = CopiesProvide{}
-	mi := &file_api_commandpb_command_proto_msgTypes[111]
+	mi := &file_api_commandpb_command_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8532,7 +8715,7 @@ func (x *CopiesProvide) String() string {
 func (*CopiesProvide) ProtoMessage() {}
 
 func (x *CopiesProvide) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[111]
+	mi := &file_api_commandpb_command_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8545,7 +8728,7 @@ func (x *CopiesProvide) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesProvide.ProtoReflect.Descriptor instead.
 func (*CopiesProvide) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{111}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *CopiesProvide) GetRequest() *copiespb.ProvideRequest {
@@ -8572,7 +8755,7 @@ type CopiesReport struct {
 
 func (x *CopiesReport) Reset() {
 	*x = CopiesReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[112]
+	mi := &file_api_commandpb_command_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8584,7 +8767,7 @@ func (x *CopiesReport) String() string {
 func (*CopiesReport) ProtoMessage() {}
 
 func (x *CopiesReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[112]
+	mi := &file_api_commandpb_command_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8597,7 +8780,7 @@ func (x *CopiesReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesReport.ProtoReflect.Descriptor instead.
 func (*CopiesReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{112}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *CopiesReport) GetRequest() *copiespb.ReportRequest {
@@ -8617,7 +8800,7 @@ type CopiesConfirmers struct {
 
 func (x *CopiesConfirmers) Reset() {
 	*x = CopiesConfirmers{}
-	mi := &file_api_commandpb_command_proto_msgTypes[113]
+	mi := &file_api_commandpb_command_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8629,7 +8812,7 @@ func (x *CopiesConfirmers) String() string {
 func (*CopiesConfirmers) ProtoMessage() {}
 
 func (x *CopiesConfirmers) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[113]
+	mi := &file_api_commandpb_command_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8642,7 +8825,7 @@ func (x *CopiesConfirmers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesConfirmers.ProtoReflect.Descriptor instead.
 func (*CopiesConfirmers) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{113}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *CopiesConfirmers) GetRequest() *copiespb.SetConfirmersRequest {
@@ -8662,7 +8845,7 @@ type CopiesSnapshot struct {
 
 func (x *CopiesSnapshot) Reset() {
 	*x = CopiesSnapshot{}
-	mi := &file_api_commandpb_command_proto_msgTypes[114]
+	mi := &file_api_commandpb_command_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8674,7 +8857,7 @@ func (x *CopiesSnapshot) String() string {
 func (*CopiesSnapshot) ProtoMessage() {}
 
 func (x *CopiesSnapshot) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[114]
+	mi := &file_api_commandpb_command_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8687,7 +8870,7 @@ func (x *CopiesSnapshot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesSnapshot.ProtoReflect.Descriptor instead.
 func (*CopiesSnapshot) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{114}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *CopiesSnapshot) GetRequest() *copiespb.TakeSnapshotRequest {
@@ -8707,7 +8890,7 @@ type CopiesPlaced struct {
 
 func (x *CopiesPlaced) Reset() {
 	*x = CopiesPlaced{}
-	mi := &file_api_commandpb_command_proto_msgTypes[115]
+	mi := &file_api_commandpb_command_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8719,7 +8902,7 @@ func (x *CopiesPlaced) String() string {
 func (*CopiesPlaced) ProtoMessage() {}
 
 func (x *CopiesPlaced) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[115]
+	mi := &file_api_commandpb_command_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8732,7 +8915,7 @@ func (x *CopiesPlaced) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesPlaced.ProtoReflect.Descriptor instead.
 func (*CopiesPlaced) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{115}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *CopiesPlaced) GetRequest() *copiespb.PlacedRequest {
@@ -8752,7 +8935,7 @@ type CopiesMove struct {
 
 func (x *CopiesMove) Reset() {
 	*x = CopiesMove{}
-	mi := &file_api_commandpb_command_proto_msgTypes[116]
+	mi := &file_api_commandpb_command_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8764,7 +8947,7 @@ func (x *CopiesMove) String() string {
 func (*CopiesMove) ProtoMessage() {}
 
 func (x *CopiesMove) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[116]
+	mi := &file_api_commandpb_command_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8777,7 +8960,7 @@ func (x *CopiesMove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesMove.ProtoReflect.Descriptor instead.
 func (*CopiesMove) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{116}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{119}
 }
 
 func (x *CopiesMove) GetRequest() *copiespb.MoveRequest {
@@ -8799,7 +8982,7 @@ type CopiesRestore struct {
 
 func (x *CopiesRestore) Reset() {
 	*x = CopiesRestore{}
-	mi := &file_api_commandpb_command_proto_msgTypes[117]
+	mi := &file_api_commandpb_command_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8811,7 +8994,7 @@ func (x *CopiesRestore) String() string {
 func (*CopiesRestore) ProtoMessage() {}
 
 func (x *CopiesRestore) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[117]
+	mi := &file_api_commandpb_command_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8824,7 +9007,7 @@ func (x *CopiesRestore) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesRestore.ProtoReflect.Descriptor instead.
 func (*CopiesRestore) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{117}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *CopiesRestore) GetRequest() *copiespb.RestoreRequest {
@@ -8851,7 +9034,7 @@ type CopiesRemove struct {
 
 func (x *CopiesRemove) Reset() {
 	*x = CopiesRemove{}
-	mi := &file_api_commandpb_command_proto_msgTypes[118]
+	mi := &file_api_commandpb_command_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8863,7 +9046,7 @@ func (x *CopiesRemove) String() string {
 func (*CopiesRemove) ProtoMessage() {}
 
 func (x *CopiesRemove) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[118]
+	mi := &file_api_commandpb_command_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8876,7 +9059,7 @@ func (x *CopiesRemove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesRemove.ProtoReflect.Descriptor instead.
 func (*CopiesRemove) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{118}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *CopiesRemove) GetRequest() *copiespb.RemoveRequest {
@@ -8902,7 +9085,7 @@ type CopiesAdvance struct {
 
 func (x *CopiesAdvance) Reset() {
 	*x = CopiesAdvance{}
-	mi := &file_api_commandpb_command_proto_msgTypes[119]
+	mi := &file_api_commandpb_command_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8914,7 +9097,7 @@ func (x *CopiesAdvance) String() string {
 func (*CopiesAdvance) ProtoMessage() {}
 
 func (x *CopiesAdvance) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[119]
+	mi := &file_api_commandpb_command_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8927,7 +9110,7 @@ func (x *CopiesAdvance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesAdvance.ProtoReflect.Descriptor instead.
 func (*CopiesAdvance) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{119}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{122}
 }
 
 func (x *CopiesAdvance) GetProject() string {
@@ -8969,7 +9152,7 @@ type RestartGrant_Instance struct {
 
 func (x *RestartGrant_Instance) Reset() {
 	*x = RestartGrant_Instance{}
-	mi := &file_api_commandpb_command_proto_msgTypes[121]
+	mi := &file_api_commandpb_command_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8981,7 +9164,7 @@ func (x *RestartGrant_Instance) String() string {
 func (*RestartGrant_Instance) ProtoMessage() {}
 
 func (x *RestartGrant_Instance) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[121]
+	mi := &file_api_commandpb_command_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9022,10 +9205,10 @@ var File_api_commandpb_command_proto protoreflect.FileDescriptor
 
 const file_api_commandpb_command_proto_rawDesc = "" +
 	"\n" +
-	"\x1bapi/commandpb/command.proto\x12\x10waypoint.command\x1a\x13api/apppb/app.proto\x1a\x15api/authpb/auth.proto\x1a\x1bapi/clusterpb/cluster.proto\x1a\x19api/configpb/config.proto\x1a\x19api/copiespb/copies.proto\x1a\x1dapi/databasepb/database.proto\x1a!api/deploymentpb/deployment.proto\x1a\x13api/errpb/err.proto\x1a\x15api/execpb/exec.proto\x1a\x13api/gitpb/git.proto\x1a\x1dapi/hostnamepb/hostname.proto\x1a\x19api/hostnamepb/site.proto\x1a\x13api/jobpb/job.proto\x1a\x15api/lockpb/lock.proto\x1a\x1bapi/machinepb/machine.proto\x1a\x19api/notifypb/notify.proto\x1a\x1bapi/projectpb/project.proto\x1a\x19api/runnerpb/runner.proto\x1a\x1dapi/schedulepb/schedule.proto\x1a\x19api/volumepb/volume.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"R\n" +
+	"\x1bapi/commandpb/command.proto\x12\x10waypoint.command\x1a\x13api/apppb/app.proto\x1a\x15api/authpb/auth.proto\x1a\x1bapi/clusterpb/cluster.proto\x1a\x19api/configpb/config.proto\x1a\x19api/copiespb/copies.proto\x1a\x1dapi/databasepb/database.proto\x1a!api/deploymentpb/deployment.proto\x1a\x13api/errpb/err.proto\x1a\x15api/execpb/exec.proto\x1a\x13api/gitpb/git.proto\x1a\x1dapi/hostnamepb/hostname.proto\x1a\x19api/hostnamepb/site.proto\x1a\x13api/jobpb/job.proto\x1a\x15api/lockpb/lock.proto\x1a\x1bapi/machinepb/machine.proto\x1a\x19api/notifypb/notify.proto\x1a\x15api/portpb/port.proto\x1a\x1bapi/projectpb/project.proto\x1a\x19api/runnerpb/runner.proto\x1a\x1dapi/schedulepb/schedule.proto\x1a\x19api/volumepb/volume.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"R\n" +
 	"\x05Entry\x12\x12\n" +
 	"\x04time\x18\x01 \x01(\x03R\x04time\x125\n" +
-	"\bcommands\x18\x02 \x03(\v2\x19.waypoint.command.CommandR\bcommands\"\xb9;\n" +
+	"\bcommands\x18\x02 \x03(\v2\x19.waypoint.command.CommandR\bcommands\"\xd3<\n" +
 	"\aCommand\x12\x1d\n" +
 	"\n" +
 	"request_id\x18\x01 \x01(\tR\trequestId\x12\x19\n" +
@@ -9156,7 +9339,9 @@ const file_api_commandpb_command_proto_rawDesc = "" +
 	"\rcopies_remove\x18\x95\x02 \x01(\v2\x1e.waypoint.command.CopiesRemoveH\x00R\fcopiesRemove\x12I\n" +
 	"\x0ecopies_advance\x18\x96\x02 \x01(\v2\x1f.waypoint.command.CopiesAdvanceH\x00R\rcopiesAdvance\x12F\n" +
 	"\rproject_allow\x18\xc0\x02 \x01(\v2\x1e.waypoint.command.ProjectAllowH\x00R\fprojectAllow\x12F\n" +
-	"\rmachine_label\x18\xc1\x02 \x01(\v2\x1e.waypoint.command.MachineLabelH\x00R\fmachineLabelB\x06\n" +
+	"\rmachine_label\x18\xc1\x02 \x01(\v2\x1e.waypoint.command.MachineLabelH\x00R\fmachineLabel\x12S\n" +
+	"\x12port_ranges_change\x18\xde\x02 \x01(\v2\".waypoint.command.PortRangesChangeH\x00R\x10portRangesChange\x12C\n" +
+	"\fports_report\x18\xdf\x02 \x01(\v2\x1d.waypoint.command.PortsReportH\x00R\vportsReportB\x06\n" +
 	"\x04kind\"\x9f\x02\n" +
 	"\x06Result\x12)\n" +
 	"\x05error\x18\x01 \x01(\v2\x13.waypoint.err.ErrorR\x05error\x12\x10\n" +
@@ -9515,7 +9700,16 @@ const file_api_commandpb_command_proto_rawDesc = "" +
 	"\x0eMaintenanceSet\x12#\n" +
 	"\x03app\x18\x01 \x01(\v2\x11.waypoint.app.RefR\x03app\x12:\n" +
 	"\vretry_after\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\n" +
-	"retryAfter\"\xd3\x01\n" +
+	"retryAfter\"N\n" +
+	"\x10PortRangesChange\x12:\n" +
+	"\x06change\x18\x01 \x01(\v2\".waypoint.port.ChangeRangesRequestR\x06change\"Z\n" +
+	"\vPortsReport\x12\x17\n" +
+	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x122\n" +
+	"\x05ports\x18\x02 \x03(\v2\x1c.waypoint.command.PortResultR\x05ports\":\n" +
+	"\n" +
+	"PortResult\x12\x16\n" +
+	"\x06number\x18\x01 \x01(\rR\x06number\x12\x14\n" +
+	"\x05error\x18\x02 \x01(\tR\x05error\"\xd3\x01\n" +
 	"\vScheduleDue\x12#\n" +
 	"\x03app\x18\x01 \x01(\v2\x11.waypoint.app.RefR\x03app\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x0e\n" +
@@ -9681,7 +9875,7 @@ func file_api_commandpb_command_proto_rawDescGZIP() []byte {
 }
 
 var file_api_commandpb_command_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_api_commandpb_command_proto_msgTypes = make([]protoimpl.MessageInfo, 122)
+var file_api_commandpb_command_proto_msgTypes = make([]protoimpl.MessageInfo, 125)
 var file_api_commandpb_command_proto_goTypes = []any{
 	(AuthorityStep_Step)(0),                // 0: waypoint.command.AuthorityStep.Step
 	(*Entry)(nil),                          // 1: waypoint.command.Entry
@@ -9763,118 +9957,122 @@ var file_api_commandpb_command_proto_goTypes = []any{
 	(*PathDelete)(nil),                     // 77: waypoint.command.PathDelete
 	(*RulesSet)(nil),                       // 78: waypoint.command.RulesSet
 	(*MaintenanceSet)(nil),                 // 79: waypoint.command.MaintenanceSet
-	(*ScheduleDue)(nil),                    // 80: waypoint.command.ScheduleDue
-	(*ScheduleStart)(nil),                  // 81: waypoint.command.ScheduleStart
-	(*ScheduleStop)(nil),                   // 82: waypoint.command.ScheduleStop
-	(*ScheduleClaim)(nil),                  // 83: waypoint.command.ScheduleClaim
-	(*ScheduleReport)(nil),                 // 84: waypoint.command.ScheduleReport
-	(*URLSettingsSet)(nil),                 // 85: waypoint.command.URLSettingsSet
-	(*CertificatePut)(nil),                 // 86: waypoint.command.CertificatePut
-	(*CertificateDelete)(nil),              // 87: waypoint.command.CertificateDelete
-	(*ChallengeSet)(nil),                   // 88: waypoint.command.ChallengeSet
-	(*NotifyAdd)(nil),                      // 89: waypoint.command.NotifyAdd
-	(*NotifyRemove)(nil),                   // 90: waypoint.command.NotifyRemove
-	(*NotifyTest)(nil),                     // 91: waypoint.command.NotifyTest
-	(*NotifyAlerts)(nil),                   // 92: waypoint.command.NotifyAlerts
-	(*NotifyAttempt)(nil),                  // 93: waypoint.command.NotifyAttempt
-	(*NotifyReport)(nil),                   // 94: waypoint.command.NotifyReport
-	(*LockTxn)(nil),                        // 95: waypoint.command.LockTxn
-	(*LockGrant)(nil),                      // 96: waypoint.command.LockGrant
-	(*LockRevoke)(nil),                     // 97: waypoint.command.LockRevoke
-	(*LockExpire)(nil),                     // 98: waypoint.command.LockExpire
-	(*Request)(nil),                        // 99: waypoint.command.Request
-	(*Meta)(nil),                           // 100: waypoint.command.Meta
-	(*Counters)(nil),                       // 101: waypoint.command.Counters
-	(*SnapshotEnd)(nil),                    // 102: waypoint.command.SnapshotEnd
-	(*TableRows)(nil),                      // 103: waypoint.command.TableRows
-	(*MachineSettingsSet)(nil),             // 104: waypoint.command.MachineSettingsSet
-	(*MachineRegister)(nil),                // 105: waypoint.command.MachineRegister
-	(*MachineRemove)(nil),                  // 106: waypoint.command.MachineRemove
-	(*MachineLabel)(nil),                   // 107: waypoint.command.MachineLabel
-	(*MachineReport)(nil),                  // 108: waypoint.command.MachineReport
-	(*MachineDrain)(nil),                   // 109: waypoint.command.MachineDrain
-	(*MachineResume)(nil),                  // 110: waypoint.command.MachineResume
-	(*MachineProgress)(nil),                // 111: waypoint.command.MachineProgress
-	(*CopiesProvide)(nil),                  // 112: waypoint.command.CopiesProvide
-	(*CopiesReport)(nil),                   // 113: waypoint.command.CopiesReport
-	(*CopiesConfirmers)(nil),               // 114: waypoint.command.CopiesConfirmers
-	(*CopiesSnapshot)(nil),                 // 115: waypoint.command.CopiesSnapshot
-	(*CopiesPlaced)(nil),                   // 116: waypoint.command.CopiesPlaced
-	(*CopiesMove)(nil),                     // 117: waypoint.command.CopiesMove
-	(*CopiesRestore)(nil),                  // 118: waypoint.command.CopiesRestore
-	(*CopiesRemove)(nil),                   // 119: waypoint.command.CopiesRemove
-	(*CopiesAdvance)(nil),                  // 120: waypoint.command.CopiesAdvance
-	nil,                                    // 121: waypoint.command.SSOLogin.GenerationsEntry
-	(*RestartGrant_Instance)(nil),          // 122: waypoint.command.RestartGrant.Instance
-	(*errpb.Error)(nil),                    // 123: waypoint.err.Error
-	(*lockpb.TxnResponse)(nil),             // 124: waypoint.lock.TxnResponse
-	(*authpb.Token)(nil),                   // 125: waypoint.auth.Token
-	(*projectpb.Project)(nil),              // 126: waypoint.project.Project
-	(*configpb.Variable)(nil),              // 127: waypoint.config.Variable
-	(*configpb.Policy)(nil),                // 128: waypoint.config.Policy
-	(*deploymentpb.Build)(nil),             // 129: waypoint.deployment.Build
-	(*deploymentpb.Artifact)(nil),          // 130: waypoint.deployment.Artifact
-	(*deploymentpb.Deployment)(nil),        // 131: waypoint.deployment.Deployment
-	(*deploymentpb.Release)(nil),           // 132: waypoint.deployment.Release
-	(*jobpb.Job)(nil),                      // 133: waypoint.job.Job
-	(*hostnamepb.Hostname)(nil),            // 134: waypoint.hostname.Hostname
-	(*hostnamepb.Settings)(nil),            // 135: waypoint.hostname.Settings
-	(*databasepb.Backups)(nil),             // 136: waypoint.database.Backups
-	(*schedulepb.Run)(nil),                 // 137: waypoint.schedule.Run
-	(*notifypb.Target)(nil),                // 138: waypoint.notify.Target
-	(*projectpb.Predecessor)(nil),          // 139: waypoint.project.Predecessor
-	(*machinepb.Machine)(nil),              // 140: waypoint.machine.Machine
-	(*machinepb.Settings)(nil),             // 141: waypoint.machine.Settings
-	(*copiespb.Volume)(nil),                // 142: waypoint.copies.Volume
-	(*deploymentpb.Fence)(nil),             // 143: waypoint.deployment.Fence
-	(*databasepb.Database)(nil),            // 144: waypoint.database.Database
-	(*apppb.Ref)(nil),                      // 145: waypoint.app.Ref
-	(*volumepb.Schedule)(nil),              // 146: waypoint.volume.Schedule
-	(*volumepb.ReportRequest)(nil),         // 147: waypoint.volume.ReportRequest
-	(*volumepb.ObserveRequest)(nil),        // 148: waypoint.volume.ObserveRequest
-	(*clusterpb.Node)(nil),                 // 149: waypoint.cluster.Node
-	(*timestamppb.Timestamp)(nil),          // 150: google.protobuf.Timestamp
-	(*configpb.Change)(nil),                // 151: waypoint.config.Change
-	(*hostnamepb.Certificate)(nil),         // 152: waypoint.hostname.Certificate
-	(*projectpb.GeneratedSecret)(nil),      // 153: waypoint.project.GeneratedSecret
-	(*projectpb.Variable)(nil),             // 154: waypoint.project.Variable
-	(*gitpb.Source)(nil),                   // 155: waypoint.git.Source
-	(*projectpb.SecretUpdate)(nil),         // 156: waypoint.project.SecretUpdate
-	(*projectpb.ChangeSecretsRequest)(nil), // 157: waypoint.project.ChangeSecretsRequest
-	(*projectpb.AllowRequest)(nil),         // 158: waypoint.project.AllowRequest
-	(*gitpb.Report)(nil),                   // 159: waypoint.git.Report
-	(*deploymentpb.Instance)(nil),          // 160: waypoint.deployment.Instance
-	(deploymentpb.InstanceState)(0),        // 161: waypoint.deployment.InstanceState
-	(deploymentpb.Phase)(0),                // 162: waypoint.deployment.Phase
-	(*execpb.Session)(nil),                 // 163: waypoint.exec.Session
-	(*execpb.Exit)(nil),                    // 164: waypoint.exec.Exit
-	(*runnerpb.Runner)(nil),                // 165: waypoint.runner.Runner
-	(*jobpb.Spec)(nil),                     // 166: waypoint.job.Spec
-	(*jobpb.Credential)(nil),               // 167: waypoint.job.Credential
-	(*jobpb.Stage)(nil),                    // 168: waypoint.job.Stage
-	(jobpb.State)(0),                       // 169: waypoint.job.State
-	(*durationpb.Duration)(nil),            // 170: google.protobuf.Duration
-	(*hostnamepb.Rules)(nil),               // 171: waypoint.hostname.Rules
-	(schedulepb.State)(0),                  // 172: waypoint.schedule.State
-	(*schedulepb.Output)(nil),              // 173: waypoint.schedule.Output
-	(*hostnamepb.Challenge)(nil),           // 174: waypoint.hostname.Challenge
-	(*notifypb.Event)(nil),                 // 175: waypoint.notify.Event
-	(*notifypb.Alert)(nil),                 // 176: waypoint.notify.Alert
-	(*lockpb.TxnRequest)(nil),              // 177: waypoint.lock.TxnRequest
-	(*lockpb.Lease)(nil),                   // 178: waypoint.lock.Lease
-	(*machinepb.SetSettingsRequest)(nil),   // 179: waypoint.machine.SetSettingsRequest
-	(*machinepb.LabelRequest)(nil),         // 180: waypoint.machine.LabelRequest
-	(*machinepb.Facts)(nil),                // 181: waypoint.machine.Facts
-	(machinepb.Drain_Reason)(0),            // 182: waypoint.machine.Drain.Reason
-	(machinepb.Drain_Phase)(0),             // 183: waypoint.machine.Drain.Phase
-	(*copiespb.ProvideRequest)(nil),        // 184: waypoint.copies.ProvideRequest
-	(*copiespb.ReportRequest)(nil),         // 185: waypoint.copies.ReportRequest
-	(*copiespb.SetConfirmersRequest)(nil),  // 186: waypoint.copies.SetConfirmersRequest
-	(*copiespb.TakeSnapshotRequest)(nil),   // 187: waypoint.copies.TakeSnapshotRequest
-	(*copiespb.PlacedRequest)(nil),         // 188: waypoint.copies.PlacedRequest
-	(*copiespb.MoveRequest)(nil),           // 189: waypoint.copies.MoveRequest
-	(*copiespb.RestoreRequest)(nil),        // 190: waypoint.copies.RestoreRequest
-	(*copiespb.RemoveRequest)(nil),         // 191: waypoint.copies.RemoveRequest
+	(*PortRangesChange)(nil),               // 80: waypoint.command.PortRangesChange
+	(*PortsReport)(nil),                    // 81: waypoint.command.PortsReport
+	(*PortResult)(nil),                     // 82: waypoint.command.PortResult
+	(*ScheduleDue)(nil),                    // 83: waypoint.command.ScheduleDue
+	(*ScheduleStart)(nil),                  // 84: waypoint.command.ScheduleStart
+	(*ScheduleStop)(nil),                   // 85: waypoint.command.ScheduleStop
+	(*ScheduleClaim)(nil),                  // 86: waypoint.command.ScheduleClaim
+	(*ScheduleReport)(nil),                 // 87: waypoint.command.ScheduleReport
+	(*URLSettingsSet)(nil),                 // 88: waypoint.command.URLSettingsSet
+	(*CertificatePut)(nil),                 // 89: waypoint.command.CertificatePut
+	(*CertificateDelete)(nil),              // 90: waypoint.command.CertificateDelete
+	(*ChallengeSet)(nil),                   // 91: waypoint.command.ChallengeSet
+	(*NotifyAdd)(nil),                      // 92: waypoint.command.NotifyAdd
+	(*NotifyRemove)(nil),                   // 93: waypoint.command.NotifyRemove
+	(*NotifyTest)(nil),                     // 94: waypoint.command.NotifyTest
+	(*NotifyAlerts)(nil),                   // 95: waypoint.command.NotifyAlerts
+	(*NotifyAttempt)(nil),                  // 96: waypoint.command.NotifyAttempt
+	(*NotifyReport)(nil),                   // 97: waypoint.command.NotifyReport
+	(*LockTxn)(nil),                        // 98: waypoint.command.LockTxn
+	(*LockGrant)(nil),                      // 99: waypoint.command.LockGrant
+	(*LockRevoke)(nil),                     // 100: waypoint.command.LockRevoke
+	(*LockExpire)(nil),                     // 101: waypoint.command.LockExpire
+	(*Request)(nil),                        // 102: waypoint.command.Request
+	(*Meta)(nil),                           // 103: waypoint.command.Meta
+	(*Counters)(nil),                       // 104: waypoint.command.Counters
+	(*SnapshotEnd)(nil),                    // 105: waypoint.command.SnapshotEnd
+	(*TableRows)(nil),                      // 106: waypoint.command.TableRows
+	(*MachineSettingsSet)(nil),             // 107: waypoint.command.MachineSettingsSet
+	(*MachineRegister)(nil),                // 108: waypoint.command.MachineRegister
+	(*MachineRemove)(nil),                  // 109: waypoint.command.MachineRemove
+	(*MachineLabel)(nil),                   // 110: waypoint.command.MachineLabel
+	(*MachineReport)(nil),                  // 111: waypoint.command.MachineReport
+	(*MachineDrain)(nil),                   // 112: waypoint.command.MachineDrain
+	(*MachineResume)(nil),                  // 113: waypoint.command.MachineResume
+	(*MachineProgress)(nil),                // 114: waypoint.command.MachineProgress
+	(*CopiesProvide)(nil),                  // 115: waypoint.command.CopiesProvide
+	(*CopiesReport)(nil),                   // 116: waypoint.command.CopiesReport
+	(*CopiesConfirmers)(nil),               // 117: waypoint.command.CopiesConfirmers
+	(*CopiesSnapshot)(nil),                 // 118: waypoint.command.CopiesSnapshot
+	(*CopiesPlaced)(nil),                   // 119: waypoint.command.CopiesPlaced
+	(*CopiesMove)(nil),                     // 120: waypoint.command.CopiesMove
+	(*CopiesRestore)(nil),                  // 121: waypoint.command.CopiesRestore
+	(*CopiesRemove)(nil),                   // 122: waypoint.command.CopiesRemove
+	(*CopiesAdvance)(nil),                  // 123: waypoint.command.CopiesAdvance
+	nil,                                    // 124: waypoint.command.SSOLogin.GenerationsEntry
+	(*RestartGrant_Instance)(nil),          // 125: waypoint.command.RestartGrant.Instance
+	(*errpb.Error)(nil),                    // 126: waypoint.err.Error
+	(*lockpb.TxnResponse)(nil),             // 127: waypoint.lock.TxnResponse
+	(*authpb.Token)(nil),                   // 128: waypoint.auth.Token
+	(*projectpb.Project)(nil),              // 129: waypoint.project.Project
+	(*configpb.Variable)(nil),              // 130: waypoint.config.Variable
+	(*configpb.Policy)(nil),                // 131: waypoint.config.Policy
+	(*deploymentpb.Build)(nil),             // 132: waypoint.deployment.Build
+	(*deploymentpb.Artifact)(nil),          // 133: waypoint.deployment.Artifact
+	(*deploymentpb.Deployment)(nil),        // 134: waypoint.deployment.Deployment
+	(*deploymentpb.Release)(nil),           // 135: waypoint.deployment.Release
+	(*jobpb.Job)(nil),                      // 136: waypoint.job.Job
+	(*hostnamepb.Hostname)(nil),            // 137: waypoint.hostname.Hostname
+	(*hostnamepb.Settings)(nil),            // 138: waypoint.hostname.Settings
+	(*databasepb.Backups)(nil),             // 139: waypoint.database.Backups
+	(*schedulepb.Run)(nil),                 // 140: waypoint.schedule.Run
+	(*notifypb.Target)(nil),                // 141: waypoint.notify.Target
+	(*projectpb.Predecessor)(nil),          // 142: waypoint.project.Predecessor
+	(*machinepb.Machine)(nil),              // 143: waypoint.machine.Machine
+	(*machinepb.Settings)(nil),             // 144: waypoint.machine.Settings
+	(*copiespb.Volume)(nil),                // 145: waypoint.copies.Volume
+	(*deploymentpb.Fence)(nil),             // 146: waypoint.deployment.Fence
+	(*databasepb.Database)(nil),            // 147: waypoint.database.Database
+	(*apppb.Ref)(nil),                      // 148: waypoint.app.Ref
+	(*volumepb.Schedule)(nil),              // 149: waypoint.volume.Schedule
+	(*volumepb.ReportRequest)(nil),         // 150: waypoint.volume.ReportRequest
+	(*volumepb.ObserveRequest)(nil),        // 151: waypoint.volume.ObserveRequest
+	(*clusterpb.Node)(nil),                 // 152: waypoint.cluster.Node
+	(*timestamppb.Timestamp)(nil),          // 153: google.protobuf.Timestamp
+	(*configpb.Change)(nil),                // 154: waypoint.config.Change
+	(*hostnamepb.Certificate)(nil),         // 155: waypoint.hostname.Certificate
+	(*projectpb.GeneratedSecret)(nil),      // 156: waypoint.project.GeneratedSecret
+	(*projectpb.Variable)(nil),             // 157: waypoint.project.Variable
+	(*gitpb.Source)(nil),                   // 158: waypoint.git.Source
+	(*projectpb.SecretUpdate)(nil),         // 159: waypoint.project.SecretUpdate
+	(*projectpb.ChangeSecretsRequest)(nil), // 160: waypoint.project.ChangeSecretsRequest
+	(*projectpb.AllowRequest)(nil),         // 161: waypoint.project.AllowRequest
+	(*gitpb.Report)(nil),                   // 162: waypoint.git.Report
+	(*deploymentpb.Instance)(nil),          // 163: waypoint.deployment.Instance
+	(deploymentpb.InstanceState)(0),        // 164: waypoint.deployment.InstanceState
+	(deploymentpb.Phase)(0),                // 165: waypoint.deployment.Phase
+	(*execpb.Session)(nil),                 // 166: waypoint.exec.Session
+	(*execpb.Exit)(nil),                    // 167: waypoint.exec.Exit
+	(*runnerpb.Runner)(nil),                // 168: waypoint.runner.Runner
+	(*jobpb.Spec)(nil),                     // 169: waypoint.job.Spec
+	(*jobpb.Credential)(nil),               // 170: waypoint.job.Credential
+	(*jobpb.Stage)(nil),                    // 171: waypoint.job.Stage
+	(jobpb.State)(0),                       // 172: waypoint.job.State
+	(*durationpb.Duration)(nil),            // 173: google.protobuf.Duration
+	(*hostnamepb.Rules)(nil),               // 174: waypoint.hostname.Rules
+	(*portpb.ChangeRangesRequest)(nil),     // 175: waypoint.port.ChangeRangesRequest
+	(schedulepb.State)(0),                  // 176: waypoint.schedule.State
+	(*schedulepb.Output)(nil),              // 177: waypoint.schedule.Output
+	(*hostnamepb.Challenge)(nil),           // 178: waypoint.hostname.Challenge
+	(*notifypb.Event)(nil),                 // 179: waypoint.notify.Event
+	(*notifypb.Alert)(nil),                 // 180: waypoint.notify.Alert
+	(*lockpb.TxnRequest)(nil),              // 181: waypoint.lock.TxnRequest
+	(*lockpb.Lease)(nil),                   // 182: waypoint.lock.Lease
+	(*machinepb.SetSettingsRequest)(nil),   // 183: waypoint.machine.SetSettingsRequest
+	(*machinepb.LabelRequest)(nil),         // 184: waypoint.machine.LabelRequest
+	(*machinepb.Facts)(nil),                // 185: waypoint.machine.Facts
+	(machinepb.Drain_Reason)(0),            // 186: waypoint.machine.Drain.Reason
+	(machinepb.Drain_Phase)(0),             // 187: waypoint.machine.Drain.Phase
+	(*copiespb.ProvideRequest)(nil),        // 188: waypoint.copies.ProvideRequest
+	(*copiespb.ReportRequest)(nil),         // 189: waypoint.copies.ReportRequest
+	(*copiespb.SetConfirmersRequest)(nil),  // 190: waypoint.copies.SetConfirmersRequest
+	(*copiespb.TakeSnapshotRequest)(nil),   // 191: waypoint.copies.TakeSnapshotRequest
+	(*copiespb.PlacedRequest)(nil),         // 192: waypoint.copies.PlacedRequest
+	(*copiespb.MoveRequest)(nil),           // 193: waypoint.copies.MoveRequest
+	(*copiespb.RestoreRequest)(nil),        // 194: waypoint.copies.RestoreRequest
+	(*copiespb.RemoveRequest)(nil),         // 195: waypoint.copies.RemoveRequest
 }
 var file_api_commandpb_command_proto_depIdxs = []int32{
 	2,   // 0: waypoint.command.Entry.commands:type_name -> waypoint.command.Command
@@ -9933,17 +10131,17 @@ var file_api_commandpb_command_proto_depIdxs = []int32{
 	72,  // 53: waypoint.command.Command.prune:type_name -> waypoint.command.Prune
 	73,  // 54: waypoint.command.Command.hostname_add:type_name -> waypoint.command.HostnameAdd
 	74,  // 55: waypoint.command.Command.hostname_delete:type_name -> waypoint.command.HostnameDelete
-	85,  // 56: waypoint.command.Command.url_settings_set:type_name -> waypoint.command.URLSettingsSet
-	86,  // 57: waypoint.command.Command.certificate_put:type_name -> waypoint.command.CertificatePut
-	87,  // 58: waypoint.command.Command.certificate_delete:type_name -> waypoint.command.CertificateDelete
-	88,  // 59: waypoint.command.Command.challenge_set:type_name -> waypoint.command.ChallengeSet
+	88,  // 56: waypoint.command.Command.url_settings_set:type_name -> waypoint.command.URLSettingsSet
+	89,  // 57: waypoint.command.Command.certificate_put:type_name -> waypoint.command.CertificatePut
+	90,  // 58: waypoint.command.Command.certificate_delete:type_name -> waypoint.command.CertificateDelete
+	91,  // 59: waypoint.command.Command.challenge_set:type_name -> waypoint.command.ChallengeSet
 	11,  // 60: waypoint.command.Command.volume_configure:type_name -> waypoint.command.VolumeConfigure
 	13,  // 61: waypoint.command.Command.volume_report:type_name -> waypoint.command.VolumeReport
 	14,  // 62: waypoint.command.Command.volume_observe:type_name -> waypoint.command.VolumeObserve
-	95,  // 63: waypoint.command.Command.lock_txn:type_name -> waypoint.command.LockTxn
-	96,  // 64: waypoint.command.Command.lock_grant:type_name -> waypoint.command.LockGrant
-	97,  // 65: waypoint.command.Command.lock_revoke:type_name -> waypoint.command.LockRevoke
-	98,  // 66: waypoint.command.Command.lock_expire:type_name -> waypoint.command.LockExpire
+	98,  // 63: waypoint.command.Command.lock_txn:type_name -> waypoint.command.LockTxn
+	99,  // 64: waypoint.command.Command.lock_grant:type_name -> waypoint.command.LockGrant
+	100, // 65: waypoint.command.Command.lock_revoke:type_name -> waypoint.command.LockRevoke
+	101, // 66: waypoint.command.Command.lock_expire:type_name -> waypoint.command.LockExpire
 	5,   // 67: waypoint.command.Command.database_apply:type_name -> waypoint.command.DatabaseApply
 	6,   // 68: waypoint.command.Command.database_delete:type_name -> waypoint.command.DatabaseDelete
 	8,   // 69: waypoint.command.Command.database_request:type_name -> waypoint.command.DatabaseRequest
@@ -9955,181 +10153,185 @@ var file_api_commandpb_command_proto_depIdxs = []int32{
 	77,  // 75: waypoint.command.Command.path_delete:type_name -> waypoint.command.PathDelete
 	78,  // 76: waypoint.command.Command.rules_set:type_name -> waypoint.command.RulesSet
 	79,  // 77: waypoint.command.Command.maintenance_set:type_name -> waypoint.command.MaintenanceSet
-	80,  // 78: waypoint.command.Command.schedule_due:type_name -> waypoint.command.ScheduleDue
-	81,  // 79: waypoint.command.Command.schedule_start:type_name -> waypoint.command.ScheduleStart
-	82,  // 80: waypoint.command.Command.schedule_stop:type_name -> waypoint.command.ScheduleStop
-	83,  // 81: waypoint.command.Command.schedule_claim:type_name -> waypoint.command.ScheduleClaim
-	84,  // 82: waypoint.command.Command.schedule_report:type_name -> waypoint.command.ScheduleReport
-	89,  // 83: waypoint.command.Command.notify_add:type_name -> waypoint.command.NotifyAdd
-	90,  // 84: waypoint.command.Command.notify_remove:type_name -> waypoint.command.NotifyRemove
-	91,  // 85: waypoint.command.Command.notify_test:type_name -> waypoint.command.NotifyTest
-	92,  // 86: waypoint.command.Command.notify_alerts:type_name -> waypoint.command.NotifyAlerts
-	93,  // 87: waypoint.command.Command.notify_attempt:type_name -> waypoint.command.NotifyAttempt
-	94,  // 88: waypoint.command.Command.notify_report:type_name -> waypoint.command.NotifyReport
-	104, // 89: waypoint.command.Command.machine_settings_set:type_name -> waypoint.command.MachineSettingsSet
-	105, // 90: waypoint.command.Command.machine_register:type_name -> waypoint.command.MachineRegister
-	106, // 91: waypoint.command.Command.machine_remove:type_name -> waypoint.command.MachineRemove
-	108, // 92: waypoint.command.Command.machine_report:type_name -> waypoint.command.MachineReport
-	109, // 93: waypoint.command.Command.machine_drain:type_name -> waypoint.command.MachineDrain
-	110, // 94: waypoint.command.Command.machine_resume:type_name -> waypoint.command.MachineResume
-	111, // 95: waypoint.command.Command.machine_progress:type_name -> waypoint.command.MachineProgress
-	112, // 96: waypoint.command.Command.copies_provide:type_name -> waypoint.command.CopiesProvide
-	113, // 97: waypoint.command.Command.copies_report:type_name -> waypoint.command.CopiesReport
-	114, // 98: waypoint.command.Command.copies_confirmers:type_name -> waypoint.command.CopiesConfirmers
-	115, // 99: waypoint.command.Command.copies_snapshot:type_name -> waypoint.command.CopiesSnapshot
-	116, // 100: waypoint.command.Command.copies_placed:type_name -> waypoint.command.CopiesPlaced
-	117, // 101: waypoint.command.Command.copies_move:type_name -> waypoint.command.CopiesMove
-	118, // 102: waypoint.command.Command.copies_restore:type_name -> waypoint.command.CopiesRestore
-	119, // 103: waypoint.command.Command.copies_remove:type_name -> waypoint.command.CopiesRemove
-	120, // 104: waypoint.command.Command.copies_advance:type_name -> waypoint.command.CopiesAdvance
+	83,  // 78: waypoint.command.Command.schedule_due:type_name -> waypoint.command.ScheduleDue
+	84,  // 79: waypoint.command.Command.schedule_start:type_name -> waypoint.command.ScheduleStart
+	85,  // 80: waypoint.command.Command.schedule_stop:type_name -> waypoint.command.ScheduleStop
+	86,  // 81: waypoint.command.Command.schedule_claim:type_name -> waypoint.command.ScheduleClaim
+	87,  // 82: waypoint.command.Command.schedule_report:type_name -> waypoint.command.ScheduleReport
+	92,  // 83: waypoint.command.Command.notify_add:type_name -> waypoint.command.NotifyAdd
+	93,  // 84: waypoint.command.Command.notify_remove:type_name -> waypoint.command.NotifyRemove
+	94,  // 85: waypoint.command.Command.notify_test:type_name -> waypoint.command.NotifyTest
+	95,  // 86: waypoint.command.Command.notify_alerts:type_name -> waypoint.command.NotifyAlerts
+	96,  // 87: waypoint.command.Command.notify_attempt:type_name -> waypoint.command.NotifyAttempt
+	97,  // 88: waypoint.command.Command.notify_report:type_name -> waypoint.command.NotifyReport
+	107, // 89: waypoint.command.Command.machine_settings_set:type_name -> waypoint.command.MachineSettingsSet
+	108, // 90: waypoint.command.Command.machine_register:type_name -> waypoint.command.MachineRegister
+	109, // 91: waypoint.command.Command.machine_remove:type_name -> waypoint.command.MachineRemove
+	111, // 92: waypoint.command.Command.machine_report:type_name -> waypoint.command.MachineReport
+	112, // 93: waypoint.command.Command.machine_drain:type_name -> waypoint.command.MachineDrain
+	113, // 94: waypoint.command.Command.machine_resume:type_name -> waypoint.command.MachineResume
+	114, // 95: waypoint.command.Command.machine_progress:type_name -> waypoint.command.MachineProgress
+	115, // 96: waypoint.command.Command.copies_provide:type_name -> waypoint.command.CopiesProvide
+	116, // 97: waypoint.command.Command.copies_report:type_name -> waypoint.command.CopiesReport
+	117, // 98: waypoint.command.Command.copies_confirmers:type_name -> waypoint.command.CopiesConfirmers
+	118, // 99: waypoint.command.Command.copies_snapshot:type_name -> waypoint.command.CopiesSnapshot
+	119, // 100: waypoint.command.Command.copies_placed:type_name -> waypoint.command.CopiesPlaced
+	120, // 101: waypoint.command.Command.copies_move:type_name -> waypoint.command.CopiesMove
+	121, // 102: waypoint.command.Command.copies_restore:type_name -> waypoint.command.CopiesRestore
+	122, // 103: waypoint.command.Command.copies_remove:type_name -> waypoint.command.CopiesRemove
+	123, // 104: waypoint.command.Command.copies_advance:type_name -> waypoint.command.CopiesAdvance
 	42,  // 105: waypoint.command.Command.project_allow:type_name -> waypoint.command.ProjectAllow
-	107, // 106: waypoint.command.Command.machine_label:type_name -> waypoint.command.MachineLabel
-	123, // 107: waypoint.command.Result.error:type_name -> waypoint.err.Error
-	4,   // 108: waypoint.command.Result.rows:type_name -> waypoint.command.Rows
-	124, // 109: waypoint.command.Result.lock:type_name -> waypoint.lock.TxnResponse
-	125, // 110: waypoint.command.Rows.token:type_name -> waypoint.auth.Token
-	126, // 111: waypoint.command.Rows.project:type_name -> waypoint.project.Project
-	127, // 112: waypoint.command.Rows.variables:type_name -> waypoint.config.Variable
-	128, // 113: waypoint.command.Rows.policy:type_name -> waypoint.config.Policy
-	129, // 114: waypoint.command.Rows.build:type_name -> waypoint.deployment.Build
-	130, // 115: waypoint.command.Rows.artifact:type_name -> waypoint.deployment.Artifact
-	131, // 116: waypoint.command.Rows.deployment:type_name -> waypoint.deployment.Deployment
-	132, // 117: waypoint.command.Rows.release:type_name -> waypoint.deployment.Release
-	133, // 118: waypoint.command.Rows.job:type_name -> waypoint.job.Job
-	134, // 119: waypoint.command.Rows.hostname:type_name -> waypoint.hostname.Hostname
-	135, // 120: waypoint.command.Rows.url_settings:type_name -> waypoint.hostname.Settings
-	136, // 121: waypoint.command.Rows.database_backups:type_name -> waypoint.database.Backups
-	137, // 122: waypoint.command.Rows.schedule_run:type_name -> waypoint.schedule.Run
-	138, // 123: waypoint.command.Rows.notify_target:type_name -> waypoint.notify.Target
-	139, // 124: waypoint.command.Rows.predecessor:type_name -> waypoint.project.Predecessor
-	140, // 125: waypoint.command.Rows.machine:type_name -> waypoint.machine.Machine
-	141, // 126: waypoint.command.Rows.machine_settings:type_name -> waypoint.machine.Settings
-	142, // 127: waypoint.command.Rows.copies:type_name -> waypoint.copies.Volume
-	143, // 128: waypoint.command.DatabaseApply.fence:type_name -> waypoint.deployment.Fence
-	144, // 129: waypoint.command.DatabaseApply.database:type_name -> waypoint.database.Database
-	125, // 130: waypoint.command.DatabaseApply.entrypoint_token:type_name -> waypoint.auth.Token
-	125, // 131: waypoint.command.DatabaseApply.lock_token:type_name -> waypoint.auth.Token
-	143, // 132: waypoint.command.DatabaseDelete.fence:type_name -> waypoint.deployment.Fence
-	143, // 133: waypoint.command.DatabaseReplace.fence:type_name -> waypoint.deployment.Fence
-	145, // 134: waypoint.command.VolumeConfigure.app:type_name -> waypoint.app.Ref
-	143, // 135: waypoint.command.VolumeConfigure.fence:type_name -> waypoint.deployment.Fence
-	12,  // 136: waypoint.command.VolumeConfigure.schedules:type_name -> waypoint.command.VolumeSchedule
-	146, // 137: waypoint.command.VolumeSchedule.schedule:type_name -> waypoint.volume.Schedule
-	147, // 138: waypoint.command.VolumeReport.report:type_name -> waypoint.volume.ReportRequest
-	148, // 139: waypoint.command.VolumeObserve.observation:type_name -> waypoint.volume.ObserveRequest
-	149, // 140: waypoint.command.Bootstrap.node:type_name -> waypoint.cluster.Node
-	20,  // 141: waypoint.command.Bootstrap.secrets:type_name -> waypoint.command.Secret
-	125, // 142: waypoint.command.Bootstrap.token:type_name -> waypoint.auth.Token
-	17,  // 143: waypoint.command.Bootstrap.authority:type_name -> waypoint.command.CA
-	17,  // 144: waypoint.command.Authority.current:type_name -> waypoint.command.CA
-	17,  // 145: waypoint.command.Authority.next:type_name -> waypoint.command.CA
-	17,  // 146: waypoint.command.Authority.older:type_name -> waypoint.command.CA
-	150, // 147: waypoint.command.CA.since:type_name -> google.protobuf.Timestamp
-	0,   // 148: waypoint.command.AuthorityStep.step:type_name -> waypoint.command.AuthorityStep.Step
-	17,  // 149: waypoint.command.AuthorityStep.next:type_name -> waypoint.command.CA
-	23,  // 150: waypoint.command.Reseal.values:type_name -> waypoint.command.Resealed
-	149, // 151: waypoint.command.Recover.node:type_name -> waypoint.cluster.Node
-	126, // 152: waypoint.command.Restore.projects:type_name -> waypoint.project.Project
-	135, // 153: waypoint.command.Restore.url_settings:type_name -> waypoint.hostname.Settings
-	134, // 154: waypoint.command.Restore.hostnames:type_name -> waypoint.hostname.Hostname
-	151, // 155: waypoint.command.Restore.variables:type_name -> waypoint.config.Change
-	152, // 156: waypoint.command.Restore.certificates:type_name -> waypoint.hostname.Certificate
-	101, // 157: waypoint.command.Restore.counters:type_name -> waypoint.command.Counters
-	129, // 158: waypoint.command.Restore.builds:type_name -> waypoint.deployment.Build
-	130, // 159: waypoint.command.Restore.artifacts:type_name -> waypoint.deployment.Artifact
-	153, // 160: waypoint.command.Restore.generated_secrets:type_name -> waypoint.project.GeneratedSecret
-	149, // 161: waypoint.command.NodeUpsert.node:type_name -> waypoint.cluster.Node
-	125, // 162: waypoint.command.TokenCreate.token:type_name -> waypoint.auth.Token
-	125, // 163: waypoint.command.SSOLogin.token:type_name -> waypoint.auth.Token
-	121, // 164: waypoint.command.SSOLogin.generations:type_name -> waypoint.command.SSOLogin.GenerationsEntry
-	149, // 165: waypoint.command.JoinTokenUse.node:type_name -> waypoint.cluster.Node
-	154, // 166: waypoint.command.ProjectApply.variables:type_name -> waypoint.project.Variable
-	155, // 167: waypoint.command.ProjectApply.source:type_name -> waypoint.git.Source
-	156, // 168: waypoint.command.SecretsUpdate.updates:type_name -> waypoint.project.SecretUpdate
-	157, // 169: waypoint.command.SecretsChange.request:type_name -> waypoint.project.ChangeSecretsRequest
-	158, // 170: waypoint.command.ProjectAllow.request:type_name -> waypoint.project.AllowRequest
-	159, // 171: waypoint.command.SourceReport.report:type_name -> waypoint.git.Report
-	151, // 172: waypoint.command.ConfigSet.changes:type_name -> waypoint.config.Change
-	128, // 173: waypoint.command.ConfigPolicySet.policy:type_name -> waypoint.config.Policy
-	129, // 174: waypoint.command.BuildCreate.build:type_name -> waypoint.deployment.Build
-	143, // 175: waypoint.command.BuildFinish.fence:type_name -> waypoint.deployment.Fence
-	130, // 176: waypoint.command.BuildFinish.artifact:type_name -> waypoint.deployment.Artifact
-	131, // 177: waypoint.command.DeploymentCreate.deployment:type_name -> waypoint.deployment.Deployment
-	125, // 178: waypoint.command.DeploymentCreate.token:type_name -> waypoint.auth.Token
-	143, // 179: waypoint.command.DeploymentFinish.fence:type_name -> waypoint.deployment.Fence
-	143, // 180: waypoint.command.DeploymentDestroy.fence:type_name -> waypoint.deployment.Fence
-	143, // 181: waypoint.command.DeploymentScale.fence:type_name -> waypoint.deployment.Fence
-	132, // 182: waypoint.command.ReleaseCreate.release:type_name -> waypoint.deployment.Release
-	143, // 183: waypoint.command.ReleaseFinish.fence:type_name -> waypoint.deployment.Fence
-	160, // 184: waypoint.command.InstanceAttach.instance:type_name -> waypoint.deployment.Instance
-	161, // 185: waypoint.command.InstanceUpdate.state:type_name -> waypoint.deployment.InstanceState
-	162, // 186: waypoint.command.InstanceUpdate.phase:type_name -> waypoint.deployment.Phase
-	122, // 187: waypoint.command.RestartGrant.instances:type_name -> waypoint.command.RestartGrant.Instance
-	163, // 188: waypoint.command.ExecStart.session:type_name -> waypoint.exec.Session
-	150, // 189: waypoint.command.ExecEnd.ended_at:type_name -> google.protobuf.Timestamp
-	164, // 190: waypoint.command.ExecEnd.exit:type_name -> waypoint.exec.Exit
-	165, // 191: waypoint.command.RunnerAttach.runner:type_name -> waypoint.runner.Runner
-	143, // 192: waypoint.command.SwarmSet.fence:type_name -> waypoint.deployment.Fence
-	166, // 193: waypoint.command.JobSubmit.spec:type_name -> waypoint.job.Spec
-	167, // 194: waypoint.command.JobAssign.credential:type_name -> waypoint.job.Credential
-	143, // 195: waypoint.command.JobStage.fence:type_name -> waypoint.deployment.Fence
-	168, // 196: waypoint.command.JobStage.stage:type_name -> waypoint.job.Stage
-	143, // 197: waypoint.command.JobFinish.fence:type_name -> waypoint.deployment.Fence
-	169, // 198: waypoint.command.JobFinish.state:type_name -> waypoint.job.State
-	143, // 199: waypoint.command.JobExpire.fence:type_name -> waypoint.deployment.Fence
-	170, // 200: waypoint.command.Prune.instance_age:type_name -> google.protobuf.Duration
-	145, // 201: waypoint.command.Prune.apps:type_name -> waypoint.app.Ref
-	134, // 202: waypoint.command.HostnameAdd.hostname:type_name -> waypoint.hostname.Hostname
-	134, // 203: waypoint.command.HostnameRedirect.hostname:type_name -> waypoint.hostname.Hostname
-	145, // 204: waypoint.command.PathAdd.app:type_name -> waypoint.app.Ref
-	145, // 205: waypoint.command.RulesSet.app:type_name -> waypoint.app.Ref
-	143, // 206: waypoint.command.RulesSet.fence:type_name -> waypoint.deployment.Fence
-	171, // 207: waypoint.command.RulesSet.rules:type_name -> waypoint.hostname.Rules
-	145, // 208: waypoint.command.MaintenanceSet.app:type_name -> waypoint.app.Ref
-	170, // 209: waypoint.command.MaintenanceSet.retry_after:type_name -> google.protobuf.Duration
-	145, // 210: waypoint.command.ScheduleDue.app:type_name -> waypoint.app.Ref
-	150, // 211: waypoint.command.ScheduleDue.due_at:type_name -> google.protobuf.Timestamp
-	150, // 212: waypoint.command.ScheduleDue.until:type_name -> google.protobuf.Timestamp
-	145, // 213: waypoint.command.ScheduleStart.app:type_name -> waypoint.app.Ref
-	145, // 214: waypoint.command.ScheduleStop.app:type_name -> waypoint.app.Ref
-	172, // 215: waypoint.command.ScheduleReport.state:type_name -> waypoint.schedule.State
-	173, // 216: waypoint.command.ScheduleReport.output:type_name -> waypoint.schedule.Output
-	135, // 217: waypoint.command.URLSettingsSet.settings:type_name -> waypoint.hostname.Settings
-	152, // 218: waypoint.command.CertificatePut.certificate:type_name -> waypoint.hostname.Certificate
-	174, // 219: waypoint.command.ChallengeSet.challenge:type_name -> waypoint.hostname.Challenge
-	138, // 220: waypoint.command.NotifyAdd.target:type_name -> waypoint.notify.Target
-	175, // 221: waypoint.command.NotifyTest.event:type_name -> waypoint.notify.Event
-	176, // 222: waypoint.command.NotifyAlerts.alerts:type_name -> waypoint.notify.Alert
-	150, // 223: waypoint.command.NotifyAttempt.retry_at:type_name -> google.protobuf.Timestamp
-	150, // 224: waypoint.command.NotifyAttempt.paced_until:type_name -> google.protobuf.Timestamp
-	150, // 225: waypoint.command.NotifyReport.retry_at:type_name -> google.protobuf.Timestamp
-	177, // 226: waypoint.command.LockTxn.txn:type_name -> waypoint.lock.TxnRequest
-	178, // 227: waypoint.command.LockExpire.leases:type_name -> waypoint.lock.Lease
-	3,   // 228: waypoint.command.Request.result:type_name -> waypoint.command.Result
-	150, // 229: waypoint.command.Request.at:type_name -> google.protobuf.Timestamp
-	145, // 230: waypoint.command.Counters.app:type_name -> waypoint.app.Ref
-	150, // 231: waypoint.command.Counters.active_at:type_name -> google.protobuf.Timestamp
-	103, // 232: waypoint.command.SnapshotEnd.tables:type_name -> waypoint.command.TableRows
-	179, // 233: waypoint.command.MachineSettingsSet.change:type_name -> waypoint.machine.SetSettingsRequest
-	140, // 234: waypoint.command.MachineRegister.machine:type_name -> waypoint.machine.Machine
-	125, // 235: waypoint.command.MachineRegister.token:type_name -> waypoint.auth.Token
-	180, // 236: waypoint.command.MachineLabel.request:type_name -> waypoint.machine.LabelRequest
-	181, // 237: waypoint.command.MachineReport.facts:type_name -> waypoint.machine.Facts
-	182, // 238: waypoint.command.MachineDrain.reason:type_name -> waypoint.machine.Drain.Reason
-	183, // 239: waypoint.command.MachineProgress.phase:type_name -> waypoint.machine.Drain.Phase
-	184, // 240: waypoint.command.CopiesProvide.request:type_name -> waypoint.copies.ProvideRequest
-	185, // 241: waypoint.command.CopiesReport.request:type_name -> waypoint.copies.ReportRequest
-	186, // 242: waypoint.command.CopiesConfirmers.request:type_name -> waypoint.copies.SetConfirmersRequest
-	187, // 243: waypoint.command.CopiesSnapshot.request:type_name -> waypoint.copies.TakeSnapshotRequest
-	188, // 244: waypoint.command.CopiesPlaced.request:type_name -> waypoint.copies.PlacedRequest
-	189, // 245: waypoint.command.CopiesMove.request:type_name -> waypoint.copies.MoveRequest
-	190, // 246: waypoint.command.CopiesRestore.request:type_name -> waypoint.copies.RestoreRequest
-	191, // 247: waypoint.command.CopiesRemove.request:type_name -> waypoint.copies.RemoveRequest
-	248, // [248:248] is the sub-list for method output_type
-	248, // [248:248] is the sub-list for method input_type
-	248, // [248:248] is the sub-list for extension type_name
-	248, // [248:248] is the sub-list for extension extendee
-	0,   // [0:248] is the sub-list for field type_name
+	110, // 106: waypoint.command.Command.machine_label:type_name -> waypoint.command.MachineLabel
+	80,  // 107: waypoint.command.Command.port_ranges_change:type_name -> waypoint.command.PortRangesChange
+	81,  // 108: waypoint.command.Command.ports_report:type_name -> waypoint.command.PortsReport
+	126, // 109: waypoint.command.Result.error:type_name -> waypoint.err.Error
+	4,   // 110: waypoint.command.Result.rows:type_name -> waypoint.command.Rows
+	127, // 111: waypoint.command.Result.lock:type_name -> waypoint.lock.TxnResponse
+	128, // 112: waypoint.command.Rows.token:type_name -> waypoint.auth.Token
+	129, // 113: waypoint.command.Rows.project:type_name -> waypoint.project.Project
+	130, // 114: waypoint.command.Rows.variables:type_name -> waypoint.config.Variable
+	131, // 115: waypoint.command.Rows.policy:type_name -> waypoint.config.Policy
+	132, // 116: waypoint.command.Rows.build:type_name -> waypoint.deployment.Build
+	133, // 117: waypoint.command.Rows.artifact:type_name -> waypoint.deployment.Artifact
+	134, // 118: waypoint.command.Rows.deployment:type_name -> waypoint.deployment.Deployment
+	135, // 119: waypoint.command.Rows.release:type_name -> waypoint.deployment.Release
+	136, // 120: waypoint.command.Rows.job:type_name -> waypoint.job.Job
+	137, // 121: waypoint.command.Rows.hostname:type_name -> waypoint.hostname.Hostname
+	138, // 122: waypoint.command.Rows.url_settings:type_name -> waypoint.hostname.Settings
+	139, // 123: waypoint.command.Rows.database_backups:type_name -> waypoint.database.Backups
+	140, // 124: waypoint.command.Rows.schedule_run:type_name -> waypoint.schedule.Run
+	141, // 125: waypoint.command.Rows.notify_target:type_name -> waypoint.notify.Target
+	142, // 126: waypoint.command.Rows.predecessor:type_name -> waypoint.project.Predecessor
+	143, // 127: waypoint.command.Rows.machine:type_name -> waypoint.machine.Machine
+	144, // 128: waypoint.command.Rows.machine_settings:type_name -> waypoint.machine.Settings
+	145, // 129: waypoint.command.Rows.copies:type_name -> waypoint.copies.Volume
+	146, // 130: waypoint.command.DatabaseApply.fence:type_name -> waypoint.deployment.Fence
+	147, // 131: waypoint.command.DatabaseApply.database:type_name -> waypoint.database.Database
+	128, // 132: waypoint.command.DatabaseApply.entrypoint_token:type_name -> waypoint.auth.Token
+	128, // 133: waypoint.command.DatabaseApply.lock_token:type_name -> waypoint.auth.Token
+	146, // 134: waypoint.command.DatabaseDelete.fence:type_name -> waypoint.deployment.Fence
+	146, // 135: waypoint.command.DatabaseReplace.fence:type_name -> waypoint.deployment.Fence
+	148, // 136: waypoint.command.VolumeConfigure.app:type_name -> waypoint.app.Ref
+	146, // 137: waypoint.command.VolumeConfigure.fence:type_name -> waypoint.deployment.Fence
+	12,  // 138: waypoint.command.VolumeConfigure.schedules:type_name -> waypoint.command.VolumeSchedule
+	149, // 139: waypoint.command.VolumeSchedule.schedule:type_name -> waypoint.volume.Schedule
+	150, // 140: waypoint.command.VolumeReport.report:type_name -> waypoint.volume.ReportRequest
+	151, // 141: waypoint.command.VolumeObserve.observation:type_name -> waypoint.volume.ObserveRequest
+	152, // 142: waypoint.command.Bootstrap.node:type_name -> waypoint.cluster.Node
+	20,  // 143: waypoint.command.Bootstrap.secrets:type_name -> waypoint.command.Secret
+	128, // 144: waypoint.command.Bootstrap.token:type_name -> waypoint.auth.Token
+	17,  // 145: waypoint.command.Bootstrap.authority:type_name -> waypoint.command.CA
+	17,  // 146: waypoint.command.Authority.current:type_name -> waypoint.command.CA
+	17,  // 147: waypoint.command.Authority.next:type_name -> waypoint.command.CA
+	17,  // 148: waypoint.command.Authority.older:type_name -> waypoint.command.CA
+	153, // 149: waypoint.command.CA.since:type_name -> google.protobuf.Timestamp
+	0,   // 150: waypoint.command.AuthorityStep.step:type_name -> waypoint.command.AuthorityStep.Step
+	17,  // 151: waypoint.command.AuthorityStep.next:type_name -> waypoint.command.CA
+	23,  // 152: waypoint.command.Reseal.values:type_name -> waypoint.command.Resealed
+	152, // 153: waypoint.command.Recover.node:type_name -> waypoint.cluster.Node
+	129, // 154: waypoint.command.Restore.projects:type_name -> waypoint.project.Project
+	138, // 155: waypoint.command.Restore.url_settings:type_name -> waypoint.hostname.Settings
+	137, // 156: waypoint.command.Restore.hostnames:type_name -> waypoint.hostname.Hostname
+	154, // 157: waypoint.command.Restore.variables:type_name -> waypoint.config.Change
+	155, // 158: waypoint.command.Restore.certificates:type_name -> waypoint.hostname.Certificate
+	104, // 159: waypoint.command.Restore.counters:type_name -> waypoint.command.Counters
+	132, // 160: waypoint.command.Restore.builds:type_name -> waypoint.deployment.Build
+	133, // 161: waypoint.command.Restore.artifacts:type_name -> waypoint.deployment.Artifact
+	156, // 162: waypoint.command.Restore.generated_secrets:type_name -> waypoint.project.GeneratedSecret
+	152, // 163: waypoint.command.NodeUpsert.node:type_name -> waypoint.cluster.Node
+	128, // 164: waypoint.command.TokenCreate.token:type_name -> waypoint.auth.Token
+	128, // 165: waypoint.command.SSOLogin.token:type_name -> waypoint.auth.Token
+	124, // 166: waypoint.command.SSOLogin.generations:type_name -> waypoint.command.SSOLogin.GenerationsEntry
+	152, // 167: waypoint.command.JoinTokenUse.node:type_name -> waypoint.cluster.Node
+	157, // 168: waypoint.command.ProjectApply.variables:type_name -> waypoint.project.Variable
+	158, // 169: waypoint.command.ProjectApply.source:type_name -> waypoint.git.Source
+	159, // 170: waypoint.command.SecretsUpdate.updates:type_name -> waypoint.project.SecretUpdate
+	160, // 171: waypoint.command.SecretsChange.request:type_name -> waypoint.project.ChangeSecretsRequest
+	161, // 172: waypoint.command.ProjectAllow.request:type_name -> waypoint.project.AllowRequest
+	162, // 173: waypoint.command.SourceReport.report:type_name -> waypoint.git.Report
+	154, // 174: waypoint.command.ConfigSet.changes:type_name -> waypoint.config.Change
+	131, // 175: waypoint.command.ConfigPolicySet.policy:type_name -> waypoint.config.Policy
+	132, // 176: waypoint.command.BuildCreate.build:type_name -> waypoint.deployment.Build
+	146, // 177: waypoint.command.BuildFinish.fence:type_name -> waypoint.deployment.Fence
+	133, // 178: waypoint.command.BuildFinish.artifact:type_name -> waypoint.deployment.Artifact
+	134, // 179: waypoint.command.DeploymentCreate.deployment:type_name -> waypoint.deployment.Deployment
+	128, // 180: waypoint.command.DeploymentCreate.token:type_name -> waypoint.auth.Token
+	146, // 181: waypoint.command.DeploymentFinish.fence:type_name -> waypoint.deployment.Fence
+	146, // 182: waypoint.command.DeploymentDestroy.fence:type_name -> waypoint.deployment.Fence
+	146, // 183: waypoint.command.DeploymentScale.fence:type_name -> waypoint.deployment.Fence
+	135, // 184: waypoint.command.ReleaseCreate.release:type_name -> waypoint.deployment.Release
+	146, // 185: waypoint.command.ReleaseFinish.fence:type_name -> waypoint.deployment.Fence
+	163, // 186: waypoint.command.InstanceAttach.instance:type_name -> waypoint.deployment.Instance
+	164, // 187: waypoint.command.InstanceUpdate.state:type_name -> waypoint.deployment.InstanceState
+	165, // 188: waypoint.command.InstanceUpdate.phase:type_name -> waypoint.deployment.Phase
+	125, // 189: waypoint.command.RestartGrant.instances:type_name -> waypoint.command.RestartGrant.Instance
+	166, // 190: waypoint.command.ExecStart.session:type_name -> waypoint.exec.Session
+	153, // 191: waypoint.command.ExecEnd.ended_at:type_name -> google.protobuf.Timestamp
+	167, // 192: waypoint.command.ExecEnd.exit:type_name -> waypoint.exec.Exit
+	168, // 193: waypoint.command.RunnerAttach.runner:type_name -> waypoint.runner.Runner
+	146, // 194: waypoint.command.SwarmSet.fence:type_name -> waypoint.deployment.Fence
+	169, // 195: waypoint.command.JobSubmit.spec:type_name -> waypoint.job.Spec
+	170, // 196: waypoint.command.JobAssign.credential:type_name -> waypoint.job.Credential
+	146, // 197: waypoint.command.JobStage.fence:type_name -> waypoint.deployment.Fence
+	171, // 198: waypoint.command.JobStage.stage:type_name -> waypoint.job.Stage
+	146, // 199: waypoint.command.JobFinish.fence:type_name -> waypoint.deployment.Fence
+	172, // 200: waypoint.command.JobFinish.state:type_name -> waypoint.job.State
+	146, // 201: waypoint.command.JobExpire.fence:type_name -> waypoint.deployment.Fence
+	173, // 202: waypoint.command.Prune.instance_age:type_name -> google.protobuf.Duration
+	148, // 203: waypoint.command.Prune.apps:type_name -> waypoint.app.Ref
+	137, // 204: waypoint.command.HostnameAdd.hostname:type_name -> waypoint.hostname.Hostname
+	137, // 205: waypoint.command.HostnameRedirect.hostname:type_name -> waypoint.hostname.Hostname
+	148, // 206: waypoint.command.PathAdd.app:type_name -> waypoint.app.Ref
+	148, // 207: waypoint.command.RulesSet.app:type_name -> waypoint.app.Ref
+	146, // 208: waypoint.command.RulesSet.fence:type_name -> waypoint.deployment.Fence
+	174, // 209: waypoint.command.RulesSet.rules:type_name -> waypoint.hostname.Rules
+	148, // 210: waypoint.command.MaintenanceSet.app:type_name -> waypoint.app.Ref
+	173, // 211: waypoint.command.MaintenanceSet.retry_after:type_name -> google.protobuf.Duration
+	175, // 212: waypoint.command.PortRangesChange.change:type_name -> waypoint.port.ChangeRangesRequest
+	82,  // 213: waypoint.command.PortsReport.ports:type_name -> waypoint.command.PortResult
+	148, // 214: waypoint.command.ScheduleDue.app:type_name -> waypoint.app.Ref
+	153, // 215: waypoint.command.ScheduleDue.due_at:type_name -> google.protobuf.Timestamp
+	153, // 216: waypoint.command.ScheduleDue.until:type_name -> google.protobuf.Timestamp
+	148, // 217: waypoint.command.ScheduleStart.app:type_name -> waypoint.app.Ref
+	148, // 218: waypoint.command.ScheduleStop.app:type_name -> waypoint.app.Ref
+	176, // 219: waypoint.command.ScheduleReport.state:type_name -> waypoint.schedule.State
+	177, // 220: waypoint.command.ScheduleReport.output:type_name -> waypoint.schedule.Output
+	138, // 221: waypoint.command.URLSettingsSet.settings:type_name -> waypoint.hostname.Settings
+	155, // 222: waypoint.command.CertificatePut.certificate:type_name -> waypoint.hostname.Certificate
+	178, // 223: waypoint.command.ChallengeSet.challenge:type_name -> waypoint.hostname.Challenge
+	141, // 224: waypoint.command.NotifyAdd.target:type_name -> waypoint.notify.Target
+	179, // 225: waypoint.command.NotifyTest.event:type_name -> waypoint.notify.Event
+	180, // 226: waypoint.command.NotifyAlerts.alerts:type_name -> waypoint.notify.Alert
+	153, // 227: waypoint.command.NotifyAttempt.retry_at:type_name -> google.protobuf.Timestamp
+	153, // 228: waypoint.command.NotifyAttempt.paced_until:type_name -> google.protobuf.Timestamp
+	153, // 229: waypoint.command.NotifyReport.retry_at:type_name -> google.protobuf.Timestamp
+	181, // 230: waypoint.command.LockTxn.txn:type_name -> waypoint.lock.TxnRequest
+	182, // 231: waypoint.command.LockExpire.leases:type_name -> waypoint.lock.Lease
+	3,   // 232: waypoint.command.Request.result:type_name -> waypoint.command.Result
+	153, // 233: waypoint.command.Request.at:type_name -> google.protobuf.Timestamp
+	148, // 234: waypoint.command.Counters.app:type_name -> waypoint.app.Ref
+	153, // 235: waypoint.command.Counters.active_at:type_name -> google.protobuf.Timestamp
+	106, // 236: waypoint.command.SnapshotEnd.tables:type_name -> waypoint.command.TableRows
+	183, // 237: waypoint.command.MachineSettingsSet.change:type_name -> waypoint.machine.SetSettingsRequest
+	143, // 238: waypoint.command.MachineRegister.machine:type_name -> waypoint.machine.Machine
+	128, // 239: waypoint.command.MachineRegister.token:type_name -> waypoint.auth.Token
+	184, // 240: waypoint.command.MachineLabel.request:type_name -> waypoint.machine.LabelRequest
+	185, // 241: waypoint.command.MachineReport.facts:type_name -> waypoint.machine.Facts
+	186, // 242: waypoint.command.MachineDrain.reason:type_name -> waypoint.machine.Drain.Reason
+	187, // 243: waypoint.command.MachineProgress.phase:type_name -> waypoint.machine.Drain.Phase
+	188, // 244: waypoint.command.CopiesProvide.request:type_name -> waypoint.copies.ProvideRequest
+	189, // 245: waypoint.command.CopiesReport.request:type_name -> waypoint.copies.ReportRequest
+	190, // 246: waypoint.command.CopiesConfirmers.request:type_name -> waypoint.copies.SetConfirmersRequest
+	191, // 247: waypoint.command.CopiesSnapshot.request:type_name -> waypoint.copies.TakeSnapshotRequest
+	192, // 248: waypoint.command.CopiesPlaced.request:type_name -> waypoint.copies.PlacedRequest
+	193, // 249: waypoint.command.CopiesMove.request:type_name -> waypoint.copies.MoveRequest
+	194, // 250: waypoint.command.CopiesRestore.request:type_name -> waypoint.copies.RestoreRequest
+	195, // 251: waypoint.command.CopiesRemove.request:type_name -> waypoint.copies.RemoveRequest
+	252, // [252:252] is the sub-list for method output_type
+	252, // [252:252] is the sub-list for method input_type
+	252, // [252:252] is the sub-list for extension type_name
+	252, // [252:252] is the sub-list for extension extendee
+	0,   // [0:252] is the sub-list for field type_name
 }
 
 func init() { file_api_commandpb_command_proto_init() }
@@ -10244,15 +10446,17 @@ func file_api_commandpb_command_proto_init() {
 		(*Command_CopiesAdvance)(nil),
 		(*Command_ProjectAllow)(nil),
 		(*Command_MachineLabel)(nil),
+		(*Command_PortRangesChange)(nil),
+		(*Command_PortsReport)(nil),
 	}
-	file_api_commandpb_command_proto_msgTypes[83].OneofWrappers = []any{}
+	file_api_commandpb_command_proto_msgTypes[86].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_commandpb_command_proto_rawDesc), len(file_api_commandpb_command_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   122,
+			NumMessages:   125,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -85,6 +85,70 @@ func (Status) EnumDescriptor() ([]byte, []int) {
 	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{0}
 }
 
+type PortState int32
+
+const (
+	PortState_PORT_STATE_UNSPECIFIED PortState = 0
+	PortState_PORT_STATE_PUBLISHED   PortState = 1
+	PortState_PORT_STATE_PENDING     PortState = 2 // the app owns it or may have it, and no released version takes it yet
+	PortState_PORT_STATE_CLOSED      PortState = 3 // no admin has opened it
+	PortState_PORT_STATE_RESERVED    PortState = 4 // it belongs to Waypoint, the swarm or sshd
+	PortState_PORT_STATE_TAKEN       PortState = 5 // another app owns it
+	PortState_PORT_STATE_FAILED      PortState = 6 // some servers cannot listen on it
+	PortState_PORT_STATE_STARTING    PortState = 7 // some servers have not listened on it yet
+)
+
+// Enum value maps for PortState.
+var (
+	PortState_name = map[int32]string{
+		0: "PORT_STATE_UNSPECIFIED",
+		1: "PORT_STATE_PUBLISHED",
+		2: "PORT_STATE_PENDING",
+		3: "PORT_STATE_CLOSED",
+		4: "PORT_STATE_RESERVED",
+		5: "PORT_STATE_TAKEN",
+		6: "PORT_STATE_FAILED",
+		7: "PORT_STATE_STARTING",
+	}
+	PortState_value = map[string]int32{
+		"PORT_STATE_UNSPECIFIED": 0,
+		"PORT_STATE_PUBLISHED":   1,
+		"PORT_STATE_PENDING":     2,
+		"PORT_STATE_CLOSED":      3,
+		"PORT_STATE_RESERVED":    4,
+		"PORT_STATE_TAKEN":       5,
+		"PORT_STATE_FAILED":      6,
+		"PORT_STATE_STARTING":    7,
+	}
+)
+
+func (x PortState) Enum() *PortState {
+	p := new(PortState)
+	*p = x
+	return p
+}
+
+func (x PortState) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (PortState) Descriptor() protoreflect.EnumDescriptor {
+	return file_api_deploymentpb_deployment_proto_enumTypes[1].Descriptor()
+}
+
+func (PortState) Type() protoreflect.EnumType {
+	return &file_api_deploymentpb_deployment_proto_enumTypes[1]
+}
+
+func (x PortState) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use PortState.Descriptor instead.
+func (PortState) EnumDescriptor() ([]byte, []int) {
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{1}
+}
+
 // Overlap says what happens to a run while an earlier one of its schedule has not ended.
 type Overlap int32
 
@@ -122,11 +186,11 @@ func (x Overlap) String() string {
 }
 
 func (Overlap) Descriptor() protoreflect.EnumDescriptor {
-	return file_api_deploymentpb_deployment_proto_enumTypes[1].Descriptor()
+	return file_api_deploymentpb_deployment_proto_enumTypes[2].Descriptor()
 }
 
 func (Overlap) Type() protoreflect.EnumType {
-	return &file_api_deploymentpb_deployment_proto_enumTypes[1]
+	return &file_api_deploymentpb_deployment_proto_enumTypes[2]
 }
 
 func (x Overlap) Number() protoreflect.EnumNumber {
@@ -135,7 +199,7 @@ func (x Overlap) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Overlap.Descriptor instead.
 func (Overlap) EnumDescriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{1}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{2}
 }
 
 type InstanceState int32
@@ -177,11 +241,11 @@ func (x InstanceState) String() string {
 }
 
 func (InstanceState) Descriptor() protoreflect.EnumDescriptor {
-	return file_api_deploymentpb_deployment_proto_enumTypes[2].Descriptor()
+	return file_api_deploymentpb_deployment_proto_enumTypes[3].Descriptor()
 }
 
 func (InstanceState) Type() protoreflect.EnumType {
-	return &file_api_deploymentpb_deployment_proto_enumTypes[2]
+	return &file_api_deploymentpb_deployment_proto_enumTypes[3]
 }
 
 func (x InstanceState) Number() protoreflect.EnumNumber {
@@ -190,7 +254,7 @@ func (x InstanceState) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use InstanceState.Descriptor instead.
 func (InstanceState) EnumDescriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{2}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{3}
 }
 
 // Phase is where an instance is in its life. Only that of an attached instance is
@@ -234,11 +298,11 @@ func (x Phase) String() string {
 }
 
 func (Phase) Descriptor() protoreflect.EnumDescriptor {
-	return file_api_deploymentpb_deployment_proto_enumTypes[3].Descriptor()
+	return file_api_deploymentpb_deployment_proto_enumTypes[4].Descriptor()
 }
 
 func (Phase) Type() protoreflect.EnumType {
-	return &file_api_deploymentpb_deployment_proto_enumTypes[3]
+	return &file_api_deploymentpb_deployment_proto_enumTypes[4]
 }
 
 func (x Phase) Number() protoreflect.EnumNumber {
@@ -247,7 +311,7 @@ func (x Phase) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Phase.Descriptor instead.
 func (Phase) EnumDescriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{3}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{4}
 }
 
 // Fence names the job's attempt that makes a record. A record of an attempt
@@ -910,6 +974,7 @@ type Deployment struct {
 	Storage       *Storage               `protobuf:"bytes,20,opt,name=storage,proto3" json:"storage,omitempty"`     // unset: its runner, of release 0.1, did not say
 	Database      bool                   `protobuf:"varint,25,opt,name=database,proto3" json:"database,omitempty"`  // its instances are the members of the database with its ID
 	Schedules     []*ScheduleSpec        `protobuf:"bytes,30,rep,name=schedules,proto3" json:"schedules,omitempty"` // they run while it serves
+	Ports         []*PortSpec            `protobuf:"bytes,55,rep,name=ports,proto3" json:"ports,omitempty"`         // they lead to it while it serves; since node version 5
 	Actor         *actorpb.Actor         `protobuf:"bytes,40,opt,name=actor,proto3" json:"actor,omitempty"`
 	DestroyedBy   *actorpb.Actor         `protobuf:"bytes,41,opt,name=destroyed_by,json=destroyedBy,proto3" json:"destroyed_by,omitempty"`
 	Demands       *Demands               `protobuf:"bytes,280,opt,name=demands,proto3" json:"demands,omitempty"` // unset: it has none, or is older than node version 5
@@ -1101,6 +1166,13 @@ func (x *Deployment) GetSchedules() []*ScheduleSpec {
 	return nil
 }
 
+func (x *Deployment) GetPorts() []*PortSpec {
+	if x != nil {
+		return x.Ports
+	}
+	return nil
+}
+
 func (x *Deployment) GetActor() *actorpb.Actor {
 	if x != nil {
 		return x.Actor
@@ -1122,6 +1194,176 @@ func (x *Deployment) GetDemands() *Demands {
 	return nil
 }
 
+// PortSpec is a "port" block of the project file.
+type PortSpec struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Protocol      string                 `protobuf:"bytes,2,opt,name=protocol,proto3" json:"protocol,omitempty"`                                 // "tcp" or "udp"
+	Target        uint32                 `protobuf:"varint,3,opt,name=target,proto3" json:"target,omitempty"`                                    // in the instance
+	Published     uint32                 `protobuf:"varint,4,opt,name=published,proto3" json:"published,omitempty"`                              // TCP: on every server; UDP: on the machines of the instances
+	ProxyProtocol bool                   `protobuf:"varint,5,opt,name=proxy_protocol,json=proxyProtocol,proto3" json:"proxy_protocol,omitempty"` // each connection begins with a PROXY header of version 2
+	Allow         []string               `protobuf:"bytes,6,rep,name=allow,proto3" json:"allow,omitempty"`                                       // networks such as "10.0.0.0/8"; none: all
+	OnMachines    bool                   `protobuf:"varint,7,opt,name=on_machines,json=onMachines,proto3" json:"on_machines,omitempty"`          // the platform publishes this UDP port, because it was open when the deployment began
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PortSpec) Reset() {
+	*x = PortSpec{}
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PortSpec) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PortSpec) ProtoMessage() {}
+
+func (x *PortSpec) ProtoReflect() protoreflect.Message {
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PortSpec.ProtoReflect.Descriptor instead.
+func (*PortSpec) Descriptor() ([]byte, []int) {
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *PortSpec) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *PortSpec) GetProtocol() string {
+	if x != nil {
+		return x.Protocol
+	}
+	return ""
+}
+
+func (x *PortSpec) GetTarget() uint32 {
+	if x != nil {
+		return x.Target
+	}
+	return 0
+}
+
+func (x *PortSpec) GetPublished() uint32 {
+	if x != nil {
+		return x.Published
+	}
+	return 0
+}
+
+func (x *PortSpec) GetProxyProtocol() bool {
+	if x != nil {
+		return x.ProxyProtocol
+	}
+	return false
+}
+
+func (x *PortSpec) GetAllow() []string {
+	if x != nil {
+		return x.Allow
+	}
+	return nil
+}
+
+func (x *PortSpec) GetOnMachines() bool {
+	if x != nil {
+		return x.OnMachines
+	}
+	return false
+}
+
+// PortStatus says what has become of a port that an app wants.
+type PortStatus struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	App           *apppb.Ref             `protobuf:"bytes,1,opt,name=app,proto3" json:"app,omitempty"`
+	Spec          *PortSpec              `protobuf:"bytes,2,opt,name=spec,proto3" json:"spec,omitempty"`
+	State         PortState              `protobuf:"varint,3,opt,name=state,proto3,enum=waypoint.deployment.PortState" json:"state,omitempty"`
+	Addresses     []string               `protobuf:"bytes,4,rep,name=addresses,proto3" json:"addresses,omitempty"` // as HOST:PORT, at which clients reach it
+	Problem       string                 `protobuf:"bytes,5,opt,name=problem,proto3" json:"problem,omitempty"`     // for display: why it is not published everywhere, and what to do
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PortStatus) Reset() {
+	*x = PortStatus{}
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PortStatus) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PortStatus) ProtoMessage() {}
+
+func (x *PortStatus) ProtoReflect() protoreflect.Message {
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PortStatus.ProtoReflect.Descriptor instead.
+func (*PortStatus) Descriptor() ([]byte, []int) {
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *PortStatus) GetApp() *apppb.Ref {
+	if x != nil {
+		return x.App
+	}
+	return nil
+}
+
+func (x *PortStatus) GetSpec() *PortSpec {
+	if x != nil {
+		return x.Spec
+	}
+	return nil
+}
+
+func (x *PortStatus) GetState() PortState {
+	if x != nil {
+		return x.State
+	}
+	return PortState_PORT_STATE_UNSPECIFIED
+}
+
+func (x *PortStatus) GetAddresses() []string {
+	if x != nil {
+		return x.Addresses
+	}
+	return nil
+}
+
+func (x *PortStatus) GetProblem() string {
+	if x != nil {
+		return x.Problem
+	}
+	return ""
+}
+
 // ScheduleSpec is a "schedule" block of the project file.
 type ScheduleSpec struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1138,7 +1380,7 @@ type ScheduleSpec struct {
 
 func (x *ScheduleSpec) Reset() {
 	*x = ScheduleSpec{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[8]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1150,7 +1392,7 @@ func (x *ScheduleSpec) String() string {
 func (*ScheduleSpec) ProtoMessage() {}
 
 func (x *ScheduleSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[8]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1163,7 +1405,7 @@ func (x *ScheduleSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleSpec.ProtoReflect.Descriptor instead.
 func (*ScheduleSpec) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{8}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *ScheduleSpec) GetName() string {
@@ -1229,7 +1471,7 @@ type Storage struct {
 
 func (x *Storage) Reset() {
 	*x = Storage{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[9]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1241,7 +1483,7 @@ func (x *Storage) String() string {
 func (*Storage) ProtoMessage() {}
 
 func (x *Storage) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[9]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1254,7 +1496,7 @@ func (x *Storage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Storage.ProtoReflect.Descriptor instead.
 func (*Storage) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{9}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Storage) GetShared() []string {
@@ -1313,7 +1555,7 @@ type Volume struct {
 
 func (x *Volume) Reset() {
 	*x = Volume{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[10]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1325,7 +1567,7 @@ func (x *Volume) String() string {
 func (*Volume) ProtoMessage() {}
 
 func (x *Volume) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[10]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1338,7 +1580,7 @@ func (x *Volume) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Volume.ProtoReflect.Descriptor instead.
 func (*Volume) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{10}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Volume) GetWorkspace() string {
@@ -1447,7 +1689,7 @@ type Release struct {
 
 func (x *Release) Reset() {
 	*x = Release{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[11]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1459,7 +1701,7 @@ func (x *Release) String() string {
 func (*Release) ProtoMessage() {}
 
 func (x *Release) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[11]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1472,7 +1714,7 @@ func (x *Release) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Release.ProtoReflect.Descriptor instead.
 func (*Release) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{11}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Release) GetId() string {
@@ -1614,7 +1856,7 @@ type Instance struct {
 
 func (x *Instance) Reset() {
 	*x = Instance{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[12]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1626,7 +1868,7 @@ func (x *Instance) String() string {
 func (*Instance) ProtoMessage() {}
 
 func (x *Instance) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[12]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1639,7 +1881,7 @@ func (x *Instance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Instance.ProtoReflect.Descriptor instead.
 func (*Instance) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{12}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Instance) GetId() string {
@@ -1870,7 +2112,7 @@ type Home struct {
 
 func (x *Home) Reset() {
 	*x = Home{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[13]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1882,7 +2124,7 @@ func (x *Home) String() string {
 func (*Home) ProtoMessage() {}
 
 func (x *Home) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[13]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1895,7 +2137,7 @@ func (x *Home) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Home.ProtoReflect.Descriptor instead.
 func (*Home) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{13}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Home) GetNodeId() string {
@@ -1924,7 +2166,7 @@ type RestartGrant struct {
 
 func (x *RestartGrant) Reset() {
 	*x = RestartGrant{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[14]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1936,7 +2178,7 @@ func (x *RestartGrant) String() string {
 func (*RestartGrant) ProtoMessage() {}
 
 func (x *RestartGrant) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[14]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1949,7 +2191,7 @@ func (x *RestartGrant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestartGrant.ProtoReflect.Descriptor instead.
 func (*RestartGrant) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{14}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *RestartGrant) GetStarts() uint32 {
@@ -1985,7 +2227,7 @@ type CreateBuildRequest struct {
 
 func (x *CreateBuildRequest) Reset() {
 	*x = CreateBuildRequest{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[15]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1997,7 +2239,7 @@ func (x *CreateBuildRequest) String() string {
 func (*CreateBuildRequest) ProtoMessage() {}
 
 func (x *CreateBuildRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[15]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2010,7 +2252,7 @@ func (x *CreateBuildRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateBuildRequest.ProtoReflect.Descriptor instead.
 func (*CreateBuildRequest) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{15}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *CreateBuildRequest) GetApp() *apppb.Ref {
@@ -2050,7 +2292,7 @@ type CreateBuildResponse struct {
 
 func (x *CreateBuildResponse) Reset() {
 	*x = CreateBuildResponse{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[16]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2062,7 +2304,7 @@ func (x *CreateBuildResponse) String() string {
 func (*CreateBuildResponse) ProtoMessage() {}
 
 func (x *CreateBuildResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[16]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2075,7 +2317,7 @@ func (x *CreateBuildResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateBuildResponse.ProtoReflect.Descriptor instead.
 func (*CreateBuildResponse) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{16}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *CreateBuildResponse) GetBuild() *Build {
@@ -2097,7 +2339,7 @@ type FinishBuildRequest struct {
 
 func (x *FinishBuildRequest) Reset() {
 	*x = FinishBuildRequest{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[17]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2109,7 +2351,7 @@ func (x *FinishBuildRequest) String() string {
 func (*FinishBuildRequest) ProtoMessage() {}
 
 func (x *FinishBuildRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[17]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2122,7 +2364,7 @@ func (x *FinishBuildRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishBuildRequest.ProtoReflect.Descriptor instead.
 func (*FinishBuildRequest) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{17}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *FinishBuildRequest) GetId() string {
@@ -2163,7 +2405,7 @@ type FinishBuildResponse struct {
 
 func (x *FinishBuildResponse) Reset() {
 	*x = FinishBuildResponse{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[18]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2175,7 +2417,7 @@ func (x *FinishBuildResponse) String() string {
 func (*FinishBuildResponse) ProtoMessage() {}
 
 func (x *FinishBuildResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[18]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2188,7 +2430,7 @@ func (x *FinishBuildResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishBuildResponse.ProtoReflect.Descriptor instead.
 func (*FinishBuildResponse) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{18}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *FinishBuildResponse) GetBuild() *Build {
@@ -2216,7 +2458,7 @@ type ListBuildsRequest struct {
 
 func (x *ListBuildsRequest) Reset() {
 	*x = ListBuildsRequest{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[19]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2228,7 +2470,7 @@ func (x *ListBuildsRequest) String() string {
 func (*ListBuildsRequest) ProtoMessage() {}
 
 func (x *ListBuildsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[19]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2241,7 +2483,7 @@ func (x *ListBuildsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListBuildsRequest.ProtoReflect.Descriptor instead.
 func (*ListBuildsRequest) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{19}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *ListBuildsRequest) GetApp() *apppb.Ref {
@@ -2275,7 +2517,7 @@ type ListBuildsResponse struct {
 
 func (x *ListBuildsResponse) Reset() {
 	*x = ListBuildsResponse{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[20]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2287,7 +2529,7 @@ func (x *ListBuildsResponse) String() string {
 func (*ListBuildsResponse) ProtoMessage() {}
 
 func (x *ListBuildsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[20]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2300,7 +2542,7 @@ func (x *ListBuildsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListBuildsResponse.ProtoReflect.Descriptor instead.
 func (*ListBuildsResponse) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{20}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *ListBuildsResponse) GetBuilds() []*Build {
@@ -2327,7 +2569,7 @@ type GetArtifactRequest struct {
 
 func (x *GetArtifactRequest) Reset() {
 	*x = GetArtifactRequest{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[21]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2339,7 +2581,7 @@ func (x *GetArtifactRequest) String() string {
 func (*GetArtifactRequest) ProtoMessage() {}
 
 func (x *GetArtifactRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[21]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2352,7 +2594,7 @@ func (x *GetArtifactRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetArtifactRequest.ProtoReflect.Descriptor instead.
 func (*GetArtifactRequest) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{21}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *GetArtifactRequest) GetId() string {
@@ -2378,7 +2620,7 @@ type GetArtifactResponse struct {
 
 func (x *GetArtifactResponse) Reset() {
 	*x = GetArtifactResponse{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[22]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2390,7 +2632,7 @@ func (x *GetArtifactResponse) String() string {
 func (*GetArtifactResponse) ProtoMessage() {}
 
 func (x *GetArtifactResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[22]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2403,7 +2645,7 @@ func (x *GetArtifactResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetArtifactResponse.ProtoReflect.Descriptor instead.
 func (*GetArtifactResponse) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{22}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *GetArtifactResponse) GetArtifact() *Artifact {
@@ -2424,7 +2666,7 @@ type Demands struct {
 
 func (x *Demands) Reset() {
 	*x = Demands{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[23]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2436,7 +2678,7 @@ func (x *Demands) String() string {
 func (*Demands) ProtoMessage() {}
 
 func (x *Demands) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[23]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2449,7 +2691,7 @@ func (x *Demands) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Demands.ProtoReflect.Descriptor instead.
 func (*Demands) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{23}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Demands) GetPlacement() []string {
@@ -2481,13 +2723,14 @@ type CreateDeploymentRequest struct {
 	Storage              *Storage               `protobuf:"bytes,11,opt,name=storage,proto3" json:"storage,omitempty"`                                                         // always set since release 0.2
 	Schedules            []*ScheduleSpec        `protobuf:"bytes,20,rep,name=schedules,proto3" json:"schedules,omitempty"`                                                     // before node protocol 4, the deployment does not get them
 	Demands              *Demands               `protobuf:"bytes,280,opt,name=demands,proto3" json:"demands,omitempty"`                                                        // before node protocol 5, the deployment does not get them
+	Ports                []*PortSpec            `protobuf:"bytes,55,rep,name=ports,proto3" json:"ports,omitempty"`                                                             // before node protocol 5, the deployment does not get them
 	unknownFields        protoimpl.UnknownFields
 	sizeCache            protoimpl.SizeCache
 }
 
 func (x *CreateDeploymentRequest) Reset() {
 	*x = CreateDeploymentRequest{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[24]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2499,7 +2742,7 @@ func (x *CreateDeploymentRequest) String() string {
 func (*CreateDeploymentRequest) ProtoMessage() {}
 
 func (x *CreateDeploymentRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[24]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2512,7 +2755,7 @@ func (x *CreateDeploymentRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateDeploymentRequest.ProtoReflect.Descriptor instead.
 func (*CreateDeploymentRequest) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{24}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *CreateDeploymentRequest) GetApp() *apppb.Ref {
@@ -2606,6 +2849,13 @@ func (x *CreateDeploymentRequest) GetDemands() *Demands {
 	return nil
 }
 
+func (x *CreateDeploymentRequest) GetPorts() []*PortSpec {
+	if x != nil {
+		return x.Ports
+	}
+	return nil
+}
+
 type CreateDeploymentResponse struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	Deployment *Deployment            `protobuf:"bytes,1,opt,name=deployment,proto3" json:"deployment,omitempty"`
@@ -2620,7 +2870,7 @@ type CreateDeploymentResponse struct {
 
 func (x *CreateDeploymentResponse) Reset() {
 	*x = CreateDeploymentResponse{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[25]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2632,7 +2882,7 @@ func (x *CreateDeploymentResponse) String() string {
 func (*CreateDeploymentResponse) ProtoMessage() {}
 
 func (x *CreateDeploymentResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[25]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2645,7 +2895,7 @@ func (x *CreateDeploymentResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateDeploymentResponse.ProtoReflect.Descriptor instead.
 func (*CreateDeploymentResponse) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{25}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *CreateDeploymentResponse) GetDeployment() *Deployment {
@@ -2695,7 +2945,7 @@ type FinishDeploymentRequest struct {
 
 func (x *FinishDeploymentRequest) Reset() {
 	*x = FinishDeploymentRequest{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[26]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2707,7 +2957,7 @@ func (x *FinishDeploymentRequest) String() string {
 func (*FinishDeploymentRequest) ProtoMessage() {}
 
 func (x *FinishDeploymentRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[26]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2720,7 +2970,7 @@ func (x *FinishDeploymentRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishDeploymentRequest.ProtoReflect.Descriptor instead.
 func (*FinishDeploymentRequest) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{26}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *FinishDeploymentRequest) GetId() string {
@@ -2760,7 +3010,7 @@ type FinishDeploymentResponse struct {
 
 func (x *FinishDeploymentResponse) Reset() {
 	*x = FinishDeploymentResponse{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[27]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2772,7 +3022,7 @@ func (x *FinishDeploymentResponse) String() string {
 func (*FinishDeploymentResponse) ProtoMessage() {}
 
 func (x *FinishDeploymentResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[27]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2785,7 +3035,7 @@ func (x *FinishDeploymentResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishDeploymentResponse.ProtoReflect.Descriptor instead.
 func (*FinishDeploymentResponse) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{27}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *FinishDeploymentResponse) GetDeployment() *Deployment {
@@ -2807,7 +3057,7 @@ type DestroyDeploymentRequest struct {
 
 func (x *DestroyDeploymentRequest) Reset() {
 	*x = DestroyDeploymentRequest{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[28]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2819,7 +3069,7 @@ func (x *DestroyDeploymentRequest) String() string {
 func (*DestroyDeploymentRequest) ProtoMessage() {}
 
 func (x *DestroyDeploymentRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[28]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2832,7 +3082,7 @@ func (x *DestroyDeploymentRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DestroyDeploymentRequest.ProtoReflect.Descriptor instead.
 func (*DestroyDeploymentRequest) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{28}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *DestroyDeploymentRequest) GetId() string {
@@ -2858,7 +3108,7 @@ type DestroyDeploymentResponse struct {
 
 func (x *DestroyDeploymentResponse) Reset() {
 	*x = DestroyDeploymentResponse{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[29]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2870,7 +3120,7 @@ func (x *DestroyDeploymentResponse) String() string {
 func (*DestroyDeploymentResponse) ProtoMessage() {}
 
 func (x *DestroyDeploymentResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[29]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2883,7 +3133,7 @@ func (x *DestroyDeploymentResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DestroyDeploymentResponse.ProtoReflect.Descriptor instead.
 func (*DestroyDeploymentResponse) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{29}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *DestroyDeploymentResponse) GetDeployment() *Deployment {
@@ -2902,7 +3152,7 @@ type GetDeploymentRequest struct {
 
 func (x *GetDeploymentRequest) Reset() {
 	*x = GetDeploymentRequest{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[30]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2914,7 +3164,7 @@ func (x *GetDeploymentRequest) String() string {
 func (*GetDeploymentRequest) ProtoMessage() {}
 
 func (x *GetDeploymentRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[30]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2927,7 +3177,7 @@ func (x *GetDeploymentRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetDeploymentRequest.ProtoReflect.Descriptor instead.
 func (*GetDeploymentRequest) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{30}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *GetDeploymentRequest) GetId() string {
@@ -2948,7 +3198,7 @@ type GetDeploymentResponse struct {
 
 func (x *GetDeploymentResponse) Reset() {
 	*x = GetDeploymentResponse{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[31]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2960,7 +3210,7 @@ func (x *GetDeploymentResponse) String() string {
 func (*GetDeploymentResponse) ProtoMessage() {}
 
 func (x *GetDeploymentResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[31]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2973,7 +3223,7 @@ func (x *GetDeploymentResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetDeploymentResponse.ProtoReflect.Descriptor instead.
 func (*GetDeploymentResponse) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{31}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *GetDeploymentResponse) GetDeployment() *Deployment {
@@ -3009,7 +3259,7 @@ type ListDeploymentsRequest struct {
 
 func (x *ListDeploymentsRequest) Reset() {
 	*x = ListDeploymentsRequest{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[32]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3021,7 +3271,7 @@ func (x *ListDeploymentsRequest) String() string {
 func (*ListDeploymentsRequest) ProtoMessage() {}
 
 func (x *ListDeploymentsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[32]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3034,7 +3284,7 @@ func (x *ListDeploymentsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDeploymentsRequest.ProtoReflect.Descriptor instead.
 func (*ListDeploymentsRequest) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{32}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *ListDeploymentsRequest) GetApp() *apppb.Ref {
@@ -3076,7 +3326,7 @@ type ListDeploymentsResponse struct {
 
 func (x *ListDeploymentsResponse) Reset() {
 	*x = ListDeploymentsResponse{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[33]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3088,7 +3338,7 @@ func (x *ListDeploymentsResponse) String() string {
 func (*ListDeploymentsResponse) ProtoMessage() {}
 
 func (x *ListDeploymentsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[33]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3101,7 +3351,7 @@ func (x *ListDeploymentsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDeploymentsResponse.ProtoReflect.Descriptor instead.
 func (*ListDeploymentsResponse) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{33}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *ListDeploymentsResponse) GetDeployments() []*Deployment {
@@ -3137,7 +3387,7 @@ type CreateReleaseRequest struct {
 
 func (x *CreateReleaseRequest) Reset() {
 	*x = CreateReleaseRequest{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[34]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3149,7 +3399,7 @@ func (x *CreateReleaseRequest) String() string {
 func (*CreateReleaseRequest) ProtoMessage() {}
 
 func (x *CreateReleaseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[34]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3162,7 +3412,7 @@ func (x *CreateReleaseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateReleaseRequest.ProtoReflect.Descriptor instead.
 func (*CreateReleaseRequest) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{34}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *CreateReleaseRequest) GetApp() *apppb.Ref {
@@ -3202,7 +3452,7 @@ type CreateReleaseResponse struct {
 
 func (x *CreateReleaseResponse) Reset() {
 	*x = CreateReleaseResponse{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[35]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3214,7 +3464,7 @@ func (x *CreateReleaseResponse) String() string {
 func (*CreateReleaseResponse) ProtoMessage() {}
 
 func (x *CreateReleaseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[35]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3227,7 +3477,7 @@ func (x *CreateReleaseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateReleaseResponse.ProtoReflect.Descriptor instead.
 func (*CreateReleaseResponse) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{35}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *CreateReleaseResponse) GetRelease() *Release {
@@ -3251,7 +3501,7 @@ type FinishReleaseRequest struct {
 
 func (x *FinishReleaseRequest) Reset() {
 	*x = FinishReleaseRequest{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[36]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3263,7 +3513,7 @@ func (x *FinishReleaseRequest) String() string {
 func (*FinishReleaseRequest) ProtoMessage() {}
 
 func (x *FinishReleaseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[36]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3276,7 +3526,7 @@ func (x *FinishReleaseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishReleaseRequest.ProtoReflect.Descriptor instead.
 func (*FinishReleaseRequest) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{36}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *FinishReleaseRequest) GetId() string {
@@ -3323,7 +3573,7 @@ type FinishReleaseResponse struct {
 
 func (x *FinishReleaseResponse) Reset() {
 	*x = FinishReleaseResponse{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[37]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3335,7 +3585,7 @@ func (x *FinishReleaseResponse) String() string {
 func (*FinishReleaseResponse) ProtoMessage() {}
 
 func (x *FinishReleaseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[37]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3348,7 +3598,7 @@ func (x *FinishReleaseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishReleaseResponse.ProtoReflect.Descriptor instead.
 func (*FinishReleaseResponse) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{37}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *FinishReleaseResponse) GetRelease() *Release {
@@ -3369,7 +3619,7 @@ type ListReleasesRequest struct {
 
 func (x *ListReleasesRequest) Reset() {
 	*x = ListReleasesRequest{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[38]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3381,7 +3631,7 @@ func (x *ListReleasesRequest) String() string {
 func (*ListReleasesRequest) ProtoMessage() {}
 
 func (x *ListReleasesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[38]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3394,7 +3644,7 @@ func (x *ListReleasesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListReleasesRequest.ProtoReflect.Descriptor instead.
 func (*ListReleasesRequest) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{38}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *ListReleasesRequest) GetApp() *apppb.Ref {
@@ -3428,7 +3678,7 @@ type ListReleasesResponse struct {
 
 func (x *ListReleasesResponse) Reset() {
 	*x = ListReleasesResponse{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[39]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3440,7 +3690,7 @@ func (x *ListReleasesResponse) String() string {
 func (*ListReleasesResponse) ProtoMessage() {}
 
 func (x *ListReleasesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[39]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3453,7 +3703,7 @@ func (x *ListReleasesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListReleasesResponse.ProtoReflect.Descriptor instead.
 func (*ListReleasesResponse) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{39}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *ListReleasesResponse) GetReleases() []*Release {
@@ -3483,7 +3733,7 @@ type ListInstancesRequest struct {
 
 func (x *ListInstancesRequest) Reset() {
 	*x = ListInstancesRequest{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[40]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3495,7 +3745,7 @@ func (x *ListInstancesRequest) String() string {
 func (*ListInstancesRequest) ProtoMessage() {}
 
 func (x *ListInstancesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[40]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3508,7 +3758,7 @@ func (x *ListInstancesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListInstancesRequest.ProtoReflect.Descriptor instead.
 func (*ListInstancesRequest) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{40}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *ListInstancesRequest) GetApp() *apppb.Ref {
@@ -3556,7 +3806,7 @@ type ListInstancesResponse struct {
 
 func (x *ListInstancesResponse) Reset() {
 	*x = ListInstancesResponse{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[41]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3568,7 +3818,7 @@ func (x *ListInstancesResponse) String() string {
 func (*ListInstancesResponse) ProtoMessage() {}
 
 func (x *ListInstancesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[41]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3581,7 +3831,7 @@ func (x *ListInstancesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListInstancesResponse.ProtoReflect.Descriptor instead.
 func (*ListInstancesResponse) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{41}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *ListInstancesResponse) GetInstances() []*Instance {
@@ -3610,7 +3860,7 @@ type StatusRequest struct {
 
 func (x *StatusRequest) Reset() {
 	*x = StatusRequest{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[42]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3622,7 +3872,7 @@ func (x *StatusRequest) String() string {
 func (*StatusRequest) ProtoMessage() {}
 
 func (x *StatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[42]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3635,7 +3885,7 @@ func (x *StatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusRequest.ProtoReflect.Descriptor instead.
 func (*StatusRequest) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{42}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *StatusRequest) GetApp() *apppb.Ref {
@@ -3683,13 +3933,14 @@ type AppStatus struct {
 	Site            *SiteStatus            `protobuf:"bytes,13,opt,name=site,proto3" json:"site,omitempty"`                                               // unset: requests at its URLs are just passed on
 	Machines        []string               `protobuf:"bytes,14,rep,name=machines,proto3" json:"machines,omitempty"`                                       // on which the connected instances of the deployment run, as far as known; sorted
 	Volumes         []*Volume              `protobuf:"bytes,15,rep,name=volumes,proto3" json:"volumes,omitempty"`                                         // of the project that they write to, where they are now
+	Ports           []*PortStatus          `protobuf:"bytes,55,rep,name=ports,proto3" json:"ports,omitempty"`
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
 }
 
 func (x *AppStatus) Reset() {
 	*x = AppStatus{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[43]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3701,7 +3952,7 @@ func (x *AppStatus) String() string {
 func (*AppStatus) ProtoMessage() {}
 
 func (x *AppStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[43]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3714,7 +3965,7 @@ func (x *AppStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AppStatus.ProtoReflect.Descriptor instead.
 func (*AppStatus) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{43}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *AppStatus) GetApp() *apppb.Ref {
@@ -3815,6 +4066,13 @@ func (x *AppStatus) GetVolumes() []*Volume {
 	return nil
 }
 
+func (x *AppStatus) GetPorts() []*PortStatus {
+	if x != nil {
+		return x.Ports
+	}
+	return nil
+}
+
 // SiteStatus is what all may know of a waypoint.hostname.Site.
 type SiteStatus struct {
 	state            protoimpl.MessageState `protogen:"open.v1"`
@@ -3830,7 +4088,7 @@ type SiteStatus struct {
 
 func (x *SiteStatus) Reset() {
 	*x = SiteStatus{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[44]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3842,7 +4100,7 @@ func (x *SiteStatus) String() string {
 func (*SiteStatus) ProtoMessage() {}
 
 func (x *SiteStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[44]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3855,7 +4113,7 @@ func (x *SiteStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SiteStatus.ProtoReflect.Descriptor instead.
 func (*SiteStatus) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{44}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *SiteStatus) GetPassword() bool {
@@ -3913,7 +4171,7 @@ type StatusResponse struct {
 
 func (x *StatusResponse) Reset() {
 	*x = StatusResponse{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[45]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3925,7 +4183,7 @@ func (x *StatusResponse) String() string {
 func (*StatusResponse) ProtoMessage() {}
 
 func (x *StatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[45]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3938,7 +4196,7 @@ func (x *StatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusResponse.ProtoReflect.Descriptor instead.
 func (*StatusResponse) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{45}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *StatusResponse) GetApps() []*AppStatus {
@@ -3973,7 +4231,7 @@ type MachineCheck struct {
 
 func (x *MachineCheck) Reset() {
 	*x = MachineCheck{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[46]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3985,7 +4243,7 @@ func (x *MachineCheck) String() string {
 func (*MachineCheck) ProtoMessage() {}
 
 func (x *MachineCheck) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[46]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3998,7 +4256,7 @@ func (x *MachineCheck) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineCheck.ProtoReflect.Descriptor instead.
 func (*MachineCheck) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{46}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *MachineCheck) GetSafe() bool {
@@ -4026,7 +4284,7 @@ type WatchRequest struct {
 
 func (x *WatchRequest) Reset() {
 	*x = WatchRequest{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[47]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4038,7 +4296,7 @@ func (x *WatchRequest) String() string {
 func (*WatchRequest) ProtoMessage() {}
 
 func (x *WatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[47]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4051,7 +4309,7 @@ func (x *WatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRequest.ProtoReflect.Descriptor instead.
 func (*WatchRequest) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{47}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *WatchRequest) GetApp() *apppb.Ref {
@@ -4081,7 +4339,7 @@ type WatchResponse struct {
 
 func (x *WatchResponse) Reset() {
 	*x = WatchResponse{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[48]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4093,7 +4351,7 @@ func (x *WatchResponse) String() string {
 func (*WatchResponse) ProtoMessage() {}
 
 func (x *WatchResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[48]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4106,7 +4364,7 @@ func (x *WatchResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchResponse.ProtoReflect.Descriptor instead.
 func (*WatchResponse) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{48}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *WatchResponse) GetEpoch() string {
@@ -4141,7 +4399,7 @@ type RestartRequest struct {
 
 func (x *RestartRequest) Reset() {
 	*x = RestartRequest{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[49]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4153,7 +4411,7 @@ func (x *RestartRequest) String() string {
 func (*RestartRequest) ProtoMessage() {}
 
 func (x *RestartRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[49]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4166,7 +4424,7 @@ func (x *RestartRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestartRequest.ProtoReflect.Descriptor instead.
 func (*RestartRequest) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{49}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *RestartRequest) GetDeploymentId() string {
@@ -4185,7 +4443,7 @@ type RestartResponse struct {
 
 func (x *RestartResponse) Reset() {
 	*x = RestartResponse{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[50]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4197,7 +4455,7 @@ func (x *RestartResponse) String() string {
 func (*RestartResponse) ProtoMessage() {}
 
 func (x *RestartResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[50]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4210,7 +4468,7 @@ func (x *RestartResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestartResponse.ProtoReflect.Descriptor instead.
 func (*RestartResponse) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{50}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *RestartResponse) GetDeployment() *Deployment {
@@ -4232,7 +4490,7 @@ type ScaleRequest struct {
 
 func (x *ScaleRequest) Reset() {
 	*x = ScaleRequest{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[51]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4244,7 +4502,7 @@ func (x *ScaleRequest) String() string {
 func (*ScaleRequest) ProtoMessage() {}
 
 func (x *ScaleRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[51]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4257,7 +4515,7 @@ func (x *ScaleRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScaleRequest.ProtoReflect.Descriptor instead.
 func (*ScaleRequest) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{51}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *ScaleRequest) GetDeploymentId() string {
@@ -4290,7 +4548,7 @@ type ScaleResponse struct {
 
 func (x *ScaleResponse) Reset() {
 	*x = ScaleResponse{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[52]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4302,7 +4560,7 @@ func (x *ScaleResponse) String() string {
 func (*ScaleResponse) ProtoMessage() {}
 
 func (x *ScaleResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[52]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4315,7 +4573,7 @@ func (x *ScaleResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScaleResponse.ProtoReflect.Descriptor instead.
 func (*ScaleResponse) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{52}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *ScaleResponse) GetDeployment() *Deployment {
@@ -4391,7 +4649,7 @@ const file_api_deploymentpb_deployment_proto_rawDesc = "" +
 	"\xf8\xe0\x18\x80 \x80\xe1\x18\x80\x02R\acommand\x125\n" +
 	"\binterval\x18\x04 \x01(\v2\x19.google.protobuf.DurationR\binterval\x123\n" +
 	"\atimeout\x18\x05 \x01(\v2\x19.google.protobuf.DurationR\atimeout\x12\x12\n" +
-	"\x04host\x18\x06 \x01(\tR\x04host\"\xe0\a\n" +
+	"\x04host\x18\x06 \x01(\tR\x04host\"\x95\b\n" +
 	"\n" +
 	"Deployment\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12#\n" +
@@ -4420,10 +4678,27 @@ const file_api_deploymentpb_deployment_proto_rawDesc = "" +
 	"\brestarts\x18\x13 \x01(\x04R\brestarts\x126\n" +
 	"\astorage\x18\x14 \x01(\v2\x1c.waypoint.deployment.StorageR\astorage\x12\x1a\n" +
 	"\bdatabase\x18\x19 \x01(\bR\bdatabase\x12?\n" +
-	"\tschedules\x18\x1e \x03(\v2!.waypoint.deployment.ScheduleSpecR\tschedules\x12+\n" +
+	"\tschedules\x18\x1e \x03(\v2!.waypoint.deployment.ScheduleSpecR\tschedules\x123\n" +
+	"\x05ports\x187 \x03(\v2\x1d.waypoint.deployment.PortSpecR\x05ports\x12+\n" +
 	"\x05actor\x18( \x01(\v2\x15.waypoint.actor.ActorR\x05actor\x128\n" +
 	"\fdestroyed_by\x18) \x01(\v2\x15.waypoint.actor.ActorR\vdestroyedBy\x127\n" +
-	"\ademands\x18\x98\x02 \x01(\v2\x1c.waypoint.deployment.DemandsR\ademands\"\xa4\x02\n" +
+	"\ademands\x18\x98\x02 \x01(\v2\x1c.waypoint.deployment.DemandsR\ademands\"\xd5\x01\n" +
+	"\bPortSpec\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1a\n" +
+	"\bprotocol\x18\x02 \x01(\tR\bprotocol\x12\x16\n" +
+	"\x06target\x18\x03 \x01(\rR\x06target\x12\x1c\n" +
+	"\tpublished\x18\x04 \x01(\rR\tpublished\x12%\n" +
+	"\x0eproxy_protocol\x18\x05 \x01(\bR\rproxyProtocol\x12\x1b\n" +
+	"\x05allow\x18\x06 \x03(\tB\x05\x80\xe1\x18\xe8\aR\x05allow\x12\x1f\n" +
+	"\von_machines\x18\a \x01(\bR\n" +
+	"onMachines\"\xd2\x01\n" +
+	"\n" +
+	"PortStatus\x12#\n" +
+	"\x03app\x18\x01 \x01(\v2\x11.waypoint.app.RefR\x03app\x121\n" +
+	"\x04spec\x18\x02 \x01(\v2\x1d.waypoint.deployment.PortSpecR\x04spec\x124\n" +
+	"\x05state\x18\x03 \x01(\x0e2\x1e.waypoint.deployment.PortStateR\x05state\x12\x1c\n" +
+	"\taddresses\x18\x04 \x03(\tR\taddresses\x12\x18\n" +
+	"\aproblem\x18\x05 \x01(\tR\aproblem\"\xa4\x02\n" +
 	"\fScheduleSpec\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04cron\x18\x02 \x01(\tR\x04cron\x12\x1b\n" +
@@ -4555,7 +4830,7 @@ const file_api_deploymentpb_deployment_proto_rawDesc = "" +
 	"\tplacement\x18\x01 \x03(\tB\x04\x80\xe1\x18 R\tplacement\x12$\n" +
 	"\n" +
 	"allowances\x18\x02 \x03(\tB\x04\x80\xe1\x18\x10R\n" +
-	"allowances\"\xc3\x04\n" +
+	"allowances\"\xff\x04\n" +
 	"\x17CreateDeploymentRequest\x12#\n" +
 	"\x03app\x18\x01 \x01(\v2\x11.waypoint.app.RefR\x03app\x120\n" +
 	"\x05fence\x18\x02 \x01(\v2\x1a.waypoint.deployment.FenceR\x05fence\x12\x1f\n" +
@@ -4573,7 +4848,8 @@ const file_api_deploymentpb_deployment_proto_rawDesc = "" +
 	" \x01(\fB\x04\xf8\xe0\x18 R\x14entrypointSecretHash\x126\n" +
 	"\astorage\x18\v \x01(\v2\x1c.waypoint.deployment.StorageR\astorage\x12E\n" +
 	"\tschedules\x18\x14 \x03(\v2!.waypoint.deployment.ScheduleSpecB\x04\x80\xe1\x18 R\tschedules\x127\n" +
-	"\ademands\x18\x98\x02 \x01(\v2\x1c.waypoint.deployment.DemandsR\ademands\"\xe3\x01\n" +
+	"\ademands\x18\x98\x02 \x01(\v2\x1c.waypoint.deployment.DemandsR\ademands\x12:\n" +
+	"\x05ports\x187 \x03(\v2\x1d.waypoint.deployment.PortSpecB\x05\x80\xe1\x18\x80\x02R\x05ports\"\xe3\x01\n" +
 	"\x18CreateDeploymentResponse\x12?\n" +
 	"\n" +
 	"deployment\x18\x01 \x01(\v2\x1f.waypoint.deployment.DeploymentR\n" +
@@ -4654,7 +4930,7 @@ const file_api_deploymentpb_deployment_proto_rawDesc = "" +
 	"\tpage_size\x18\x02 \x01(\rR\bpageSize\x12$\n" +
 	"\n" +
 	"page_token\x18\x03 \x01(\tB\x05\xf8\xe0\x18\x80\bR\tpageToken\x12&\n" +
-	"\x0echeck_machines\x18\x84\x02 \x01(\bR\rcheckMachines\"\xd3\x04\n" +
+	"\x0echeck_machines\x18\x84\x02 \x01(\bR\rcheckMachines\"\x8a\x05\n" +
 	"\tAppStatus\x12#\n" +
 	"\x03app\x18\x01 \x01(\v2\x11.waypoint.app.RefR\x03app\x120\n" +
 	"\x05build\x18\x02 \x01(\v2\x1a.waypoint.deployment.BuildR\x05build\x12?\n" +
@@ -4672,7 +4948,8 @@ const file_api_deploymentpb_deployment_proto_rawDesc = "" +
 	"\bwarnings\x18\f \x03(\tR\bwarnings\x123\n" +
 	"\x04site\x18\r \x01(\v2\x1f.waypoint.deployment.SiteStatusR\x04site\x12\x1a\n" +
 	"\bmachines\x18\x0e \x03(\tR\bmachines\x125\n" +
-	"\avolumes\x18\x0f \x03(\v2\x1b.waypoint.deployment.VolumeR\avolumesJ\x04\b\x06\x10\a\"\xed\x01\n" +
+	"\avolumes\x18\x0f \x03(\v2\x1b.waypoint.deployment.VolumeR\avolumes\x125\n" +
+	"\x05ports\x187 \x03(\v2\x1f.waypoint.deployment.PortStatusR\x05portsJ\x04\b\x06\x10\a\"\xed\x01\n" +
 	"\n" +
 	"SiteStatus\x12\x1a\n" +
 	"\bpassword\x18\x01 \x01(\bR\bpassword\x12\x14\n" +
@@ -4715,7 +4992,16 @@ const file_api_deploymentpb_deployment_proto_rawDesc = "" +
 	"\x0eSTATUS_RUNNING\x10\x01\x12\x14\n" +
 	"\x10STATUS_SUCCEEDED\x10\x02\x12\x11\n" +
 	"\rSTATUS_FAILED\x10\x03\x12\x14\n" +
-	"\x10STATUS_DESTROYED\x10\x04*Z\n" +
+	"\x10STATUS_DESTROYED\x10\x04*\xcf\x01\n" +
+	"\tPortState\x12\x1a\n" +
+	"\x16PORT_STATE_UNSPECIFIED\x10\x00\x12\x18\n" +
+	"\x14PORT_STATE_PUBLISHED\x10\x01\x12\x16\n" +
+	"\x12PORT_STATE_PENDING\x10\x02\x12\x15\n" +
+	"\x11PORT_STATE_CLOSED\x10\x03\x12\x17\n" +
+	"\x13PORT_STATE_RESERVED\x10\x04\x12\x14\n" +
+	"\x10PORT_STATE_TAKEN\x10\x05\x12\x15\n" +
+	"\x11PORT_STATE_FAILED\x10\x06\x12\x17\n" +
+	"\x13PORT_STATE_STARTING\x10\a*Z\n" +
 	"\aOverlap\x12\x17\n" +
 	"\x13OVERLAP_UNSPECIFIED\x10\x00\x12\x10\n" +
 	"\fOVERLAP_SKIP\x10\x01\x12\x11\n" +
@@ -4792,216 +5078,225 @@ func file_api_deploymentpb_deployment_proto_rawDescGZIP() []byte {
 	return file_api_deploymentpb_deployment_proto_rawDescData
 }
 
-var file_api_deploymentpb_deployment_proto_enumTypes = make([]protoimpl.EnumInfo, 4)
-var file_api_deploymentpb_deployment_proto_msgTypes = make([]protoimpl.MessageInfo, 53)
+var file_api_deploymentpb_deployment_proto_enumTypes = make([]protoimpl.EnumInfo, 5)
+var file_api_deploymentpb_deployment_proto_msgTypes = make([]protoimpl.MessageInfo, 55)
 var file_api_deploymentpb_deployment_proto_goTypes = []any{
 	(Status)(0),                       // 0: waypoint.deployment.Status
-	(Overlap)(0),                      // 1: waypoint.deployment.Overlap
-	(InstanceState)(0),                // 2: waypoint.deployment.InstanceState
-	(Phase)(0),                        // 3: waypoint.deployment.Phase
-	(*Fence)(nil),                     // 4: waypoint.deployment.Fence
-	(*Build)(nil),                     // 5: waypoint.deployment.Build
-	(*Source)(nil),                    // 6: waypoint.deployment.Source
-	(*Artifact)(nil),                  // 7: waypoint.deployment.Artifact
-	(*Image)(nil),                     // 8: waypoint.deployment.Image
-	(*Service)(nil),                   // 9: waypoint.deployment.Service
-	(*HealthCheck)(nil),               // 10: waypoint.deployment.HealthCheck
-	(*Deployment)(nil),                // 11: waypoint.deployment.Deployment
-	(*ScheduleSpec)(nil),              // 12: waypoint.deployment.ScheduleSpec
-	(*Storage)(nil),                   // 13: waypoint.deployment.Storage
-	(*Volume)(nil),                    // 14: waypoint.deployment.Volume
-	(*Release)(nil),                   // 15: waypoint.deployment.Release
-	(*Instance)(nil),                  // 16: waypoint.deployment.Instance
-	(*Home)(nil),                      // 17: waypoint.deployment.Home
-	(*RestartGrant)(nil),              // 18: waypoint.deployment.RestartGrant
-	(*CreateBuildRequest)(nil),        // 19: waypoint.deployment.CreateBuildRequest
-	(*CreateBuildResponse)(nil),       // 20: waypoint.deployment.CreateBuildResponse
-	(*FinishBuildRequest)(nil),        // 21: waypoint.deployment.FinishBuildRequest
-	(*FinishBuildResponse)(nil),       // 22: waypoint.deployment.FinishBuildResponse
-	(*ListBuildsRequest)(nil),         // 23: waypoint.deployment.ListBuildsRequest
-	(*ListBuildsResponse)(nil),        // 24: waypoint.deployment.ListBuildsResponse
-	(*GetArtifactRequest)(nil),        // 25: waypoint.deployment.GetArtifactRequest
-	(*GetArtifactResponse)(nil),       // 26: waypoint.deployment.GetArtifactResponse
-	(*Demands)(nil),                   // 27: waypoint.deployment.Demands
-	(*CreateDeploymentRequest)(nil),   // 28: waypoint.deployment.CreateDeploymentRequest
-	(*CreateDeploymentResponse)(nil),  // 29: waypoint.deployment.CreateDeploymentResponse
-	(*FinishDeploymentRequest)(nil),   // 30: waypoint.deployment.FinishDeploymentRequest
-	(*FinishDeploymentResponse)(nil),  // 31: waypoint.deployment.FinishDeploymentResponse
-	(*DestroyDeploymentRequest)(nil),  // 32: waypoint.deployment.DestroyDeploymentRequest
-	(*DestroyDeploymentResponse)(nil), // 33: waypoint.deployment.DestroyDeploymentResponse
-	(*GetDeploymentRequest)(nil),      // 34: waypoint.deployment.GetDeploymentRequest
-	(*GetDeploymentResponse)(nil),     // 35: waypoint.deployment.GetDeploymentResponse
-	(*ListDeploymentsRequest)(nil),    // 36: waypoint.deployment.ListDeploymentsRequest
-	(*ListDeploymentsResponse)(nil),   // 37: waypoint.deployment.ListDeploymentsResponse
-	(*CreateReleaseRequest)(nil),      // 38: waypoint.deployment.CreateReleaseRequest
-	(*CreateReleaseResponse)(nil),     // 39: waypoint.deployment.CreateReleaseResponse
-	(*FinishReleaseRequest)(nil),      // 40: waypoint.deployment.FinishReleaseRequest
-	(*FinishReleaseResponse)(nil),     // 41: waypoint.deployment.FinishReleaseResponse
-	(*ListReleasesRequest)(nil),       // 42: waypoint.deployment.ListReleasesRequest
-	(*ListReleasesResponse)(nil),      // 43: waypoint.deployment.ListReleasesResponse
-	(*ListInstancesRequest)(nil),      // 44: waypoint.deployment.ListInstancesRequest
-	(*ListInstancesResponse)(nil),     // 45: waypoint.deployment.ListInstancesResponse
-	(*StatusRequest)(nil),             // 46: waypoint.deployment.StatusRequest
-	(*AppStatus)(nil),                 // 47: waypoint.deployment.AppStatus
-	(*SiteStatus)(nil),                // 48: waypoint.deployment.SiteStatus
-	(*StatusResponse)(nil),            // 49: waypoint.deployment.StatusResponse
-	(*MachineCheck)(nil),              // 50: waypoint.deployment.MachineCheck
-	(*WatchRequest)(nil),              // 51: waypoint.deployment.WatchRequest
-	(*WatchResponse)(nil),             // 52: waypoint.deployment.WatchResponse
-	(*RestartRequest)(nil),            // 53: waypoint.deployment.RestartRequest
-	(*RestartResponse)(nil),           // 54: waypoint.deployment.RestartResponse
-	(*ScaleRequest)(nil),              // 55: waypoint.deployment.ScaleRequest
-	(*ScaleResponse)(nil),             // 56: waypoint.deployment.ScaleResponse
-	(*apppb.Ref)(nil),                 // 57: waypoint.app.Ref
-	(*timestamppb.Timestamp)(nil),     // 58: google.protobuf.Timestamp
-	(*actorpb.Actor)(nil),             // 59: waypoint.actor.Actor
-	(*durationpb.Duration)(nil),       // 60: google.protobuf.Duration
-	(*versionpb.Build)(nil),           // 61: waypoint.version.Build
+	(PortState)(0),                    // 1: waypoint.deployment.PortState
+	(Overlap)(0),                      // 2: waypoint.deployment.Overlap
+	(InstanceState)(0),                // 3: waypoint.deployment.InstanceState
+	(Phase)(0),                        // 4: waypoint.deployment.Phase
+	(*Fence)(nil),                     // 5: waypoint.deployment.Fence
+	(*Build)(nil),                     // 6: waypoint.deployment.Build
+	(*Source)(nil),                    // 7: waypoint.deployment.Source
+	(*Artifact)(nil),                  // 8: waypoint.deployment.Artifact
+	(*Image)(nil),                     // 9: waypoint.deployment.Image
+	(*Service)(nil),                   // 10: waypoint.deployment.Service
+	(*HealthCheck)(nil),               // 11: waypoint.deployment.HealthCheck
+	(*Deployment)(nil),                // 12: waypoint.deployment.Deployment
+	(*PortSpec)(nil),                  // 13: waypoint.deployment.PortSpec
+	(*PortStatus)(nil),                // 14: waypoint.deployment.PortStatus
+	(*ScheduleSpec)(nil),              // 15: waypoint.deployment.ScheduleSpec
+	(*Storage)(nil),                   // 16: waypoint.deployment.Storage
+	(*Volume)(nil),                    // 17: waypoint.deployment.Volume
+	(*Release)(nil),                   // 18: waypoint.deployment.Release
+	(*Instance)(nil),                  // 19: waypoint.deployment.Instance
+	(*Home)(nil),                      // 20: waypoint.deployment.Home
+	(*RestartGrant)(nil),              // 21: waypoint.deployment.RestartGrant
+	(*CreateBuildRequest)(nil),        // 22: waypoint.deployment.CreateBuildRequest
+	(*CreateBuildResponse)(nil),       // 23: waypoint.deployment.CreateBuildResponse
+	(*FinishBuildRequest)(nil),        // 24: waypoint.deployment.FinishBuildRequest
+	(*FinishBuildResponse)(nil),       // 25: waypoint.deployment.FinishBuildResponse
+	(*ListBuildsRequest)(nil),         // 26: waypoint.deployment.ListBuildsRequest
+	(*ListBuildsResponse)(nil),        // 27: waypoint.deployment.ListBuildsResponse
+	(*GetArtifactRequest)(nil),        // 28: waypoint.deployment.GetArtifactRequest
+	(*GetArtifactResponse)(nil),       // 29: waypoint.deployment.GetArtifactResponse
+	(*Demands)(nil),                   // 30: waypoint.deployment.Demands
+	(*CreateDeploymentRequest)(nil),   // 31: waypoint.deployment.CreateDeploymentRequest
+	(*CreateDeploymentResponse)(nil),  // 32: waypoint.deployment.CreateDeploymentResponse
+	(*FinishDeploymentRequest)(nil),   // 33: waypoint.deployment.FinishDeploymentRequest
+	(*FinishDeploymentResponse)(nil),  // 34: waypoint.deployment.FinishDeploymentResponse
+	(*DestroyDeploymentRequest)(nil),  // 35: waypoint.deployment.DestroyDeploymentRequest
+	(*DestroyDeploymentResponse)(nil), // 36: waypoint.deployment.DestroyDeploymentResponse
+	(*GetDeploymentRequest)(nil),      // 37: waypoint.deployment.GetDeploymentRequest
+	(*GetDeploymentResponse)(nil),     // 38: waypoint.deployment.GetDeploymentResponse
+	(*ListDeploymentsRequest)(nil),    // 39: waypoint.deployment.ListDeploymentsRequest
+	(*ListDeploymentsResponse)(nil),   // 40: waypoint.deployment.ListDeploymentsResponse
+	(*CreateReleaseRequest)(nil),      // 41: waypoint.deployment.CreateReleaseRequest
+	(*CreateReleaseResponse)(nil),     // 42: waypoint.deployment.CreateReleaseResponse
+	(*FinishReleaseRequest)(nil),      // 43: waypoint.deployment.FinishReleaseRequest
+	(*FinishReleaseResponse)(nil),     // 44: waypoint.deployment.FinishReleaseResponse
+	(*ListReleasesRequest)(nil),       // 45: waypoint.deployment.ListReleasesRequest
+	(*ListReleasesResponse)(nil),      // 46: waypoint.deployment.ListReleasesResponse
+	(*ListInstancesRequest)(nil),      // 47: waypoint.deployment.ListInstancesRequest
+	(*ListInstancesResponse)(nil),     // 48: waypoint.deployment.ListInstancesResponse
+	(*StatusRequest)(nil),             // 49: waypoint.deployment.StatusRequest
+	(*AppStatus)(nil),                 // 50: waypoint.deployment.AppStatus
+	(*SiteStatus)(nil),                // 51: waypoint.deployment.SiteStatus
+	(*StatusResponse)(nil),            // 52: waypoint.deployment.StatusResponse
+	(*MachineCheck)(nil),              // 53: waypoint.deployment.MachineCheck
+	(*WatchRequest)(nil),              // 54: waypoint.deployment.WatchRequest
+	(*WatchResponse)(nil),             // 55: waypoint.deployment.WatchResponse
+	(*RestartRequest)(nil),            // 56: waypoint.deployment.RestartRequest
+	(*RestartResponse)(nil),           // 57: waypoint.deployment.RestartResponse
+	(*ScaleRequest)(nil),              // 58: waypoint.deployment.ScaleRequest
+	(*ScaleResponse)(nil),             // 59: waypoint.deployment.ScaleResponse
+	(*apppb.Ref)(nil),                 // 60: waypoint.app.Ref
+	(*timestamppb.Timestamp)(nil),     // 61: google.protobuf.Timestamp
+	(*actorpb.Actor)(nil),             // 62: waypoint.actor.Actor
+	(*durationpb.Duration)(nil),       // 63: google.protobuf.Duration
+	(*versionpb.Build)(nil),           // 64: waypoint.version.Build
 }
 var file_api_deploymentpb_deployment_proto_depIdxs = []int32{
-	57,  // 0: waypoint.deployment.Build.app:type_name -> waypoint.app.Ref
-	4,   // 1: waypoint.deployment.Build.fence:type_name -> waypoint.deployment.Fence
+	60,  // 0: waypoint.deployment.Build.app:type_name -> waypoint.app.Ref
+	5,   // 1: waypoint.deployment.Build.fence:type_name -> waypoint.deployment.Fence
 	0,   // 2: waypoint.deployment.Build.status:type_name -> waypoint.deployment.Status
-	58,  // 3: waypoint.deployment.Build.created_at:type_name -> google.protobuf.Timestamp
-	58,  // 4: waypoint.deployment.Build.ended_at:type_name -> google.protobuf.Timestamp
-	6,   // 5: waypoint.deployment.Build.source:type_name -> waypoint.deployment.Source
-	59,  // 6: waypoint.deployment.Build.actor:type_name -> waypoint.actor.Actor
-	57,  // 7: waypoint.deployment.Artifact.app:type_name -> waypoint.app.Ref
-	58,  // 8: waypoint.deployment.Artifact.created_at:type_name -> google.protobuf.Timestamp
-	8,   // 9: waypoint.deployment.Artifact.image:type_name -> waypoint.deployment.Image
-	10,  // 10: waypoint.deployment.Service.health:type_name -> waypoint.deployment.HealthCheck
-	60,  // 11: waypoint.deployment.Service.start_timeout:type_name -> google.protobuf.Duration
-	60,  // 12: waypoint.deployment.HealthCheck.interval:type_name -> google.protobuf.Duration
-	60,  // 13: waypoint.deployment.HealthCheck.timeout:type_name -> google.protobuf.Duration
-	57,  // 14: waypoint.deployment.Deployment.app:type_name -> waypoint.app.Ref
-	4,   // 15: waypoint.deployment.Deployment.fence:type_name -> waypoint.deployment.Fence
+	61,  // 3: waypoint.deployment.Build.created_at:type_name -> google.protobuf.Timestamp
+	61,  // 4: waypoint.deployment.Build.ended_at:type_name -> google.protobuf.Timestamp
+	7,   // 5: waypoint.deployment.Build.source:type_name -> waypoint.deployment.Source
+	62,  // 6: waypoint.deployment.Build.actor:type_name -> waypoint.actor.Actor
+	60,  // 7: waypoint.deployment.Artifact.app:type_name -> waypoint.app.Ref
+	61,  // 8: waypoint.deployment.Artifact.created_at:type_name -> google.protobuf.Timestamp
+	9,   // 9: waypoint.deployment.Artifact.image:type_name -> waypoint.deployment.Image
+	11,  // 10: waypoint.deployment.Service.health:type_name -> waypoint.deployment.HealthCheck
+	63,  // 11: waypoint.deployment.Service.start_timeout:type_name -> google.protobuf.Duration
+	63,  // 12: waypoint.deployment.HealthCheck.interval:type_name -> google.protobuf.Duration
+	63,  // 13: waypoint.deployment.HealthCheck.timeout:type_name -> google.protobuf.Duration
+	60,  // 14: waypoint.deployment.Deployment.app:type_name -> waypoint.app.Ref
+	5,   // 15: waypoint.deployment.Deployment.fence:type_name -> waypoint.deployment.Fence
 	0,   // 16: waypoint.deployment.Deployment.status:type_name -> waypoint.deployment.Status
-	58,  // 17: waypoint.deployment.Deployment.created_at:type_name -> google.protobuf.Timestamp
-	58,  // 18: waypoint.deployment.Deployment.ended_at:type_name -> google.protobuf.Timestamp
-	58,  // 19: waypoint.deployment.Deployment.destroyed_at:type_name -> google.protobuf.Timestamp
-	9,   // 20: waypoint.deployment.Deployment.service:type_name -> waypoint.deployment.Service
-	13,  // 21: waypoint.deployment.Deployment.storage:type_name -> waypoint.deployment.Storage
-	12,  // 22: waypoint.deployment.Deployment.schedules:type_name -> waypoint.deployment.ScheduleSpec
-	59,  // 23: waypoint.deployment.Deployment.actor:type_name -> waypoint.actor.Actor
-	59,  // 24: waypoint.deployment.Deployment.destroyed_by:type_name -> waypoint.actor.Actor
-	27,  // 25: waypoint.deployment.Deployment.demands:type_name -> waypoint.deployment.Demands
-	1,   // 26: waypoint.deployment.ScheduleSpec.overlap:type_name -> waypoint.deployment.Overlap
-	60,  // 27: waypoint.deployment.ScheduleSpec.timeout:type_name -> google.protobuf.Duration
-	60,  // 28: waypoint.deployment.ScheduleSpec.start_within:type_name -> google.protobuf.Duration
-	14,  // 29: waypoint.deployment.Storage.volumes:type_name -> waypoint.deployment.Volume
-	58,  // 30: waypoint.deployment.Volume.created_at:type_name -> google.protobuf.Timestamp
-	58,  // 31: waypoint.deployment.Volume.missing_since:type_name -> google.protobuf.Timestamp
-	57,  // 32: waypoint.deployment.Release.app:type_name -> waypoint.app.Ref
-	4,   // 33: waypoint.deployment.Release.fence:type_name -> waypoint.deployment.Fence
-	0,   // 34: waypoint.deployment.Release.status:type_name -> waypoint.deployment.Status
-	58,  // 35: waypoint.deployment.Release.created_at:type_name -> google.protobuf.Timestamp
-	58,  // 36: waypoint.deployment.Release.ended_at:type_name -> google.protobuf.Timestamp
-	59,  // 37: waypoint.deployment.Release.actor:type_name -> waypoint.actor.Actor
-	57,  // 38: waypoint.deployment.Instance.app:type_name -> waypoint.app.Ref
-	2,   // 39: waypoint.deployment.Instance.state:type_name -> waypoint.deployment.InstanceState
-	61,  // 40: waypoint.deployment.Instance.build:type_name -> waypoint.version.Build
-	58,  // 41: waypoint.deployment.Instance.started_at:type_name -> google.protobuf.Timestamp
-	58,  // 42: waypoint.deployment.Instance.attached_at:type_name -> google.protobuf.Timestamp
-	58,  // 43: waypoint.deployment.Instance.changed_at:type_name -> google.protobuf.Timestamp
-	58,  // 44: waypoint.deployment.Instance.child_since:type_name -> google.protobuf.Timestamp
-	18,  // 45: waypoint.deployment.Instance.restart_grant:type_name -> waypoint.deployment.RestartGrant
-	3,   // 46: waypoint.deployment.Instance.phase:type_name -> waypoint.deployment.Phase
-	58,  // 47: waypoint.deployment.Instance.phase_since:type_name -> google.protobuf.Timestamp
-	17,  // 48: waypoint.deployment.Instance.homes:type_name -> waypoint.deployment.Home
-	14,  // 49: waypoint.deployment.Instance.volumes:type_name -> waypoint.deployment.Volume
-	58,  // 50: waypoint.deployment.Home.since:type_name -> google.protobuf.Timestamp
-	58,  // 51: waypoint.deployment.RestartGrant.at:type_name -> google.protobuf.Timestamp
-	57,  // 52: waypoint.deployment.CreateBuildRequest.app:type_name -> waypoint.app.Ref
-	4,   // 53: waypoint.deployment.CreateBuildRequest.fence:type_name -> waypoint.deployment.Fence
-	6,   // 54: waypoint.deployment.CreateBuildRequest.source:type_name -> waypoint.deployment.Source
-	5,   // 55: waypoint.deployment.CreateBuildResponse.build:type_name -> waypoint.deployment.Build
-	4,   // 56: waypoint.deployment.FinishBuildRequest.fence:type_name -> waypoint.deployment.Fence
-	7,   // 57: waypoint.deployment.FinishBuildRequest.artifact:type_name -> waypoint.deployment.Artifact
-	5,   // 58: waypoint.deployment.FinishBuildResponse.build:type_name -> waypoint.deployment.Build
-	7,   // 59: waypoint.deployment.FinishBuildResponse.artifact:type_name -> waypoint.deployment.Artifact
-	57,  // 60: waypoint.deployment.ListBuildsRequest.app:type_name -> waypoint.app.Ref
-	5,   // 61: waypoint.deployment.ListBuildsResponse.builds:type_name -> waypoint.deployment.Build
-	57,  // 62: waypoint.deployment.GetArtifactRequest.app:type_name -> waypoint.app.Ref
-	7,   // 63: waypoint.deployment.GetArtifactResponse.artifact:type_name -> waypoint.deployment.Artifact
-	57,  // 64: waypoint.deployment.CreateDeploymentRequest.app:type_name -> waypoint.app.Ref
-	4,   // 65: waypoint.deployment.CreateDeploymentRequest.fence:type_name -> waypoint.deployment.Fence
-	9,   // 66: waypoint.deployment.CreateDeploymentRequest.service:type_name -> waypoint.deployment.Service
-	13,  // 67: waypoint.deployment.CreateDeploymentRequest.storage:type_name -> waypoint.deployment.Storage
-	12,  // 68: waypoint.deployment.CreateDeploymentRequest.schedules:type_name -> waypoint.deployment.ScheduleSpec
-	27,  // 69: waypoint.deployment.CreateDeploymentRequest.demands:type_name -> waypoint.deployment.Demands
-	11,  // 70: waypoint.deployment.CreateDeploymentResponse.deployment:type_name -> waypoint.deployment.Deployment
-	4,   // 71: waypoint.deployment.FinishDeploymentRequest.fence:type_name -> waypoint.deployment.Fence
-	11,  // 72: waypoint.deployment.FinishDeploymentResponse.deployment:type_name -> waypoint.deployment.Deployment
-	4,   // 73: waypoint.deployment.DestroyDeploymentRequest.fence:type_name -> waypoint.deployment.Fence
-	11,  // 74: waypoint.deployment.DestroyDeploymentResponse.deployment:type_name -> waypoint.deployment.Deployment
-	11,  // 75: waypoint.deployment.GetDeploymentResponse.deployment:type_name -> waypoint.deployment.Deployment
-	7,   // 76: waypoint.deployment.GetDeploymentResponse.artifact:type_name -> waypoint.deployment.Artifact
-	5,   // 77: waypoint.deployment.GetDeploymentResponse.build:type_name -> waypoint.deployment.Build
-	57,  // 78: waypoint.deployment.ListDeploymentsRequest.app:type_name -> waypoint.app.Ref
-	11,  // 79: waypoint.deployment.ListDeploymentsResponse.deployments:type_name -> waypoint.deployment.Deployment
-	57,  // 80: waypoint.deployment.CreateReleaseRequest.app:type_name -> waypoint.app.Ref
-	4,   // 81: waypoint.deployment.CreateReleaseRequest.fence:type_name -> waypoint.deployment.Fence
-	15,  // 82: waypoint.deployment.CreateReleaseResponse.release:type_name -> waypoint.deployment.Release
-	4,   // 83: waypoint.deployment.FinishReleaseRequest.fence:type_name -> waypoint.deployment.Fence
-	15,  // 84: waypoint.deployment.FinishReleaseResponse.release:type_name -> waypoint.deployment.Release
-	57,  // 85: waypoint.deployment.ListReleasesRequest.app:type_name -> waypoint.app.Ref
-	15,  // 86: waypoint.deployment.ListReleasesResponse.releases:type_name -> waypoint.deployment.Release
-	57,  // 87: waypoint.deployment.ListInstancesRequest.app:type_name -> waypoint.app.Ref
-	16,  // 88: waypoint.deployment.ListInstancesResponse.instances:type_name -> waypoint.deployment.Instance
-	57,  // 89: waypoint.deployment.StatusRequest.app:type_name -> waypoint.app.Ref
-	57,  // 90: waypoint.deployment.AppStatus.app:type_name -> waypoint.app.Ref
-	5,   // 91: waypoint.deployment.AppStatus.build:type_name -> waypoint.deployment.Build
-	11,  // 92: waypoint.deployment.AppStatus.deployment:type_name -> waypoint.deployment.Deployment
-	15,  // 93: waypoint.deployment.AppStatus.release:type_name -> waypoint.deployment.Release
-	11,  // 94: waypoint.deployment.AppStatus.released:type_name -> waypoint.deployment.Deployment
-	48,  // 95: waypoint.deployment.AppStatus.site:type_name -> waypoint.deployment.SiteStatus
-	14,  // 96: waypoint.deployment.AppStatus.volumes:type_name -> waypoint.deployment.Volume
-	58,  // 97: waypoint.deployment.SiteStatus.maintenance_since:type_name -> google.protobuf.Timestamp
-	47,  // 98: waypoint.deployment.StatusResponse.apps:type_name -> waypoint.deployment.AppStatus
-	50,  // 99: waypoint.deployment.StatusResponse.machine_check:type_name -> waypoint.deployment.MachineCheck
-	57,  // 100: waypoint.deployment.WatchRequest.app:type_name -> waypoint.app.Ref
-	11,  // 101: waypoint.deployment.RestartResponse.deployment:type_name -> waypoint.deployment.Deployment
-	4,   // 102: waypoint.deployment.ScaleRequest.fence:type_name -> waypoint.deployment.Fence
-	11,  // 103: waypoint.deployment.ScaleResponse.deployment:type_name -> waypoint.deployment.Deployment
-	19,  // 104: waypoint.deployment.DeploymentService.CreateBuild:input_type -> waypoint.deployment.CreateBuildRequest
-	21,  // 105: waypoint.deployment.DeploymentService.FinishBuild:input_type -> waypoint.deployment.FinishBuildRequest
-	23,  // 106: waypoint.deployment.DeploymentService.ListBuilds:input_type -> waypoint.deployment.ListBuildsRequest
-	25,  // 107: waypoint.deployment.DeploymentService.GetArtifact:input_type -> waypoint.deployment.GetArtifactRequest
-	28,  // 108: waypoint.deployment.DeploymentService.CreateDeployment:input_type -> waypoint.deployment.CreateDeploymentRequest
-	30,  // 109: waypoint.deployment.DeploymentService.FinishDeployment:input_type -> waypoint.deployment.FinishDeploymentRequest
-	32,  // 110: waypoint.deployment.DeploymentService.DestroyDeployment:input_type -> waypoint.deployment.DestroyDeploymentRequest
-	34,  // 111: waypoint.deployment.DeploymentService.GetDeployment:input_type -> waypoint.deployment.GetDeploymentRequest
-	36,  // 112: waypoint.deployment.DeploymentService.ListDeployments:input_type -> waypoint.deployment.ListDeploymentsRequest
-	38,  // 113: waypoint.deployment.DeploymentService.CreateRelease:input_type -> waypoint.deployment.CreateReleaseRequest
-	40,  // 114: waypoint.deployment.DeploymentService.FinishRelease:input_type -> waypoint.deployment.FinishReleaseRequest
-	42,  // 115: waypoint.deployment.DeploymentService.ListReleases:input_type -> waypoint.deployment.ListReleasesRequest
-	44,  // 116: waypoint.deployment.DeploymentService.ListInstances:input_type -> waypoint.deployment.ListInstancesRequest
-	46,  // 117: waypoint.deployment.DeploymentService.Status:input_type -> waypoint.deployment.StatusRequest
-	55,  // 118: waypoint.deployment.InstanceService.Scale:input_type -> waypoint.deployment.ScaleRequest
-	53,  // 119: waypoint.deployment.InstanceService.Restart:input_type -> waypoint.deployment.RestartRequest
-	51,  // 120: waypoint.deployment.WatchService.Watch:input_type -> waypoint.deployment.WatchRequest
-	20,  // 121: waypoint.deployment.DeploymentService.CreateBuild:output_type -> waypoint.deployment.CreateBuildResponse
-	22,  // 122: waypoint.deployment.DeploymentService.FinishBuild:output_type -> waypoint.deployment.FinishBuildResponse
-	24,  // 123: waypoint.deployment.DeploymentService.ListBuilds:output_type -> waypoint.deployment.ListBuildsResponse
-	26,  // 124: waypoint.deployment.DeploymentService.GetArtifact:output_type -> waypoint.deployment.GetArtifactResponse
-	29,  // 125: waypoint.deployment.DeploymentService.CreateDeployment:output_type -> waypoint.deployment.CreateDeploymentResponse
-	31,  // 126: waypoint.deployment.DeploymentService.FinishDeployment:output_type -> waypoint.deployment.FinishDeploymentResponse
-	33,  // 127: waypoint.deployment.DeploymentService.DestroyDeployment:output_type -> waypoint.deployment.DestroyDeploymentResponse
-	35,  // 128: waypoint.deployment.DeploymentService.GetDeployment:output_type -> waypoint.deployment.GetDeploymentResponse
-	37,  // 129: waypoint.deployment.DeploymentService.ListDeployments:output_type -> waypoint.deployment.ListDeploymentsResponse
-	39,  // 130: waypoint.deployment.DeploymentService.CreateRelease:output_type -> waypoint.deployment.CreateReleaseResponse
-	41,  // 131: waypoint.deployment.DeploymentService.FinishRelease:output_type -> waypoint.deployment.FinishReleaseResponse
-	43,  // 132: waypoint.deployment.DeploymentService.ListReleases:output_type -> waypoint.deployment.ListReleasesResponse
-	45,  // 133: waypoint.deployment.DeploymentService.ListInstances:output_type -> waypoint.deployment.ListInstancesResponse
-	49,  // 134: waypoint.deployment.DeploymentService.Status:output_type -> waypoint.deployment.StatusResponse
-	56,  // 135: waypoint.deployment.InstanceService.Scale:output_type -> waypoint.deployment.ScaleResponse
-	54,  // 136: waypoint.deployment.InstanceService.Restart:output_type -> waypoint.deployment.RestartResponse
-	52,  // 137: waypoint.deployment.WatchService.Watch:output_type -> waypoint.deployment.WatchResponse
-	121, // [121:138] is the sub-list for method output_type
-	104, // [104:121] is the sub-list for method input_type
-	104, // [104:104] is the sub-list for extension type_name
-	104, // [104:104] is the sub-list for extension extendee
-	0,   // [0:104] is the sub-list for field type_name
+	61,  // 17: waypoint.deployment.Deployment.created_at:type_name -> google.protobuf.Timestamp
+	61,  // 18: waypoint.deployment.Deployment.ended_at:type_name -> google.protobuf.Timestamp
+	61,  // 19: waypoint.deployment.Deployment.destroyed_at:type_name -> google.protobuf.Timestamp
+	10,  // 20: waypoint.deployment.Deployment.service:type_name -> waypoint.deployment.Service
+	16,  // 21: waypoint.deployment.Deployment.storage:type_name -> waypoint.deployment.Storage
+	15,  // 22: waypoint.deployment.Deployment.schedules:type_name -> waypoint.deployment.ScheduleSpec
+	13,  // 23: waypoint.deployment.Deployment.ports:type_name -> waypoint.deployment.PortSpec
+	62,  // 24: waypoint.deployment.Deployment.actor:type_name -> waypoint.actor.Actor
+	62,  // 25: waypoint.deployment.Deployment.destroyed_by:type_name -> waypoint.actor.Actor
+	30,  // 26: waypoint.deployment.Deployment.demands:type_name -> waypoint.deployment.Demands
+	60,  // 27: waypoint.deployment.PortStatus.app:type_name -> waypoint.app.Ref
+	13,  // 28: waypoint.deployment.PortStatus.spec:type_name -> waypoint.deployment.PortSpec
+	1,   // 29: waypoint.deployment.PortStatus.state:type_name -> waypoint.deployment.PortState
+	2,   // 30: waypoint.deployment.ScheduleSpec.overlap:type_name -> waypoint.deployment.Overlap
+	63,  // 31: waypoint.deployment.ScheduleSpec.timeout:type_name -> google.protobuf.Duration
+	63,  // 32: waypoint.deployment.ScheduleSpec.start_within:type_name -> google.protobuf.Duration
+	17,  // 33: waypoint.deployment.Storage.volumes:type_name -> waypoint.deployment.Volume
+	61,  // 34: waypoint.deployment.Volume.created_at:type_name -> google.protobuf.Timestamp
+	61,  // 35: waypoint.deployment.Volume.missing_since:type_name -> google.protobuf.Timestamp
+	60,  // 36: waypoint.deployment.Release.app:type_name -> waypoint.app.Ref
+	5,   // 37: waypoint.deployment.Release.fence:type_name -> waypoint.deployment.Fence
+	0,   // 38: waypoint.deployment.Release.status:type_name -> waypoint.deployment.Status
+	61,  // 39: waypoint.deployment.Release.created_at:type_name -> google.protobuf.Timestamp
+	61,  // 40: waypoint.deployment.Release.ended_at:type_name -> google.protobuf.Timestamp
+	62,  // 41: waypoint.deployment.Release.actor:type_name -> waypoint.actor.Actor
+	60,  // 42: waypoint.deployment.Instance.app:type_name -> waypoint.app.Ref
+	3,   // 43: waypoint.deployment.Instance.state:type_name -> waypoint.deployment.InstanceState
+	64,  // 44: waypoint.deployment.Instance.build:type_name -> waypoint.version.Build
+	61,  // 45: waypoint.deployment.Instance.started_at:type_name -> google.protobuf.Timestamp
+	61,  // 46: waypoint.deployment.Instance.attached_at:type_name -> google.protobuf.Timestamp
+	61,  // 47: waypoint.deployment.Instance.changed_at:type_name -> google.protobuf.Timestamp
+	61,  // 48: waypoint.deployment.Instance.child_since:type_name -> google.protobuf.Timestamp
+	21,  // 49: waypoint.deployment.Instance.restart_grant:type_name -> waypoint.deployment.RestartGrant
+	4,   // 50: waypoint.deployment.Instance.phase:type_name -> waypoint.deployment.Phase
+	61,  // 51: waypoint.deployment.Instance.phase_since:type_name -> google.protobuf.Timestamp
+	20,  // 52: waypoint.deployment.Instance.homes:type_name -> waypoint.deployment.Home
+	17,  // 53: waypoint.deployment.Instance.volumes:type_name -> waypoint.deployment.Volume
+	61,  // 54: waypoint.deployment.Home.since:type_name -> google.protobuf.Timestamp
+	61,  // 55: waypoint.deployment.RestartGrant.at:type_name -> google.protobuf.Timestamp
+	60,  // 56: waypoint.deployment.CreateBuildRequest.app:type_name -> waypoint.app.Ref
+	5,   // 57: waypoint.deployment.CreateBuildRequest.fence:type_name -> waypoint.deployment.Fence
+	7,   // 58: waypoint.deployment.CreateBuildRequest.source:type_name -> waypoint.deployment.Source
+	6,   // 59: waypoint.deployment.CreateBuildResponse.build:type_name -> waypoint.deployment.Build
+	5,   // 60: waypoint.deployment.FinishBuildRequest.fence:type_name -> waypoint.deployment.Fence
+	8,   // 61: waypoint.deployment.FinishBuildRequest.artifact:type_name -> waypoint.deployment.Artifact
+	6,   // 62: waypoint.deployment.FinishBuildResponse.build:type_name -> waypoint.deployment.Build
+	8,   // 63: waypoint.deployment.FinishBuildResponse.artifact:type_name -> waypoint.deployment.Artifact
+	60,  // 64: waypoint.deployment.ListBuildsRequest.app:type_name -> waypoint.app.Ref
+	6,   // 65: waypoint.deployment.ListBuildsResponse.builds:type_name -> waypoint.deployment.Build
+	60,  // 66: waypoint.deployment.GetArtifactRequest.app:type_name -> waypoint.app.Ref
+	8,   // 67: waypoint.deployment.GetArtifactResponse.artifact:type_name -> waypoint.deployment.Artifact
+	60,  // 68: waypoint.deployment.CreateDeploymentRequest.app:type_name -> waypoint.app.Ref
+	5,   // 69: waypoint.deployment.CreateDeploymentRequest.fence:type_name -> waypoint.deployment.Fence
+	10,  // 70: waypoint.deployment.CreateDeploymentRequest.service:type_name -> waypoint.deployment.Service
+	16,  // 71: waypoint.deployment.CreateDeploymentRequest.storage:type_name -> waypoint.deployment.Storage
+	15,  // 72: waypoint.deployment.CreateDeploymentRequest.schedules:type_name -> waypoint.deployment.ScheduleSpec
+	30,  // 73: waypoint.deployment.CreateDeploymentRequest.demands:type_name -> waypoint.deployment.Demands
+	13,  // 74: waypoint.deployment.CreateDeploymentRequest.ports:type_name -> waypoint.deployment.PortSpec
+	12,  // 75: waypoint.deployment.CreateDeploymentResponse.deployment:type_name -> waypoint.deployment.Deployment
+	5,   // 76: waypoint.deployment.FinishDeploymentRequest.fence:type_name -> waypoint.deployment.Fence
+	12,  // 77: waypoint.deployment.FinishDeploymentResponse.deployment:type_name -> waypoint.deployment.Deployment
+	5,   // 78: waypoint.deployment.DestroyDeploymentRequest.fence:type_name -> waypoint.deployment.Fence
+	12,  // 79: waypoint.deployment.DestroyDeploymentResponse.deployment:type_name -> waypoint.deployment.Deployment
+	12,  // 80: waypoint.deployment.GetDeploymentResponse.deployment:type_name -> waypoint.deployment.Deployment
+	8,   // 81: waypoint.deployment.GetDeploymentResponse.artifact:type_name -> waypoint.deployment.Artifact
+	6,   // 82: waypoint.deployment.GetDeploymentResponse.build:type_name -> waypoint.deployment.Build
+	60,  // 83: waypoint.deployment.ListDeploymentsRequest.app:type_name -> waypoint.app.Ref
+	12,  // 84: waypoint.deployment.ListDeploymentsResponse.deployments:type_name -> waypoint.deployment.Deployment
+	60,  // 85: waypoint.deployment.CreateReleaseRequest.app:type_name -> waypoint.app.Ref
+	5,   // 86: waypoint.deployment.CreateReleaseRequest.fence:type_name -> waypoint.deployment.Fence
+	18,  // 87: waypoint.deployment.CreateReleaseResponse.release:type_name -> waypoint.deployment.Release
+	5,   // 88: waypoint.deployment.FinishReleaseRequest.fence:type_name -> waypoint.deployment.Fence
+	18,  // 89: waypoint.deployment.FinishReleaseResponse.release:type_name -> waypoint.deployment.Release
+	60,  // 90: waypoint.deployment.ListReleasesRequest.app:type_name -> waypoint.app.Ref
+	18,  // 91: waypoint.deployment.ListReleasesResponse.releases:type_name -> waypoint.deployment.Release
+	60,  // 92: waypoint.deployment.ListInstancesRequest.app:type_name -> waypoint.app.Ref
+	19,  // 93: waypoint.deployment.ListInstancesResponse.instances:type_name -> waypoint.deployment.Instance
+	60,  // 94: waypoint.deployment.StatusRequest.app:type_name -> waypoint.app.Ref
+	60,  // 95: waypoint.deployment.AppStatus.app:type_name -> waypoint.app.Ref
+	6,   // 96: waypoint.deployment.AppStatus.build:type_name -> waypoint.deployment.Build
+	12,  // 97: waypoint.deployment.AppStatus.deployment:type_name -> waypoint.deployment.Deployment
+	18,  // 98: waypoint.deployment.AppStatus.release:type_name -> waypoint.deployment.Release
+	12,  // 99: waypoint.deployment.AppStatus.released:type_name -> waypoint.deployment.Deployment
+	51,  // 100: waypoint.deployment.AppStatus.site:type_name -> waypoint.deployment.SiteStatus
+	17,  // 101: waypoint.deployment.AppStatus.volumes:type_name -> waypoint.deployment.Volume
+	14,  // 102: waypoint.deployment.AppStatus.ports:type_name -> waypoint.deployment.PortStatus
+	61,  // 103: waypoint.deployment.SiteStatus.maintenance_since:type_name -> google.protobuf.Timestamp
+	50,  // 104: waypoint.deployment.StatusResponse.apps:type_name -> waypoint.deployment.AppStatus
+	53,  // 105: waypoint.deployment.StatusResponse.machine_check:type_name -> waypoint.deployment.MachineCheck
+	60,  // 106: waypoint.deployment.WatchRequest.app:type_name -> waypoint.app.Ref
+	12,  // 107: waypoint.deployment.RestartResponse.deployment:type_name -> waypoint.deployment.Deployment
+	5,   // 108: waypoint.deployment.ScaleRequest.fence:type_name -> waypoint.deployment.Fence
+	12,  // 109: waypoint.deployment.ScaleResponse.deployment:type_name -> waypoint.deployment.Deployment
+	22,  // 110: waypoint.deployment.DeploymentService.CreateBuild:input_type -> waypoint.deployment.CreateBuildRequest
+	24,  // 111: waypoint.deployment.DeploymentService.FinishBuild:input_type -> waypoint.deployment.FinishBuildRequest
+	26,  // 112: waypoint.deployment.DeploymentService.ListBuilds:input_type -> waypoint.deployment.ListBuildsRequest
+	28,  // 113: waypoint.deployment.DeploymentService.GetArtifact:input_type -> waypoint.deployment.GetArtifactRequest
+	31,  // 114: waypoint.deployment.DeploymentService.CreateDeployment:input_type -> waypoint.deployment.CreateDeploymentRequest
+	33,  // 115: waypoint.deployment.DeploymentService.FinishDeployment:input_type -> waypoint.deployment.FinishDeploymentRequest
+	35,  // 116: waypoint.deployment.DeploymentService.DestroyDeployment:input_type -> waypoint.deployment.DestroyDeploymentRequest
+	37,  // 117: waypoint.deployment.DeploymentService.GetDeployment:input_type -> waypoint.deployment.GetDeploymentRequest
+	39,  // 118: waypoint.deployment.DeploymentService.ListDeployments:input_type -> waypoint.deployment.ListDeploymentsRequest
+	41,  // 119: waypoint.deployment.DeploymentService.CreateRelease:input_type -> waypoint.deployment.CreateReleaseRequest
+	43,  // 120: waypoint.deployment.DeploymentService.FinishRelease:input_type -> waypoint.deployment.FinishReleaseRequest
+	45,  // 121: waypoint.deployment.DeploymentService.ListReleases:input_type -> waypoint.deployment.ListReleasesRequest
+	47,  // 122: waypoint.deployment.DeploymentService.ListInstances:input_type -> waypoint.deployment.ListInstancesRequest
+	49,  // 123: waypoint.deployment.DeploymentService.Status:input_type -> waypoint.deployment.StatusRequest
+	58,  // 124: waypoint.deployment.InstanceService.Scale:input_type -> waypoint.deployment.ScaleRequest
+	56,  // 125: waypoint.deployment.InstanceService.Restart:input_type -> waypoint.deployment.RestartRequest
+	54,  // 126: waypoint.deployment.WatchService.Watch:input_type -> waypoint.deployment.WatchRequest
+	23,  // 127: waypoint.deployment.DeploymentService.CreateBuild:output_type -> waypoint.deployment.CreateBuildResponse
+	25,  // 128: waypoint.deployment.DeploymentService.FinishBuild:output_type -> waypoint.deployment.FinishBuildResponse
+	27,  // 129: waypoint.deployment.DeploymentService.ListBuilds:output_type -> waypoint.deployment.ListBuildsResponse
+	29,  // 130: waypoint.deployment.DeploymentService.GetArtifact:output_type -> waypoint.deployment.GetArtifactResponse
+	32,  // 131: waypoint.deployment.DeploymentService.CreateDeployment:output_type -> waypoint.deployment.CreateDeploymentResponse
+	34,  // 132: waypoint.deployment.DeploymentService.FinishDeployment:output_type -> waypoint.deployment.FinishDeploymentResponse
+	36,  // 133: waypoint.deployment.DeploymentService.DestroyDeployment:output_type -> waypoint.deployment.DestroyDeploymentResponse
+	38,  // 134: waypoint.deployment.DeploymentService.GetDeployment:output_type -> waypoint.deployment.GetDeploymentResponse
+	40,  // 135: waypoint.deployment.DeploymentService.ListDeployments:output_type -> waypoint.deployment.ListDeploymentsResponse
+	42,  // 136: waypoint.deployment.DeploymentService.CreateRelease:output_type -> waypoint.deployment.CreateReleaseResponse
+	44,  // 137: waypoint.deployment.DeploymentService.FinishRelease:output_type -> waypoint.deployment.FinishReleaseResponse
+	46,  // 138: waypoint.deployment.DeploymentService.ListReleases:output_type -> waypoint.deployment.ListReleasesResponse
+	48,  // 139: waypoint.deployment.DeploymentService.ListInstances:output_type -> waypoint.deployment.ListInstancesResponse
+	52,  // 140: waypoint.deployment.DeploymentService.Status:output_type -> waypoint.deployment.StatusResponse
+	59,  // 141: waypoint.deployment.InstanceService.Scale:output_type -> waypoint.deployment.ScaleResponse
+	57,  // 142: waypoint.deployment.InstanceService.Restart:output_type -> waypoint.deployment.RestartResponse
+	55,  // 143: waypoint.deployment.WatchService.Watch:output_type -> waypoint.deployment.WatchResponse
+	127, // [127:144] is the sub-list for method output_type
+	110, // [110:127] is the sub-list for method input_type
+	110, // [110:110] is the sub-list for extension type_name
+	110, // [110:110] is the sub-list for extension extendee
+	0,   // [0:110] is the sub-list for field type_name
 }
 
 func init() { file_api_deploymentpb_deployment_proto_init() }
@@ -5014,8 +5309,8 @@ func file_api_deploymentpb_deployment_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_deploymentpb_deployment_proto_rawDesc), len(file_api_deploymentpb_deployment_proto_rawDesc)),
-			NumEnums:      4,
-			NumMessages:   53,
+			NumEnums:      5,
+			NumMessages:   55,
 			NumExtensions: 0,
 			NumServices:   3,
 		},

@@ -18,6 +18,7 @@ import (
 	apppb "waypoint/api/apppb"
 	copiespb "waypoint/api/copiespb"
 	_ "waypoint/api/policypb"
+	portpb "waypoint/api/portpb"
 	versionpb "waypoint/api/versionpb"
 )
 
@@ -436,8 +437,10 @@ type Facts struct {
 	Problem string `protobuf:"bytes,14,opt,name=problem,proto3" json:"problem,omitempty"`
 	// mesh_peers are the sorted names of the machines with which this one has had a WireGuard handshake in the last
 	// three minutes.
-	MeshPeers     []string             `protobuf:"bytes,15,rep,name=mesh_peers,json=meshPeers,proto3" json:"mesh_peers,omitempty"`
-	Store         *copiespb.StoreFacts `protobuf:"bytes,16,opt,name=store,proto3" json:"store,omitempty"`
+	MeshPeers []string             `protobuf:"bytes,15,rep,name=mesh_peers,json=meshPeers,proto3" json:"mesh_peers,omitempty"`
+	Store     *copiespb.StoreFacts `protobuf:"bytes,16,opt,name=store,proto3" json:"store,omitempty"`
+	// ssh_ports are the ports that sshd is configured to listen on.
+	SshPorts      []uint32 `protobuf:"varint,55,rep,packed,name=ssh_ports,json=sshPorts,proto3" json:"ssh_ports,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -580,6 +583,13 @@ func (x *Facts) GetMeshPeers() []string {
 func (x *Facts) GetStore() *copiespb.StoreFacts {
 	if x != nil {
 		return x.Store
+	}
+	return nil
+}
+
+func (x *Facts) GetSshPorts() []uint32 {
+	if x != nil {
+		return x.SshPorts
 	}
 	return nil
 }
@@ -810,9 +820,11 @@ func (x *Settings) GetLabels() []*Labels {
 
 // Labels are what an admin says about a machine, for the placement of apps.
 type Labels struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Machine       string                 `protobuf:"bytes,1,opt,name=machine,proto3" json:"machine,omitempty"`
-	Values        map[string]string      `protobuf:"bytes,2,rep,name=values,proto3" json:"values,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Machine string                 `protobuf:"bytes,1,opt,name=machine,proto3" json:"machine,omitempty"`
+	Values  map[string]string      `protobuf:"bytes,2,rep,name=values,proto3" json:"values,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	// port_ranges are the ports that apps may publish. They are sorted, and neither overlap nor touch.
+	PortRanges    []*portpb.Range `protobuf:"bytes,55,rep,name=port_ranges,json=portRanges,proto3" json:"port_ranges,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -857,6 +869,13 @@ func (x *Labels) GetMachine() string {
 func (x *Labels) GetValues() map[string]string {
 	if x != nil {
 		return x.Values
+	}
+	return nil
+}
+
+func (x *Labels) GetPortRanges() []*portpb.Range {
+	if x != nil {
+		return x.PortRanges
 	}
 	return nil
 }
@@ -2202,9 +2221,13 @@ type WatchResponse struct {
 	// volumes are those that the machine holds, sorted by ID.
 	Volumes []*copiespb.Volume `protobuf:"bytes,6,rep,name=volumes,proto3" json:"volumes,omitempty"`
 	// authorities are the certificates, in DER, that may sign the certificates of servers.
-	Authorities   [][]byte `protobuf:"bytes,7,rep,name=authorities,proto3" json:"authorities,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Authorities [][]byte `protobuf:"bytes,7,rep,name=authorities,proto3" json:"authorities,omitempty"`
+	// open_tcp_ports are the sorted ports of apps on which the machine's server listens.
+	OpenTcpPorts []uint32 `protobuf:"varint,55,rep,packed,name=open_tcp_ports,json=openTcpPorts,proto3" json:"open_tcp_ports,omitempty"`
+	// closed_udp_ports are the sorted ports that containers may still publish, although their app does not own them.
+	ClosedUdpPorts []uint32 `protobuf:"varint,56,rep,packed,name=closed_udp_ports,json=closedUdpPorts,proto3" json:"closed_udp_ports,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *WatchResponse) Reset() {
@@ -2282,6 +2305,20 @@ func (x *WatchResponse) GetVolumes() []*copiespb.Volume {
 func (x *WatchResponse) GetAuthorities() [][]byte {
 	if x != nil {
 		return x.Authorities
+	}
+	return nil
+}
+
+func (x *WatchResponse) GetOpenTcpPorts() []uint32 {
+	if x != nil {
+		return x.OpenTcpPorts
+	}
+	return nil
+}
+
+func (x *WatchResponse) GetClosedUdpPorts() []uint32 {
+	if x != nil {
+		return x.ClosedUdpPorts
 	}
 	return nil
 }
@@ -2387,7 +2424,7 @@ var File_api_machinepb_machine_proto protoreflect.FileDescriptor
 
 const file_api_machinepb_machine_proto_rawDesc = "" +
 	"\n" +
-	"\x1bapi/machinepb/machine.proto\x12\x10waypoint.machine\x1a\x13api/apppb/app.proto\x1a\x19api/copiespb/copies.proto\x1a\x19api/policypb/policy.proto\x1a\x1bapi/versionpb/version.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xa4\x04\n" +
+	"\x1bapi/machinepb/machine.proto\x12\x10waypoint.machine\x1a\x13api/apppb/app.proto\x1a\x19api/copiespb/copies.proto\x1a\x19api/policypb/policy.proto\x1a\x15api/portpb/port.proto\x1a\x1bapi/versionpb/version.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xa4\x04\n" +
 	"\aMachine\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1b\n" +
 	"\tsystem_id\x18\x02 \x01(\tR\bsystemId\x12\x10\n" +
@@ -2407,7 +2444,7 @@ const file_api_machinepb_machine_proto_rawDesc = "" +
 	"created_at\x18\r \x01(\v2\x1a.google.protobuf.TimestampR\tcreatedAt\x129\n" +
 	"\n" +
 	"down_since\x18\x0e \x01(\v2\x1a.google.protobuf.TimestampR\tdownSince\x12\x12\n" +
-	"\x04lost\x18\x0f \x01(\bR\x04lost\"\xc4\x04\n" +
+	"\x04lost\x18\x0f \x01(\bR\x04lost\"\xe7\x04\n" +
 	"\x05Facts\x12\x17\n" +
 	"\aboot_id\x18\x01 \x01(\tR\x06bootId\x127\n" +
 	"\tbooted_at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\bbootedAt\x12-\n" +
@@ -2428,7 +2465,8 @@ const file_api_machinepb_machine_proto_rawDesc = "" +
 	"\aproblem\x18\x0e \x01(\tB\x05\xf8\xe0\x18\x80\x10R\aproblem\x12$\n" +
 	"\n" +
 	"mesh_peers\x18\x0f \x03(\tB\x05\x80\xe1\x18\x80\x02R\tmeshPeers\x121\n" +
-	"\x05store\x18\x10 \x01(\v2\x1b.waypoint.copies.StoreFactsR\x05store\"\xbd\x04\n" +
+	"\x05store\x18\x10 \x01(\v2\x1b.waypoint.copies.StoreFactsR\x05store\x12!\n" +
+	"\tssh_ports\x187 \x03(\rB\x04\x80\xe1\x18\x10R\bsshPorts\"\xbd\x04\n" +
 	"\x05Drain\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x126\n" +
 	"\x06reason\x18\x02 \x01(\x0e2\x1e.waypoint.machine.Drain.ReasonR\x06reason\x123\n" +
@@ -2461,10 +2499,12 @@ const file_api_machinepb_machine_proto_rawDesc = "" +
 	"\tmesh_port\x18\x04 \x01(\rR\bmeshPort\x12\x18\n" +
 	"\aservers\x18\x05 \x01(\rR\aservers\x12#\n" +
 	"\rvolume_copies\x18\x06 \x01(\rR\fvolumeCopies\x120\n" +
-	"\x06labels\x18\a \x03(\v2\x18.waypoint.machine.LabelsR\x06labels\"\x9b\x01\n" +
+	"\x06labels\x18\a \x03(\v2\x18.waypoint.machine.LabelsR\x06labels\"\xd2\x01\n" +
 	"\x06Labels\x12\x18\n" +
 	"\amachine\x18\x01 \x01(\tR\amachine\x12<\n" +
-	"\x06values\x18\x02 \x03(\v2$.waypoint.machine.Labels.ValuesEntryR\x06values\x1a9\n" +
+	"\x06values\x18\x02 \x03(\v2$.waypoint.machine.Labels.ValuesEntryR\x06values\x125\n" +
+	"\vport_ranges\x187 \x03(\v2\x14.waypoint.port.RangeR\n" +
+	"portRanges\x1a9\n" +
 	"\vValuesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xd3\x03\n" +
@@ -2561,7 +2601,7 @@ const file_api_machinepb_machine_proto_rawDesc = "" +
 	"\rReportRequest\x12-\n" +
 	"\x05facts\x18\x01 \x01(\v2\x17.waypoint.machine.FactsR\x05facts\"\x10\n" +
 	"\x0eReportResponse\"\x0e\n" +
-	"\fWatchRequest\"\xc0\x02\n" +
+	"\fWatchRequest\"\x90\x03\n" +
 	"\rWatchResponse\x123\n" +
 	"\amachine\x18\x01 \x01(\v2\x19.waypoint.machine.MachineR\amachine\x126\n" +
 	"\bsettings\x18\x02 \x01(\v2\x1a.waypoint.machine.SettingsR\bsettings\x12,\n" +
@@ -2569,7 +2609,9 @@ const file_api_machinepb_machine_proto_rawDesc = "" +
 	"\fserver_addrs\x18\x04 \x03(\tR\vserverAddrs\x12\x1c\n" +
 	"\theartbeat\x18\x05 \x01(\bR\theartbeat\x121\n" +
 	"\avolumes\x18\x06 \x03(\v2\x17.waypoint.copies.VolumeR\avolumes\x12 \n" +
-	"\vauthorities\x18\a \x03(\fR\vauthorities\"\xb5\x01\n" +
+	"\vauthorities\x18\a \x03(\fR\vauthorities\x12$\n" +
+	"\x0eopen_tcp_ports\x187 \x03(\rR\fopenTcpPorts\x12(\n" +
+	"\x10closed_udp_ports\x188 \x03(\rR\x0eclosedUdpPorts\"\xb5\x01\n" +
 	"\x04Peer\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04addr\x18\x02 \x01(\tR\x04addr\x12\x1b\n" +
@@ -2665,8 +2707,9 @@ var file_api_machinepb_machine_proto_goTypes = []any{
 	(*timestamppb.Timestamp)(nil), // 40: google.protobuf.Timestamp
 	(*versionpb.Build)(nil),       // 41: waypoint.version.Build
 	(*copiespb.StoreFacts)(nil),   // 42: waypoint.copies.StoreFacts
-	(*apppb.Ref)(nil),             // 43: waypoint.app.Ref
-	(*copiespb.Volume)(nil),       // 44: waypoint.copies.Volume
+	(*portpb.Range)(nil),          // 43: waypoint.port.Range
+	(*apppb.Ref)(nil),             // 44: waypoint.app.Ref
+	(*copiespb.Volume)(nil),       // 45: waypoint.copies.Volume
 }
 var file_api_machinepb_machine_proto_depIdxs = []int32{
 	5,  // 0: waypoint.machine.Machine.facts:type_name -> waypoint.machine.Facts
@@ -2684,60 +2727,61 @@ var file_api_machinepb_machine_proto_depIdxs = []int32{
 	0,  // 12: waypoint.machine.Settings.network:type_name -> waypoint.machine.Network
 	8,  // 13: waypoint.machine.Settings.labels:type_name -> waypoint.machine.Labels
 	36, // 14: waypoint.machine.Labels.values:type_name -> waypoint.machine.Labels.ValuesEntry
-	4,  // 15: waypoint.machine.Status.machine:type_name -> waypoint.machine.Machine
-	37, // 16: waypoint.machine.Status.releases:type_name -> waypoint.machine.Status.ReleasesEntry
-	10, // 17: waypoint.machine.Status.workloads:type_name -> waypoint.machine.Workload
-	38, // 18: waypoint.machine.Status.labels:type_name -> waypoint.machine.Status.LabelsEntry
-	43, // 19: waypoint.machine.Workload.app:type_name -> waypoint.app.Ref
-	3,  // 20: waypoint.machine.Finding.effect:type_name -> waypoint.machine.Finding.Effect
-	43, // 21: waypoint.machine.Finding.app:type_name -> waypoint.app.Ref
-	11, // 22: waypoint.machine.Check.findings:type_name -> waypoint.machine.Finding
-	7,  // 23: waypoint.machine.GetSettingsResponse.settings:type_name -> waypoint.machine.Settings
-	0,  // 24: waypoint.machine.SetSettingsRequest.network:type_name -> waypoint.machine.Network
-	7,  // 25: waypoint.machine.SetSettingsResponse.settings:type_name -> waypoint.machine.Settings
-	4,  // 26: waypoint.machine.RegisterRequest.machine:type_name -> waypoint.machine.Machine
-	4,  // 27: waypoint.machine.RegisterResponse.machine:type_name -> waypoint.machine.Machine
-	39, // 28: waypoint.machine.LabelRequest.set:type_name -> waypoint.machine.LabelRequest.SetEntry
-	8,  // 29: waypoint.machine.LabelResponse.labels:type_name -> waypoint.machine.Labels
-	9,  // 30: waypoint.machine.ListResponse.machines:type_name -> waypoint.machine.Status
-	7,  // 31: waypoint.machine.ListResponse.settings:type_name -> waypoint.machine.Settings
-	12, // 32: waypoint.machine.CheckResponse.machines:type_name -> waypoint.machine.Check
-	11, // 33: waypoint.machine.CheckResponse.findings:type_name -> waypoint.machine.Finding
-	1,  // 34: waypoint.machine.DrainRequest.reason:type_name -> waypoint.machine.Drain.Reason
-	4,  // 35: waypoint.machine.DrainResponse.machine:type_name -> waypoint.machine.Machine
-	4,  // 36: waypoint.machine.ResumeResponse.machine:type_name -> waypoint.machine.Machine
-	5,  // 37: waypoint.machine.ReportRequest.facts:type_name -> waypoint.machine.Facts
-	4,  // 38: waypoint.machine.WatchResponse.machine:type_name -> waypoint.machine.Machine
-	7,  // 39: waypoint.machine.WatchResponse.settings:type_name -> waypoint.machine.Settings
-	35, // 40: waypoint.machine.WatchResponse.peers:type_name -> waypoint.machine.Peer
-	44, // 41: waypoint.machine.WatchResponse.volumes:type_name -> waypoint.copies.Volume
-	13, // 42: waypoint.machine.MachineService.GetSettings:input_type -> waypoint.machine.GetSettingsRequest
-	15, // 43: waypoint.machine.MachineService.SetSettings:input_type -> waypoint.machine.SetSettingsRequest
-	17, // 44: waypoint.machine.MachineService.Register:input_type -> waypoint.machine.RegisterRequest
-	19, // 45: waypoint.machine.MachineService.Remove:input_type -> waypoint.machine.RemoveRequest
-	21, // 46: waypoint.machine.MachineService.Label:input_type -> waypoint.machine.LabelRequest
-	23, // 47: waypoint.machine.MachineService.List:input_type -> waypoint.machine.ListRequest
-	25, // 48: waypoint.machine.MachineService.Check:input_type -> waypoint.machine.CheckRequest
-	27, // 49: waypoint.machine.MachineService.Drain:input_type -> waypoint.machine.DrainRequest
-	29, // 50: waypoint.machine.MachineService.Resume:input_type -> waypoint.machine.ResumeRequest
-	31, // 51: waypoint.machine.MachineService.Report:input_type -> waypoint.machine.ReportRequest
-	33, // 52: waypoint.machine.MachineService.Watch:input_type -> waypoint.machine.WatchRequest
-	14, // 53: waypoint.machine.MachineService.GetSettings:output_type -> waypoint.machine.GetSettingsResponse
-	16, // 54: waypoint.machine.MachineService.SetSettings:output_type -> waypoint.machine.SetSettingsResponse
-	18, // 55: waypoint.machine.MachineService.Register:output_type -> waypoint.machine.RegisterResponse
-	20, // 56: waypoint.machine.MachineService.Remove:output_type -> waypoint.machine.RemoveResponse
-	22, // 57: waypoint.machine.MachineService.Label:output_type -> waypoint.machine.LabelResponse
-	24, // 58: waypoint.machine.MachineService.List:output_type -> waypoint.machine.ListResponse
-	26, // 59: waypoint.machine.MachineService.Check:output_type -> waypoint.machine.CheckResponse
-	28, // 60: waypoint.machine.MachineService.Drain:output_type -> waypoint.machine.DrainResponse
-	30, // 61: waypoint.machine.MachineService.Resume:output_type -> waypoint.machine.ResumeResponse
-	32, // 62: waypoint.machine.MachineService.Report:output_type -> waypoint.machine.ReportResponse
-	34, // 63: waypoint.machine.MachineService.Watch:output_type -> waypoint.machine.WatchResponse
-	53, // [53:64] is the sub-list for method output_type
-	42, // [42:53] is the sub-list for method input_type
-	42, // [42:42] is the sub-list for extension type_name
-	42, // [42:42] is the sub-list for extension extendee
-	0,  // [0:42] is the sub-list for field type_name
+	43, // 15: waypoint.machine.Labels.port_ranges:type_name -> waypoint.port.Range
+	4,  // 16: waypoint.machine.Status.machine:type_name -> waypoint.machine.Machine
+	37, // 17: waypoint.machine.Status.releases:type_name -> waypoint.machine.Status.ReleasesEntry
+	10, // 18: waypoint.machine.Status.workloads:type_name -> waypoint.machine.Workload
+	38, // 19: waypoint.machine.Status.labels:type_name -> waypoint.machine.Status.LabelsEntry
+	44, // 20: waypoint.machine.Workload.app:type_name -> waypoint.app.Ref
+	3,  // 21: waypoint.machine.Finding.effect:type_name -> waypoint.machine.Finding.Effect
+	44, // 22: waypoint.machine.Finding.app:type_name -> waypoint.app.Ref
+	11, // 23: waypoint.machine.Check.findings:type_name -> waypoint.machine.Finding
+	7,  // 24: waypoint.machine.GetSettingsResponse.settings:type_name -> waypoint.machine.Settings
+	0,  // 25: waypoint.machine.SetSettingsRequest.network:type_name -> waypoint.machine.Network
+	7,  // 26: waypoint.machine.SetSettingsResponse.settings:type_name -> waypoint.machine.Settings
+	4,  // 27: waypoint.machine.RegisterRequest.machine:type_name -> waypoint.machine.Machine
+	4,  // 28: waypoint.machine.RegisterResponse.machine:type_name -> waypoint.machine.Machine
+	39, // 29: waypoint.machine.LabelRequest.set:type_name -> waypoint.machine.LabelRequest.SetEntry
+	8,  // 30: waypoint.machine.LabelResponse.labels:type_name -> waypoint.machine.Labels
+	9,  // 31: waypoint.machine.ListResponse.machines:type_name -> waypoint.machine.Status
+	7,  // 32: waypoint.machine.ListResponse.settings:type_name -> waypoint.machine.Settings
+	12, // 33: waypoint.machine.CheckResponse.machines:type_name -> waypoint.machine.Check
+	11, // 34: waypoint.machine.CheckResponse.findings:type_name -> waypoint.machine.Finding
+	1,  // 35: waypoint.machine.DrainRequest.reason:type_name -> waypoint.machine.Drain.Reason
+	4,  // 36: waypoint.machine.DrainResponse.machine:type_name -> waypoint.machine.Machine
+	4,  // 37: waypoint.machine.ResumeResponse.machine:type_name -> waypoint.machine.Machine
+	5,  // 38: waypoint.machine.ReportRequest.facts:type_name -> waypoint.machine.Facts
+	4,  // 39: waypoint.machine.WatchResponse.machine:type_name -> waypoint.machine.Machine
+	7,  // 40: waypoint.machine.WatchResponse.settings:type_name -> waypoint.machine.Settings
+	35, // 41: waypoint.machine.WatchResponse.peers:type_name -> waypoint.machine.Peer
+	45, // 42: waypoint.machine.WatchResponse.volumes:type_name -> waypoint.copies.Volume
+	13, // 43: waypoint.machine.MachineService.GetSettings:input_type -> waypoint.machine.GetSettingsRequest
+	15, // 44: waypoint.machine.MachineService.SetSettings:input_type -> waypoint.machine.SetSettingsRequest
+	17, // 45: waypoint.machine.MachineService.Register:input_type -> waypoint.machine.RegisterRequest
+	19, // 46: waypoint.machine.MachineService.Remove:input_type -> waypoint.machine.RemoveRequest
+	21, // 47: waypoint.machine.MachineService.Label:input_type -> waypoint.machine.LabelRequest
+	23, // 48: waypoint.machine.MachineService.List:input_type -> waypoint.machine.ListRequest
+	25, // 49: waypoint.machine.MachineService.Check:input_type -> waypoint.machine.CheckRequest
+	27, // 50: waypoint.machine.MachineService.Drain:input_type -> waypoint.machine.DrainRequest
+	29, // 51: waypoint.machine.MachineService.Resume:input_type -> waypoint.machine.ResumeRequest
+	31, // 52: waypoint.machine.MachineService.Report:input_type -> waypoint.machine.ReportRequest
+	33, // 53: waypoint.machine.MachineService.Watch:input_type -> waypoint.machine.WatchRequest
+	14, // 54: waypoint.machine.MachineService.GetSettings:output_type -> waypoint.machine.GetSettingsResponse
+	16, // 55: waypoint.machine.MachineService.SetSettings:output_type -> waypoint.machine.SetSettingsResponse
+	18, // 56: waypoint.machine.MachineService.Register:output_type -> waypoint.machine.RegisterResponse
+	20, // 57: waypoint.machine.MachineService.Remove:output_type -> waypoint.machine.RemoveResponse
+	22, // 58: waypoint.machine.MachineService.Label:output_type -> waypoint.machine.LabelResponse
+	24, // 59: waypoint.machine.MachineService.List:output_type -> waypoint.machine.ListResponse
+	26, // 60: waypoint.machine.MachineService.Check:output_type -> waypoint.machine.CheckResponse
+	28, // 61: waypoint.machine.MachineService.Drain:output_type -> waypoint.machine.DrainResponse
+	30, // 62: waypoint.machine.MachineService.Resume:output_type -> waypoint.machine.ResumeResponse
+	32, // 63: waypoint.machine.MachineService.Report:output_type -> waypoint.machine.ReportResponse
+	34, // 64: waypoint.machine.MachineService.Watch:output_type -> waypoint.machine.WatchResponse
+	54, // [54:65] is the sub-list for method output_type
+	43, // [43:54] is the sub-list for method input_type
+	43, // [43:43] is the sub-list for extension type_name
+	43, // [43:43] is the sub-list for extension extendee
+	0,  // [0:43] is the sub-list for field type_name
 }
 
 func init() { file_api_machinepb_machine_proto_init() }

@@ -28,6 +28,7 @@ import (
 	_ "waypoint/api/nodepb"
 	_ "waypoint/api/notifypb"
 	"waypoint/api/policypb"
+	_ "waypoint/api/portpb"
 	_ "waypoint/api/projectpb"
 	_ "waypoint/api/runnerpb"
 	_ "waypoint/api/schedulepb"
