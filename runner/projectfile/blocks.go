@@ -124,6 +124,7 @@ type partsBlock struct {
 
 	Backups   []volumeBackupBlock `hcl:"backup,block"`
 	Schedules []scheduleBlock     `hcl:"schedule,block"`
+	Ports     []portBlock         `hcl:"port,block"`
 }
 
 // buildBlock says how the app is built. The result of a build is called its artifact.

@@ -201,6 +201,7 @@ func (l *loader) app(root *rootBlock, header appHeader, scope *hcl.EvalContext) 
 		}
 	}
 	diags = append(diags, app.checkSchedules(header.NameRange)...)
+	diags = append(diags, app.checkPorts(header.NameRange)...)
 	return app, diags
 }
 
@@ -235,6 +236,7 @@ func (l *loader) apply(app *App, parts *partsBlock, scope *hcl.EvalContext) hcl.
 	diags = append(diags, l.config(app, parts.Config, scope)...)
 	diags = append(diags, l.applyBackups(app, parts.Backups)...)
 	diags = append(diags, app.applySchedules(parts.Schedules, l.project.Secrets)...)
+	diags = append(diags, app.applyPorts(parts.Ports)...)
 	set := func(stage **Stage, block *stageBlock) {
 		*stage, d = l.stage(app, block, scope)
 		diags = append(diags, d...)

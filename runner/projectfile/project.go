@@ -74,6 +74,8 @@ type App struct {
 	Backups []VolumeBackup
 
 	Schedules []*deploymentpb.ScheduleSpec
+	// Ports are the TCP and UDP ports that the app wants published.
+	Ports []*deploymentpb.PortSpec
 
 	// NoEntrypoint says that the app runs without the entrypoint.
 	NoEntrypoint bool

@@ -32,17 +32,22 @@ func (b *urlBlock) rules() (*hostnamepb.Rules, hcl.Diagnostics) {
 			diags = append(diags, hclfile.Invalid(b.HtpasswdRange, "Invalid htpasswd", advice))
 		}
 	}
-	if b.Allow != nil && (len(b.Allow) == 0 || len(b.Allow) > hostnamepb.MaxNetworks) {
-		return rules, append(diags, hclfile.Invalid(b.AllowRange, "Invalid networks",
+	return rules, append(diags, checkNetworks(b.Allow, b.AllowRange)...)
+}
+
+// checkNetworks checks the value of an attribute "allow", which is nil if the attribute is not set.
+func checkNetworks(allow []string, at hcl.Range) (diags hcl.Diagnostics) {
+	if allow != nil && (len(allow) == 0 || len(allow) > hostnamepb.MaxNetworks) {
+		return hcl.Diagnostics{hclfile.Invalid(at, "Invalid networks",
 			fmt.Sprintf("List from 1 to %d networks. To allow all, leave it out or use null.",
-				hostnamepb.MaxNetworks)))
+				hostnamepb.MaxNetworks))}
 	}
-	for _, text := range b.Allow {
+	for _, text := range allow {
 		if _, err := hostnamepb.ParseNetwork(text); err != nil {
-			diags = append(diags, hclfile.Invalid(b.AllowRange, "Invalid network", err.Error()+"."))
+			diags = append(diags, hclfile.Invalid(at, "Invalid network", err.Error()+"."))
 		}
 	}
-	return rules, diags
+	return diags
 }
 
 func htpasswdAdvice(text string, err error) string {
