@@ -734,7 +734,9 @@ type Settings struct {
 	// volume_copies is how many machines keep a new volume whose block does not say. With 0 or 1, it is a plain volume.
 	VolumeCopies uint32 `protobuf:"varint,6,opt,name=volume_copies,json=volumeCopies,proto3" json:"volume_copies,omitempty"`
 	// labels has the machines that have labels, sorted by name. They are here because a machine need not be registered.
-	Labels        []*Labels `protobuf:"bytes,7,rep,name=labels,proto3" json:"labels,omitempty"`
+	Labels []*Labels `protobuf:"bytes,7,rep,name=labels,proto3" json:"labels,omitempty"`
+	// port_ranges are the ports that apps may publish. They are sorted, and neither overlap nor touch.
+	PortRanges    []*portpb.Range `protobuf:"bytes,55,rep,name=port_ranges,json=portRanges,proto3" json:"port_ranges,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -818,13 +820,18 @@ func (x *Settings) GetLabels() []*Labels {
 	return nil
 }
 
+func (x *Settings) GetPortRanges() []*portpb.Range {
+	if x != nil {
+		return x.PortRanges
+	}
+	return nil
+}
+
 // Labels are what an admin says about a machine, for the placement of apps.
 type Labels struct {
-	state   protoimpl.MessageState `protogen:"open.v1"`
-	Machine string                 `protobuf:"bytes,1,opt,name=machine,proto3" json:"machine,omitempty"`
-	Values  map[string]string      `protobuf:"bytes,2,rep,name=values,proto3" json:"values,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	// port_ranges are the ports that apps may publish. They are sorted, and neither overlap nor touch.
-	PortRanges    []*portpb.Range `protobuf:"bytes,55,rep,name=port_ranges,json=portRanges,proto3" json:"port_ranges,omitempty"`
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Machine       string                 `protobuf:"bytes,1,opt,name=machine,proto3" json:"machine,omitempty"`
+	Values        map[string]string      `protobuf:"bytes,2,rep,name=values,proto3" json:"values,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -869,13 +876,6 @@ func (x *Labels) GetMachine() string {
 func (x *Labels) GetValues() map[string]string {
 	if x != nil {
 		return x.Values
-	}
-	return nil
-}
-
-func (x *Labels) GetPortRanges() []*portpb.Range {
-	if x != nil {
-		return x.PortRanges
 	}
 	return nil
 }
@@ -2490,7 +2490,7 @@ const file_api_machinepb_machine_proto_rawDesc = "" +
 	"\x11PHASE_UNSPECIFIED\x10\x00\x12\x12\n" +
 	"\x0ePHASE_DRAINING\x10\x01\x12\x11\n" +
 	"\rPHASE_DRAINED\x10\x02\x12\x12\n" +
-	"\x0ePHASE_RESUMING\x10\x03\"\x86\x02\n" +
+	"\x0ePHASE_RESUMING\x10\x03\"\xbd\x02\n" +
 	"\bSettings\x12\x16\n" +
 	"\x06remote\x18\x01 \x01(\bR\x06remote\x123\n" +
 	"\anetwork\x18\x02 \x01(\x0e2\x19.waypoint.machine.NetworkR\anetwork\x12\x1f\n" +
@@ -2499,12 +2499,12 @@ const file_api_machinepb_machine_proto_rawDesc = "" +
 	"\tmesh_port\x18\x04 \x01(\rR\bmeshPort\x12\x18\n" +
 	"\aservers\x18\x05 \x01(\rR\aservers\x12#\n" +
 	"\rvolume_copies\x18\x06 \x01(\rR\fvolumeCopies\x120\n" +
-	"\x06labels\x18\a \x03(\v2\x18.waypoint.machine.LabelsR\x06labels\"\xd2\x01\n" +
+	"\x06labels\x18\a \x03(\v2\x18.waypoint.machine.LabelsR\x06labels\x125\n" +
+	"\vport_ranges\x187 \x03(\v2\x14.waypoint.port.RangeR\n" +
+	"portRanges\"\x9b\x01\n" +
 	"\x06Labels\x12\x18\n" +
 	"\amachine\x18\x01 \x01(\tR\amachine\x12<\n" +
-	"\x06values\x18\x02 \x03(\v2$.waypoint.machine.Labels.ValuesEntryR\x06values\x125\n" +
-	"\vport_ranges\x187 \x03(\v2\x14.waypoint.port.RangeR\n" +
-	"portRanges\x1a9\n" +
+	"\x06values\x18\x02 \x03(\v2$.waypoint.machine.Labels.ValuesEntryR\x06values\x1a9\n" +
 	"\vValuesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xd3\x03\n" +
@@ -2726,8 +2726,8 @@ var file_api_machinepb_machine_proto_depIdxs = []int32{
 	40, // 11: waypoint.machine.Drain.phase_at:type_name -> google.protobuf.Timestamp
 	0,  // 12: waypoint.machine.Settings.network:type_name -> waypoint.machine.Network
 	8,  // 13: waypoint.machine.Settings.labels:type_name -> waypoint.machine.Labels
-	36, // 14: waypoint.machine.Labels.values:type_name -> waypoint.machine.Labels.ValuesEntry
-	43, // 15: waypoint.machine.Labels.port_ranges:type_name -> waypoint.port.Range
+	43, // 14: waypoint.machine.Settings.port_ranges:type_name -> waypoint.port.Range
+	36, // 15: waypoint.machine.Labels.values:type_name -> waypoint.machine.Labels.ValuesEntry
 	4,  // 16: waypoint.machine.Status.machine:type_name -> waypoint.machine.Machine
 	37, // 17: waypoint.machine.Status.releases:type_name -> waypoint.machine.Status.ReleasesEntry
 	10, // 18: waypoint.machine.Status.workloads:type_name -> waypoint.machine.Workload
