@@ -85,6 +85,56 @@ func (Status) EnumDescriptor() ([]byte, []int) {
 	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{0}
 }
 
+// Lifetime says what it means if the command of an instance exits with code 0 by itself.
+type Lifetime int32
+
+const (
+	Lifetime_LIFETIME_UNSPECIFIED Lifetime = 0 // the command is meant to keep running
+	Lifetime_LIFETIME_MAY_EXIT    Lifetime = 1 // the instance has completed, and is not started again
+	Lifetime_LIFETIME_TASK        Lifetime = 2 // likewise, and the deployment succeeds only when all instances have completed
+)
+
+// Enum value maps for Lifetime.
+var (
+	Lifetime_name = map[int32]string{
+		0: "LIFETIME_UNSPECIFIED",
+		1: "LIFETIME_MAY_EXIT",
+		2: "LIFETIME_TASK",
+	}
+	Lifetime_value = map[string]int32{
+		"LIFETIME_UNSPECIFIED": 0,
+		"LIFETIME_MAY_EXIT":    1,
+		"LIFETIME_TASK":        2,
+	}
+)
+
+func (x Lifetime) Enum() *Lifetime {
+	p := new(Lifetime)
+	*p = x
+	return p
+}
+
+func (x Lifetime) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (Lifetime) Descriptor() protoreflect.EnumDescriptor {
+	return file_api_deploymentpb_deployment_proto_enumTypes[1].Descriptor()
+}
+
+func (Lifetime) Type() protoreflect.EnumType {
+	return &file_api_deploymentpb_deployment_proto_enumTypes[1]
+}
+
+func (x Lifetime) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use Lifetime.Descriptor instead.
+func (Lifetime) EnumDescriptor() ([]byte, []int) {
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{1}
+}
+
 type PortState int32
 
 const (
@@ -133,11 +183,11 @@ func (x PortState) String() string {
 }
 
 func (PortState) Descriptor() protoreflect.EnumDescriptor {
-	return file_api_deploymentpb_deployment_proto_enumTypes[1].Descriptor()
+	return file_api_deploymentpb_deployment_proto_enumTypes[2].Descriptor()
 }
 
 func (PortState) Type() protoreflect.EnumType {
-	return &file_api_deploymentpb_deployment_proto_enumTypes[1]
+	return &file_api_deploymentpb_deployment_proto_enumTypes[2]
 }
 
 func (x PortState) Number() protoreflect.EnumNumber {
@@ -146,7 +196,7 @@ func (x PortState) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use PortState.Descriptor instead.
 func (PortState) EnumDescriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{1}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{2}
 }
 
 // Overlap says what happens to a run while an earlier one of its schedule has not ended.
@@ -186,11 +236,11 @@ func (x Overlap) String() string {
 }
 
 func (Overlap) Descriptor() protoreflect.EnumDescriptor {
-	return file_api_deploymentpb_deployment_proto_enumTypes[2].Descriptor()
+	return file_api_deploymentpb_deployment_proto_enumTypes[3].Descriptor()
 }
 
 func (Overlap) Type() protoreflect.EnumType {
-	return &file_api_deploymentpb_deployment_proto_enumTypes[2]
+	return &file_api_deploymentpb_deployment_proto_enumTypes[3]
 }
 
 func (x Overlap) Number() protoreflect.EnumNumber {
@@ -199,7 +249,7 @@ func (x Overlap) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Overlap.Descriptor instead.
 func (Overlap) EnumDescriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{2}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{3}
 }
 
 type InstanceState int32
@@ -241,11 +291,11 @@ func (x InstanceState) String() string {
 }
 
 func (InstanceState) Descriptor() protoreflect.EnumDescriptor {
-	return file_api_deploymentpb_deployment_proto_enumTypes[3].Descriptor()
+	return file_api_deploymentpb_deployment_proto_enumTypes[4].Descriptor()
 }
 
 func (InstanceState) Type() protoreflect.EnumType {
-	return &file_api_deploymentpb_deployment_proto_enumTypes[3]
+	return &file_api_deploymentpb_deployment_proto_enumTypes[4]
 }
 
 func (x InstanceState) Number() protoreflect.EnumNumber {
@@ -254,7 +304,7 @@ func (x InstanceState) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use InstanceState.Descriptor instead.
 func (InstanceState) EnumDescriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{3}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{4}
 }
 
 // Phase is where an instance is in its life. Only that of an attached instance is
@@ -298,11 +348,11 @@ func (x Phase) String() string {
 }
 
 func (Phase) Descriptor() protoreflect.EnumDescriptor {
-	return file_api_deploymentpb_deployment_proto_enumTypes[4].Descriptor()
+	return file_api_deploymentpb_deployment_proto_enumTypes[5].Descriptor()
 }
 
 func (Phase) Type() protoreflect.EnumType {
-	return &file_api_deploymentpb_deployment_proto_enumTypes[4]
+	return &file_api_deploymentpb_deployment_proto_enumTypes[5]
 }
 
 func (x Phase) Number() protoreflect.EnumNumber {
@@ -311,7 +361,7 @@ func (x Phase) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Phase.Descriptor instead.
 func (Phase) EnumDescriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{4}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{5}
 }
 
 // Fence names the job's attempt that makes a record. A record of an attempt
@@ -951,35 +1001,39 @@ func (x *HealthCheck) GetHost() string {
 }
 
 type Deployment struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"` // ULID
-	App           *apppb.Ref             `protobuf:"bytes,2,opt,name=app,proto3" json:"app,omitempty"`
-	Sequence      uint64                 `protobuf:"varint,3,opt,name=sequence,proto3" json:"sequence,omitempty"` // v1, v2, ... per app and workspace
-	Fence         *Fence                 `protobuf:"bytes,4,opt,name=fence,proto3" json:"fence,omitempty"`
-	ArtifactId    string                 `protobuf:"bytes,5,opt,name=artifact_id,json=artifactId,proto3" json:"artifact_id,omitempty"`
-	Plugin        string                 `protobuf:"bytes,6,opt,name=plugin,proto3" json:"plugin,omitempty"`
-	Host          string                 `protobuf:"bytes,7,opt,name=host,proto3" json:"host,omitempty"` // set if only a runner on this host can destroy it
-	Status        Status                 `protobuf:"varint,8,opt,name=status,proto3,enum=waypoint.deployment.Status" json:"status,omitempty"`
-	Error         string                 `protobuf:"bytes,9,opt,name=error,proto3" json:"error,omitempty"`
-	Instances     uint32                 `protobuf:"varint,10,opt,name=instances,proto3" json:"instances,omitempty"`           // the number requested from the platform
-	Entrypoint    bool                   `protobuf:"varint,11,opt,name=entrypoint,proto3" json:"entrypoint,omitempty"`         // whether its instances run under the entrypoint
-	Url           string                 `protobuf:"bytes,12,opt,name=url,proto3" json:"url,omitempty"`                        // as its platform says, else the one at which the cluster serves it
-	Data          []byte                 `protobuf:"bytes,13,opt,name=data,proto3" json:"data,omitempty"`                      // the plugin's own, from its plan: what it needs to destroy the deployment; at most 64 KiB
-	TokenId       string                 `protobuf:"bytes,14,opt,name=token_id,json=tokenId,proto3" json:"token_id,omitempty"` // of its entrypoint token
-	CreatedAt     *timestamppb.Timestamp `protobuf:"bytes,15,opt,name=created_at,json=createdAt,proto3" json:"created_at,omitempty"`
-	EndedAt       *timestamppb.Timestamp `protobuf:"bytes,16,opt,name=ended_at,json=endedAt,proto3" json:"ended_at,omitempty"`
-	DestroyedAt   *timestamppb.Timestamp `protobuf:"bytes,17,opt,name=destroyed_at,json=destroyedAt,proto3" json:"destroyed_at,omitempty"`
-	Service       *Service               `protobuf:"bytes,18,opt,name=service,proto3" json:"service,omitempty"`
-	Restarts      uint64                 `protobuf:"varint,19,opt,name=restarts,proto3" json:"restarts,omitempty"`  // of its instances, requested by users
-	Storage       *Storage               `protobuf:"bytes,20,opt,name=storage,proto3" json:"storage,omitempty"`     // unset: its runner, of release 0.1, did not say
-	Database      bool                   `protobuf:"varint,25,opt,name=database,proto3" json:"database,omitempty"`  // its instances are the members of the database with its ID
-	Schedules     []*ScheduleSpec        `protobuf:"bytes,30,rep,name=schedules,proto3" json:"schedules,omitempty"` // they run while it serves
-	Ports         []*PortSpec            `protobuf:"bytes,55,rep,name=ports,proto3" json:"ports,omitempty"`         // they lead to it while it serves; since node version 5
-	Actor         *actorpb.Actor         `protobuf:"bytes,40,opt,name=actor,proto3" json:"actor,omitempty"`
-	DestroyedBy   *actorpb.Actor         `protobuf:"bytes,41,opt,name=destroyed_by,json=destroyedBy,proto3" json:"destroyed_by,omitempty"`
-	Demands       *Demands               `protobuf:"bytes,280,opt,name=demands,proto3" json:"demands,omitempty"` // unset: it has none, or is older than node version 5
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state          protoimpl.MessageState `protogen:"open.v1"`
+	Id             string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"` // ULID
+	App            *apppb.Ref             `protobuf:"bytes,2,opt,name=app,proto3" json:"app,omitempty"`
+	Sequence       uint64                 `protobuf:"varint,3,opt,name=sequence,proto3" json:"sequence,omitempty"` // v1, v2, ... per app and workspace
+	Fence          *Fence                 `protobuf:"bytes,4,opt,name=fence,proto3" json:"fence,omitempty"`
+	ArtifactId     string                 `protobuf:"bytes,5,opt,name=artifact_id,json=artifactId,proto3" json:"artifact_id,omitempty"`
+	Plugin         string                 `protobuf:"bytes,6,opt,name=plugin,proto3" json:"plugin,omitempty"`
+	Host           string                 `protobuf:"bytes,7,opt,name=host,proto3" json:"host,omitempty"` // set if only a runner on this host can destroy it
+	Status         Status                 `protobuf:"varint,8,opt,name=status,proto3,enum=waypoint.deployment.Status" json:"status,omitempty"`
+	Error          string                 `protobuf:"bytes,9,opt,name=error,proto3" json:"error,omitempty"`
+	Instances      uint32                 `protobuf:"varint,10,opt,name=instances,proto3" json:"instances,omitempty"`           // the number requested from the platform
+	Entrypoint     bool                   `protobuf:"varint,11,opt,name=entrypoint,proto3" json:"entrypoint,omitempty"`         // whether its instances run under the entrypoint
+	Url            string                 `protobuf:"bytes,12,opt,name=url,proto3" json:"url,omitempty"`                        // as its platform says, else the one at which the cluster serves it
+	Data           []byte                 `protobuf:"bytes,13,opt,name=data,proto3" json:"data,omitempty"`                      // the plugin's own, from its plan: what it needs to destroy the deployment; at most 64 KiB
+	TokenId        string                 `protobuf:"bytes,14,opt,name=token_id,json=tokenId,proto3" json:"token_id,omitempty"` // of its entrypoint token
+	CreatedAt      *timestamppb.Timestamp `protobuf:"bytes,15,opt,name=created_at,json=createdAt,proto3" json:"created_at,omitempty"`
+	EndedAt        *timestamppb.Timestamp `protobuf:"bytes,16,opt,name=ended_at,json=endedAt,proto3" json:"ended_at,omitempty"`
+	DestroyedAt    *timestamppb.Timestamp `protobuf:"bytes,17,opt,name=destroyed_at,json=destroyedAt,proto3" json:"destroyed_at,omitempty"`
+	Service        *Service               `protobuf:"bytes,18,opt,name=service,proto3" json:"service,omitempty"`
+	Restarts       uint64                 `protobuf:"varint,19,opt,name=restarts,proto3" json:"restarts,omitempty"`  // of its instances, requested by users
+	Storage        *Storage               `protobuf:"bytes,20,opt,name=storage,proto3" json:"storage,omitempty"`     // unset: its runner, of release 0.1, did not say
+	Database       bool                   `protobuf:"varint,25,opt,name=database,proto3" json:"database,omitempty"`  // its instances are the members of the database with its ID
+	Schedules      []*ScheduleSpec        `protobuf:"bytes,30,rep,name=schedules,proto3" json:"schedules,omitempty"` // they run while it serves
+	Ports          []*PortSpec            `protobuf:"bytes,55,rep,name=ports,proto3" json:"ports,omitempty"`         // they lead to it while it serves; since node version 5
+	Actor          *actorpb.Actor         `protobuf:"bytes,40,opt,name=actor,proto3" json:"actor,omitempty"`
+	DestroyedBy    *actorpb.Actor         `protobuf:"bytes,41,opt,name=destroyed_by,json=destroyedBy,proto3" json:"destroyed_by,omitempty"`
+	Demands        *Demands               `protobuf:"bytes,280,opt,name=demands,proto3" json:"demands,omitempty"`                                      // unset: it has none, or is older than node version 5
+	Lifetime       Lifetime               `protobuf:"varint,50,opt,name=lifetime,proto3,enum=waypoint.deployment.Lifetime" json:"lifetime,omitempty"`  // since node version 5, as are the next three
+	Completed      uint32                 `protobuf:"varint,51,opt,name=completed,proto3" json:"completed,omitempty"`                                  // instances that have done their work; they no longer count in instances
+	Backends       []*Backend             `protobuf:"bytes,52,rep,name=backends,proto3" json:"backends,omitempty"`                                     // its instances are restarted when one of these has moved
+	BackendMovedAt *timestamppb.Timestamp `protobuf:"bytes,53,opt,name=backend_moved_at,json=backendMovedAt,proto3" json:"backend_moved_at,omitempty"` // of the newest such restart
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *Deployment) Reset() {
@@ -1194,6 +1248,95 @@ func (x *Deployment) GetDemands() *Demands {
 	return nil
 }
 
+func (x *Deployment) GetLifetime() Lifetime {
+	if x != nil {
+		return x.Lifetime
+	}
+	return Lifetime_LIFETIME_UNSPECIFIED
+}
+
+func (x *Deployment) GetCompleted() uint32 {
+	if x != nil {
+		return x.Completed
+	}
+	return 0
+}
+
+func (x *Deployment) GetBackends() []*Backend {
+	if x != nil {
+		return x.Backends
+	}
+	return nil
+}
+
+func (x *Deployment) GetBackendMovedAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.BackendMovedAt
+	}
+	return nil
+}
+
+// Backend is an app of "restart_with" in the project file, and where it was when the instances last started.
+type Backend struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	App           string                 `protobuf:"bytes,1,opt,name=app,proto3" json:"app,omitempty"`
+	DeploymentId  string                 `protobuf:"bytes,2,opt,name=deployment_id,json=deploymentId,proto3" json:"deployment_id,omitempty"` // that served; empty: none
+	Addresses     []string               `protobuf:"bytes,3,rep,name=addresses,proto3" json:"addresses,omitempty"`                           // of its ready instances, or their IDs if they report none; sorted
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Backend) Reset() {
+	*x = Backend{}
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Backend) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Backend) ProtoMessage() {}
+
+func (x *Backend) ProtoReflect() protoreflect.Message {
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Backend.ProtoReflect.Descriptor instead.
+func (*Backend) Descriptor() ([]byte, []int) {
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *Backend) GetApp() string {
+	if x != nil {
+		return x.App
+	}
+	return ""
+}
+
+func (x *Backend) GetDeploymentId() string {
+	if x != nil {
+		return x.DeploymentId
+	}
+	return ""
+}
+
+func (x *Backend) GetAddresses() []string {
+	if x != nil {
+		return x.Addresses
+	}
+	return nil
+}
+
 // PortSpec is a "port" block of the project file.
 type PortSpec struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1210,7 +1353,7 @@ type PortSpec struct {
 
 func (x *PortSpec) Reset() {
 	*x = PortSpec{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[8]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1222,7 +1365,7 @@ func (x *PortSpec) String() string {
 func (*PortSpec) ProtoMessage() {}
 
 func (x *PortSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[8]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1235,7 +1378,7 @@ func (x *PortSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PortSpec.ProtoReflect.Descriptor instead.
 func (*PortSpec) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{8}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *PortSpec) GetName() string {
@@ -1301,7 +1444,7 @@ type PortStatus struct {
 
 func (x *PortStatus) Reset() {
 	*x = PortStatus{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[9]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1313,7 +1456,7 @@ func (x *PortStatus) String() string {
 func (*PortStatus) ProtoMessage() {}
 
 func (x *PortStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[9]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1326,7 +1469,7 @@ func (x *PortStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PortStatus.ProtoReflect.Descriptor instead.
 func (*PortStatus) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{9}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *PortStatus) GetApp() *apppb.Ref {
@@ -1380,7 +1523,7 @@ type ScheduleSpec struct {
 
 func (x *ScheduleSpec) Reset() {
 	*x = ScheduleSpec{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[10]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1392,7 +1535,7 @@ func (x *ScheduleSpec) String() string {
 func (*ScheduleSpec) ProtoMessage() {}
 
 func (x *ScheduleSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[10]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1405,7 +1548,7 @@ func (x *ScheduleSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleSpec.ProtoReflect.Descriptor instead.
 func (*ScheduleSpec) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{10}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *ScheduleSpec) GetName() string {
@@ -1471,7 +1614,7 @@ type Storage struct {
 
 func (x *Storage) Reset() {
 	*x = Storage{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[11]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1483,7 +1626,7 @@ func (x *Storage) String() string {
 func (*Storage) ProtoMessage() {}
 
 func (x *Storage) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[11]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1496,7 +1639,7 @@ func (x *Storage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Storage.ProtoReflect.Descriptor instead.
 func (*Storage) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{11}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Storage) GetShared() []string {
@@ -1555,7 +1698,7 @@ type Volume struct {
 
 func (x *Volume) Reset() {
 	*x = Volume{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[12]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1567,7 +1710,7 @@ func (x *Volume) String() string {
 func (*Volume) ProtoMessage() {}
 
 func (x *Volume) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[12]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1580,7 +1723,7 @@ func (x *Volume) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Volume.ProtoReflect.Descriptor instead.
 func (*Volume) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{12}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Volume) GetWorkspace() string {
@@ -1689,7 +1832,7 @@ type Release struct {
 
 func (x *Release) Reset() {
 	*x = Release{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[13]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1701,7 +1844,7 @@ func (x *Release) String() string {
 func (*Release) ProtoMessage() {}
 
 func (x *Release) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[13]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1714,7 +1857,7 @@ func (x *Release) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Release.ProtoReflect.Descriptor instead.
 func (*Release) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{13}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Release) GetId() string {
@@ -1856,7 +1999,7 @@ type Instance struct {
 
 func (x *Instance) Reset() {
 	*x = Instance{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[14]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1868,7 +2011,7 @@ func (x *Instance) String() string {
 func (*Instance) ProtoMessage() {}
 
 func (x *Instance) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[14]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1881,7 +2024,7 @@ func (x *Instance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Instance.ProtoReflect.Descriptor instead.
 func (*Instance) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{14}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Instance) GetId() string {
@@ -2112,7 +2255,7 @@ type Home struct {
 
 func (x *Home) Reset() {
 	*x = Home{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[15]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2124,7 +2267,7 @@ func (x *Home) String() string {
 func (*Home) ProtoMessage() {}
 
 func (x *Home) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[15]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2137,7 +2280,7 @@ func (x *Home) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Home.ProtoReflect.Descriptor instead.
 func (*Home) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{15}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Home) GetNodeId() string {
@@ -2166,7 +2309,7 @@ type RestartGrant struct {
 
 func (x *RestartGrant) Reset() {
 	*x = RestartGrant{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[16]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2178,7 +2321,7 @@ func (x *RestartGrant) String() string {
 func (*RestartGrant) ProtoMessage() {}
 
 func (x *RestartGrant) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[16]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2191,7 +2334,7 @@ func (x *RestartGrant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestartGrant.ProtoReflect.Descriptor instead.
 func (*RestartGrant) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{16}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *RestartGrant) GetStarts() uint32 {
@@ -2227,7 +2370,7 @@ type CreateBuildRequest struct {
 
 func (x *CreateBuildRequest) Reset() {
 	*x = CreateBuildRequest{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[17]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2239,7 +2382,7 @@ func (x *CreateBuildRequest) String() string {
 func (*CreateBuildRequest) ProtoMessage() {}
 
 func (x *CreateBuildRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[17]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2252,7 +2395,7 @@ func (x *CreateBuildRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateBuildRequest.ProtoReflect.Descriptor instead.
 func (*CreateBuildRequest) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{17}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *CreateBuildRequest) GetApp() *apppb.Ref {
@@ -2292,7 +2435,7 @@ type CreateBuildResponse struct {
 
 func (x *CreateBuildResponse) Reset() {
 	*x = CreateBuildResponse{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[18]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2304,7 +2447,7 @@ func (x *CreateBuildResponse) String() string {
 func (*CreateBuildResponse) ProtoMessage() {}
 
 func (x *CreateBuildResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[18]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2317,7 +2460,7 @@ func (x *CreateBuildResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateBuildResponse.ProtoReflect.Descriptor instead.
 func (*CreateBuildResponse) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{18}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *CreateBuildResponse) GetBuild() *Build {
@@ -2339,7 +2482,7 @@ type FinishBuildRequest struct {
 
 func (x *FinishBuildRequest) Reset() {
 	*x = FinishBuildRequest{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[19]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2351,7 +2494,7 @@ func (x *FinishBuildRequest) String() string {
 func (*FinishBuildRequest) ProtoMessage() {}
 
 func (x *FinishBuildRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[19]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2364,7 +2507,7 @@ func (x *FinishBuildRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishBuildRequest.ProtoReflect.Descriptor instead.
 func (*FinishBuildRequest) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{19}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *FinishBuildRequest) GetId() string {
@@ -2405,7 +2548,7 @@ type FinishBuildResponse struct {
 
 func (x *FinishBuildResponse) Reset() {
 	*x = FinishBuildResponse{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[20]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2417,7 +2560,7 @@ func (x *FinishBuildResponse) String() string {
 func (*FinishBuildResponse) ProtoMessage() {}
 
 func (x *FinishBuildResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[20]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2430,7 +2573,7 @@ func (x *FinishBuildResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishBuildResponse.ProtoReflect.Descriptor instead.
 func (*FinishBuildResponse) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{20}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *FinishBuildResponse) GetBuild() *Build {
@@ -2458,7 +2601,7 @@ type ListBuildsRequest struct {
 
 func (x *ListBuildsRequest) Reset() {
 	*x = ListBuildsRequest{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[21]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2470,7 +2613,7 @@ func (x *ListBuildsRequest) String() string {
 func (*ListBuildsRequest) ProtoMessage() {}
 
 func (x *ListBuildsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[21]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2483,7 +2626,7 @@ func (x *ListBuildsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListBuildsRequest.ProtoReflect.Descriptor instead.
 func (*ListBuildsRequest) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{21}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *ListBuildsRequest) GetApp() *apppb.Ref {
@@ -2517,7 +2660,7 @@ type ListBuildsResponse struct {
 
 func (x *ListBuildsResponse) Reset() {
 	*x = ListBuildsResponse{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[22]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2529,7 +2672,7 @@ func (x *ListBuildsResponse) String() string {
 func (*ListBuildsResponse) ProtoMessage() {}
 
 func (x *ListBuildsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[22]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2542,7 +2685,7 @@ func (x *ListBuildsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListBuildsResponse.ProtoReflect.Descriptor instead.
 func (*ListBuildsResponse) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{22}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *ListBuildsResponse) GetBuilds() []*Build {
@@ -2569,7 +2712,7 @@ type GetArtifactRequest struct {
 
 func (x *GetArtifactRequest) Reset() {
 	*x = GetArtifactRequest{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[23]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2581,7 +2724,7 @@ func (x *GetArtifactRequest) String() string {
 func (*GetArtifactRequest) ProtoMessage() {}
 
 func (x *GetArtifactRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[23]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2594,7 +2737,7 @@ func (x *GetArtifactRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetArtifactRequest.ProtoReflect.Descriptor instead.
 func (*GetArtifactRequest) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{23}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *GetArtifactRequest) GetId() string {
@@ -2620,7 +2763,7 @@ type GetArtifactResponse struct {
 
 func (x *GetArtifactResponse) Reset() {
 	*x = GetArtifactResponse{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[24]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2632,7 +2775,7 @@ func (x *GetArtifactResponse) String() string {
 func (*GetArtifactResponse) ProtoMessage() {}
 
 func (x *GetArtifactResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[24]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2645,7 +2788,7 @@ func (x *GetArtifactResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetArtifactResponse.ProtoReflect.Descriptor instead.
 func (*GetArtifactResponse) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{24}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *GetArtifactResponse) GetArtifact() *Artifact {
@@ -2666,7 +2809,7 @@ type Demands struct {
 
 func (x *Demands) Reset() {
 	*x = Demands{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[25]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2678,7 +2821,7 @@ func (x *Demands) String() string {
 func (*Demands) ProtoMessage() {}
 
 func (x *Demands) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[25]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2691,7 +2834,7 @@ func (x *Demands) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Demands.ProtoReflect.Descriptor instead.
 func (*Demands) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{25}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Demands) GetPlacement() []string {
@@ -2724,13 +2867,15 @@ type CreateDeploymentRequest struct {
 	Schedules            []*ScheduleSpec        `protobuf:"bytes,20,rep,name=schedules,proto3" json:"schedules,omitempty"`                                                     // before node protocol 4, the deployment does not get them
 	Demands              *Demands               `protobuf:"bytes,280,opt,name=demands,proto3" json:"demands,omitempty"`                                                        // before node protocol 5, the deployment does not get them
 	Ports                []*PortSpec            `protobuf:"bytes,55,rep,name=ports,proto3" json:"ports,omitempty"`                                                             // before node protocol 5, the deployment does not get them
+	Lifetime             Lifetime               `protobuf:"varint,50,opt,name=lifetime,proto3,enum=waypoint.deployment.Lifetime" json:"lifetime,omitempty"`                    // before node protocol 5, the deployment gets neither this nor restart_with
+	RestartWith          []string               `protobuf:"bytes,51,rep,name=restart_with,json=restartWith,proto3" json:"restart_with,omitempty"`                              // names of apps
 	unknownFields        protoimpl.UnknownFields
 	sizeCache            protoimpl.SizeCache
 }
 
 func (x *CreateDeploymentRequest) Reset() {
 	*x = CreateDeploymentRequest{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[26]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2742,7 +2887,7 @@ func (x *CreateDeploymentRequest) String() string {
 func (*CreateDeploymentRequest) ProtoMessage() {}
 
 func (x *CreateDeploymentRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[26]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2755,7 +2900,7 @@ func (x *CreateDeploymentRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateDeploymentRequest.ProtoReflect.Descriptor instead.
 func (*CreateDeploymentRequest) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{26}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *CreateDeploymentRequest) GetApp() *apppb.Ref {
@@ -2856,6 +3001,20 @@ func (x *CreateDeploymentRequest) GetPorts() []*PortSpec {
 	return nil
 }
 
+func (x *CreateDeploymentRequest) GetLifetime() Lifetime {
+	if x != nil {
+		return x.Lifetime
+	}
+	return Lifetime_LIFETIME_UNSPECIFIED
+}
+
+func (x *CreateDeploymentRequest) GetRestartWith() []string {
+	if x != nil {
+		return x.RestartWith
+	}
+	return nil
+}
+
 type CreateDeploymentResponse struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	Deployment *Deployment            `protobuf:"bytes,1,opt,name=deployment,proto3" json:"deployment,omitempty"`
@@ -2870,7 +3029,7 @@ type CreateDeploymentResponse struct {
 
 func (x *CreateDeploymentResponse) Reset() {
 	*x = CreateDeploymentResponse{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[27]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2882,7 +3041,7 @@ func (x *CreateDeploymentResponse) String() string {
 func (*CreateDeploymentResponse) ProtoMessage() {}
 
 func (x *CreateDeploymentResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[27]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2895,7 +3054,7 @@ func (x *CreateDeploymentResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateDeploymentResponse.ProtoReflect.Descriptor instead.
 func (*CreateDeploymentResponse) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{27}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *CreateDeploymentResponse) GetDeployment() *Deployment {
@@ -2945,7 +3104,7 @@ type FinishDeploymentRequest struct {
 
 func (x *FinishDeploymentRequest) Reset() {
 	*x = FinishDeploymentRequest{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[28]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2957,7 +3116,7 @@ func (x *FinishDeploymentRequest) String() string {
 func (*FinishDeploymentRequest) ProtoMessage() {}
 
 func (x *FinishDeploymentRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[28]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2970,7 +3129,7 @@ func (x *FinishDeploymentRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishDeploymentRequest.ProtoReflect.Descriptor instead.
 func (*FinishDeploymentRequest) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{28}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *FinishDeploymentRequest) GetId() string {
@@ -3010,7 +3169,7 @@ type FinishDeploymentResponse struct {
 
 func (x *FinishDeploymentResponse) Reset() {
 	*x = FinishDeploymentResponse{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[29]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3022,7 +3181,7 @@ func (x *FinishDeploymentResponse) String() string {
 func (*FinishDeploymentResponse) ProtoMessage() {}
 
 func (x *FinishDeploymentResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[29]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3035,7 +3194,7 @@ func (x *FinishDeploymentResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishDeploymentResponse.ProtoReflect.Descriptor instead.
 func (*FinishDeploymentResponse) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{29}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *FinishDeploymentResponse) GetDeployment() *Deployment {
@@ -3057,7 +3216,7 @@ type DestroyDeploymentRequest struct {
 
 func (x *DestroyDeploymentRequest) Reset() {
 	*x = DestroyDeploymentRequest{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[30]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3069,7 +3228,7 @@ func (x *DestroyDeploymentRequest) String() string {
 func (*DestroyDeploymentRequest) ProtoMessage() {}
 
 func (x *DestroyDeploymentRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[30]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3082,7 +3241,7 @@ func (x *DestroyDeploymentRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DestroyDeploymentRequest.ProtoReflect.Descriptor instead.
 func (*DestroyDeploymentRequest) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{30}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *DestroyDeploymentRequest) GetId() string {
@@ -3108,7 +3267,7 @@ type DestroyDeploymentResponse struct {
 
 func (x *DestroyDeploymentResponse) Reset() {
 	*x = DestroyDeploymentResponse{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[31]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3120,7 +3279,7 @@ func (x *DestroyDeploymentResponse) String() string {
 func (*DestroyDeploymentResponse) ProtoMessage() {}
 
 func (x *DestroyDeploymentResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[31]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3133,7 +3292,7 @@ func (x *DestroyDeploymentResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DestroyDeploymentResponse.ProtoReflect.Descriptor instead.
 func (*DestroyDeploymentResponse) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{31}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *DestroyDeploymentResponse) GetDeployment() *Deployment {
@@ -3152,7 +3311,7 @@ type GetDeploymentRequest struct {
 
 func (x *GetDeploymentRequest) Reset() {
 	*x = GetDeploymentRequest{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[32]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3164,7 +3323,7 @@ func (x *GetDeploymentRequest) String() string {
 func (*GetDeploymentRequest) ProtoMessage() {}
 
 func (x *GetDeploymentRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[32]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3177,7 +3336,7 @@ func (x *GetDeploymentRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetDeploymentRequest.ProtoReflect.Descriptor instead.
 func (*GetDeploymentRequest) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{32}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *GetDeploymentRequest) GetId() string {
@@ -3198,7 +3357,7 @@ type GetDeploymentResponse struct {
 
 func (x *GetDeploymentResponse) Reset() {
 	*x = GetDeploymentResponse{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[33]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3210,7 +3369,7 @@ func (x *GetDeploymentResponse) String() string {
 func (*GetDeploymentResponse) ProtoMessage() {}
 
 func (x *GetDeploymentResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[33]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3223,7 +3382,7 @@ func (x *GetDeploymentResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetDeploymentResponse.ProtoReflect.Descriptor instead.
 func (*GetDeploymentResponse) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{33}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *GetDeploymentResponse) GetDeployment() *Deployment {
@@ -3259,7 +3418,7 @@ type ListDeploymentsRequest struct {
 
 func (x *ListDeploymentsRequest) Reset() {
 	*x = ListDeploymentsRequest{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[34]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3271,7 +3430,7 @@ func (x *ListDeploymentsRequest) String() string {
 func (*ListDeploymentsRequest) ProtoMessage() {}
 
 func (x *ListDeploymentsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[34]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3284,7 +3443,7 @@ func (x *ListDeploymentsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDeploymentsRequest.ProtoReflect.Descriptor instead.
 func (*ListDeploymentsRequest) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{34}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *ListDeploymentsRequest) GetApp() *apppb.Ref {
@@ -3326,7 +3485,7 @@ type ListDeploymentsResponse struct {
 
 func (x *ListDeploymentsResponse) Reset() {
 	*x = ListDeploymentsResponse{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[35]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3338,7 +3497,7 @@ func (x *ListDeploymentsResponse) String() string {
 func (*ListDeploymentsResponse) ProtoMessage() {}
 
 func (x *ListDeploymentsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[35]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3351,7 +3510,7 @@ func (x *ListDeploymentsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDeploymentsResponse.ProtoReflect.Descriptor instead.
 func (*ListDeploymentsResponse) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{35}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *ListDeploymentsResponse) GetDeployments() []*Deployment {
@@ -3387,7 +3546,7 @@ type CreateReleaseRequest struct {
 
 func (x *CreateReleaseRequest) Reset() {
 	*x = CreateReleaseRequest{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[36]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3399,7 +3558,7 @@ func (x *CreateReleaseRequest) String() string {
 func (*CreateReleaseRequest) ProtoMessage() {}
 
 func (x *CreateReleaseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[36]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3412,7 +3571,7 @@ func (x *CreateReleaseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateReleaseRequest.ProtoReflect.Descriptor instead.
 func (*CreateReleaseRequest) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{36}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *CreateReleaseRequest) GetApp() *apppb.Ref {
@@ -3452,7 +3611,7 @@ type CreateReleaseResponse struct {
 
 func (x *CreateReleaseResponse) Reset() {
 	*x = CreateReleaseResponse{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[37]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3464,7 +3623,7 @@ func (x *CreateReleaseResponse) String() string {
 func (*CreateReleaseResponse) ProtoMessage() {}
 
 func (x *CreateReleaseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[37]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3477,7 +3636,7 @@ func (x *CreateReleaseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateReleaseResponse.ProtoReflect.Descriptor instead.
 func (*CreateReleaseResponse) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{37}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *CreateReleaseResponse) GetRelease() *Release {
@@ -3501,7 +3660,7 @@ type FinishReleaseRequest struct {
 
 func (x *FinishReleaseRequest) Reset() {
 	*x = FinishReleaseRequest{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[38]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3513,7 +3672,7 @@ func (x *FinishReleaseRequest) String() string {
 func (*FinishReleaseRequest) ProtoMessage() {}
 
 func (x *FinishReleaseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[38]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3526,7 +3685,7 @@ func (x *FinishReleaseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishReleaseRequest.ProtoReflect.Descriptor instead.
 func (*FinishReleaseRequest) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{38}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *FinishReleaseRequest) GetId() string {
@@ -3573,7 +3732,7 @@ type FinishReleaseResponse struct {
 
 func (x *FinishReleaseResponse) Reset() {
 	*x = FinishReleaseResponse{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[39]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3585,7 +3744,7 @@ func (x *FinishReleaseResponse) String() string {
 func (*FinishReleaseResponse) ProtoMessage() {}
 
 func (x *FinishReleaseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[39]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3598,7 +3757,7 @@ func (x *FinishReleaseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishReleaseResponse.ProtoReflect.Descriptor instead.
 func (*FinishReleaseResponse) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{39}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *FinishReleaseResponse) GetRelease() *Release {
@@ -3619,7 +3778,7 @@ type ListReleasesRequest struct {
 
 func (x *ListReleasesRequest) Reset() {
 	*x = ListReleasesRequest{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[40]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3631,7 +3790,7 @@ func (x *ListReleasesRequest) String() string {
 func (*ListReleasesRequest) ProtoMessage() {}
 
 func (x *ListReleasesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[40]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3644,7 +3803,7 @@ func (x *ListReleasesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListReleasesRequest.ProtoReflect.Descriptor instead.
 func (*ListReleasesRequest) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{40}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *ListReleasesRequest) GetApp() *apppb.Ref {
@@ -3678,7 +3837,7 @@ type ListReleasesResponse struct {
 
 func (x *ListReleasesResponse) Reset() {
 	*x = ListReleasesResponse{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[41]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3690,7 +3849,7 @@ func (x *ListReleasesResponse) String() string {
 func (*ListReleasesResponse) ProtoMessage() {}
 
 func (x *ListReleasesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[41]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3703,7 +3862,7 @@ func (x *ListReleasesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListReleasesResponse.ProtoReflect.Descriptor instead.
 func (*ListReleasesResponse) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{41}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *ListReleasesResponse) GetReleases() []*Release {
@@ -3733,7 +3892,7 @@ type ListInstancesRequest struct {
 
 func (x *ListInstancesRequest) Reset() {
 	*x = ListInstancesRequest{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[42]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3745,7 +3904,7 @@ func (x *ListInstancesRequest) String() string {
 func (*ListInstancesRequest) ProtoMessage() {}
 
 func (x *ListInstancesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[42]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3758,7 +3917,7 @@ func (x *ListInstancesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListInstancesRequest.ProtoReflect.Descriptor instead.
 func (*ListInstancesRequest) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{42}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *ListInstancesRequest) GetApp() *apppb.Ref {
@@ -3806,7 +3965,7 @@ type ListInstancesResponse struct {
 
 func (x *ListInstancesResponse) Reset() {
 	*x = ListInstancesResponse{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[43]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3818,7 +3977,7 @@ func (x *ListInstancesResponse) String() string {
 func (*ListInstancesResponse) ProtoMessage() {}
 
 func (x *ListInstancesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[43]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3831,7 +3990,7 @@ func (x *ListInstancesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListInstancesResponse.ProtoReflect.Descriptor instead.
 func (*ListInstancesResponse) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{43}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *ListInstancesResponse) GetInstances() []*Instance {
@@ -3860,7 +4019,7 @@ type StatusRequest struct {
 
 func (x *StatusRequest) Reset() {
 	*x = StatusRequest{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[44]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3872,7 +4031,7 @@ func (x *StatusRequest) String() string {
 func (*StatusRequest) ProtoMessage() {}
 
 func (x *StatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[44]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3885,7 +4044,7 @@ func (x *StatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusRequest.ProtoReflect.Descriptor instead.
 func (*StatusRequest) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{44}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *StatusRequest) GetApp() *apppb.Ref {
@@ -3940,7 +4099,7 @@ type AppStatus struct {
 
 func (x *AppStatus) Reset() {
 	*x = AppStatus{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[45]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3952,7 +4111,7 @@ func (x *AppStatus) String() string {
 func (*AppStatus) ProtoMessage() {}
 
 func (x *AppStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[45]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3965,7 +4124,7 @@ func (x *AppStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AppStatus.ProtoReflect.Descriptor instead.
 func (*AppStatus) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{45}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *AppStatus) GetApp() *apppb.Ref {
@@ -4088,7 +4247,7 @@ type SiteStatus struct {
 
 func (x *SiteStatus) Reset() {
 	*x = SiteStatus{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[46]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4100,7 +4259,7 @@ func (x *SiteStatus) String() string {
 func (*SiteStatus) ProtoMessage() {}
 
 func (x *SiteStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[46]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4113,7 +4272,7 @@ func (x *SiteStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SiteStatus.ProtoReflect.Descriptor instead.
 func (*SiteStatus) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{46}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *SiteStatus) GetPassword() bool {
@@ -4171,7 +4330,7 @@ type StatusResponse struct {
 
 func (x *StatusResponse) Reset() {
 	*x = StatusResponse{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[47]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4183,7 +4342,7 @@ func (x *StatusResponse) String() string {
 func (*StatusResponse) ProtoMessage() {}
 
 func (x *StatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[47]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4196,7 +4355,7 @@ func (x *StatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusResponse.ProtoReflect.Descriptor instead.
 func (*StatusResponse) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{47}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *StatusResponse) GetApps() []*AppStatus {
@@ -4231,7 +4390,7 @@ type MachineCheck struct {
 
 func (x *MachineCheck) Reset() {
 	*x = MachineCheck{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[48]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4243,7 +4402,7 @@ func (x *MachineCheck) String() string {
 func (*MachineCheck) ProtoMessage() {}
 
 func (x *MachineCheck) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[48]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4256,7 +4415,7 @@ func (x *MachineCheck) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineCheck.ProtoReflect.Descriptor instead.
 func (*MachineCheck) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{48}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *MachineCheck) GetSafe() bool {
@@ -4284,7 +4443,7 @@ type WatchRequest struct {
 
 func (x *WatchRequest) Reset() {
 	*x = WatchRequest{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[49]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4296,7 +4455,7 @@ func (x *WatchRequest) String() string {
 func (*WatchRequest) ProtoMessage() {}
 
 func (x *WatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[49]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4309,7 +4468,7 @@ func (x *WatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRequest.ProtoReflect.Descriptor instead.
 func (*WatchRequest) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{49}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *WatchRequest) GetApp() *apppb.Ref {
@@ -4339,7 +4498,7 @@ type WatchResponse struct {
 
 func (x *WatchResponse) Reset() {
 	*x = WatchResponse{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[50]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4351,7 +4510,7 @@ func (x *WatchResponse) String() string {
 func (*WatchResponse) ProtoMessage() {}
 
 func (x *WatchResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[50]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4364,7 +4523,7 @@ func (x *WatchResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchResponse.ProtoReflect.Descriptor instead.
 func (*WatchResponse) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{50}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *WatchResponse) GetEpoch() string {
@@ -4399,7 +4558,7 @@ type RestartRequest struct {
 
 func (x *RestartRequest) Reset() {
 	*x = RestartRequest{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[51]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4411,7 +4570,7 @@ func (x *RestartRequest) String() string {
 func (*RestartRequest) ProtoMessage() {}
 
 func (x *RestartRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[51]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4424,7 +4583,7 @@ func (x *RestartRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestartRequest.ProtoReflect.Descriptor instead.
 func (*RestartRequest) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{51}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *RestartRequest) GetDeploymentId() string {
@@ -4443,7 +4602,7 @@ type RestartResponse struct {
 
 func (x *RestartResponse) Reset() {
 	*x = RestartResponse{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[52]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4455,7 +4614,7 @@ func (x *RestartResponse) String() string {
 func (*RestartResponse) ProtoMessage() {}
 
 func (x *RestartResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[52]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4468,7 +4627,7 @@ func (x *RestartResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestartResponse.ProtoReflect.Descriptor instead.
 func (*RestartResponse) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{52}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *RestartResponse) GetDeployment() *Deployment {
@@ -4490,7 +4649,7 @@ type ScaleRequest struct {
 
 func (x *ScaleRequest) Reset() {
 	*x = ScaleRequest{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[53]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4502,7 +4661,7 @@ func (x *ScaleRequest) String() string {
 func (*ScaleRequest) ProtoMessage() {}
 
 func (x *ScaleRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[53]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4515,7 +4674,7 @@ func (x *ScaleRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScaleRequest.ProtoReflect.Descriptor instead.
 func (*ScaleRequest) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{53}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *ScaleRequest) GetDeploymentId() string {
@@ -4548,7 +4707,7 @@ type ScaleResponse struct {
 
 func (x *ScaleResponse) Reset() {
 	*x = ScaleResponse{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[54]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4560,7 +4719,7 @@ func (x *ScaleResponse) String() string {
 func (*ScaleResponse) ProtoMessage() {}
 
 func (x *ScaleResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[54]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4573,7 +4732,7 @@ func (x *ScaleResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScaleResponse.ProtoReflect.Descriptor instead.
 func (*ScaleResponse) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{54}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *ScaleResponse) GetDeployment() *Deployment {
@@ -4649,7 +4808,7 @@ const file_api_deploymentpb_deployment_proto_rawDesc = "" +
 	"\xf8\xe0\x18\x80 \x80\xe1\x18\x80\x02R\acommand\x125\n" +
 	"\binterval\x18\x04 \x01(\v2\x19.google.protobuf.DurationR\binterval\x123\n" +
 	"\atimeout\x18\x05 \x01(\v2\x19.google.protobuf.DurationR\atimeout\x12\x12\n" +
-	"\x04host\x18\x06 \x01(\tR\x04host\"\x95\b\n" +
+	"\x04host\x18\x06 \x01(\tR\x04host\"\xee\t\n" +
 	"\n" +
 	"Deployment\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12#\n" +
@@ -4682,7 +4841,15 @@ const file_api_deploymentpb_deployment_proto_rawDesc = "" +
 	"\x05ports\x187 \x03(\v2\x1d.waypoint.deployment.PortSpecR\x05ports\x12+\n" +
 	"\x05actor\x18( \x01(\v2\x15.waypoint.actor.ActorR\x05actor\x128\n" +
 	"\fdestroyed_by\x18) \x01(\v2\x15.waypoint.actor.ActorR\vdestroyedBy\x127\n" +
-	"\ademands\x18\x98\x02 \x01(\v2\x1c.waypoint.deployment.DemandsR\ademands\"\xd5\x01\n" +
+	"\ademands\x18\x98\x02 \x01(\v2\x1c.waypoint.deployment.DemandsR\ademands\x129\n" +
+	"\blifetime\x182 \x01(\x0e2\x1d.waypoint.deployment.LifetimeR\blifetime\x12\x1c\n" +
+	"\tcompleted\x183 \x01(\rR\tcompleted\x128\n" +
+	"\bbackends\x184 \x03(\v2\x1c.waypoint.deployment.BackendR\bbackends\x12D\n" +
+	"\x10backend_moved_at\x185 \x01(\v2\x1a.google.protobuf.TimestampR\x0ebackendMovedAt\"^\n" +
+	"\aBackend\x12\x10\n" +
+	"\x03app\x18\x01 \x01(\tR\x03app\x12#\n" +
+	"\rdeployment_id\x18\x02 \x01(\tR\fdeploymentId\x12\x1c\n" +
+	"\taddresses\x18\x03 \x03(\tR\taddresses\"\xd5\x01\n" +
 	"\bPortSpec\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1a\n" +
 	"\bprotocol\x18\x02 \x01(\tR\bprotocol\x12\x16\n" +
@@ -4830,7 +4997,7 @@ const file_api_deploymentpb_deployment_proto_rawDesc = "" +
 	"\tplacement\x18\x01 \x03(\tB\x04\x80\xe1\x18 R\tplacement\x12$\n" +
 	"\n" +
 	"allowances\x18\x02 \x03(\tB\x04\x80\xe1\x18\x10R\n" +
-	"allowances\"\xff\x04\n" +
+	"allowances\"\xe3\x05\n" +
 	"\x17CreateDeploymentRequest\x12#\n" +
 	"\x03app\x18\x01 \x01(\v2\x11.waypoint.app.RefR\x03app\x120\n" +
 	"\x05fence\x18\x02 \x01(\v2\x1a.waypoint.deployment.FenceR\x05fence\x12\x1f\n" +
@@ -4849,7 +5016,9 @@ const file_api_deploymentpb_deployment_proto_rawDesc = "" +
 	"\astorage\x18\v \x01(\v2\x1c.waypoint.deployment.StorageR\astorage\x12E\n" +
 	"\tschedules\x18\x14 \x03(\v2!.waypoint.deployment.ScheduleSpecB\x04\x80\xe1\x18 R\tschedules\x127\n" +
 	"\ademands\x18\x98\x02 \x01(\v2\x1c.waypoint.deployment.DemandsR\ademands\x12:\n" +
-	"\x05ports\x187 \x03(\v2\x1d.waypoint.deployment.PortSpecB\x05\x80\xe1\x18\x80\x02R\x05ports\"\xe3\x01\n" +
+	"\x05ports\x187 \x03(\v2\x1d.waypoint.deployment.PortSpecB\x05\x80\xe1\x18\x80\x02R\x05ports\x129\n" +
+	"\blifetime\x182 \x01(\x0e2\x1d.waypoint.deployment.LifetimeR\blifetime\x12'\n" +
+	"\frestart_with\x183 \x03(\tB\x04\x80\xe1\x18@R\vrestartWith\"\xe3\x01\n" +
 	"\x18CreateDeploymentResponse\x12?\n" +
 	"\n" +
 	"deployment\x18\x01 \x01(\v2\x1f.waypoint.deployment.DeploymentR\n" +
@@ -4992,7 +5161,11 @@ const file_api_deploymentpb_deployment_proto_rawDesc = "" +
 	"\x0eSTATUS_RUNNING\x10\x01\x12\x14\n" +
 	"\x10STATUS_SUCCEEDED\x10\x02\x12\x11\n" +
 	"\rSTATUS_FAILED\x10\x03\x12\x14\n" +
-	"\x10STATUS_DESTROYED\x10\x04*\xcf\x01\n" +
+	"\x10STATUS_DESTROYED\x10\x04*N\n" +
+	"\bLifetime\x12\x18\n" +
+	"\x14LIFETIME_UNSPECIFIED\x10\x00\x12\x15\n" +
+	"\x11LIFETIME_MAY_EXIT\x10\x01\x12\x11\n" +
+	"\rLIFETIME_TASK\x10\x02*\xcf\x01\n" +
 	"\tPortState\x12\x1a\n" +
 	"\x16PORT_STATE_UNSPECIFIED\x10\x00\x12\x18\n" +
 	"\x14PORT_STATE_PUBLISHED\x10\x01\x12\x16\n" +
@@ -5078,225 +5251,231 @@ func file_api_deploymentpb_deployment_proto_rawDescGZIP() []byte {
 	return file_api_deploymentpb_deployment_proto_rawDescData
 }
 
-var file_api_deploymentpb_deployment_proto_enumTypes = make([]protoimpl.EnumInfo, 5)
-var file_api_deploymentpb_deployment_proto_msgTypes = make([]protoimpl.MessageInfo, 55)
+var file_api_deploymentpb_deployment_proto_enumTypes = make([]protoimpl.EnumInfo, 6)
+var file_api_deploymentpb_deployment_proto_msgTypes = make([]protoimpl.MessageInfo, 56)
 var file_api_deploymentpb_deployment_proto_goTypes = []any{
 	(Status)(0),                       // 0: waypoint.deployment.Status
-	(PortState)(0),                    // 1: waypoint.deployment.PortState
-	(Overlap)(0),                      // 2: waypoint.deployment.Overlap
-	(InstanceState)(0),                // 3: waypoint.deployment.InstanceState
-	(Phase)(0),                        // 4: waypoint.deployment.Phase
-	(*Fence)(nil),                     // 5: waypoint.deployment.Fence
-	(*Build)(nil),                     // 6: waypoint.deployment.Build
-	(*Source)(nil),                    // 7: waypoint.deployment.Source
-	(*Artifact)(nil),                  // 8: waypoint.deployment.Artifact
-	(*Image)(nil),                     // 9: waypoint.deployment.Image
-	(*Service)(nil),                   // 10: waypoint.deployment.Service
-	(*HealthCheck)(nil),               // 11: waypoint.deployment.HealthCheck
-	(*Deployment)(nil),                // 12: waypoint.deployment.Deployment
-	(*PortSpec)(nil),                  // 13: waypoint.deployment.PortSpec
-	(*PortStatus)(nil),                // 14: waypoint.deployment.PortStatus
-	(*ScheduleSpec)(nil),              // 15: waypoint.deployment.ScheduleSpec
-	(*Storage)(nil),                   // 16: waypoint.deployment.Storage
-	(*Volume)(nil),                    // 17: waypoint.deployment.Volume
-	(*Release)(nil),                   // 18: waypoint.deployment.Release
-	(*Instance)(nil),                  // 19: waypoint.deployment.Instance
-	(*Home)(nil),                      // 20: waypoint.deployment.Home
-	(*RestartGrant)(nil),              // 21: waypoint.deployment.RestartGrant
-	(*CreateBuildRequest)(nil),        // 22: waypoint.deployment.CreateBuildRequest
-	(*CreateBuildResponse)(nil),       // 23: waypoint.deployment.CreateBuildResponse
-	(*FinishBuildRequest)(nil),        // 24: waypoint.deployment.FinishBuildRequest
-	(*FinishBuildResponse)(nil),       // 25: waypoint.deployment.FinishBuildResponse
-	(*ListBuildsRequest)(nil),         // 26: waypoint.deployment.ListBuildsRequest
-	(*ListBuildsResponse)(nil),        // 27: waypoint.deployment.ListBuildsResponse
-	(*GetArtifactRequest)(nil),        // 28: waypoint.deployment.GetArtifactRequest
-	(*GetArtifactResponse)(nil),       // 29: waypoint.deployment.GetArtifactResponse
-	(*Demands)(nil),                   // 30: waypoint.deployment.Demands
-	(*CreateDeploymentRequest)(nil),   // 31: waypoint.deployment.CreateDeploymentRequest
-	(*CreateDeploymentResponse)(nil),  // 32: waypoint.deployment.CreateDeploymentResponse
-	(*FinishDeploymentRequest)(nil),   // 33: waypoint.deployment.FinishDeploymentRequest
-	(*FinishDeploymentResponse)(nil),  // 34: waypoint.deployment.FinishDeploymentResponse
-	(*DestroyDeploymentRequest)(nil),  // 35: waypoint.deployment.DestroyDeploymentRequest
-	(*DestroyDeploymentResponse)(nil), // 36: waypoint.deployment.DestroyDeploymentResponse
-	(*GetDeploymentRequest)(nil),      // 37: waypoint.deployment.GetDeploymentRequest
-	(*GetDeploymentResponse)(nil),     // 38: waypoint.deployment.GetDeploymentResponse
-	(*ListDeploymentsRequest)(nil),    // 39: waypoint.deployment.ListDeploymentsRequest
-	(*ListDeploymentsResponse)(nil),   // 40: waypoint.deployment.ListDeploymentsResponse
-	(*CreateReleaseRequest)(nil),      // 41: waypoint.deployment.CreateReleaseRequest
-	(*CreateReleaseResponse)(nil),     // 42: waypoint.deployment.CreateReleaseResponse
-	(*FinishReleaseRequest)(nil),      // 43: waypoint.deployment.FinishReleaseRequest
-	(*FinishReleaseResponse)(nil),     // 44: waypoint.deployment.FinishReleaseResponse
-	(*ListReleasesRequest)(nil),       // 45: waypoint.deployment.ListReleasesRequest
-	(*ListReleasesResponse)(nil),      // 46: waypoint.deployment.ListReleasesResponse
-	(*ListInstancesRequest)(nil),      // 47: waypoint.deployment.ListInstancesRequest
-	(*ListInstancesResponse)(nil),     // 48: waypoint.deployment.ListInstancesResponse
-	(*StatusRequest)(nil),             // 49: waypoint.deployment.StatusRequest
-	(*AppStatus)(nil),                 // 50: waypoint.deployment.AppStatus
-	(*SiteStatus)(nil),                // 51: waypoint.deployment.SiteStatus
-	(*StatusResponse)(nil),            // 52: waypoint.deployment.StatusResponse
-	(*MachineCheck)(nil),              // 53: waypoint.deployment.MachineCheck
-	(*WatchRequest)(nil),              // 54: waypoint.deployment.WatchRequest
-	(*WatchResponse)(nil),             // 55: waypoint.deployment.WatchResponse
-	(*RestartRequest)(nil),            // 56: waypoint.deployment.RestartRequest
-	(*RestartResponse)(nil),           // 57: waypoint.deployment.RestartResponse
-	(*ScaleRequest)(nil),              // 58: waypoint.deployment.ScaleRequest
-	(*ScaleResponse)(nil),             // 59: waypoint.deployment.ScaleResponse
-	(*apppb.Ref)(nil),                 // 60: waypoint.app.Ref
-	(*timestamppb.Timestamp)(nil),     // 61: google.protobuf.Timestamp
-	(*actorpb.Actor)(nil),             // 62: waypoint.actor.Actor
-	(*durationpb.Duration)(nil),       // 63: google.protobuf.Duration
-	(*versionpb.Build)(nil),           // 64: waypoint.version.Build
+	(Lifetime)(0),                     // 1: waypoint.deployment.Lifetime
+	(PortState)(0),                    // 2: waypoint.deployment.PortState
+	(Overlap)(0),                      // 3: waypoint.deployment.Overlap
+	(InstanceState)(0),                // 4: waypoint.deployment.InstanceState
+	(Phase)(0),                        // 5: waypoint.deployment.Phase
+	(*Fence)(nil),                     // 6: waypoint.deployment.Fence
+	(*Build)(nil),                     // 7: waypoint.deployment.Build
+	(*Source)(nil),                    // 8: waypoint.deployment.Source
+	(*Artifact)(nil),                  // 9: waypoint.deployment.Artifact
+	(*Image)(nil),                     // 10: waypoint.deployment.Image
+	(*Service)(nil),                   // 11: waypoint.deployment.Service
+	(*HealthCheck)(nil),               // 12: waypoint.deployment.HealthCheck
+	(*Deployment)(nil),                // 13: waypoint.deployment.Deployment
+	(*Backend)(nil),                   // 14: waypoint.deployment.Backend
+	(*PortSpec)(nil),                  // 15: waypoint.deployment.PortSpec
+	(*PortStatus)(nil),                // 16: waypoint.deployment.PortStatus
+	(*ScheduleSpec)(nil),              // 17: waypoint.deployment.ScheduleSpec
+	(*Storage)(nil),                   // 18: waypoint.deployment.Storage
+	(*Volume)(nil),                    // 19: waypoint.deployment.Volume
+	(*Release)(nil),                   // 20: waypoint.deployment.Release
+	(*Instance)(nil),                  // 21: waypoint.deployment.Instance
+	(*Home)(nil),                      // 22: waypoint.deployment.Home
+	(*RestartGrant)(nil),              // 23: waypoint.deployment.RestartGrant
+	(*CreateBuildRequest)(nil),        // 24: waypoint.deployment.CreateBuildRequest
+	(*CreateBuildResponse)(nil),       // 25: waypoint.deployment.CreateBuildResponse
+	(*FinishBuildRequest)(nil),        // 26: waypoint.deployment.FinishBuildRequest
+	(*FinishBuildResponse)(nil),       // 27: waypoint.deployment.FinishBuildResponse
+	(*ListBuildsRequest)(nil),         // 28: waypoint.deployment.ListBuildsRequest
+	(*ListBuildsResponse)(nil),        // 29: waypoint.deployment.ListBuildsResponse
+	(*GetArtifactRequest)(nil),        // 30: waypoint.deployment.GetArtifactRequest
+	(*GetArtifactResponse)(nil),       // 31: waypoint.deployment.GetArtifactResponse
+	(*Demands)(nil),                   // 32: waypoint.deployment.Demands
+	(*CreateDeploymentRequest)(nil),   // 33: waypoint.deployment.CreateDeploymentRequest
+	(*CreateDeploymentResponse)(nil),  // 34: waypoint.deployment.CreateDeploymentResponse
+	(*FinishDeploymentRequest)(nil),   // 35: waypoint.deployment.FinishDeploymentRequest
+	(*FinishDeploymentResponse)(nil),  // 36: waypoint.deployment.FinishDeploymentResponse
+	(*DestroyDeploymentRequest)(nil),  // 37: waypoint.deployment.DestroyDeploymentRequest
+	(*DestroyDeploymentResponse)(nil), // 38: waypoint.deployment.DestroyDeploymentResponse
+	(*GetDeploymentRequest)(nil),      // 39: waypoint.deployment.GetDeploymentRequest
+	(*GetDeploymentResponse)(nil),     // 40: waypoint.deployment.GetDeploymentResponse
+	(*ListDeploymentsRequest)(nil),    // 41: waypoint.deployment.ListDeploymentsRequest
+	(*ListDeploymentsResponse)(nil),   // 42: waypoint.deployment.ListDeploymentsResponse
+	(*CreateReleaseRequest)(nil),      // 43: waypoint.deployment.CreateReleaseRequest
+	(*CreateReleaseResponse)(nil),     // 44: waypoint.deployment.CreateReleaseResponse
+	(*FinishReleaseRequest)(nil),      // 45: waypoint.deployment.FinishReleaseRequest
+	(*FinishReleaseResponse)(nil),     // 46: waypoint.deployment.FinishReleaseResponse
+	(*ListReleasesRequest)(nil),       // 47: waypoint.deployment.ListReleasesRequest
+	(*ListReleasesResponse)(nil),      // 48: waypoint.deployment.ListReleasesResponse
+	(*ListInstancesRequest)(nil),      // 49: waypoint.deployment.ListInstancesRequest
+	(*ListInstancesResponse)(nil),     // 50: waypoint.deployment.ListInstancesResponse
+	(*StatusRequest)(nil),             // 51: waypoint.deployment.StatusRequest
+	(*AppStatus)(nil),                 // 52: waypoint.deployment.AppStatus
+	(*SiteStatus)(nil),                // 53: waypoint.deployment.SiteStatus
+	(*StatusResponse)(nil),            // 54: waypoint.deployment.StatusResponse
+	(*MachineCheck)(nil),              // 55: waypoint.deployment.MachineCheck
+	(*WatchRequest)(nil),              // 56: waypoint.deployment.WatchRequest
+	(*WatchResponse)(nil),             // 57: waypoint.deployment.WatchResponse
+	(*RestartRequest)(nil),            // 58: waypoint.deployment.RestartRequest
+	(*RestartResponse)(nil),           // 59: waypoint.deployment.RestartResponse
+	(*ScaleRequest)(nil),              // 60: waypoint.deployment.ScaleRequest
+	(*ScaleResponse)(nil),             // 61: waypoint.deployment.ScaleResponse
+	(*apppb.Ref)(nil),                 // 62: waypoint.app.Ref
+	(*timestamppb.Timestamp)(nil),     // 63: google.protobuf.Timestamp
+	(*actorpb.Actor)(nil),             // 64: waypoint.actor.Actor
+	(*durationpb.Duration)(nil),       // 65: google.protobuf.Duration
+	(*versionpb.Build)(nil),           // 66: waypoint.version.Build
 }
 var file_api_deploymentpb_deployment_proto_depIdxs = []int32{
-	60,  // 0: waypoint.deployment.Build.app:type_name -> waypoint.app.Ref
-	5,   // 1: waypoint.deployment.Build.fence:type_name -> waypoint.deployment.Fence
+	62,  // 0: waypoint.deployment.Build.app:type_name -> waypoint.app.Ref
+	6,   // 1: waypoint.deployment.Build.fence:type_name -> waypoint.deployment.Fence
 	0,   // 2: waypoint.deployment.Build.status:type_name -> waypoint.deployment.Status
-	61,  // 3: waypoint.deployment.Build.created_at:type_name -> google.protobuf.Timestamp
-	61,  // 4: waypoint.deployment.Build.ended_at:type_name -> google.protobuf.Timestamp
-	7,   // 5: waypoint.deployment.Build.source:type_name -> waypoint.deployment.Source
-	62,  // 6: waypoint.deployment.Build.actor:type_name -> waypoint.actor.Actor
-	60,  // 7: waypoint.deployment.Artifact.app:type_name -> waypoint.app.Ref
-	61,  // 8: waypoint.deployment.Artifact.created_at:type_name -> google.protobuf.Timestamp
-	9,   // 9: waypoint.deployment.Artifact.image:type_name -> waypoint.deployment.Image
-	11,  // 10: waypoint.deployment.Service.health:type_name -> waypoint.deployment.HealthCheck
-	63,  // 11: waypoint.deployment.Service.start_timeout:type_name -> google.protobuf.Duration
-	63,  // 12: waypoint.deployment.HealthCheck.interval:type_name -> google.protobuf.Duration
-	63,  // 13: waypoint.deployment.HealthCheck.timeout:type_name -> google.protobuf.Duration
-	60,  // 14: waypoint.deployment.Deployment.app:type_name -> waypoint.app.Ref
-	5,   // 15: waypoint.deployment.Deployment.fence:type_name -> waypoint.deployment.Fence
+	63,  // 3: waypoint.deployment.Build.created_at:type_name -> google.protobuf.Timestamp
+	63,  // 4: waypoint.deployment.Build.ended_at:type_name -> google.protobuf.Timestamp
+	8,   // 5: waypoint.deployment.Build.source:type_name -> waypoint.deployment.Source
+	64,  // 6: waypoint.deployment.Build.actor:type_name -> waypoint.actor.Actor
+	62,  // 7: waypoint.deployment.Artifact.app:type_name -> waypoint.app.Ref
+	63,  // 8: waypoint.deployment.Artifact.created_at:type_name -> google.protobuf.Timestamp
+	10,  // 9: waypoint.deployment.Artifact.image:type_name -> waypoint.deployment.Image
+	12,  // 10: waypoint.deployment.Service.health:type_name -> waypoint.deployment.HealthCheck
+	65,  // 11: waypoint.deployment.Service.start_timeout:type_name -> google.protobuf.Duration
+	65,  // 12: waypoint.deployment.HealthCheck.interval:type_name -> google.protobuf.Duration
+	65,  // 13: waypoint.deployment.HealthCheck.timeout:type_name -> google.protobuf.Duration
+	62,  // 14: waypoint.deployment.Deployment.app:type_name -> waypoint.app.Ref
+	6,   // 15: waypoint.deployment.Deployment.fence:type_name -> waypoint.deployment.Fence
 	0,   // 16: waypoint.deployment.Deployment.status:type_name -> waypoint.deployment.Status
-	61,  // 17: waypoint.deployment.Deployment.created_at:type_name -> google.protobuf.Timestamp
-	61,  // 18: waypoint.deployment.Deployment.ended_at:type_name -> google.protobuf.Timestamp
-	61,  // 19: waypoint.deployment.Deployment.destroyed_at:type_name -> google.protobuf.Timestamp
-	10,  // 20: waypoint.deployment.Deployment.service:type_name -> waypoint.deployment.Service
-	16,  // 21: waypoint.deployment.Deployment.storage:type_name -> waypoint.deployment.Storage
-	15,  // 22: waypoint.deployment.Deployment.schedules:type_name -> waypoint.deployment.ScheduleSpec
-	13,  // 23: waypoint.deployment.Deployment.ports:type_name -> waypoint.deployment.PortSpec
-	62,  // 24: waypoint.deployment.Deployment.actor:type_name -> waypoint.actor.Actor
-	62,  // 25: waypoint.deployment.Deployment.destroyed_by:type_name -> waypoint.actor.Actor
-	30,  // 26: waypoint.deployment.Deployment.demands:type_name -> waypoint.deployment.Demands
-	60,  // 27: waypoint.deployment.PortStatus.app:type_name -> waypoint.app.Ref
-	13,  // 28: waypoint.deployment.PortStatus.spec:type_name -> waypoint.deployment.PortSpec
-	1,   // 29: waypoint.deployment.PortStatus.state:type_name -> waypoint.deployment.PortState
-	2,   // 30: waypoint.deployment.ScheduleSpec.overlap:type_name -> waypoint.deployment.Overlap
-	63,  // 31: waypoint.deployment.ScheduleSpec.timeout:type_name -> google.protobuf.Duration
-	63,  // 32: waypoint.deployment.ScheduleSpec.start_within:type_name -> google.protobuf.Duration
-	17,  // 33: waypoint.deployment.Storage.volumes:type_name -> waypoint.deployment.Volume
-	61,  // 34: waypoint.deployment.Volume.created_at:type_name -> google.protobuf.Timestamp
-	61,  // 35: waypoint.deployment.Volume.missing_since:type_name -> google.protobuf.Timestamp
-	60,  // 36: waypoint.deployment.Release.app:type_name -> waypoint.app.Ref
-	5,   // 37: waypoint.deployment.Release.fence:type_name -> waypoint.deployment.Fence
-	0,   // 38: waypoint.deployment.Release.status:type_name -> waypoint.deployment.Status
-	61,  // 39: waypoint.deployment.Release.created_at:type_name -> google.protobuf.Timestamp
-	61,  // 40: waypoint.deployment.Release.ended_at:type_name -> google.protobuf.Timestamp
-	62,  // 41: waypoint.deployment.Release.actor:type_name -> waypoint.actor.Actor
-	60,  // 42: waypoint.deployment.Instance.app:type_name -> waypoint.app.Ref
-	3,   // 43: waypoint.deployment.Instance.state:type_name -> waypoint.deployment.InstanceState
-	64,  // 44: waypoint.deployment.Instance.build:type_name -> waypoint.version.Build
-	61,  // 45: waypoint.deployment.Instance.started_at:type_name -> google.protobuf.Timestamp
-	61,  // 46: waypoint.deployment.Instance.attached_at:type_name -> google.protobuf.Timestamp
-	61,  // 47: waypoint.deployment.Instance.changed_at:type_name -> google.protobuf.Timestamp
-	61,  // 48: waypoint.deployment.Instance.child_since:type_name -> google.protobuf.Timestamp
-	21,  // 49: waypoint.deployment.Instance.restart_grant:type_name -> waypoint.deployment.RestartGrant
-	4,   // 50: waypoint.deployment.Instance.phase:type_name -> waypoint.deployment.Phase
-	61,  // 51: waypoint.deployment.Instance.phase_since:type_name -> google.protobuf.Timestamp
-	20,  // 52: waypoint.deployment.Instance.homes:type_name -> waypoint.deployment.Home
-	17,  // 53: waypoint.deployment.Instance.volumes:type_name -> waypoint.deployment.Volume
-	61,  // 54: waypoint.deployment.Home.since:type_name -> google.protobuf.Timestamp
-	61,  // 55: waypoint.deployment.RestartGrant.at:type_name -> google.protobuf.Timestamp
-	60,  // 56: waypoint.deployment.CreateBuildRequest.app:type_name -> waypoint.app.Ref
-	5,   // 57: waypoint.deployment.CreateBuildRequest.fence:type_name -> waypoint.deployment.Fence
-	7,   // 58: waypoint.deployment.CreateBuildRequest.source:type_name -> waypoint.deployment.Source
-	6,   // 59: waypoint.deployment.CreateBuildResponse.build:type_name -> waypoint.deployment.Build
-	5,   // 60: waypoint.deployment.FinishBuildRequest.fence:type_name -> waypoint.deployment.Fence
-	8,   // 61: waypoint.deployment.FinishBuildRequest.artifact:type_name -> waypoint.deployment.Artifact
-	6,   // 62: waypoint.deployment.FinishBuildResponse.build:type_name -> waypoint.deployment.Build
-	8,   // 63: waypoint.deployment.FinishBuildResponse.artifact:type_name -> waypoint.deployment.Artifact
-	60,  // 64: waypoint.deployment.ListBuildsRequest.app:type_name -> waypoint.app.Ref
-	6,   // 65: waypoint.deployment.ListBuildsResponse.builds:type_name -> waypoint.deployment.Build
-	60,  // 66: waypoint.deployment.GetArtifactRequest.app:type_name -> waypoint.app.Ref
-	8,   // 67: waypoint.deployment.GetArtifactResponse.artifact:type_name -> waypoint.deployment.Artifact
-	60,  // 68: waypoint.deployment.CreateDeploymentRequest.app:type_name -> waypoint.app.Ref
-	5,   // 69: waypoint.deployment.CreateDeploymentRequest.fence:type_name -> waypoint.deployment.Fence
-	10,  // 70: waypoint.deployment.CreateDeploymentRequest.service:type_name -> waypoint.deployment.Service
-	16,  // 71: waypoint.deployment.CreateDeploymentRequest.storage:type_name -> waypoint.deployment.Storage
-	15,  // 72: waypoint.deployment.CreateDeploymentRequest.schedules:type_name -> waypoint.deployment.ScheduleSpec
-	30,  // 73: waypoint.deployment.CreateDeploymentRequest.demands:type_name -> waypoint.deployment.Demands
-	13,  // 74: waypoint.deployment.CreateDeploymentRequest.ports:type_name -> waypoint.deployment.PortSpec
-	12,  // 75: waypoint.deployment.CreateDeploymentResponse.deployment:type_name -> waypoint.deployment.Deployment
-	5,   // 76: waypoint.deployment.FinishDeploymentRequest.fence:type_name -> waypoint.deployment.Fence
-	12,  // 77: waypoint.deployment.FinishDeploymentResponse.deployment:type_name -> waypoint.deployment.Deployment
-	5,   // 78: waypoint.deployment.DestroyDeploymentRequest.fence:type_name -> waypoint.deployment.Fence
-	12,  // 79: waypoint.deployment.DestroyDeploymentResponse.deployment:type_name -> waypoint.deployment.Deployment
-	12,  // 80: waypoint.deployment.GetDeploymentResponse.deployment:type_name -> waypoint.deployment.Deployment
-	8,   // 81: waypoint.deployment.GetDeploymentResponse.artifact:type_name -> waypoint.deployment.Artifact
-	6,   // 82: waypoint.deployment.GetDeploymentResponse.build:type_name -> waypoint.deployment.Build
-	60,  // 83: waypoint.deployment.ListDeploymentsRequest.app:type_name -> waypoint.app.Ref
-	12,  // 84: waypoint.deployment.ListDeploymentsResponse.deployments:type_name -> waypoint.deployment.Deployment
-	60,  // 85: waypoint.deployment.CreateReleaseRequest.app:type_name -> waypoint.app.Ref
-	5,   // 86: waypoint.deployment.CreateReleaseRequest.fence:type_name -> waypoint.deployment.Fence
-	18,  // 87: waypoint.deployment.CreateReleaseResponse.release:type_name -> waypoint.deployment.Release
-	5,   // 88: waypoint.deployment.FinishReleaseRequest.fence:type_name -> waypoint.deployment.Fence
-	18,  // 89: waypoint.deployment.FinishReleaseResponse.release:type_name -> waypoint.deployment.Release
-	60,  // 90: waypoint.deployment.ListReleasesRequest.app:type_name -> waypoint.app.Ref
-	18,  // 91: waypoint.deployment.ListReleasesResponse.releases:type_name -> waypoint.deployment.Release
-	60,  // 92: waypoint.deployment.ListInstancesRequest.app:type_name -> waypoint.app.Ref
-	19,  // 93: waypoint.deployment.ListInstancesResponse.instances:type_name -> waypoint.deployment.Instance
-	60,  // 94: waypoint.deployment.StatusRequest.app:type_name -> waypoint.app.Ref
-	60,  // 95: waypoint.deployment.AppStatus.app:type_name -> waypoint.app.Ref
-	6,   // 96: waypoint.deployment.AppStatus.build:type_name -> waypoint.deployment.Build
-	12,  // 97: waypoint.deployment.AppStatus.deployment:type_name -> waypoint.deployment.Deployment
-	18,  // 98: waypoint.deployment.AppStatus.release:type_name -> waypoint.deployment.Release
-	12,  // 99: waypoint.deployment.AppStatus.released:type_name -> waypoint.deployment.Deployment
-	51,  // 100: waypoint.deployment.AppStatus.site:type_name -> waypoint.deployment.SiteStatus
-	17,  // 101: waypoint.deployment.AppStatus.volumes:type_name -> waypoint.deployment.Volume
-	14,  // 102: waypoint.deployment.AppStatus.ports:type_name -> waypoint.deployment.PortStatus
-	61,  // 103: waypoint.deployment.SiteStatus.maintenance_since:type_name -> google.protobuf.Timestamp
-	50,  // 104: waypoint.deployment.StatusResponse.apps:type_name -> waypoint.deployment.AppStatus
-	53,  // 105: waypoint.deployment.StatusResponse.machine_check:type_name -> waypoint.deployment.MachineCheck
-	60,  // 106: waypoint.deployment.WatchRequest.app:type_name -> waypoint.app.Ref
-	12,  // 107: waypoint.deployment.RestartResponse.deployment:type_name -> waypoint.deployment.Deployment
-	5,   // 108: waypoint.deployment.ScaleRequest.fence:type_name -> waypoint.deployment.Fence
-	12,  // 109: waypoint.deployment.ScaleResponse.deployment:type_name -> waypoint.deployment.Deployment
-	22,  // 110: waypoint.deployment.DeploymentService.CreateBuild:input_type -> waypoint.deployment.CreateBuildRequest
-	24,  // 111: waypoint.deployment.DeploymentService.FinishBuild:input_type -> waypoint.deployment.FinishBuildRequest
-	26,  // 112: waypoint.deployment.DeploymentService.ListBuilds:input_type -> waypoint.deployment.ListBuildsRequest
-	28,  // 113: waypoint.deployment.DeploymentService.GetArtifact:input_type -> waypoint.deployment.GetArtifactRequest
-	31,  // 114: waypoint.deployment.DeploymentService.CreateDeployment:input_type -> waypoint.deployment.CreateDeploymentRequest
-	33,  // 115: waypoint.deployment.DeploymentService.FinishDeployment:input_type -> waypoint.deployment.FinishDeploymentRequest
-	35,  // 116: waypoint.deployment.DeploymentService.DestroyDeployment:input_type -> waypoint.deployment.DestroyDeploymentRequest
-	37,  // 117: waypoint.deployment.DeploymentService.GetDeployment:input_type -> waypoint.deployment.GetDeploymentRequest
-	39,  // 118: waypoint.deployment.DeploymentService.ListDeployments:input_type -> waypoint.deployment.ListDeploymentsRequest
-	41,  // 119: waypoint.deployment.DeploymentService.CreateRelease:input_type -> waypoint.deployment.CreateReleaseRequest
-	43,  // 120: waypoint.deployment.DeploymentService.FinishRelease:input_type -> waypoint.deployment.FinishReleaseRequest
-	45,  // 121: waypoint.deployment.DeploymentService.ListReleases:input_type -> waypoint.deployment.ListReleasesRequest
-	47,  // 122: waypoint.deployment.DeploymentService.ListInstances:input_type -> waypoint.deployment.ListInstancesRequest
-	49,  // 123: waypoint.deployment.DeploymentService.Status:input_type -> waypoint.deployment.StatusRequest
-	58,  // 124: waypoint.deployment.InstanceService.Scale:input_type -> waypoint.deployment.ScaleRequest
-	56,  // 125: waypoint.deployment.InstanceService.Restart:input_type -> waypoint.deployment.RestartRequest
-	54,  // 126: waypoint.deployment.WatchService.Watch:input_type -> waypoint.deployment.WatchRequest
-	23,  // 127: waypoint.deployment.DeploymentService.CreateBuild:output_type -> waypoint.deployment.CreateBuildResponse
-	25,  // 128: waypoint.deployment.DeploymentService.FinishBuild:output_type -> waypoint.deployment.FinishBuildResponse
-	27,  // 129: waypoint.deployment.DeploymentService.ListBuilds:output_type -> waypoint.deployment.ListBuildsResponse
-	29,  // 130: waypoint.deployment.DeploymentService.GetArtifact:output_type -> waypoint.deployment.GetArtifactResponse
-	32,  // 131: waypoint.deployment.DeploymentService.CreateDeployment:output_type -> waypoint.deployment.CreateDeploymentResponse
-	34,  // 132: waypoint.deployment.DeploymentService.FinishDeployment:output_type -> waypoint.deployment.FinishDeploymentResponse
-	36,  // 133: waypoint.deployment.DeploymentService.DestroyDeployment:output_type -> waypoint.deployment.DestroyDeploymentResponse
-	38,  // 134: waypoint.deployment.DeploymentService.GetDeployment:output_type -> waypoint.deployment.GetDeploymentResponse
-	40,  // 135: waypoint.deployment.DeploymentService.ListDeployments:output_type -> waypoint.deployment.ListDeploymentsResponse
-	42,  // 136: waypoint.deployment.DeploymentService.CreateRelease:output_type -> waypoint.deployment.CreateReleaseResponse
-	44,  // 137: waypoint.deployment.DeploymentService.FinishRelease:output_type -> waypoint.deployment.FinishReleaseResponse
-	46,  // 138: waypoint.deployment.DeploymentService.ListReleases:output_type -> waypoint.deployment.ListReleasesResponse
-	48,  // 139: waypoint.deployment.DeploymentService.ListInstances:output_type -> waypoint.deployment.ListInstancesResponse
-	52,  // 140: waypoint.deployment.DeploymentService.Status:output_type -> waypoint.deployment.StatusResponse
-	59,  // 141: waypoint.deployment.InstanceService.Scale:output_type -> waypoint.deployment.ScaleResponse
-	57,  // 142: waypoint.deployment.InstanceService.Restart:output_type -> waypoint.deployment.RestartResponse
-	55,  // 143: waypoint.deployment.WatchService.Watch:output_type -> waypoint.deployment.WatchResponse
-	127, // [127:144] is the sub-list for method output_type
-	110, // [110:127] is the sub-list for method input_type
-	110, // [110:110] is the sub-list for extension type_name
-	110, // [110:110] is the sub-list for extension extendee
-	0,   // [0:110] is the sub-list for field type_name
+	63,  // 17: waypoint.deployment.Deployment.created_at:type_name -> google.protobuf.Timestamp
+	63,  // 18: waypoint.deployment.Deployment.ended_at:type_name -> google.protobuf.Timestamp
+	63,  // 19: waypoint.deployment.Deployment.destroyed_at:type_name -> google.protobuf.Timestamp
+	11,  // 20: waypoint.deployment.Deployment.service:type_name -> waypoint.deployment.Service
+	18,  // 21: waypoint.deployment.Deployment.storage:type_name -> waypoint.deployment.Storage
+	17,  // 22: waypoint.deployment.Deployment.schedules:type_name -> waypoint.deployment.ScheduleSpec
+	15,  // 23: waypoint.deployment.Deployment.ports:type_name -> waypoint.deployment.PortSpec
+	64,  // 24: waypoint.deployment.Deployment.actor:type_name -> waypoint.actor.Actor
+	64,  // 25: waypoint.deployment.Deployment.destroyed_by:type_name -> waypoint.actor.Actor
+	32,  // 26: waypoint.deployment.Deployment.demands:type_name -> waypoint.deployment.Demands
+	1,   // 27: waypoint.deployment.Deployment.lifetime:type_name -> waypoint.deployment.Lifetime
+	14,  // 28: waypoint.deployment.Deployment.backends:type_name -> waypoint.deployment.Backend
+	63,  // 29: waypoint.deployment.Deployment.backend_moved_at:type_name -> google.protobuf.Timestamp
+	62,  // 30: waypoint.deployment.PortStatus.app:type_name -> waypoint.app.Ref
+	15,  // 31: waypoint.deployment.PortStatus.spec:type_name -> waypoint.deployment.PortSpec
+	2,   // 32: waypoint.deployment.PortStatus.state:type_name -> waypoint.deployment.PortState
+	3,   // 33: waypoint.deployment.ScheduleSpec.overlap:type_name -> waypoint.deployment.Overlap
+	65,  // 34: waypoint.deployment.ScheduleSpec.timeout:type_name -> google.protobuf.Duration
+	65,  // 35: waypoint.deployment.ScheduleSpec.start_within:type_name -> google.protobuf.Duration
+	19,  // 36: waypoint.deployment.Storage.volumes:type_name -> waypoint.deployment.Volume
+	63,  // 37: waypoint.deployment.Volume.created_at:type_name -> google.protobuf.Timestamp
+	63,  // 38: waypoint.deployment.Volume.missing_since:type_name -> google.protobuf.Timestamp
+	62,  // 39: waypoint.deployment.Release.app:type_name -> waypoint.app.Ref
+	6,   // 40: waypoint.deployment.Release.fence:type_name -> waypoint.deployment.Fence
+	0,   // 41: waypoint.deployment.Release.status:type_name -> waypoint.deployment.Status
+	63,  // 42: waypoint.deployment.Release.created_at:type_name -> google.protobuf.Timestamp
+	63,  // 43: waypoint.deployment.Release.ended_at:type_name -> google.protobuf.Timestamp
+	64,  // 44: waypoint.deployment.Release.actor:type_name -> waypoint.actor.Actor
+	62,  // 45: waypoint.deployment.Instance.app:type_name -> waypoint.app.Ref
+	4,   // 46: waypoint.deployment.Instance.state:type_name -> waypoint.deployment.InstanceState
+	66,  // 47: waypoint.deployment.Instance.build:type_name -> waypoint.version.Build
+	63,  // 48: waypoint.deployment.Instance.started_at:type_name -> google.protobuf.Timestamp
+	63,  // 49: waypoint.deployment.Instance.attached_at:type_name -> google.protobuf.Timestamp
+	63,  // 50: waypoint.deployment.Instance.changed_at:type_name -> google.protobuf.Timestamp
+	63,  // 51: waypoint.deployment.Instance.child_since:type_name -> google.protobuf.Timestamp
+	23,  // 52: waypoint.deployment.Instance.restart_grant:type_name -> waypoint.deployment.RestartGrant
+	5,   // 53: waypoint.deployment.Instance.phase:type_name -> waypoint.deployment.Phase
+	63,  // 54: waypoint.deployment.Instance.phase_since:type_name -> google.protobuf.Timestamp
+	22,  // 55: waypoint.deployment.Instance.homes:type_name -> waypoint.deployment.Home
+	19,  // 56: waypoint.deployment.Instance.volumes:type_name -> waypoint.deployment.Volume
+	63,  // 57: waypoint.deployment.Home.since:type_name -> google.protobuf.Timestamp
+	63,  // 58: waypoint.deployment.RestartGrant.at:type_name -> google.protobuf.Timestamp
+	62,  // 59: waypoint.deployment.CreateBuildRequest.app:type_name -> waypoint.app.Ref
+	6,   // 60: waypoint.deployment.CreateBuildRequest.fence:type_name -> waypoint.deployment.Fence
+	8,   // 61: waypoint.deployment.CreateBuildRequest.source:type_name -> waypoint.deployment.Source
+	7,   // 62: waypoint.deployment.CreateBuildResponse.build:type_name -> waypoint.deployment.Build
+	6,   // 63: waypoint.deployment.FinishBuildRequest.fence:type_name -> waypoint.deployment.Fence
+	9,   // 64: waypoint.deployment.FinishBuildRequest.artifact:type_name -> waypoint.deployment.Artifact
+	7,   // 65: waypoint.deployment.FinishBuildResponse.build:type_name -> waypoint.deployment.Build
+	9,   // 66: waypoint.deployment.FinishBuildResponse.artifact:type_name -> waypoint.deployment.Artifact
+	62,  // 67: waypoint.deployment.ListBuildsRequest.app:type_name -> waypoint.app.Ref
+	7,   // 68: waypoint.deployment.ListBuildsResponse.builds:type_name -> waypoint.deployment.Build
+	62,  // 69: waypoint.deployment.GetArtifactRequest.app:type_name -> waypoint.app.Ref
+	9,   // 70: waypoint.deployment.GetArtifactResponse.artifact:type_name -> waypoint.deployment.Artifact
+	62,  // 71: waypoint.deployment.CreateDeploymentRequest.app:type_name -> waypoint.app.Ref
+	6,   // 72: waypoint.deployment.CreateDeploymentRequest.fence:type_name -> waypoint.deployment.Fence
+	11,  // 73: waypoint.deployment.CreateDeploymentRequest.service:type_name -> waypoint.deployment.Service
+	18,  // 74: waypoint.deployment.CreateDeploymentRequest.storage:type_name -> waypoint.deployment.Storage
+	17,  // 75: waypoint.deployment.CreateDeploymentRequest.schedules:type_name -> waypoint.deployment.ScheduleSpec
+	32,  // 76: waypoint.deployment.CreateDeploymentRequest.demands:type_name -> waypoint.deployment.Demands
+	15,  // 77: waypoint.deployment.CreateDeploymentRequest.ports:type_name -> waypoint.deployment.PortSpec
+	1,   // 78: waypoint.deployment.CreateDeploymentRequest.lifetime:type_name -> waypoint.deployment.Lifetime
+	13,  // 79: waypoint.deployment.CreateDeploymentResponse.deployment:type_name -> waypoint.deployment.Deployment
+	6,   // 80: waypoint.deployment.FinishDeploymentRequest.fence:type_name -> waypoint.deployment.Fence
+	13,  // 81: waypoint.deployment.FinishDeploymentResponse.deployment:type_name -> waypoint.deployment.Deployment
+	6,   // 82: waypoint.deployment.DestroyDeploymentRequest.fence:type_name -> waypoint.deployment.Fence
+	13,  // 83: waypoint.deployment.DestroyDeploymentResponse.deployment:type_name -> waypoint.deployment.Deployment
+	13,  // 84: waypoint.deployment.GetDeploymentResponse.deployment:type_name -> waypoint.deployment.Deployment
+	9,   // 85: waypoint.deployment.GetDeploymentResponse.artifact:type_name -> waypoint.deployment.Artifact
+	7,   // 86: waypoint.deployment.GetDeploymentResponse.build:type_name -> waypoint.deployment.Build
+	62,  // 87: waypoint.deployment.ListDeploymentsRequest.app:type_name -> waypoint.app.Ref
+	13,  // 88: waypoint.deployment.ListDeploymentsResponse.deployments:type_name -> waypoint.deployment.Deployment
+	62,  // 89: waypoint.deployment.CreateReleaseRequest.app:type_name -> waypoint.app.Ref
+	6,   // 90: waypoint.deployment.CreateReleaseRequest.fence:type_name -> waypoint.deployment.Fence
+	20,  // 91: waypoint.deployment.CreateReleaseResponse.release:type_name -> waypoint.deployment.Release
+	6,   // 92: waypoint.deployment.FinishReleaseRequest.fence:type_name -> waypoint.deployment.Fence
+	20,  // 93: waypoint.deployment.FinishReleaseResponse.release:type_name -> waypoint.deployment.Release
+	62,  // 94: waypoint.deployment.ListReleasesRequest.app:type_name -> waypoint.app.Ref
+	20,  // 95: waypoint.deployment.ListReleasesResponse.releases:type_name -> waypoint.deployment.Release
+	62,  // 96: waypoint.deployment.ListInstancesRequest.app:type_name -> waypoint.app.Ref
+	21,  // 97: waypoint.deployment.ListInstancesResponse.instances:type_name -> waypoint.deployment.Instance
+	62,  // 98: waypoint.deployment.StatusRequest.app:type_name -> waypoint.app.Ref
+	62,  // 99: waypoint.deployment.AppStatus.app:type_name -> waypoint.app.Ref
+	7,   // 100: waypoint.deployment.AppStatus.build:type_name -> waypoint.deployment.Build
+	13,  // 101: waypoint.deployment.AppStatus.deployment:type_name -> waypoint.deployment.Deployment
+	20,  // 102: waypoint.deployment.AppStatus.release:type_name -> waypoint.deployment.Release
+	13,  // 103: waypoint.deployment.AppStatus.released:type_name -> waypoint.deployment.Deployment
+	53,  // 104: waypoint.deployment.AppStatus.site:type_name -> waypoint.deployment.SiteStatus
+	19,  // 105: waypoint.deployment.AppStatus.volumes:type_name -> waypoint.deployment.Volume
+	16,  // 106: waypoint.deployment.AppStatus.ports:type_name -> waypoint.deployment.PortStatus
+	63,  // 107: waypoint.deployment.SiteStatus.maintenance_since:type_name -> google.protobuf.Timestamp
+	52,  // 108: waypoint.deployment.StatusResponse.apps:type_name -> waypoint.deployment.AppStatus
+	55,  // 109: waypoint.deployment.StatusResponse.machine_check:type_name -> waypoint.deployment.MachineCheck
+	62,  // 110: waypoint.deployment.WatchRequest.app:type_name -> waypoint.app.Ref
+	13,  // 111: waypoint.deployment.RestartResponse.deployment:type_name -> waypoint.deployment.Deployment
+	6,   // 112: waypoint.deployment.ScaleRequest.fence:type_name -> waypoint.deployment.Fence
+	13,  // 113: waypoint.deployment.ScaleResponse.deployment:type_name -> waypoint.deployment.Deployment
+	24,  // 114: waypoint.deployment.DeploymentService.CreateBuild:input_type -> waypoint.deployment.CreateBuildRequest
+	26,  // 115: waypoint.deployment.DeploymentService.FinishBuild:input_type -> waypoint.deployment.FinishBuildRequest
+	28,  // 116: waypoint.deployment.DeploymentService.ListBuilds:input_type -> waypoint.deployment.ListBuildsRequest
+	30,  // 117: waypoint.deployment.DeploymentService.GetArtifact:input_type -> waypoint.deployment.GetArtifactRequest
+	33,  // 118: waypoint.deployment.DeploymentService.CreateDeployment:input_type -> waypoint.deployment.CreateDeploymentRequest
+	35,  // 119: waypoint.deployment.DeploymentService.FinishDeployment:input_type -> waypoint.deployment.FinishDeploymentRequest
+	37,  // 120: waypoint.deployment.DeploymentService.DestroyDeployment:input_type -> waypoint.deployment.DestroyDeploymentRequest
+	39,  // 121: waypoint.deployment.DeploymentService.GetDeployment:input_type -> waypoint.deployment.GetDeploymentRequest
+	41,  // 122: waypoint.deployment.DeploymentService.ListDeployments:input_type -> waypoint.deployment.ListDeploymentsRequest
+	43,  // 123: waypoint.deployment.DeploymentService.CreateRelease:input_type -> waypoint.deployment.CreateReleaseRequest
+	45,  // 124: waypoint.deployment.DeploymentService.FinishRelease:input_type -> waypoint.deployment.FinishReleaseRequest
+	47,  // 125: waypoint.deployment.DeploymentService.ListReleases:input_type -> waypoint.deployment.ListReleasesRequest
+	49,  // 126: waypoint.deployment.DeploymentService.ListInstances:input_type -> waypoint.deployment.ListInstancesRequest
+	51,  // 127: waypoint.deployment.DeploymentService.Status:input_type -> waypoint.deployment.StatusRequest
+	60,  // 128: waypoint.deployment.InstanceService.Scale:input_type -> waypoint.deployment.ScaleRequest
+	58,  // 129: waypoint.deployment.InstanceService.Restart:input_type -> waypoint.deployment.RestartRequest
+	56,  // 130: waypoint.deployment.WatchService.Watch:input_type -> waypoint.deployment.WatchRequest
+	25,  // 131: waypoint.deployment.DeploymentService.CreateBuild:output_type -> waypoint.deployment.CreateBuildResponse
+	27,  // 132: waypoint.deployment.DeploymentService.FinishBuild:output_type -> waypoint.deployment.FinishBuildResponse
+	29,  // 133: waypoint.deployment.DeploymentService.ListBuilds:output_type -> waypoint.deployment.ListBuildsResponse
+	31,  // 134: waypoint.deployment.DeploymentService.GetArtifact:output_type -> waypoint.deployment.GetArtifactResponse
+	34,  // 135: waypoint.deployment.DeploymentService.CreateDeployment:output_type -> waypoint.deployment.CreateDeploymentResponse
+	36,  // 136: waypoint.deployment.DeploymentService.FinishDeployment:output_type -> waypoint.deployment.FinishDeploymentResponse
+	38,  // 137: waypoint.deployment.DeploymentService.DestroyDeployment:output_type -> waypoint.deployment.DestroyDeploymentResponse
+	40,  // 138: waypoint.deployment.DeploymentService.GetDeployment:output_type -> waypoint.deployment.GetDeploymentResponse
+	42,  // 139: waypoint.deployment.DeploymentService.ListDeployments:output_type -> waypoint.deployment.ListDeploymentsResponse
+	44,  // 140: waypoint.deployment.DeploymentService.CreateRelease:output_type -> waypoint.deployment.CreateReleaseResponse
+	46,  // 141: waypoint.deployment.DeploymentService.FinishRelease:output_type -> waypoint.deployment.FinishReleaseResponse
+	48,  // 142: waypoint.deployment.DeploymentService.ListReleases:output_type -> waypoint.deployment.ListReleasesResponse
+	50,  // 143: waypoint.deployment.DeploymentService.ListInstances:output_type -> waypoint.deployment.ListInstancesResponse
+	54,  // 144: waypoint.deployment.DeploymentService.Status:output_type -> waypoint.deployment.StatusResponse
+	61,  // 145: waypoint.deployment.InstanceService.Scale:output_type -> waypoint.deployment.ScaleResponse
+	59,  // 146: waypoint.deployment.InstanceService.Restart:output_type -> waypoint.deployment.RestartResponse
+	57,  // 147: waypoint.deployment.WatchService.Watch:output_type -> waypoint.deployment.WatchResponse
+	131, // [131:148] is the sub-list for method output_type
+	114, // [114:131] is the sub-list for method input_type
+	114, // [114:114] is the sub-list for extension type_name
+	114, // [114:114] is the sub-list for extension extendee
+	0,   // [0:114] is the sub-list for field type_name
 }
 
 func init() { file_api_deploymentpb_deployment_proto_init() }
@@ -5309,8 +5488,8 @@ func file_api_deploymentpb_deployment_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_deploymentpb_deployment_proto_rawDesc), len(file_api_deploymentpb_deployment_proto_rawDesc)),
-			NumEnums:      5,
-			NumMessages:   55,
+			NumEnums:      6,
+			NumMessages:   56,
 			NumExtensions: 0,
 			NumServices:   3,
 		},

@@ -1197,8 +1197,9 @@ type Config struct {
 	Variables     []*EnvVar              `protobuf:"bytes,4,rep,name=variables,proto3" json:"variables,omitempty"` // sorted by name
 	Files         []*ConfigFile          `protobuf:"bytes,5,rep,name=files,proto3" json:"files,omitempty"`         // sorted by path
 	Reload        Reload                 `protobuf:"varint,6,opt,name=reload,proto3,enum=waypoint.entrypoint.Reload" json:"reload,omitempty"`
-	Signal        int32                  `protobuf:"varint,7,opt,name=signal,proto3" json:"signal,omitempty"`     // number, with RELOAD_SIGNAL
-	Restarts      uint64                 `protobuf:"varint,8,opt,name=restarts,proto3" json:"restarts,omitempty"` // requested by users; with another number, the child is restarted as with RELOAD_RESTART
+	Signal        int32                  `protobuf:"varint,7,opt,name=signal,proto3" json:"signal,omitempty"`        // number, with RELOAD_SIGNAL
+	Restarts      uint64                 `protobuf:"varint,8,opt,name=restarts,proto3" json:"restarts,omitempty"`    // requested by users; with another number, the child is restarted as with RELOAD_RESTART
+	Completed     bool                   `protobuf:"varint,20,opt,name=completed,proto3" json:"completed,omitempty"` // the deployment has done its work: an entrypoint that has not started its child yet exits with code 0
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1287,6 +1288,13 @@ func (x *Config) GetRestarts() uint64 {
 		return x.Restarts
 	}
 	return 0
+}
+
+func (x *Config) GetCompleted() bool {
+	if x != nil {
+		return x.Completed
+	}
+	return false
 }
 
 type EnvVar struct {
@@ -1780,7 +1788,7 @@ const file_api_entrypointpb_entrypoint_proto_rawDesc = "" +
 	"\anode_id\x18\x02 \x01(\tR\x06nodeId\x12\x18\n" +
 	"\arefused\x18\x03 \x01(\tR\arefused\x12\x1f\n" +
 	"\vdirect_port\x18\x04 \x01(\rR\n" +
-	"directPort\"\xa3\x02\n" +
+	"directPort\"\xc1\x02\n" +
 	"\x06Config\x12\x14\n" +
 	"\x05epoch\x18\x01 \x01(\tR\x05epoch\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\x04R\x05index\x12\x12\n" +
@@ -1789,7 +1797,8 @@ const file_api_entrypointpb_entrypoint_proto_rawDesc = "" +
 	"\x05files\x18\x05 \x03(\v2\x1f.waypoint.entrypoint.ConfigFileR\x05files\x123\n" +
 	"\x06reload\x18\x06 \x01(\x0e2\x1b.waypoint.entrypoint.ReloadR\x06reload\x12\x16\n" +
 	"\x06signal\x18\a \x01(\x05R\x06signal\x12\x1a\n" +
-	"\brestarts\x18\b \x01(\x04R\brestarts\"2\n" +
+	"\brestarts\x18\b \x01(\x04R\brestarts\x12\x1c\n" +
+	"\tcompleted\x18\x14 \x01(\bR\tcompleted\"2\n" +
 	"\x06EnvVar\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value\"x\n" +
