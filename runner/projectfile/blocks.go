@@ -26,6 +26,9 @@ type rootBlock struct {
 	// DisableEntrypoint runs all apps without the entrypoint, unless an app sets the attribute itself.
 	// The default is false.
 	DisableEntrypoint boolExpr `hcl:"disable_entrypoint,optional"`
+	// Parallel builds the apps side by side, and [starts them together](../guides/tasks.md#the-order-of-apps) unless
+	// `depends_on` says otherwise. The default is false: one app is built and started after the other.
+	Parallel boolExpr `hcl:"parallel,optional"`
 
 	Variables []variableBlock `hcl:"variable,block"`
 	// The `config` block at the top level has the same attributes as that of an app, and applies to all apps.
@@ -112,6 +115,23 @@ type partsBlock struct {
 	// DisableEntrypoint runs the app without the [entrypoint](entrypoint.md), so that it has no logs, exec sessions,
 	// configuration or URL. The default is the value at the top level, or else false.
 	DisableEntrypoint boolExpr `hcl:"disable_entrypoint,optional"`
+	// Task makes the app a [task](../guides/tasks.md): its command runs once for each `waypoint up`, and must exit with
+	// code 0. The default is false.
+	Task *bool `hcl:"task,optional"`
+	// MayExit says that an instance has done its work if its command exits with code 0, so that it is not started
+	// again. Unlike for a task, `waypoint up` does not wait for that. The default is false.
+	MayExit *bool `hcl:"may_exit,optional"`
+	// DependsOn names the apps that this app waits for, each with a condition: `"started"`, `"ready"` or, for a task,
+	// `"completed"`. If one of them fails, this app is not released. By default, it depends on no app.
+	DependsOn mapExpr `hcl:"depends_on,optional"`
+	// OptionalDependsOn is like `depends_on`, but this app is deployed even if one of these apps fails. There are none
+	// by default.
+	OptionalDependsOn mapExpr `hcl:"optional_depends_on,optional"`
+	// RestartWith names apps whose addresses this app looks up only when it starts, as nginx does. Its instances are
+	// [restarted](../guides/tasks.md#proxies-that-look-up-a-name-once) when one of these apps has a new version or new
+	// addresses. There are none by default.
+	RestartWith      []string  `hcl:"restart_with,optional"`
+	RestartWithRange hcl.Range `hcl:"restart_with,attr_value_range"`
 
 	URL    *urlBlock    `hcl:"url,block"`
 	Health *healthBlock `hcl:"health,block"`

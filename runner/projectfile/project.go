@@ -33,6 +33,8 @@ type Project struct {
 	Apps      []*App
 	Databases []*Database
 	Volumes   []Volume
+	// Parallel says that apps are built side by side, and start together unless one depends on another.
+	Parallel bool
 	// Disabled are the services of Compose files whose profiles are not selected. They are not among the apps, but
 	// must not be treated as apps that were removed.
 	Disabled []string
@@ -76,6 +78,7 @@ type App struct {
 	Schedules []*deploymentpb.ScheduleSpec
 	// Ports are the TCP and UDP ports that the app wants published.
 	Ports []*deploymentpb.PortSpec
+	Lifecycle
 
 	// NoEntrypoint says that the app runs without the entrypoint.
 	NoEntrypoint bool
