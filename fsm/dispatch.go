@@ -114,6 +114,7 @@ func addHostnameKinds(k kinds) {
 	add(k, nodeVersion4, pathDelete, aboutPath)
 	add(k, nodeVersion4, rulesSet, aboutApp)
 	add(k, nodeVersion4, maintenanceSet, aboutApp)
+	add(k, nodeVersion5, labelsReserve, aboutApp)
 }
 
 func addDataKinds(k kinds) {

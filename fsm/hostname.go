@@ -25,6 +25,28 @@ func assignLabel(o *op, d *deploymentpb.Deployment) {
 	}
 }
 
+// labelsReserve gives apps their labels before their first deployment, so that they can be told their URLs.
+func labelsReserve(o *op, c *commandpb.LabelsReserve) (*commandpb.Result, error) {
+	if err := o.checkFence(c.GetFence()); err != nil {
+		return nil, err
+	}
+	if o.URLSettings().GetOff() {
+		return nil, errs.New(errs.Conflict, "no app has a URL, because \"waypoint operator url\" says that URLs are off")
+	}
+	result := unchanged()
+	for _, app := range c.GetApps() {
+		ref := &apppb.Ref{Project: c.GetApp().GetProject(), App: app, Workspace: c.GetApp().GetWorkspace()}
+		if err := o.checkRef(ref); err != nil {
+			return nil, err
+		}
+		if label := o.FreeLabel(ref); label != "" {
+			state.Put(o.WriteTx, &hostnamepb.Hostname{Name: label, App: ref, CreatedAt: o.now})
+			result = done()
+		}
+	}
+	return result, nil
+}
+
 // hostnameAdd serves an app under a domain of the user's.
 func hostnameAdd(o *op, c *commandpb.HostnameAdd) (*commandpb.Result, error) {
 	return putDomain(o, c.GetHostname().GetName(), c.GetHostname().GetApp(), "")

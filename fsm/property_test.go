@@ -287,9 +287,11 @@ func (d drawer) source() proto.Message {
 
 func (d drawer) hostname() proto.Message {
 	name := pick(d, "hostname", "shop.test", "shop.test", "www.shop.test", "web")
-	switch rapid.IntRange(0, 8).Draw(d.T, "change") {
+	switch rapid.IntRange(0, 9).Draw(d.T, "change") {
 	case 0:
 		return &commandpb.HostnameDelete{Name: name}
+	case 9:
+		return &commandpb.LabelsReserve{App: d.ref(), Apps: []string{d.ref().GetApp(), d.ref().GetApp()}}
 	case 2:
 		return &commandpb.HostnameRedirect{Hostname: &hostnamepb.Hostname{Name: name, App: d.ref(), Redirect: pick(d, "target", "shop.test", "www.shop.test")}}
 	case 3:

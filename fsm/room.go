@@ -74,7 +74,8 @@ func needOf(command *commandpb.Command) need {
 		*commandpb.Command_CopiesProvide, *commandpb.Command_CopiesSnapshot:
 		return needsReserve
 	case *commandpb.Command_ProjectApply, *commandpb.Command_BuildCreate, *commandpb.Command_DeploymentCreate,
-		*commandpb.Command_HostnameAdd, *commandpb.Command_HostnameRedirect, *commandpb.Command_PathAdd:
+		*commandpb.Command_HostnameAdd, *commandpb.Command_HostnameRedirect, *commandpb.Command_PathAdd,
+		*commandpb.Command_LabelsReserve:
 		return needsRoom
 	}
 	return needsNothing

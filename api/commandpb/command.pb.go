@@ -238,6 +238,7 @@ type Command struct {
 	//	*Command_PathDelete
 	//	*Command_RulesSet
 	//	*Command_MaintenanceSet
+	//	*Command_LabelsReserve
 	//	*Command_ScheduleDue
 	//	*Command_ScheduleStart
 	//	*Command_ScheduleStop
@@ -1025,6 +1026,15 @@ func (x *Command) GetMaintenanceSet() *MaintenanceSet {
 	return nil
 }
 
+func (x *Command) GetLabelsReserve() *LabelsReserve {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_LabelsReserve); ok {
+			return x.LabelsReserve
+		}
+	}
+	return nil
+}
+
 func (x *Command) GetScheduleDue() *ScheduleDue {
 	if x != nil {
 		if x, ok := x.Kind.(*Command_ScheduleDue); ok {
@@ -1616,6 +1626,10 @@ type Command_MaintenanceSet struct {
 	MaintenanceSet *MaintenanceSet `protobuf:"bytes,154,opt,name=maintenance_set,json=maintenanceSet,proto3,oneof"` // 4
 }
 
+type Command_LabelsReserve struct {
+	LabelsReserve *LabelsReserve `protobuf:"bytes,155,opt,name=labels_reserve,json=labelsReserve,proto3,oneof"` // 5
+}
+
 type Command_ScheduleDue struct {
 	ScheduleDue *ScheduleDue `protobuf:"bytes,170,opt,name=schedule_due,json=scheduleDue,proto3,oneof"` // 4
 }
@@ -1893,6 +1907,8 @@ func (*Command_PathDelete) isCommand_Kind() {}
 func (*Command_RulesSet) isCommand_Kind() {}
 
 func (*Command_MaintenanceSet) isCommand_Kind() {}
+
+func (*Command_LabelsReserve) isCommand_Kind() {}
 
 func (*Command_ScheduleDue) isCommand_Kind() {}
 
@@ -6426,6 +6442,67 @@ func (x *HostnameDelete) GetName() string {
 	return ""
 }
 
+// LabelsReserve assigns labels to apps before their first deployment. Apps that have a label keep it.
+type LabelsReserve struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	App           *apppb.Ref             `protobuf:"bytes,1,opt,name=app,proto3" json:"app,omitempty"` // what the job is for; without an app, it is for the whole workspace
+	Fence         *deploymentpb.Fence    `protobuf:"bytes,2,opt,name=fence,proto3" json:"fence,omitempty"`
+	Apps          []string               `protobuf:"bytes,3,rep,name=apps,proto3" json:"apps,omitempty"` // of the same project and workspace
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LabelsReserve) Reset() {
+	*x = LabelsReserve{}
+	mi := &file_api_commandpb_command_proto_msgTypes[74]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LabelsReserve) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LabelsReserve) ProtoMessage() {}
+
+func (x *LabelsReserve) ProtoReflect() protoreflect.Message {
+	mi := &file_api_commandpb_command_proto_msgTypes[74]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LabelsReserve.ProtoReflect.Descriptor instead.
+func (*LabelsReserve) Descriptor() ([]byte, []int) {
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{74}
+}
+
+func (x *LabelsReserve) GetApp() *apppb.Ref {
+	if x != nil {
+		return x.App
+	}
+	return nil
+}
+
+func (x *LabelsReserve) GetFence() *deploymentpb.Fence {
+	if x != nil {
+		return x.Fence
+	}
+	return nil
+}
+
+func (x *LabelsReserve) GetApps() []string {
+	if x != nil {
+		return x.Apps
+	}
+	return nil
+}
+
 // HostnameRedirect is HostnameAdd for a domain with a redirect.
 type HostnameRedirect struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -6436,7 +6513,7 @@ type HostnameRedirect struct {
 
 func (x *HostnameRedirect) Reset() {
 	*x = HostnameRedirect{}
-	mi := &file_api_commandpb_command_proto_msgTypes[74]
+	mi := &file_api_commandpb_command_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6448,7 +6525,7 @@ func (x *HostnameRedirect) String() string {
 func (*HostnameRedirect) ProtoMessage() {}
 
 func (x *HostnameRedirect) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[74]
+	mi := &file_api_commandpb_command_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6461,7 +6538,7 @@ func (x *HostnameRedirect) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HostnameRedirect.ProtoReflect.Descriptor instead.
 func (*HostnameRedirect) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{74}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *HostnameRedirect) GetHostname() *hostnamepb.Hostname {
@@ -6483,7 +6560,7 @@ type PathAdd struct {
 
 func (x *PathAdd) Reset() {
 	*x = PathAdd{}
-	mi := &file_api_commandpb_command_proto_msgTypes[75]
+	mi := &file_api_commandpb_command_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6495,7 +6572,7 @@ func (x *PathAdd) String() string {
 func (*PathAdd) ProtoMessage() {}
 
 func (x *PathAdd) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[75]
+	mi := &file_api_commandpb_command_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6508,7 +6585,7 @@ func (x *PathAdd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PathAdd.ProtoReflect.Descriptor instead.
 func (*PathAdd) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{75}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *PathAdd) GetHost() string {
@@ -6542,7 +6619,7 @@ type PathDelete struct {
 
 func (x *PathDelete) Reset() {
 	*x = PathDelete{}
-	mi := &file_api_commandpb_command_proto_msgTypes[76]
+	mi := &file_api_commandpb_command_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6554,7 +6631,7 @@ func (x *PathDelete) String() string {
 func (*PathDelete) ProtoMessage() {}
 
 func (x *PathDelete) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[76]
+	mi := &file_api_commandpb_command_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6567,7 +6644,7 @@ func (x *PathDelete) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PathDelete.ProtoReflect.Descriptor instead.
 func (*PathDelete) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{76}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *PathDelete) GetHost() string {
@@ -6597,7 +6674,7 @@ type RulesSet struct {
 
 func (x *RulesSet) Reset() {
 	*x = RulesSet{}
-	mi := &file_api_commandpb_command_proto_msgTypes[77]
+	mi := &file_api_commandpb_command_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6609,7 +6686,7 @@ func (x *RulesSet) String() string {
 func (*RulesSet) ProtoMessage() {}
 
 func (x *RulesSet) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[77]
+	mi := &file_api_commandpb_command_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6622,7 +6699,7 @@ func (x *RulesSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RulesSet.ProtoReflect.Descriptor instead.
 func (*RulesSet) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{77}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *RulesSet) GetApp() *apppb.Ref {
@@ -6664,7 +6741,7 @@ type MaintenanceSet struct {
 
 func (x *MaintenanceSet) Reset() {
 	*x = MaintenanceSet{}
-	mi := &file_api_commandpb_command_proto_msgTypes[78]
+	mi := &file_api_commandpb_command_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6676,7 +6753,7 @@ func (x *MaintenanceSet) String() string {
 func (*MaintenanceSet) ProtoMessage() {}
 
 func (x *MaintenanceSet) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[78]
+	mi := &file_api_commandpb_command_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6689,7 +6766,7 @@ func (x *MaintenanceSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MaintenanceSet.ProtoReflect.Descriptor instead.
 func (*MaintenanceSet) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{78}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *MaintenanceSet) GetApp() *apppb.Ref {
@@ -6716,7 +6793,7 @@ type PortRangesChange struct {
 
 func (x *PortRangesChange) Reset() {
 	*x = PortRangesChange{}
-	mi := &file_api_commandpb_command_proto_msgTypes[79]
+	mi := &file_api_commandpb_command_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6728,7 +6805,7 @@ func (x *PortRangesChange) String() string {
 func (*PortRangesChange) ProtoMessage() {}
 
 func (x *PortRangesChange) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[79]
+	mi := &file_api_commandpb_command_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6741,7 +6818,7 @@ func (x *PortRangesChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PortRangesChange.ProtoReflect.Descriptor instead.
 func (*PortRangesChange) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{79}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *PortRangesChange) GetChange() *portpb.ChangeRangesRequest {
@@ -6762,7 +6839,7 @@ type PortsReport struct {
 
 func (x *PortsReport) Reset() {
 	*x = PortsReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[80]
+	mi := &file_api_commandpb_command_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6774,7 +6851,7 @@ func (x *PortsReport) String() string {
 func (*PortsReport) ProtoMessage() {}
 
 func (x *PortsReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[80]
+	mi := &file_api_commandpb_command_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6787,7 +6864,7 @@ func (x *PortsReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PortsReport.ProtoReflect.Descriptor instead.
 func (*PortsReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{80}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *PortsReport) GetNodeId() string {
@@ -6814,7 +6891,7 @@ type PortResult struct {
 
 func (x *PortResult) Reset() {
 	*x = PortResult{}
-	mi := &file_api_commandpb_command_proto_msgTypes[81]
+	mi := &file_api_commandpb_command_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6826,7 +6903,7 @@ func (x *PortResult) String() string {
 func (*PortResult) ProtoMessage() {}
 
 func (x *PortResult) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[81]
+	mi := &file_api_commandpb_command_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6839,7 +6916,7 @@ func (x *PortResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PortResult.ProtoReflect.Descriptor instead.
 func (*PortResult) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{81}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *PortResult) GetNumber() uint32 {
@@ -6871,7 +6948,7 @@ type ScheduleDue struct {
 
 func (x *ScheduleDue) Reset() {
 	*x = ScheduleDue{}
-	mi := &file_api_commandpb_command_proto_msgTypes[82]
+	mi := &file_api_commandpb_command_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6883,7 +6960,7 @@ func (x *ScheduleDue) String() string {
 func (*ScheduleDue) ProtoMessage() {}
 
 func (x *ScheduleDue) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[82]
+	mi := &file_api_commandpb_command_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6896,7 +6973,7 @@ func (x *ScheduleDue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleDue.ProtoReflect.Descriptor instead.
 func (*ScheduleDue) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{82}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *ScheduleDue) GetApp() *apppb.Ref {
@@ -6953,7 +7030,7 @@ type ScheduleStart struct {
 
 func (x *ScheduleStart) Reset() {
 	*x = ScheduleStart{}
-	mi := &file_api_commandpb_command_proto_msgTypes[83]
+	mi := &file_api_commandpb_command_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6965,7 +7042,7 @@ func (x *ScheduleStart) String() string {
 func (*ScheduleStart) ProtoMessage() {}
 
 func (x *ScheduleStart) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[83]
+	mi := &file_api_commandpb_command_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6978,7 +7055,7 @@ func (x *ScheduleStart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleStart.ProtoReflect.Descriptor instead.
 func (*ScheduleStart) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{83}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *ScheduleStart) GetApp() *apppb.Ref {
@@ -7013,7 +7090,7 @@ type ScheduleStop struct {
 
 func (x *ScheduleStop) Reset() {
 	*x = ScheduleStop{}
-	mi := &file_api_commandpb_command_proto_msgTypes[84]
+	mi := &file_api_commandpb_command_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7025,7 +7102,7 @@ func (x *ScheduleStop) String() string {
 func (*ScheduleStop) ProtoMessage() {}
 
 func (x *ScheduleStop) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[84]
+	mi := &file_api_commandpb_command_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7038,7 +7115,7 @@ func (x *ScheduleStop) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleStop.ProtoReflect.Descriptor instead.
 func (*ScheduleStop) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{84}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *ScheduleStop) GetApp() *apppb.Ref {
@@ -7067,7 +7144,7 @@ type ScheduleClaim struct {
 
 func (x *ScheduleClaim) Reset() {
 	*x = ScheduleClaim{}
-	mi := &file_api_commandpb_command_proto_msgTypes[85]
+	mi := &file_api_commandpb_command_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7079,7 +7156,7 @@ func (x *ScheduleClaim) String() string {
 func (*ScheduleClaim) ProtoMessage() {}
 
 func (x *ScheduleClaim) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[85]
+	mi := &file_api_commandpb_command_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7092,7 +7169,7 @@ func (x *ScheduleClaim) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleClaim.ProtoReflect.Descriptor instead.
 func (*ScheduleClaim) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{85}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *ScheduleClaim) GetId() string {
@@ -7132,7 +7209,7 @@ type ScheduleReport struct {
 
 func (x *ScheduleReport) Reset() {
 	*x = ScheduleReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[86]
+	mi := &file_api_commandpb_command_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7144,7 +7221,7 @@ func (x *ScheduleReport) String() string {
 func (*ScheduleReport) ProtoMessage() {}
 
 func (x *ScheduleReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[86]
+	mi := &file_api_commandpb_command_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7157,7 +7234,7 @@ func (x *ScheduleReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleReport.ProtoReflect.Descriptor instead.
 func (*ScheduleReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{86}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *ScheduleReport) GetId() string {
@@ -7211,7 +7288,7 @@ type URLSettingsSet struct {
 
 func (x *URLSettingsSet) Reset() {
 	*x = URLSettingsSet{}
-	mi := &file_api_commandpb_command_proto_msgTypes[87]
+	mi := &file_api_commandpb_command_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7223,7 +7300,7 @@ func (x *URLSettingsSet) String() string {
 func (*URLSettingsSet) ProtoMessage() {}
 
 func (x *URLSettingsSet) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[87]
+	mi := &file_api_commandpb_command_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7236,7 +7313,7 @@ func (x *URLSettingsSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use URLSettingsSet.ProtoReflect.Descriptor instead.
 func (*URLSettingsSet) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{87}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *URLSettingsSet) GetSettings() *hostnamepb.Settings {
@@ -7255,7 +7332,7 @@ type CertificatePut struct {
 
 func (x *CertificatePut) Reset() {
 	*x = CertificatePut{}
-	mi := &file_api_commandpb_command_proto_msgTypes[88]
+	mi := &file_api_commandpb_command_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7267,7 +7344,7 @@ func (x *CertificatePut) String() string {
 func (*CertificatePut) ProtoMessage() {}
 
 func (x *CertificatePut) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[88]
+	mi := &file_api_commandpb_command_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7280,7 +7357,7 @@ func (x *CertificatePut) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificatePut.ProtoReflect.Descriptor instead.
 func (*CertificatePut) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{88}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *CertificatePut) GetCertificate() *hostnamepb.Certificate {
@@ -7299,7 +7376,7 @@ type CertificateDelete struct {
 
 func (x *CertificateDelete) Reset() {
 	*x = CertificateDelete{}
-	mi := &file_api_commandpb_command_proto_msgTypes[89]
+	mi := &file_api_commandpb_command_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7311,7 +7388,7 @@ func (x *CertificateDelete) String() string {
 func (*CertificateDelete) ProtoMessage() {}
 
 func (x *CertificateDelete) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[89]
+	mi := &file_api_commandpb_command_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7324,7 +7401,7 @@ func (x *CertificateDelete) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificateDelete.ProtoReflect.Descriptor instead.
 func (*CertificateDelete) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{89}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *CertificateDelete) GetName() string {
@@ -7344,7 +7421,7 @@ type ChallengeSet struct {
 
 func (x *ChallengeSet) Reset() {
 	*x = ChallengeSet{}
-	mi := &file_api_commandpb_command_proto_msgTypes[90]
+	mi := &file_api_commandpb_command_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7356,7 +7433,7 @@ func (x *ChallengeSet) String() string {
 func (*ChallengeSet) ProtoMessage() {}
 
 func (x *ChallengeSet) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[90]
+	mi := &file_api_commandpb_command_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7369,7 +7446,7 @@ func (x *ChallengeSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChallengeSet.ProtoReflect.Descriptor instead.
 func (*ChallengeSet) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{90}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *ChallengeSet) GetChallenge() *hostnamepb.Challenge {
@@ -7389,7 +7466,7 @@ type NotifyAdd struct {
 
 func (x *NotifyAdd) Reset() {
 	*x = NotifyAdd{}
-	mi := &file_api_commandpb_command_proto_msgTypes[91]
+	mi := &file_api_commandpb_command_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7401,7 +7478,7 @@ func (x *NotifyAdd) String() string {
 func (*NotifyAdd) ProtoMessage() {}
 
 func (x *NotifyAdd) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[91]
+	mi := &file_api_commandpb_command_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7414,7 +7491,7 @@ func (x *NotifyAdd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotifyAdd.ProtoReflect.Descriptor instead.
 func (*NotifyAdd) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{91}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *NotifyAdd) GetTarget() *notifypb.Target {
@@ -7433,7 +7510,7 @@ type NotifyRemove struct {
 
 func (x *NotifyRemove) Reset() {
 	*x = NotifyRemove{}
-	mi := &file_api_commandpb_command_proto_msgTypes[92]
+	mi := &file_api_commandpb_command_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7445,7 +7522,7 @@ func (x *NotifyRemove) String() string {
 func (*NotifyRemove) ProtoMessage() {}
 
 func (x *NotifyRemove) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[92]
+	mi := &file_api_commandpb_command_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7458,7 +7535,7 @@ func (x *NotifyRemove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotifyRemove.ProtoReflect.Descriptor instead.
 func (*NotifyRemove) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{92}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *NotifyRemove) GetId() string {
@@ -7479,7 +7556,7 @@ type NotifyTest struct {
 
 func (x *NotifyTest) Reset() {
 	*x = NotifyTest{}
-	mi := &file_api_commandpb_command_proto_msgTypes[93]
+	mi := &file_api_commandpb_command_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7491,7 +7568,7 @@ func (x *NotifyTest) String() string {
 func (*NotifyTest) ProtoMessage() {}
 
 func (x *NotifyTest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[93]
+	mi := &file_api_commandpb_command_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7504,7 +7581,7 @@ func (x *NotifyTest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotifyTest.ProtoReflect.Descriptor instead.
 func (*NotifyTest) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{93}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *NotifyTest) GetId() string {
@@ -7532,7 +7609,7 @@ type NotifyAlerts struct {
 
 func (x *NotifyAlerts) Reset() {
 	*x = NotifyAlerts{}
-	mi := &file_api_commandpb_command_proto_msgTypes[94]
+	mi := &file_api_commandpb_command_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7544,7 +7621,7 @@ func (x *NotifyAlerts) String() string {
 func (*NotifyAlerts) ProtoMessage() {}
 
 func (x *NotifyAlerts) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[94]
+	mi := &file_api_commandpb_command_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7557,7 +7634,7 @@ func (x *NotifyAlerts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotifyAlerts.ProtoReflect.Descriptor instead.
 func (*NotifyAlerts) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{94}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *NotifyAlerts) GetAlerts() []*notifypb.Alert {
@@ -7588,7 +7665,7 @@ type NotifyAttempt struct {
 
 func (x *NotifyAttempt) Reset() {
 	*x = NotifyAttempt{}
-	mi := &file_api_commandpb_command_proto_msgTypes[95]
+	mi := &file_api_commandpb_command_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7600,7 +7677,7 @@ func (x *NotifyAttempt) String() string {
 func (*NotifyAttempt) ProtoMessage() {}
 
 func (x *NotifyAttempt) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[95]
+	mi := &file_api_commandpb_command_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7613,7 +7690,7 @@ func (x *NotifyAttempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotifyAttempt.ProtoReflect.Descriptor instead.
 func (*NotifyAttempt) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{95}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *NotifyAttempt) GetId() string {
@@ -7658,7 +7735,7 @@ type NotifyReport struct {
 
 func (x *NotifyReport) Reset() {
 	*x = NotifyReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[96]
+	mi := &file_api_commandpb_command_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7670,7 +7747,7 @@ func (x *NotifyReport) String() string {
 func (*NotifyReport) ProtoMessage() {}
 
 func (x *NotifyReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[96]
+	mi := &file_api_commandpb_command_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7683,7 +7760,7 @@ func (x *NotifyReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotifyReport.ProtoReflect.Descriptor instead.
 func (*NotifyReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{96}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *NotifyReport) GetId() string {
@@ -7731,7 +7808,7 @@ type LockTxn struct {
 
 func (x *LockTxn) Reset() {
 	*x = LockTxn{}
-	mi := &file_api_commandpb_command_proto_msgTypes[97]
+	mi := &file_api_commandpb_command_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7743,7 +7820,7 @@ func (x *LockTxn) String() string {
 func (*LockTxn) ProtoMessage() {}
 
 func (x *LockTxn) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[97]
+	mi := &file_api_commandpb_command_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7756,7 +7833,7 @@ func (x *LockTxn) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockTxn.ProtoReflect.Descriptor instead.
 func (*LockTxn) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{97}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *LockTxn) GetTxn() *lockpb.TxnRequest {
@@ -7777,7 +7854,7 @@ type LockGrant struct {
 
 func (x *LockGrant) Reset() {
 	*x = LockGrant{}
-	mi := &file_api_commandpb_command_proto_msgTypes[98]
+	mi := &file_api_commandpb_command_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7789,7 +7866,7 @@ func (x *LockGrant) String() string {
 func (*LockGrant) ProtoMessage() {}
 
 func (x *LockGrant) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[98]
+	mi := &file_api_commandpb_command_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7802,7 +7879,7 @@ func (x *LockGrant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockGrant.ProtoReflect.Descriptor instead.
 func (*LockGrant) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{98}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *LockGrant) GetId() int64 {
@@ -7829,7 +7906,7 @@ type LockRevoke struct {
 
 func (x *LockRevoke) Reset() {
 	*x = LockRevoke{}
-	mi := &file_api_commandpb_command_proto_msgTypes[99]
+	mi := &file_api_commandpb_command_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7841,7 +7918,7 @@ func (x *LockRevoke) String() string {
 func (*LockRevoke) ProtoMessage() {}
 
 func (x *LockRevoke) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[99]
+	mi := &file_api_commandpb_command_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7854,7 +7931,7 @@ func (x *LockRevoke) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockRevoke.ProtoReflect.Descriptor instead.
 func (*LockRevoke) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{99}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *LockRevoke) GetId() int64 {
@@ -7874,7 +7951,7 @@ type LockExpire struct {
 
 func (x *LockExpire) Reset() {
 	*x = LockExpire{}
-	mi := &file_api_commandpb_command_proto_msgTypes[100]
+	mi := &file_api_commandpb_command_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7886,7 +7963,7 @@ func (x *LockExpire) String() string {
 func (*LockExpire) ProtoMessage() {}
 
 func (x *LockExpire) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[100]
+	mi := &file_api_commandpb_command_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7899,7 +7976,7 @@ func (x *LockExpire) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockExpire.ProtoReflect.Descriptor instead.
 func (*LockExpire) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{100}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *LockExpire) GetLeases() []*lockpb.Lease {
@@ -7923,7 +8000,7 @@ type Request struct {
 
 func (x *Request) Reset() {
 	*x = Request{}
-	mi := &file_api_commandpb_command_proto_msgTypes[101]
+	mi := &file_api_commandpb_command_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7935,7 +8012,7 @@ func (x *Request) String() string {
 func (*Request) ProtoMessage() {}
 
 func (x *Request) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[101]
+	mi := &file_api_commandpb_command_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7948,7 +8025,7 @@ func (x *Request) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Request.ProtoReflect.Descriptor instead.
 func (*Request) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{101}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *Request) GetTokenId() string {
@@ -8001,7 +8078,7 @@ type Meta struct {
 
 func (x *Meta) Reset() {
 	*x = Meta{}
-	mi := &file_api_commandpb_command_proto_msgTypes[102]
+	mi := &file_api_commandpb_command_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8013,7 +8090,7 @@ func (x *Meta) String() string {
 func (*Meta) ProtoMessage() {}
 
 func (x *Meta) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[102]
+	mi := &file_api_commandpb_command_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8026,7 +8103,7 @@ func (x *Meta) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Meta.ProtoReflect.Descriptor instead.
 func (*Meta) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{102}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *Meta) GetClusterId() string {
@@ -8085,7 +8162,7 @@ type Counters struct {
 
 func (x *Counters) Reset() {
 	*x = Counters{}
-	mi := &file_api_commandpb_command_proto_msgTypes[103]
+	mi := &file_api_commandpb_command_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8097,7 +8174,7 @@ func (x *Counters) String() string {
 func (*Counters) ProtoMessage() {}
 
 func (x *Counters) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[103]
+	mi := &file_api_commandpb_command_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8110,7 +8187,7 @@ func (x *Counters) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Counters.ProtoReflect.Descriptor instead.
 func (*Counters) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{103}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *Counters) GetApp() *apppb.Ref {
@@ -8158,7 +8235,7 @@ type SnapshotEnd struct {
 
 func (x *SnapshotEnd) Reset() {
 	*x = SnapshotEnd{}
-	mi := &file_api_commandpb_command_proto_msgTypes[104]
+	mi := &file_api_commandpb_command_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8170,7 +8247,7 @@ func (x *SnapshotEnd) String() string {
 func (*SnapshotEnd) ProtoMessage() {}
 
 func (x *SnapshotEnd) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[104]
+	mi := &file_api_commandpb_command_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8183,7 +8260,7 @@ func (x *SnapshotEnd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotEnd.ProtoReflect.Descriptor instead.
 func (*SnapshotEnd) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{104}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *SnapshotEnd) GetTables() []*TableRows {
@@ -8203,7 +8280,7 @@ type TableRows struct {
 
 func (x *TableRows) Reset() {
 	*x = TableRows{}
-	mi := &file_api_commandpb_command_proto_msgTypes[105]
+	mi := &file_api_commandpb_command_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8215,7 +8292,7 @@ func (x *TableRows) String() string {
 func (*TableRows) ProtoMessage() {}
 
 func (x *TableRows) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[105]
+	mi := &file_api_commandpb_command_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8228,7 +8305,7 @@ func (x *TableRows) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TableRows.ProtoReflect.Descriptor instead.
 func (*TableRows) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{105}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *TableRows) GetTable() string {
@@ -8255,7 +8332,7 @@ type MachineSettingsSet struct {
 
 func (x *MachineSettingsSet) Reset() {
 	*x = MachineSettingsSet{}
-	mi := &file_api_commandpb_command_proto_msgTypes[106]
+	mi := &file_api_commandpb_command_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8267,7 +8344,7 @@ func (x *MachineSettingsSet) String() string {
 func (*MachineSettingsSet) ProtoMessage() {}
 
 func (x *MachineSettingsSet) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[106]
+	mi := &file_api_commandpb_command_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8280,7 +8357,7 @@ func (x *MachineSettingsSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineSettingsSet.ProtoReflect.Descriptor instead.
 func (*MachineSettingsSet) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{106}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *MachineSettingsSet) GetChange() *machinepb.SetSettingsRequest {
@@ -8302,7 +8379,7 @@ type MachineRegister struct {
 
 func (x *MachineRegister) Reset() {
 	*x = MachineRegister{}
-	mi := &file_api_commandpb_command_proto_msgTypes[107]
+	mi := &file_api_commandpb_command_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8314,7 +8391,7 @@ func (x *MachineRegister) String() string {
 func (*MachineRegister) ProtoMessage() {}
 
 func (x *MachineRegister) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[107]
+	mi := &file_api_commandpb_command_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8327,7 +8404,7 @@ func (x *MachineRegister) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineRegister.ProtoReflect.Descriptor instead.
 func (*MachineRegister) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{107}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *MachineRegister) GetMachine() *machinepb.Machine {
@@ -8354,7 +8431,7 @@ type MachineRemove struct {
 
 func (x *MachineRemove) Reset() {
 	*x = MachineRemove{}
-	mi := &file_api_commandpb_command_proto_msgTypes[108]
+	mi := &file_api_commandpb_command_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8366,7 +8443,7 @@ func (x *MachineRemove) String() string {
 func (*MachineRemove) ProtoMessage() {}
 
 func (x *MachineRemove) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[108]
+	mi := &file_api_commandpb_command_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8379,7 +8456,7 @@ func (x *MachineRemove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineRemove.ProtoReflect.Descriptor instead.
 func (*MachineRemove) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{108}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *MachineRemove) GetName() string {
@@ -8399,7 +8476,7 @@ type MachineLabel struct {
 
 func (x *MachineLabel) Reset() {
 	*x = MachineLabel{}
-	mi := &file_api_commandpb_command_proto_msgTypes[109]
+	mi := &file_api_commandpb_command_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8411,7 +8488,7 @@ func (x *MachineLabel) String() string {
 func (*MachineLabel) ProtoMessage() {}
 
 func (x *MachineLabel) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[109]
+	mi := &file_api_commandpb_command_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8424,7 +8501,7 @@ func (x *MachineLabel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineLabel.ProtoReflect.Descriptor instead.
 func (*MachineLabel) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{109}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *MachineLabel) GetRequest() *machinepb.LabelRequest {
@@ -8444,7 +8521,7 @@ type MachineReport struct {
 
 func (x *MachineReport) Reset() {
 	*x = MachineReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[110]
+	mi := &file_api_commandpb_command_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8456,7 +8533,7 @@ func (x *MachineReport) String() string {
 func (*MachineReport) ProtoMessage() {}
 
 func (x *MachineReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[110]
+	mi := &file_api_commandpb_command_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8469,7 +8546,7 @@ func (x *MachineReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineReport.ProtoReflect.Descriptor instead.
 func (*MachineReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{110}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *MachineReport) GetFacts() *machinepb.Facts {
@@ -8493,7 +8570,7 @@ type MachineDrain struct {
 
 func (x *MachineDrain) Reset() {
 	*x = MachineDrain{}
-	mi := &file_api_commandpb_command_proto_msgTypes[111]
+	mi := &file_api_commandpb_command_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8505,7 +8582,7 @@ func (x *MachineDrain) String() string {
 func (*MachineDrain) ProtoMessage() {}
 
 func (x *MachineDrain) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[111]
+	mi := &file_api_commandpb_command_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8518,7 +8595,7 @@ func (x *MachineDrain) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineDrain.ProtoReflect.Descriptor instead.
 func (*MachineDrain) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{111}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *MachineDrain) GetName() string {
@@ -8559,7 +8636,7 @@ type MachineResume struct {
 
 func (x *MachineResume) Reset() {
 	*x = MachineResume{}
-	mi := &file_api_commandpb_command_proto_msgTypes[112]
+	mi := &file_api_commandpb_command_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8571,7 +8648,7 @@ func (x *MachineResume) String() string {
 func (*MachineResume) ProtoMessage() {}
 
 func (x *MachineResume) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[112]
+	mi := &file_api_commandpb_command_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8584,7 +8661,7 @@ func (x *MachineResume) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineResume.ProtoReflect.Descriptor instead.
 func (*MachineResume) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{112}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *MachineResume) GetName() string {
@@ -8614,7 +8691,7 @@ type MachineProgress struct {
 
 func (x *MachineProgress) Reset() {
 	*x = MachineProgress{}
-	mi := &file_api_commandpb_command_proto_msgTypes[113]
+	mi := &file_api_commandpb_command_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8626,7 +8703,7 @@ func (x *MachineProgress) String() string {
 func (*MachineProgress) ProtoMessage() {}
 
 func (x *MachineProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[113]
+	mi := &file_api_commandpb_command_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8639,7 +8716,7 @@ func (x *MachineProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineProgress.ProtoReflect.Descriptor instead.
 func (*MachineProgress) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{113}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *MachineProgress) GetName() string {
@@ -8703,7 +8780,7 @@ type CopiesProvide struct {
 
 func (x *CopiesProvide) Reset() {
 	*x = CopiesProvide{}
-	mi := &file_api_commandpb_command_proto_msgTypes[114]
+	mi := &file_api_commandpb_command_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8715,7 +8792,7 @@ func (x *CopiesProvide) String() string {
 func (*CopiesProvide) ProtoMessage() {}
 
 func (x *CopiesProvide) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[114]
+	mi := &file_api_commandpb_command_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8728,7 +8805,7 @@ func (x *CopiesProvide) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesProvide.ProtoReflect.Descriptor instead.
 func (*CopiesProvide) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{114}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *CopiesProvide) GetRequest() *copiespb.ProvideRequest {
@@ -8755,7 +8832,7 @@ type CopiesReport struct {
 
 func (x *CopiesReport) Reset() {
 	*x = CopiesReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[115]
+	mi := &file_api_commandpb_command_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8767,7 +8844,7 @@ func (x *CopiesReport) String() string {
 func (*CopiesReport) ProtoMessage() {}
 
 func (x *CopiesReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[115]
+	mi := &file_api_commandpb_command_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8780,7 +8857,7 @@ func (x *CopiesReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesReport.ProtoReflect.Descriptor instead.
 func (*CopiesReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{115}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *CopiesReport) GetRequest() *copiespb.ReportRequest {
@@ -8800,7 +8877,7 @@ type CopiesConfirmers struct {
 
 func (x *CopiesConfirmers) Reset() {
 	*x = CopiesConfirmers{}
-	mi := &file_api_commandpb_command_proto_msgTypes[116]
+	mi := &file_api_commandpb_command_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8812,7 +8889,7 @@ func (x *CopiesConfirmers) String() string {
 func (*CopiesConfirmers) ProtoMessage() {}
 
 func (x *CopiesConfirmers) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[116]
+	mi := &file_api_commandpb_command_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8825,7 +8902,7 @@ func (x *CopiesConfirmers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesConfirmers.ProtoReflect.Descriptor instead.
 func (*CopiesConfirmers) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{116}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *CopiesConfirmers) GetRequest() *copiespb.SetConfirmersRequest {
@@ -8845,7 +8922,7 @@ type CopiesSnapshot struct {
 
 func (x *CopiesSnapshot) Reset() {
 	*x = CopiesSnapshot{}
-	mi := &file_api_commandpb_command_proto_msgTypes[117]
+	mi := &file_api_commandpb_command_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8857,7 +8934,7 @@ func (x *CopiesSnapshot) String() string {
 func (*CopiesSnapshot) ProtoMessage() {}
 
 func (x *CopiesSnapshot) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[117]
+	mi := &file_api_commandpb_command_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8870,7 +8947,7 @@ func (x *CopiesSnapshot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesSnapshot.ProtoReflect.Descriptor instead.
 func (*CopiesSnapshot) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{117}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *CopiesSnapshot) GetRequest() *copiespb.TakeSnapshotRequest {
@@ -8890,7 +8967,7 @@ type CopiesPlaced struct {
 
 func (x *CopiesPlaced) Reset() {
 	*x = CopiesPlaced{}
-	mi := &file_api_commandpb_command_proto_msgTypes[118]
+	mi := &file_api_commandpb_command_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8902,7 +8979,7 @@ func (x *CopiesPlaced) String() string {
 func (*CopiesPlaced) ProtoMessage() {}
 
 func (x *CopiesPlaced) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[118]
+	mi := &file_api_commandpb_command_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8915,7 +8992,7 @@ func (x *CopiesPlaced) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesPlaced.ProtoReflect.Descriptor instead.
 func (*CopiesPlaced) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{118}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{119}
 }
 
 func (x *CopiesPlaced) GetRequest() *copiespb.PlacedRequest {
@@ -8935,7 +9012,7 @@ type CopiesMove struct {
 
 func (x *CopiesMove) Reset() {
 	*x = CopiesMove{}
-	mi := &file_api_commandpb_command_proto_msgTypes[119]
+	mi := &file_api_commandpb_command_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8947,7 +9024,7 @@ func (x *CopiesMove) String() string {
 func (*CopiesMove) ProtoMessage() {}
 
 func (x *CopiesMove) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[119]
+	mi := &file_api_commandpb_command_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8960,7 +9037,7 @@ func (x *CopiesMove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesMove.ProtoReflect.Descriptor instead.
 func (*CopiesMove) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{119}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *CopiesMove) GetRequest() *copiespb.MoveRequest {
@@ -8982,7 +9059,7 @@ type CopiesRestore struct {
 
 func (x *CopiesRestore) Reset() {
 	*x = CopiesRestore{}
-	mi := &file_api_commandpb_command_proto_msgTypes[120]
+	mi := &file_api_commandpb_command_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8994,7 +9071,7 @@ func (x *CopiesRestore) String() string {
 func (*CopiesRestore) ProtoMessage() {}
 
 func (x *CopiesRestore) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[120]
+	mi := &file_api_commandpb_command_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9007,7 +9084,7 @@ func (x *CopiesRestore) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesRestore.ProtoReflect.Descriptor instead.
 func (*CopiesRestore) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{120}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *CopiesRestore) GetRequest() *copiespb.RestoreRequest {
@@ -9034,7 +9111,7 @@ type CopiesRemove struct {
 
 func (x *CopiesRemove) Reset() {
 	*x = CopiesRemove{}
-	mi := &file_api_commandpb_command_proto_msgTypes[121]
+	mi := &file_api_commandpb_command_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9046,7 +9123,7 @@ func (x *CopiesRemove) String() string {
 func (*CopiesRemove) ProtoMessage() {}
 
 func (x *CopiesRemove) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[121]
+	mi := &file_api_commandpb_command_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9059,7 +9136,7 @@ func (x *CopiesRemove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesRemove.ProtoReflect.Descriptor instead.
 func (*CopiesRemove) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{121}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{122}
 }
 
 func (x *CopiesRemove) GetRequest() *copiespb.RemoveRequest {
@@ -9085,7 +9162,7 @@ type CopiesAdvance struct {
 
 func (x *CopiesAdvance) Reset() {
 	*x = CopiesAdvance{}
-	mi := &file_api_commandpb_command_proto_msgTypes[122]
+	mi := &file_api_commandpb_command_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9097,7 +9174,7 @@ func (x *CopiesAdvance) String() string {
 func (*CopiesAdvance) ProtoMessage() {}
 
 func (x *CopiesAdvance) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[122]
+	mi := &file_api_commandpb_command_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9110,7 +9187,7 @@ func (x *CopiesAdvance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesAdvance.ProtoReflect.Descriptor instead.
 func (*CopiesAdvance) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{122}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{123}
 }
 
 func (x *CopiesAdvance) GetProject() string {
@@ -9152,7 +9229,7 @@ type RestartGrant_Instance struct {
 
 func (x *RestartGrant_Instance) Reset() {
 	*x = RestartGrant_Instance{}
-	mi := &file_api_commandpb_command_proto_msgTypes[124]
+	mi := &file_api_commandpb_command_proto_msgTypes[125]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9164,7 +9241,7 @@ func (x *RestartGrant_Instance) String() string {
 func (*RestartGrant_Instance) ProtoMessage() {}
 
 func (x *RestartGrant_Instance) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[124]
+	mi := &file_api_commandpb_command_proto_msgTypes[125]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9208,7 +9285,7 @@ const file_api_commandpb_command_proto_rawDesc = "" +
 	"\x1bapi/commandpb/command.proto\x12\x10waypoint.command\x1a\x13api/apppb/app.proto\x1a\x15api/authpb/auth.proto\x1a\x1bapi/clusterpb/cluster.proto\x1a\x19api/configpb/config.proto\x1a\x19api/copiespb/copies.proto\x1a\x1dapi/databasepb/database.proto\x1a!api/deploymentpb/deployment.proto\x1a\x13api/errpb/err.proto\x1a\x15api/execpb/exec.proto\x1a\x13api/gitpb/git.proto\x1a\x1dapi/hostnamepb/hostname.proto\x1a\x19api/hostnamepb/site.proto\x1a\x13api/jobpb/job.proto\x1a\x15api/lockpb/lock.proto\x1a\x1bapi/machinepb/machine.proto\x1a\x19api/notifypb/notify.proto\x1a\x15api/portpb/port.proto\x1a\x1bapi/projectpb/project.proto\x1a\x19api/runnerpb/runner.proto\x1a\x1dapi/schedulepb/schedule.proto\x1a\x19api/volumepb/volume.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"R\n" +
 	"\x05Entry\x12\x12\n" +
 	"\x04time\x18\x01 \x01(\x03R\x04time\x125\n" +
-	"\bcommands\x18\x02 \x03(\v2\x19.waypoint.command.CommandR\bcommands\"\xd3<\n" +
+	"\bcommands\x18\x02 \x03(\v2\x19.waypoint.command.CommandR\bcommands\"\x9e=\n" +
 	"\aCommand\x12\x1d\n" +
 	"\n" +
 	"request_id\x18\x01 \x01(\tR\trequestId\x12\x19\n" +
@@ -9307,7 +9384,8 @@ const file_api_commandpb_command_proto_rawDesc = "" +
 	"\vpath_delete\x18\x98\x01 \x01(\v2\x1c.waypoint.command.PathDeleteH\x00R\n" +
 	"pathDelete\x12:\n" +
 	"\trules_set\x18\x99\x01 \x01(\v2\x1a.waypoint.command.RulesSetH\x00R\brulesSet\x12L\n" +
-	"\x0fmaintenance_set\x18\x9a\x01 \x01(\v2 .waypoint.command.MaintenanceSetH\x00R\x0emaintenanceSet\x12C\n" +
+	"\x0fmaintenance_set\x18\x9a\x01 \x01(\v2 .waypoint.command.MaintenanceSetH\x00R\x0emaintenanceSet\x12I\n" +
+	"\x0elabels_reserve\x18\x9b\x01 \x01(\v2\x1f.waypoint.command.LabelsReserveH\x00R\rlabelsReserve\x12C\n" +
 	"\fschedule_due\x18\xaa\x01 \x01(\v2\x1d.waypoint.command.ScheduleDueH\x00R\vscheduleDue\x12I\n" +
 	"\x0eschedule_start\x18\xab\x01 \x01(\v2\x1f.waypoint.command.ScheduleStartH\x00R\rscheduleStart\x12F\n" +
 	"\rschedule_stop\x18\xac\x01 \x01(\v2\x1e.waypoint.command.ScheduleStopH\x00R\fscheduleStop\x12I\n" +
@@ -9681,7 +9759,11 @@ const file_api_commandpb_command_proto_rawDesc = "" +
 	"\vHostnameAdd\x127\n" +
 	"\bhostname\x18\x01 \x01(\v2\x1b.waypoint.hostname.HostnameR\bhostname\"$\n" +
 	"\x0eHostnameDelete\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\"K\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\"z\n" +
+	"\rLabelsReserve\x12#\n" +
+	"\x03app\x18\x01 \x01(\v2\x11.waypoint.app.RefR\x03app\x120\n" +
+	"\x05fence\x18\x02 \x01(\v2\x1a.waypoint.deployment.FenceR\x05fence\x12\x12\n" +
+	"\x04apps\x18\x03 \x03(\tR\x04apps\"K\n" +
 	"\x10HostnameRedirect\x127\n" +
 	"\bhostname\x18\x01 \x01(\v2\x1b.waypoint.hostname.HostnameR\bhostname\"V\n" +
 	"\aPathAdd\x12\x12\n" +
@@ -9875,7 +9957,7 @@ func file_api_commandpb_command_proto_rawDescGZIP() []byte {
 }
 
 var file_api_commandpb_command_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_api_commandpb_command_proto_msgTypes = make([]protoimpl.MessageInfo, 125)
+var file_api_commandpb_command_proto_msgTypes = make([]protoimpl.MessageInfo, 126)
 var file_api_commandpb_command_proto_goTypes = []any{
 	(AuthorityStep_Step)(0),                // 0: waypoint.command.AuthorityStep.Step
 	(*Entry)(nil),                          // 1: waypoint.command.Entry
@@ -9952,127 +10034,128 @@ var file_api_commandpb_command_proto_goTypes = []any{
 	(*Prune)(nil),                          // 72: waypoint.command.Prune
 	(*HostnameAdd)(nil),                    // 73: waypoint.command.HostnameAdd
 	(*HostnameDelete)(nil),                 // 74: waypoint.command.HostnameDelete
-	(*HostnameRedirect)(nil),               // 75: waypoint.command.HostnameRedirect
-	(*PathAdd)(nil),                        // 76: waypoint.command.PathAdd
-	(*PathDelete)(nil),                     // 77: waypoint.command.PathDelete
-	(*RulesSet)(nil),                       // 78: waypoint.command.RulesSet
-	(*MaintenanceSet)(nil),                 // 79: waypoint.command.MaintenanceSet
-	(*PortRangesChange)(nil),               // 80: waypoint.command.PortRangesChange
-	(*PortsReport)(nil),                    // 81: waypoint.command.PortsReport
-	(*PortResult)(nil),                     // 82: waypoint.command.PortResult
-	(*ScheduleDue)(nil),                    // 83: waypoint.command.ScheduleDue
-	(*ScheduleStart)(nil),                  // 84: waypoint.command.ScheduleStart
-	(*ScheduleStop)(nil),                   // 85: waypoint.command.ScheduleStop
-	(*ScheduleClaim)(nil),                  // 86: waypoint.command.ScheduleClaim
-	(*ScheduleReport)(nil),                 // 87: waypoint.command.ScheduleReport
-	(*URLSettingsSet)(nil),                 // 88: waypoint.command.URLSettingsSet
-	(*CertificatePut)(nil),                 // 89: waypoint.command.CertificatePut
-	(*CertificateDelete)(nil),              // 90: waypoint.command.CertificateDelete
-	(*ChallengeSet)(nil),                   // 91: waypoint.command.ChallengeSet
-	(*NotifyAdd)(nil),                      // 92: waypoint.command.NotifyAdd
-	(*NotifyRemove)(nil),                   // 93: waypoint.command.NotifyRemove
-	(*NotifyTest)(nil),                     // 94: waypoint.command.NotifyTest
-	(*NotifyAlerts)(nil),                   // 95: waypoint.command.NotifyAlerts
-	(*NotifyAttempt)(nil),                  // 96: waypoint.command.NotifyAttempt
-	(*NotifyReport)(nil),                   // 97: waypoint.command.NotifyReport
-	(*LockTxn)(nil),                        // 98: waypoint.command.LockTxn
-	(*LockGrant)(nil),                      // 99: waypoint.command.LockGrant
-	(*LockRevoke)(nil),                     // 100: waypoint.command.LockRevoke
-	(*LockExpire)(nil),                     // 101: waypoint.command.LockExpire
-	(*Request)(nil),                        // 102: waypoint.command.Request
-	(*Meta)(nil),                           // 103: waypoint.command.Meta
-	(*Counters)(nil),                       // 104: waypoint.command.Counters
-	(*SnapshotEnd)(nil),                    // 105: waypoint.command.SnapshotEnd
-	(*TableRows)(nil),                      // 106: waypoint.command.TableRows
-	(*MachineSettingsSet)(nil),             // 107: waypoint.command.MachineSettingsSet
-	(*MachineRegister)(nil),                // 108: waypoint.command.MachineRegister
-	(*MachineRemove)(nil),                  // 109: waypoint.command.MachineRemove
-	(*MachineLabel)(nil),                   // 110: waypoint.command.MachineLabel
-	(*MachineReport)(nil),                  // 111: waypoint.command.MachineReport
-	(*MachineDrain)(nil),                   // 112: waypoint.command.MachineDrain
-	(*MachineResume)(nil),                  // 113: waypoint.command.MachineResume
-	(*MachineProgress)(nil),                // 114: waypoint.command.MachineProgress
-	(*CopiesProvide)(nil),                  // 115: waypoint.command.CopiesProvide
-	(*CopiesReport)(nil),                   // 116: waypoint.command.CopiesReport
-	(*CopiesConfirmers)(nil),               // 117: waypoint.command.CopiesConfirmers
-	(*CopiesSnapshot)(nil),                 // 118: waypoint.command.CopiesSnapshot
-	(*CopiesPlaced)(nil),                   // 119: waypoint.command.CopiesPlaced
-	(*CopiesMove)(nil),                     // 120: waypoint.command.CopiesMove
-	(*CopiesRestore)(nil),                  // 121: waypoint.command.CopiesRestore
-	(*CopiesRemove)(nil),                   // 122: waypoint.command.CopiesRemove
-	(*CopiesAdvance)(nil),                  // 123: waypoint.command.CopiesAdvance
-	nil,                                    // 124: waypoint.command.SSOLogin.GenerationsEntry
-	(*RestartGrant_Instance)(nil),          // 125: waypoint.command.RestartGrant.Instance
-	(*errpb.Error)(nil),                    // 126: waypoint.err.Error
-	(*lockpb.TxnResponse)(nil),             // 127: waypoint.lock.TxnResponse
-	(*authpb.Token)(nil),                   // 128: waypoint.auth.Token
-	(*projectpb.Project)(nil),              // 129: waypoint.project.Project
-	(*configpb.Variable)(nil),              // 130: waypoint.config.Variable
-	(*configpb.Policy)(nil),                // 131: waypoint.config.Policy
-	(*deploymentpb.Build)(nil),             // 132: waypoint.deployment.Build
-	(*deploymentpb.Artifact)(nil),          // 133: waypoint.deployment.Artifact
-	(*deploymentpb.Deployment)(nil),        // 134: waypoint.deployment.Deployment
-	(*deploymentpb.Release)(nil),           // 135: waypoint.deployment.Release
-	(*jobpb.Job)(nil),                      // 136: waypoint.job.Job
-	(*hostnamepb.Hostname)(nil),            // 137: waypoint.hostname.Hostname
-	(*hostnamepb.Settings)(nil),            // 138: waypoint.hostname.Settings
-	(*databasepb.Backups)(nil),             // 139: waypoint.database.Backups
-	(*schedulepb.Run)(nil),                 // 140: waypoint.schedule.Run
-	(*notifypb.Target)(nil),                // 141: waypoint.notify.Target
-	(*projectpb.Predecessor)(nil),          // 142: waypoint.project.Predecessor
-	(*machinepb.Machine)(nil),              // 143: waypoint.machine.Machine
-	(*machinepb.Settings)(nil),             // 144: waypoint.machine.Settings
-	(*copiespb.Volume)(nil),                // 145: waypoint.copies.Volume
-	(*deploymentpb.Fence)(nil),             // 146: waypoint.deployment.Fence
-	(*databasepb.Database)(nil),            // 147: waypoint.database.Database
-	(*apppb.Ref)(nil),                      // 148: waypoint.app.Ref
-	(*volumepb.Schedule)(nil),              // 149: waypoint.volume.Schedule
-	(*volumepb.ReportRequest)(nil),         // 150: waypoint.volume.ReportRequest
-	(*volumepb.ObserveRequest)(nil),        // 151: waypoint.volume.ObserveRequest
-	(*clusterpb.Node)(nil),                 // 152: waypoint.cluster.Node
-	(*timestamppb.Timestamp)(nil),          // 153: google.protobuf.Timestamp
-	(*configpb.Change)(nil),                // 154: waypoint.config.Change
-	(*hostnamepb.Certificate)(nil),         // 155: waypoint.hostname.Certificate
-	(*projectpb.GeneratedSecret)(nil),      // 156: waypoint.project.GeneratedSecret
-	(*projectpb.Variable)(nil),             // 157: waypoint.project.Variable
-	(*gitpb.Source)(nil),                   // 158: waypoint.git.Source
-	(*projectpb.SecretUpdate)(nil),         // 159: waypoint.project.SecretUpdate
-	(*projectpb.ChangeSecretsRequest)(nil), // 160: waypoint.project.ChangeSecretsRequest
-	(*projectpb.AllowRequest)(nil),         // 161: waypoint.project.AllowRequest
-	(*gitpb.Report)(nil),                   // 162: waypoint.git.Report
-	(*deploymentpb.Instance)(nil),          // 163: waypoint.deployment.Instance
-	(deploymentpb.InstanceState)(0),        // 164: waypoint.deployment.InstanceState
-	(deploymentpb.Phase)(0),                // 165: waypoint.deployment.Phase
-	(*execpb.Session)(nil),                 // 166: waypoint.exec.Session
-	(*execpb.Exit)(nil),                    // 167: waypoint.exec.Exit
-	(*runnerpb.Runner)(nil),                // 168: waypoint.runner.Runner
-	(*jobpb.Spec)(nil),                     // 169: waypoint.job.Spec
-	(*jobpb.Credential)(nil),               // 170: waypoint.job.Credential
-	(*jobpb.Stage)(nil),                    // 171: waypoint.job.Stage
-	(jobpb.State)(0),                       // 172: waypoint.job.State
-	(*durationpb.Duration)(nil),            // 173: google.protobuf.Duration
-	(*hostnamepb.Rules)(nil),               // 174: waypoint.hostname.Rules
-	(*portpb.ChangeRangesRequest)(nil),     // 175: waypoint.port.ChangeRangesRequest
-	(schedulepb.State)(0),                  // 176: waypoint.schedule.State
-	(*schedulepb.Output)(nil),              // 177: waypoint.schedule.Output
-	(*hostnamepb.Challenge)(nil),           // 178: waypoint.hostname.Challenge
-	(*notifypb.Event)(nil),                 // 179: waypoint.notify.Event
-	(*notifypb.Alert)(nil),                 // 180: waypoint.notify.Alert
-	(*lockpb.TxnRequest)(nil),              // 181: waypoint.lock.TxnRequest
-	(*lockpb.Lease)(nil),                   // 182: waypoint.lock.Lease
-	(*machinepb.SetSettingsRequest)(nil),   // 183: waypoint.machine.SetSettingsRequest
-	(*machinepb.LabelRequest)(nil),         // 184: waypoint.machine.LabelRequest
-	(*machinepb.Facts)(nil),                // 185: waypoint.machine.Facts
-	(machinepb.Drain_Reason)(0),            // 186: waypoint.machine.Drain.Reason
-	(machinepb.Drain_Phase)(0),             // 187: waypoint.machine.Drain.Phase
-	(*copiespb.ProvideRequest)(nil),        // 188: waypoint.copies.ProvideRequest
-	(*copiespb.ReportRequest)(nil),         // 189: waypoint.copies.ReportRequest
-	(*copiespb.SetConfirmersRequest)(nil),  // 190: waypoint.copies.SetConfirmersRequest
-	(*copiespb.TakeSnapshotRequest)(nil),   // 191: waypoint.copies.TakeSnapshotRequest
-	(*copiespb.PlacedRequest)(nil),         // 192: waypoint.copies.PlacedRequest
-	(*copiespb.MoveRequest)(nil),           // 193: waypoint.copies.MoveRequest
-	(*copiespb.RestoreRequest)(nil),        // 194: waypoint.copies.RestoreRequest
-	(*copiespb.RemoveRequest)(nil),         // 195: waypoint.copies.RemoveRequest
+	(*LabelsReserve)(nil),                  // 75: waypoint.command.LabelsReserve
+	(*HostnameRedirect)(nil),               // 76: waypoint.command.HostnameRedirect
+	(*PathAdd)(nil),                        // 77: waypoint.command.PathAdd
+	(*PathDelete)(nil),                     // 78: waypoint.command.PathDelete
+	(*RulesSet)(nil),                       // 79: waypoint.command.RulesSet
+	(*MaintenanceSet)(nil),                 // 80: waypoint.command.MaintenanceSet
+	(*PortRangesChange)(nil),               // 81: waypoint.command.PortRangesChange
+	(*PortsReport)(nil),                    // 82: waypoint.command.PortsReport
+	(*PortResult)(nil),                     // 83: waypoint.command.PortResult
+	(*ScheduleDue)(nil),                    // 84: waypoint.command.ScheduleDue
+	(*ScheduleStart)(nil),                  // 85: waypoint.command.ScheduleStart
+	(*ScheduleStop)(nil),                   // 86: waypoint.command.ScheduleStop
+	(*ScheduleClaim)(nil),                  // 87: waypoint.command.ScheduleClaim
+	(*ScheduleReport)(nil),                 // 88: waypoint.command.ScheduleReport
+	(*URLSettingsSet)(nil),                 // 89: waypoint.command.URLSettingsSet
+	(*CertificatePut)(nil),                 // 90: waypoint.command.CertificatePut
+	(*CertificateDelete)(nil),              // 91: waypoint.command.CertificateDelete
+	(*ChallengeSet)(nil),                   // 92: waypoint.command.ChallengeSet
+	(*NotifyAdd)(nil),                      // 93: waypoint.command.NotifyAdd
+	(*NotifyRemove)(nil),                   // 94: waypoint.command.NotifyRemove
+	(*NotifyTest)(nil),                     // 95: waypoint.command.NotifyTest
+	(*NotifyAlerts)(nil),                   // 96: waypoint.command.NotifyAlerts
+	(*NotifyAttempt)(nil),                  // 97: waypoint.command.NotifyAttempt
+	(*NotifyReport)(nil),                   // 98: waypoint.command.NotifyReport
+	(*LockTxn)(nil),                        // 99: waypoint.command.LockTxn
+	(*LockGrant)(nil),                      // 100: waypoint.command.LockGrant
+	(*LockRevoke)(nil),                     // 101: waypoint.command.LockRevoke
+	(*LockExpire)(nil),                     // 102: waypoint.command.LockExpire
+	(*Request)(nil),                        // 103: waypoint.command.Request
+	(*Meta)(nil),                           // 104: waypoint.command.Meta
+	(*Counters)(nil),                       // 105: waypoint.command.Counters
+	(*SnapshotEnd)(nil),                    // 106: waypoint.command.SnapshotEnd
+	(*TableRows)(nil),                      // 107: waypoint.command.TableRows
+	(*MachineSettingsSet)(nil),             // 108: waypoint.command.MachineSettingsSet
+	(*MachineRegister)(nil),                // 109: waypoint.command.MachineRegister
+	(*MachineRemove)(nil),                  // 110: waypoint.command.MachineRemove
+	(*MachineLabel)(nil),                   // 111: waypoint.command.MachineLabel
+	(*MachineReport)(nil),                  // 112: waypoint.command.MachineReport
+	(*MachineDrain)(nil),                   // 113: waypoint.command.MachineDrain
+	(*MachineResume)(nil),                  // 114: waypoint.command.MachineResume
+	(*MachineProgress)(nil),                // 115: waypoint.command.MachineProgress
+	(*CopiesProvide)(nil),                  // 116: waypoint.command.CopiesProvide
+	(*CopiesReport)(nil),                   // 117: waypoint.command.CopiesReport
+	(*CopiesConfirmers)(nil),               // 118: waypoint.command.CopiesConfirmers
+	(*CopiesSnapshot)(nil),                 // 119: waypoint.command.CopiesSnapshot
+	(*CopiesPlaced)(nil),                   // 120: waypoint.command.CopiesPlaced
+	(*CopiesMove)(nil),                     // 121: waypoint.command.CopiesMove
+	(*CopiesRestore)(nil),                  // 122: waypoint.command.CopiesRestore
+	(*CopiesRemove)(nil),                   // 123: waypoint.command.CopiesRemove
+	(*CopiesAdvance)(nil),                  // 124: waypoint.command.CopiesAdvance
+	nil,                                    // 125: waypoint.command.SSOLogin.GenerationsEntry
+	(*RestartGrant_Instance)(nil),          // 126: waypoint.command.RestartGrant.Instance
+	(*errpb.Error)(nil),                    // 127: waypoint.err.Error
+	(*lockpb.TxnResponse)(nil),             // 128: waypoint.lock.TxnResponse
+	(*authpb.Token)(nil),                   // 129: waypoint.auth.Token
+	(*projectpb.Project)(nil),              // 130: waypoint.project.Project
+	(*configpb.Variable)(nil),              // 131: waypoint.config.Variable
+	(*configpb.Policy)(nil),                // 132: waypoint.config.Policy
+	(*deploymentpb.Build)(nil),             // 133: waypoint.deployment.Build
+	(*deploymentpb.Artifact)(nil),          // 134: waypoint.deployment.Artifact
+	(*deploymentpb.Deployment)(nil),        // 135: waypoint.deployment.Deployment
+	(*deploymentpb.Release)(nil),           // 136: waypoint.deployment.Release
+	(*jobpb.Job)(nil),                      // 137: waypoint.job.Job
+	(*hostnamepb.Hostname)(nil),            // 138: waypoint.hostname.Hostname
+	(*hostnamepb.Settings)(nil),            // 139: waypoint.hostname.Settings
+	(*databasepb.Backups)(nil),             // 140: waypoint.database.Backups
+	(*schedulepb.Run)(nil),                 // 141: waypoint.schedule.Run
+	(*notifypb.Target)(nil),                // 142: waypoint.notify.Target
+	(*projectpb.Predecessor)(nil),          // 143: waypoint.project.Predecessor
+	(*machinepb.Machine)(nil),              // 144: waypoint.machine.Machine
+	(*machinepb.Settings)(nil),             // 145: waypoint.machine.Settings
+	(*copiespb.Volume)(nil),                // 146: waypoint.copies.Volume
+	(*deploymentpb.Fence)(nil),             // 147: waypoint.deployment.Fence
+	(*databasepb.Database)(nil),            // 148: waypoint.database.Database
+	(*apppb.Ref)(nil),                      // 149: waypoint.app.Ref
+	(*volumepb.Schedule)(nil),              // 150: waypoint.volume.Schedule
+	(*volumepb.ReportRequest)(nil),         // 151: waypoint.volume.ReportRequest
+	(*volumepb.ObserveRequest)(nil),        // 152: waypoint.volume.ObserveRequest
+	(*clusterpb.Node)(nil),                 // 153: waypoint.cluster.Node
+	(*timestamppb.Timestamp)(nil),          // 154: google.protobuf.Timestamp
+	(*configpb.Change)(nil),                // 155: waypoint.config.Change
+	(*hostnamepb.Certificate)(nil),         // 156: waypoint.hostname.Certificate
+	(*projectpb.GeneratedSecret)(nil),      // 157: waypoint.project.GeneratedSecret
+	(*projectpb.Variable)(nil),             // 158: waypoint.project.Variable
+	(*gitpb.Source)(nil),                   // 159: waypoint.git.Source
+	(*projectpb.SecretUpdate)(nil),         // 160: waypoint.project.SecretUpdate
+	(*projectpb.ChangeSecretsRequest)(nil), // 161: waypoint.project.ChangeSecretsRequest
+	(*projectpb.AllowRequest)(nil),         // 162: waypoint.project.AllowRequest
+	(*gitpb.Report)(nil),                   // 163: waypoint.git.Report
+	(*deploymentpb.Instance)(nil),          // 164: waypoint.deployment.Instance
+	(deploymentpb.InstanceState)(0),        // 165: waypoint.deployment.InstanceState
+	(deploymentpb.Phase)(0),                // 166: waypoint.deployment.Phase
+	(*execpb.Session)(nil),                 // 167: waypoint.exec.Session
+	(*execpb.Exit)(nil),                    // 168: waypoint.exec.Exit
+	(*runnerpb.Runner)(nil),                // 169: waypoint.runner.Runner
+	(*jobpb.Spec)(nil),                     // 170: waypoint.job.Spec
+	(*jobpb.Credential)(nil),               // 171: waypoint.job.Credential
+	(*jobpb.Stage)(nil),                    // 172: waypoint.job.Stage
+	(jobpb.State)(0),                       // 173: waypoint.job.State
+	(*durationpb.Duration)(nil),            // 174: google.protobuf.Duration
+	(*hostnamepb.Rules)(nil),               // 175: waypoint.hostname.Rules
+	(*portpb.ChangeRangesRequest)(nil),     // 176: waypoint.port.ChangeRangesRequest
+	(schedulepb.State)(0),                  // 177: waypoint.schedule.State
+	(*schedulepb.Output)(nil),              // 178: waypoint.schedule.Output
+	(*hostnamepb.Challenge)(nil),           // 179: waypoint.hostname.Challenge
+	(*notifypb.Event)(nil),                 // 180: waypoint.notify.Event
+	(*notifypb.Alert)(nil),                 // 181: waypoint.notify.Alert
+	(*lockpb.TxnRequest)(nil),              // 182: waypoint.lock.TxnRequest
+	(*lockpb.Lease)(nil),                   // 183: waypoint.lock.Lease
+	(*machinepb.SetSettingsRequest)(nil),   // 184: waypoint.machine.SetSettingsRequest
+	(*machinepb.LabelRequest)(nil),         // 185: waypoint.machine.LabelRequest
+	(*machinepb.Facts)(nil),                // 186: waypoint.machine.Facts
+	(machinepb.Drain_Reason)(0),            // 187: waypoint.machine.Drain.Reason
+	(machinepb.Drain_Phase)(0),             // 188: waypoint.machine.Drain.Phase
+	(*copiespb.ProvideRequest)(nil),        // 189: waypoint.copies.ProvideRequest
+	(*copiespb.ReportRequest)(nil),         // 190: waypoint.copies.ReportRequest
+	(*copiespb.SetConfirmersRequest)(nil),  // 191: waypoint.copies.SetConfirmersRequest
+	(*copiespb.TakeSnapshotRequest)(nil),   // 192: waypoint.copies.TakeSnapshotRequest
+	(*copiespb.PlacedRequest)(nil),         // 193: waypoint.copies.PlacedRequest
+	(*copiespb.MoveRequest)(nil),           // 194: waypoint.copies.MoveRequest
+	(*copiespb.RestoreRequest)(nil),        // 195: waypoint.copies.RestoreRequest
+	(*copiespb.RemoveRequest)(nil),         // 196: waypoint.copies.RemoveRequest
 }
 var file_api_commandpb_command_proto_depIdxs = []int32{
 	2,   // 0: waypoint.command.Entry.commands:type_name -> waypoint.command.Command
@@ -10131,207 +10214,210 @@ var file_api_commandpb_command_proto_depIdxs = []int32{
 	72,  // 53: waypoint.command.Command.prune:type_name -> waypoint.command.Prune
 	73,  // 54: waypoint.command.Command.hostname_add:type_name -> waypoint.command.HostnameAdd
 	74,  // 55: waypoint.command.Command.hostname_delete:type_name -> waypoint.command.HostnameDelete
-	88,  // 56: waypoint.command.Command.url_settings_set:type_name -> waypoint.command.URLSettingsSet
-	89,  // 57: waypoint.command.Command.certificate_put:type_name -> waypoint.command.CertificatePut
-	90,  // 58: waypoint.command.Command.certificate_delete:type_name -> waypoint.command.CertificateDelete
-	91,  // 59: waypoint.command.Command.challenge_set:type_name -> waypoint.command.ChallengeSet
+	89,  // 56: waypoint.command.Command.url_settings_set:type_name -> waypoint.command.URLSettingsSet
+	90,  // 57: waypoint.command.Command.certificate_put:type_name -> waypoint.command.CertificatePut
+	91,  // 58: waypoint.command.Command.certificate_delete:type_name -> waypoint.command.CertificateDelete
+	92,  // 59: waypoint.command.Command.challenge_set:type_name -> waypoint.command.ChallengeSet
 	11,  // 60: waypoint.command.Command.volume_configure:type_name -> waypoint.command.VolumeConfigure
 	13,  // 61: waypoint.command.Command.volume_report:type_name -> waypoint.command.VolumeReport
 	14,  // 62: waypoint.command.Command.volume_observe:type_name -> waypoint.command.VolumeObserve
-	98,  // 63: waypoint.command.Command.lock_txn:type_name -> waypoint.command.LockTxn
-	99,  // 64: waypoint.command.Command.lock_grant:type_name -> waypoint.command.LockGrant
-	100, // 65: waypoint.command.Command.lock_revoke:type_name -> waypoint.command.LockRevoke
-	101, // 66: waypoint.command.Command.lock_expire:type_name -> waypoint.command.LockExpire
+	99,  // 63: waypoint.command.Command.lock_txn:type_name -> waypoint.command.LockTxn
+	100, // 64: waypoint.command.Command.lock_grant:type_name -> waypoint.command.LockGrant
+	101, // 65: waypoint.command.Command.lock_revoke:type_name -> waypoint.command.LockRevoke
+	102, // 66: waypoint.command.Command.lock_expire:type_name -> waypoint.command.LockExpire
 	5,   // 67: waypoint.command.Command.database_apply:type_name -> waypoint.command.DatabaseApply
 	6,   // 68: waypoint.command.Command.database_delete:type_name -> waypoint.command.DatabaseDelete
 	8,   // 69: waypoint.command.Command.database_request:type_name -> waypoint.command.DatabaseRequest
 	9,   // 70: waypoint.command.Command.database_report:type_name -> waypoint.command.DatabaseReport
 	10,  // 71: waypoint.command.Command.database_release:type_name -> waypoint.command.DatabaseRelease
 	7,   // 72: waypoint.command.Command.database_replace:type_name -> waypoint.command.DatabaseReplace
-	75,  // 73: waypoint.command.Command.hostname_redirect:type_name -> waypoint.command.HostnameRedirect
-	76,  // 74: waypoint.command.Command.path_add:type_name -> waypoint.command.PathAdd
-	77,  // 75: waypoint.command.Command.path_delete:type_name -> waypoint.command.PathDelete
-	78,  // 76: waypoint.command.Command.rules_set:type_name -> waypoint.command.RulesSet
-	79,  // 77: waypoint.command.Command.maintenance_set:type_name -> waypoint.command.MaintenanceSet
-	83,  // 78: waypoint.command.Command.schedule_due:type_name -> waypoint.command.ScheduleDue
-	84,  // 79: waypoint.command.Command.schedule_start:type_name -> waypoint.command.ScheduleStart
-	85,  // 80: waypoint.command.Command.schedule_stop:type_name -> waypoint.command.ScheduleStop
-	86,  // 81: waypoint.command.Command.schedule_claim:type_name -> waypoint.command.ScheduleClaim
-	87,  // 82: waypoint.command.Command.schedule_report:type_name -> waypoint.command.ScheduleReport
-	92,  // 83: waypoint.command.Command.notify_add:type_name -> waypoint.command.NotifyAdd
-	93,  // 84: waypoint.command.Command.notify_remove:type_name -> waypoint.command.NotifyRemove
-	94,  // 85: waypoint.command.Command.notify_test:type_name -> waypoint.command.NotifyTest
-	95,  // 86: waypoint.command.Command.notify_alerts:type_name -> waypoint.command.NotifyAlerts
-	96,  // 87: waypoint.command.Command.notify_attempt:type_name -> waypoint.command.NotifyAttempt
-	97,  // 88: waypoint.command.Command.notify_report:type_name -> waypoint.command.NotifyReport
-	107, // 89: waypoint.command.Command.machine_settings_set:type_name -> waypoint.command.MachineSettingsSet
-	108, // 90: waypoint.command.Command.machine_register:type_name -> waypoint.command.MachineRegister
-	109, // 91: waypoint.command.Command.machine_remove:type_name -> waypoint.command.MachineRemove
-	111, // 92: waypoint.command.Command.machine_report:type_name -> waypoint.command.MachineReport
-	112, // 93: waypoint.command.Command.machine_drain:type_name -> waypoint.command.MachineDrain
-	113, // 94: waypoint.command.Command.machine_resume:type_name -> waypoint.command.MachineResume
-	114, // 95: waypoint.command.Command.machine_progress:type_name -> waypoint.command.MachineProgress
-	115, // 96: waypoint.command.Command.copies_provide:type_name -> waypoint.command.CopiesProvide
-	116, // 97: waypoint.command.Command.copies_report:type_name -> waypoint.command.CopiesReport
-	117, // 98: waypoint.command.Command.copies_confirmers:type_name -> waypoint.command.CopiesConfirmers
-	118, // 99: waypoint.command.Command.copies_snapshot:type_name -> waypoint.command.CopiesSnapshot
-	119, // 100: waypoint.command.Command.copies_placed:type_name -> waypoint.command.CopiesPlaced
-	120, // 101: waypoint.command.Command.copies_move:type_name -> waypoint.command.CopiesMove
-	121, // 102: waypoint.command.Command.copies_restore:type_name -> waypoint.command.CopiesRestore
-	122, // 103: waypoint.command.Command.copies_remove:type_name -> waypoint.command.CopiesRemove
-	123, // 104: waypoint.command.Command.copies_advance:type_name -> waypoint.command.CopiesAdvance
-	42,  // 105: waypoint.command.Command.project_allow:type_name -> waypoint.command.ProjectAllow
-	110, // 106: waypoint.command.Command.machine_label:type_name -> waypoint.command.MachineLabel
-	80,  // 107: waypoint.command.Command.port_ranges_change:type_name -> waypoint.command.PortRangesChange
-	81,  // 108: waypoint.command.Command.ports_report:type_name -> waypoint.command.PortsReport
-	126, // 109: waypoint.command.Result.error:type_name -> waypoint.err.Error
-	4,   // 110: waypoint.command.Result.rows:type_name -> waypoint.command.Rows
-	127, // 111: waypoint.command.Result.lock:type_name -> waypoint.lock.TxnResponse
-	128, // 112: waypoint.command.Rows.token:type_name -> waypoint.auth.Token
-	129, // 113: waypoint.command.Rows.project:type_name -> waypoint.project.Project
-	130, // 114: waypoint.command.Rows.variables:type_name -> waypoint.config.Variable
-	131, // 115: waypoint.command.Rows.policy:type_name -> waypoint.config.Policy
-	132, // 116: waypoint.command.Rows.build:type_name -> waypoint.deployment.Build
-	133, // 117: waypoint.command.Rows.artifact:type_name -> waypoint.deployment.Artifact
-	134, // 118: waypoint.command.Rows.deployment:type_name -> waypoint.deployment.Deployment
-	135, // 119: waypoint.command.Rows.release:type_name -> waypoint.deployment.Release
-	136, // 120: waypoint.command.Rows.job:type_name -> waypoint.job.Job
-	137, // 121: waypoint.command.Rows.hostname:type_name -> waypoint.hostname.Hostname
-	138, // 122: waypoint.command.Rows.url_settings:type_name -> waypoint.hostname.Settings
-	139, // 123: waypoint.command.Rows.database_backups:type_name -> waypoint.database.Backups
-	140, // 124: waypoint.command.Rows.schedule_run:type_name -> waypoint.schedule.Run
-	141, // 125: waypoint.command.Rows.notify_target:type_name -> waypoint.notify.Target
-	142, // 126: waypoint.command.Rows.predecessor:type_name -> waypoint.project.Predecessor
-	143, // 127: waypoint.command.Rows.machine:type_name -> waypoint.machine.Machine
-	144, // 128: waypoint.command.Rows.machine_settings:type_name -> waypoint.machine.Settings
-	145, // 129: waypoint.command.Rows.copies:type_name -> waypoint.copies.Volume
-	146, // 130: waypoint.command.DatabaseApply.fence:type_name -> waypoint.deployment.Fence
-	147, // 131: waypoint.command.DatabaseApply.database:type_name -> waypoint.database.Database
-	128, // 132: waypoint.command.DatabaseApply.entrypoint_token:type_name -> waypoint.auth.Token
-	128, // 133: waypoint.command.DatabaseApply.lock_token:type_name -> waypoint.auth.Token
-	146, // 134: waypoint.command.DatabaseDelete.fence:type_name -> waypoint.deployment.Fence
-	146, // 135: waypoint.command.DatabaseReplace.fence:type_name -> waypoint.deployment.Fence
-	148, // 136: waypoint.command.VolumeConfigure.app:type_name -> waypoint.app.Ref
-	146, // 137: waypoint.command.VolumeConfigure.fence:type_name -> waypoint.deployment.Fence
-	12,  // 138: waypoint.command.VolumeConfigure.schedules:type_name -> waypoint.command.VolumeSchedule
-	149, // 139: waypoint.command.VolumeSchedule.schedule:type_name -> waypoint.volume.Schedule
-	150, // 140: waypoint.command.VolumeReport.report:type_name -> waypoint.volume.ReportRequest
-	151, // 141: waypoint.command.VolumeObserve.observation:type_name -> waypoint.volume.ObserveRequest
-	152, // 142: waypoint.command.Bootstrap.node:type_name -> waypoint.cluster.Node
-	20,  // 143: waypoint.command.Bootstrap.secrets:type_name -> waypoint.command.Secret
-	128, // 144: waypoint.command.Bootstrap.token:type_name -> waypoint.auth.Token
-	17,  // 145: waypoint.command.Bootstrap.authority:type_name -> waypoint.command.CA
-	17,  // 146: waypoint.command.Authority.current:type_name -> waypoint.command.CA
-	17,  // 147: waypoint.command.Authority.next:type_name -> waypoint.command.CA
-	17,  // 148: waypoint.command.Authority.older:type_name -> waypoint.command.CA
-	153, // 149: waypoint.command.CA.since:type_name -> google.protobuf.Timestamp
-	0,   // 150: waypoint.command.AuthorityStep.step:type_name -> waypoint.command.AuthorityStep.Step
-	17,  // 151: waypoint.command.AuthorityStep.next:type_name -> waypoint.command.CA
-	23,  // 152: waypoint.command.Reseal.values:type_name -> waypoint.command.Resealed
-	152, // 153: waypoint.command.Recover.node:type_name -> waypoint.cluster.Node
-	129, // 154: waypoint.command.Restore.projects:type_name -> waypoint.project.Project
-	138, // 155: waypoint.command.Restore.url_settings:type_name -> waypoint.hostname.Settings
-	137, // 156: waypoint.command.Restore.hostnames:type_name -> waypoint.hostname.Hostname
-	154, // 157: waypoint.command.Restore.variables:type_name -> waypoint.config.Change
-	155, // 158: waypoint.command.Restore.certificates:type_name -> waypoint.hostname.Certificate
-	104, // 159: waypoint.command.Restore.counters:type_name -> waypoint.command.Counters
-	132, // 160: waypoint.command.Restore.builds:type_name -> waypoint.deployment.Build
-	133, // 161: waypoint.command.Restore.artifacts:type_name -> waypoint.deployment.Artifact
-	156, // 162: waypoint.command.Restore.generated_secrets:type_name -> waypoint.project.GeneratedSecret
-	152, // 163: waypoint.command.NodeUpsert.node:type_name -> waypoint.cluster.Node
-	128, // 164: waypoint.command.TokenCreate.token:type_name -> waypoint.auth.Token
-	128, // 165: waypoint.command.SSOLogin.token:type_name -> waypoint.auth.Token
-	124, // 166: waypoint.command.SSOLogin.generations:type_name -> waypoint.command.SSOLogin.GenerationsEntry
-	152, // 167: waypoint.command.JoinTokenUse.node:type_name -> waypoint.cluster.Node
-	157, // 168: waypoint.command.ProjectApply.variables:type_name -> waypoint.project.Variable
-	158, // 169: waypoint.command.ProjectApply.source:type_name -> waypoint.git.Source
-	159, // 170: waypoint.command.SecretsUpdate.updates:type_name -> waypoint.project.SecretUpdate
-	160, // 171: waypoint.command.SecretsChange.request:type_name -> waypoint.project.ChangeSecretsRequest
-	161, // 172: waypoint.command.ProjectAllow.request:type_name -> waypoint.project.AllowRequest
-	162, // 173: waypoint.command.SourceReport.report:type_name -> waypoint.git.Report
-	154, // 174: waypoint.command.ConfigSet.changes:type_name -> waypoint.config.Change
-	131, // 175: waypoint.command.ConfigPolicySet.policy:type_name -> waypoint.config.Policy
-	132, // 176: waypoint.command.BuildCreate.build:type_name -> waypoint.deployment.Build
-	146, // 177: waypoint.command.BuildFinish.fence:type_name -> waypoint.deployment.Fence
-	133, // 178: waypoint.command.BuildFinish.artifact:type_name -> waypoint.deployment.Artifact
-	134, // 179: waypoint.command.DeploymentCreate.deployment:type_name -> waypoint.deployment.Deployment
-	128, // 180: waypoint.command.DeploymentCreate.token:type_name -> waypoint.auth.Token
-	146, // 181: waypoint.command.DeploymentFinish.fence:type_name -> waypoint.deployment.Fence
-	146, // 182: waypoint.command.DeploymentDestroy.fence:type_name -> waypoint.deployment.Fence
-	146, // 183: waypoint.command.DeploymentScale.fence:type_name -> waypoint.deployment.Fence
-	135, // 184: waypoint.command.ReleaseCreate.release:type_name -> waypoint.deployment.Release
-	146, // 185: waypoint.command.ReleaseFinish.fence:type_name -> waypoint.deployment.Fence
-	163, // 186: waypoint.command.InstanceAttach.instance:type_name -> waypoint.deployment.Instance
-	164, // 187: waypoint.command.InstanceUpdate.state:type_name -> waypoint.deployment.InstanceState
-	165, // 188: waypoint.command.InstanceUpdate.phase:type_name -> waypoint.deployment.Phase
-	125, // 189: waypoint.command.RestartGrant.instances:type_name -> waypoint.command.RestartGrant.Instance
-	166, // 190: waypoint.command.ExecStart.session:type_name -> waypoint.exec.Session
-	153, // 191: waypoint.command.ExecEnd.ended_at:type_name -> google.protobuf.Timestamp
-	167, // 192: waypoint.command.ExecEnd.exit:type_name -> waypoint.exec.Exit
-	168, // 193: waypoint.command.RunnerAttach.runner:type_name -> waypoint.runner.Runner
-	146, // 194: waypoint.command.SwarmSet.fence:type_name -> waypoint.deployment.Fence
-	169, // 195: waypoint.command.JobSubmit.spec:type_name -> waypoint.job.Spec
-	170, // 196: waypoint.command.JobAssign.credential:type_name -> waypoint.job.Credential
-	146, // 197: waypoint.command.JobStage.fence:type_name -> waypoint.deployment.Fence
-	171, // 198: waypoint.command.JobStage.stage:type_name -> waypoint.job.Stage
-	146, // 199: waypoint.command.JobFinish.fence:type_name -> waypoint.deployment.Fence
-	172, // 200: waypoint.command.JobFinish.state:type_name -> waypoint.job.State
-	146, // 201: waypoint.command.JobExpire.fence:type_name -> waypoint.deployment.Fence
-	173, // 202: waypoint.command.Prune.instance_age:type_name -> google.protobuf.Duration
-	148, // 203: waypoint.command.Prune.apps:type_name -> waypoint.app.Ref
-	137, // 204: waypoint.command.HostnameAdd.hostname:type_name -> waypoint.hostname.Hostname
-	137, // 205: waypoint.command.HostnameRedirect.hostname:type_name -> waypoint.hostname.Hostname
-	148, // 206: waypoint.command.PathAdd.app:type_name -> waypoint.app.Ref
-	148, // 207: waypoint.command.RulesSet.app:type_name -> waypoint.app.Ref
-	146, // 208: waypoint.command.RulesSet.fence:type_name -> waypoint.deployment.Fence
-	174, // 209: waypoint.command.RulesSet.rules:type_name -> waypoint.hostname.Rules
-	148, // 210: waypoint.command.MaintenanceSet.app:type_name -> waypoint.app.Ref
-	173, // 211: waypoint.command.MaintenanceSet.retry_after:type_name -> google.protobuf.Duration
-	175, // 212: waypoint.command.PortRangesChange.change:type_name -> waypoint.port.ChangeRangesRequest
-	82,  // 213: waypoint.command.PortsReport.ports:type_name -> waypoint.command.PortResult
-	148, // 214: waypoint.command.ScheduleDue.app:type_name -> waypoint.app.Ref
-	153, // 215: waypoint.command.ScheduleDue.due_at:type_name -> google.protobuf.Timestamp
-	153, // 216: waypoint.command.ScheduleDue.until:type_name -> google.protobuf.Timestamp
-	148, // 217: waypoint.command.ScheduleStart.app:type_name -> waypoint.app.Ref
-	148, // 218: waypoint.command.ScheduleStop.app:type_name -> waypoint.app.Ref
-	176, // 219: waypoint.command.ScheduleReport.state:type_name -> waypoint.schedule.State
-	177, // 220: waypoint.command.ScheduleReport.output:type_name -> waypoint.schedule.Output
-	138, // 221: waypoint.command.URLSettingsSet.settings:type_name -> waypoint.hostname.Settings
-	155, // 222: waypoint.command.CertificatePut.certificate:type_name -> waypoint.hostname.Certificate
-	178, // 223: waypoint.command.ChallengeSet.challenge:type_name -> waypoint.hostname.Challenge
-	141, // 224: waypoint.command.NotifyAdd.target:type_name -> waypoint.notify.Target
-	179, // 225: waypoint.command.NotifyTest.event:type_name -> waypoint.notify.Event
-	180, // 226: waypoint.command.NotifyAlerts.alerts:type_name -> waypoint.notify.Alert
-	153, // 227: waypoint.command.NotifyAttempt.retry_at:type_name -> google.protobuf.Timestamp
-	153, // 228: waypoint.command.NotifyAttempt.paced_until:type_name -> google.protobuf.Timestamp
-	153, // 229: waypoint.command.NotifyReport.retry_at:type_name -> google.protobuf.Timestamp
-	181, // 230: waypoint.command.LockTxn.txn:type_name -> waypoint.lock.TxnRequest
-	182, // 231: waypoint.command.LockExpire.leases:type_name -> waypoint.lock.Lease
-	3,   // 232: waypoint.command.Request.result:type_name -> waypoint.command.Result
-	153, // 233: waypoint.command.Request.at:type_name -> google.protobuf.Timestamp
-	148, // 234: waypoint.command.Counters.app:type_name -> waypoint.app.Ref
-	153, // 235: waypoint.command.Counters.active_at:type_name -> google.protobuf.Timestamp
-	106, // 236: waypoint.command.SnapshotEnd.tables:type_name -> waypoint.command.TableRows
-	183, // 237: waypoint.command.MachineSettingsSet.change:type_name -> waypoint.machine.SetSettingsRequest
-	143, // 238: waypoint.command.MachineRegister.machine:type_name -> waypoint.machine.Machine
-	128, // 239: waypoint.command.MachineRegister.token:type_name -> waypoint.auth.Token
-	184, // 240: waypoint.command.MachineLabel.request:type_name -> waypoint.machine.LabelRequest
-	185, // 241: waypoint.command.MachineReport.facts:type_name -> waypoint.machine.Facts
-	186, // 242: waypoint.command.MachineDrain.reason:type_name -> waypoint.machine.Drain.Reason
-	187, // 243: waypoint.command.MachineProgress.phase:type_name -> waypoint.machine.Drain.Phase
-	188, // 244: waypoint.command.CopiesProvide.request:type_name -> waypoint.copies.ProvideRequest
-	189, // 245: waypoint.command.CopiesReport.request:type_name -> waypoint.copies.ReportRequest
-	190, // 246: waypoint.command.CopiesConfirmers.request:type_name -> waypoint.copies.SetConfirmersRequest
-	191, // 247: waypoint.command.CopiesSnapshot.request:type_name -> waypoint.copies.TakeSnapshotRequest
-	192, // 248: waypoint.command.CopiesPlaced.request:type_name -> waypoint.copies.PlacedRequest
-	193, // 249: waypoint.command.CopiesMove.request:type_name -> waypoint.copies.MoveRequest
-	194, // 250: waypoint.command.CopiesRestore.request:type_name -> waypoint.copies.RestoreRequest
-	195, // 251: waypoint.command.CopiesRemove.request:type_name -> waypoint.copies.RemoveRequest
-	252, // [252:252] is the sub-list for method output_type
-	252, // [252:252] is the sub-list for method input_type
-	252, // [252:252] is the sub-list for extension type_name
-	252, // [252:252] is the sub-list for extension extendee
-	0,   // [0:252] is the sub-list for field type_name
+	76,  // 73: waypoint.command.Command.hostname_redirect:type_name -> waypoint.command.HostnameRedirect
+	77,  // 74: waypoint.command.Command.path_add:type_name -> waypoint.command.PathAdd
+	78,  // 75: waypoint.command.Command.path_delete:type_name -> waypoint.command.PathDelete
+	79,  // 76: waypoint.command.Command.rules_set:type_name -> waypoint.command.RulesSet
+	80,  // 77: waypoint.command.Command.maintenance_set:type_name -> waypoint.command.MaintenanceSet
+	75,  // 78: waypoint.command.Command.labels_reserve:type_name -> waypoint.command.LabelsReserve
+	84,  // 79: waypoint.command.Command.schedule_due:type_name -> waypoint.command.ScheduleDue
+	85,  // 80: waypoint.command.Command.schedule_start:type_name -> waypoint.command.ScheduleStart
+	86,  // 81: waypoint.command.Command.schedule_stop:type_name -> waypoint.command.ScheduleStop
+	87,  // 82: waypoint.command.Command.schedule_claim:type_name -> waypoint.command.ScheduleClaim
+	88,  // 83: waypoint.command.Command.schedule_report:type_name -> waypoint.command.ScheduleReport
+	93,  // 84: waypoint.command.Command.notify_add:type_name -> waypoint.command.NotifyAdd
+	94,  // 85: waypoint.command.Command.notify_remove:type_name -> waypoint.command.NotifyRemove
+	95,  // 86: waypoint.command.Command.notify_test:type_name -> waypoint.command.NotifyTest
+	96,  // 87: waypoint.command.Command.notify_alerts:type_name -> waypoint.command.NotifyAlerts
+	97,  // 88: waypoint.command.Command.notify_attempt:type_name -> waypoint.command.NotifyAttempt
+	98,  // 89: waypoint.command.Command.notify_report:type_name -> waypoint.command.NotifyReport
+	108, // 90: waypoint.command.Command.machine_settings_set:type_name -> waypoint.command.MachineSettingsSet
+	109, // 91: waypoint.command.Command.machine_register:type_name -> waypoint.command.MachineRegister
+	110, // 92: waypoint.command.Command.machine_remove:type_name -> waypoint.command.MachineRemove
+	112, // 93: waypoint.command.Command.machine_report:type_name -> waypoint.command.MachineReport
+	113, // 94: waypoint.command.Command.machine_drain:type_name -> waypoint.command.MachineDrain
+	114, // 95: waypoint.command.Command.machine_resume:type_name -> waypoint.command.MachineResume
+	115, // 96: waypoint.command.Command.machine_progress:type_name -> waypoint.command.MachineProgress
+	116, // 97: waypoint.command.Command.copies_provide:type_name -> waypoint.command.CopiesProvide
+	117, // 98: waypoint.command.Command.copies_report:type_name -> waypoint.command.CopiesReport
+	118, // 99: waypoint.command.Command.copies_confirmers:type_name -> waypoint.command.CopiesConfirmers
+	119, // 100: waypoint.command.Command.copies_snapshot:type_name -> waypoint.command.CopiesSnapshot
+	120, // 101: waypoint.command.Command.copies_placed:type_name -> waypoint.command.CopiesPlaced
+	121, // 102: waypoint.command.Command.copies_move:type_name -> waypoint.command.CopiesMove
+	122, // 103: waypoint.command.Command.copies_restore:type_name -> waypoint.command.CopiesRestore
+	123, // 104: waypoint.command.Command.copies_remove:type_name -> waypoint.command.CopiesRemove
+	124, // 105: waypoint.command.Command.copies_advance:type_name -> waypoint.command.CopiesAdvance
+	42,  // 106: waypoint.command.Command.project_allow:type_name -> waypoint.command.ProjectAllow
+	111, // 107: waypoint.command.Command.machine_label:type_name -> waypoint.command.MachineLabel
+	81,  // 108: waypoint.command.Command.port_ranges_change:type_name -> waypoint.command.PortRangesChange
+	82,  // 109: waypoint.command.Command.ports_report:type_name -> waypoint.command.PortsReport
+	127, // 110: waypoint.command.Result.error:type_name -> waypoint.err.Error
+	4,   // 111: waypoint.command.Result.rows:type_name -> waypoint.command.Rows
+	128, // 112: waypoint.command.Result.lock:type_name -> waypoint.lock.TxnResponse
+	129, // 113: waypoint.command.Rows.token:type_name -> waypoint.auth.Token
+	130, // 114: waypoint.command.Rows.project:type_name -> waypoint.project.Project
+	131, // 115: waypoint.command.Rows.variables:type_name -> waypoint.config.Variable
+	132, // 116: waypoint.command.Rows.policy:type_name -> waypoint.config.Policy
+	133, // 117: waypoint.command.Rows.build:type_name -> waypoint.deployment.Build
+	134, // 118: waypoint.command.Rows.artifact:type_name -> waypoint.deployment.Artifact
+	135, // 119: waypoint.command.Rows.deployment:type_name -> waypoint.deployment.Deployment
+	136, // 120: waypoint.command.Rows.release:type_name -> waypoint.deployment.Release
+	137, // 121: waypoint.command.Rows.job:type_name -> waypoint.job.Job
+	138, // 122: waypoint.command.Rows.hostname:type_name -> waypoint.hostname.Hostname
+	139, // 123: waypoint.command.Rows.url_settings:type_name -> waypoint.hostname.Settings
+	140, // 124: waypoint.command.Rows.database_backups:type_name -> waypoint.database.Backups
+	141, // 125: waypoint.command.Rows.schedule_run:type_name -> waypoint.schedule.Run
+	142, // 126: waypoint.command.Rows.notify_target:type_name -> waypoint.notify.Target
+	143, // 127: waypoint.command.Rows.predecessor:type_name -> waypoint.project.Predecessor
+	144, // 128: waypoint.command.Rows.machine:type_name -> waypoint.machine.Machine
+	145, // 129: waypoint.command.Rows.machine_settings:type_name -> waypoint.machine.Settings
+	146, // 130: waypoint.command.Rows.copies:type_name -> waypoint.copies.Volume
+	147, // 131: waypoint.command.DatabaseApply.fence:type_name -> waypoint.deployment.Fence
+	148, // 132: waypoint.command.DatabaseApply.database:type_name -> waypoint.database.Database
+	129, // 133: waypoint.command.DatabaseApply.entrypoint_token:type_name -> waypoint.auth.Token
+	129, // 134: waypoint.command.DatabaseApply.lock_token:type_name -> waypoint.auth.Token
+	147, // 135: waypoint.command.DatabaseDelete.fence:type_name -> waypoint.deployment.Fence
+	147, // 136: waypoint.command.DatabaseReplace.fence:type_name -> waypoint.deployment.Fence
+	149, // 137: waypoint.command.VolumeConfigure.app:type_name -> waypoint.app.Ref
+	147, // 138: waypoint.command.VolumeConfigure.fence:type_name -> waypoint.deployment.Fence
+	12,  // 139: waypoint.command.VolumeConfigure.schedules:type_name -> waypoint.command.VolumeSchedule
+	150, // 140: waypoint.command.VolumeSchedule.schedule:type_name -> waypoint.volume.Schedule
+	151, // 141: waypoint.command.VolumeReport.report:type_name -> waypoint.volume.ReportRequest
+	152, // 142: waypoint.command.VolumeObserve.observation:type_name -> waypoint.volume.ObserveRequest
+	153, // 143: waypoint.command.Bootstrap.node:type_name -> waypoint.cluster.Node
+	20,  // 144: waypoint.command.Bootstrap.secrets:type_name -> waypoint.command.Secret
+	129, // 145: waypoint.command.Bootstrap.token:type_name -> waypoint.auth.Token
+	17,  // 146: waypoint.command.Bootstrap.authority:type_name -> waypoint.command.CA
+	17,  // 147: waypoint.command.Authority.current:type_name -> waypoint.command.CA
+	17,  // 148: waypoint.command.Authority.next:type_name -> waypoint.command.CA
+	17,  // 149: waypoint.command.Authority.older:type_name -> waypoint.command.CA
+	154, // 150: waypoint.command.CA.since:type_name -> google.protobuf.Timestamp
+	0,   // 151: waypoint.command.AuthorityStep.step:type_name -> waypoint.command.AuthorityStep.Step
+	17,  // 152: waypoint.command.AuthorityStep.next:type_name -> waypoint.command.CA
+	23,  // 153: waypoint.command.Reseal.values:type_name -> waypoint.command.Resealed
+	153, // 154: waypoint.command.Recover.node:type_name -> waypoint.cluster.Node
+	130, // 155: waypoint.command.Restore.projects:type_name -> waypoint.project.Project
+	139, // 156: waypoint.command.Restore.url_settings:type_name -> waypoint.hostname.Settings
+	138, // 157: waypoint.command.Restore.hostnames:type_name -> waypoint.hostname.Hostname
+	155, // 158: waypoint.command.Restore.variables:type_name -> waypoint.config.Change
+	156, // 159: waypoint.command.Restore.certificates:type_name -> waypoint.hostname.Certificate
+	105, // 160: waypoint.command.Restore.counters:type_name -> waypoint.command.Counters
+	133, // 161: waypoint.command.Restore.builds:type_name -> waypoint.deployment.Build
+	134, // 162: waypoint.command.Restore.artifacts:type_name -> waypoint.deployment.Artifact
+	157, // 163: waypoint.command.Restore.generated_secrets:type_name -> waypoint.project.GeneratedSecret
+	153, // 164: waypoint.command.NodeUpsert.node:type_name -> waypoint.cluster.Node
+	129, // 165: waypoint.command.TokenCreate.token:type_name -> waypoint.auth.Token
+	129, // 166: waypoint.command.SSOLogin.token:type_name -> waypoint.auth.Token
+	125, // 167: waypoint.command.SSOLogin.generations:type_name -> waypoint.command.SSOLogin.GenerationsEntry
+	153, // 168: waypoint.command.JoinTokenUse.node:type_name -> waypoint.cluster.Node
+	158, // 169: waypoint.command.ProjectApply.variables:type_name -> waypoint.project.Variable
+	159, // 170: waypoint.command.ProjectApply.source:type_name -> waypoint.git.Source
+	160, // 171: waypoint.command.SecretsUpdate.updates:type_name -> waypoint.project.SecretUpdate
+	161, // 172: waypoint.command.SecretsChange.request:type_name -> waypoint.project.ChangeSecretsRequest
+	162, // 173: waypoint.command.ProjectAllow.request:type_name -> waypoint.project.AllowRequest
+	163, // 174: waypoint.command.SourceReport.report:type_name -> waypoint.git.Report
+	155, // 175: waypoint.command.ConfigSet.changes:type_name -> waypoint.config.Change
+	132, // 176: waypoint.command.ConfigPolicySet.policy:type_name -> waypoint.config.Policy
+	133, // 177: waypoint.command.BuildCreate.build:type_name -> waypoint.deployment.Build
+	147, // 178: waypoint.command.BuildFinish.fence:type_name -> waypoint.deployment.Fence
+	134, // 179: waypoint.command.BuildFinish.artifact:type_name -> waypoint.deployment.Artifact
+	135, // 180: waypoint.command.DeploymentCreate.deployment:type_name -> waypoint.deployment.Deployment
+	129, // 181: waypoint.command.DeploymentCreate.token:type_name -> waypoint.auth.Token
+	147, // 182: waypoint.command.DeploymentFinish.fence:type_name -> waypoint.deployment.Fence
+	147, // 183: waypoint.command.DeploymentDestroy.fence:type_name -> waypoint.deployment.Fence
+	147, // 184: waypoint.command.DeploymentScale.fence:type_name -> waypoint.deployment.Fence
+	136, // 185: waypoint.command.ReleaseCreate.release:type_name -> waypoint.deployment.Release
+	147, // 186: waypoint.command.ReleaseFinish.fence:type_name -> waypoint.deployment.Fence
+	164, // 187: waypoint.command.InstanceAttach.instance:type_name -> waypoint.deployment.Instance
+	165, // 188: waypoint.command.InstanceUpdate.state:type_name -> waypoint.deployment.InstanceState
+	166, // 189: waypoint.command.InstanceUpdate.phase:type_name -> waypoint.deployment.Phase
+	126, // 190: waypoint.command.RestartGrant.instances:type_name -> waypoint.command.RestartGrant.Instance
+	167, // 191: waypoint.command.ExecStart.session:type_name -> waypoint.exec.Session
+	154, // 192: waypoint.command.ExecEnd.ended_at:type_name -> google.protobuf.Timestamp
+	168, // 193: waypoint.command.ExecEnd.exit:type_name -> waypoint.exec.Exit
+	169, // 194: waypoint.command.RunnerAttach.runner:type_name -> waypoint.runner.Runner
+	147, // 195: waypoint.command.SwarmSet.fence:type_name -> waypoint.deployment.Fence
+	170, // 196: waypoint.command.JobSubmit.spec:type_name -> waypoint.job.Spec
+	171, // 197: waypoint.command.JobAssign.credential:type_name -> waypoint.job.Credential
+	147, // 198: waypoint.command.JobStage.fence:type_name -> waypoint.deployment.Fence
+	172, // 199: waypoint.command.JobStage.stage:type_name -> waypoint.job.Stage
+	147, // 200: waypoint.command.JobFinish.fence:type_name -> waypoint.deployment.Fence
+	173, // 201: waypoint.command.JobFinish.state:type_name -> waypoint.job.State
+	147, // 202: waypoint.command.JobExpire.fence:type_name -> waypoint.deployment.Fence
+	174, // 203: waypoint.command.Prune.instance_age:type_name -> google.protobuf.Duration
+	149, // 204: waypoint.command.Prune.apps:type_name -> waypoint.app.Ref
+	138, // 205: waypoint.command.HostnameAdd.hostname:type_name -> waypoint.hostname.Hostname
+	149, // 206: waypoint.command.LabelsReserve.app:type_name -> waypoint.app.Ref
+	147, // 207: waypoint.command.LabelsReserve.fence:type_name -> waypoint.deployment.Fence
+	138, // 208: waypoint.command.HostnameRedirect.hostname:type_name -> waypoint.hostname.Hostname
+	149, // 209: waypoint.command.PathAdd.app:type_name -> waypoint.app.Ref
+	149, // 210: waypoint.command.RulesSet.app:type_name -> waypoint.app.Ref
+	147, // 211: waypoint.command.RulesSet.fence:type_name -> waypoint.deployment.Fence
+	175, // 212: waypoint.command.RulesSet.rules:type_name -> waypoint.hostname.Rules
+	149, // 213: waypoint.command.MaintenanceSet.app:type_name -> waypoint.app.Ref
+	174, // 214: waypoint.command.MaintenanceSet.retry_after:type_name -> google.protobuf.Duration
+	176, // 215: waypoint.command.PortRangesChange.change:type_name -> waypoint.port.ChangeRangesRequest
+	83,  // 216: waypoint.command.PortsReport.ports:type_name -> waypoint.command.PortResult
+	149, // 217: waypoint.command.ScheduleDue.app:type_name -> waypoint.app.Ref
+	154, // 218: waypoint.command.ScheduleDue.due_at:type_name -> google.protobuf.Timestamp
+	154, // 219: waypoint.command.ScheduleDue.until:type_name -> google.protobuf.Timestamp
+	149, // 220: waypoint.command.ScheduleStart.app:type_name -> waypoint.app.Ref
+	149, // 221: waypoint.command.ScheduleStop.app:type_name -> waypoint.app.Ref
+	177, // 222: waypoint.command.ScheduleReport.state:type_name -> waypoint.schedule.State
+	178, // 223: waypoint.command.ScheduleReport.output:type_name -> waypoint.schedule.Output
+	139, // 224: waypoint.command.URLSettingsSet.settings:type_name -> waypoint.hostname.Settings
+	156, // 225: waypoint.command.CertificatePut.certificate:type_name -> waypoint.hostname.Certificate
+	179, // 226: waypoint.command.ChallengeSet.challenge:type_name -> waypoint.hostname.Challenge
+	142, // 227: waypoint.command.NotifyAdd.target:type_name -> waypoint.notify.Target
+	180, // 228: waypoint.command.NotifyTest.event:type_name -> waypoint.notify.Event
+	181, // 229: waypoint.command.NotifyAlerts.alerts:type_name -> waypoint.notify.Alert
+	154, // 230: waypoint.command.NotifyAttempt.retry_at:type_name -> google.protobuf.Timestamp
+	154, // 231: waypoint.command.NotifyAttempt.paced_until:type_name -> google.protobuf.Timestamp
+	154, // 232: waypoint.command.NotifyReport.retry_at:type_name -> google.protobuf.Timestamp
+	182, // 233: waypoint.command.LockTxn.txn:type_name -> waypoint.lock.TxnRequest
+	183, // 234: waypoint.command.LockExpire.leases:type_name -> waypoint.lock.Lease
+	3,   // 235: waypoint.command.Request.result:type_name -> waypoint.command.Result
+	154, // 236: waypoint.command.Request.at:type_name -> google.protobuf.Timestamp
+	149, // 237: waypoint.command.Counters.app:type_name -> waypoint.app.Ref
+	154, // 238: waypoint.command.Counters.active_at:type_name -> google.protobuf.Timestamp
+	107, // 239: waypoint.command.SnapshotEnd.tables:type_name -> waypoint.command.TableRows
+	184, // 240: waypoint.command.MachineSettingsSet.change:type_name -> waypoint.machine.SetSettingsRequest
+	144, // 241: waypoint.command.MachineRegister.machine:type_name -> waypoint.machine.Machine
+	129, // 242: waypoint.command.MachineRegister.token:type_name -> waypoint.auth.Token
+	185, // 243: waypoint.command.MachineLabel.request:type_name -> waypoint.machine.LabelRequest
+	186, // 244: waypoint.command.MachineReport.facts:type_name -> waypoint.machine.Facts
+	187, // 245: waypoint.command.MachineDrain.reason:type_name -> waypoint.machine.Drain.Reason
+	188, // 246: waypoint.command.MachineProgress.phase:type_name -> waypoint.machine.Drain.Phase
+	189, // 247: waypoint.command.CopiesProvide.request:type_name -> waypoint.copies.ProvideRequest
+	190, // 248: waypoint.command.CopiesReport.request:type_name -> waypoint.copies.ReportRequest
+	191, // 249: waypoint.command.CopiesConfirmers.request:type_name -> waypoint.copies.SetConfirmersRequest
+	192, // 250: waypoint.command.CopiesSnapshot.request:type_name -> waypoint.copies.TakeSnapshotRequest
+	193, // 251: waypoint.command.CopiesPlaced.request:type_name -> waypoint.copies.PlacedRequest
+	194, // 252: waypoint.command.CopiesMove.request:type_name -> waypoint.copies.MoveRequest
+	195, // 253: waypoint.command.CopiesRestore.request:type_name -> waypoint.copies.RestoreRequest
+	196, // 254: waypoint.command.CopiesRemove.request:type_name -> waypoint.copies.RemoveRequest
+	255, // [255:255] is the sub-list for method output_type
+	255, // [255:255] is the sub-list for method input_type
+	255, // [255:255] is the sub-list for extension type_name
+	255, // [255:255] is the sub-list for extension extendee
+	0,   // [0:255] is the sub-list for field type_name
 }
 
 func init() { file_api_commandpb_command_proto_init() }
@@ -10417,6 +10503,7 @@ func file_api_commandpb_command_proto_init() {
 		(*Command_PathDelete)(nil),
 		(*Command_RulesSet)(nil),
 		(*Command_MaintenanceSet)(nil),
+		(*Command_LabelsReserve)(nil),
 		(*Command_ScheduleDue)(nil),
 		(*Command_ScheduleStart)(nil),
 		(*Command_ScheduleStop)(nil),
@@ -10449,14 +10536,14 @@ func file_api_commandpb_command_proto_init() {
 		(*Command_PortRangesChange)(nil),
 		(*Command_PortsReport)(nil),
 	}
-	file_api_commandpb_command_proto_msgTypes[86].OneofWrappers = []any{}
+	file_api_commandpb_command_proto_msgTypes[87].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_commandpb_command_proto_rawDesc), len(file_api_commandpb_command_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   125,
+			NumMessages:   126,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -1128,6 +1128,118 @@ func (x *GetURLResponse) GetUrl() string {
 	return ""
 }
 
+type ReserveURLsRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	App           *apppb.Ref             `protobuf:"bytes,1,opt,name=app,proto3" json:"app,omitempty"` // what the job is for; without an app, it is for the whole workspace
+	Fence         *deploymentpb.Fence    `protobuf:"bytes,2,opt,name=fence,proto3" json:"fence,omitempty"`
+	Apps          []string               `protobuf:"bytes,3,rep,name=apps,proto3" json:"apps,omitempty"` // of the same project and workspace
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReserveURLsRequest) Reset() {
+	*x = ReserveURLsRequest{}
+	mi := &file_api_hostnamepb_hostname_proto_msgTypes[17]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReserveURLsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReserveURLsRequest) ProtoMessage() {}
+
+func (x *ReserveURLsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_api_hostnamepb_hostname_proto_msgTypes[17]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReserveURLsRequest.ProtoReflect.Descriptor instead.
+func (*ReserveURLsRequest) Descriptor() ([]byte, []int) {
+	return file_api_hostnamepb_hostname_proto_rawDescGZIP(), []int{17}
+}
+
+func (x *ReserveURLsRequest) GetApp() *apppb.Ref {
+	if x != nil {
+		return x.App
+	}
+	return nil
+}
+
+func (x *ReserveURLsRequest) GetFence() *deploymentpb.Fence {
+	if x != nil {
+		return x.Fence
+	}
+	return nil
+}
+
+func (x *ReserveURLsRequest) GetApps() []string {
+	if x != nil {
+		return x.Apps
+	}
+	return nil
+}
+
+type ReserveURLsResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Urls          []string               `protobuf:"bytes,1,rep,name=urls,proto3" json:"urls,omitempty"`         // in the order of apps, each with a final slash
+	Warnings      []string               `protobuf:"bytes,2,rep,name=warnings,proto3" json:"warnings,omitempty"` // why visitors cannot use some of them yet
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReserveURLsResponse) Reset() {
+	*x = ReserveURLsResponse{}
+	mi := &file_api_hostnamepb_hostname_proto_msgTypes[18]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReserveURLsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReserveURLsResponse) ProtoMessage() {}
+
+func (x *ReserveURLsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_api_hostnamepb_hostname_proto_msgTypes[18]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReserveURLsResponse.ProtoReflect.Descriptor instead.
+func (*ReserveURLsResponse) Descriptor() ([]byte, []int) {
+	return file_api_hostnamepb_hostname_proto_rawDescGZIP(), []int{18}
+}
+
+func (x *ReserveURLsResponse) GetUrls() []string {
+	if x != nil {
+		return x.Urls
+	}
+	return nil
+}
+
+func (x *ReserveURLsResponse) GetWarnings() []string {
+	if x != nil {
+		return x.Warnings
+	}
+	return nil
+}
+
 type AddCertificateRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Chain         []byte                 `protobuf:"bytes,1,opt,name=chain,proto3" json:"chain,omitempty"` // PEM, the certificate itself first
@@ -1138,7 +1250,7 @@ type AddCertificateRequest struct {
 
 func (x *AddCertificateRequest) Reset() {
 	*x = AddCertificateRequest{}
-	mi := &file_api_hostnamepb_hostname_proto_msgTypes[17]
+	mi := &file_api_hostnamepb_hostname_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1150,7 +1262,7 @@ func (x *AddCertificateRequest) String() string {
 func (*AddCertificateRequest) ProtoMessage() {}
 
 func (x *AddCertificateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_hostnamepb_hostname_proto_msgTypes[17]
+	mi := &file_api_hostnamepb_hostname_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1163,7 +1275,7 @@ func (x *AddCertificateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddCertificateRequest.ProtoReflect.Descriptor instead.
 func (*AddCertificateRequest) Descriptor() ([]byte, []int) {
-	return file_api_hostnamepb_hostname_proto_rawDescGZIP(), []int{17}
+	return file_api_hostnamepb_hostname_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *AddCertificateRequest) GetChain() []byte {
@@ -1190,7 +1302,7 @@ type AddCertificateResponse struct {
 
 func (x *AddCertificateResponse) Reset() {
 	*x = AddCertificateResponse{}
-	mi := &file_api_hostnamepb_hostname_proto_msgTypes[18]
+	mi := &file_api_hostnamepb_hostname_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1202,7 +1314,7 @@ func (x *AddCertificateResponse) String() string {
 func (*AddCertificateResponse) ProtoMessage() {}
 
 func (x *AddCertificateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_hostnamepb_hostname_proto_msgTypes[18]
+	mi := &file_api_hostnamepb_hostname_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1215,7 +1327,7 @@ func (x *AddCertificateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddCertificateResponse.ProtoReflect.Descriptor instead.
 func (*AddCertificateResponse) Descriptor() ([]byte, []int) {
-	return file_api_hostnamepb_hostname_proto_rawDescGZIP(), []int{18}
+	return file_api_hostnamepb_hostname_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *AddCertificateResponse) GetCertificate() *Certificate {
@@ -1241,7 +1353,7 @@ type DeleteCertificateRequest struct {
 
 func (x *DeleteCertificateRequest) Reset() {
 	*x = DeleteCertificateRequest{}
-	mi := &file_api_hostnamepb_hostname_proto_msgTypes[19]
+	mi := &file_api_hostnamepb_hostname_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1253,7 +1365,7 @@ func (x *DeleteCertificateRequest) String() string {
 func (*DeleteCertificateRequest) ProtoMessage() {}
 
 func (x *DeleteCertificateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_hostnamepb_hostname_proto_msgTypes[19]
+	mi := &file_api_hostnamepb_hostname_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1266,7 +1378,7 @@ func (x *DeleteCertificateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteCertificateRequest.ProtoReflect.Descriptor instead.
 func (*DeleteCertificateRequest) Descriptor() ([]byte, []int) {
-	return file_api_hostnamepb_hostname_proto_rawDescGZIP(), []int{19}
+	return file_api_hostnamepb_hostname_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *DeleteCertificateRequest) GetName() string {
@@ -1284,7 +1396,7 @@ type DeleteCertificateResponse struct {
 
 func (x *DeleteCertificateResponse) Reset() {
 	*x = DeleteCertificateResponse{}
-	mi := &file_api_hostnamepb_hostname_proto_msgTypes[20]
+	mi := &file_api_hostnamepb_hostname_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1296,7 +1408,7 @@ func (x *DeleteCertificateResponse) String() string {
 func (*DeleteCertificateResponse) ProtoMessage() {}
 
 func (x *DeleteCertificateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_hostnamepb_hostname_proto_msgTypes[20]
+	mi := &file_api_hostnamepb_hostname_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1309,7 +1421,7 @@ func (x *DeleteCertificateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteCertificateResponse.ProtoReflect.Descriptor instead.
 func (*DeleteCertificateResponse) Descriptor() ([]byte, []int) {
-	return file_api_hostnamepb_hostname_proto_rawDescGZIP(), []int{20}
+	return file_api_hostnamepb_hostname_proto_rawDescGZIP(), []int{22}
 }
 
 type ListCertificatesRequest struct {
@@ -1322,7 +1434,7 @@ type ListCertificatesRequest struct {
 
 func (x *ListCertificatesRequest) Reset() {
 	*x = ListCertificatesRequest{}
-	mi := &file_api_hostnamepb_hostname_proto_msgTypes[21]
+	mi := &file_api_hostnamepb_hostname_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1334,7 +1446,7 @@ func (x *ListCertificatesRequest) String() string {
 func (*ListCertificatesRequest) ProtoMessage() {}
 
 func (x *ListCertificatesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_hostnamepb_hostname_proto_msgTypes[21]
+	mi := &file_api_hostnamepb_hostname_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1347,7 +1459,7 @@ func (x *ListCertificatesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListCertificatesRequest.ProtoReflect.Descriptor instead.
 func (*ListCertificatesRequest) Descriptor() ([]byte, []int) {
-	return file_api_hostnamepb_hostname_proto_rawDescGZIP(), []int{21}
+	return file_api_hostnamepb_hostname_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *ListCertificatesRequest) GetPageSize() uint32 {
@@ -1374,7 +1486,7 @@ type ListCertificatesResponse struct {
 
 func (x *ListCertificatesResponse) Reset() {
 	*x = ListCertificatesResponse{}
-	mi := &file_api_hostnamepb_hostname_proto_msgTypes[22]
+	mi := &file_api_hostnamepb_hostname_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1386,7 +1498,7 @@ func (x *ListCertificatesResponse) String() string {
 func (*ListCertificatesResponse) ProtoMessage() {}
 
 func (x *ListCertificatesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_hostnamepb_hostname_proto_msgTypes[22]
+	mi := &file_api_hostnamepb_hostname_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1399,7 +1511,7 @@ func (x *ListCertificatesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListCertificatesResponse.ProtoReflect.Descriptor instead.
 func (*ListCertificatesResponse) Descriptor() ([]byte, []int) {
-	return file_api_hostnamepb_hostname_proto_rawDescGZIP(), []int{22}
+	return file_api_hostnamepb_hostname_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *ListCertificatesResponse) GetCertificates() []*Certificate {
@@ -1425,7 +1537,7 @@ type DrainRequest struct {
 
 func (x *DrainRequest) Reset() {
 	*x = DrainRequest{}
-	mi := &file_api_hostnamepb_hostname_proto_msgTypes[23]
+	mi := &file_api_hostnamepb_hostname_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1437,7 +1549,7 @@ func (x *DrainRequest) String() string {
 func (*DrainRequest) ProtoMessage() {}
 
 func (x *DrainRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_hostnamepb_hostname_proto_msgTypes[23]
+	mi := &file_api_hostnamepb_hostname_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1450,7 +1562,7 @@ func (x *DrainRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainRequest.ProtoReflect.Descriptor instead.
 func (*DrainRequest) Descriptor() ([]byte, []int) {
-	return file_api_hostnamepb_hostname_proto_rawDescGZIP(), []int{23}
+	return file_api_hostnamepb_hostname_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *DrainRequest) GetDeploymentId() string {
@@ -1469,7 +1581,7 @@ type DrainResponse struct {
 
 func (x *DrainResponse) Reset() {
 	*x = DrainResponse{}
-	mi := &file_api_hostnamepb_hostname_proto_msgTypes[24]
+	mi := &file_api_hostnamepb_hostname_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1481,7 +1593,7 @@ func (x *DrainResponse) String() string {
 func (*DrainResponse) ProtoMessage() {}
 
 func (x *DrainResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_hostnamepb_hostname_proto_msgTypes[24]
+	mi := &file_api_hostnamepb_hostname_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1494,7 +1606,7 @@ func (x *DrainResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainResponse.ProtoReflect.Descriptor instead.
 func (*DrainResponse) Descriptor() ([]byte, []int) {
-	return file_api_hostnamepb_hostname_proto_rawDescGZIP(), []int{24}
+	return file_api_hostnamepb_hostname_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *DrainResponse) GetRequests() uint32 {
@@ -1595,7 +1707,14 @@ const file_api_hostnamepb_hostname_proto_rawDesc = "" +
 	"\x03app\x18\x01 \x01(\v2\x11.waypoint.app.RefR\x03app\x12#\n" +
 	"\rdeployment_id\x18\x02 \x01(\tR\fdeploymentId\"\"\n" +
 	"\x0eGetURLResponse\x12\x10\n" +
-	"\x03url\x18\x01 \x01(\tR\x03url\"O\n" +
+	"\x03url\x18\x01 \x01(\tR\x03url\"\x86\x01\n" +
+	"\x12ReserveURLsRequest\x12#\n" +
+	"\x03app\x18\x01 \x01(\v2\x11.waypoint.app.RefR\x03app\x120\n" +
+	"\x05fence\x18\x02 \x01(\v2\x1a.waypoint.deployment.FenceR\x05fence\x12\x19\n" +
+	"\x04apps\x18\x03 \x03(\tB\x05\x80\xe1\x18\xe8\aR\x04apps\"E\n" +
+	"\x13ReserveURLsResponse\x12\x12\n" +
+	"\x04urls\x18\x01 \x03(\tR\x04urls\x12\x1a\n" +
+	"\bwarnings\x18\x02 \x03(\tR\bwarnings\"O\n" +
 	"\x15AddCertificateRequest\x12\x1c\n" +
 	"\x05chain\x18\x01 \x01(\fB\x06\xf8\xe0\x18\x80\x80\x04R\x05chain\x12\x18\n" +
 	"\x03key\x18\x02 \x01(\fB\x06\xf8\xe0\x18\x80\x80\x04R\x03key\"v\n" +
@@ -1619,7 +1738,7 @@ const file_api_hostnamepb_hostname_proto_rawDesc = "" +
 	"\rChallengeType\x12\x17\n" +
 	"\x13CHALLENGE_TYPE_HTTP\x10\x00\x12\x1b\n" +
 	"\x17CHALLENGE_TYPE_TLS_ALPN\x10\x01\x12\x16\n" +
-	"\x12CHALLENGE_TYPE_DNS\x10\x022\xe5\b\n" +
+	"\x12CHALLENGE_TYPE_DNS\x10\x022\xd0\t\n" +
 	"\x0fHostnameService\x12i\n" +
 	"\vAddHostname\x12%.waypoint.hostname.AddHostnameRequest\x1a&.waypoint.hostname.AddHostnameResponse\"\v\xea\xe0\x18\a\n" +
 	"\x01\x02\x10\x02(\x04\x12r\n" +
@@ -1633,7 +1752,9 @@ const file_api_hostnamepb_hostname_proto_rawDesc = "" +
 	"\vSetSettings\x12%.waypoint.hostname.SetSettingsRequest\x1a&.waypoint.hostname.SetSettingsResponse\"\v\xea\xe0\x18\a\n" +
 	"\x01\x02\x10\x02(\x05\x12^\n" +
 	"\x06GetURL\x12 .waypoint.hostname.GetURLRequest\x1a!.waypoint.hostname.GetURLResponse\"\x0f\xea\xe0\x18\v\n" +
-	"\x01\x02\x10\x02\x18\x01 \x01(\x01\x12r\n" +
+	"\x01\x02\x10\x02\x18\x01 \x01(\x01\x12i\n" +
+	"\vReserveURLs\x12%.waypoint.hostname.ReserveURLsRequest\x1a&.waypoint.hostname.ReserveURLsResponse\"\v\xea\xe0\x18\a\n" +
+	"\x01\x06\x10\x02(\x04\x12r\n" +
 	"\x0eAddCertificate\x12(.waypoint.hostname.AddCertificateRequest\x1a).waypoint.hostname.AddCertificateResponse\"\v\xea\xe0\x18\a\n" +
 	"\x01\x02\x10\x02(\x05\x12{\n" +
 	"\x11DeleteCertificate\x12+.waypoint.hostname.DeleteCertificateRequest\x1a,.waypoint.hostname.DeleteCertificateResponse\"\v\xea\xe0\x18\a\n" +
@@ -1657,7 +1778,7 @@ func file_api_hostnamepb_hostname_proto_rawDescGZIP() []byte {
 }
 
 var file_api_hostnamepb_hostname_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_api_hostnamepb_hostname_proto_msgTypes = make([]protoimpl.MessageInfo, 25)
+var file_api_hostnamepb_hostname_proto_msgTypes = make([]protoimpl.MessageInfo, 27)
 var file_api_hostnamepb_hostname_proto_goTypes = []any{
 	(ChallengeType)(0),                // 0: waypoint.hostname.ChallengeType
 	(*Hostname)(nil),                  // 1: waypoint.hostname.Hostname
@@ -1677,64 +1798,71 @@ var file_api_hostnamepb_hostname_proto_goTypes = []any{
 	(*SetSettingsResponse)(nil),       // 15: waypoint.hostname.SetSettingsResponse
 	(*GetURLRequest)(nil),             // 16: waypoint.hostname.GetURLRequest
 	(*GetURLResponse)(nil),            // 17: waypoint.hostname.GetURLResponse
-	(*AddCertificateRequest)(nil),     // 18: waypoint.hostname.AddCertificateRequest
-	(*AddCertificateResponse)(nil),    // 19: waypoint.hostname.AddCertificateResponse
-	(*DeleteCertificateRequest)(nil),  // 20: waypoint.hostname.DeleteCertificateRequest
-	(*DeleteCertificateResponse)(nil), // 21: waypoint.hostname.DeleteCertificateResponse
-	(*ListCertificatesRequest)(nil),   // 22: waypoint.hostname.ListCertificatesRequest
-	(*ListCertificatesResponse)(nil),  // 23: waypoint.hostname.ListCertificatesResponse
-	(*DrainRequest)(nil),              // 24: waypoint.hostname.DrainRequest
-	(*DrainResponse)(nil),             // 25: waypoint.hostname.DrainResponse
-	(*apppb.Ref)(nil),                 // 26: waypoint.app.Ref
-	(*timestamppb.Timestamp)(nil),     // 27: google.protobuf.Timestamp
-	(*deploymentpb.SiteStatus)(nil),   // 28: waypoint.deployment.SiteStatus
+	(*ReserveURLsRequest)(nil),        // 18: waypoint.hostname.ReserveURLsRequest
+	(*ReserveURLsResponse)(nil),       // 19: waypoint.hostname.ReserveURLsResponse
+	(*AddCertificateRequest)(nil),     // 20: waypoint.hostname.AddCertificateRequest
+	(*AddCertificateResponse)(nil),    // 21: waypoint.hostname.AddCertificateResponse
+	(*DeleteCertificateRequest)(nil),  // 22: waypoint.hostname.DeleteCertificateRequest
+	(*DeleteCertificateResponse)(nil), // 23: waypoint.hostname.DeleteCertificateResponse
+	(*ListCertificatesRequest)(nil),   // 24: waypoint.hostname.ListCertificatesRequest
+	(*ListCertificatesResponse)(nil),  // 25: waypoint.hostname.ListCertificatesResponse
+	(*DrainRequest)(nil),              // 26: waypoint.hostname.DrainRequest
+	(*DrainResponse)(nil),             // 27: waypoint.hostname.DrainResponse
+	(*apppb.Ref)(nil),                 // 28: waypoint.app.Ref
+	(*timestamppb.Timestamp)(nil),     // 29: google.protobuf.Timestamp
+	(*deploymentpb.SiteStatus)(nil),   // 30: waypoint.deployment.SiteStatus
+	(*deploymentpb.Fence)(nil),        // 31: waypoint.deployment.Fence
 }
 var file_api_hostnamepb_hostname_proto_depIdxs = []int32{
-	26, // 0: waypoint.hostname.Hostname.app:type_name -> waypoint.app.Ref
-	27, // 1: waypoint.hostname.Hostname.created_at:type_name -> google.protobuf.Timestamp
+	28, // 0: waypoint.hostname.Hostname.app:type_name -> waypoint.app.Ref
+	29, // 1: waypoint.hostname.Hostname.created_at:type_name -> google.protobuf.Timestamp
 	2,  // 2: waypoint.hostname.Hostname.paths:type_name -> waypoint.hostname.Path
-	28, // 3: waypoint.hostname.Hostname.site:type_name -> waypoint.deployment.SiteStatus
-	27, // 4: waypoint.hostname.Path.created_at:type_name -> google.protobuf.Timestamp
-	27, // 5: waypoint.hostname.Certificate.not_before:type_name -> google.protobuf.Timestamp
-	27, // 6: waypoint.hostname.Certificate.not_after:type_name -> google.protobuf.Timestamp
-	27, // 7: waypoint.hostname.Certificate.created_at:type_name -> google.protobuf.Timestamp
-	27, // 8: waypoint.hostname.Certificate.retry_at:type_name -> google.protobuf.Timestamp
+	30, // 3: waypoint.hostname.Hostname.site:type_name -> waypoint.deployment.SiteStatus
+	29, // 4: waypoint.hostname.Path.created_at:type_name -> google.protobuf.Timestamp
+	29, // 5: waypoint.hostname.Certificate.not_before:type_name -> google.protobuf.Timestamp
+	29, // 6: waypoint.hostname.Certificate.not_after:type_name -> google.protobuf.Timestamp
+	29, // 7: waypoint.hostname.Certificate.created_at:type_name -> google.protobuf.Timestamp
+	29, // 8: waypoint.hostname.Certificate.retry_at:type_name -> google.protobuf.Timestamp
 	0,  // 9: waypoint.hostname.Challenge.type:type_name -> waypoint.hostname.ChallengeType
-	26, // 10: waypoint.hostname.AddHostnameRequest.app:type_name -> waypoint.app.Ref
+	28, // 10: waypoint.hostname.AddHostnameRequest.app:type_name -> waypoint.app.Ref
 	1,  // 11: waypoint.hostname.AddHostnameResponse.hostname:type_name -> waypoint.hostname.Hostname
-	26, // 12: waypoint.hostname.ListHostnamesRequest.app:type_name -> waypoint.app.Ref
+	28, // 12: waypoint.hostname.ListHostnamesRequest.app:type_name -> waypoint.app.Ref
 	1,  // 13: waypoint.hostname.ListHostnamesResponse.hostnames:type_name -> waypoint.hostname.Hostname
 	3,  // 14: waypoint.hostname.GetSettingsResponse.settings:type_name -> waypoint.hostname.Settings
 	3,  // 15: waypoint.hostname.SetSettingsRequest.settings:type_name -> waypoint.hostname.Settings
 	3,  // 16: waypoint.hostname.SetSettingsResponse.settings:type_name -> waypoint.hostname.Settings
-	26, // 17: waypoint.hostname.GetURLRequest.app:type_name -> waypoint.app.Ref
-	4,  // 18: waypoint.hostname.AddCertificateResponse.certificate:type_name -> waypoint.hostname.Certificate
-	4,  // 19: waypoint.hostname.ListCertificatesResponse.certificates:type_name -> waypoint.hostname.Certificate
-	6,  // 20: waypoint.hostname.HostnameService.AddHostname:input_type -> waypoint.hostname.AddHostnameRequest
-	8,  // 21: waypoint.hostname.HostnameService.DeleteHostname:input_type -> waypoint.hostname.DeleteHostnameRequest
-	10, // 22: waypoint.hostname.HostnameService.ListHostnames:input_type -> waypoint.hostname.ListHostnamesRequest
-	12, // 23: waypoint.hostname.HostnameService.GetSettings:input_type -> waypoint.hostname.GetSettingsRequest
-	14, // 24: waypoint.hostname.HostnameService.SetSettings:input_type -> waypoint.hostname.SetSettingsRequest
-	16, // 25: waypoint.hostname.HostnameService.GetURL:input_type -> waypoint.hostname.GetURLRequest
-	18, // 26: waypoint.hostname.HostnameService.AddCertificate:input_type -> waypoint.hostname.AddCertificateRequest
-	20, // 27: waypoint.hostname.HostnameService.DeleteCertificate:input_type -> waypoint.hostname.DeleteCertificateRequest
-	22, // 28: waypoint.hostname.HostnameService.ListCertificates:input_type -> waypoint.hostname.ListCertificatesRequest
-	24, // 29: waypoint.hostname.HostnameService.Drain:input_type -> waypoint.hostname.DrainRequest
-	7,  // 30: waypoint.hostname.HostnameService.AddHostname:output_type -> waypoint.hostname.AddHostnameResponse
-	9,  // 31: waypoint.hostname.HostnameService.DeleteHostname:output_type -> waypoint.hostname.DeleteHostnameResponse
-	11, // 32: waypoint.hostname.HostnameService.ListHostnames:output_type -> waypoint.hostname.ListHostnamesResponse
-	13, // 33: waypoint.hostname.HostnameService.GetSettings:output_type -> waypoint.hostname.GetSettingsResponse
-	15, // 34: waypoint.hostname.HostnameService.SetSettings:output_type -> waypoint.hostname.SetSettingsResponse
-	17, // 35: waypoint.hostname.HostnameService.GetURL:output_type -> waypoint.hostname.GetURLResponse
-	19, // 36: waypoint.hostname.HostnameService.AddCertificate:output_type -> waypoint.hostname.AddCertificateResponse
-	21, // 37: waypoint.hostname.HostnameService.DeleteCertificate:output_type -> waypoint.hostname.DeleteCertificateResponse
-	23, // 38: waypoint.hostname.HostnameService.ListCertificates:output_type -> waypoint.hostname.ListCertificatesResponse
-	25, // 39: waypoint.hostname.HostnameService.Drain:output_type -> waypoint.hostname.DrainResponse
-	30, // [30:40] is the sub-list for method output_type
-	20, // [20:30] is the sub-list for method input_type
-	20, // [20:20] is the sub-list for extension type_name
-	20, // [20:20] is the sub-list for extension extendee
-	0,  // [0:20] is the sub-list for field type_name
+	28, // 17: waypoint.hostname.GetURLRequest.app:type_name -> waypoint.app.Ref
+	28, // 18: waypoint.hostname.ReserveURLsRequest.app:type_name -> waypoint.app.Ref
+	31, // 19: waypoint.hostname.ReserveURLsRequest.fence:type_name -> waypoint.deployment.Fence
+	4,  // 20: waypoint.hostname.AddCertificateResponse.certificate:type_name -> waypoint.hostname.Certificate
+	4,  // 21: waypoint.hostname.ListCertificatesResponse.certificates:type_name -> waypoint.hostname.Certificate
+	6,  // 22: waypoint.hostname.HostnameService.AddHostname:input_type -> waypoint.hostname.AddHostnameRequest
+	8,  // 23: waypoint.hostname.HostnameService.DeleteHostname:input_type -> waypoint.hostname.DeleteHostnameRequest
+	10, // 24: waypoint.hostname.HostnameService.ListHostnames:input_type -> waypoint.hostname.ListHostnamesRequest
+	12, // 25: waypoint.hostname.HostnameService.GetSettings:input_type -> waypoint.hostname.GetSettingsRequest
+	14, // 26: waypoint.hostname.HostnameService.SetSettings:input_type -> waypoint.hostname.SetSettingsRequest
+	16, // 27: waypoint.hostname.HostnameService.GetURL:input_type -> waypoint.hostname.GetURLRequest
+	18, // 28: waypoint.hostname.HostnameService.ReserveURLs:input_type -> waypoint.hostname.ReserveURLsRequest
+	20, // 29: waypoint.hostname.HostnameService.AddCertificate:input_type -> waypoint.hostname.AddCertificateRequest
+	22, // 30: waypoint.hostname.HostnameService.DeleteCertificate:input_type -> waypoint.hostname.DeleteCertificateRequest
+	24, // 31: waypoint.hostname.HostnameService.ListCertificates:input_type -> waypoint.hostname.ListCertificatesRequest
+	26, // 32: waypoint.hostname.HostnameService.Drain:input_type -> waypoint.hostname.DrainRequest
+	7,  // 33: waypoint.hostname.HostnameService.AddHostname:output_type -> waypoint.hostname.AddHostnameResponse
+	9,  // 34: waypoint.hostname.HostnameService.DeleteHostname:output_type -> waypoint.hostname.DeleteHostnameResponse
+	11, // 35: waypoint.hostname.HostnameService.ListHostnames:output_type -> waypoint.hostname.ListHostnamesResponse
+	13, // 36: waypoint.hostname.HostnameService.GetSettings:output_type -> waypoint.hostname.GetSettingsResponse
+	15, // 37: waypoint.hostname.HostnameService.SetSettings:output_type -> waypoint.hostname.SetSettingsResponse
+	17, // 38: waypoint.hostname.HostnameService.GetURL:output_type -> waypoint.hostname.GetURLResponse
+	19, // 39: waypoint.hostname.HostnameService.ReserveURLs:output_type -> waypoint.hostname.ReserveURLsResponse
+	21, // 40: waypoint.hostname.HostnameService.AddCertificate:output_type -> waypoint.hostname.AddCertificateResponse
+	23, // 41: waypoint.hostname.HostnameService.DeleteCertificate:output_type -> waypoint.hostname.DeleteCertificateResponse
+	25, // 42: waypoint.hostname.HostnameService.ListCertificates:output_type -> waypoint.hostname.ListCertificatesResponse
+	27, // 43: waypoint.hostname.HostnameService.Drain:output_type -> waypoint.hostname.DrainResponse
+	33, // [33:44] is the sub-list for method output_type
+	22, // [22:33] is the sub-list for method input_type
+	22, // [22:22] is the sub-list for extension type_name
+	22, // [22:22] is the sub-list for extension extendee
+	0,  // [0:22] is the sub-list for field type_name
 }
 
 func init() { file_api_hostnamepb_hostname_proto_init() }
@@ -1749,7 +1877,7 @@ func file_api_hostnamepb_hostname_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_hostnamepb_hostname_proto_rawDesc), len(file_api_hostnamepb_hostname_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   25,
+			NumMessages:   27,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

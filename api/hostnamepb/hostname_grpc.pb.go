@@ -27,6 +27,7 @@ const (
 	HostnameService_GetSettings_FullMethodName       = "/waypoint.hostname.HostnameService/GetSettings"
 	HostnameService_SetSettings_FullMethodName       = "/waypoint.hostname.HostnameService/SetSettings"
 	HostnameService_GetURL_FullMethodName            = "/waypoint.hostname.HostnameService/GetURL"
+	HostnameService_ReserveURLs_FullMethodName       = "/waypoint.hostname.HostnameService/ReserveURLs"
 	HostnameService_AddCertificate_FullMethodName    = "/waypoint.hostname.HostnameService/AddCertificate"
 	HostnameService_DeleteCertificate_FullMethodName = "/waypoint.hostname.HostnameService/DeleteCertificate"
 	HostnameService_ListCertificates_FullMethodName  = "/waypoint.hostname.HostnameService/ListCertificates"
@@ -46,6 +47,8 @@ type HostnameServiceClient interface {
 	SetSettings(ctx context.Context, in *SetSettingsRequest, opts ...grpc.CallOption) (*SetSettingsResponse, error)
 	// GetURL returns the URL at which a browser reaches an app or a deployment.
 	GetURL(ctx context.Context, in *GetURLRequest, opts ...grpc.CallOption) (*GetURLResponse, error)
+	// ReserveURLs returns the URLs that apps have, or will have once they are deployed. It assigns their names for that.
+	ReserveURLs(ctx context.Context, in *ReserveURLsRequest, opts ...grpc.CallOption) (*ReserveURLsResponse, error)
 	// AddCertificate adds a certificate for all hosts that it names, or replaces the one with
 	// the same first name.
 	AddCertificate(ctx context.Context, in *AddCertificateRequest, opts ...grpc.CallOption) (*AddCertificateResponse, error)
@@ -124,6 +127,16 @@ func (c *hostnameServiceClient) GetURL(ctx context.Context, in *GetURLRequest, o
 	return out, nil
 }
 
+func (c *hostnameServiceClient) ReserveURLs(ctx context.Context, in *ReserveURLsRequest, opts ...grpc.CallOption) (*ReserveURLsResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ReserveURLsResponse)
+	err := c.cc.Invoke(ctx, HostnameService_ReserveURLs_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *hostnameServiceClient) AddCertificate(ctx context.Context, in *AddCertificateRequest, opts ...grpc.CallOption) (*AddCertificateResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(AddCertificateResponse)
@@ -177,6 +190,8 @@ type HostnameServiceServer interface {
 	SetSettings(context.Context, *SetSettingsRequest) (*SetSettingsResponse, error)
 	// GetURL returns the URL at which a browser reaches an app or a deployment.
 	GetURL(context.Context, *GetURLRequest) (*GetURLResponse, error)
+	// ReserveURLs returns the URLs that apps have, or will have once they are deployed. It assigns their names for that.
+	ReserveURLs(context.Context, *ReserveURLsRequest) (*ReserveURLsResponse, error)
 	// AddCertificate adds a certificate for all hosts that it names, or replaces the one with
 	// the same first name.
 	AddCertificate(context.Context, *AddCertificateRequest) (*AddCertificateResponse, error)
@@ -212,6 +227,9 @@ func (UnimplementedHostnameServiceServer) SetSettings(context.Context, *SetSetti
 }
 func (UnimplementedHostnameServiceServer) GetURL(context.Context, *GetURLRequest) (*GetURLResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method GetURL not implemented")
+}
+func (UnimplementedHostnameServiceServer) ReserveURLs(context.Context, *ReserveURLsRequest) (*ReserveURLsResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ReserveURLs not implemented")
 }
 func (UnimplementedHostnameServiceServer) AddCertificate(context.Context, *AddCertificateRequest) (*AddCertificateResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method AddCertificate not implemented")
@@ -354,6 +372,24 @@ func _HostnameService_GetURL_Handler(srv interface{}, ctx context.Context, dec f
 	return interceptor(ctx, in, info, handler)
 }
 
+func _HostnameService_ReserveURLs_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ReserveURLsRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(HostnameServiceServer).ReserveURLs(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: HostnameService_ReserveURLs_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(HostnameServiceServer).ReserveURLs(ctx, req.(*ReserveURLsRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _HostnameService_AddCertificate_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(AddCertificateRequest)
 	if err := dec(in); err != nil {
@@ -456,6 +492,10 @@ var HostnameService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "GetURL",
 			Handler:    _HostnameService_GetURL_Handler,
+		},
+		{
+			MethodName: "ReserveURLs",
+			Handler:    _HostnameService_ReserveURLs_Handler,
 		},
 		{
 			MethodName: "AddCertificate",

@@ -108,6 +108,7 @@ var admitted = map[string]string{
 	"waypoint.hostname.HostnameService/GetSettings":       "user",
 	"waypoint.hostname.HostnameService/SetSettings":       "user",
 	"waypoint.hostname.HostnameService/GetURL":            "user",
+	"waypoint.hostname.HostnameService/ReserveURLs":       "job",
 	"waypoint.hostname.HostnameService/AddCertificate":    "user",
 	"waypoint.hostname.HostnameService/DeleteCertificate": "user",
 	"waypoint.hostname.HostnameService/ListCertificates":  "user",

@@ -79,6 +79,8 @@ type Translation struct {
 	// Needs are the absolute paths of the builds' contexts, and of the files that were read or that Text will read.
 	Needs    []string
 	Problems []Problem
+	// Reach has sentences that say which apps get a URL or a port, or why none does.
+	Reach []string
 }
 
 // Translate reads the Compose files in an absolute directory. If they are invalid, the error is a *Problem.

@@ -1,0 +1,94 @@
+package hostname
+
+import (
+	"cmp"
+	"context"
+	"net"
+	"net/netip"
+	"strings"
+
+	"waypoint/api/apppb"
+	"waypoint/api/commandpb"
+	"waypoint/api/hostnamepb"
+	"waypoint/errs"
+	"waypoint/fsm/state"
+	"waypoint/rpc/names"
+)
+
+// ReserveURLs returns the URLs that apps have, or will have once they are deployed. It assigns their labels first,
+// because another project could otherwise take a label that these apps have been told is theirs.
+func (s *Service) ReserveURLs(
+	ctx context.Context, req *hostnamepb.ReserveURLsRequest,
+) (*hostnamepb.ReserveURLsResponse, error) {
+	owner, err := names.Filter(req.GetApp())
+	if err != nil {
+		return nil, err
+	}
+	owner.Workspace = cmp.Or(owner.GetWorkspace(), names.DefaultWorkspace)
+	var refs []*apppb.Ref
+	for _, app := range req.GetApps() {
+		ref, err := names.Ref(&apppb.Ref{Project: owner.GetProject(), App: app, Workspace: owner.GetWorkspace()})
+		if err != nil {
+			return nil, err
+		}
+		refs = append(refs, ref)
+	}
+	reserve := &commandpb.LabelsReserve{App: owner, Fence: req.GetFence(), Apps: req.GetApps()}
+	if _, err := s.cfg.State.Write(ctx, &commandpb.Command_LabelsReserve{LabelsReserve: reserve}); err != nil {
+		return nil, err
+	}
+	tx, err := s.cfg.State.Read(ctx)
+	if err != nil {
+		return nil, err
+	}
+	answer := &hostnamepb.ReserveURLsResponse{}
+	for i, ref := range refs {
+		url, works := s.futureURL(tx, ref, i == 0)
+		if url == "" {
+			return nil, errs.New(errs.NotFound, "app %s has no hostname: add one with \"waypoint hostname add\"",
+				ref.GetApp())
+		}
+		if !works {
+			answer.Warnings = append(answer.Warnings,
+				"app "+ref.GetApp()+" has "+state.NeedsDomain+`, and then "waypoint up" again`)
+		}
+		answer.Urls = append(answer.Urls, url)
+	}
+	return answer, nil
+}
+
+// futureURL returns the URL that an app has when it is deployed, and whether visitors reach the app there. A domain of
+// the app's own comes before its label. Of the apps whose labels are reserved together, the first is assigned first.
+func (s *Service) futureURL(tx *state.Tx, ref *apppb.Ref, isFirst bool) (url string, works bool) {
+	for _, h := range tx.HostnamesAndPaths(ref) {
+		if h.GetRedirect() != "" {
+			continue
+		}
+		host := h.GetName()
+		if state.IsLabel(host) {
+			host += "." + tx.URLSettings().GetDomain()
+		}
+		path := strings.TrimPrefix(h.GetPath(), "/")
+		node := tx.URLNode(s.cfg.NodeID)
+		shown := s.cfg.Edge.ShownURL(host)
+		switch {
+		case getsCertificate(tx, host):
+			return s.secureURL(tx, host) + path, true
+		case shown != "":
+			return shown + path, true
+		case isFirst && tx.HostAtAddress() == "" && tx.RemoteAddr(node).IsValid():
+			// No app answers at the servers' addresses yet, so this one will.
+			_, port, _ := net.SplitHostPort(cmp.Or(node.GetUrlHttpAddr(), node.GetUrlAddr()))
+			return addressURL(tx, tx.RemoteAddr(node), port) + path, true
+		}
+		return "http://" + host + "/" + path, false
+	}
+	return "", false
+}
+
+// addressURL returns the URL of a server's address, if the server listens on port.
+func addressURL(tx *state.Tx, addr netip.Addr, port string) string {
+	scheme, port := tx.PublicSide(addr.String(), port)
+	defaultPort := map[string]string{"http": ":80", "https": ":443"}[scheme]
+	return scheme + "://" + strings.TrimSuffix(net.JoinHostPort(addr.String(), port), defaultPort) + "/"
+}
