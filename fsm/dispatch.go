@@ -64,6 +64,8 @@ func addAppKinds(k kinds) {
 	add(k, 1, projectApply, aboutApps)
 	add(k, 1, projectDestroy, aboutProject)
 	add(k, nodeVersion4, appDestroy, aboutAppOfProject)
+	add(k, nodeVersion5, secretsUpdate, aboutSecretsUpdate)
+	add(k, nodeVersion5, secretsChange, aboutSecretsChange)
 	add(k, 1, sourceReport, aboutCluster)
 	add(k, 1, sourceAsk, aboutSource)
 	add(k, 1, configSet, aboutVariables)

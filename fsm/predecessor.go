@@ -16,8 +16,9 @@ import (
 )
 
 // This file keeps a new project from inheriting what outlives a destroyed project of the same name: tokens, rules
-// of single sign-on, and volumes. Everything else is deleted with the project, or knows when the project was created.
-// Predecessors are recorded from node version 5 on. For a project without a predecessor, nothing here has an effect.
+// of single sign-on, and volumes with their generated secrets. Everything else is deleted with the project, or knows
+// when the project was created. Predecessors are recorded from node version 5 on. For a project without a predecessor,
+// nothing here has an effect.
 
 // recordDestroyed remembers a project that is being destroyed, and suspends the tokens for it. The caller's own token
 // stays valid, so that the caller can create the project again.
@@ -49,6 +50,7 @@ func recordDestroyed(o *op, project *projectpb.Project) {
 	row.Volumes = row.Volumes[max(0, len(row.Volumes)-maxVolumes):]
 	row.SuspendedTokens = suspendTokens(o, row, func(token *authpb.Token) bool { return !isDestroyer(o, row, token) })
 	state.Put(o.WriteTx, row)
+	dropOutdatedSecrets(o, row)
 }
 
 // suspendTokens suspends the access to a project of the selected tokens that are limited to that project. It returns

@@ -237,6 +237,9 @@ func (d drawer) administration() proto.Message {
 	case 15, 16:
 		return d.source()
 	case 7:
+		if rapid.Bool().Draw(d.T, "secrets") {
+			return d.secrets()
+		}
 		if rapid.Bool().Draw(d.T, "app") {
 			return &commandpb.AppDestroy{Project: pick(d, "project", "shop", "p0"), App: pick(d, "app", "api", "a0")}
 		}

@@ -39,6 +39,11 @@ func restore(o *op, c *commandpb.Restore) (*commandpb.Result, error) {
 	for _, row := range c.GetCertificates() {
 		state.Put(o.WriteTx, row)
 	}
+	if o.active(nodeVersion5) {
+		for _, row := range c.GetGeneratedSecrets() {
+			state.Put(o.WriteTx, row)
+		}
+	}
 	if err := restoreOperations(o, c); err != nil {
 		return nil, err
 	}

@@ -54,6 +54,7 @@ func PlanRestore(now, then *state.Tx) (*RestorePlan, error) {
 	p.projects()
 	p.hostnames()
 	p.variables()
+	p.generatedSecrets()
 	p.certificates()
 	p.operations()
 	return p, p.err

@@ -60,6 +60,12 @@ func needOf(command *commandpb.Command) need {
 			return needsNothing
 		}
 		return needsReserve
+	case *commandpb.Command_SecretsChange:
+		if !c.SecretsChange.GetRequest().GetDelete() {
+			return needsRoom
+		}
+	case *commandpb.Command_SecretsUpdate:
+		return needsRoom
 	case *commandpb.Command_ScheduleReport:
 		if len(c.ScheduleReport.GetOutput().GetTail()) > 0 {
 			return needsRoom

@@ -2144,7 +2144,7 @@ const file_api_projectpb_project_proto_rawDesc = "" +
 	"\x02\x02\x06\x10\x02\x18\x01(\x01\x12i\n" +
 	"\n" +
 	"GetSecrets\x12#.waypoint.project.GetSecretsRequest\x1a$.waypoint.project.GetSecretsResponse\"\x10\xea\xe0\x18\f\n" +
-	"\x02\x02\x06\x10\x02\x18\x01 \x01(\x02\x12m\n" +
+	"\x02\x02\x06\x10\x02\x18\x01 \x01(\x03\x12m\n" +
 	"\rUpdateSecrets\x12&.waypoint.project.UpdateSecretsRequest\x1a'.waypoint.project.UpdateSecretsResponse\"\v\xea\xe0\x18\a\n" +
 	"\x01\x06\x10\x02(\x04\x12m\n" +
 	"\rChangeSecrets\x12&.waypoint.project.ChangeSecretsRequest\x1a'.waypoint.project.ChangeSecretsResponse\"\v\xea\xe0\x18\a\n" +

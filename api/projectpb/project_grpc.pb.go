@@ -53,7 +53,7 @@ type ProjectServiceClient interface {
 	ListWorkspaces(ctx context.Context, in *ListWorkspacesRequest, opts ...grpc.CallOption) (*ListWorkspacesResponse, error)
 	// ListSecrets returns what GetSecrets does, without the texts of the values.
 	ListSecrets(ctx context.Context, in *GetSecretsRequest, opts ...grpc.CallOption) (*GetSecretsResponse, error)
-	// GetSecrets returns the generated secrets of a workspace.
+	// GetSecrets is for those who may run commands in the instances, which could read the values too.
 	GetSecrets(ctx context.Context, in *GetSecretsRequest, opts ...grpc.CallOption) (*GetSecretsResponse, error)
 	// UpdateSecrets makes all updates or none. It fails with a conflict if a secret has another version.
 	UpdateSecrets(ctx context.Context, in *UpdateSecretsRequest, opts ...grpc.CallOption) (*UpdateSecretsResponse, error)
@@ -196,7 +196,7 @@ type ProjectServiceServer interface {
 	ListWorkspaces(context.Context, *ListWorkspacesRequest) (*ListWorkspacesResponse, error)
 	// ListSecrets returns what GetSecrets does, without the texts of the values.
 	ListSecrets(context.Context, *GetSecretsRequest) (*GetSecretsResponse, error)
-	// GetSecrets returns the generated secrets of a workspace.
+	// GetSecrets is for those who may run commands in the instances, which could read the values too.
 	GetSecrets(context.Context, *GetSecretsRequest) (*GetSecretsResponse, error)
 	// UpdateSecrets makes all updates or none. It fails with a conflict if a secret has another version.
 	UpdateSecrets(context.Context, *UpdateSecretsRequest) (*UpdateSecretsResponse, error)

@@ -28,7 +28,7 @@ func (tx *Tx) Sealed() iter.Seq2[[]byte, []byte] {
 		t := tx.tables
 		withSealedValues := []rows{
 			t.secrets, t.authority, t.projects, t.config, t.jobs, t.outputs,
-			t.certificates, t.urlSettings, t.databases, t.sites, t.targets,
+			t.certificates, t.urlSettings, t.databases, t.sites, t.targets, t.generated,
 		}
 		for _, table := range withSealedValues {
 			for row := range table.every(tx) {
@@ -58,6 +58,7 @@ func (w *WriteTx) Reseal(values map[string][]byte) {
 	reseal(w, w.tables.databases, values)
 	reseal(w, w.tables.sites, values)
 	reseal(w, w.tables.targets, values)
+	reseal(w, w.tables.generated, values)
 }
 
 func reseal[M Row](w *WriteTx, t *table[M], values map[string][]byte) {
@@ -118,6 +119,10 @@ func eachSealed(row proto.Message, fn func(aad, sealed []byte) []byte) {
 		if source := row.GetSource(); source != nil {
 			each(&source.Sealed, SourceAAD(row.GetName()))
 			each(&source.SealedWebhook, WebhookAAD(row.GetName()))
+		}
+	case *projectpb.GeneratedSecret:
+		for _, v := range row.GetValues() {
+			each(&v.Sealed, GeneratedSecretAAD(row.GetProject(), row.GetWorkspace()))
 		}
 	case *jobpb.Output:
 		each(&row.SealedTokens, JobOutputAAD(row.GetJobId()))

@@ -32,7 +32,7 @@ type Row interface {
 		*deploymentpb.Release | *deploymentpb.Instance | *runnerpb.Runner |
 		*jobpb.Job | *jobpb.Output | *execpb.Session | *notifypb.Target | *notifypb.Alert |
 		*lockpb.Key | *lockpb.Lease | *lockpb.Change | *databasepb.Database |
-		*schedulepb.Schedule | *schedulepb.Run | *projectpb.Predecessor |
+		*schedulepb.Schedule | *schedulepb.Run | *projectpb.Predecessor | *projectpb.GeneratedSecret |
 		*machinepb.Machine | *machinepb.Settings | *copiespb.Volume |
 		*hostnamepb.Hostname | *hostnamepb.Settings | *hostnamepb.Certificate | *hostnamepb.Challenge | *hostnamepb.Site
 	proto.Message
@@ -49,6 +49,7 @@ type tables struct {
 
 	projects     *table[*projectpb.Project]
 	predecessors *table[*projectpb.Predecessor]
+	generated    *table[*projectpb.GeneratedSecret]
 	counters     *table[*commandpb.Counters]
 	config       *table[*configpb.Variable]
 
@@ -96,6 +97,7 @@ func newTables() *tables {
 		tokens:       tokenTable(),
 		projects:     projectTable(),
 		predecessors: predecessorTable(),
+		generated:    generatedSecretTable(),
 		counters:     countersTable(),
 		config:       configTable(),
 		builds:       buildTable(),
@@ -126,40 +128,41 @@ func newTables() *tables {
 		copies:          copiesTable(),
 	}
 	t.byRow = map[protoreflect.FullName]rows{
-		rowName[*commandpb.Meta]():          t.meta,
-		rowName[*commandpb.Secret]():        t.secrets,
-		rowName[*commandpb.Authority]():     t.authority,
-		rowName[*clusterpb.Node]():          t.nodes,
-		rowName[*authpb.Token]():            t.tokens,
-		rowName[*projectpb.Project]():       t.projects,
-		rowName[*commandpb.Counters]():      t.counters,
-		rowName[*configpb.Variable]():       t.config,
-		rowName[*deploymentpb.Build]():      t.builds,
-		rowName[*deploymentpb.Artifact]():   t.artifacts,
-		rowName[*deploymentpb.Deployment](): t.deployments,
-		rowName[*deploymentpb.Release]():    t.releases,
-		rowName[*deploymentpb.Instance]():   t.instances,
-		rowName[*runnerpb.Runner]():         t.runners,
-		rowName[*jobpb.Job]():               t.jobs,
-		rowName[*jobpb.Output]():            t.outputs,
-		rowName[*lockpb.Key]():              t.lockKeys,
-		rowName[*lockpb.Lease]():            t.lockLeases,
-		rowName[*lockpb.Change]():           t.lockChanges,
-		rowName[*databasepb.Database]():     t.databases,
-		rowName[*execpb.Session]():          t.execSessions,
-		rowName[*hostnamepb.Hostname]():     t.hostnames,
-		rowName[*hostnamepb.Settings]():     t.urlSettings,
-		rowName[*hostnamepb.Certificate]():  t.certificates,
-		rowName[*hostnamepb.Challenge]():    t.challenges,
-		rowName[*hostnamepb.Site]():         t.sites,
-		rowName[*schedulepb.Schedule]():     t.schedules,
-		rowName[*schedulepb.Run]():          t.runs,
-		rowName[*notifypb.Target]():         t.targets,
-		rowName[*notifypb.Alert]():          t.alerts,
-		rowName[*projectpb.Predecessor]():   t.predecessors,
-		rowName[*machinepb.Machine]():       t.machines,
-		rowName[*machinepb.Settings]():      t.machineSettings,
-		rowName[*copiespb.Volume]():         t.copies,
+		rowName[*commandpb.Meta]():            t.meta,
+		rowName[*commandpb.Secret]():          t.secrets,
+		rowName[*commandpb.Authority]():       t.authority,
+		rowName[*clusterpb.Node]():            t.nodes,
+		rowName[*authpb.Token]():              t.tokens,
+		rowName[*projectpb.Project]():         t.projects,
+		rowName[*commandpb.Counters]():        t.counters,
+		rowName[*configpb.Variable]():         t.config,
+		rowName[*deploymentpb.Build]():        t.builds,
+		rowName[*deploymentpb.Artifact]():     t.artifacts,
+		rowName[*deploymentpb.Deployment]():   t.deployments,
+		rowName[*deploymentpb.Release]():      t.releases,
+		rowName[*deploymentpb.Instance]():     t.instances,
+		rowName[*runnerpb.Runner]():           t.runners,
+		rowName[*jobpb.Job]():                 t.jobs,
+		rowName[*jobpb.Output]():              t.outputs,
+		rowName[*lockpb.Key]():                t.lockKeys,
+		rowName[*lockpb.Lease]():              t.lockLeases,
+		rowName[*lockpb.Change]():             t.lockChanges,
+		rowName[*databasepb.Database]():       t.databases,
+		rowName[*execpb.Session]():            t.execSessions,
+		rowName[*hostnamepb.Hostname]():       t.hostnames,
+		rowName[*hostnamepb.Settings]():       t.urlSettings,
+		rowName[*hostnamepb.Certificate]():    t.certificates,
+		rowName[*hostnamepb.Challenge]():      t.challenges,
+		rowName[*hostnamepb.Site]():           t.sites,
+		rowName[*schedulepb.Schedule]():       t.schedules,
+		rowName[*schedulepb.Run]():            t.runs,
+		rowName[*notifypb.Target]():           t.targets,
+		rowName[*notifypb.Alert]():            t.alerts,
+		rowName[*projectpb.Predecessor]():     t.predecessors,
+		rowName[*projectpb.GeneratedSecret](): t.generated,
+		rowName[*machinepb.Machine]():         t.machines,
+		rowName[*machinepb.Settings]():        t.machineSettings,
+		rowName[*copiespb.Volume]():           t.copies,
 	}
 	next := 0
 	for _, table := range t.inOrder() {
@@ -188,7 +191,7 @@ func (t *tables) inOrder() []rows {
 		t.jobs, t.outputs, t.requests, t.execSessions,
 		t.hostnames, t.urlSettings, t.certificates, t.challenges, t.authority,
 		t.lockKeys, t.lockLeases, t.lockChanges, t.databases, t.sites, t.schedules, t.runs,
-		t.targets, t.alerts, t.predecessors, t.machines, t.machineSettings, t.copies,
+		t.targets, t.alerts, t.predecessors, t.machines, t.machineSettings, t.copies, t.generated,
 	}
 }
 

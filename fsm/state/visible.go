@@ -45,6 +45,8 @@ func ObjectOf(row proto.Message) access.Object {
 		return access.Object{Project: row.GetName()}
 	case *projectpb.Predecessor:
 		return access.Object{Project: row.GetName()}
+	case *projectpb.GeneratedSecret:
+		return access.Object{Project: row.GetProject(), Workspace: row.GetWorkspace()}
 	case *configpb.Variable:
 		return ObjectOfScope(row.GetScope())
 	case *jobpb.Job:

@@ -30,7 +30,7 @@ func TestRowsOfOtherProjectsAreHidden(t *testing.T) {
 		"alerts",  // read by the leader only
 		"outputs"} // read with their job only
 	ofProjects := []string{"projects", "counters", "config", "builds", "artifacts", "deployments", "releases", "instances", "jobs", "exec_sessions", "hostnames", "databases", "sites",
-		"schedules", "schedule_runs", "notify_targets", "predecessors", "copies"}
+		"schedules", "schedule_runs", "notify_targets", "predecessors", "generated_secrets", "copies"}
 	shop := &Tx{scope: new(scopeFor("shop"))}
 	for name, table := range newTables().byRow {
 		if slices.Contains(ofCluster, table.tableName()) {
@@ -52,6 +52,8 @@ func rowOf(t *testing.T, name protoreflect.FullName, project string) proto.Messa
 		return &projectpb.Project{Name: project}
 	case rowName[*projectpb.Predecessor]():
 		return &projectpb.Predecessor{Name: project}
+	case rowName[*projectpb.GeneratedSecret]():
+		return &projectpb.GeneratedSecret{Project: project}
 	case rowName[*copiespb.Volume]():
 		return &copiespb.Volume{Project: project}
 	case rowName[*configpb.Variable]():

@@ -16,10 +16,11 @@ import (
 	"waypoint/rpc/names"
 )
 
-// Sealer seals the values of variables; internal/seal's Keyring is one.
+// Sealer seals and opens the values of variables; internal/seal's Keyring is one.
 type Sealer interface {
 	// Seal is deterministic: equal arguments result in equal envelopes.
 	Seal(plaintext, aad []byte, salt string) ([]byte, error)
+	Open(envelope, aad []byte) ([]byte, error)
 }
 
 // Config holds the dependencies of the service.

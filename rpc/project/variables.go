@@ -19,6 +19,15 @@ import (
 // variableName is an identifier of project files.
 var variableName = regexp.MustCompile(`^[\p{L}_][\p{L}\p{N}_-]*$`)
 
+func checkVariableName(name string) error {
+	if variableName.MatchString(name) {
+		return nil
+	}
+	return errs.New(errs.Invalid,
+		`variable name %q is not allowed: begin with a letter or "_" and use letters, digits, "_" and "-"`,
+		names.Short(name))
+}
+
 // seal returns the variables of a request as they go into the command. The salt is the request
 // ID: a retry seals to the same bytes and is recognized as the same command.
 func (s *Service) seal(ctx context.Context, req *projectpb.ApplyProjectRequest) ([]*projectpb.Variable, error) {
@@ -30,11 +39,8 @@ func (s *Service) seal(ctx context.Context, req *projectpb.ApplyProjectRequest) 
 		return nil, errs.New(errs.PermissionDenied, "only a user may change the variables of a project")
 	}
 	for _, name := range changed {
-		if !variableName.MatchString(name) {
-			return nil, errs.New(errs.Invalid,
-				"variable name %q is not allowed: begin with a letter or \"_\" and use letters, digits, "+
-					"\"_\" and \"-\"",
-				names.Short(name))
+		if err := checkVariableName(name); err != nil {
+			return nil, err
 		}
 	}
 	var sealed []*projectpb.Variable

@@ -42,6 +42,10 @@ var admitted = map[string]string{
 	"waypoint.project.ProjectService/ListProjects":   "user job",
 	"waypoint.project.ProjectService/DestroyProject": "user",
 	"waypoint.project.ProjectService/DestroyApp":     "user",
+	"waypoint.project.ProjectService/ListSecrets":    "user job",
+	"waypoint.project.ProjectService/GetSecrets":     "user job",
+	"waypoint.project.ProjectService/UpdateSecrets":  "job",
+	"waypoint.project.ProjectService/ChangeSecrets":  "user",
 	"waypoint.project.ProjectService/ListWorkspaces": "user job",
 
 	"waypoint.config.Config/Set":       "user job",
