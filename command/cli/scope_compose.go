@@ -17,6 +17,8 @@ func (s *Scope) composeOutline(env *Env, from string) (*projectfile.Outline, err
 	if err != nil {
 		return nil, err
 	}
+	stop := env.ExitOnInterrupt()
+	defer stop()
 	return projectfile.LoadComposeOutline(dir, values)
 }
 

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"context"
+	"fmt"
 	"os"
 	"os/signal"
 	"syscall"
@@ -35,6 +36,15 @@ func (e *Env) OnSignal(handle func(os.Signal), sigs ...os.Signal) (stop func()) 
 		close(stopped)
 		<-done
 	}
+}
+
+// ExitOnInterrupt makes the first interrupt exit the process, until stop is called. It is for work that has nothing to
+// clean up and cannot watch a context, such as that of a parser.
+func (e *Env) ExitOnInterrupt() (stop func()) {
+	return e.OnSignal(func(os.Signal) {
+		fmt.Fprintf(e.Stderr, "Error: %v\n", ErrInterrupted)
+		e.Exit(ExitFailure)
+	}, os.Interrupt, syscall.SIGTERM)
 }
 
 // Interruptible returns a context that the first of these signals cancels with ErrInterrupted. A second signal exits
