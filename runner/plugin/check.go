@@ -60,3 +60,17 @@ type Mounter interface {
 	// directory is as in KnownVolumes.
 	MayMount(req *CheckRequest, projectDir, volume string) bool
 }
+
+// Keeper is the body of a platform that can tell where an app keeps its data.
+type Keeper interface {
+	// Data returns the places to which the app writes. The project's directory is as in KnownVolumes.
+	Data(app App, projectDir string) []Data
+}
+
+// Data is a volume or a directory to which an app writes.
+type Data struct {
+	// Name is what the project file calls it: the name of a volume, or a path.
+	Name string
+	// Volume is its name as a volume of the project. It is empty if it can only be on one machine.
+	Volume string
+}

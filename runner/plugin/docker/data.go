@@ -1,0 +1,48 @@
+package docker
+
+import (
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"waypoint/runner/plugin"
+)
+
+// Data implements plugin.Keeper. It cannot know the volumes that the image declares.
+func (b *Body) Data(app plugin.App, projectDir string) []plugin.Data {
+	var all []plugin.Data
+	for i, text := range slices.Concat(b.Volumes, b.ExternalVolumes) {
+		m, err := parseMount("volumes", text)
+		if err != nil || m.ReadOnly {
+			continue
+		}
+		data := plugin.Data{Name: m.Source}
+		if i < len(b.Volumes) {
+			data.Volume = m.Source
+		}
+		all = append(all, data)
+	}
+	for _, text := range b.Binds {
+		m, err := parseMount("binds", text)
+		if err != nil || m.ReadOnly || isSystemPath(m.Source) {
+			continue
+		}
+		data := plugin.Data{Name: m.Source}
+		if binds := projectBinds(app, projectDir, []string{text}); len(binds) > 0 {
+			if binds[0].isFile {
+				continue // It is a part of the project's sources.
+			}
+			if binds[0].canBeVolume() {
+				data.Volume = directoryVolume(binds[0].path)
+			}
+		}
+		all = append(all, data)
+	}
+	return all
+}
+
+// isSystemPath reports whether a path is in a directory in which each machine has its own settings, devices or sockets.
+func isSystemPath(path string) bool {
+	isInside := func(dir string) bool { return strings.HasPrefix(filepath.ToSlash(path)+"/", dir+"/") }
+	return slices.ContainsFunc([]string{"/dev", "/etc", "/proc", "/run", "/sys", "/var/run"}, isInside)
+}
