@@ -22,23 +22,30 @@ import (
 	"waypoint/runner/projectfile/compose"
 )
 
+// initFlags are the flags of "waypoint init".
+type initFlags struct {
+	name, workspace string
+	conn            *cli.Connection
+}
+
 func initCommand() *cli.Command {
 	f := cli.NewFlags()
-	var name, workspace string
-	f.String(&name, "name", "", complete.PredictAnything,
+	opts := &initFlags{}
+	f.String(&opts.name, "name", "", complete.PredictAnything,
 		"`name` of the project in a new file; default: the directory's name")
-	f.String(&workspace, "workspace", "", complete.PredictAnything,
+	f.String(&opts.workspace, "workspace", "", complete.PredictAnything,
 		"check the file for this `workspace`; default: \"default\"")
 	f.Alias("w", "workspace")
-	conn := cli.ConnectionFlags(f)
+	opts.conn = cli.CallFlags(f)
 	return &cli.Command{
 		Synopsis: "Create or check a project file, register the project",
 		Help: `If there is no waypoint.hcl in this directory or its parents, this command writes one: for the
 Compose files or the Dockerfile that are here, or else with an example app. It reports what "waypoint up" would
 refuse in the file, with line and column, and exits with 1 if the file has a mistake or none of its apps can
-run.
+run. If Compose files have a mistake, it writes nothing.
 
-Unless the file has a mistake, it then registers the project and its apps with the cluster, if one is configured.`,
+Unless the file has a mistake, it then registers the project and its apps with the cluster, if one is configured.
+For Compose files, and for a project with data, it ends with what the project survives and what has no backup.`,
 		Examples: `waypoint init
 			waypoint init -name=shop
 			waypoint init -workspace=production`,
@@ -47,45 +54,129 @@ Unless the file has a mistake, it then registers the project and its apps with t
 			if err := cli.NoArgs(args); err != nil {
 				return err
 			}
-			if name != "" && !projectfile.ValidName(name) {
-				return cli.Usagef("-name=%s: a name %s", name, projectfile.NameRule)
+			if opts.name != "" && !projectfile.ValidName(opts.name) {
+				return cli.Usagef("-name=%s: a name %s", opts.name, projectfile.NameRule)
 			}
-			file, err := projectFile(env, name, workspace)
-			if err != nil {
-				return err
-			}
-			found, err := checkProject(env, file, workspace)
-			if err != nil {
-				return err
-			}
-			blocked := found.blocked()
-			if blocked == nil {
-				found.print(env.Stdout)
-			}
-			// The project is registered even if no app can run, because the remedy may be "waypoint config set",
-			// which needs a registered project.
-			return errors.Join(blocked, register(ctx, env, conn, found, workspace))
+			return opts.run(ctx, env)
 		},
 	}
 }
 
-// projectFile reads the project file. If there is no project file, it first writes one.
-func projectFile(env *cli.Env, name, workspace string) (*projectfile.Outline, error) {
+func (opts *initFlags) run(ctx context.Context, env *cli.Env) error {
+	found, err := opts.prepare(env)
+	if err != nil {
+		return err
+	}
+	blocked := found.blocked()
+	if !opts.conn.JSON {
+		found.print(env.Stdout)
+	}
+	// The project is registered even if no app can run, because the remedy may be "waypoint config set",
+	// which needs a registered project.
+	project, err := register(ctx, env, opts.conn, found.file)
+	if err != nil {
+		return errors.Join(blocked, err)
+	}
+	report := found.report(project, opts.workspace)
+	if opts.conn.JSON {
+		return errors.Join(blocked, output.Value(env.Stdout, report))
+	}
+	return errors.Join(blocked, report.print(output.Escaping(env.Stdout)))
+}
+
+// prepare checks the project file. If there is no project file, it writes one.
+func (opts *initFlags) prepare(env *cli.Env) (*findings, error) {
 	path, err := projectfile.FindProject(env.Dir)
-	if errs.Is(err, errs.NotFound) && projectfile.Misnamed(env.Dir) == "" {
-		path, err = writeTemplate(env, name)
+	if !errs.Is(err, errs.NotFound) || projectfile.Misnamed(env.Dir) != "" {
+		if err != nil {
+			return nil, err
+		}
+		return opts.checkFile(env, path)
 	}
+	found, err := opts.checkCompose(env)
+	if err != nil {
+		return nil, fmt.Errorf("cannot translate the Compose files (see docs/guides/compose.md):\n%w", err)
+	}
+	if found != nil {
+		for _, warning := range found.draft.Warnings {
+			fmt.Fprintf(env.Stderr, "Warning: %s\n", output.Escape(hclfile.Mistakes{warning}.Error()))
+		}
+		about := "from " + strings.Join(found.draft.Files, " and ") + ". From now on, only this file counts."
+		return found, opts.write(env, found.file.Path, string(found.draft.Text), about)
+	}
+	text, about := projectTemplate(env.Dir, cmp.Or(opts.name, projectName(filepath.Base(env.Dir))))
+	path = filepath.Join(env.Dir, projectfile.FileName)
+	if err := opts.write(env, path, text, about); err != nil {
+		return nil, err
+	}
+	return opts.checkFile(env, path)
+}
+
+// checkFile checks a project file that exists.
+func (opts *initFlags) checkFile(env *cli.Env, path string) (*findings, error) {
+	stop := env.ExitOnInterrupt()
+	defer stop()
+	file, err := projectfile.LoadOutline(path, opts.workspace)
 	if err != nil {
 		return nil, err
 	}
-	file, err := projectfile.LoadOutline(path, workspace)
+	if opts.name != "" && file.Name != opts.name {
+		return nil, cli.Usagef("%s belongs to project %s, not %s: omit -name, or edit the file",
+			path, file.Name, opts.name)
+	}
+	vars, err := (&cli.Scope{}).Variables(env, path)
 	if err != nil {
 		return nil, err
 	}
-	if name != "" && file.Name != name {
-		return nil, cli.Usagef("%s belongs to project %s, not %s: omit -name, or edit the file", path, file.Name, name)
+	return checkProject(env, file, projectfile.Options{Workspace: opts.workspace, Given: vars})
+}
+
+// checkCompose translates the Compose files in the working directory, and checks the result without writing it: a
+// project file with a mistake would hide the Compose files from then on. It returns nil if there are no Compose files.
+func (opts *initFlags) checkCompose(env *cli.Env) (*findings, error) {
+	stop := env.ExitOnInterrupt()
+	defer stop()
+	draft, err := opts.translate(env)
+	if draft == nil {
+		return nil, err
 	}
-	return file, nil
+	file, err := draft.Outline(opts.workspace)
+	if err != nil {
+		return nil, err
+	}
+	vars := projectfile.PrefixedValues(file.Variables, env.Environ)
+	return checkProject(env, file, projectfile.Options{Workspace: opts.workspace, Given: vars, Draft: draft})
+}
+
+// translate translates the Compose files in the working directory. It returns nil if there are none.
+func (opts *initFlags) translate(env *cli.Env) (*projectfile.Draft, error) {
+	values := projectfile.ShellValues(env.Environ, nil)
+	if !compose.Exists(env.Dir, values) {
+		return nil, nil
+	}
+	if opts.name != "" {
+		values[compose.EnvName] = opts.name
+	}
+	return projectfile.FromCompose(env.Dir, compose.Options{Values: values})
+}
+
+// write creates the project file. About ends the sentence "Wrote PATH ...".
+func (opts *initFlags) write(env *cli.Env, path, text, about string) error {
+	file, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o644)
+	if err != nil {
+		if errors.Is(err, fs.ErrExist) {
+			return errs.New(errs.AlreadyExists, "%s exists, but is not a file", path)
+		}
+		return fmt.Errorf("write the project file: %w", err)
+	}
+	_, err = file.WriteString(text)
+	if err := errors.Join(err, file.Close()); err != nil {
+		return fmt.Errorf("write the project file: %w", errors.Join(err, os.Remove(path)))
+	}
+	if !opts.conn.JSON {
+		fmt.Fprintf(env.Stdout, "Wrote %s %s\n", path, output.Escape(about))
+	}
+	return nil
 }
 
 // projectTemplate returns the text of a project file for a directory, and the end of the sentence "Wrote PATH ..."
@@ -100,30 +191,6 @@ func projectTemplate(dir, name string) (text, about string) {
 	return projectfile.Template(name, name), "with a working example app. Edit it for your own."
 }
 
-func writeTemplate(env *cli.Env, name string) (string, error) {
-	text, about, err := composeTemplate(env, name)
-	if err != nil {
-		return "", err
-	}
-	if text == "" {
-		text, about = projectTemplate(env.Dir, cmp.Or(name, projectName(filepath.Base(env.Dir))))
-	}
-	path := filepath.Join(env.Dir, projectfile.FileName)
-	file, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o644)
-	if err != nil {
-		if errors.Is(err, fs.ErrExist) {
-			return "", errs.New(errs.AlreadyExists, "%s exists, but is not a file", path)
-		}
-		return "", fmt.Errorf("write the project file: %w", err)
-	}
-	_, err = file.WriteString(text)
-	if err := errors.Join(err, file.Close()); err != nil {
-		return "", fmt.Errorf("write the project file: %w", err)
-	}
-	fmt.Fprintf(env.Stdout, "Wrote %s %s\n", path, about)
-	return path, nil
-}
-
 // projectName turns a directory's name into a valid project name.
 func projectName(dir string) string {
 	name := regexp.MustCompile(`[^a-z0-9]+`).ReplaceAllString(strings.ToLower(dir), "-")
@@ -135,46 +202,21 @@ func projectName(dir string) string {
 	return name
 }
 
-// register registers the project with the cluster, if a cluster is configured, and says what to do next.
-func register(ctx context.Context, env *cli.Env, conn *cli.Connection, found *findings, workspace string) error {
+// register registers the project with the cluster. It returns nil if no cluster is configured.
+func register(
+	ctx context.Context, env *cli.Env, conn *cli.Connection, file *projectfile.Outline,
+) (project *projectpb.Project, err error) {
 	if _, err := conn.Target(env); errs.Is(err, errs.Invalid) {
-		unset := showMissing(env, found.missing, nil)
-		_, err := fmt.Fprintf(env.Stdout,
-			"Project not registered: no cluster configured. Next: waypoint login, then %s\n",
-			found.next(workspace, unset))
-		return err
+		return nil, nil
 	}
-	return conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
-		request := &projectpb.ApplyProjectRequest{Name: found.file.Name, Apps: found.file.Apps}
+	err = conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
+		request := &projectpb.ApplyProjectRequest{Name: file.Name, Apps: file.Apps}
 		reply, err := projectpb.NewProjectServiceClient(cc).ApplyProject(ctx, request)
 		if err != nil {
-			return fmt.Errorf("register project %s: %w", found.file.Name, err)
+			return fmt.Errorf("register project %s: %w", file.Name, err)
 		}
-		project := reply.GetProject()
-		unset := showMissing(env, found.missing, project)
-		_, err = fmt.Fprintf(env.Stdout, "Registered project %s with %s. Next: %s\n",
-			project.GetName(), describeApps(project), found.next(workspace, unset))
-		return err
+		project = reply.GetProject()
+		return nil
 	})
-}
-
-// composeTemplate is like projectTemplate, for the Compose files in the working directory. The text is empty if there
-// are no Compose files.
-func composeTemplate(env *cli.Env, name string) (text, about string, err error) {
-	values := projectfile.ShellValues(env.Environ, nil)
-	if !compose.Exists(env.Dir, values) {
-		return "", "", nil
-	}
-	if name != "" {
-		values[compose.EnvName] = name
-	}
-	translated, files, warnings, err := projectfile.FromCompose(env.Dir, values)
-	if err != nil {
-		return "", "", fmt.Errorf("cannot translate the Compose files (see docs/guides/compose.md):\n%w", err)
-	}
-	for _, warning := range warnings {
-		fmt.Fprintf(env.Stderr, "Warning: %s\n", output.Escape(hclfile.Mistakes{warning}.Error()))
-	}
-	about = "from " + output.Escape(strings.Join(files, " and ")) + ". From now on, only this file counts."
-	return string(translated), about, nil
+	return project, err
 }

@@ -23,7 +23,10 @@ const originalPage = "docs/guides/from-waypoint.md"
 
 // findings is what may keep "waypoint up" from running a project file that has no mistakes.
 type findings struct {
-	file     *projectfile.Outline
+	file  *projectfile.Outline
+	draft *projectfile.Draft // nil unless the file has just been translated from Compose files
+	data  outlook
+
 	runnable []string         // the apps that need nothing that this version lacks
 	lacking  []error          // what the other apps need and this version lacks
 	values   []error          // errors caused by variables, files or the commit, which may all differ for "waypoint up"
@@ -33,15 +36,12 @@ type findings struct {
 
 // checkProject evaluates the project file and checks its stages. A wrong value is an error only if it is a constant;
 // other problems are findings.
-func checkProject(env *cli.Env, file *projectfile.Outline, workspace string) (*findings, error) {
-	vars, err := (&cli.Scope{}).Variables(env, file.Path)
-	if err != nil {
+func checkProject(env *cli.Env, file *projectfile.Outline, options projectfile.Options) (*findings, error) {
+	if err := checkEnviron(env, file, options.Given); err != nil {
 		return nil, err
 	}
-	if err := checkEnviron(env, file, vars); err != nil {
-		return nil, err
-	}
-	options := projectfile.Options{Workspace: workspace, Given: vars, Environ: env.Environ, Placeholders: true}
+	options.Environ = env.Environ
+	options.Placeholders = true
 	project, err := projectfile.LoadProject(file.Path, options)
 	if err != nil {
 		return nil, err
@@ -51,10 +51,15 @@ func checkProject(env *cli.Env, file *projectfile.Outline, workspace string) (*f
 	if err != nil {
 		return nil, err
 	}
-	f := &findings{file: file, missing: project.Missing, ignored: project.Unsupported}
+	f := &findings{file: file, draft: options.Draft, missing: project.Missing, ignored: project.Unsupported}
 	if err := f.check(project, plugins); err != nil {
 		return nil, err
 	}
+	var databaseApps []string
+	if f.draft != nil {
+		databaseApps = f.draft.DatabaseApps
+	}
+	f.data = outlookOf(project, runner.DataOf(project, plugins), databaseApps)
 	return f, nil
 }
 
@@ -105,8 +110,11 @@ func (f *findings) check(project *projectfile.Project, plugins *plugin.Table) er
 	return nil
 }
 
-// print says whether the file can run, and why not.
+// print says whether the file can run, and why not. If no app can run, it leaves that to the error of blocked.
 func (f *findings) print(w io.Writer) {
+	if f.blocked() != nil {
+		return
+	}
 	state := "is valid"
 	switch {
 	case len(f.values) > 0:

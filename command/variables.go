@@ -26,15 +26,6 @@ func withoutValue(missing []string, project *projectpb.Project) []string {
 	return messages
 }
 
-// showMissing prints the messages of withoutValue, and reports whether there are any.
-func showMissing(env *cli.Env, missing []string, project *projectpb.Project) bool {
-	messages := withoutValue(missing, project)
-	for _, message := range messages {
-		fmt.Fprintf(env.Stdout, "Note: %s\n", message)
-	}
-	return len(messages) > 0
-}
-
 // checkEnviron warns of WP_VAR_ variables that have no effect; they are no error, because they may be meant for
 // another project. It does return an error for one whose name differs only in case or dashes from a variable without
 // a given value. If file is nil, the project file is not on this machine.

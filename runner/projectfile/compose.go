@@ -140,29 +140,6 @@ func withAutoValues(dir string, stored, given map[string]string) map[string]stri
 	return merged(stored, auto, given)
 }
 
-// FromCompose translates the Compose files in a directory. It returns the text of a project file, the names of the
-// Compose files, and warnings about them. If parts of the files are refused, the error lists all such parts.
-func FromCompose(
-	dir string, values map[string]string,
-) (text []byte, files []string, warnings hclfile.Mistakes, err error) {
-	t, err := translate(dir, compose.Options{Values: withAutoValues(dir, nil, values)})
-	if err != nil {
-		return nil, nil, nil, err
-	}
-	var refused hclfile.Mistakes
-	for _, p := range t.Problems {
-		if p.Refused {
-			refused = append(refused, mistakeOf(p, dir))
-		} else {
-			warnings = append(warnings, mistakeOf(p, dir))
-		}
-	}
-	if len(refused) > 0 {
-		return nil, nil, nil, errs.New(errs.Unimplemented, "%w", refused)
-	}
-	return t.Text, t.Files, warnings, nil
-}
-
 // readCompose translates the Compose files in the loader's directory, and returns the text of a project file.
 // It changes the loader's options so that all variables of the translation have their values.
 func (l *loader) readCompose() ([]byte, error) {
@@ -230,12 +207,26 @@ func (l *loader) addComposeProblems() error {
 	return errs.New(errs.Unimplemented, "%w", general)
 }
 
-// relocate changes all positions in the syntax tree of a translation to the places in the Compose files that they
-// were made from. Origins has such a place for each line of the translation.
-func relocate(body *hclsyntax.Body, origins []compose.Position) {
+// originOf returns the place in the Compose files that a range of a translation was made from. Origins has such a place
+// for each line of the translation.
+func originOf(r hcl.Range, origins []compose.Position) hcl.Range {
+	return rangeAt(origins[min(max(r.Start.Line, 1), len(origins))-1], r)
+}
+
+// relocateDiagnostics moves the parser's diagnostics about a translation to their origins.
+func relocateDiagnostics(diags hcl.Diagnostics, origins []compose.Position) {
+	for _, diag := range diags {
+		if diag.Subject != nil {
+			diag.Subject = originOf(*diag.Subject, origins).Ptr()
+		}
+	}
+}
+
+// relocate moves all positions in the syntax tree of a translation, which was parsed under a path, to their origins.
+func relocate(body *hclsyntax.Body, path string, origins []compose.Position) {
 	move := func(r *hcl.Range) {
-		if r.Filename == FileName && r.Start.Line >= 1 {
-			*r = rangeAt(origins[min(r.Start.Line, len(origins))-1], *r)
+		if r.Filename == path && r.Start.Line >= 1 {
+			*r = originOf(*r, origins)
 		}
 	}
 	_ = hclsyntax.VisitAll(body, func(node hclsyntax.Node) hcl.Diagnostics {

@@ -65,6 +65,11 @@ func newLoader(path string, options Options) (*loader, []byte, error) {
 			envFiles:  map[string]map[string]string{},
 		}
 	}
+	if draft := options.Draft; draft != nil {
+		l := start(filepath.Dir(draft.Path), draft.Path)
+		l.translation = draft.Translation
+		return l, draft.Text, nil
+	}
 	if dir, err := filepath.Abs(path); err == nil && IsCompose(dir) {
 		l := start(dir, FileName)
 		src, err := l.readCompose()
@@ -119,11 +124,14 @@ func (l *loader) load(src []byte) hcl.Diagnostics {
 func parse(e *eval.Evaluator, src []byte, path string, translation *compose.Translation) (*rootBlock, hcl.Diagnostics) {
 	file, diags := hclfile.Parse(src, path, eval.MaxTokens)
 	if diags.HasErrors() {
+		if translation != nil {
+			relocateDiagnostics(diags, translation.Origins)
+		}
 		return nil, diags
 	}
 	body := file.Body.(*hclsyntax.Body)
 	if translation != nil {
-		relocate(body, translation.Origins)
+		relocate(body, path, translation.Origins)
 	}
 	e.Prepare(body, src)
 	var root rootBlock

@@ -8,6 +8,7 @@ import (
 	"github.com/hashicorp/hcl/v2"
 
 	"waypoint/internal/hclfile"
+	"waypoint/runner/projectfile/compose"
 	"waypoint/runner/projectfile/eval"
 )
 
@@ -38,13 +39,19 @@ func LoadOutline(path, workspace string) (*Outline, error) {
 	if err != nil {
 		return nil, err
 	}
+	return outlineOf(abs, src, workspace, nil)
+}
+
+// outlineOf returns the outline of src, the content of the project file at the absolute path abs. The translation is
+// as for parse.
+func outlineOf(abs string, src []byte, workspace string, translation *compose.Translation) (*Outline, error) {
 	if workspace == "" {
 		workspace = DefaultWorkspace
 	}
 	outline := &Outline{Path: abs, Dir: filepath.Dir(abs)}
 	evaluator := eval.New(outline.Dir, nil)
 	diags := evaluator.Run(func() hcl.Diagnostics {
-		root, diags := parse(evaluator, src, abs, nil)
+		root, diags := parse(evaluator, src, abs, translation)
 		if diags.HasErrors() {
 			return diags
 		}

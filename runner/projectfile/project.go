@@ -210,6 +210,8 @@ type Options struct {
 	Temporary bool
 	// KeepsDirectories says that they can mount its directories all the same, because the platform keeps these.
 	KeepsDirectories bool
+	// Draft is evaluated in place of the file, which need not exist.
+	Draft *Draft
 }
 
 // LoadProject reads the project file at path and evaluates it. If the file is invalid, the

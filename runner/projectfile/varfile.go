@@ -34,24 +34,21 @@ func Variables(path string, flags, files, environ []string) (map[string]string, 
 	}
 	dir := filepath.Dir(abs)
 	evaluator := eval.New(dir, nil)
-	vars := make(map[string]string)
+	var names []string
 	diags := evaluator.Run(func() hcl.Diagnostics {
 		root, diags := parse(evaluator, src, abs, nil)
 		if diags.HasErrors() {
 			return diags
 		}
 		for _, v := range root.Variables {
-			for _, entry := range environ {
-				if value, ok := strings.CutPrefix(entry, EnvPrefix+v.Name+"="); ok {
-					vars[v.Name] = value // An empty value counts too.
-				}
-			}
+			names = append(names, v.Name)
 		}
 		return nil
 	})
 	if diags.HasErrors() {
 		return nil, diagnosticsError(diags, dir)
 	}
+	vars := PrefixedValues(names, environ)
 	for _, file := range files {
 		values, err := ReadVarFile(file)
 		if err != nil {
@@ -62,6 +59,19 @@ func Variables(path string, flags, files, environ []string) (map[string]string, 
 	given, err := ParseVariables(flags)
 	maps.Copy(vars, given)
 	return vars, cmp.Or(err, checkUTF8(vars))
+}
+
+// PrefixedValues returns the values that entries such as "WP_VAR_x=v" in environ give to the variables with these names.
+func PrefixedValues(names, environ []string) map[string]string {
+	values := make(map[string]string)
+	for _, entry := range environ {
+		assignment, isPrefixed := strings.CutPrefix(entry, EnvPrefix)
+		name, value, hasValue := strings.Cut(assignment, "=")
+		if isPrefixed && hasValue && slices.Contains(names, name) {
+			values[name] = value // An empty value counts too.
+		}
+	}
+	return values
 }
 
 // ParseVariables parses flags of the form name=value.

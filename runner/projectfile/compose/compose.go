@@ -62,6 +62,8 @@ type Translation struct {
 	Name string
 	// Apps are the names of the apps, in the order in which they start.
 	Apps []string
+	// DatabaseApps are those of the apps that run the image of a database, other than a cache.
+	DatabaseApps []string
 	// Files are the paths of the Compose files, relative to the directory.
 	Files []string
 	// Text is the project file.
@@ -130,6 +132,9 @@ func (t *translator) translate() *Translation {
 		}
 		s.write(&apps)
 		result.Apps = append(result.Apps, config.Name)
+		if s.isDatabase() && !s.isImage(caches) {
+			result.DatabaseApps = append(result.DatabaseApps, config.Name)
+		}
 	}
 	if len(result.Apps) == 0 {
 		t.refuseAt("", t.files.find("services"), "no service is to run: add one, or select profiles with "+envProfiles)

@@ -11,6 +11,7 @@ import (
 	"waypoint/runner/plugin/docker"
 	"waypoint/runner/plugin/docker/dockerfile"
 	"waypoint/runner/projectfile"
+	"waypoint/runner/projectfile/compose"
 	"waypoint/test/must"
 )
 
@@ -221,7 +222,7 @@ func FuzzTranslate(f *testing.F) {
 	f.Add("\"\\\r\u2028$")
 	f.Fuzz(func(t *testing.T, value string) {
 		dir := folder(t, files{"compose.yaml": fmt.Sprintf("services: { a: { image: x, labels: { l: %q } } }", value)})
-		if _, _, _, err := projectfile.FromCompose(dir, map[string]string{"B": "b"}); err == nil {
+		if _, err := projectfile.FromCompose(dir, compose.Options{Values: map[string]string{"B": "b"}}); err == nil {
 			deployed(t, load(t, dir, projectfile.Options{Given: map[string]string{"B": "b"}}), "a")
 		}
 	})

@@ -9,6 +9,7 @@ import (
 	"waypoint/internal/hclfile"
 	"waypoint/runner/plugin/docker"
 	"waypoint/runner/projectfile"
+	"waypoint/runner/projectfile/compose"
 	"waypoint/test/must"
 )
 
@@ -38,8 +39,9 @@ func bothWays(t *testing.T, all files, shell map[string]string, check func(*test
 	t.Helper()
 	dir := folder(t, all)
 	t.Run("up", func(t *testing.T) { check(t, load(t, dir, projectfile.Options{Given: shell})) })
-	text, _, _, err := projectfile.FromCompose(dir, shell)
+	draft, err := projectfile.FromCompose(dir, compose.Options{Values: shell})
 	must.NoError(t, err)
+	text := draft.Text
 	path := filepath.Join(dir, projectfile.FileName)
 	must.NoError(t, os.WriteFile(path, text, 0o600))
 	var environ []string
