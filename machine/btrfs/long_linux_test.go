@@ -222,49 +222,76 @@ func mariaDB(t *testing.T, dir string) func(statements string) string {
 	}
 }
 
-func TestRoundsStayQuickAndSmallWhileMariaDBWrites(t *testing.T) {
+// rowsInRound is about what 32 writers insert between two of ten rounds a second.
+const rowsInRound = 25
+
+// database is a volume in two stores of its own, with a MariaDB that writes to it.
+type database struct {
+	*pair
+	writerCfg, copyCfg btrfs.Config
+	query              func(statements string) string
+	rounds             int
+}
+
+func newDatabase(t *testing.T) *database {
 	writer, writerCfg := growing(t)
 	copy, copyCfg := growing(t)
-	p := pairOf(t, writer, copy, "v")
-	command(t, "mariadb-install-db", "--no-defaults", "--user=root", "--datadir="+p.path("db"), "--skip-test-db")
-	query := mariaDB(t, p.path("db"))
-	query(`create database w; create table w.t(i int auto_increment primary key, b blob, k int, key(k)); select 1;`)
-	p.timedRound()
+	d := &database{pair: pairOf(t, writer, copy, "v"), writerCfg: writerCfg, copyCfg: copyCfg}
+	command(t, "mariadb-install-db", "--no-defaults", "--user=root", "--datadir="+d.path("db"), "--skip-test-db")
+	d.query = mariaDB(t, d.path("db"))
+	d.query(`create database w; create table w.t(i int auto_increment primary key, b blob, k int, key(k)); select 1;`)
+	d.timedRound()
+	return d
+}
 
-	// This is about what 32 writers cause: ten rounds a second, with new rows and a changed one in each.
-	const rowsInRound = 25
-	statements := strings.Repeat("insert into w.t(b, k) values (random_bytes(500), rand()*1e9);", rowsInRound) +
-		"set @i = floor(rand()*last_insert_id()); update w.t set b = random_bytes(500) where i = @i; select 1;"
+// write inserts some rows and changes one. It returns how long the round takes that copies them.
+func (d *database) write() time.Duration {
+	d.query(strings.Repeat("insert into w.t(b, k) values (random_bytes(500), rand()*1e9);", rowsInRound) +
+		"set @i = floor(rand()*last_insert_id()); update w.t set b = random_bytes(500) where i = @i; select 1;")
+	d.rounds++
+	return d.timedRound()
+}
+
+func TestRoundsStayQuickAndSmallWhileMariaDBWrites(t *testing.T) {
+	aged := newDatabase(t)
 	var times []time.Duration
 	var largest int64
 	ticker := time.NewTicker(100 * time.Millisecond)
 	defer ticker.Stop()
 	for start := time.Now(); time.Since(start) < *writing; <-ticker.C {
-		query(statements)
-		times = append(times, p.timedRound())
-		largest = max(largest, used(t, copyCfg))
+		times = append(times, aged.write())
+		largest = max(largest, used(t, aged.copyCfg))
 	}
 	var tenths []time.Duration
 	for i := range 10 {
 		tenths = append(tenths, median(times[i*len(times)/10:(i+1)*len(times)/10]))
 	}
-	size, err := p.writer.Size(t.Context(), p.last)
+	size, err := aged.writer.Size(t.Context(), aged.last)
 	must.NoError(t, err)
 	t.Logf("%d rounds in %v; the median of each tenth: %v; the worst: %v",
 		len(times), *writing, tenths, slices.Max(times).Round(time.Millisecond))
 	t.Logf("the volume has %d MiB; the writer's store uses %d MiB, and the copy's %d MiB (%d MiB at most)",
-		size/mib, used(t, writerCfg)/mib, used(t, copyCfg)/mib, largest/mib)
-	if tenths[9] > tenths[0]*3/2 {
-		t.Error("rounds have become slower")
-	}
+		size/mib, used(t, aged.writerCfg)/mib, used(t, aged.copyCfg)/mib, largest/mib)
 	if uint64(largest) > 2*size {
 		t.Error("the copy has needed more than twice the volume's space")
 	}
 
-	must.NoError(t, p.copy.MakeLive(2, p.last))
-	query = mariaDB(t, p.copy.LivePath(2)+"/db")
+	// The speed of a shared machine changes within an hour, so a new volume stands in for the first rounds.
+	fresh := newDatabase(t)
+	var agedTimes, freshTimes []time.Duration
+	for range 300 {
+		agedTimes = append(agedTimes, aged.write())
+		freshTimes = append(freshTimes, fresh.write())
+	}
+	t.Logf("in turns with a new volume, a round takes %v, and there %v", median(agedTimes), median(freshTimes))
+	if median(agedTimes) > median(freshTimes)*3/2 {
+		t.Error("rounds have become slower")
+	}
+
+	must.NoError(t, aged.copy.MakeLive(2, aged.last))
+	query := mariaDB(t, aged.copy.LivePath(2)+"/db")
 	rows, check := query("select count(*) from w.t;"), query("check table w.t extended;")
-	if rows != fmt.Sprint(rowsInRound*len(times)) || !strings.HasSuffix(check, "OK") {
-		t.Errorf("the copy has %s rows of %d, and its check says %q", rows, rowsInRound*len(times), check)
+	if rows != fmt.Sprint(rowsInRound*aged.rounds) || !strings.HasSuffix(check, "OK") {
+		t.Errorf("the copy has %s rows of %d, and its check says %q", rows, rowsInRound*aged.rounds, check)
 	}
 }
