@@ -4,6 +4,8 @@ package hosts
 
 import (
 	"fmt"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -25,6 +27,7 @@ func testVolumes(l *Lab) {
 	subtest(l, "a move fails no request", moveFailsNoRequest)
 	subtest(l, "shared versions run side by side", sharedVersionsRunSideBySide)
 	subtest(l, "restore from before a deployment", restoreFromBeforeADeployment)
+	subtest(l, "a version that crashes", versionThatCrashes)
 	subtest(l, "a backup is of one instant", backupIsOfOneInstant)
 	subtest(l, "a plain volume is converted", plainVolumeIsConverted)
 	subtest(l, "a directory of a Compose file", directoryOfAComposeFile)
@@ -131,6 +134,19 @@ func restoreFromBeforeADeployment(l *Lab) {
 	app.wantRestored(l, "-before=v2")
 }
 
+// versionThatCrashes checks that the previous version gets its volume back, and can still move with it.
+func versionThatCrashes(l *Lab) {
+	app := deployNotes(l, "crashing", "", "health {\n start = \"15s\"\n}")
+	visitAll(l, app)()
+	dir := filepath.Join(l.Home(), app.project)
+	crashing := filesOf(l, "notes")["Dockerfile"] + "CMD exit 3\n"
+	must.NoError(l.t, os.WriteFile(filepath.Join(dir, "Dockerfile"), []byte(crashing), 0o644))
+	harness.Prints(l.t, l.Laptop("env", "--chdir="+dir, "waypoint", "up"), 1, "v2")
+	verify := visitAll(l, app)
+	moveTo(l, app.project, awaitVolumes(l, app.project, isWhole).GetConfirmers()[0])
+	verify()
+}
+
 func backupIsOfOneInstant(l *Lab) {
 	app := deployNotes(l, "saved", "", "backup {\n volume = \"data\"\n every = \"1h\"\n}")
 	verify := visitAll(l, app)
@@ -217,4 +233,42 @@ func TestAWriterIsReplaced(t *testing.T) {
 	l.Waypoint("machine", "replace", gone, "root@"+gone, approve)
 	moveTo(l, app.project, gone)
 	verify()
+}
+
+// TestCopiesOutliveTheirMachines removes a writer, and then recovers the cluster from the one machine that is left.
+func TestCopiesOutliveTheirMachines(t *testing.T) {
+	l := Start(t, Ready)
+	l.Init()
+	app := deployNotes(l, "notes", "", "")
+	first := awaitVolumes(l, app.project, isWhole)
+	verify := visitAll(l, app)
+
+	t.Log("the writer is removed")
+	removed := first.GetWriter()
+	l.Waypoint("machine", "remove", removed, approve)
+	second := awaitVolumes(l, app.project, func(v *copiespb.Volume) bool {
+		return v.GetPhase() == copiespb.Volume_PHASE_ACTIVE && v.Holder(removed) == nil && len(v.GetConfirmers()) == 1
+	})
+	if second.GetWholeSince() != first.GetWholeSince() {
+		t.Errorf("the volume must have moved, without a takeover: %v", second)
+	}
+	l.PowerOff(removed)
+	verify()
+
+	t.Log("the next writer is lost, and the quorum with it")
+	survivor := second.GetConfirmers()[0]
+	l.PowerOff(second.GetWriter())
+	l.Until(2*time.Minute, func() error { return l.wantOutput(`dead`, "operator", "members", "-stale") })
+	harness.Prints(t, l.Laptop("waypoint", "machine", "recover", "root@"+survivor, approve), 3, "-accept-loss")
+	move := []string{"waypoint", "volume", "move", "-project=" + app.project, "-accept-loss"}
+	harness.Prints(t, l.Laptop(append(move, "data")...), 2, approve)
+	l.Machine(survivor).Run("! test -e " + copiespb.Path(first.GetId()))
+	l.show(l.Laptop(append(move, approve, "data")...))
+	visitAll(l, app)()
+
+	t.Log("new machines get copies")
+	l.Wipe(Ready, removed, second.GetWriter())
+	l.Waypoint("machine", "add", "root@"+removed, "root@"+second.GetWriter())
+	moveTo(l, app.project, removed)
+	visitAll(l, app)()
 }
