@@ -42,6 +42,10 @@ func deploymentCreate(o *op, c *commandpb.DeploymentCreate) (*commandpb.Result, 
 	if o.active(nodeVersion4) {
 		row.Schedules = deployment.GetSchedules()
 	}
+	if o.active(nodeVersion5) {
+		row.Lifetime = deployment.GetLifetime()
+		row.Backends = locateBackends(o, deployment)
+	}
 	if err := insertEntrypointToken(o, c.GetToken(), row); err != nil {
 		return nil, err
 	}
@@ -110,6 +114,9 @@ func deploymentFinish(o *op, c *commandpb.DeploymentFinish) (*commandpb.Result, 
 	row.Error = c.GetError()
 	row.EndedAt = o.now
 	row.Url = c.GetUrl()
+	if row.GetStatus() == deploymentpb.Status_STATUS_SUCCEEDED {
+		completeTask(row)
+	}
 	state.Put(o.WriteTx, row)
 	if row.GetStatus() == deploymentpb.Status_STATUS_SUCCEEDED {
 		recordVolumes(o, row)
@@ -151,6 +158,7 @@ func endDeployment(o *op, deployment *deploymentpb.Deployment) {
 		instance.PhaseReason = ""
 		state.Put(o.WriteTx, instance)
 	}
+	followBackend(o, row.GetApp())
 	stopBackups(o, row.GetApp())
 	syncSchedules(o, row.GetApp())
 	dropUnusedSite(o, row.GetApp())
@@ -167,6 +175,9 @@ func deploymentRestart(o *op, c *commandpb.DeploymentRestart) (*commandpb.Result
 	case !deployment.GetEntrypoint():
 		return nil, errs.New(errs.Conflict, "v%d runs without the entrypoint: restart its instances on their platform",
 			deployment.GetSequence())
+	}
+	if err := checkRepeatable(deployment); err != nil {
+		return nil, err
 	}
 	row := proto.CloneOf(deployment)
 	row.Restarts++
@@ -187,6 +198,7 @@ func deploymentScale(o *op, c *commandpb.DeploymentScale) (*commandpb.Result, er
 	row := proto.CloneOf(deployment)
 	row.Instances = c.GetInstances()
 	state.Put(o.WriteTx, row)
+	followBackend(o, row.GetApp())
 	return &commandpb.Result{Ids: []string{c.GetId()}, Sequence: row.GetSequence()}, nil
 }
 

@@ -130,14 +130,18 @@ func checkSpec(o *op, c *commandpb.JobSubmit) error {
 	return cmp.Or(checkScale(o, spec), checkVolumeJob(o, spec), checkStartsOnItsVolumes(o, spec))
 }
 
-// checkScale refuses to let more instances write to the same volumes, unless the user has allowed it. The command
-// line of release 0.1 does not check this itself, so the message is written for its users too.
+// checkScale refuses to repeat work that is done once, and to let more instances write to the same volumes, unless the
+// user has allowed that. The command line of release 0.1 checks neither, so the messages are written for its users too.
 func checkScale(o *op, spec *jobpb.Spec) error {
-	if spec.GetOperation() != jobpb.Operation_OPERATION_SCALE || spec.GetShareStorage() {
+	if spec.GetOperation() != jobpb.Operation_OPERATION_SCALE {
 		return nil
 	}
 	for _, id := range spec.GetDeploymentIds() { // Before node protocol 3, no deployment has storage.
-		if conflict := o.Deployment(id).Conflict(spec.GetInstances()); conflict != "" {
+		if err := checkRepeatable(o.Deployment(id)); err != nil && spec.GetInstances() > 0 {
+			return err
+		}
+		conflict := o.Deployment(id).Conflict(spec.GetInstances())
+		if conflict != "" && !spec.GetShareStorage() {
 			return errs.New(errs.Conflict, "%s: %s", conflict, deploymentpb.ShareRemedy)
 		}
 	}

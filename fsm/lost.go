@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"cmp"
 	"slices"
 
 	"waypoint/api/actorpb"
@@ -19,36 +20,16 @@ func restoreAfter(o *op, lost *jobpb.Job, id string) {
 	spec := &jobpb.Spec{
 		Operation:   jobpb.Operation_OPERATION_RESTORE,
 		Project:     lost.GetSpec().GetProject(),
-		App:         lastApp(lost),
 		Workspace:   lost.GetSpec().GetWorkspace(),
 		MaxAttempts: 3,
 		Lost:        &jobpb.Lost{JobId: lost.GetId(), Host: o.Runner(lost.GetRunnerId()).GetHost()},
 	}
-	ref := &apppb.Ref{Project: spec.GetProject(), App: spec.GetApp(), Workspace: spec.GetWorkspace()}
-	serving := o.ServingDeployment(ref)
-	host := serving.GetHost()
-	switch lost.GetSpec().GetOperation() {
-	case jobpb.Operation_OPERATION_ROLLBACK:
-	case jobpb.Operation_OPERATION_UP, jobpb.Operation_OPERATION_DEPLOY:
-		begun := deploymentOfLost(o, lost, ref)
-		if begun == nil {
-			return // The job was still building.
-		}
-		host = begun.GetHost()
-		if !lost.GetSpec().GetKeepFailed() && isAbandoned(o, lost, begun) {
-			spec.Lost.DeploymentIds = []string{begun.GetId()}
-		}
-	default:
-		return
-	}
-	canStart := serving.GetStatus() == deploymentpb.Status_STATUS_SUCCEEDED && checkMountsCopies(o, serving) == nil
-	if canStart && serving.GetHost() == host {
-		spec.DeploymentIds = []string{serving.GetId()}
+	for _, app := range interruptedApps(o, lost) {
+		addRepair(o, spec, lost, app)
 	}
 	if len(spec.GetDeploymentIds())+len(spec.GetLost().GetDeploymentIds()) == 0 {
 		return
 	}
-	spec.Target = &jobpb.Target{Host: host}
 	state.Put(o.WriteTx, &jobpb.Job{
 		Id:    id,
 		Spec:  spec,
@@ -59,7 +40,63 @@ func restoreAfter(o *op, lost *jobpb.Job, id string) {
 	})
 }
 
-// lastApp returns the app that a job worked on last. A job works on one app after the other.
+// addRepair adds to a job's spec what a lost job has left to do about an app, if anything.
+func addRepair(o *op, spec *jobpb.Spec, lost *jobpb.Job, app string) {
+	ref := &apppb.Ref{Project: spec.GetProject(), App: app, Workspace: spec.GetWorkspace()}
+	serving := o.ServingDeployment(ref)
+	host := serving.GetHost()
+	var destroy, start []string
+	switch lost.GetSpec().GetOperation() {
+	case jobpb.Operation_OPERATION_ROLLBACK:
+	case jobpb.Operation_OPERATION_UP, jobpb.Operation_OPERATION_DEPLOY:
+		begun := deploymentOfLost(o, lost, ref)
+		if begun == nil {
+			return // The job was still building.
+		}
+		host = begun.GetHost()
+		if !lost.GetSpec().GetKeepFailed() && isAbandoned(o, lost, begun) {
+			destroy = []string{begun.GetId()}
+		}
+	default:
+		return
+	}
+	canStart := serving.GetStatus() == deploymentpb.Status_STATUS_SUCCEEDED && checkMountsCopies(o, serving) == nil
+	if canStart && serving.GetHost() == host {
+		start = []string{serving.GetId()}
+	}
+	if len(destroy)+len(start) == 0 {
+		return
+	}
+	spec.App = app
+	if spec.GetTarget() != nil {
+		spec.App = "" // The job is about several apps.
+	}
+	// The deployments of one job that are bound to a host are all bound to that of its runner.
+	spec.Target = &jobpb.Target{Host: cmp.Or(spec.GetTarget().GetHost(), host)}
+	spec.Lost.DeploymentIds = append(spec.Lost.DeploymentIds, destroy...)
+	spec.DeploymentIds = append(spec.DeploymentIds, start...)
+}
+
+// interruptedApps returns the apps that a lost job may have been working on. There are several if the job has started
+// apps together.
+func interruptedApps(o *op, lost *jobpb.Job) []string {
+	apps := []string{lastApp(lost)}
+	if !o.active(nodeVersion5) {
+		return apps
+	}
+	releases := lost.GetSpec().GetOperation() == jobpb.Operation_OPERATION_UP
+	for _, d := range o.DeploymentsOf(&deploymentpb.Fence{JobId: lost.GetId(), Attempt: lost.GetAttempt()}) {
+		serves := o.ServingDeployment(d.GetApp()).GetId() == d.GetId()
+		isFinished := d.GetStatus() == deploymentpb.Status_STATUS_SUCCEEDED && (serves || !releases)
+		isGone := d.GetStatus() == deploymentpb.Status_STATUS_DESTROYED
+		if !isFinished && !isGone && !d.GetDatabase() && !slices.Contains(apps, d.GetApp().GetApp()) {
+			apps = append(apps, d.GetApp().GetApp())
+		}
+	}
+	return apps
+}
+
+// lastApp returns the app that a job began to work on last.
 func lastApp(job *jobpb.Job) string {
 	if n := len(job.GetStages()); n > 0 {
 		return job.GetStages()[n-1].GetApp()

@@ -92,6 +92,7 @@ func releaseFinish(o *op, c *commandpb.ReleaseFinish) (*commandpb.Result, error)
 	state.Put(o.WriteTx, row)
 	if c.GetError() == "" {
 		cancelRestores(o, row)
+		followBackend(o, row.GetApp())
 		syncSchedules(o, row.GetApp())
 	}
 	return &commandpb.Result{Ids: []string{c.GetId()}, Sequence: row.GetSequence()}, nil

@@ -6,7 +6,23 @@ import (
 )
 
 func deploymentTable() *table[*deploymentpb.Deployment] {
-	return historyTable[*deploymentpb.Deployment]("deployments")
+	t := historyTable[*deploymentpb.Deployment]("deployments")
+	t.indexes = append(t.indexes, index[*deploymentpb.Deployment]{name: "backends", key: withBackends})
+	return t
+}
+
+// withBackends indexes the deployments that have backends and are not destroyed, by their project and workspace.
+func withBackends(k key, d *deploymentpb.Deployment) key {
+	if len(d.GetBackends()) == 0 || d.GetStatus() == deploymentpb.Status_STATUS_DESTROYED {
+		return nil
+	}
+	return k.str(d.GetApp().GetProject()).str(d.GetApp().GetWorkspace())
+}
+
+// DeploymentsWithBackends lists the deployments in the workspace of an app that are restarted when a backend moves.
+func (tx *Tx) DeploymentsWithBackends(ref *apppb.Ref) []*deploymentpb.Deployment {
+	workspace := key{}.str(ref.GetProject()).str(ref.GetWorkspace())
+	return first(tx.tables.deployments.ascend(tx, "backends", workspace), 0, all)
 }
 
 // Deployment returns a deployment, destroyed or not.

@@ -92,6 +92,24 @@ func checkService(s *deploymentpb.Service) error {
 	return nil
 }
 
+// addLifecycle gives a new deployment the lifetime and the backends of its request.
+func addLifecycle(d *deploymentpb.Deployment, req *deploymentpb.CreateDeploymentRequest) error {
+	d.Lifetime = req.GetLifetime()
+	if _, known := deploymentpb.Lifetime_name[int32(d.GetLifetime())]; !known {
+		return errs.New(errs.Unimplemented, "this server does not know the lifetime %s: upgrade it", d.GetLifetime())
+	}
+	for _, app := range req.GetRestartWith() {
+		if err := names.Check("app", app); err != nil {
+			return err
+		}
+		if app == d.GetApp().GetApp() {
+			return errs.New(errs.Invalid, "app %s cannot restart with itself", app)
+		}
+		d.Backends = append(d.Backends, &deploymentpb.Backend{App: app})
+	}
+	return nil
+}
+
 // refText formats a reference for messages.
 func refText(ref *apppb.Ref) string {
 	return fmt.Sprintf("%s/%s in workspace %s", ref.GetProject(), ref.GetApp(), ref.GetWorkspace())

@@ -87,6 +87,9 @@ func newDeployment(ctx context.Context, req *deploymentpb.CreateDeploymentReques
 		Storage:    req.GetStorage(),
 		Schedules:  req.GetSchedules(),
 	}
+	if err := addLifecycle(deployment, req); err != nil {
+		return nil, err
+	}
 	if req.GetEntrypoint() {
 		deployment.TokenId = call.ID(ctx, 1)
 	}

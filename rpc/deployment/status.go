@@ -193,7 +193,8 @@ func unrestoredText(tx *state.Tx, ref *apppb.Ref) string {
 		Workspace: ref.GetWorkspace(),
 	}
 	for job := range tx.Operations(spec, jobpb.State_STATE_QUEUED) {
-		if lost := job.GetSpec().GetLost(); lost != nil && job.GetSpec().GetApp() == ref.GetApp() {
+		lost := job.GetSpec().GetLost()
+		if lost != nil && cmp.Or(job.GetSpec().GetApp(), ref.GetApp()) == ref.GetApp() {
 			return fmt.Sprintf(
 				"; the runner on host %s was lost during a deployment: "+
 					"run \"waypoint up\" or \"waypoint runner agent\" there",
@@ -286,6 +287,12 @@ func instanceText(deployment *deploymentpb.Deployment, instances []*deploymentpb
 		}
 		return fmt.Sprintf("%s, no entrypoint: the platform %s", amount.Count(wanted, "instance"), verb)
 	}
+	if deployment.GetCompleted() > 0 && wanted == 0 {
+		return "completed"
+	}
+	if deployment.IsTask() {
+		return "the task has not completed yet"
+	}
 	counts := countStates(instances)
 	phases := countPhases(instances)
 	ready := phases[deploymentpb.Phase_PHASE_READY]
@@ -309,6 +316,9 @@ func instanceText(deployment *deploymentpb.Deployment, instances []*deploymentpb
 			whose = "their nodes"
 		}
 		words += fmt.Sprintf(", %d lost with %s", n, whose)
+	}
+	if n := deployment.GetCompleted(); n > 0 {
+		words += fmt.Sprintf(", %d completed", n)
 	}
 	if n := wantingRestart(instances); n > 0 {
 		words += fmt.Sprintf(", %d waiting to restart", n)

@@ -41,6 +41,7 @@ type group struct {
 	vars     []*configpb.Variable
 	policy   *configpb.Policy
 	restarts uint64 // the number of restarts that users have requested
+	isOver   bool   // the deployment's command must not be started again
 }
 
 // encodedConfig is a configuration as it is sent.
@@ -155,23 +156,29 @@ func (g *group) refresh(tx *state.Tx) {
 	}
 	vars, index := tx.EffectiveConfig(g.app, g.id)
 	policy := tx.ConfigPolicy(g.app.GetProject(), g.app.GetApp())
-	restarts := tx.Deployment(g.id).GetRestarts()
+	deployment := tx.Deployment(g.id)
+	restarts := deployment.GetRestarts()
 	epoch := tx.Meta().Epoch
 	if c := g.current; c != nil && c.epoch == epoch {
 		if index < c.index {
 			return // Another goroutine has read a newer state.
 		}
-		if slices.Equal(vars, g.vars) && proto.Equal(policy, g.policy) && restarts == g.restarts {
+		sameDeployment := restarts == g.restarts && deployment.IsOver() == g.isOver
+		if slices.Equal(vars, g.vars) && proto.Equal(policy, g.policy) && sameDeployment {
 			c.index = index
 			return
 		}
 	}
-	content := &entrypointpb.Config{Restarts: restarts}
+	content := &entrypointpb.Config{Restarts: restarts, Completed: deployment.IsOver()}
 	err := cmp.Or(g.addVariables(content, vars), addPolicy(content, policy))
+	if deployment.IsTask() {
+		content.Reload = entrypointpb.Reload_RELOAD_NEXT_START // A restart would run the task twice.
+	}
 	if g.publish(content, err, epoch, index) {
 		g.vars = vars
 		g.policy = policy
 		g.restarts = restarts
+		g.isOver = content.GetCompleted()
 	}
 }
 
