@@ -43,6 +43,7 @@ const (
 	EnvGrace         = ownPrefix + "GRACE"          // time between the stop signal and KILL, such as "25s"
 	EnvLogBytes      = ownPrefix + "LOG_BYTES"      // size of the log ring
 	EnvRestart       = ownPrefix + "RESTART"        // whether the command is started again after it has exited
+	EnvMayExit       = ownPrefix + "MAY_EXIT"       // exit code 0 means that the command has done its work
 	EnvRotateBytes   = ownPrefix + "ROTATE_BYTES"   // size at which the file with the output is rotated
 	EnvMachine       = ownPrefix + "MACHINE"        // name of the machine, for display
 	EnvVariable      = ownPrefix + "VARIABLE_"      // with any suffix: NAME=VALUE for the child
@@ -75,8 +76,8 @@ type Config struct {
 	Flush      time.Duration // how long the exit waits for the last log lines to be sent
 	LogBytes   int           // the size of the ring buffer for log lines
 
-	Restart     child.Restart // what happens after the command has exited by itself
-	RotateBytes int           // if stdout is a file, the size at which it is rotated; 0 turns rotation off
+	Ending
+	RotateBytes int // if stdout is a file, the size at which it is rotated; 0 turns rotation off
 
 	Streams
 
@@ -147,6 +148,7 @@ func (c Config) FromEnviron(argv, environ []string) (Config, error) {
 	if len(c.Addrs) > 0 && !c.Disable {
 		c.Token, c.ConnectError = readToken(environ, readTokenFile, tokenWait)
 	}
+	c.MayExit = c.flag(environ, EnvMayExit, false)
 	c.RequireConfig = c.flag(environ, EnvRequireConfig, false)
 	c.DisableExec = c.flag(environ, EnvDisableExec, true)
 	c.DisableDirect = c.flag(environ, EnvDisableDirect, false)

@@ -28,6 +28,7 @@ func variables() []variable {
 		{EnvStopSignal, "signal that stops COMMAND for a restart: the image's STOPSIGNAL", "TERM", "INT"},
 		{EnvGrace, "time between that and SIGKILL for COMMAND", "25s", "40s"},
 		{EnvRestart, "start COMMAND again when it has exited: always, on-failure or never", "never", "always"},
+		{EnvMayExit, "exit with 143 instead of 0 if COMMAND was asked to end, because 0 means that it has done its work", "false", "1"},
 		{EnvRotateBytes, "if stdout is a file: rename it to FILE.1 at this size and start a new one", "never", "10485760"},
 		{EnvLogBytes, "bytes of log lines to keep while no server can be reached", "1048576", "4194304"},
 		{EnvVariable + "1", "a variable for COMMAND whose name a shell would drop; also _2 and so on", "none", "log.level=debug"},

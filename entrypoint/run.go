@@ -78,7 +78,7 @@ func Run(ctx context.Context, cfg Config) int {
 			"not starting the command: %s is set, but there is no connection to a cluster; set %s, %s and %s or %s",
 			EnvRequireConfig, EnvAddr, EnvCA, EnvToken, EnvTokenFile))
 	}
-	return child.Run(supervised).ExitCode
+	return cfg.exitCode(child.Run(supervised))
 }
 
 // connect prepares the connection to the cluster. It returns nil if the entrypoint will run without a connection.
@@ -163,14 +163,14 @@ func runAttached(
 	if outputs != nil {
 		outputs.Finish(cfg.Flush, cfg.Stop.Grace, supervised.Signals, supervised.Ends)
 	}
-	up.Finish(&entrypointpb.Goodbye{ExitCode: int32(result.ExitCode), Asked: result.Signaled}, cfg.Flush)
+	up.Finish(&entrypointpb.Goodbye{ExitCode: int32(result.ExitCode), Asked: result.Signaled}, cfg.goodbyeWait(result))
 	within(shutdownWait, tunnels.Wait) // what the app has written still arrives
 	cancel()
 	within(sessionWait, func() {
 		up.Close()
 		sessions.Wait()
 	})
-	return result.ExitCode
+	return cfg.exitCode(result)
 }
 
 // ignoringPanic wraps a side task, so that a panic in it does not end the application.

@@ -42,6 +42,11 @@ func (s *supervisor) handleConfig(config *entrypointpb.Config) {
 	}
 	switch s.phase {
 	case waitingForConfig, writingFiles:
+		if config.GetCompleted() && s.starts == 0 {
+			s.logf("not starting the command, because this version has run already")
+			s.phase = ended
+			return
+		}
 		s.start()
 	case running:
 		s.debounce.trigger()
