@@ -1438,6 +1438,7 @@ type PortStatus struct {
 	State         PortState              `protobuf:"varint,3,opt,name=state,proto3,enum=waypoint.deployment.PortState" json:"state,omitempty"`
 	Addresses     []string               `protobuf:"bytes,4,rep,name=addresses,proto3" json:"addresses,omitempty"` // as HOST:PORT, at which clients reach it
 	Problem       string                 `protobuf:"bytes,5,opt,name=problem,proto3" json:"problem,omitempty"`     // for display: why it is not published everywhere, and what to do
+	Owner         *apppb.Ref             `protobuf:"bytes,6,opt,name=owner,proto3" json:"owner,omitempty"`         // of a taken port, if it is in the same project or the caller may see it
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1505,6 +1506,13 @@ func (x *PortStatus) GetProblem() string {
 		return x.Problem
 	}
 	return ""
+}
+
+func (x *PortStatus) GetOwner() *apppb.Ref {
+	if x != nil {
+		return x.Owner
+	}
+	return nil
 }
 
 // ScheduleSpec is a "schedule" block of the project file.
@@ -4858,14 +4866,15 @@ const file_api_deploymentpb_deployment_proto_rawDesc = "" +
 	"\x0eproxy_protocol\x18\x05 \x01(\bR\rproxyProtocol\x12\x1b\n" +
 	"\x05allow\x18\x06 \x03(\tB\x05\x80\xe1\x18\xe8\aR\x05allow\x12\x1f\n" +
 	"\von_machines\x18\a \x01(\bR\n" +
-	"onMachines\"\xd2\x01\n" +
+	"onMachines\"\xfb\x01\n" +
 	"\n" +
 	"PortStatus\x12#\n" +
 	"\x03app\x18\x01 \x01(\v2\x11.waypoint.app.RefR\x03app\x121\n" +
 	"\x04spec\x18\x02 \x01(\v2\x1d.waypoint.deployment.PortSpecR\x04spec\x124\n" +
 	"\x05state\x18\x03 \x01(\x0e2\x1e.waypoint.deployment.PortStateR\x05state\x12\x1c\n" +
 	"\taddresses\x18\x04 \x03(\tR\taddresses\x12\x18\n" +
-	"\aproblem\x18\x05 \x01(\tR\aproblem\"\xa4\x02\n" +
+	"\aproblem\x18\x05 \x01(\tR\aproblem\x12'\n" +
+	"\x05owner\x18\x06 \x01(\v2\x11.waypoint.app.RefR\x05owner\"\xa4\x02\n" +
 	"\fScheduleSpec\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04cron\x18\x02 \x01(\tR\x04cron\x12\x1b\n" +
@@ -5356,126 +5365,127 @@ var file_api_deploymentpb_deployment_proto_depIdxs = []int32{
 	62,  // 30: waypoint.deployment.PortStatus.app:type_name -> waypoint.app.Ref
 	15,  // 31: waypoint.deployment.PortStatus.spec:type_name -> waypoint.deployment.PortSpec
 	2,   // 32: waypoint.deployment.PortStatus.state:type_name -> waypoint.deployment.PortState
-	3,   // 33: waypoint.deployment.ScheduleSpec.overlap:type_name -> waypoint.deployment.Overlap
-	65,  // 34: waypoint.deployment.ScheduleSpec.timeout:type_name -> google.protobuf.Duration
-	65,  // 35: waypoint.deployment.ScheduleSpec.start_within:type_name -> google.protobuf.Duration
-	19,  // 36: waypoint.deployment.Storage.volumes:type_name -> waypoint.deployment.Volume
-	63,  // 37: waypoint.deployment.Volume.created_at:type_name -> google.protobuf.Timestamp
-	63,  // 38: waypoint.deployment.Volume.missing_since:type_name -> google.protobuf.Timestamp
-	62,  // 39: waypoint.deployment.Release.app:type_name -> waypoint.app.Ref
-	6,   // 40: waypoint.deployment.Release.fence:type_name -> waypoint.deployment.Fence
-	0,   // 41: waypoint.deployment.Release.status:type_name -> waypoint.deployment.Status
-	63,  // 42: waypoint.deployment.Release.created_at:type_name -> google.protobuf.Timestamp
-	63,  // 43: waypoint.deployment.Release.ended_at:type_name -> google.protobuf.Timestamp
-	64,  // 44: waypoint.deployment.Release.actor:type_name -> waypoint.actor.Actor
-	62,  // 45: waypoint.deployment.Instance.app:type_name -> waypoint.app.Ref
-	4,   // 46: waypoint.deployment.Instance.state:type_name -> waypoint.deployment.InstanceState
-	66,  // 47: waypoint.deployment.Instance.build:type_name -> waypoint.version.Build
-	63,  // 48: waypoint.deployment.Instance.started_at:type_name -> google.protobuf.Timestamp
-	63,  // 49: waypoint.deployment.Instance.attached_at:type_name -> google.protobuf.Timestamp
-	63,  // 50: waypoint.deployment.Instance.changed_at:type_name -> google.protobuf.Timestamp
-	63,  // 51: waypoint.deployment.Instance.child_since:type_name -> google.protobuf.Timestamp
-	23,  // 52: waypoint.deployment.Instance.restart_grant:type_name -> waypoint.deployment.RestartGrant
-	5,   // 53: waypoint.deployment.Instance.phase:type_name -> waypoint.deployment.Phase
-	63,  // 54: waypoint.deployment.Instance.phase_since:type_name -> google.protobuf.Timestamp
-	22,  // 55: waypoint.deployment.Instance.homes:type_name -> waypoint.deployment.Home
-	19,  // 56: waypoint.deployment.Instance.volumes:type_name -> waypoint.deployment.Volume
-	63,  // 57: waypoint.deployment.Home.since:type_name -> google.protobuf.Timestamp
-	63,  // 58: waypoint.deployment.RestartGrant.at:type_name -> google.protobuf.Timestamp
-	62,  // 59: waypoint.deployment.CreateBuildRequest.app:type_name -> waypoint.app.Ref
-	6,   // 60: waypoint.deployment.CreateBuildRequest.fence:type_name -> waypoint.deployment.Fence
-	8,   // 61: waypoint.deployment.CreateBuildRequest.source:type_name -> waypoint.deployment.Source
-	7,   // 62: waypoint.deployment.CreateBuildResponse.build:type_name -> waypoint.deployment.Build
-	6,   // 63: waypoint.deployment.FinishBuildRequest.fence:type_name -> waypoint.deployment.Fence
-	9,   // 64: waypoint.deployment.FinishBuildRequest.artifact:type_name -> waypoint.deployment.Artifact
-	7,   // 65: waypoint.deployment.FinishBuildResponse.build:type_name -> waypoint.deployment.Build
-	9,   // 66: waypoint.deployment.FinishBuildResponse.artifact:type_name -> waypoint.deployment.Artifact
-	62,  // 67: waypoint.deployment.ListBuildsRequest.app:type_name -> waypoint.app.Ref
-	7,   // 68: waypoint.deployment.ListBuildsResponse.builds:type_name -> waypoint.deployment.Build
-	62,  // 69: waypoint.deployment.GetArtifactRequest.app:type_name -> waypoint.app.Ref
-	9,   // 70: waypoint.deployment.GetArtifactResponse.artifact:type_name -> waypoint.deployment.Artifact
-	62,  // 71: waypoint.deployment.CreateDeploymentRequest.app:type_name -> waypoint.app.Ref
-	6,   // 72: waypoint.deployment.CreateDeploymentRequest.fence:type_name -> waypoint.deployment.Fence
-	11,  // 73: waypoint.deployment.CreateDeploymentRequest.service:type_name -> waypoint.deployment.Service
-	18,  // 74: waypoint.deployment.CreateDeploymentRequest.storage:type_name -> waypoint.deployment.Storage
-	17,  // 75: waypoint.deployment.CreateDeploymentRequest.schedules:type_name -> waypoint.deployment.ScheduleSpec
-	32,  // 76: waypoint.deployment.CreateDeploymentRequest.demands:type_name -> waypoint.deployment.Demands
-	15,  // 77: waypoint.deployment.CreateDeploymentRequest.ports:type_name -> waypoint.deployment.PortSpec
-	1,   // 78: waypoint.deployment.CreateDeploymentRequest.lifetime:type_name -> waypoint.deployment.Lifetime
-	13,  // 79: waypoint.deployment.CreateDeploymentResponse.deployment:type_name -> waypoint.deployment.Deployment
-	6,   // 80: waypoint.deployment.FinishDeploymentRequest.fence:type_name -> waypoint.deployment.Fence
-	13,  // 81: waypoint.deployment.FinishDeploymentResponse.deployment:type_name -> waypoint.deployment.Deployment
-	6,   // 82: waypoint.deployment.DestroyDeploymentRequest.fence:type_name -> waypoint.deployment.Fence
-	13,  // 83: waypoint.deployment.DestroyDeploymentResponse.deployment:type_name -> waypoint.deployment.Deployment
-	13,  // 84: waypoint.deployment.GetDeploymentResponse.deployment:type_name -> waypoint.deployment.Deployment
-	9,   // 85: waypoint.deployment.GetDeploymentResponse.artifact:type_name -> waypoint.deployment.Artifact
-	7,   // 86: waypoint.deployment.GetDeploymentResponse.build:type_name -> waypoint.deployment.Build
-	62,  // 87: waypoint.deployment.ListDeploymentsRequest.app:type_name -> waypoint.app.Ref
-	13,  // 88: waypoint.deployment.ListDeploymentsResponse.deployments:type_name -> waypoint.deployment.Deployment
-	62,  // 89: waypoint.deployment.CreateReleaseRequest.app:type_name -> waypoint.app.Ref
-	6,   // 90: waypoint.deployment.CreateReleaseRequest.fence:type_name -> waypoint.deployment.Fence
-	20,  // 91: waypoint.deployment.CreateReleaseResponse.release:type_name -> waypoint.deployment.Release
-	6,   // 92: waypoint.deployment.FinishReleaseRequest.fence:type_name -> waypoint.deployment.Fence
-	20,  // 93: waypoint.deployment.FinishReleaseResponse.release:type_name -> waypoint.deployment.Release
-	62,  // 94: waypoint.deployment.ListReleasesRequest.app:type_name -> waypoint.app.Ref
-	20,  // 95: waypoint.deployment.ListReleasesResponse.releases:type_name -> waypoint.deployment.Release
-	62,  // 96: waypoint.deployment.ListInstancesRequest.app:type_name -> waypoint.app.Ref
-	21,  // 97: waypoint.deployment.ListInstancesResponse.instances:type_name -> waypoint.deployment.Instance
-	62,  // 98: waypoint.deployment.StatusRequest.app:type_name -> waypoint.app.Ref
-	62,  // 99: waypoint.deployment.AppStatus.app:type_name -> waypoint.app.Ref
-	7,   // 100: waypoint.deployment.AppStatus.build:type_name -> waypoint.deployment.Build
-	13,  // 101: waypoint.deployment.AppStatus.deployment:type_name -> waypoint.deployment.Deployment
-	20,  // 102: waypoint.deployment.AppStatus.release:type_name -> waypoint.deployment.Release
-	13,  // 103: waypoint.deployment.AppStatus.released:type_name -> waypoint.deployment.Deployment
-	53,  // 104: waypoint.deployment.AppStatus.site:type_name -> waypoint.deployment.SiteStatus
-	19,  // 105: waypoint.deployment.AppStatus.volumes:type_name -> waypoint.deployment.Volume
-	16,  // 106: waypoint.deployment.AppStatus.ports:type_name -> waypoint.deployment.PortStatus
-	63,  // 107: waypoint.deployment.SiteStatus.maintenance_since:type_name -> google.protobuf.Timestamp
-	52,  // 108: waypoint.deployment.StatusResponse.apps:type_name -> waypoint.deployment.AppStatus
-	55,  // 109: waypoint.deployment.StatusResponse.machine_check:type_name -> waypoint.deployment.MachineCheck
-	62,  // 110: waypoint.deployment.WatchRequest.app:type_name -> waypoint.app.Ref
-	13,  // 111: waypoint.deployment.RestartResponse.deployment:type_name -> waypoint.deployment.Deployment
-	6,   // 112: waypoint.deployment.ScaleRequest.fence:type_name -> waypoint.deployment.Fence
-	13,  // 113: waypoint.deployment.ScaleResponse.deployment:type_name -> waypoint.deployment.Deployment
-	24,  // 114: waypoint.deployment.DeploymentService.CreateBuild:input_type -> waypoint.deployment.CreateBuildRequest
-	26,  // 115: waypoint.deployment.DeploymentService.FinishBuild:input_type -> waypoint.deployment.FinishBuildRequest
-	28,  // 116: waypoint.deployment.DeploymentService.ListBuilds:input_type -> waypoint.deployment.ListBuildsRequest
-	30,  // 117: waypoint.deployment.DeploymentService.GetArtifact:input_type -> waypoint.deployment.GetArtifactRequest
-	33,  // 118: waypoint.deployment.DeploymentService.CreateDeployment:input_type -> waypoint.deployment.CreateDeploymentRequest
-	35,  // 119: waypoint.deployment.DeploymentService.FinishDeployment:input_type -> waypoint.deployment.FinishDeploymentRequest
-	37,  // 120: waypoint.deployment.DeploymentService.DestroyDeployment:input_type -> waypoint.deployment.DestroyDeploymentRequest
-	39,  // 121: waypoint.deployment.DeploymentService.GetDeployment:input_type -> waypoint.deployment.GetDeploymentRequest
-	41,  // 122: waypoint.deployment.DeploymentService.ListDeployments:input_type -> waypoint.deployment.ListDeploymentsRequest
-	43,  // 123: waypoint.deployment.DeploymentService.CreateRelease:input_type -> waypoint.deployment.CreateReleaseRequest
-	45,  // 124: waypoint.deployment.DeploymentService.FinishRelease:input_type -> waypoint.deployment.FinishReleaseRequest
-	47,  // 125: waypoint.deployment.DeploymentService.ListReleases:input_type -> waypoint.deployment.ListReleasesRequest
-	49,  // 126: waypoint.deployment.DeploymentService.ListInstances:input_type -> waypoint.deployment.ListInstancesRequest
-	51,  // 127: waypoint.deployment.DeploymentService.Status:input_type -> waypoint.deployment.StatusRequest
-	60,  // 128: waypoint.deployment.InstanceService.Scale:input_type -> waypoint.deployment.ScaleRequest
-	58,  // 129: waypoint.deployment.InstanceService.Restart:input_type -> waypoint.deployment.RestartRequest
-	56,  // 130: waypoint.deployment.WatchService.Watch:input_type -> waypoint.deployment.WatchRequest
-	25,  // 131: waypoint.deployment.DeploymentService.CreateBuild:output_type -> waypoint.deployment.CreateBuildResponse
-	27,  // 132: waypoint.deployment.DeploymentService.FinishBuild:output_type -> waypoint.deployment.FinishBuildResponse
-	29,  // 133: waypoint.deployment.DeploymentService.ListBuilds:output_type -> waypoint.deployment.ListBuildsResponse
-	31,  // 134: waypoint.deployment.DeploymentService.GetArtifact:output_type -> waypoint.deployment.GetArtifactResponse
-	34,  // 135: waypoint.deployment.DeploymentService.CreateDeployment:output_type -> waypoint.deployment.CreateDeploymentResponse
-	36,  // 136: waypoint.deployment.DeploymentService.FinishDeployment:output_type -> waypoint.deployment.FinishDeploymentResponse
-	38,  // 137: waypoint.deployment.DeploymentService.DestroyDeployment:output_type -> waypoint.deployment.DestroyDeploymentResponse
-	40,  // 138: waypoint.deployment.DeploymentService.GetDeployment:output_type -> waypoint.deployment.GetDeploymentResponse
-	42,  // 139: waypoint.deployment.DeploymentService.ListDeployments:output_type -> waypoint.deployment.ListDeploymentsResponse
-	44,  // 140: waypoint.deployment.DeploymentService.CreateRelease:output_type -> waypoint.deployment.CreateReleaseResponse
-	46,  // 141: waypoint.deployment.DeploymentService.FinishRelease:output_type -> waypoint.deployment.FinishReleaseResponse
-	48,  // 142: waypoint.deployment.DeploymentService.ListReleases:output_type -> waypoint.deployment.ListReleasesResponse
-	50,  // 143: waypoint.deployment.DeploymentService.ListInstances:output_type -> waypoint.deployment.ListInstancesResponse
-	54,  // 144: waypoint.deployment.DeploymentService.Status:output_type -> waypoint.deployment.StatusResponse
-	61,  // 145: waypoint.deployment.InstanceService.Scale:output_type -> waypoint.deployment.ScaleResponse
-	59,  // 146: waypoint.deployment.InstanceService.Restart:output_type -> waypoint.deployment.RestartResponse
-	57,  // 147: waypoint.deployment.WatchService.Watch:output_type -> waypoint.deployment.WatchResponse
-	131, // [131:148] is the sub-list for method output_type
-	114, // [114:131] is the sub-list for method input_type
-	114, // [114:114] is the sub-list for extension type_name
-	114, // [114:114] is the sub-list for extension extendee
-	0,   // [0:114] is the sub-list for field type_name
+	62,  // 33: waypoint.deployment.PortStatus.owner:type_name -> waypoint.app.Ref
+	3,   // 34: waypoint.deployment.ScheduleSpec.overlap:type_name -> waypoint.deployment.Overlap
+	65,  // 35: waypoint.deployment.ScheduleSpec.timeout:type_name -> google.protobuf.Duration
+	65,  // 36: waypoint.deployment.ScheduleSpec.start_within:type_name -> google.protobuf.Duration
+	19,  // 37: waypoint.deployment.Storage.volumes:type_name -> waypoint.deployment.Volume
+	63,  // 38: waypoint.deployment.Volume.created_at:type_name -> google.protobuf.Timestamp
+	63,  // 39: waypoint.deployment.Volume.missing_since:type_name -> google.protobuf.Timestamp
+	62,  // 40: waypoint.deployment.Release.app:type_name -> waypoint.app.Ref
+	6,   // 41: waypoint.deployment.Release.fence:type_name -> waypoint.deployment.Fence
+	0,   // 42: waypoint.deployment.Release.status:type_name -> waypoint.deployment.Status
+	63,  // 43: waypoint.deployment.Release.created_at:type_name -> google.protobuf.Timestamp
+	63,  // 44: waypoint.deployment.Release.ended_at:type_name -> google.protobuf.Timestamp
+	64,  // 45: waypoint.deployment.Release.actor:type_name -> waypoint.actor.Actor
+	62,  // 46: waypoint.deployment.Instance.app:type_name -> waypoint.app.Ref
+	4,   // 47: waypoint.deployment.Instance.state:type_name -> waypoint.deployment.InstanceState
+	66,  // 48: waypoint.deployment.Instance.build:type_name -> waypoint.version.Build
+	63,  // 49: waypoint.deployment.Instance.started_at:type_name -> google.protobuf.Timestamp
+	63,  // 50: waypoint.deployment.Instance.attached_at:type_name -> google.protobuf.Timestamp
+	63,  // 51: waypoint.deployment.Instance.changed_at:type_name -> google.protobuf.Timestamp
+	63,  // 52: waypoint.deployment.Instance.child_since:type_name -> google.protobuf.Timestamp
+	23,  // 53: waypoint.deployment.Instance.restart_grant:type_name -> waypoint.deployment.RestartGrant
+	5,   // 54: waypoint.deployment.Instance.phase:type_name -> waypoint.deployment.Phase
+	63,  // 55: waypoint.deployment.Instance.phase_since:type_name -> google.protobuf.Timestamp
+	22,  // 56: waypoint.deployment.Instance.homes:type_name -> waypoint.deployment.Home
+	19,  // 57: waypoint.deployment.Instance.volumes:type_name -> waypoint.deployment.Volume
+	63,  // 58: waypoint.deployment.Home.since:type_name -> google.protobuf.Timestamp
+	63,  // 59: waypoint.deployment.RestartGrant.at:type_name -> google.protobuf.Timestamp
+	62,  // 60: waypoint.deployment.CreateBuildRequest.app:type_name -> waypoint.app.Ref
+	6,   // 61: waypoint.deployment.CreateBuildRequest.fence:type_name -> waypoint.deployment.Fence
+	8,   // 62: waypoint.deployment.CreateBuildRequest.source:type_name -> waypoint.deployment.Source
+	7,   // 63: waypoint.deployment.CreateBuildResponse.build:type_name -> waypoint.deployment.Build
+	6,   // 64: waypoint.deployment.FinishBuildRequest.fence:type_name -> waypoint.deployment.Fence
+	9,   // 65: waypoint.deployment.FinishBuildRequest.artifact:type_name -> waypoint.deployment.Artifact
+	7,   // 66: waypoint.deployment.FinishBuildResponse.build:type_name -> waypoint.deployment.Build
+	9,   // 67: waypoint.deployment.FinishBuildResponse.artifact:type_name -> waypoint.deployment.Artifact
+	62,  // 68: waypoint.deployment.ListBuildsRequest.app:type_name -> waypoint.app.Ref
+	7,   // 69: waypoint.deployment.ListBuildsResponse.builds:type_name -> waypoint.deployment.Build
+	62,  // 70: waypoint.deployment.GetArtifactRequest.app:type_name -> waypoint.app.Ref
+	9,   // 71: waypoint.deployment.GetArtifactResponse.artifact:type_name -> waypoint.deployment.Artifact
+	62,  // 72: waypoint.deployment.CreateDeploymentRequest.app:type_name -> waypoint.app.Ref
+	6,   // 73: waypoint.deployment.CreateDeploymentRequest.fence:type_name -> waypoint.deployment.Fence
+	11,  // 74: waypoint.deployment.CreateDeploymentRequest.service:type_name -> waypoint.deployment.Service
+	18,  // 75: waypoint.deployment.CreateDeploymentRequest.storage:type_name -> waypoint.deployment.Storage
+	17,  // 76: waypoint.deployment.CreateDeploymentRequest.schedules:type_name -> waypoint.deployment.ScheduleSpec
+	32,  // 77: waypoint.deployment.CreateDeploymentRequest.demands:type_name -> waypoint.deployment.Demands
+	15,  // 78: waypoint.deployment.CreateDeploymentRequest.ports:type_name -> waypoint.deployment.PortSpec
+	1,   // 79: waypoint.deployment.CreateDeploymentRequest.lifetime:type_name -> waypoint.deployment.Lifetime
+	13,  // 80: waypoint.deployment.CreateDeploymentResponse.deployment:type_name -> waypoint.deployment.Deployment
+	6,   // 81: waypoint.deployment.FinishDeploymentRequest.fence:type_name -> waypoint.deployment.Fence
+	13,  // 82: waypoint.deployment.FinishDeploymentResponse.deployment:type_name -> waypoint.deployment.Deployment
+	6,   // 83: waypoint.deployment.DestroyDeploymentRequest.fence:type_name -> waypoint.deployment.Fence
+	13,  // 84: waypoint.deployment.DestroyDeploymentResponse.deployment:type_name -> waypoint.deployment.Deployment
+	13,  // 85: waypoint.deployment.GetDeploymentResponse.deployment:type_name -> waypoint.deployment.Deployment
+	9,   // 86: waypoint.deployment.GetDeploymentResponse.artifact:type_name -> waypoint.deployment.Artifact
+	7,   // 87: waypoint.deployment.GetDeploymentResponse.build:type_name -> waypoint.deployment.Build
+	62,  // 88: waypoint.deployment.ListDeploymentsRequest.app:type_name -> waypoint.app.Ref
+	13,  // 89: waypoint.deployment.ListDeploymentsResponse.deployments:type_name -> waypoint.deployment.Deployment
+	62,  // 90: waypoint.deployment.CreateReleaseRequest.app:type_name -> waypoint.app.Ref
+	6,   // 91: waypoint.deployment.CreateReleaseRequest.fence:type_name -> waypoint.deployment.Fence
+	20,  // 92: waypoint.deployment.CreateReleaseResponse.release:type_name -> waypoint.deployment.Release
+	6,   // 93: waypoint.deployment.FinishReleaseRequest.fence:type_name -> waypoint.deployment.Fence
+	20,  // 94: waypoint.deployment.FinishReleaseResponse.release:type_name -> waypoint.deployment.Release
+	62,  // 95: waypoint.deployment.ListReleasesRequest.app:type_name -> waypoint.app.Ref
+	20,  // 96: waypoint.deployment.ListReleasesResponse.releases:type_name -> waypoint.deployment.Release
+	62,  // 97: waypoint.deployment.ListInstancesRequest.app:type_name -> waypoint.app.Ref
+	21,  // 98: waypoint.deployment.ListInstancesResponse.instances:type_name -> waypoint.deployment.Instance
+	62,  // 99: waypoint.deployment.StatusRequest.app:type_name -> waypoint.app.Ref
+	62,  // 100: waypoint.deployment.AppStatus.app:type_name -> waypoint.app.Ref
+	7,   // 101: waypoint.deployment.AppStatus.build:type_name -> waypoint.deployment.Build
+	13,  // 102: waypoint.deployment.AppStatus.deployment:type_name -> waypoint.deployment.Deployment
+	20,  // 103: waypoint.deployment.AppStatus.release:type_name -> waypoint.deployment.Release
+	13,  // 104: waypoint.deployment.AppStatus.released:type_name -> waypoint.deployment.Deployment
+	53,  // 105: waypoint.deployment.AppStatus.site:type_name -> waypoint.deployment.SiteStatus
+	19,  // 106: waypoint.deployment.AppStatus.volumes:type_name -> waypoint.deployment.Volume
+	16,  // 107: waypoint.deployment.AppStatus.ports:type_name -> waypoint.deployment.PortStatus
+	63,  // 108: waypoint.deployment.SiteStatus.maintenance_since:type_name -> google.protobuf.Timestamp
+	52,  // 109: waypoint.deployment.StatusResponse.apps:type_name -> waypoint.deployment.AppStatus
+	55,  // 110: waypoint.deployment.StatusResponse.machine_check:type_name -> waypoint.deployment.MachineCheck
+	62,  // 111: waypoint.deployment.WatchRequest.app:type_name -> waypoint.app.Ref
+	13,  // 112: waypoint.deployment.RestartResponse.deployment:type_name -> waypoint.deployment.Deployment
+	6,   // 113: waypoint.deployment.ScaleRequest.fence:type_name -> waypoint.deployment.Fence
+	13,  // 114: waypoint.deployment.ScaleResponse.deployment:type_name -> waypoint.deployment.Deployment
+	24,  // 115: waypoint.deployment.DeploymentService.CreateBuild:input_type -> waypoint.deployment.CreateBuildRequest
+	26,  // 116: waypoint.deployment.DeploymentService.FinishBuild:input_type -> waypoint.deployment.FinishBuildRequest
+	28,  // 117: waypoint.deployment.DeploymentService.ListBuilds:input_type -> waypoint.deployment.ListBuildsRequest
+	30,  // 118: waypoint.deployment.DeploymentService.GetArtifact:input_type -> waypoint.deployment.GetArtifactRequest
+	33,  // 119: waypoint.deployment.DeploymentService.CreateDeployment:input_type -> waypoint.deployment.CreateDeploymentRequest
+	35,  // 120: waypoint.deployment.DeploymentService.FinishDeployment:input_type -> waypoint.deployment.FinishDeploymentRequest
+	37,  // 121: waypoint.deployment.DeploymentService.DestroyDeployment:input_type -> waypoint.deployment.DestroyDeploymentRequest
+	39,  // 122: waypoint.deployment.DeploymentService.GetDeployment:input_type -> waypoint.deployment.GetDeploymentRequest
+	41,  // 123: waypoint.deployment.DeploymentService.ListDeployments:input_type -> waypoint.deployment.ListDeploymentsRequest
+	43,  // 124: waypoint.deployment.DeploymentService.CreateRelease:input_type -> waypoint.deployment.CreateReleaseRequest
+	45,  // 125: waypoint.deployment.DeploymentService.FinishRelease:input_type -> waypoint.deployment.FinishReleaseRequest
+	47,  // 126: waypoint.deployment.DeploymentService.ListReleases:input_type -> waypoint.deployment.ListReleasesRequest
+	49,  // 127: waypoint.deployment.DeploymentService.ListInstances:input_type -> waypoint.deployment.ListInstancesRequest
+	51,  // 128: waypoint.deployment.DeploymentService.Status:input_type -> waypoint.deployment.StatusRequest
+	60,  // 129: waypoint.deployment.InstanceService.Scale:input_type -> waypoint.deployment.ScaleRequest
+	58,  // 130: waypoint.deployment.InstanceService.Restart:input_type -> waypoint.deployment.RestartRequest
+	56,  // 131: waypoint.deployment.WatchService.Watch:input_type -> waypoint.deployment.WatchRequest
+	25,  // 132: waypoint.deployment.DeploymentService.CreateBuild:output_type -> waypoint.deployment.CreateBuildResponse
+	27,  // 133: waypoint.deployment.DeploymentService.FinishBuild:output_type -> waypoint.deployment.FinishBuildResponse
+	29,  // 134: waypoint.deployment.DeploymentService.ListBuilds:output_type -> waypoint.deployment.ListBuildsResponse
+	31,  // 135: waypoint.deployment.DeploymentService.GetArtifact:output_type -> waypoint.deployment.GetArtifactResponse
+	34,  // 136: waypoint.deployment.DeploymentService.CreateDeployment:output_type -> waypoint.deployment.CreateDeploymentResponse
+	36,  // 137: waypoint.deployment.DeploymentService.FinishDeployment:output_type -> waypoint.deployment.FinishDeploymentResponse
+	38,  // 138: waypoint.deployment.DeploymentService.DestroyDeployment:output_type -> waypoint.deployment.DestroyDeploymentResponse
+	40,  // 139: waypoint.deployment.DeploymentService.GetDeployment:output_type -> waypoint.deployment.GetDeploymentResponse
+	42,  // 140: waypoint.deployment.DeploymentService.ListDeployments:output_type -> waypoint.deployment.ListDeploymentsResponse
+	44,  // 141: waypoint.deployment.DeploymentService.CreateRelease:output_type -> waypoint.deployment.CreateReleaseResponse
+	46,  // 142: waypoint.deployment.DeploymentService.FinishRelease:output_type -> waypoint.deployment.FinishReleaseResponse
+	48,  // 143: waypoint.deployment.DeploymentService.ListReleases:output_type -> waypoint.deployment.ListReleasesResponse
+	50,  // 144: waypoint.deployment.DeploymentService.ListInstances:output_type -> waypoint.deployment.ListInstancesResponse
+	54,  // 145: waypoint.deployment.DeploymentService.Status:output_type -> waypoint.deployment.StatusResponse
+	61,  // 146: waypoint.deployment.InstanceService.Scale:output_type -> waypoint.deployment.ScaleResponse
+	59,  // 147: waypoint.deployment.InstanceService.Restart:output_type -> waypoint.deployment.RestartResponse
+	57,  // 148: waypoint.deployment.WatchService.Watch:output_type -> waypoint.deployment.WatchResponse
+	132, // [132:149] is the sub-list for method output_type
+	115, // [115:132] is the sub-list for method input_type
+	115, // [115:115] is the sub-list for extension type_name
+	115, // [115:115] is the sub-list for extension extendee
+	0,   // [0:115] is the sub-list for field type_name
 }
 
 func init() { file_api_deploymentpb_deployment_proto_init() }

@@ -1040,7 +1040,10 @@ type Connect struct {
 	Probe bool `protobuf:"varint,5,opt,name=probe,proto3" json:"probe,omitempty"`
 	// Name of that node's abstract Unix socket, without "@". An entrypoint that reaches it
 	// may send its DataHello there, with direct_port, and do nothing else.
-	DirectSocket  string `protobuf:"bytes,6,opt,name=direct_socket,json=directSocket,proto3" json:"direct_socket,omitempty"`
+	DirectSocket string `protobuf:"bytes,6,opt,name=direct_socket,json=directSocket,proto3" json:"direct_socket,omitempty"`
+	// The client is a stranger at a published port. The app must not see a loopback address as the connection's source,
+	// because databases and mail servers trust that. Entrypoints before release 0.3 ignore this field.
+	Published     bool `protobuf:"varint,55,opt,name=published,proto3" json:"published,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1115,6 +1118,13 @@ func (x *Connect) GetDirectSocket() string {
 		return x.DirectSocket
 	}
 	return ""
+}
+
+func (x *Connect) GetPublished() bool {
+	if x != nil {
+		return x.Published
+	}
+	return false
 }
 
 // DataHello is the first message of a data connection, after its length as two
@@ -1774,7 +1784,7 @@ const file_api_entrypointpb_entrypoint_proto_rawDesc = "" +
 	"\fserver_addrs\x18\x03 \x03(\tR\vserverAddrs\x12\x16\n" +
 	"\x06drains\x18\x04 \x01(\bR\x06drains\"!\n" +
 	"\aRestart\x12\x16\n" +
-	"\x06starts\x18\x01 \x01(\rR\x06starts\"\xaa\x01\n" +
+	"\x06starts\x18\x01 \x01(\rR\x06starts\"\xc8\x01\n" +
 	"\aConnect\x12\x16\n" +
 	"\x06ticket\x18\x01 \x01(\fR\x06ticket\x12\x12\n" +
 	"\x04port\x18\x02 \x01(\rR\x04port\x12\x17\n" +
@@ -1782,7 +1792,8 @@ const file_api_entrypointpb_entrypoint_proto_rawDesc = "" +
 	"\vserver_addr\x18\x04 \x01(\tR\n" +
 	"serverAddr\x12\x14\n" +
 	"\x05probe\x18\x05 \x01(\bR\x05probe\x12#\n" +
-	"\rdirect_socket\x18\x06 \x01(\tR\fdirectSocket\"w\n" +
+	"\rdirect_socket\x18\x06 \x01(\tR\fdirectSocket\x12\x1c\n" +
+	"\tpublished\x187 \x01(\bR\tpublished\"w\n" +
 	"\tDataHello\x12\x16\n" +
 	"\x06ticket\x18\x01 \x01(\fR\x06ticket\x12\x17\n" +
 	"\anode_id\x18\x02 \x01(\tR\x06nodeId\x12\x18\n" +

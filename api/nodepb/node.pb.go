@@ -1509,6 +1509,7 @@ type ConnectRequest struct {
 	NodeId        string                 `protobuf:"bytes,4,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`                   // the asking node
 	ServerAddr    string                 `protobuf:"bytes,5,opt,name=server_addr,json=serverAddr,proto3" json:"server_addr,omitempty"`       // its address
 	DirectSocket  string                 `protobuf:"bytes,6,opt,name=direct_socket,json=directSocket,proto3" json:"direct_socket,omitempty"` // see waypoint.entrypoint.Connect
+	Published     bool                   `protobuf:"varint,55,opt,name=published,proto3" json:"published,omitempty"`                         // likewise
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1583,6 +1584,13 @@ func (x *ConnectRequest) GetDirectSocket() string {
 		return x.DirectSocket
 	}
 	return ""
+}
+
+func (x *ConnectRequest) GetPublished() bool {
+	if x != nil {
+		return x.Published
+	}
+	return false
 }
 
 // ConnectResponse says that the entrypoint has been asked.
@@ -2058,7 +2066,7 @@ const file_api_nodepb_node_proto_rawDesc = "" +
 	"\x04step\x18\x03 \x01(\x03R\x04step\x12\x14\n" +
 	"\x05steps\x18\x04 \x01(\rR\x05steps\"M\n" +
 	"\x12CountLinesResponse\x127\n" +
-	"\vdeployments\x18\x01 \x03(\v2\x15.waypoint.logs.VolumeR\vdeployments\"\xbc\x01\n" +
+	"\vdeployments\x18\x01 \x03(\v2\x15.waypoint.logs.VolumeR\vdeployments\"\xda\x01\n" +
 	"\x0eConnectRequest\x12\x1f\n" +
 	"\vinstance_id\x18\x01 \x01(\tR\n" +
 	"instanceId\x12\x12\n" +
@@ -2067,7 +2075,8 @@ const file_api_nodepb_node_proto_rawDesc = "" +
 	"\anode_id\x18\x04 \x01(\tR\x06nodeId\x12\x1f\n" +
 	"\vserver_addr\x18\x05 \x01(\tR\n" +
 	"serverAddr\x12#\n" +
-	"\rdirect_socket\x18\x06 \x01(\tR\fdirectSocket\"\x11\n" +
+	"\rdirect_socket\x18\x06 \x01(\tR\fdirectSocket\x12\x1c\n" +
+	"\tpublished\x187 \x01(\bR\tpublished\"\x11\n" +
 	"\x0fConnectResponse\"\x9c\x01\n" +
 	"\fDrainRequest\x12#\n" +
 	"\rdeployment_id\x18\x01 \x01(\tR\fdeploymentId\x12\x1f\n" +
