@@ -85,6 +85,7 @@ func showProject(w io.Writer, env *cli.Env, p *projectpb.Project, predecessor *p
 		variables = append(variables, v.GetName())
 	}
 	fields.Add("Variables", strings.Join(variables, ", "))
+	fields.Add("Allowed", describeAllowances(p))
 	if s := p.GetSource(); s != nil {
 		fields.Add("Git", formatRepository(s))
 		fields.Add("Branches", formatBranches(s))

@@ -113,7 +113,9 @@ func createCopies(o *op, c *commandpb.CopiesProvide, options *copiespb.Options) 
 	}
 	isFilling := func(other *copiespb.Volume) bool { return other.GetFill() != nil }
 	others := slices.DeleteFunc(o.CopiesOfWorkspace(v.GetProject(), v.GetWorkspace()), isFilling)
-	if err := world(o, v).Create(v, others); err != nil {
+	w := world(o, v)
+	w.Placement[v.GetId()] = c.GetRequest().GetPlacement()
+	if err := w.Create(v, others); err != nil {
 		return nil, err
 	}
 	if v.GetFill() == nil {

@@ -45,6 +45,7 @@ func deploymentCreate(o *op, c *commandpb.DeploymentCreate) (*commandpb.Result, 
 	if o.active(nodeVersion5) {
 		row.Lifetime = deployment.GetLifetime()
 		row.Backends = locateBackends(o, deployment)
+		row.Demands = deployment.GetDemands()
 	}
 	if err := insertEntrypointToken(o, c.GetToken(), row); err != nil {
 		return nil, err
@@ -64,7 +65,7 @@ func checkDeployment(o *op, d *deploymentpb.Deployment) error {
 	if d.GetId() == "" || o.Deployment(d.GetId()) != nil {
 		return errs.New(errs.AlreadyExists, "deployment id %q is empty or already in use", d.GetId())
 	}
-	if err := cmp.Or(checkNewWithCopies(o, d), checkStorage(o, d)); err != nil {
+	if err := cmp.Or(checkAllowances(o, d), checkNewWithCopies(o, d), checkStorage(o, d)); err != nil {
 		return err
 	}
 	if d.GetArtifactId() == "" {

@@ -63,6 +63,7 @@ func addClusterKinds(k kinds) {
 func addAppKinds(k kinds) {
 	add(k, 1, projectApply, aboutApps)
 	add(k, 1, projectDestroy, aboutProject)
+	add(k, nodeVersion5, projectAllow, aboutCluster)
 	add(k, nodeVersion4, appDestroy, aboutAppOfProject)
 	add(k, nodeVersion5, secretsUpdate, aboutSecretsUpdate)
 	add(k, nodeVersion5, secretsChange, aboutSecretsChange)
@@ -152,6 +153,7 @@ func addMachineKinds(k kinds) {
 	add(k, nodeVersion5, machineDrain, aboutMachine)
 	add(k, nodeVersion5, machineResume, aboutCluster)
 	add(k, nodeVersion5, machineProgress, aboutCluster)
+	add(k, nodeVersion5, machineLabel, aboutCluster)
 }
 
 func addCopiesKinds(k kinds) {

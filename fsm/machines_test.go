@@ -9,6 +9,7 @@ import (
 	"waypoint/api/authpb"
 	"waypoint/api/commandpb"
 	"waypoint/api/machinepb"
+	"waypoint/api/projectpb"
 	"waypoint/api/runnerpb"
 	"waypoint/errs"
 )
@@ -239,7 +240,8 @@ func TestARestoreLeavesMachinesAlone(t *testing.T) {
 // machines draws a command about the machines m0 to m2.
 func (d drawer) machines() proto.Message {
 	name := d.id("m")
-	switch pick(d, "machine", "register", "register", "drain", "drain", "progress", "report", "resume", "remove", "set") {
+	switch pick(d, "machine", "register", "register", "drain", "drain", "progress", "report", "resume", "remove", "set",
+		"label", "allow") {
 	case "register":
 		command := registration(name, pick(d, "addr", 1, 2, 3, 4))
 		command.Machine.Server = pick(d, "server", "", "one")
@@ -257,6 +259,13 @@ func (d drawer) machines() proto.Message {
 		return &commandpb.MachineReport{Facts: &machinepb.Facts{BootId: d.id("boot"), PublicKey: []byte(d.id("key"))}}
 	case "resume":
 		return &commandpb.MachineResume{Name: name}
+	case "label":
+		request := &machinepb.LabelRequest{Name: name, Set: map[string]string{d.id("key"): "a", d.id("key"): "b"}}
+		request.Delete = []string{d.id("key")}
+		return &commandpb.MachineLabel{Request: request}
+	case "allow":
+		names := []string{pick(d, "allowance", "devices", "privileged")}
+		return &commandpb.ProjectAllow{Request: &projectpb.AllowRequest{Project: d.id("p"), Allow: names}}
 	case "remove":
 		return &commandpb.MachineRemove{Name: name}
 	}

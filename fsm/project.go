@@ -31,6 +31,8 @@ func projectApply(o *op, c *commandpb.ProjectApply) (*commandpb.Result, error) {
 	row := &projectpb.Project{Name: c.GetName(), CreatedAt: o.now}
 	if old != nil {
 		row = proto.CloneOf(old)
+	} else if o.active(nodeVersion5) {
+		row.Allowances = &projectpb.Allowances{} // Without the field, it would count as a project of release 0.2.
 	}
 	for _, name := range c.GetApps() {
 		if !hasApp(row, name) {

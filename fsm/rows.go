@@ -21,6 +21,8 @@ func Rows(tx *state.Tx, kind commandpb.Kind) *commandpb.Rows {
 	case *commandpb.Command_ProjectApply:
 		name := kind.ProjectApply.GetName()
 		return &commandpb.Rows{Project: tx.Project(name), Predecessor: tx.Predecessor(name)}
+	case *commandpb.Command_ProjectAllow:
+		return &commandpb.Rows{Project: tx.Project(kind.ProjectAllow.GetRequest().GetProject())}
 	case *commandpb.Command_ProjectDestroy:
 		return &commandpb.Rows{Predecessor: tx.Predecessor(kind.ProjectDestroy.GetName())}
 	case *commandpb.Command_ConfigSet:
@@ -66,7 +68,7 @@ func Rows(tx *state.Tx, kind commandpb.Kind) *commandpb.Rows {
 		return &commandpb.Rows{NotifyTarget: tx.NotifyTarget(kind.NotifyAdd.GetTarget().GetId())}
 	case *commandpb.Command_UrlSettingsSet:
 		return &commandpb.Rows{UrlSettings: tx.URLSettings()}
-	case *commandpb.Command_MachineSettingsSet:
+	case *commandpb.Command_MachineSettingsSet, *commandpb.Command_MachineLabel:
 		return &commandpb.Rows{MachineSettings: tx.MachineSettings()}
 	case *commandpb.Command_MachineRegister:
 		return &commandpb.Rows{Machine: tx.Machine(kind.MachineRegister.GetMachine().GetName())}

@@ -66,6 +66,14 @@ func ProjectScopeFlags(f *Flags) *Scope {
 	return s
 }
 
+// WholeProjectFlags adds -project, for a command about a setting that a project has in all workspaces.
+func WholeProjectFlags(f *Flags) *Scope {
+	s := &Scope{}
+	f.scope = s
+	projectFlag(f, &s.Project)
+	return s
+}
+
 // AppScopeFlags adds -project and -app, for a command about a setting that an app has in all workspaces.
 func AppScopeFlags(f *Flags) *Scope {
 	s := &Scope{}

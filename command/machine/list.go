@@ -35,8 +35,8 @@ func ListCommand() *cli.Command {
 the swarm. FREE MEMORY and FREE DISK are from the last report of the machine service, which machines that were
 set up by hand do not have. The disk is the one with Docker's data.
 
-Below each machine are its apps with the number of their instances, its members of databases, its volumes, and
-what needs attention. "waypoint top" shows what the instances use.`,
+Below each machine are its labels, its apps with the number of their instances, its members of databases, its
+volumes, and what needs attention. "waypoint top" shows what the instances use.`,
 		Examples: `waypoint machine list
 			waypoint machine list -json`,
 		Flags: f,
@@ -140,8 +140,11 @@ func formatFree(free, total uint64) string {
 	return gibibytes(free) + "/" + gibibytes(total) + " GiB"
 }
 
-// workloadLines returns a line for each kind of workload that a machine has.
+// workloadLines returns a line for the labels of a machine, and one for each kind of workload that it has.
 func workloadLines(status *machinepb.Status) (lines []string) {
+	if len(status.GetLabels()) > 0 {
+		lines = append(lines, "labels: "+formatLabels(status.GetLabels()))
+	}
 	byKind := map[string][]string{}
 	for _, w := range status.GetWorkloads() {
 		var details []string

@@ -89,6 +89,9 @@ func (r *removal) replace(ctx context.Context, add *addOptions, destination stri
 		if err := r.redial(withAddrs(slices.Clone(r.addrs), result.Addrs)); err != nil {
 			return err
 		}
+		if err := passLabels(ctx, r.cc, name, successor.System.Name); err != nil {
+			return err
+		}
 		return addServers(r.env, r.conn.Dialed.CA, result.Addrs)
 	})
 	if err != nil {

@@ -1,6 +1,7 @@
 package state
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -14,6 +15,7 @@ import (
 // CopiesWorld returns what the decisions about the volumes with copies of a workspace depend on.
 func (tx *Tx) CopiesWorld(project, workspace string, now time.Time) handover.World {
 	world := handover.World{Now: now, Mounted: map[string]bool{}, TiedBy: map[string]string{}}
+	world.Placement = map[string][]string{}
 	holds, writes := map[string]int{}, map[string]int{}
 	for v := range tx.tables.copies.ascend(tx, primary, nil) {
 		writes[handover.Home(v)]++
@@ -33,6 +35,7 @@ func (tx *Tx) CopiesWorld(project, workspace string, now time.Time) handover.Wor
 			Working:  !tx.Drained(name) && tx.MachineRunner(name) != nil,
 			Holds:    holds[name],
 			Writes:   writes[name],
+			Traits:   tx.PlacementOf(name),
 		})
 	}
 	for _, app := range tx.Project(project).GetApps() {
@@ -42,7 +45,7 @@ func (tx *Tx) CopiesWorld(project, workspace string, now time.Time) handover.Wor
 }
 
 // addMounts notes which volumes the deployments of an app mount. Only the serving deployment and the newest one that
-// has not failed tie volumes, because the older ones are stopped.
+// has not failed tie or place volumes, because the older ones are stopped.
 func (tx *Tx) addMounts(world handover.World, app *apppb.Ref) {
 	deployments := tx.Deployments(app, false, 0)
 	newest := slices.IndexFunc(deployments, func(d *deploymentpb.Deployment) bool {
@@ -50,11 +53,13 @@ func (tx *Tx) addMounts(world handover.World, app *apppb.Ref) {
 	})
 	for i, d := range deployments {
 		tie := d.GetStorage().GetTiedBy()
-		ties := tie != "" && (i == newest || d == tx.ServingDeployment(app))
+		rules := d.GetDemands().GetPlacement()
+		counts := (tie != "" || len(rules) > 0) && (i == newest || d == tx.ServingDeployment(app))
 		for _, id := range d.GetStorage().GetMountedCopies() {
 			world.Mounted[id] = true
-			if ties {
-				world.TiedBy[id] = tie
+			if counts {
+				world.TiedBy[id] = cmp.Or(tie, world.TiedBy[id])
+				world.Placement[id] = append(world.Placement[id], rules...)
 			}
 		}
 	}
@@ -85,6 +90,9 @@ func (tx *Tx) TakeoverObstacle(v *copiespb.Volume) string {
 	if obstacle := world.Obstacle(v); obstacle != "" {
 		return obstacle
 	}
+	if rules := world.Confinement(group); rules != "" {
+		return fmt.Sprintf("no other machine matches the placement of its apps (%s)", rules)
+	}
 	for _, other := range group {
 		if obstacle := world.Obstacle(other); obstacle != "" {
 			return fmt.Sprintf("it moves together with volume %s, of which %s", other.GetName(), obstacle)
@@ -110,6 +118,8 @@ func (tx *Tx) WritersToMove(machine string) (moving []*copiespb.Volume, stuck []
 		case !isActive || slices.ContainsFunc(group, isChanging):
 		case tie != "":
 			reason = fmt.Sprintf("an app also uses %s, which is only there", tie)
+		case world.Confinement(group) != "":
+			reason = fmt.Sprintf("no other machine matches the placement of its apps (%s)", world.Confinement(group))
 		case world.Heir(group) == "":
 			reason = "no other machine that can take work has a current copy of " + handover.Names(group)
 		}

@@ -64,6 +64,9 @@ func newDeployment(ctx context.Context, req *deploymentpb.CreateDeploymentReques
 	if err := checkSchedules(req); err != nil {
 		return nil, err
 	}
+	if err := checkDemands(req.GetDemands()); err != nil {
+		return nil, err
+	}
 	if req.GetInstances() > deploymentpb.MaxInstances {
 		return nil, errs.New(errs.Exhausted,
 			"%d instances of %s are too many for one deployment: ask for at most %d",
@@ -86,6 +89,7 @@ func newDeployment(ctx context.Context, req *deploymentpb.CreateDeploymentReques
 		Service:    req.GetService(),
 		Storage:    req.GetStorage(),
 		Schedules:  req.GetSchedules(),
+		Demands:    req.GetDemands(),
 	}
 	if err := addLifecycle(deployment, req); err != nil {
 		return nil, err

@@ -27,7 +27,7 @@ func (s *Service) GetSwarm(ctx context.Context, req *runnerpb.GetSwarmRequest) (
 			return nil, err
 		}
 	}
-	answer := &runnerpb.GetSwarmResponse{Servers: uint32(len(tx.Nodes()))}
+	answer := &runnerpb.GetSwarmResponse{Servers: uint32(len(tx.Nodes())), Labels: tx.MachineSettings().GetLabels()}
 	for _, r := range tx.Runners() {
 		if r.GetState() == runnerpb.State_STATE_ATTACHED && r.GetSwarmRole() == runnerpb.SwarmRole_SWARM_ROLE_MANAGER {
 			answer.Managers = append(answer.Managers, r.GetHost())

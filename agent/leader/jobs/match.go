@@ -110,7 +110,7 @@ func isCutOff(tx *state.Tx, runner *runnerpb.Runner) bool {
 // best returns the ID of the runner with the most free slots that may take the job, or
 // "" if there is no such runner. A silent runner is the last resort.
 func (c capacity) best(job *jobpb.Job) (best string) {
-	for _, runner := range c.runners {
+	for _, runner := range c.candidates(job) {
 		id := runner.GetId()
 		better := c.free[id] > c.free[best]
 		if best != "" && c.silent[id] != c.silent[best] {
@@ -122,6 +122,34 @@ func (c capacity) best(job *jobpb.Job) (best string) {
 		}
 	}
 	return best
+}
+
+// candidates returns the runners among which best chooses. In a swarm, a job that replaces plain containers goes to
+// their machine, because no other runner can stop them or has their volumes. While that machine cannot take the job,
+// any runner may.
+func (c capacity) candidates(job *jobpb.Job) []*runnerpb.Runner {
+	spec := job.GetSpec()
+	switch spec.GetOperation() {
+	case jobpb.Operation_OPERATION_UP, jobpb.Operation_OPERATION_DEPLOY, jobpb.Operation_OPERATION_RELEASE:
+	default:
+		return c.runners
+	}
+	able := slices.DeleteFunc(slices.Clone(c.runners), func(r *runnerpb.Runner) bool {
+		isManager := r.GetSwarmRole() == runnerpb.SwarmRole_SWARM_ROLE_MANAGER
+		return !isManager || !mayTake(r, job) || c.silent[r.GetId()] || c.tx.Drained(r.GetHost())
+	})
+	if len(able) < 2 {
+		return c.runners
+	}
+	for _, d := range c.tx.ServingInProject(spec.GetProject()) {
+		app := d.GetApp()
+		isInJob := app.GetWorkspace() == spec.GetWorkspace() && (spec.GetApp() == "" || spec.GetApp() == app.GetApp())
+		at := slices.IndexFunc(able, func(r *runnerpb.Runner) bool { return r.GetHost() == d.GetHost() })
+		if isInJob && d.GetPlugin() == "docker" && at >= 0 {
+			return able[at : at+1]
+		}
+	}
+	return c.runners
 }
 
 // mayTake reports whether the job's target allows the runner. A local runner

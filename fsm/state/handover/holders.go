@@ -75,8 +75,9 @@ func (w World) dismissHolders(v *copiespb.Volume, workspace []*copiespb.Volume) 
 	}
 }
 
-// byPreference sorts the machines by how well they suit as holders of a volume. The best ones keep the other volumes
-// with the same writer, because these can then move together without a full copy.
+// byPreference sorts the machines by how well they suit as holders of a volume. The best ones can run the volume's
+// apps. Next come those that keep the other volumes with the same writer, because these can then move together without
+// a full copy.
 func (w World) byPreference(v *copiespb.Volume, workspace []*copiespb.Volume) []Machine {
 	mates := func(m Machine) (count int) {
 		for _, other := range workspace {
@@ -86,9 +87,15 @@ func (w World) byPreference(v *copiespb.Volume, workspace []*copiespb.Volume) []
 		}
 		return count
 	}
+	rules := w.rules(append(Group(workspace, v), v))
 	list := slices.Clone(w.Machines)
 	slices.SortStableFunc(list, func(a, b Machine) int {
-		return cmp.Or(cmp.Compare(mates(b), mates(a)), trueFirst(!a.Emptied, !b.Emptied), cmp.Compare(a.Holds, b.Holds))
+		return cmp.Or(
+			trueFirst(a.Traits.Matches(rules), b.Traits.Matches(rules)),
+			cmp.Compare(mates(b), mates(a)),
+			trueFirst(!a.Emptied, !b.Emptied),
+			cmp.Compare(a.Holds, b.Holds),
+		)
 	})
 	return list
 }

@@ -114,7 +114,7 @@ func (w World) mayWrite(group []*copiespb.Volume, name string) bool {
 		return isNameTaken(v, name) || v.Holder(name).GetLeaving() || slices.Contains(v.GetDeposed(), name) ||
 			Current(v, name).GetBroken()
 	}
-	return m.Storable && !m.Down && !slices.ContainsFunc(group, excludes)
+	return m.Storable && !m.Down && m.Traits.Matches(w.rules(group)) && !slices.ContainsFunc(group, excludes)
 }
 
 // successor returns the best machine for a group that cannot stay at its home, or "".

@@ -7,6 +7,7 @@ import (
 
 	"waypoint/api/copiespb"
 	"waypoint/errs"
+	"waypoint/internal/placement"
 )
 
 // Create gives a new volume its first generation. Without a writer, it joins the other volumes of its workspace. Next
@@ -22,7 +23,7 @@ func (w World) Create(v *copiespb.Volume, others []*copiespb.Volume) error {
 		return errs.New(errs.Invalid, "volume %s belongs on machine %s, which cannot keep volumes with copies: %s",
 			v.GetName(), v.GetWriter(), remedy)
 	}
-	v.Writer = cmp.Or(v.GetWriter(), w.firstWriter(others))
+	v.Writer = cmp.Or(v.GetWriter(), w.firstWriter(v, others))
 	switch {
 	case v.GetWriter() == "":
 		return errs.New(errs.Conflict, "no machine that could keep volume %s can take work now: "+
@@ -40,13 +41,17 @@ func (w World) Create(v *copiespb.Volume, others []*copiespb.Volume) error {
 }
 
 // firstWriter returns the machine for a new volume beside others, or "".
-func (w World) firstWriter(others []*copiespb.Volume) string {
-	mounted := slices.IndexFunc(others, func(v *copiespb.Volume) bool { return w.Mounted[v.GetId()] })
+func (w World) firstWriter(v *copiespb.Volume, others []*copiespb.Volume) string {
+	suits := func(m Machine) bool { return m.Traits.Matches(w.Placement[v.GetId()]) }
+	others = slices.DeleteFunc(slices.Clone(others), func(other *copiespb.Volume) bool {
+		return !suits(w.machine(Home(other)))
+	})
+	mounted := slices.IndexFunc(others, func(other *copiespb.Volume) bool { return w.Mounted[other.GetId()] })
 	if len(others) > 0 {
 		return Home(others[max(mounted, 0)])
 	}
 	for _, m := range w.writers(nil) {
-		if m.Working {
+		if m.Working && suits(m) {
 			return m.Name
 		}
 	}
@@ -74,12 +79,30 @@ func (w World) Move(group []*copiespb.Volume, to string) error {
 		return errs.New(errs.Conflict, "an app of volume %s also uses %s, which is only on %s: "+
 			"give that copies too, or take it out of the app", group[0].GetName(), tie, home)
 	}
+	if err := w.checkPlacement(group, to); err != nil {
+		return err
+	}
 	to = cmp.Or(to, w.Heir(group))
 	if err := w.checkHeir(group, to); err != nil {
 		return err
 	}
 	for _, v := range group {
 		w.begin(v, forMove, to)
+	}
+	return nil
+}
+
+// checkPlacement returns an error if the apps of a group may not run on a machine or, if to is empty, on any other.
+func (w World) checkPlacement(group []*copiespb.Volume, to string) error {
+	const remedy = `label a machine with "waypoint machine label", or deploy them with another placement first`
+	rules := w.rules(group)
+	switch {
+	case to == "" && w.Confinement(group) != "":
+		return errs.New(errs.Conflict, "no other machine matches the placement of the apps of %s (%s): %s",
+			Names(group), placement.Describe(rules), remedy)
+	case to != "" && !w.machine(to).Traits.Matches(rules):
+		return errs.New(errs.Conflict, "machine %s does not match the placement of the apps of %s (%s): %s",
+			to, Names(group), placement.Describe(rules), remedy)
 	}
 	return nil
 }
@@ -111,6 +134,9 @@ func (w World) Force(group []*copiespb.Volume, to string) error {
 	if !slices.ContainsFunc(group, w.IsStranded) {
 		return errs.New(errs.Conflict, "the writer %s of volume %s answers, so nothing has to be lost: "+
 			"leave out -accept-loss", group[0].GetWriter(), group[0].GetName())
+	}
+	if err := w.checkPlacement(group, to); err != nil {
+		return err
 	}
 	candidates := w.writers(group)
 	if to == "" && len(candidates) > 0 {

@@ -16,6 +16,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"waypoint/api/copiespb"
+	"waypoint/internal/placement"
 )
 
 // Short names for the phases of a volume and the reasons of a handover.
@@ -41,6 +42,8 @@ type World struct {
 	Mounted map[string]bool
 	// TiedBy says by volume ID which plain volume or directory keeps an app of that volume on its machine.
 	TiedBy map[string]string
+	// Placement has by volume ID the rules that the apps of that volume have for their machine.
+	Placement map[string][]string
 }
 
 // Machine is a registered machine.
@@ -53,6 +56,7 @@ type Machine struct {
 	Working  bool // it can take work: it is not drained, and its runner is attached
 	Holds    int  // how many volumes it keeps
 	Writes   int  // how many volumes it writes to
+	Traits   placement.Machine
 }
 
 // machine returns a machine by its name. One that is not registered is lost.
@@ -114,6 +118,25 @@ func (w World) Tie(group []*copiespb.Volume) string {
 		}
 	}
 	return ""
+}
+
+// rules returns the rules that a machine must match to run the apps of all these volumes.
+func (w World) rules(group []*copiespb.Volume) (all []string) {
+	for _, v := range group {
+		all = append(all, w.Placement[v.GetId()]...)
+	}
+	return slices.Compact(slices.Sorted(slices.Values(all)))
+}
+
+// Confinement describes the placement of a group's apps if no other machine than its home matches it. Otherwise it
+// returns "".
+func (w World) Confinement(group []*copiespb.Volume) string {
+	rules := w.rules(group)
+	isAlternative := func(m Machine) bool { return m.Name != Home(group[0]) && m.Storable && m.Traits.Matches(rules) }
+	if len(rules) == 0 || slices.ContainsFunc(w.Machines, isAlternative) {
+		return ""
+	}
+	return placement.Describe(rules)
 }
 
 // Current returns what a machine has reported in a volume's present generation, or nil.

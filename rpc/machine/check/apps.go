@@ -2,9 +2,11 @@ package check
 
 import (
 	"fmt"
+	"slices"
 
 	"waypoint/api/runnerpb"
 	"waypoint/internal/amount"
+	"waypoint/internal/placement"
 	"waypoint/rpc/machine/inventory"
 )
 
@@ -28,6 +30,8 @@ func (k *checker) checkApps() {
 			k.checkBoundApp(app)
 		case app.Platform != inventory.Swarm || app.Untracked:
 			k.checkUntrackedApp(app)
+		case len(app.Placement) > 0:
+			k.checkPlacedService(app, targets)
 		default:
 			k.checkService(app, targets)
 		}
@@ -43,7 +47,7 @@ func (k *checker) checkBoundApp(app inventory.App) {
 		remedy = `deploy it with use "docker", so that the swarm runs it`
 	case inventory.Containers:
 		why = "it runs in plain containers on this machine only"
-		remedy = "deploy it again with a runner that is in the swarm"
+		remedy = "deploy it again with a runner that is in the swarm, and without what makes it standalone"
 	default:
 		why = "it can only run where its volumes or directories are"
 		remedy = "keep its data in volumes with copies, a database or a bucket, so that it can run elsewhere"
@@ -66,6 +70,20 @@ func (k *checker) checkUntrackedApp(app inventory.App) {
 	}
 	f.BlocksDrain = false
 	k.addGeneral(f)
+}
+
+// checkPlacedService is checkService for an app with a placement. More replicas do not help an app that only one
+// machine matches.
+func (k *checker) checkPlacedService(app inventory.App, targets []*inventory.Machine) {
+	matches := func(m *inventory.Machine) bool { return inSwarm(m) && m.Matches(app.Placement) }
+	if matching := k.where(matches); len(matching) == 1 {
+		text := fmt.Sprintf("%s stops: no other machine matches its placement (%s)",
+			title("app", app.Ref), placement.Describe(app.Placement))
+		remedy := `label another machine with "waypoint machine label", or change the app's placement`
+		k.add(matching[0].Name, outage(BoundApp, app.Ref, text, remedy))
+		return
+	}
+	k.checkService(app, slices.DeleteFunc(slices.Clone(targets), func(m *inventory.Machine) bool { return !matches(m) }))
 }
 
 // checkService is for a service that the swarm can move to one of the targets.

@@ -14,6 +14,7 @@ import (
 	"waypoint/api/copiespb"
 	"waypoint/api/databasepb"
 	"waypoint/api/deploymentpb"
+	"waypoint/api/machinepb"
 	"waypoint/api/projectpb"
 	"waypoint/api/runnerpb"
 	"waypoint/database/engines"
@@ -59,7 +60,7 @@ type gatherer struct {
 }
 
 func (g *gatherer) add(name string) *Machine {
-	m := &Machine{Name: name}
+	m := &Machine{Name: name, Labels: machinepb.LabelsOf(g.tx.MachineSettings().GetLabels(), name)}
 	g.byName[strings.ToLower(name)] = m
 	g.cluster.Machines = append(g.cluster.Machines, m)
 	return m
@@ -146,6 +147,7 @@ func (g *gatherer) addApp(project *projectpb.Project, ref *apppb.Ref) {
 	}
 	app := App{Ref: ref, Platform: platform, Home: g.nameOf(d.GetHost()), Untracked: !d.GetEntrypoint()}
 	app.TiedBy = d.GetStorage().GetTiedBy()
+	app.Placement = d.GetDemands().GetPlacement()
 	if d.GetStatus() == deploymentpb.Status_STATUS_SUCCEEDED {
 		app.Replicas = int(d.GetInstances())
 	}

@@ -13,6 +13,7 @@ import (
 	"waypoint/api/machinepb"
 	"waypoint/api/runnerpb"
 	"waypoint/fsm/state"
+	"waypoint/internal/placement"
 )
 
 // FactsLifetime is how long the report of a machine service counts as current. The service reports every few minutes.
@@ -56,6 +57,7 @@ type Machine struct {
 	Row    *machinepb.Machine // nil if the machine is not registered
 	Server *Server            // nil if the machine has none
 	Runner *Runner            // nil if none is known
+	Labels map[string]string
 }
 
 // Server is the server of a machine.
@@ -96,6 +98,12 @@ func (m *Machine) SwarmRole() runnerpb.SwarmRole {
 	return m.Runner.SwarmRole
 }
 
+// Matches reports whether the machine satisfies the placement of an app.
+func (m *Machine) Matches(rules []string) bool {
+	isWorker := m.SwarmRole() == runnerpb.SwarmRole_SWARM_ROLE_WORKER
+	return placement.Machine{Name: m.Name, Worker: isWorker, Labels: m.Labels}.Matches(rules)
+}
+
 // Drained reports whether the machine is drained or being drained, so that it may go off at any moment.
 func (m *Machine) Drained() bool {
 	drain := m.Row.GetDrain()
@@ -125,6 +133,8 @@ type App struct {
 	Ref      *apppb.Ref
 	Platform Platform
 	Replicas int // how many instances the app should have
+	// Placement has the rules that a machine must match to run the app.
+	Placement []string
 	// Home is the only machine that can run the app now. It is empty for the platform Swarm, and if it is not known.
 	Home string
 	// Obstacle says why no other machine would take over the volumes of an app on the platform OnCopies. Stuck is true

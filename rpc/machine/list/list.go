@@ -31,6 +31,7 @@ func Machines(c *inventory.Cluster) []*machinepb.Status {
 			Releases:   releases(m),
 			Workloads:  workloads[m.Name],
 			Problems:   problems(c, m),
+			Labels:     m.Labels,
 		})
 	}
 	return all

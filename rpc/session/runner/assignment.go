@@ -69,6 +69,7 @@ func registration(tx *state.Tx, name string) *runnerpb.Registration {
 		RecordsVolumeIds: nodeVersion >= 5,
 		VolumeCopies:     tx.MachineSettings().GetVolumeCopies(),
 		Predecessor:      tx.Predecessor(name),
+		Allowances:       project.GetAllowances(),
 	}
 	for _, app := range project.GetApps() {
 		known.Apps = append(known.Apps, app.GetName())

@@ -1,0 +1,108 @@
+package command
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"strings"
+
+	"waypoint/api/projectpb"
+	"waypoint/command/cli"
+	"waypoint/command/output"
+	"waypoint/errs"
+	"waypoint/internal/allowance"
+)
+
+const allowancesHelp = `The allowances are:
+
+  capabilities   capabilities that reach beyond a container, such as SYS_ADMIN, and security_opt
+  devices        devices and GPUs of the machine
+  docker-socket  a mount of the Docker socket, or of a directory that contains it
+  host-network   the network of the machine
+  privileged     privileged containers, and the processes or shared memory of the machine`
+
+func projectAllowCommand() *cli.Command {
+	c := allowanceCommand(func(request *projectpb.AllowRequest, names []string) { request.Allow = names })
+	c.Synopsis = "Give a project's apps power over their machines"
+	c.Help = `Only an admin can do this. It holds for all apps and workspaces of the project, until the project is
+deleted. Most allowances let an app become root on its machine, so give them only to software that you trust.
+"waypoint project inspect" shows what a project is allowed.
+
+` + allowancesHelp
+	c.Examples = `waypoint project allow docker-socket
+		waypoint project allow -project=home devices host-network`
+	return c
+}
+
+func projectDenyCommand() *cli.Command {
+	c := allowanceCommand(func(request *projectpb.AllowRequest, names []string) { request.Deny = names })
+	c.Synopsis = "Take allowances away from a project"
+	c.Help = `Only an admin can do this. Apps that need the allowances can no longer be deployed, rolled back to or
+scaled up. Instances that run keep running, and the command names their apps.
+
+` + allowancesHelp
+	c.Examples = `waypoint project deny docker-socket
+		waypoint project deny -project=shop capabilities docker-socket`
+	return c
+}
+
+// allowanceCommand returns what "project allow" and "project deny" share. The function fill puts the arguments into
+// the request.
+func allowanceCommand(fill func(request *projectpb.AllowRequest, names []string)) *cli.Command {
+	f := cli.NewFlags()
+	scope := cli.WholeProjectFlags(f)
+	conn := cli.CallFlags(f)
+	return &cli.Command{
+		Args:     "ALLOWANCE...",
+		Flags:    f,
+		Complete: func(context.Context, *cli.Env) []string { return allowance.All() },
+		Run: func(ctx context.Context, env *cli.Env, args []string) error {
+			if len(args) == 0 {
+				return cli.Usagef("name one or more of %s", strings.Join(allowance.All(), ", "))
+			}
+			if err := allowance.Check(args); err != nil {
+				return cli.Usagef("%v", err)
+			}
+			sel, err := scope.Select(env)
+			if err != nil {
+				return err
+			}
+			request := &projectpb.AllowRequest{Project: sel.Project}
+			fill(request, args)
+			return conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
+				reply, err := projectpb.NewProjectServiceClient(cc).Allow(ctx, request)
+				if errs.Is(err, errs.Unimplemented) {
+					return errs.New(errs.Unimplemented,
+						`allowances need release 0.3 on all servers: see "waypoint operator upgrade check"`)
+				}
+				if err != nil {
+					return fmt.Errorf("change the allowances of project %s: %w", sel.Project, err)
+				}
+				return conn.Show(env, reply, func(w io.Writer) error { return showAllowed(w, reply) })
+			})
+		},
+	}
+}
+
+func showAllowed(w io.Writer, reply *projectpb.AllowResponse) error {
+	project := reply.GetProject()
+	allowed := cmp.Or(describeAllowances(project), "nothing special")
+	text := fmt.Sprintf("Project %s is allowed: %s.\n", project.GetName(), allowed)
+	for _, d := range reply.GetExceeding() {
+		missing := allowance.Missing(d.GetDemands().GetAllowances(), project.GetAllowances().Granted())
+		text += fmt.Sprintf("App %s in workspace %s keeps %s until it is deployed again or destroyed.\n",
+			output.Escape(d.GetApp().GetApp()), output.Escape(d.GetApp().GetWorkspace()), strings.Join(missing, " and "))
+	}
+	_, err := io.WriteString(w, text)
+	return err
+}
+
+// describeAllowances lists what a project is allowed. It returns "" if that is nothing.
+func describeAllowances(p *projectpb.Project) string {
+	text := strings.Join(p.GetAllowances().Granted(), ", ")
+	if p.GetAllowances() == nil {
+		text += " (as before release 0.3)"
+	}
+	return text
+}
