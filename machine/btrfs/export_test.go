@@ -1,6 +1,9 @@
 package btrfs
 
-import "bytes"
+import (
+	"bytes"
+	"context"
+)
 
 // FlushesOne reports whether the store can flush a single subvolume.
 func (s *Store) FlushesOne() bool { return s.flushesOne }
@@ -32,3 +35,6 @@ func encode(commands ...command) []byte {
 	}
 	return stream.Bytes()
 }
+
+// AwaitWrite waits as the store does while it is idle.
+func (s *Store) AwaitWrite(ctx context.Context) error { return s.awaitWrite(ctx) }

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"io/fs"
 	"os"
+	"time"
 )
 
 // Supported returns why this machine cannot have a store.
@@ -31,6 +32,9 @@ func hasNested(*os.File) (bool, error)                     { return false, Suppo
 func commit(*os.File) (uint64, error)                      { return 0, Supported() }
 func syncAll(*os.File) error                               { return Supported() }
 func wakeCleaner(*os.File) error                           { return Supported() }
+func watchWrites(*os.File) (*os.File, error)               { return nil, Supported() }
+func awaitEvent(*os.File, time.Duration) (bool, error)     { return false, Supported() }
+func assignedBytes(*os.File) uint64                        { return 0 }
 func isReadOnly(*os.File) bool                             { return false }
 func compress(string) error                                { return Supported() }
 func sendPipe() (r, w *os.File, err error)                 { return nil, nil, Supported() }

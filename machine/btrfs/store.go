@@ -24,21 +24,8 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
-	"time"
 
 	"github.com/hashicorp/go-hclog"
-
-	"waypoint/internal/task"
-)
-
-const (
-	// growInterval is short, because an app can write several hundred MB into the page cache in this time.
-	growInterval = 200 * time.Millisecond
-	// cleanInterval is how long deleted snapshots wait at most until the kernel is asked to free them.
-	cleanInterval = 2 * time.Second
-	// cleansAfterDelete is more than one, since what the cleaner has freed can be used only after the next commit.
-	cleansAfterDelete = 10
 )
 
 // Config says where a store is.
@@ -68,7 +55,7 @@ type Store struct {
 	// openedIn is the last transaction before the store was opened.
 	openedIn uint64
 
-	cleansDue atomic.Int32 // how many more times clean has work
+	deleted chan struct{} // has a value if the kernel's cleaner has new work
 
 	mu        sync.Mutex
 	growError error
@@ -90,7 +77,7 @@ func Open(ctx context.Context, cfg Config) (*Store, error) {
 	if cfg.Logger == nil {
 		cfg.Logger = hclog.NewNullLogger()
 	}
-	s := &Store{cfg: cfg}
+	s := &Store{cfg: cfg, deleted: make(chan struct{}, 1)}
 	if err := s.open(ctx); err != nil {
 		return nil, errors.Join(fmt.Errorf("open the store in %s: %w", cfg.Dir, err), s.Close())
 	}
@@ -154,49 +141,6 @@ func (s *Store) removeUnfinished() error {
 		}
 	}
 	return nil
-}
-
-// Run grows the image ahead of need, and has the kernel free deleted snapshots. It returns when ctx ends, and the
-// store stays mounted.
-func (s *Store) Run(ctx context.Context) error {
-	return task.Run(ctx,
-		func(ctx context.Context) error { return every(ctx, growInterval, s.grow) },
-		func(ctx context.Context) error { return every(ctx, cleanInterval, s.clean) },
-	)
-}
-
-func every(ctx context.Context, interval time.Duration, work func()) error {
-	for {
-		if err := task.Sleep(ctx, interval); err != nil {
-			return err
-		}
-		work()
-	}
-}
-
-func (s *Store) grow() {
-	if s.image == nil {
-		return
-	}
-	err := s.image.grow(s.top)
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if err != nil && s.growError == nil {
-		s.cfg.Logger.Warn("the store cannot grow", "error", err)
-	}
-	s.growError = err
-}
-
-// clean wakes the kernel's cleaner. By itself that runs twice a minute, and the hundreds of deleted snapshots that
-// gather in this time slow down all rounds.
-func (s *Store) clean() {
-	if s.cleansDue.Load() == 0 {
-		return
-	}
-	s.cleansDue.Add(-1)
-	if err := wakeCleaner(s.top); err != nil {
-		s.cfg.Logger.Warn("cannot free deleted snapshots", "error", err)
-	}
 }
 
 // Close closes the store's files, after Run has returned. The store stays mounted, so apps can go on.

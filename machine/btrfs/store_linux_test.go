@@ -2,6 +2,7 @@ package btrfs_test
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -140,6 +141,25 @@ func TestTheImageGrowsAndStaysAllocated(t *testing.T) {
 	run(t, store)
 	isAllocated := func() bool { return statOf(t, cfg.File).Blocks*512 >= 512*mib }
 	wait.For(t, 30*time.Second, "the holes to be filled", isAllocated)
+}
+
+func TestAnIdleStoreWakesForAWrite(t *testing.T) {
+	t.Parallel()
+	store := open(t, btrfstest.New(t))
+	app := pairOf(t, store, store, "v").open("file", 0)
+	ctx, cancel := context.WithTimeout(t.Context(), 1200*time.Millisecond)
+	defer cancel()
+	if err := store.AwaitWrite(ctx); err == nil || ctx.Err() == nil {
+		t.Fatalf("the wait has ended without a write: %v", err)
+	}
+
+	woken := make(chan error, 1)
+	go func() { woken <- store.AwaitWrite(t.Context()) }()
+	wait.For(t, 30*time.Second, "the store to wake", func() bool {
+		writeAt(t, app, []byte("text"), 0)
+		return len(woken) > 0
+	})
+	must.NoError(t, <-woken)
 }
 
 // fill takes all room for data, and returns the error that stopped it.

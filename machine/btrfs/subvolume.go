@@ -83,7 +83,7 @@ func (s *Store) snapshot(from, to string, readOnly bool) error {
 
 // remove removes a subvolume or a directory with all that is in it. It may be missing.
 func (s *Store) remove(path string) error {
-	defer s.cleansDue.Store(cleansAfterDelete)
+	defer s.noteDeletion()
 	parent, err := os.OpenRoot(filepath.Dir(path))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil

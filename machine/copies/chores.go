@@ -27,7 +27,8 @@ const (
 func (w *writer) publish(ctx context.Context) error {
 	var shown *copiespb.Volume
 	for ctx.Err() == nil {
-		v := w.volume()
+		began := w.moment()
+		v := began.volume
 		if v != shown && v.GetGeneration() == w.generation {
 			if err := w.show(v); err != nil {
 				return err
@@ -45,6 +46,9 @@ func (w *writer) publish(ctx context.Context) error {
 			h.LostSnapshots = lostSnapshots(shown, w.history.all())
 		})
 		w.awaitNews(ctx, v, pollInterval)
+		if trouble == nil && len(lags) == 0 {
+			w.rest(ctx, began, (*ledger).isWaiting)
+		}
 	}
 	return ctx.Err()
 }
@@ -143,6 +147,7 @@ func (w *writer) fill(ctx context.Context) error {
 			err = w.confirm(ctx)
 		}
 		w.fillFailure.set(err)
+		w.stir()
 		if err != nil {
 			w.warn(ctx, "failed to copy the files of the plain volume", err)
 			w.awaitNews(ctx, v, lateLimit)

@@ -41,6 +41,8 @@ type ledger struct {
 
 	preferred    string    // the confirmer that has covered the newest ticket
 	stalledSince time.Time // since when writes wait and none is confirmed; zero if none waits
+
+	stirs uint64 // counts the new rounds and the failures, for which resting goroutines wake
 }
 
 // copyState is what a writer knows of one copy.

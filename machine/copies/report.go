@@ -51,8 +51,14 @@ func (h *holder) resetReport(first *copiespb.Holding) {
 func (h *holder) sendReports(ctx context.Context) error {
 	var sent *copiespb.Holding
 	var sentAt time.Time
+	isUnsent := func(holding **copiespb.Holding) bool { return *holding != sent }
 	for ctx.Err() == nil {
-		h.holding.awaitFor(ctx, lateLimit, func(holding **copiespb.Holding) bool { return *holding != sent })
+		v := h.volume()
+		if agrees(h.recorded(), sent) {
+			awaitNewsOr(ctx, h, v, &h.holding, isUnsent)
+		} else {
+			h.holding.awaitFor(ctx, lateLimit, isUnsent)
+		}
 		holding := h.holding.get()
 		// A call that has timed out can take effect after a later one.
 		isOverwritten := !agrees(h.recorded(), holding) && time.Since(sentAt) >= lateLimit

@@ -88,6 +88,7 @@ func (s *sender) run(ctx context.Context) {
 	pause := backoff.New(retryPause, maxRetryPause)
 	for ctx.Err() == nil {
 		began := time.Now()
+		known := s.moment()
 		s.note(func(l *ledger) { l.ask(machine, began) })
 		if err := s.update(ctx); err != nil {
 			s.answeredAt = time.Time{}
@@ -99,7 +100,20 @@ func (s *sender) run(ctx context.Context) {
 		pause.Reset()
 		s.warn(ctx, "failed to delete old rounds", s.history.prune())
 		s.ledger.awaitFor(ctx, pollInterval-time.Since(began), func(l *ledger) bool { return l.isDue(machine) })
+		s.awaitWork(ctx, known)
 	}
+}
+
+// awaitWork returns when the copy may need another update.
+func (s *sender) awaitWork(ctx context.Context, since moment) {
+	machine := s.copy.machine
+	if !s.history.missing(machine).isZero() {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, recheckInterval-time.Since(s.answeredAt))
+	defer cancel()
+	// After a long round, only another update shows that the copy has caught up.
+	s.rest(ctx, since, func(l *ledger) bool { return l.isDue(machine) || !l.copies[machine].isPrompt })
 }
 
 // update covers the newest ticket. If nothing has changed and nobody waits, it does not use the network.

@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	// pollInterval is the time between two looks for changes that no answer waits for.
+	// pollInterval is the time between two rounds that no answer waits for.
 	pollInterval = time.Second
 	// hedgeDelay is how long a write waits for the preferred copy before the other copies get its round too.
 	hedgeDelay = 300 * time.Millisecond
@@ -67,7 +67,7 @@ func (h *holder) write(ctx context.Context, files *btrfs.Volume, v *copiespb.Vol
 	h.keeper.setWriter(h.id, w)
 	defer h.keeper.setWriter(h.id, nil)
 	h.logger.Info("this machine writes to the volume", "generation", w.generation)
-	return task.Run(ctx, w.runSenders, w.keepConfirmers, w.confirmAlone,
+	return task.Run(ctx, w.watch, w.runSenders, w.keepConfirmers, w.confirmAlone,
 		w.publish, w.takeSnapshots, w.fill, w.measure, h.tendAsides(files))
 }
 
@@ -158,20 +158,30 @@ func (w *writer) hasEnded() bool {
 // release is called.
 func (w *writer) look() (t ticket, r round, release func(), err error) {
 	t = w.ledger.get().issued
+	before := w.history.all().newest()
 	r, release, err = w.history.take(t)
+	if r != before || err != nil {
+		w.stir()
+	}
 	return t, r, release, err
 }
 
 // keepConfirmers tells the cluster which copies confirm writes.
 func (w *writer) keepConfirmers(ctx context.Context) error {
 	agreedAt := time.Now() // when the cluster's last wish had the version that the writer knows
+	isDue := func(l *ledger) bool {
+		_, isChange := l.wanted(time.Now())
+		return isChange
+	}
 	for ctx.Err() == nil {
-		v := w.volume()
+		began := w.moment()
+		v := began.volume
 		now := time.Now()
 		var set []string
-		var isChange bool
+		var isChange, isAgreed bool
 		w.note(func(l *ledger) {
-			if v.GetGeneration() == w.generation && v.GetConfirmersVersion() >= l.version {
+			isAgreed = v.GetGeneration() == w.generation && v.GetConfirmersVersion() >= l.version
+			if isAgreed {
 				l.learn(v.GetConfirmers(), v.GetConfirmersVersion(), now)
 				agreedAt = now
 			}
@@ -182,10 +192,11 @@ func (w *writer) keepConfirmers(ctx context.Context) error {
 			agreedAt = now
 			w.propose(ctx, set)
 		}
-		w.ledger.awaitFor(ctx, pollInterval, func(l *ledger) bool {
-			_, isDue := l.wanted(time.Now())
-			return isDue
-		})
+		w.ledger.awaitFor(ctx, pollInterval, isDue)
+		if isAgreed && !isChange {
+			w.rest(ctx, began, func(l *ledger) bool { return l.isWaiting() || isDue(l) })
+			agreedAt = time.Now()
+		}
 	}
 	return ctx.Err()
 }

@@ -5,7 +5,6 @@ import (
 	"crypto/tls"
 	"fmt"
 	"os"
-	"path/filepath"
 	"sync"
 	"testing"
 	"time"
@@ -161,18 +160,13 @@ func TestOldRoundsAndRemovedVolumesAreDeleted(t *testing.T) {
 	for i := range 30 {
 		c.post(fmt.Sprint(i))
 	}
-	entries := func(m *machine) []string {
-		found, err := filepath.Glob(filepath.Join(m.config.Store.Dir, "*", volumeID, "*", "1-*"))
-		must.NoError(t, err)
-		return found
-	}
 	for _, m := range c.machines {
-		c.await("few rounds on "+m.name, func(*copiespb.Volume) bool { return len(entries(m)) > 0 && len(entries(m)) <= 5 })
+		c.await("few rounds on "+m.name, func(*copiespb.Volume) bool { return len(m.rounds()) > 0 && len(m.rounds()) <= 5 })
 	}
 	c.do(func(handover.World) { c.volume.Removed = true })
 	c.await("the end of the volume", func(v *copiespb.Volume) bool { return len(v.GetHolders()) == 0 })
 	for _, m := range c.machines {
-		if left := entries(m); len(left) > 0 {
+		if left := m.rounds(); len(left) > 0 {
 			t.Errorf("%s still has %q", m.name, left)
 		}
 	}

@@ -68,7 +68,7 @@ func testCost(l *Lab) {
 		return nil
 	})
 	l.t.Logf("%% of a core for an idle machine service: %.2f without a store, %.2f with a volume", cpuWithout, cpuWith)
-	if cpuWith > cpuWithout+0.5 {
+	if cpuWith > cpuWithout+0.15 {
 		l.t.Error("an idle volume must cost no CPU time")
 	}
 }
