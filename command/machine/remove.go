@@ -135,6 +135,10 @@ func (r *removal) carryOut(ctx context.Context, addSuccessor func() error) error
 	if err := r.restoreData(ctx, restores, r.plan.Repairs); err != nil {
 		return unfinished(err)
 	}
+	// Until another machine is a manager in its place, the swarm cannot bear the loss of a second one.
+	if err := setup.ChooseManagers(ctx, r.cc, r.progress); err != nil {
+		return fmt.Errorf("%s is removed, but the swarm may still lack a manager: %w", r.request.Name, err)
+	}
 	c, err := r.readAll(ctx)
 	if err != nil {
 		return unfinished(err)

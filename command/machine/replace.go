@@ -43,10 +43,6 @@ handed over or moved through new backups, so that nothing is lost.
 	}
 }
 
-// forgetJoinAddress restarts an engine that has no containers yet. Until a restart, a worker that is promoted asks only
-// the manager through which it has joined the swarm, and that may be the very machine that it replaces.
-const forgetJoinAddress = `[ -n "$(docker ps --quiet)" ] || systemctl restart docker`
-
 func (r *removal) replace(ctx context.Context, add *addOptions, destination string) error {
 	c, err := r.readAll(ctx)
 	if err != nil {
@@ -81,11 +77,6 @@ func (r *removal) replace(ctx context.Context, add *addOptions, destination stri
 		if result, err = addition.Apply(ctx); err != nil {
 			return err
 		}
-		if r.plan.Alive {
-			if _, err := successor.Conn.Run(ctx, forgetJoinAddress); err != nil {
-				return fmt.Errorf("restart Docker on %s: %w", successor.System.Name, err)
-			}
-		}
 		if err := r.redial(withAddrs(slices.Clone(r.addrs), result.Addrs)); err != nil {
 			return err
 		}
@@ -96,10 +87,6 @@ func (r *removal) replace(ctx context.Context, add *addOptions, destination stri
 	})
 	if err != nil {
 		return err
-	}
-	// Until the successor is a manager too, the swarm cannot bear the loss of another machine.
-	if err := addition.ChooseManagers(ctx); err != nil {
-		return fmt.Errorf("%s is replaced, but the swarm may still lack a manager: %w", name, err)
 	}
 	// A server that ran when its successor joined is gone by now, and needs no DNS record.
 	isOld := func(n *clusterpb.Node) bool { return n.GetId() == r.plan.Server.GetId() }

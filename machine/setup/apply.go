@@ -13,8 +13,6 @@ import (
 	"waypoint/api/clusterpb"
 	"waypoint/api/hostnamepb"
 	"waypoint/api/machinepb"
-	"waypoint/errs"
-	"waypoint/internal/task"
 )
 
 const (
@@ -146,7 +144,7 @@ func (s *Setup) configureCluster(ctx context.Context) error {
 	}
 	s.options.Progress("", "saving the cluster's settings")
 	// Just after an upgrade, the leader may not have switched to the new protocol yet.
-	err := s.await(ctx, func(c *clusterState) string {
+	err := s.session.await(ctx, func(c *clusterState) string {
 		if c.nodeVersion < machinesNodeVersion {
 			return `the servers do not accept machines yet: see "waypoint operator upgrade check"`
 		}
@@ -190,30 +188,6 @@ func (s *Setup) remember(ctx context.Context, result *Result) error {
 		return fmt.Errorf("%s: save the root keyring: %w", server.Name, err)
 	}
 	return nil
-}
-
-// await reads the cluster's status until pending returns "". Otherwise pending says what is wrong if it stays so.
-func (s *Setup) await(ctx context.Context, pending func(*clusterState) string) error {
-	deadline := time.Now().Add(awaitTimeout)
-	for {
-		status, err := s.session.readStatus(ctx)
-		switch {
-		case err == nil:
-			reason := pending(status)
-			if reason == "" {
-				return nil
-			}
-			err = errs.New(errs.Deadline, "after %s, %s", awaitTimeout, reason)
-		case !errs.Is(err, errs.Unavailable) && !errs.Is(err, errs.Deadline):
-			return err
-		}
-		if time.Now().After(deadline) {
-			return err
-		}
-		if err := task.Sleep(ctx, pollInterval); err != nil {
-			return err
-		}
-	}
 }
 
 // conclude finds out how this computer reaches the servers, and saves that.

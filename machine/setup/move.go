@@ -183,7 +183,7 @@ func (mv swarmMove) makeSwarm(ctx context.Context) (err error) {
 		return nil
 	}
 	// A runner makes no new swarm while another runner claims to manage the old one.
-	err = s.await(ctx, func(c *clusterState) string {
+	err = s.session.await(ctx, func(c *clusterState) string {
 		if runner := find(c.standingRunners(), inSwarm); runner != nil {
 			return "the runner of " + runner.GetHost() + " is still in the old swarm: stop it"
 		}

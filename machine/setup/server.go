@@ -129,7 +129,7 @@ launch start waypoint-server.service`
 
 // awaitVoters waits until the cluster can count on the servers of the plan.
 func (s *Setup) awaitVoters(ctx context.Context) error {
-	return s.await(ctx, func(c *clusterState) string {
+	return s.session.await(ctx, func(c *clusterState) string {
 		for _, m := range s.Plan.Machines {
 			votes := func(member *clusterpb.Member) bool {
 				return member.GetNode().GetName() == m.Server && member.GetSuffrage() == "voter"

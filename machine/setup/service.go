@@ -49,7 +49,7 @@ fi`
 	if s.Plan.mesh() {
 		s.options.Progress("", "waiting for the private network")
 	}
-	return s.await(ctx, s.Plan.networkPending)
+	return s.session.await(ctx, s.Plan.networkPending)
 }
 
 // register returns the environment of the machine service, or "" if the machine keeps its token.

@@ -20,6 +20,7 @@ import (
 	"waypoint/client"
 	"waypoint/errs"
 	"waypoint/internal/access"
+	"waypoint/internal/task"
 )
 
 const (
@@ -219,4 +220,28 @@ func (c *session) readStatus(ctx context.Context) (*clusterState, error) {
 	}
 	state.machines, state.settings = machines.GetMachines(), machines.GetSettings()
 	return state, nil
+}
+
+// await reads the cluster's status until pending returns "". Otherwise pending says what is wrong if it stays so.
+func (c *session) await(ctx context.Context, pending func(*clusterState) string) error {
+	deadline := time.Now().Add(awaitTimeout)
+	for {
+		status, err := c.readStatus(ctx)
+		switch {
+		case err == nil:
+			reason := pending(status)
+			if reason == "" {
+				return nil
+			}
+			err = errs.New(errs.Deadline, "after %s, %s", awaitTimeout, reason)
+		case !errs.Is(err, errs.Unavailable) && !errs.Is(err, errs.Deadline):
+			return err
+		}
+		if time.Now().After(deadline) {
+			return err
+		}
+		if err := task.Sleep(ctx, pollInterval); err != nil {
+			return err
+		}
+	}
 }

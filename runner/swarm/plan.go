@@ -43,7 +43,8 @@ func (v view) next() (step, error) {
 	case e.Problem != "":
 		return step{}, errs.New(errs.Conflict, "the Docker engine of this machine has a problem with its swarm: %s. "+
 			"If too many managers are lost for good, run \"docker swarm init --force-new-cluster\" on one that is "+
-			"left. If this machine was removed from the swarm, run \"docker swarm leave --force\" here", e.Problem)
+			"left. If this machine was removed from the swarm, or asks a manager that is gone, "+
+			"run \"docker swarm leave --force\" here", e.Problem)
 	case e.Starting:
 		return step{}, nil
 	case e.Unfit != "":
