@@ -4,6 +4,7 @@
 package hclfile
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"slices"
@@ -19,6 +20,10 @@ import (
 // MaxNesting is how deeply brackets, templates and signs may be nested. The parser is recursive: deep
 // nesting takes much memory, and a process cannot recover from a stack overflow.
 const MaxNesting = 256
+
+// MaxStatement is how many names, values and symbols one attribute or block of the top level may have. Chains of
+// operators make the parser and the evaluation recurse too.
+const MaxStatement = 16 << 10
 
 // Parse parses a file that has at most maxTokens names, values and symbols.
 func Parse(src []byte, path string, maxTokens int) (*hcl.File, hcl.Diagnostics) {
@@ -70,8 +75,14 @@ func TooComplex(tokens hclsyntax.Tokens, maxTokens int) (at hcl.Range, problem s
 	if len(tokens) > maxTokens {
 		return tokens[maxTokens].Range, fmt.Sprintf("has more than %d names, values and symbols", maxTokens)
 	}
-	depth, signs := 0, 0
-	for _, token := range tokens {
+	depth, signs, statementStart := 0, 0, 0
+	for i, token := range tokens {
+		if depth == 0 && (token.Type == hclsyntax.TokenNewline || endsLine(token)) {
+			statementStart = i
+		}
+		if i-statementStart > MaxStatement {
+			return token.Range, fmt.Sprintf("has more than %d names, values and symbols in one part", MaxStatement)
+		}
 		switch token.Type {
 		case hclsyntax.TokenBang, hclsyntax.TokenMinus:
 			signs++
@@ -91,4 +102,9 @@ func TooComplex(tokens hclsyntax.Tokens, maxTokens int) (at hcl.Range, problem s
 		}
 	}
 	return hcl.Range{}, ""
+}
+
+// endsLine reports whether a token is a comment that includes the end of its line.
+func endsLine(token hclsyntax.Token) bool {
+	return token.Type == hclsyntax.TokenComment && bytes.HasSuffix(token.Bytes, []byte("\n"))
 }

@@ -7,7 +7,6 @@ import (
 
 	"waypoint/errs"
 	"waypoint/internal/hclfile"
-	"waypoint/runner/projectfile/eval"
 )
 
 func TestDeeplyNestedProjectFileIsRejected(t *testing.T) {
@@ -17,10 +16,10 @@ func TestDeeplyNestedProjectFileIsRejected(t *testing.T) {
 			_, err := LoadProject(write(t, "project = "+strings.Repeat(part, parts)+"1"), Options{})
 			return err
 		}
-		for _, parts := range []int{hclfile.MaxNesting, eval.MaxTokens / 4} {
+		for _, parts := range []int{hclfile.MaxNesting, hclfile.MaxStatement / 4} {
 			_ = nested(parts) // some are valid; none may crash the process
 		}
-		if err := nested(eval.MaxTokens + 1); !errs.Is(err, errs.Invalid) {
+		if err := nested(hclfile.MaxStatement + 1); !errs.Is(err, errs.Invalid) {
 			t.Errorf("%s: %v", part, err)
 		}
 	}

@@ -16,7 +16,7 @@ import (
 )
 
 // MaxTokens is how many names, values and symbols a project file, a variable file or a template may have.
-const MaxTokens = 16 << 10
+const MaxTokens = 64 << 10
 
 // Evaluator evaluates the expressions of one project file, and of the templates and variable files that it uses.
 // Expressions may be evaluated only inside Run.
