@@ -136,6 +136,9 @@ func (r *envImport) read(env *cli.Env, path string, values map[string]string) er
 		if earlier, ok := lines[entry.Name]; ok {
 			note(&r.Skipped, earlier, "%s is set again in line %d", entry.Name, entry.Line)
 		}
+		if entry.Suspicious != "" {
+			note(&r.Warnings, entry.Line, "%s %s", entry.Name, entry.Suspicious)
+		}
 		if entry.Blank {
 			note(&r.Warnings, entry.Line,
 				`%s lacks a part: its "$" refers to a variable that is not set. Single quotes keep a "$"`, entry.Name)

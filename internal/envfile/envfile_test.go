@@ -58,11 +58,36 @@ func TestErrorsHaveTheLineAndNoValue(t *testing.T) {
 		`line 1 has "${" without`:         "A=secret${",
 		"line 1 needs a value for B":      "A=secret${B:?}",
 		"line 1 has a value of more than": "A='" + strings.Repeat("secret\n", 20000),
+		"line 2 has a zero-width space":   "A=1\nB\u200b=secret",
+		"line 1 has a curly quote":        "“A=secret”",
+		"line 10001 comes after 10000":    strings.Repeat("A=secret\n", 10001),
+		`line 1 has too many "${"`:        "A=secret" + strings.Repeat("${B:-}", 20000),
+		"line 1 lacks a closing quote":    "A='secret\n" + strings.Repeat("' A='\n", 20000),
 		"larger than 16 MiB":              "A=secret\n" + strings.Repeat("A=$A$A$A$A$A$A$A$A\n", 40),
 	})
 	for says, raw := range cases {
 		if _, err := Parse([]byte(raw), environment); err == nil || !strings.Contains(err.Error(), says) || strings.Contains(err.Error(), "secret") {
 			t.Errorf("%s: %v", says, err)
+		}
+	}
+}
+
+func TestPastedCharactersAreNamed(t *testing.T) {
+	for text, want := range map[string]string{
+		"A=“secret”":             "has a curly quote (U+201C)",
+		"A=sec\u200bret":         "has a zero-width space",
+		"A=\ufeffsecret":         "has a byte order mark",
+		"export\u00a0A=secret":   "has a no-break space",
+		"A=secret\t# a comment":  `has U+0009 instead of a space before "#"`,
+		"A='secret'\t# comment":  "",
+		"A=Zoë’s 5\u00a0€ # “a”": "",
+	} {
+		entries, err := Parse([]byte(text), environment)
+		if err != nil || len(entries) != 1 {
+			t.Fatalf("%q: %+v, %v", text, entries, err)
+		}
+		if got := entries[0].Suspicious; !strings.HasPrefix(got, want) || (got == "") != (want == "") {
+			t.Errorf("%q: got %q, want %q", text, got, want)
 		}
 	}
 }

@@ -17,11 +17,12 @@ func (e *Evaluator) ReadEnvFile(name string, outer func(string) (string, bool)) 
 		return nil, err
 	}
 	e.envFiles = append(e.envFiles, e.Path(name))
-	entries, err := envfile.Parse(raw, outer)
+	var expansion envfile.Expansion
+	entries, err := expansion.Parse(raw, outer)
+	e.meter.spend(int64(len(raw) + expansion.Searched))
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", name, err)
 	}
-	e.meter.spend(int64(len(raw)))
 	values := map[string]string{}
 	for _, entry := range entries {
 		if !entry.NoValue {
