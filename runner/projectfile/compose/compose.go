@@ -155,6 +155,9 @@ func (t *translator) translate() *Translation {
 	result.Origins = w.origins
 	result.Used = slices.Sorted(maps.Keys(t.vars.used))
 	result.Needs = slices.Sorted(maps.Keys(t.needs))
+	for _, s := range t.suspects {
+		t.problems = append(t.problems, s.Problem)
+	}
 	slices.SortStableFunc(t.problems, func(a, b Problem) int {
 		return cmp.Or(cmp.Compare(a.File, b.File), cmp.Compare(a.Line, b.Line))
 	})

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"io/fs"
 	"maps"
@@ -15,7 +16,6 @@ import (
 	"strings"
 
 	"github.com/compose-spec/compose-go/v2/loader"
-	"github.com/compose-spec/compose-go/v2/template"
 	"github.com/compose-spec/compose-go/v2/tree"
 	"github.com/compose-spec/compose-go/v2/types"
 	"github.com/sirupsen/logrus"
@@ -38,13 +38,28 @@ type input struct {
 	files   sources
 	// needs is the set of absolute paths that becomes Translation.Needs.
 	needs map[string]bool
+	usage usage
+	// suspects are the characters in Compose files and .env files that have probably been pasted by mistake.
+	suspects []suspect
+	// uses has the position of the first reference to each variable. See firstUse.
+	uses map[string]Position
 }
 
 // reader loads Compose files through the library compose-go, and fills in an input on the way.
-type reader struct{ *input }
+type reader struct {
+	*input
+	// noted is the set of included and extended files that have been read.
+	noted map[string]bool
+}
 
 func newReader(dir string, options Options) *reader {
-	return &reader{&input{dir: dir, options: options, vars: newVariables(), needs: map[string]bool{}}}
+	return &reader{noted: map[string]bool{}, input: &input{
+		dir:     dir,
+		options: options,
+		vars:    newVariables(),
+		needs:   map[string]bool{},
+		uses:    map[string]Position{},
+	}}
 }
 
 // Exists reports whether a directory has a Compose file with a standard name, or whether COMPOSE_FILE names one, either
@@ -138,11 +153,22 @@ func (in *input) readEnvFile(path string, lookup func(string) (string, bool)) ([
 	if err != nil {
 		return nil, fileProblem(path, err)
 	}
-	in.needs[path] = true
-	entries, err := envfile.Parse(raw, lookup)
+	in.usage.envBytes += len(raw)
+	if in.usage.envBytes > maxEnvBytes {
+		return nil, fileProblem(path, fmt.Errorf(
+			"the .env files have more than %d MiB, counting each use: make them smaller", maxEnvBytes>>20))
+	}
+	entries, err := in.usage.expansion.Parse(raw, lookup)
 	if err != nil {
 		return nil, fileProblem(path, err)
 	}
+	for _, entry := range entries {
+		if entry.Suspicious != "" && !in.needs[path] {
+			problem := Problem{Position: Position{path, entry.Line, 1}, Message: "this line " + entry.Suspicious}
+			in.suspects = append(in.suspects, suspect{Problem: problem})
+		}
+	}
+	in.needs[path] = true
 	return entries, nil
 }
 
@@ -201,6 +227,14 @@ func (r *reader) load() (*types.Project, error) {
 	if err != nil {
 		return nil, r.explain(err)
 	}
+	if err := r.checkServices(project.ServiceNames()); err != nil {
+		return nil, err
+	}
+	if len(r.vars.placeholders) == 0 {
+		if err := r.checkDependsOn(project); err != nil {
+			return nil, r.explain(err)
+		}
+	}
 	project.ComposeFiles = paths
 	return project, nil
 }
@@ -210,8 +244,13 @@ func (r *reader) load() (*types.Project, error) {
 func loadProject(details types.ConfigDetails, configure func(*loader.Options)) (*types.Project, error) {
 	logrus.SetOutput(io.Discard) // The library would log parts of values, which may be secrets.
 	var project *types.Project
-	err := task.Protect(func() (err error) {
-		project, err = loader.LoadWithContext(context.Background(), details, configure)
+	var options *loader.Options
+	keep := func(o *loader.Options) { options = o }
+	err := task.Protect(func() error {
+		model, err := loader.LoadModelWithContext(context.Background(), details, configure, keep)
+		if err == nil {
+			project, err = modelToProject(model, options, details)
+		}
 		return err
 	})
 	return project, err
@@ -223,15 +262,37 @@ func (r *reader) readCompose(path string) ([]byte, error) {
 	if err == nil {
 		text, err = textfile.Decode(text)
 	}
-	if err == nil && !r.needs[path] {
-		err = r.files.add(path, text)
-	}
 	if err != nil {
 		return nil, fileProblem(path, err)
 	}
-
+	if !r.needs[path] {
+		if err := r.addSource(path, text); err != nil {
+			return nil, err
+		}
+	}
 	r.needs[path] = true
 	return text, nil
+}
+
+// addSource parses and checks the text of a Compose file. The error is a *Problem.
+func (r *reader) addSource(path string, text []byte) error {
+	var documents sources
+	if err := documents.add(path, text); err != nil {
+		return syntaxProblem(path, text, err)
+	}
+	if err := r.usage.addFile(path, documents); err != nil {
+		return err
+	}
+	found := &inspector{file: path}
+	for _, document := range documents {
+		if err := found.inspect(document.root, false); err != nil {
+			return err
+		}
+		r.noteUses(path, document.root)
+	}
+	r.suspects = append(r.suspects, found.suspects...)
+	r.files = append(r.files, documents...)
+	return nil
 }
 
 // configure sets the options of the library.
@@ -246,7 +307,7 @@ func (r *reader) configure(o *loader.Options, workingDir string) {
 
 	// A cast is a function that the library calls for an attribute right after it has substituted the variables in its
 	// value. The casts below use this to put references back in place of values, and to learn of further files.
-	o.Interpolate.Substitute = r.vars.substitute
+	o.Interpolate.Substitute = r.substitute
 	casts := maps.Clone(o.Interpolate.TypeCastMapping)
 	o.Interpolate.TypeCastMapping = casts
 	for _, attribute := range []tree.Path{
@@ -258,10 +319,11 @@ func (r *reader) configure(o *loader.Options, workingDir string) {
 	casts["services.*.command"] = r.vars.keepCommand
 	casts["services.*.entrypoint"] = r.vars.keepCommand
 	casts["services.*.extends.file"] = r.noteCompose
+	casts["services.*.ports.*"] = r.countPorts
 	casts["configs.*.content"] = r.vars.keepText
-	casts["include.*"] = r.noteCompose
-	casts["include.*.path"] = r.noteCompose
-	casts["include.*.path.*"] = r.noteCompose
+	casts["include.*"] = r.noteInclude
+	casts["include.*.path"] = r.noteInclude
+	casts["include.*.path.*"] = r.noteInclude
 	casts["include.*.env_file"] = r.noteEnvFile
 	casts["include.*.env_file.*"] = r.noteEnvFile
 	casts["include.*.project_directory"] = func(dir string) (any, error) {
@@ -294,6 +356,10 @@ func (r *reader) noteCompose(path string) (any, error) {
 		}
 	}
 	for _, candidate := range found {
+		if r.noted[candidate] {
+			continue
+		}
+		r.noted[candidate] = true
 		if _, err := r.readCompose(candidate); err != nil {
 			return path, err
 		}
@@ -302,6 +368,14 @@ func (r *reader) noteCompose(path string) (any, error) {
 		}
 	}
 	return path, nil
+}
+
+// noteInclude is noteCompose for an included file, which the library may read once for each way that leads to it.
+func (r *reader) noteInclude(path string) (any, error) {
+	if err := r.count(extent{passes: 1}); err != nil {
+		return path, err
+	}
+	return r.noteCompose(path)
 }
 
 // noteEnvFile is the cast for the path of an included file's .env file. It records the variables in that file.
@@ -319,49 +393,4 @@ func (r *reader) noteEnvFile(path string) (any, error) {
 		}
 	}
 	return path, nil
-}
-
-// attributePath matches the three ways in which the library's errors name their place: by a path such as
-// services.web.ports, by the name of a service, or by the name of an unknown attribute.
-var attributePath = regexp.MustCompile(
-	`\b((?:services|volumes|networks|secrets|configs)(?:\.[\w-]+)+)|service "([^"]+)"|properties '([^']+)'`)
-
-// explain returns an error of the library with its position, and without secrets.
-func (r *reader) explain(err error) *Problem {
-	var problem *Problem
-	var required *template.MissingRequiredError
-	var panicked *task.PanicError
-	message, _, _ := strings.Cut(r.vars.hide(err.Error()), "\n")
-	switch {
-	case errors.As(err, &problem):
-		return problem
-	case errors.As(err, &required):
-		return &Problem{
-			Position: r.files.search("${" + required.Variable),
-			Message:  r.vars.hide(required.Error()) + "; " + setRemedy,
-		}
-	case errors.As(err, &panicked):
-		message = "an attribute has the wrong type: run \"docker compose config\" to find it"
-	case strings.HasSuffix(message, " false schema"):
-		message = strings.TrimSuffix(message, "false schema") +
-			"is not an attribute of Compose files: check its spelling and indentation"
-	case strings.HasPrefix(message, "invalid interpolation format"):
-		message += ` Write "$$" for a dollar sign.`
-	}
-	var path []string
-	for _, found := range attributePath.FindAllStringSubmatch(message, -1) {
-		dotted, service, attribute := found[1], found[2], found[3]
-		switch {
-		case attribute != "":
-			path = append(path, attribute)
-		case path == nil && service != "":
-			path = []string{"services", service}
-		case path == nil:
-			path = strings.Split(dotted, ".")
-		}
-	}
-	for _, file := range r.files {
-		message = strings.TrimPrefix(message, "validating "+file.path+": ")
-	}
-	return &Problem{Position: r.files.find(path...), Message: message}
 }

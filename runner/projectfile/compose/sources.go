@@ -2,6 +2,7 @@ package compose
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"io"
 	"slices"
@@ -43,6 +44,26 @@ func (s *sources) add(path string, text []byte) error {
 			*s = append(*s, source{path, root})
 		}
 	}
+}
+
+func positionOf(path string, node *yaml.Node) Position { return Position{path, node.Line, node.Column} }
+
+// noteUses records where a node of a file refers to variables.
+func (in *input) noteUses(path string, node *yaml.Node) {
+	for _, found := range referenceStart.FindAllStringSubmatch(node.Value, -1) {
+		name := cmp.Or(found[1], found[2])
+		if _, isKnown := in.uses[name]; !isKnown {
+			in.uses[name] = positionOf(path, node)
+		}
+	}
+	for _, inner := range node.Content {
+		in.noteUses(path, inner)
+	}
+}
+
+// firstUse returns the position of the first value that refers to a variable, or else that of the first file.
+func (in *input) firstUse(variable string) Position {
+	return cmp.Or(in.uses[variable], Position{File: in.files[0].path})
 }
 
 // match is the result of looking for an attribute by its path: the longest beginning of the path that some file has.

@@ -119,7 +119,7 @@ func weakensSecurity(option string) bool {
 // checkProject reports the problems that do not belong to one service.
 func (t *translator) checkProject() {
 	for _, name := range slices.Sorted(maps.Keys(t.vars.blank)) {
-		t.warnAt("", t.files.search("${"+name, "$"+name),
+		t.warnAt("", t.firstUse(name),
 			"variable "+name+" has no value, and counts as empty: "+setRemedy)
 	}
 	for _, name := range slices.Sorted(maps.Keys(t.project.Jobs)) {

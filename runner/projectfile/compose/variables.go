@@ -377,7 +377,7 @@ func (v *variables) declare(w *writer, in *input) map[string]string {
 	for _, id := range slices.Sorted(maps.Keys(v.declared)) {
 		found := v.declared[id]
 		values[id] = found.value
-		w.at = in.files.search("${"+found.name, "$"+found.name)
+		w.at = in.firstUse(found.name)
 		w.block("variable "+quote(id), func() {
 			w.set("env", list([]string{found.name}, quote))
 			w.set("env_file", quote(in.relative(cmp.Or(found.file, filepath.Join(in.dir, dotEnv)))))

@@ -114,10 +114,14 @@ func quote(text string) string { return `"` + escape(text, false) + `"` }
 // follow the text directly.
 func escape(text string, beforeReference bool) string {
 	var b strings.Builder
+	sigilsEnd := 0 // the index after the sigils around i, which is searched once for each run of them
 	for i, r := range text {
 		rest := text[min(i+1, len(text)):]
 		isSigil := r == '$' || r == '%'
-		afterSigils := strings.TrimLeft(rest, "$%")
+		if isSigil && i >= sigilsEnd {
+			sigilsEnd = len(text) - len(strings.TrimLeft(rest, "$%"))
+		}
+		afterSigils := text[sigilsEnd:]
 		leadsToBrace := strings.HasPrefix(afterSigils, "{") || (beforeReference && afterSigils == "")
 		switch {
 		case isSigil && strings.HasPrefix(rest, "{"):
