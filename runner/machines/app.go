@@ -59,6 +59,10 @@ func (j *job) apps(ctx context.Context) ([]*app, error) {
 		if labels[engine.LabelDeployment] == "" || labels[engine.LabelReplicas] == "" {
 			continue
 		}
+		// A task that still runs is waited for, like the job that runs it.
+		if s.IsOver(ofService[s.ID]) && !slices.ContainsFunc(ofService[s.ID], stays) {
+			continue
+		}
 		name := fmt.Sprintf("%s/%s v%s",
 			labels[engine.LabelProject], labels[engine.LabelApp], labels[engine.LabelVersion])
 		apps = append(apps, &app{job: j, service: s, name: name, listed: newLayout(ofService[s.ID], nodes)})

@@ -29,6 +29,10 @@ type InstanceStatus struct {
 	Reason string
 	// Output has the instance's last lines, if it may have ended before the cluster got them.
 	Output string
+	// Completed says that the instance has exited with code 0, and is not started again.
+	Completed bool
+	// Exits is how often a failed instance has exited, if the platform keeps starting it. Otherwise it is 0.
+	Exits int
 }
 
 // InstanceState says whether an instance can serve.
@@ -38,7 +42,7 @@ type InstanceState int
 const (
 	InstanceStarting InstanceState = iota // The instance is starting, or starting again.
 	InstanceReady                         // The instance can serve.
-	InstanceFailed                        // The instance has failed, and the platform does not start it again.
+	InstanceFailed                        // The instance has ended for good, or keeps exiting.
 )
 
 // Scaler is a Platform that can change the number of instances of a deployment.
@@ -64,7 +68,8 @@ type Sharer interface {
 
 // Comparer is a Platform that has to stop the old version of some apps before it starts the new one.
 type Comparer interface {
-	// Unchanged reports whether Deploy would stop the current deployment only to start equal instances again.
+	// Unchanged reports whether Deploy would stop the current deployment only to start equal instances again. With
+	// KeepAddresses in the request, it reports whether the instances would be equal, even if none had to be stopped.
 	// It is called only if the data of the request's plan equals that of the current deployment.
 	Unchanged(ctx context.Context, current *Deployment, req *DeployRequest) (bool, error)
 }

@@ -159,6 +159,9 @@ type Plan struct {
 	// PrintsToken says that Deploy writes the entrypoint's token to its output, for the user. The servers then hide
 	// the token from viewers.
 	PrintsToken bool
+	// HonorsLifetime says that the platform does what DeployRequest.Lifetime says. It is then a StatusReporter and a
+	// Scaler.
+	HonorsLifetime bool
 }
 
 // Entrypoint is the configuration of the entrypoint of an instance.
@@ -179,6 +182,7 @@ type DeployRequest struct {
 	Port int
 	// Settings is a digest of everything else that the project file says about the instances, such as the config block.
 	Settings string
+	Lifetime Lifetime
 	// ID identifies the deployment. Sequence is its number, which users see as v1, v2 and so on.
 	ID       string
 	Sequence uint64
@@ -189,6 +193,8 @@ type DeployRequest struct {
 	Siblings []Sibling
 	// DryRun makes Plan return an error instead of creating or converting a volume.
 	DryRun bool
+	// KeepAddresses is for Comparer. It says that other apps would suffer if the instances were replaced needlessly.
+	KeepAddresses bool
 	// ShareData lets the instances write to volumes and directories that another program is writing to.
 	ShareData bool
 	// Hosts maps names to the addresses that they must have in the instances, such as the names of databases in a

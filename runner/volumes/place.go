@@ -144,6 +144,9 @@ func (p *placement) start(ctx context.Context, s *engine.Service) (ready bool, e
 	if err != nil {
 		return false, err
 	}
+	if s.IsOver(tasks) {
+		return true, nil
+	}
 	if s.GivenUp(tasks) {
 		if p.revived[s.ID] {
 			return hasEndedOn(tasks, node.ID, s.Spec.TaskTemplate.ForceUpdate), nil

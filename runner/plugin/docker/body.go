@@ -50,7 +50,7 @@ type Body struct {
 	// By default, there are no limits.
 	Resources map[string]string `hcl:"resources,optional"`
 	// Restart says when a command that has exited is started again: `"always"`, `"on-failure"` or `"never"`.
-	// The default is `"always"`.
+	// The default is `"always"`, but `"on-failure"` for an app with `may_exit` and `"never"` for a task.
 	Restart string `hcl:"restart,optional"`
 	// User is the user that runs the app in the container. The default is the user of the image.
 	User string `hcl:"user,optional"`
@@ -230,8 +230,8 @@ func parseMount(attribute, text string) (mount.Mount, error) {
 
 // restartPolicy returns what the engine does when an instance has ended. Even with "always", the engine must not
 // restart an instance that was stopped, because another version may have its volumes by then.
-func (b *Body) restartPolicy() container.RestartPolicy {
-	switch b.Restart {
+func (l *launch) restartPolicy() container.RestartPolicy {
+	switch l.restart {
 	case "on-failure":
 		return container.RestartPolicy{Name: container.RestartPolicyOnFailure}
 	case "never":

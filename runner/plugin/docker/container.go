@@ -55,7 +55,7 @@ func newTemplate(req *plugin.DeployRequest, body *Body, l *launch, image string)
 		host: container.HostConfig{
 			Mounts:         mounts,
 			Resources:      limits,
-			RestartPolicy:  body.restartPolicy(),
+			RestartPolicy:  l.restartPolicy(),
 			ReadonlyRootfs: body.ReadOnly,
 			NetworkMode:    network.NetworkHost,
 		},

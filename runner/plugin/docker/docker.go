@@ -165,6 +165,8 @@ func (Platform) Plan(ctx context.Context, req *plugin.DeployRequest) (*plugin.Pl
 		Volumes:    volumes,
 		Copies:     engine.CopiesIn(mounts),
 		TiedBy:     tiedBy(mounts),
+
+		HonorsLifetime: true,
 	}, nil
 }
 

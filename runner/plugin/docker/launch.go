@@ -27,8 +27,9 @@ type launch struct {
 	entrypoint, command []string
 	env                 []string
 	labels              map[string]string
-	addEntrypoint       bool  // the instances start Waypoint's entrypoint, and their image lacks it
-	otherPorts          []int // the ports on which the app may listen instead of PORT
+	restart             string // the restart policy, as in Body.Restart
+	addEntrypoint       bool   // the instances start Waypoint's entrypoint, and their image lacks it
+	otherPorts          []int  // the ports on which the app may listen instead of PORT
 
 	// If the servers have only loopback addresses, one of these is set so that the entrypoint reaches them.
 	hostNetwork bool // the instances share the machine's network
@@ -58,6 +59,9 @@ func newLaunch(req *plugin.DeployRequest, body *Body, image imageSettings, portT
 	}
 
 	variables := map[string]string{}
+	if err := l.setLifetime(req.Lifetime, body, variables); err != nil {
+		return nil, err
+	}
 	port := body.ServicePort
 	if port == 0 {
 		switch {

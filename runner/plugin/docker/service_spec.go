@@ -47,7 +47,7 @@ func newServiceSpec(
 			Resources: &swarm.ResourceRequirements{
 				Limits: &swarm.Limit{NanoCPUs: limits.NanoCPUs, MemoryBytes: limits.Memory},
 			},
-			RestartPolicy: &swarm.RestartPolicy{Condition: body.restartCondition(), Delay: &restartDelay},
+			RestartPolicy: &swarm.RestartPolicy{Condition: l.restartCondition(), Delay: &restartDelay},
 			Placement:     placement,
 		},
 	}
@@ -101,8 +101,8 @@ func startupHealthcheck() *container.HealthConfig {
 }
 
 // restartCondition is restartPolicy for a service.
-func (b *Body) restartCondition() swarm.RestartPolicyCondition {
-	switch b.Restart {
+func (l *launch) restartCondition() swarm.RestartPolicyCondition {
+	switch l.restart {
 	case "on-failure":
 		return swarm.RestartPolicyConditionOnFailure
 	case "never":

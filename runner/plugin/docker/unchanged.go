@@ -37,7 +37,7 @@ func (Platform) Unchanged(ctx context.Context, current *plugin.Deployment, req *
 		return false, nil
 	}
 	labels := found.allLabels()
-	if withoutShared(labels, labels) == "" {
+	if withoutShared(labels, labels) == "" && !req.KeepAddresses {
 		return false, nil // A new version would not interrupt the current one.
 	}
 	// The output of the pull is held back, because the deployment that follows a change would print it again.

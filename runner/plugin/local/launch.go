@@ -40,13 +40,17 @@ func newLaunch(req *plugin.DeployRequest, body *Body) (*launch, error) {
 	if err != nil {
 		return nil, err
 	}
+	restart, err := req.Lifetime.Restart(body.Restart)
+	if err != nil {
+		return nil, err
+	}
 	l := &launch{
 		Entrypoint: entrypoint,
 		Command:    body.Command,
 		Dir:        body.Dir,
 		Env:        commandEnviron(body.Env, req.Port),
 		Servers:    req.Entrypoint.ServerAddrs,
-		Restart:    body.Restart,
+		Restart:    restart,
 		Log:        body.Log,
 		StopSignal: body.StopSignal,
 	}
@@ -61,6 +65,9 @@ func newLaunch(req *plugin.DeployRequest, body *Body) (*launch, error) {
 		plugin.EnvStopSignal+"="+l.StopSignal,
 		"WAYPOINT_ENTRYPOINT_ROTATE_BYTES="+strconv.Itoa(maxLog),
 	)
+	for name, value := range req.Lifetime.Environment() {
+		l.Env = append(l.Env, name+"="+value)
+	}
 	return l, nil
 }
 

@@ -65,7 +65,7 @@ type Body struct {
 	// Dir is the working directory of the command, relative to the app's directory. The default is `deployment.dir`.
 	Dir string `hcl:"dir,optional"`
 	// Restart says when a command that has exited is started again: `"always"`, `"on-failure"` or `"never"`.
-	// The default is `"always"`.
+	// The default is `"always"`, but `"on-failure"` for an app with `may_exit` and `"never"` for a task.
 	Restart string `hcl:"restart,optional"`
 	// StopSignal is the signal that asks the command to end, such as `"INT"`. The default is `"TERM"`.
 	StopSignal string `hcl:"stop_signal,optional"`
@@ -119,7 +119,9 @@ func (p *Platform) Plan(_ context.Context, req *plugin.DeployRequest) (*plugin.P
 	if err != nil {
 		return nil, errs.New(errs.Internal, "encode the deployment's data: %w", err)
 	}
-	return &plugin.Plan{Instances: *body.Instances, Entrypoint: true, HostBound: true, Data: encoded}, nil
+	plan := &plugin.Plan{Instances: *body.Instances, Entrypoint: true, HostBound: true, Data: encoded}
+	plan.HonorsLifetime = true
+	return plan, nil
 }
 
 // decode decodes and checks the body for a deployment.

@@ -30,6 +30,7 @@ func (p *Platform) Status(_ context.Context, d *plugin.Deployment) ([]plugin.Ins
 		if !proc.alive() {
 			list[i].State = plugin.InstanceFailed
 			list[i].Reason = p.describeExit(proc.PID)
+			list[i].Completed = p.hasSucceeded(proc.PID)
 			list[i].Output = tail(logPath(dir, i), maxTail)
 		}
 	}
@@ -117,6 +118,14 @@ func (p *Platform) describeExit(pid int) string {
 	default:
 		return fmt.Sprintf("exited with code %d", status.ExitStatus())
 	}
+}
+
+// hasSucceeded reports whether a process that has been reaped has exited with code 0.
+func (p *Platform) hasSucceeded(pid int) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	status, ok := p.children[pid]
+	return ok && status != running && status.Exited() && status.ExitStatus() == 0
 }
 
 // reap collects the exit status of children. Instances outlive the operation that

@@ -97,6 +97,9 @@ func (e *Engine) CreateContainer(
 // StartContainers starts containers that do not run.
 func (e *Engine) StartContainers(ctx context.Context, list []container.Summary) error {
 	return Each(list, func(c container.Summary) error {
+		if err := e.enableRestarts(ctx, c); err != nil {
+			return errs.New(errs.Unavailable, "set the restart policy of container %s: %w", ContainerName(c), err)
+		}
 		if _, err := e.ContainerStart(ctx, c.ID, client.ContainerStartOptions{}); err != nil {
 			return errs.New(errs.Invalid, "start container %s: %w", ContainerName(c), err)
 		}
@@ -110,6 +113,7 @@ func (e *Engine) StartContainers(ctx context.Context, list []container.Summary) 
 // StopContainers stops containers and waits until they have ended. It ignores containers that are gone.
 func (e *Engine) StopContainers(ctx context.Context, list []container.Summary) error {
 	return Each(list, func(c container.Summary) error {
+		e.disableRestarts(ctx, c)
 		_, err := e.ContainerStop(ctx, c.ID, client.ContainerStopOptions{})
 		if err != nil && !errdefs.IsNotFound(err) {
 			return errs.New(errs.Unavailable, "stop container %s: %w", ContainerName(c), err)

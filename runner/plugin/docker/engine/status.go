@@ -24,13 +24,15 @@ func ContainerStatus(c container.InspectResponse, now time.Time) plugin.Instance
 	running := state.Status == container.StateRunning
 	crashing := c.RestartCount >= maxExits
 	switch {
+	case state.Status == container.StateExited && state.ExitCode == 0:
+		return completed("ended " + describeContainerEnd(c))
 	case crashing && running && justStarted:
 		// The engine forgets the exit code at each start, so the failure is reported after the next exit.
 		return starting("")
 	case crashing && running:
-		return failed(fmt.Sprintf("ended %d times", c.RestartCount))
+		return keepsExiting(c.RestartCount, "")
 	case crashing:
-		return failed(fmt.Sprintf("ended %d times, the last time %s", c.RestartCount, describeContainerEnd(c)))
+		return keepsExiting(c.RestartCount, ", the last time "+describeContainerEnd(c))
 	case state.Status == container.StateExited || state.Status == container.StateDead:
 		return failed("ended " + describeContainerEnd(c))
 	case !running:
@@ -51,6 +53,21 @@ func starting(reason string) plugin.InstanceStatus {
 
 func failed(reason string) plugin.InstanceStatus {
 	return plugin.InstanceStatus{State: plugin.InstanceFailed, Reason: reason}
+}
+
+// completed returns the status of an instance that has exited with code 0 for good. That is a failure unless the
+// caller expects the instance to end.
+func completed(reason string) plugin.InstanceStatus {
+	status := failed(reason)
+	status.Completed = true
+	return status
+}
+
+// keepsExiting returns the status of an instance that has exited too often.
+func keepsExiting(exits int, detail string) plugin.InstanceStatus {
+	status := failed(fmt.Sprintf("ended %d times%s", exits, detail))
+	status.Exits = exits
+	return status
 }
 
 // describeContainerEnd describes how a container has ended.
@@ -87,8 +104,10 @@ func SlotStatus(tasks []swarm.Task, now time.Time) (status plugin.InstanceStatus
 	}
 	last := &ended[0]
 	switch {
+	case last.Status.State == swarm.TaskStateComplete && !willRestart(last):
+		return completed("ended " + DescribeTaskEnd(last)), last.ID
 	case len(ended) >= maxExits:
-		return failed(fmt.Sprintf("ended %d times, the last time %s", len(ended), DescribeTaskEnd(last))), last.ID
+		return keepsExiting(len(ended), ", the last time "+DescribeTaskEnd(last)), last.ID
 	case !willRestart(last):
 		return failed("ended " + DescribeTaskEnd(last)), last.ID
 	}

@@ -1,0 +1,64 @@
+package engine
+
+import (
+	"context"
+
+	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/api/types/swarm"
+	"github.com/moby/moby/client"
+
+	"waypoint/runner/plugin"
+)
+
+const (
+	// LabelLifetime has the plugin.Lifetime of instances that may end. They exit with code 0 only if they have completed.
+	LabelLifetime = "waypoint.lifetime"
+	// LabelOnFailure is "true" on a container whose restart policy is "on-failure" while it is not stopped.
+	LabelOnFailure = "waypoint.on-failure"
+)
+
+// IsOver reports whether no instance of the service is to be started again, because it is a task or because all its
+// instances have completed. The tasks are those of the service.
+func (s *Service) IsOver(tasks []swarm.Task) bool {
+	switch plugin.Lifetime(s.Spec.Labels[LabelLifetime]) {
+	case plugin.KeepsRunning:
+		return false
+	case plugin.Task:
+		return true
+	}
+	completed := map[int]bool{} // by slot
+	for _, t := range tasks {
+		if t.Status.State == swarm.TaskStateComplete {
+			completed[t.Slot] = true
+		}
+	}
+	return len(completed) > 0 && len(completed) >= s.Replicas()
+}
+
+// disableRestarts is called before a container is stopped. With the policy "on-failure", the engine starts a container
+// after a reboot if its last exit code was not 0, even if it was stopped on purpose. Another version may have its
+// volumes by then.
+func (e *Engine) disableRestarts(ctx context.Context, c container.Summary) {
+	if c.Labels[LabelOnFailure] == "" {
+		return
+	}
+	// Older releases of Podman cannot change the policy, which must not keep the container from being stopped.
+	_ = e.setRestartPolicy(ctx, c.ID, container.RestartPolicyDisabled)
+}
+
+// enableRestarts undoes disableRestarts.
+func (e *Engine) enableRestarts(ctx context.Context, c container.Summary) error {
+	if c.Labels[LabelOnFailure] == "" {
+		return nil
+	}
+	found, err := e.ContainerInspect(ctx, c.ID, client.ContainerInspectOptions{})
+	if err != nil || found.Container.HostConfig.RestartPolicy.IsOnFailure() {
+		return err
+	}
+	return e.setRestartPolicy(ctx, c.ID, container.RestartPolicyOnFailure)
+}
+
+func (e *Engine) setRestartPolicy(ctx context.Context, id string, name container.RestartPolicyMode) error {
+	_, err := e.ContainerUpdate(ctx, id, client.ContainerUpdateOptions{RestartPolicy: &container.RestartPolicy{Name: name}})
+	return err
+}

@@ -1,0 +1,22 @@
+package docker
+
+import (
+	"maps"
+
+	"waypoint/runner/plugin"
+	"waypoint/runner/plugin/docker/engine"
+)
+
+// setLifetime sets what happens when the command of an instance exits, and adds the entrypoint's variables about that.
+func (l *launch) setLifetime(lifetime plugin.Lifetime, body *Body, variables map[string]string) error {
+	var err error
+	l.restart, err = lifetime.Restart(body.Restart)
+	maps.Copy(variables, lifetime.Environment())
+	if lifetime != plugin.KeepsRunning {
+		l.labels[engine.LabelLifetime] = string(lifetime)
+	}
+	if l.restart == "on-failure" {
+		l.labels[engine.LabelOnFailure] = "true"
+	}
+	return err
+}
