@@ -109,6 +109,11 @@ func (l *loader) load(src []byte) hcl.Diagnostics {
 		}
 		l.project.Apps = append(l.project.Apps, app)
 	}
+	if !diags.HasErrors() { // An app with a mistake may be missing.
+		diags = append(diags, checkDependencies(l.project.Apps)...)
+	}
+	l.project.Parallel, d = boolValue(root.Parallel, scope, false)
+	diags = append(diags, d...)
 	l.project.Unsupported = unsupportedBlocks(root, l.dir)
 	for _, block := range root.Databases {
 		diags = append(diags, l.addDatabase(block, scope)...)
@@ -209,6 +214,7 @@ func (l *loader) app(root *rootBlock, header appHeader, scope *hcl.EvalContext) 
 		}
 	}
 	diags = append(diags, app.checkSchedules(header.NameRange)...)
+	diags = append(diags, app.finishLifecycle(header.NameRange)...)
 	diags = append(diags, app.checkPorts(header.NameRange)...)
 	return app, diags
 }
@@ -241,6 +247,7 @@ func (l *loader) apply(app *App, parts *partsBlock, scope *hcl.EvalContext) hcl.
 	var diags, d hcl.Diagnostics
 	app.NoEntrypoint, diags = boolValue(parts.DisableEntrypoint, scope, app.NoEntrypoint)
 	diags = append(diags, app.applyService(parts.URL, parts.Health)...)
+	diags = append(diags, app.applyLifecycle(parts, scope)...)
 	diags = append(diags, l.config(app, parts.Config, scope)...)
 	diags = append(diags, l.applyBackups(app, parts.Backups)...)
 	diags = append(diags, app.applySchedules(parts.Schedules, l.project.Secrets)...)

@@ -55,7 +55,7 @@ func (u *Use) Decode(target any, objects map[string]map[string]string) error {
 }
 
 func (u *Use) run(fn func() hcl.Diagnostics) error {
-	if diags := u.evaluator.Run(fn); diags.HasErrors() {
+	if diags := u.evaluator.RunAlone(fn); diags.HasErrors() {
 		return diagnosticsError(diags, u.dir)
 	}
 	return nil

@@ -7,6 +7,7 @@ package eval
 import (
 	"maps"
 	"path/filepath"
+	"sync"
 	"time"
 
 	"github.com/hashicorp/hcl/v2"
@@ -34,6 +35,8 @@ type Evaluator struct {
 	common map[string]function.Function
 	// envFiles are the absolute paths of the .env files that have been read.
 	envFiles []string
+	// alone is held by RunAlone.
+	alone sync.Mutex
 }
 
 // New returns an evaluator for a project in the directory dir. If commit is nil, the functions that describe
@@ -57,6 +60,13 @@ func (e *Evaluator) Close() error { return e.rendered.remove() }
 // Run interrupts evaluate and returns an error that says so.
 func (e *Evaluator) Run(evaluate func() hcl.Diagnostics) hcl.Diagnostics {
 	return e.meter.run(evaluate)
+}
+
+// RunAlone is Run for callers in several goroutines, which get the budget one after the other.
+func (e *Evaluator) RunAlone(evaluate func() hcl.Diagnostics) hcl.Diagnostics {
+	e.alone.Lock()
+	defer e.alone.Unlock()
+	return e.Run(evaluate)
 }
 
 // Charge takes the cost of a value from the budget of Run. It is for values that no expression has returned.
