@@ -54,11 +54,16 @@ type attempt struct {
 	// registration is what the cluster knew about the project at the assignment. A node of release 0.1 sends none.
 	registration *runnerpb.Registration
 
+	// deploying is held while a platform deploys or destroys. Apps share things such as networks, and a platform
+	// removes those that seem unused.
+	deploying sync.Mutex
+
 	mu          sync.Mutex
 	confirmed   chan struct{} // is closed by the first renewal
 	isConfirmed bool          // confirmed is closed
 	expires     time.Time     // the end of the lease minus the margin, by this machine's clock
 	stages      []stageState
+	hidden      []string         // all secrets that the job has had so far, which its output hides
 	finish      *runnerpb.Finish // is set when the attempt has ended
 }
 

@@ -63,7 +63,7 @@ func (s buildStage) build(ctx context.Context) (artifact *plugin.Artifact, err e
 		if err := s.hooks(ctx, s.app.Build, projectfile.Before); err != nil {
 			return "", err
 		}
-		artifact, err = builder.Build(ctx, &plugin.BuildRequest{App: s.pluginApp(), Body: body, Output: s.attempt})
+		artifact, err = builder.Build(ctx, &plugin.BuildRequest{App: s.pluginApp(), Body: body, Output: s.output()})
 		if err != nil {
 			return "", err
 		}
@@ -88,7 +88,7 @@ func (s buildStage) push(ctx context.Context, built *plugin.Artifact) (pushed *p
 			Body:       body,
 			Artifact:   built,
 			Entrypoint: s.config.entrypoint(s.app),
-			Output:     s.attempt,
+			Output:     s.output(),
 		})
 		if err != nil {
 			return "", err

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"io"
 	"time"
 
 	"waypoint/api/deploymentpb"
@@ -36,7 +37,7 @@ func (d deployment) release(
 		return fmt.Errorf("record the release: %w", err)
 	}
 	finish := &deploymentpb.FinishReleaseRequest{Id: created.GetRelease().GetId(), Fence: d.fence}
-	req.Output = d.attempt
+	req.Output = d.output()
 	released, err := releaser.Release(ctx, req)
 	if err == nil {
 		finish.Url = released.URL
@@ -53,6 +54,7 @@ func (d deployment) release(
 		return fmt.Errorf("record the release: %w", recordErr)
 	}
 	d.suspendPrevious(ctx, h)
+	d.awaitProxies(ctx)
 	return nil
 }
 
@@ -134,5 +136,9 @@ func (d deployment) suspend(ctx context.Context) error {
 		return nil
 	}
 	d.awaitRequests(ctx)
-	return platform.Suspend(ctx, &plugin.SuspendRequest{Deployment: *d.describe(), Output: d.attempt})
+	req := &plugin.SuspendRequest{Deployment: *d.describe(), Output: d.output()}
+	if d.row.IsOver() {
+		req.Output = io.Discard // There is nothing to stop that users know of, and no rollback starts it again.
+	}
+	return platform.Suspend(ctx, req)
 }

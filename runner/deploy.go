@@ -28,8 +28,11 @@ func (s *deployStage) run(ctx context.Context, record *deploymentpb.Artifact) (d
 		if err := s.setRules(ctx); err != nil {
 			return nil, err
 		}
-		why := fmt.Sprintf("v%d has not changed, and would have to stop for a new version; "+
-			"deploy it anyway with -force", same.GetSequence())
+		cost := "would have to stop for a new version"
+		if len(same.GetStorage().GetShared()) == 0 && s.keepsAddresses(ctx) {
+			cost = "other apps may know its address"
+		}
+		why := fmt.Sprintf("v%d has not changed, and %s; deploy it anyway with -force", same.GetSequence(), cost)
 		return nil, s.skip("deploy", why)
 	}
 	err = s.stage("deploy", s.app.Name, func() (_ string, err error) {
@@ -56,6 +59,9 @@ func describeDeployment(d *deploymentpb.Deployment) string {
 	text := fmt.Sprintf("v%d", d.GetSequence())
 	if d.GetHost() != "" {
 		text += " on host " + d.GetHost()
+	}
+	if d.GetCompleted() > 0 && d.GetInstances() == 0 {
+		return text + ": completed"
 	}
 	switch d.GetInstances() {
 	case 0:
@@ -95,7 +101,8 @@ func (s *deployStage) plan(
 		Artifact:   artifact,
 		Port:       int(s.app.Service.GetPort()),
 		Settings:   settingsOf(s.app),
-		Output:     s.attempt,
+		Lifetime:   pluginLifetime(s.app.Lifetime()),
+		Output:     s.output(),
 		Known:      s.known,
 		Siblings:   s.siblings(),
 		DryRun:     dryRun,
@@ -105,7 +112,7 @@ func (s *deployStage) plan(
 	}
 	plan, err := platform.Plan(ctx, req)
 	if err == nil {
-		err = cmp.Or(checkRules(s.app, plan), backupStage{s.appPipeline}.check(ctx, plan))
+		err = cmp.Or(checkLifetime(req, plan), checkRules(s.app, plan), backupStage{s.appPipeline}.check(ctx, plan))
 	}
 	return platform, req, plan, err
 }
@@ -129,6 +136,9 @@ func (s *deployStage) deployArtifact(
 		Service:    s.app.Service,
 		Storage:    storageRecord(plan, s.attempt.registration.GetRecordsVolumeIds()),
 		Schedules:  s.app.Schedules,
+
+		Lifetime:    s.app.Lifetime(),
+		RestartWith: s.app.RestartWith,
 	}
 	if plan.HostBound {
 		create.Host = s.config.Host
@@ -181,6 +191,9 @@ func (s *deployStage) startInstances(
 		return "", errs.New(errs.Unimplemented,
 			"schedule blocks need release 0.2 on all servers: see \"waypoint operator upgrade check\"")
 	}
+	if err := s.adaptToServers(req, d); err != nil {
+		return "", err
+	}
 	if err := s.configure(ctx, d.GetId()); err != nil {
 		return "", err
 	}
@@ -197,15 +210,19 @@ func (s *deployStage) startInstances(
 	if len(s.app.Schedules) > 0 {
 		runs = s.runningSchedules(ctx, s.ref())
 	}
-	deployed, err := platform.Deploy(ctx, req)
+	deployed, err := s.callDeploy(ctx, platform, req)
 	if err != nil {
 		return "", err
 	}
+	s.member.noteStarted()
 	s.replaced = deployed.Replaced
 	if s.replaced {
 		for _, run := range runs {
 			s.warnOfRun(run)
 		}
+	}
+	if d.IsTask() {
+		return "", s.awaitTask(ctx, platform, s.deployment(d))
 	}
 	failed, err := s.deployment(d).readiness(platform).await(ctx)
 	if port := s.contestedPort(ctx, deployed.OwnPorts, failed); port != 0 {
@@ -217,6 +234,15 @@ func (s *deployStage) startInstances(
 		err = s.setRules(ctx)
 	}
 	return deployed.URL, err
+}
+
+// callDeploy lets the platform start the instances, while it does nothing else for the job.
+func (s *deployStage) callDeploy(
+	ctx context.Context, platform plugin.Platform, req *plugin.DeployRequest,
+) (*plugin.Deployed, error) {
+	s.attempt.deploying.Lock()
+	defer s.attempt.deploying.Unlock()
+	return platform.Deploy(ctx, req)
 }
 
 // fromRecord is the inverse of buildStage.toRecord. It returns an error if the artifact exists only

@@ -64,8 +64,11 @@ func (d deployment) undoStop(ctx context.Context) error {
 	return d.restore(ctx, &plugin.RestoreRequest{Undo: true})
 }
 
-// restore completes a request and passes it to the platform.
+// restore completes a request and passes it to the platform. It does nothing for a deployment that has done its work.
 func (d deployment) restore(ctx context.Context, req *plugin.RestoreRequest) error {
+	if d.row.IsOver() {
+		return nil
+	}
 	platform, err := d.config.Plugins.Platform(d.row.GetPlugin())
 	if err != nil {
 		return err
@@ -76,7 +79,7 @@ func (d deployment) restore(ctx context.Context, req *plugin.RestoreRequest) err
 			d.row.GetSequence(), d.row.GetHost())
 	}
 	req.Deployment = *d.describe()
-	req.Output = d.attempt
+	req.Output = d.output()
 	req.ServerAddrs = d.attempt.runner.serverAddrs()
 	if err := restorer.Restore(ctx, req); err != nil {
 		return fmt.Errorf("start the instances of v%d: %w", d.row.GetSequence(), err)
@@ -86,6 +89,9 @@ func (d deployment) restore(ctx context.Context, req *plugin.RestoreRequest) err
 
 // startAgain is undoStop for callers that only tell the user about the result.
 func (d deployment) startAgain(ctx context.Context) {
+	if d.row.IsOver() {
+		return
+	}
 	if err := d.undoStop(ctx); err != nil {
 		d.printf("v%d does not run: %v\n", d.row.GetSequence(), err)
 		return
@@ -138,6 +144,13 @@ func (d deployment) lostWithSwarm(ctx context.Context, err error) bool {
 	})
 }
 
+// callDestroy lets the platform remove the instances, while it does nothing else for the job.
+func (d deployment) callDestroy(ctx context.Context, platform plugin.Platform) error {
+	d.attempt.deploying.Lock()
+	defer d.attempt.deploying.Unlock()
+	return platform.Destroy(ctx, &plugin.DestroyRequest{Deployment: *d.describe(), Output: d.output()})
+}
+
 // destroy removes the instances, and records that the deployment is destroyed.
 func (d deployment) destroy(ctx context.Context) error {
 	platform, err := d.config.Plugins.Platform(d.row.GetPlugin())
@@ -145,7 +158,7 @@ func (d deployment) destroy(ctx context.Context) error {
 		return err
 	}
 	d.awaitRequests(ctx)
-	err = platform.Destroy(ctx, &plugin.DestroyRequest{Deployment: *d.describe(), Output: d.attempt})
+	err = d.callDestroy(ctx, platform)
 	if d.lostWithSwarm(ctx, err) {
 		d.printf("v%d was a service of an earlier or another swarm; "+
 			"if that still exists, remove it there with \"docker service rm\"\n", d.row.GetSequence())

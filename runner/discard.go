@@ -89,7 +89,7 @@ func (s *deployStage) discard(ctx context.Context, d *deploymentpb.Deployment) {
 	}
 	serving := s.serving(ctx)
 	switch {
-	case serving == nil:
+	case serving == nil || serving.IsOver():
 	case s.replaced:
 		s.deployment(serving).startAgain(ctx)
 	default:

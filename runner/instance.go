@@ -18,6 +18,8 @@ type instance struct {
 	ready   bool
 	failure string // why the instance makes its deployment fail, as in "ended 3 times, ..."; empty if it does not
 	output  string // the instance's last lines, if only the platform has them
+	exits   int    // how often the instance has exited
+	isFinal bool   // the instance has failed, and is not started again
 }
 
 // fromRows converts the cluster's rows of instances. It notes in wasReady which instances have been ready, because such
@@ -61,6 +63,7 @@ func fromRows(rows []*deploymentpb.Instance, wasReady map[string]bool) []instanc
 		default:
 			i.state = "has lost contact to the cluster"
 		}
+		i.exits = exits
 		if exits >= maxExits {
 			i.failure = fmt.Sprintf("ended %d times, the last time with exit code %d", exits, lastExitCode(row))
 		}
@@ -87,6 +90,11 @@ func phaseText(row *deploymentpb.Instance) string {
 	return row.GetPhase().Text() + ": " + row.GetPhaseReason()
 }
 
+// completedInstance returns an instance that has done its work, and so is all that its deployment waits for.
+func completedInstance(name string) instance {
+	return instance{name: "instance " + name, state: "completed with exit code 0", ready: true}
+}
+
 // fromPlatform converts what a platform reports about an instance.
 func fromPlatform(s plugin.InstanceStatus) instance {
 	i := instance{name: "instance " + s.Name, state: "starting", output: s.Output}
@@ -97,6 +105,8 @@ func fromPlatform(s plugin.InstanceStatus) instance {
 	case plugin.InstanceFailed:
 		i.state = s.Reason
 		i.failure = s.Reason
+		i.exits = s.Exits
+		i.isFinal = s.Exits == 0
 		return i
 	}
 	if s.Reason != "" {

@@ -3,6 +3,7 @@ package runner
 import (
 	"context"
 	"fmt"
+	"io"
 	"maps"
 	"slices"
 	"strings"
@@ -34,7 +35,8 @@ type operation struct {
 	spec    *jobpb.Spec
 	fence   *deploymentpb.Fence
 	secrets map[string]string // the secrets that plugins get, by the names of their variables
-	hidden  []string          // all secrets that the job has had so far, which its output hides
+	labeled io.Writer         // the output of one app's stages, if the job works on several apps at a time; otherwise nil
+	member  *member           // the app that these stages deploy, if the job deploys apps; otherwise nil
 
 	projects    projectpb.ProjectServiceClient
 	configs     configpb.ConfigClient
@@ -99,7 +101,7 @@ func (o *operation) run(ctx context.Context) error {
 func (o *operation) stage(name, app string, fn func() (string, error)) error {
 	o.updateStage(name, app, jobpb.StageState_STAGE_STATE_RUNNING, "")
 	title := strings.TrimSpace(name + " " + app)
-	o.printf("==> %s\n", title)
+	o.heading(title)
 	message, err := fn()
 	if err != nil {
 		o.updateStage(name, app, jobpb.StageState_STAGE_STATE_FAILED, err.Error())
@@ -117,7 +119,18 @@ func (o *operation) updateStage(name, app string, state jobpb.StageState, messag
 	o.attempt.updateStage(&jobpb.Stage{Name: name, App: app, State: state, Message: message})
 }
 
-func (o *operation) printf(format string, args ...any) { fmt.Fprintf(o.attempt, format, args...) }
+// output returns where stages print.
+func (o *operation) output() io.Writer {
+	if o.labeled != nil {
+		return o.labeled
+	}
+	return o.attempt
+}
+
+func (o *operation) printf(format string, args ...any) { fmt.Fprintf(o.output(), format, args...) }
+
+// heading prints a line that the command line shows as a heading.
+func (o *operation) heading(text string) { fmt.Fprintf(o.attempt, "==> %s\n", text) }
 
 // setSecrets sets the secrets that plugins get and the output hides.
 func (o *operation) setSecrets(secrets map[string]string) {
@@ -127,8 +140,11 @@ func (o *operation) setSecrets(secrets map[string]string) {
 
 // hide keeps more secrets out of the output, the stages and the errors of the job.
 func (o *operation) hide(secrets ...string) {
-	o.hidden = append(o.hidden, secrets...)
-	o.attempt.output.Hide(o.hidden)
+	a := o.attempt
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.hidden = append(a.hidden, secrets...)
+	a.output.Hide(a.hidden)
 }
 
 // appOf describes an app to plugins, without its directory.

@@ -97,39 +97,61 @@ func (p *pipeline) deployApps(ctx context.Context, apps []*projectfile.App) erro
 	if err := (databaseStage{p.operation}).provide(ctx, p); err != nil {
 		return err
 	}
-	if p.spec.GetRemoveOrphans() {
+	// A renamed app serves under its old name until its successor can start, and keeps serving if a build fails.
+	buildsFirst := p.spec.GetRemoveOrphans() || p.isParallel(apps)
+	if buildsFirst && p.spec.GetOperation() == jobpb.Operation_OPERATION_UP {
 		if err := p.buildAll(ctx, apps); err != nil {
 			return err
 		}
+	}
+	if p.spec.GetRemoveOrphans() {
 		if err := orphans.remove(ctx); err != nil {
 			return err
 		}
 	}
-	return p.runApps(ctx, apps)
+	return p.startApps(ctx, apps)
 }
 
-// buildAll builds the apps of an "up" before the orphans are removed. So a renamed app serves under its old name until
-// its successor can start, and keeps serving if a build fails.
-func (p *pipeline) buildAll(ctx context.Context, apps []*projectfile.App) error {
-	if p.spec.GetOperation() != jobpb.Operation_OPERATION_UP {
-		return nil
+// startApps runs the stages of apps that are deployed, each when its dependencies allow.
+func (p *pipeline) startApps(ctx context.Context, apps []*projectfile.App) error {
+	group := newStartGroup(apps)
+	label := p.labeler(apps)
+	deploy := func(m *member) error {
+		return label(m.app, func(own appPipeline) error {
+			own.member = m
+			own.warnOfTasks()
+			return own.run(ctx)
+		})
 	}
-	p.built = map[string]*deploymentpb.Artifact{}
-	for _, app := range apps {
-		if app.Build == nil && app.Deploy == nil {
-			continue
-		}
-		artifact, err := buildStage{appPipeline{p, app}}.run(ctx)
-		if err != nil {
-			return err
-		}
-		p.built[app.Name] = artifact
+	run := group.runInOrder
+	if p.isParallel(apps) {
+		run = group.runTogether
 	}
-	return nil
+	err := run(ctx, deploy)
+	for _, m := range group.order {
+		if m.isLeftOut {
+			_ = appPipeline{p, m.app}.skip("deploy", m.err.Error()) // It returns nil.
+		}
+	}
+	return err
 }
 
+// warnOfTasks names the tasks that the app depends on, if the job does not run them.
+func (p appPipeline) warnOfTasks() {
+	for _, d := range p.app.Dependencies {
+		if p.spec.GetApp() != "" && d.Condition == projectfile.Completed {
+			p.printf("Warning: %s depends on the task %s, which -app=%[1]s does not run.\n", p.app.Name, d.App)
+		}
+	}
+}
+
+// runApps runs the operations "build" and "release".
 func (p *pipeline) runApps(ctx context.Context, apps []*projectfile.App) error {
-	for _, app := range apps {
+	if p.spec.GetOperation() == jobpb.Operation_OPERATION_BUILD && p.isParallel(apps) {
+		hasNoBuild := func(app *projectfile.App) bool { return app.Build == nil }
+		return p.buildAll(ctx, slices.DeleteFunc(slices.Clone(apps), hasNoBuild))
+	}
+	for _, app := range projectfile.StartOrder(apps) {
 		if err := (appPipeline{p, app}).run(ctx); err != nil {
 			return err
 		}
@@ -255,6 +277,11 @@ func (p appPipeline) up(ctx context.Context) error {
 	if err != nil || d == nil {
 		return err
 	}
+	if err := p.member.awaitSuccess(); err != nil {
+		_ = p.skip("release", err.Error()) // It returns nil.
+		deploy.discard(ctx, d)
+		return fmt.Errorf("release %s: %w", p.app.Name, err)
+	}
 	err = releaseStage{p}.run(ctx, d)
 	if err != nil {
 		deploy.discardUnreleased(ctx, d)
@@ -265,7 +292,7 @@ func (p appPipeline) up(ctx context.Context) error {
 // skip reports a skipped stage.
 func (p appPipeline) skip(name, why string) error {
 	p.updateStage(name, p.app.Name, jobpb.StageState_STAGE_STATE_SKIPPED, why)
-	p.printf("==> %s %s: skipped, %s\n", name, p.app.Name, why)
+	p.heading(fmt.Sprintf("%s %s: skipped, %s", name, p.app.Name, why))
 	return nil
 }
 
@@ -273,7 +300,7 @@ func (p appPipeline) skip(name, why string) error {
 func (p appPipeline) hooks(ctx context.Context, stage *projectfile.Stage, when projectfile.When) error {
 	for _, hook := range stage.HooksAt(when) {
 		p.printf("hook %s: %q\n", when, hook.Command)
-		err := subprocess.Run(ctx, subprocess.Command{Args: hook.Command, Dir: p.app.Dir, Output: p.attempt})
+		err := subprocess.Run(ctx, subprocess.Command{Args: hook.Command, Dir: p.app.Dir, Output: p.output()})
 		switch {
 		case err == nil:
 		case hook.Continue && ctx.Err() == nil:

@@ -80,7 +80,7 @@ func (s *deployStage) redeploy(
 	s.printf("the app ignores PORT, and port %d is in use: starting again with that port; "+
 		"to skip the first attempt, write url { port = %d }\n", port, port)
 	req.Port = port
-	deployed, err := platform.Deploy(ctx, req)
+	deployed, err := s.callDeploy(ctx, platform, req)
 	if err != nil {
 		return nil, err
 	}

@@ -33,10 +33,14 @@ type readiness struct {
 	watchers []watcher
 	printf   func(format string, args ...any)
 	limit    time.Duration
+	patience patience
+	// beforeShow is called before changes of the instances are printed. It may be nil.
+	beforeShow func()
 
-	shown    map[string]string // the state that was printed last, by the instance's name
-	wasReady map[string]bool   // the IDs of the instances that have been ready
-	ignored  map[string]bool   // the IDs of the instances of an earlier attempt
+	lastAttached time.Time         // when an instance of a task was last seen connected
+	shown        map[string]string // the line that was printed last, by its subject
+	wasReady     map[string]bool   // the IDs of the instances that have been ready
+	ignored      map[string]bool   // the IDs of the instances of an earlier attempt
 }
 
 func (d deployment) readiness(platform plugin.Platform) *readiness {
@@ -45,6 +49,7 @@ func (d deployment) readiness(platform plugin.Platform) *readiness {
 		rows:       func(ctx context.Context) ([]*deploymentpb.Instance, error) { return d.instances(ctx, true) },
 		printf:     d.printf,
 		limit:      d.startLimit(),
+		patience:   newPatience(d.member),
 		shown:      map[string]string{},
 		wasReady:   map[string]bool{},
 		ignored:    map[string]bool{},
@@ -63,7 +68,7 @@ func (d deployment) readiness(platform plugin.Platform) *readiness {
 	return r
 }
 
-// await waits until all instances are ready, and prints how each of them changes. If the
+// await waits until all instances are ready or have completed, and prints how each of them changes. If the
 // deployment fails, it also returns the instances that are the reason.
 func (r *readiness) await(ctx context.Context) (failed []instance, err error) {
 	if !r.deployment.GetEntrypoint() && r.status == nil {
@@ -74,19 +79,32 @@ func (r *readiness) await(ctx context.Context) (failed []instance, err error) {
 	}
 	var instances []instance
 	var lookErr error
-	decided := waitUntil(ctx, r.limit, r.watchers, func() bool {
+	isDecided := func() bool {
 		instances, lookErr = r.look(ctx)
 		if lookErr != nil {
 			return false // The next look may succeed. It comes at the latest with a heartbeat of the watch.
 		}
 		r.show(instances)
 		failed = slices.DeleteFunc(slices.Clone(instances), func(i instance) bool { return i.failure == "" })
+		if r.patience.excuses(instances) && len(failed) > 0 {
+			r.showOnce("excuse", "not given up yet, because it may need one of the apps that start with it")
+			return false
+		}
 		return len(failed) > 0 || countReady(instances) >= int(r.deployment.GetInstances())
-	})
+	}
+	decided := waitUntil(ctx, r.limit, r.watchers, isDecided)
+	for !decided && ctx.Err() == nil {
+		more := r.moreTime()
+		if more == 0 {
+			break
+		}
+		decided = waitUntil(ctx, more, r.watchers, isDecided)
+	}
 	switch {
-	case len(failed) > 0:
+	case len(failed) > 0 && (decided || ctx.Err() == nil):
 		return failed, errs.New(errs.Conflict, "%s", failureText(failed))
 	case decided:
+		r.patience.member.noteReady()
 		return nil, nil
 	case ctx.Err() != nil:
 		return nil, errs.New(errs.Canceled, "wait for the instances: %w", context.Cause(ctx))
@@ -96,17 +114,26 @@ func (r *readiness) await(ctx context.Context) (failed []instance, err error) {
 	return r.explainTimeout(ctx, instances)
 }
 
+// moreTime returns how much longer the instances get when their time is over, or 0. A task has no time limit while its
+// instances are connected.
+func (r *readiness) moreTime() time.Duration {
+	if left := time.Until(r.lastAttached.Add(r.limit)); left > 0 {
+		return left
+	}
+	return r.patience.moreTime(r.limit)
+}
+
 // look returns the instances that the cluster knows, and the instances that have failed before they reached the
 // cluster. Without the entrypoint, it returns what the platform knows.
 func (r *readiness) look(ctx context.Context) ([]instance, error) {
 	var instances []instance
+	completed := 0
 	if r.deployment.GetEntrypoint() {
 		rows, err := r.rows(ctx)
 		if err != nil {
 			return nil, err
 		}
-		rows = slices.DeleteFunc(rows, func(row *deploymentpb.Instance) bool { return r.ignored[row.GetId()] })
-		instances = fromRows(rows, r.wasReady)
+		instances, completed = r.fromCluster(rows)
 	}
 	hasFailure := slices.ContainsFunc(instances, func(i instance) bool { return i.failure != "" })
 	if r.status == nil || hasFailure {
@@ -117,20 +144,58 @@ func (r *readiness) look(ctx context.Context) ([]instance, error) {
 		return nil, err
 	}
 	for _, s := range list {
-		if !r.deployment.GetEntrypoint() || s.State == plugin.InstanceFailed {
+		switch {
+		case s.Completed && r.deployment.MayEnd():
+			completed--
+			if completed < 0 { // The instance's last message has not reached the cluster.
+				instances = append(instances, completedInstance(s.Name))
+			}
+		case !r.deployment.GetEntrypoint() || s.State == plugin.InstanceFailed:
 			instances = append(instances, fromPlatform(s))
 		}
 	}
 	return instances, nil
 }
 
+// fromCluster converts the cluster's rows, and counts the instances that have completed.
+func (r *readiness) fromCluster(rows []*deploymentpb.Instance) (instances []instance, completed int) {
+	var others []*deploymentpb.Instance
+	var done []instance
+	for _, row := range rows {
+		switch {
+		case r.ignored[row.GetId()]:
+		case r.deployment.MayEnd() && row.HasSucceeded():
+			done = append(done, completedInstance(shortID(row.GetId())))
+		default:
+			others = append(others, row)
+		}
+	}
+	instances = fromRows(others, r.wasReady)
+	for n, row := range others {
+		if r.deployment.IsTask() && row.GetState() == deploymentpb.InstanceState_INSTANCE_STATE_ATTACHED {
+			r.lastAttached = time.Now()
+			instances[n].state = "running"
+			instances[n].ready = false
+		}
+	}
+	return append(instances, done...), len(done)
+}
+
 // show prints the instances whose state has changed.
 func (r *readiness) show(instances []instance) {
+	if r.beforeShow != nil {
+		r.beforeShow()
+	}
 	for _, i := range instances {
-		if r.shown[i.name] != i.state {
-			r.shown[i.name] = i.state
-			r.printf("%s: %s\n", i.name, i.state)
-		}
+		r.showOnce(i.name, i.name+": "+i.state)
+	}
+}
+
+// showOnce prints a line, unless it is the last one that was printed about its subject.
+func (r *readiness) showOnce(subject, line string) {
+	if r.shown[subject] != line {
+		r.shown[subject] = line
+		r.printf("%s\n", line)
 	}
 }
 

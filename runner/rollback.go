@@ -88,6 +88,13 @@ func (s rollbackStage) find(
 	if ids := s.spec.GetDeploymentIds(); len(ids) > 0 {
 		return findNamed(list, h, ids[0])
 	}
+	isServingTask := func(d *deploymentpb.Deployment) bool {
+		return d.IsTask() && d.GetId() == h.serving().GetDeploymentId()
+	}
+	if slices.ContainsFunc(list, isServingTask) {
+		return nil, nil, errs.New(errs.NotFound, "app %s is a task, which a rollback neither repeats nor undoes",
+			ref.GetApp())
+	}
 	for _, d := range list { // The list begins with the newest deployment.
 		last := h.releaseOf(d.GetId())
 		if last != nil && d.GetSequence() < h.serving().GetDeploymentSequence() {

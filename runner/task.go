@@ -2,45 +2,114 @@ package runner
 
 import (
 	"context"
-	"fmt"
+	"io"
+	"maps"
+	"time"
 
 	"waypoint/api/deploymentpb"
-	"waypoint/api/execpb"
-	"waypoint/client/exec"
+	"waypoint/api/logspb"
 	"waypoint/errs"
+	"waypoint/runner/plugin"
 )
 
-// beforeRelease runs the app's before_release command once in an instance of a deployment
-// that was never released.
-func (s releaseStage) beforeRelease(ctx context.Context, d *deploymentpb.Deployment) error {
-	if len(s.app.BeforeRelease) == 0 {
+// outputPoll is how often the new lines of a task are fetched.
+const outputPoll = 500 * time.Millisecond
+
+// pluginLifetime converts a lifetime for plugins.
+func pluginLifetime(lifetime deploymentpb.Lifetime) plugin.Lifetime {
+	switch lifetime {
+	case deploymentpb.Lifetime_LIFETIME_MAY_EXIT:
+		return plugin.MayExit
+	case deploymentpb.Lifetime_LIFETIME_TASK:
+		return plugin.Task
+	}
+	return plugin.KeepsRunning
+}
+
+// checkLifetime returns an error if the platform would repeat a command that is to run once.
+func checkLifetime(req *plugin.DeployRequest, plan *plugin.Plan) error {
+	if req.Lifetime == plugin.KeepsRunning || plan.HonorsLifetime {
 		return nil
 	}
-	h, err := s.history(ctx, d.GetApp())
-	if err != nil {
-		return err
+	return errs.New(errs.Invalid, `this platform cannot run a command only once: remove %s = true, `+
+		`or use "docker" or "local"`, req.Lifetime)
+}
+
+// adaptToServers handles a deployment that servers before release 0.3 have recorded without its lifetime and backends.
+// Only a task is refused, because the other apps of Compose files have run on such servers before.
+func (s *deployStage) adaptToServers(req *plugin.DeployRequest, d *deploymentpb.Deployment) error {
+	const reason = `release 0.3 on all servers: see "waypoint operator upgrade check"`
+	if s.app.Task && !d.IsTask() {
+		return errs.New(errs.Unimplemented, "tasks need %s", reason)
 	}
-	if h.releaseOf(d.GetId()) != nil {
-		s.printf("before_release: skipped, v%d was released before\n", d.GetSequence())
-		return nil
+	if s.app.MayExit && !d.MayEnd() {
+		s.printf("Warning: may_exit has no effect, because it needs %s\n", reason)
+		req.Lifetime = plugin.KeepsRunning
 	}
-	s.printf("before_release: %q\n", s.app.BeforeRelease)
-	code, err := exec.Run(ctx, execpb.NewExecClient(s.config.Client.Conn()), exec.Config{
-		Open: &execpb.Open{
-			App:          d.GetApp(),
-			DeploymentId: d.GetId(),
-			Argv:         s.app.BeforeRelease,
-			JobId:        s.fence.GetJobId(),
-			JobAttempt:   s.fence.GetAttempt(),
-		},
-		Stdout: s.attempt,
-		Stderr: s.attempt,
-	})
-	if err != nil {
-		return fmt.Errorf("before_release: %w", err)
-	}
-	if code != 0 {
-		return errs.New(errs.Conflict, "before_release: %q exited with code %d", s.app.BeforeRelease, code)
+	if len(d.GetBackends()) < len(s.app.RestartWith) {
+		s.printf("Warning: restart_with has no effect, because it needs %s\n", reason)
 	}
 	return nil
+}
+
+// awaitTask shows the output of a task until the task has completed or failed. Then it lets the platform forget the
+// instances, so that nothing can start them again.
+func (s *deployStage) awaitTask(ctx context.Context, platform plugin.Platform, d deployment) error {
+	output := &taskOutput{deployment: d, after: map[string]uint64{}}
+	r := d.readiness(platform)
+	r.beforeShow = func() { output.print(ctx) }
+	r.watchers = append(r.watchers, pollEvery(outputPoll))
+	failed, err := r.await(ctx)
+	output.print(ctx)
+	if err != nil {
+		if len(output.after) == 0 {
+			s.showLastLines(ctx, d.row, failed)
+		}
+		return err
+	}
+	retire := &plugin.ScaleRequest{Deployment: *d.describe(), Output: io.Discard}
+	err = platform.(plugin.Scaler).Scale(ctx, retire) // See plugin.Plan.HonorsLifetime.
+	if suspender := d.suspender(); suspender != nil && err == nil {
+		err = suspender.Suspend(ctx, &plugin.SuspendRequest{Deployment: *d.describe(), Output: io.Discard})
+	}
+	if err != nil {
+		// The work is done, and the entrypoint would refuse to repeat it.
+		s.printf("cannot clean up after v%d: %v\n", d.row.GetSequence(), err)
+	}
+	return nil
+}
+
+// taskOutput copies the lines of a task's instances to the output of the job.
+type taskOutput struct {
+	deployment
+	after map[string]uint64 // the number of the last line that was printed, by the ID of its instance
+}
+
+// print prints the lines that are new. After an error, the next call continues where this call has ended.
+func (o *taskOutput) print(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, logsTimeout)
+	defer cancel()
+	req := &logspb.StreamRequest{App: o.row.GetApp(), DeploymentId: o.row.GetId(), After: maps.Clone(o.after)}
+	stream, err := o.logs.Stream(ctx, req)
+	for err == nil {
+		var answer *logspb.StreamResponse
+		answer, err = stream.Recv()
+		for _, batch := range answer.GetBatches() {
+			o.printBatch(batch)
+		}
+	}
+}
+
+func (o *taskOutput) printBatch(batch *logspb.Batch) {
+	if gap := batch.GetGap(); gap.GetLines() > 0 && len(batch.GetLines()) > 0 {
+		o.printf("(%d lines are missing: %s)\n", gap.GetLines(), gap.GetReason())
+	}
+	for _, line := range batch.GetLines() {
+		o.after[batch.GetInstanceId()] = line.GetSeq()
+		end := "\n"
+		if line.GetPartial() {
+			end = ""
+		}
+		o.printf("%s%s", line.GetData(), end)
+	}
 }

@@ -19,7 +19,7 @@ import (
 // would have to stop the serving deployment for it. Otherwise it returns nil. It also returns nil after an error, which
 // the new deployment then meets again and reports.
 func (s *deployStage) unchanged(ctx context.Context, record *deploymentpb.Artifact) *deploymentpb.Deployment {
-	if s.spec.GetForce() {
+	if s.spec.GetForce() || s.app.Task {
 		return nil
 	}
 	answer, err := s.deployments.Status(ctx, &deploymentpb.StatusRequest{App: s.ref()})
@@ -41,6 +41,9 @@ func (s *deployStage) unchanged(ctx context.Context, record *deploymentpb.Artifa
 	if !slices.EqualFunc(d.GetSchedules(), s.app.Schedules, sameSchedule) {
 		return nil
 	}
+	if !sameLifecycle(d, s.app) {
+		return nil
+	}
 	if record == nil {
 		record, err = s.findArtifact(ctx)
 		if err != nil {
@@ -59,10 +62,17 @@ func (s *deployStage) unchanged(ctx context.Context, record *deploymentpb.Artifa
 	if !d.GetEntrypoint() && !allInstancesReady(ctx, platform, serving.describe()) {
 		return nil
 	}
+	req.KeepAddresses = s.keepsAddresses(ctx)
 	if same, err := comparer.Unchanged(ctx, serving.describe(), req); err != nil || !same {
 		return nil
 	}
 	return d
+}
+
+// sameLifecycle reports whether a deployment has the lifetime and the backends that the project file gives its app.
+func sameLifecycle(d *deploymentpb.Deployment, app *projectfile.App) bool {
+	isNamed := func(backend *deploymentpb.Backend, name string) bool { return backend.GetApp() == name }
+	return d.GetLifetime() == app.Lifetime() && slices.EqualFunc(d.GetBackends(), app.RestartWith, isNamed)
 }
 
 // allInstancesReady reports whether all instances of a deployment are ready, as far as the platform knows.

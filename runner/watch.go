@@ -79,6 +79,7 @@ func waitUntil(ctx context.Context, limit time.Duration, watchers []watcher, don
 
 // awaitReady waits until all instances of a running deployment are ready, but no longer than the limit, and returns how
 // many are ready. Without the entrypoint the cluster does not know the instances, so all of them count as ready.
+// So do instances that complete.
 func (d deployment) awaitReady(ctx context.Context, limit time.Duration) (ready int, err error) {
 	wanted := int(d.row.GetInstances())
 	if !d.row.GetEntrypoint() {
@@ -89,6 +90,11 @@ func (d deployment) awaitReady(ctx context.Context, limit time.Duration) (ready 
 		var rows []*deploymentpb.Instance
 		rows, err = d.instances(ctx, false)
 		ready = countReady(fromRows(rows, map[string]bool{}))
+		if err == nil && d.row.MayEnd() {
+			var now *deploymentpb.Deployment
+			now, err = d.getDeployment(ctx, d.row.GetId())
+			ready += int(now.GetCompleted()) - int(d.row.GetCompleted())
+		}
 		return err != nil || ready >= wanted
 	})
 	switch {

@@ -1,0 +1,126 @@
+package runner
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"io"
+	"sync"
+	"sync/atomic"
+
+	"waypoint/api/deploymentpb"
+	"waypoint/internal/task"
+	"waypoint/runner/projectfile"
+)
+
+// maxBuilds is how many apps are built at a time. Builds wait for downloads about as much as they compute, and each may
+// need gigabytes of memory.
+const maxBuilds = 4
+
+// isParallel reports whether the job works on several of these apps at a time.
+func (p *pipeline) isParallel(apps []*projectfile.App) bool {
+	return p.project.Parallel && len(apps) > 1
+}
+
+// buildAll builds apps before any of them is deployed, side by side if the project file allows that. After a failure,
+// it lets the running builds end and begins no more.
+func (p *pipeline) buildAll(ctx context.Context, apps []*projectfile.App) error {
+	slots := make(chan struct{}, 1)
+	if p.isParallel(apps) {
+		slots = make(chan struct{}, maxBuilds)
+	}
+	artifacts := make([]*deploymentpb.Artifact, len(apps))
+	var failure atomic.Pointer[error]
+	var builds task.WaitGroup
+	label := p.labeler(apps)
+	for i, app := range apps {
+		if app.Build == nil && app.Deploy == nil {
+			continue
+		}
+		slots <- struct{}{}
+		if failure.Load() != nil {
+			break
+		}
+		builds.Go(func() {
+			defer func() { <-slots }()
+			err := label(app, func(own appPipeline) (err error) {
+				artifacts[i], err = buildStage{own}.run(ctx)
+				return err
+			})
+			if err != nil {
+				failure.CompareAndSwap(nil, &err)
+			}
+		})
+	}
+	builds.Wait()
+	if err := failure.Load(); err != nil {
+		return *err
+	}
+	p.built = map[string]*deploymentpb.Artifact{}
+	for i, app := range apps {
+		p.built[app.Name] = artifacts[i]
+	}
+	return nil
+}
+
+// labeler returns a function that runs stages of one of the apps. If the job works on several apps at a time, each line
+// that the stages print begins with the name of their app.
+func (p *pipeline) labeler(apps []*projectfile.App) func(*projectfile.App, func(appPipeline) error) error {
+	width := 0
+	for _, app := range apps {
+		width = max(width, len(app.Name))
+	}
+	return func(app *projectfile.App, stages func(appPipeline) error) error {
+		if !p.isParallel(apps) {
+			return stages(appPipeline{p, app})
+		}
+		lines := &prefixWriter{out: p.attempt, prefix: fmt.Sprintf("%-*s | ", width, app.Name)}
+		defer lines.flush()
+		operation := *p.operation
+		operation.labeled = lines
+		own := *p
+		own.operation = &operation
+		return task.Protect(func() error { return stages(appPipeline{&own, app}) })
+	}
+}
+
+// prefixWriter passes on whole lines, each with a prefix, so that the output of several apps does not mix within a
+// line. It is safe for concurrent use.
+type prefixWriter struct {
+	out    io.Writer
+	prefix string
+
+	mu      sync.Mutex
+	partial []byte // what was written after the last newline
+}
+
+// Write never fails, like the output of a job.
+func (w *prefixWriter) Write(p []byte) (int, error) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for line := range bytes.Lines(p) {
+		w.partial = append(w.partial, line...)
+		if bytes.HasSuffix(line, []byte("\n")) || len(w.partial) >= maxOutput {
+			w.writeLine()
+		}
+	}
+	return len(p), nil
+}
+
+// flush passes on a last line that lacks its newline.
+func (w *prefixWriter) flush() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if len(w.partial) > 0 {
+		w.writeLine()
+	}
+}
+
+// writeLine passes on partial as a line. The caller holds mu.
+func (w *prefixWriter) writeLine() {
+	line := bytes.TrimRight(w.partial, "\r\n")
+	// A progress bar overwrites its line, and would overwrite the prefix with it.
+	line = line[bytes.LastIndexByte(line, '\r')+1:]
+	fmt.Fprintf(w.out, "%s%s\n", w.prefix, line)
+	w.partial = w.partial[:0]
+}
