@@ -111,6 +111,7 @@ type translator struct {
 	*input
 	project  *types.Project
 	problems []Problem
+	tasks    map[string]bool // the services that others wait for to complete; nil until service.isTask is called
 }
 
 func (t *translator) translate() *Translation {
@@ -145,8 +146,9 @@ func (t *translator) translate() *Translation {
 	// A line break in the name of a file would end the comment.
 	files := strings.Join(strings.Fields(strings.Join(result.Files, ", ")), " ")
 	w.line("# Translated from %s. Waypoint now reads this file instead.", files)
-	w.line("# Apps start in this order. Run \"waypoint up\" to build, deploy and release them.")
+	w.line("# Run \"waypoint up\" to build, deploy and release the apps.")
 	w.line("project = %s", quote(result.Name))
+	w.flag("parallel", len(result.Apps) > 1)
 	result.Values = t.vars.declare(&w, t.input)
 	t.writeVolumes(&w)
 	w.append(&apps)
@@ -173,47 +175,6 @@ func (t *translator) warnAt(service string, at Position, message string) {
 // refuseAt is like warnAt, for a difference that would make an app wrong or less safe.
 func (t *translator) refuseAt(service string, at Position, message string) {
 	t.problems = append(t.problems, Problem{Position: at, Message: message, Service: service, Refused: true})
-}
-
-// startOrder returns the services in the order in which they start: each after the services that it depends on.
-// Docker Compose starts independent services at once, but here each must be ready before the next one starts.
-// So among independent services, databases come first and services with a URL last.
-func (t *translator) startOrder() []*types.ServiceConfig {
-	rank := func(name string) int {
-		s := service{translator: t, config: t.serviceConfig(name)}
-		if s.isDatabase() {
-			return 0
-		}
-		if s.webPort() == nil {
-			return 1
-		}
-		return 2
-	}
-	line := func(name string) int { return t.files.find("services", name).Line }
-	names := t.project.ServiceNames()
-	slices.SortStableFunc(names, func(a, b string) int {
-		return cmp.Or(cmp.Compare(rank(a), rank(b)), cmp.Compare(line(a), line(b)))
-	})
-	var all []*types.ServiceConfig
-	seen := map[string]bool{}
-	var visit func(name string)
-	visit = func(name string) {
-		if seen[name] {
-			return
-		}
-		seen[name] = true
-		config := t.serviceConfig(name)
-		for _, other := range names {
-			if _, needed := config.DependsOn[other]; needed {
-				visit(other)
-			}
-		}
-		all = append(all, config)
-	}
-	for _, name := range names {
-		visit(name)
-	}
-	return all
 }
 
 func (t *translator) serviceConfig(name string) *types.ServiceConfig {

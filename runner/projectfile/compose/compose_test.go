@@ -183,7 +183,6 @@ func TestProblemsHaveTheirLines(t *testing.T) {
 		"    volumes: ['./conf:/conf']":                                "refused compose.yaml:4,15: service web: ./conf is in the project's directory",
 		"    secrets: [s]\nsecrets: { s: { file: big } }":              "refused compose.yaml:4,15: service web: ./big is in",
 		"    healthcheck: { test: [CMD, $LONG] }":                      "refused compose.yaml:2,3: Too large",
-		"    depends_on: { job: { condition: service_completed_successfully } }\n  job: { image: x }": "refused compose.yaml:4,26: service web: it waits for job to end",
 	} {
 		dir := folder(t, files{
 			"compose.yaml": head + text, "base.yml": "services:\n  base:\n    pid: host", "conf/a": "", "big": "\xff",

@@ -56,6 +56,9 @@ const (
 
 // webPort returns the published port that gets the URL, or nil if there is none.
 func (s *service) webPort() *types.ServicePortConfig {
+	if s.isTask() {
+		return nil
+	}
 	var best *types.ServicePortConfig
 	bestRank := notHTTP
 	for i, port := range s.config.Ports {

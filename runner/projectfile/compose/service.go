@@ -3,7 +3,6 @@ package compose
 import (
 	"cmp"
 	"fmt"
-	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -45,7 +44,6 @@ func (s *service) refuse(message string, path ...string) {
 
 func (s *service) write(w *writer) {
 	s.checkAttributes()
-	s.checkDependencies()
 	env := s.environment()
 	storage := s.storage()
 	port := s.webPort()
@@ -53,6 +51,7 @@ func (s *service) write(w *writer) {
 	s.checkOwnURL(port, env)
 	w.at = s.at()
 	w.block("app "+quote(s.config.Name), func() {
+		s.writeLifecycle(w, port != nil)
 		w.block("url", func() { s.writeURL(w, port) })
 		w.at = s.at("healthcheck")
 		w.block("health", func() { s.writeHealth(w, port != nil) })
@@ -67,7 +66,7 @@ func (s *service) write(w *writer) {
 
 func (s *service) writeHealth(w *writer, hasURL bool) {
 	check := s.config.HealthCheck
-	if check == nil || check.Disable || len(check.Test) < 2 {
+	if !s.hasHealthTest() || s.isTask() {
 		if hasURL {
 			w.text("start", duration(minStart))
 		}
@@ -158,22 +157,6 @@ func (s *service) writeCommand(w *writer) {
 	w.set("command", list(command, s.vars.expression))
 }
 
-// restart returns the value of the attribute "restart", or "" for its default, "always". A service without a policy
-// gets that default too, unlike in Docker Compose, because an app must come back after a crash or a reboot.
-func (s *service) restart() string {
-	policy, _, _ := strings.Cut(s.config.Restart, ":")
-	if d := s.config.Deploy; d != nil && d.RestartPolicy != nil {
-		policy = cmp.Or(d.RestartPolicy.Condition, policy)
-	}
-	switch policy {
-	case "no", "none":
-		return "never"
-	case "on-failure":
-		return "on-failure"
-	}
-	return ""
-}
-
 // limits returns the limits for each instance, from deploy.resources or else from the service's own attributes.
 func (s *service) limits() types.Resource {
 	var limits types.Resource
@@ -239,24 +222,4 @@ func (s *service) writeLimits(w *writer) {
 
 func noNewPrivileges(option string) bool {
 	return slices.Contains([]string{"no-new-privileges", "no-new-privileges:true", "no-new-privileges=true"}, option)
-}
-
-func (s *service) checkDependencies() {
-	for _, name := range slices.Sorted(maps.Keys(s.config.DependsOn)) {
-		other, active := s.project.Services[name]
-		if !active {
-			continue
-		}
-		condition := s.config.DependsOn[name].Condition
-		hasTest := other.HealthCheck != nil && len(other.HealthCheck.Test) > 0
-		switch {
-		case condition == types.ServiceConditionCompletedSuccessfully:
-			s.refuse("it waits for "+name+" to end, but apps keep running: "+
-				"run that command at the start of this service's own, "+
-				"or remove it and use before_release after \"waypoint init\"", "depends_on", name, "condition")
-		case condition == types.ServiceConditionHealthy && !hasTest:
-			s.warn("the HEALTHCHECK of an image does not count: give "+name+" a healthcheck with a test",
-				"depends_on", name, "condition")
-		}
-	}
 }
