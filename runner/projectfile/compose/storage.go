@@ -3,6 +3,7 @@ package compose
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"os"
 	"path"
 	"path/filepath"
@@ -58,12 +59,12 @@ func (st *storage) writeFiles(w *writer) {
 
 func (s *service) storage() *storage {
 	st := &storage{}
-	for _, v := range s.config.Volumes {
-		where := []string{"volumes", "~" + v.Target}
+	for _, m := range s.mounts() {
+		v, where := m.config, m.where
 		s.checkMount(v, where)
 		switch v.Type {
 		case types.VolumeTypeVolume:
-			s.addVolume(st, v, where)
+			s.addVolume(st, m)
 		case types.VolumeTypeBind:
 			s.addBind(st, v, where)
 		case types.VolumeTypeTmpfs:
@@ -134,17 +135,23 @@ func mountText(source string, v types.ServiceVolumeConfig) string {
 	return source + ":" + v.Target
 }
 
-func (s *service) addVolume(st *storage, v types.ServiceVolumeConfig, where []string) {
+func (s *service) addVolume(st *storage, m mount) {
+	v, where := m.config, m.where
 	if v.Source == "" {
 		// Docker Compose passes an anonymous volume on to the next container, so here it needs a name that lasts.
-		st.volumes = append(st.volumes, mountText(notWord.ReplaceAllString(s.config.Name+v.Target, "-"), v))
+		st.volumes = append(st.volumes, mountText(notWord.ReplaceAllString(m.owner+v.Target, "-"), v))
 		return
 	}
 	volume := s.project.Volumes[v.Source]
 	switch {
 	case bool(volume.External):
 		st.external = append(st.external, mountText(volume.Name, v))
-	case len(volume.DriverOpts) > 0 || volume.Driver != "" && volume.Driver != "local":
+	case boundDirectory(volume) != "":
+		s.warn("the volume "+v.Source+" becomes a bind, which does not get the files that the image has at "+v.Target,
+			where...)
+		v.Source = absolute(s.project.WorkingDir, boundDirectory(volume))
+		s.addBind(st, v, where)
+	case hasDriverOptions(volume) || volume.Driver != "" && volume.Driver != "local":
 		s.refuseAt(s.config.Name, s.files.find("volumes", v.Source),
 			"volume "+v.Source+`: drivers and their options have no counterpart: `+
 				`use "docker volume create", and write "external: true"`)
@@ -155,6 +162,20 @@ func (s *service) addVolume(st *storage, v types.ServiceVolumeConfig, where []st
 	default:
 		st.volumes = append(st.volumes, mountText(v.Source, v))
 	}
+}
+
+// hasDriverOptions reports whether a volume has an option that is not empty. Files that leave the options to variables
+// have empty ones, for a plain volume.
+func hasDriverOptions(volume types.VolumeConfig) bool {
+	return strings.Join(slices.Collect(maps.Values(volume.DriverOpts)), "") != ""
+}
+
+// boundDirectory returns the directory that the local driver would mount for a volume, or "" if it would mount none.
+func boundDirectory(volume types.VolumeConfig) string {
+	if cmp.Or(volume.Driver, "local") != "local" || volume.DriverOpts["o"] != "bind" {
+		return ""
+	}
+	return volume.DriverOpts["device"]
 }
 
 func (s *service) addBind(st *storage, v types.ServiceVolumeConfig, where []string) {

@@ -14,7 +14,7 @@ import (
 const (
 	translated = "name profiles image build platform pull_policy command entrypoint environment env_file " +
 		"depends_on links healthcheck ports expose networks container_name hostname extra_hosts " +
-		"volumes tmpfs secrets configs restart scale deploy user working_dir read_only labels " +
+		"volumes volumes_from tmpfs secrets configs restart scale deploy user working_dir read_only labels " +
 		"cpus mem_limit pids_limit shm_size ulimits sysctls cap_add cap_drop security_opt " +
 		"stop_signal stop_grace_period init attach " +
 		"build.context build.dockerfile build.args build.target build.platforms build.network build.no_cache " +
@@ -36,8 +36,6 @@ func remedy(attribute string) string {
 	switch attribute {
 	case "network_mode":
 		return "remove it, publish the web port, and reach other services by name"
-	case "volumes_from":
-		return "mount the same named volumes"
 	case "privileged":
 		return "name the capabilities in cap_add"
 	case "build.dockerfile_inline":
