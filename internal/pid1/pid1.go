@@ -16,6 +16,13 @@ import (
 // MaxHead is how many bytes of a file are needed.
 const MaxHead = 64 << 10
 
+// S6Overlay is the name that Command.Init returns for s6-overlay.
+const S6Overlay = "s6-overlay"
+
+// ExitForRestart is the exit code in the record of an instance whose init system has ended so that the platform starts
+// another instance with the new configuration. It is EX_TEMPFAIL of sysexits.h.
+const ExitForRestart = 75
+
 const (
 	maxSteps    = 4 // the longest chain from a command through scripts to the init system
 	defaultPath = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
@@ -89,7 +96,10 @@ func recognize(argv []string, file *File) string {
 	switch {
 	case bytes.HasPrefix(file.Head, []byte("#!")):
 		if bytes.Contains(file.Head, []byte("\nexec s6-overlay-suexec ")) {
-			return "s6-overlay"
+			return S6Overlay
+		}
+		if insistsOnPID1(file.Head) {
+			return "an init script"
 		}
 		return ""
 	case slices.Contains(argv, "--user") || slices.Contains(argv, "--version"):
@@ -107,6 +117,8 @@ func byName(program string) string {
 	switch program {
 	case "systemd", "runit", "s6-linux-init":
 		return program
+	case "s6-overlay-suexec":
+		return S6Overlay
 	case "runit-init":
 		return "runit"
 	case "openrc-init":

@@ -71,6 +71,26 @@ func TestScriptsAreFollowedIfTheyHaveOneWay(t *testing.T) {
 	}
 }
 
+func TestScriptsThatRefuseAnotherPIDAreInitSystems(t *testing.T) {
+	for script, want := range map[string]bool{
+		`[ $$ = 1 ] || { echo 'fatal: can only run as pid 1'; exit 100; }`: true,
+		`test "$$" -eq 1 || exit 1`:                                        true,
+		"if [ \"$$\" != \"1\" ]; then\n echo no >&2\n exit 100\nfi":        true,
+		"if [[ $$ -ne 1 ]]\nthen exit 2; fi":                               true,
+		`[ $$ = 1 ] && exec tini -- "$0"; exit 1`:                          false,
+		`[ $$ = 1 ] || exec app; exit 1`:                                   false,
+		`if [ $$ != 1 ]; then echo warning; fi; exit 1`:                    false,
+		`[ $$ = 1 ] || exit 0`:                                             false,
+		`[ $$ = 10 ] || exit 1`:                                            false,
+		`# [ $$ = 1 ] || exit 1`:                                           false,
+		`[ $$ = 1 ] || exit`:                                               false,
+	} {
+		if got := (Command{Argv: []string{"start"}, Read: files("#!/bin/sh\n" + script)}).Init(); (got != "") != want {
+			t.Errorf("%q starts %q", script, got)
+		}
+	}
+}
+
 func TestReadLocalFollowsLinksToRegularFiles(t *testing.T) {
 	dir := t.TempDir()
 	must.NoError(t, os.WriteFile(filepath.Join(dir, "systemd"), make([]byte, 2*MaxHead), 0o700))
@@ -89,7 +109,7 @@ func TestReadLocalFollowsLinksToRegularFiles(t *testing.T) {
 func FuzzScript(f *testing.F) {
 	f.Add("#!/bin/sh\nexec \"$@\" \"$@\"\n", "start /init")
 	f.Fuzz(func(t *testing.T, script, command string) {
-		if strings.Contains(script, "s6-overlay-suexec") {
+		if strings.Contains(script, "s6-overlay-suexec") || insistsOnPID1([]byte(script)) {
 			return
 		}
 		only := func(name string) *File { return &File{Path: "/start", Head: []byte(script)} }
