@@ -44,6 +44,8 @@ const (
 	EnvLogBytes      = ownPrefix + "LOG_BYTES"      // size of the log ring
 	EnvRestart       = ownPrefix + "RESTART"        // whether the command is started again after it has exited
 	EnvMayExit       = ownPrefix + "MAY_EXIT"       // exit code 0 means that the command has done its work
+	EnvYield         = ownPrefix + "YIELD"          // whether the command becomes PID 1
+	EnvRestarted     = ownPrefix + "RESTARTED"      // the platform starts the container again when it has ended
 	EnvRotateBytes   = ownPrefix + "ROTATE_BYTES"   // size at which the file with the output is rotated
 	EnvMachine       = ownPrefix + "MACHINE"        // name of the machine, for display
 	EnvVariable      = ownPrefix + "VARIABLE_"      // with any suffix: NAME=VALUE for the child
@@ -69,6 +71,7 @@ type Config struct {
 	RequireConfig bool // the child is not started before a configuration is there
 	Restrictions
 	Network Network
+	Init    InitOptions
 
 	Started    time.Time     // when the process started
 	ConfigWait time.Duration // how long after Started the child starts without a configuration
@@ -81,7 +84,7 @@ type Config struct {
 
 	Streams
 
-	warnings []string // about invalid options, and a command that cannot work
+	warnings []string // about invalid options
 
 	writeFile    files.WriteFunc
 	startProcess child.StartFunc
@@ -167,6 +170,7 @@ func (c Config) FromEnviron(argv, environ []string) (Config, error) {
 		}
 	}
 	c.readNetwork(environ)
+	c.readInitOptions(environ)
 	c.bytes(environ, EnvLogBytes, &c.LogBytes)
 	c.bytes(environ, EnvRotateBytes, &c.RotateBytes)
 	switch text := child.Getenv(environ, EnvRestart); text {

@@ -13,6 +13,7 @@ import (
 	"waypoint/entrypoint/copytree"
 	"waypoint/entrypoint/hosts"
 	"waypoint/entrypoint/relay"
+	"waypoint/entrypoint/sidecar"
 	"waypoint/entrypoint/uplink"
 )
 
@@ -94,13 +95,18 @@ func (n Network) keepNames(ctx context.Context, up *uplink.Uplink, warn func(str
 
 // RunHelper runs the helper that the arguments name, and reports whether they name one. Platforms use these helpers
 // beside an instance: "--relay DIR SERVER..." (see package relay), "--own-hosts" (see hosts.Own), "--fresh-hosts"
-// (see hosts.CheckFresh) and "--copy FROM TO" (see copytree.Copy).
+// (see hosts.CheckFresh) and "--copy FROM TO" (see copytree.Copy). The entrypoint itself starts the two helpers of
+// package sidecar.
 func RunHelper(ctx context.Context, args []string) (asked bool, err error) {
 	switch {
 	case len(args) == 1 && args[0] == "--own-hosts":
 		return true, hosts.Own()
 	case len(args) == 1 && args[0] == "--fresh-hosts":
 		return true, hosts.CheckFresh()
+	case len(args) > 1 && args[0] == sidecar.ArgMonitor:
+		return true, runMonitor(args[1:])
+	case len(args) > 1 && args[0] == sidecar.ArgSidecar:
+		return true, runSidecar(ctx, args[1:])
 	case len(args) == 3 && args[0] == "--copy":
 		return true, copytree.Copy(args[1], args[2])
 	case len(args) > 2 && args[0] == "--relay":

@@ -3,6 +3,7 @@ package entrypoint
 import (
 	"context"
 	"fmt"
+	"io"
 	"os"
 	"sync"
 	"time"
@@ -13,6 +14,7 @@ import (
 	"waypoint/entrypoint/appport"
 	"waypoint/entrypoint/child"
 	"waypoint/entrypoint/exec"
+	"waypoint/entrypoint/files"
 	"waypoint/entrypoint/tunnel"
 	"waypoint/entrypoint/uplink"
 	"waypoint/entrypoint/usage"
@@ -29,16 +31,14 @@ const (
 // takes over all signals and waits of the process, so a process can call it only
 // once.
 func Run(ctx context.Context, cfg Config) int {
-	if warning := yieldToInit(cfg); warning != "" {
-		cfg.warn("%s", warning)
+	if code, done := yieldToInit(cfg); done {
+		return code
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	stderr := newNonblockingWriter(cfg.Stderr)
 	defer stderr.close(logFlushWait)
-	logger := hclog.New(&hclog.LoggerOptions{
-		Name: "waypoint-entrypoint", Output: stderr, Level: hclog.Info, DisableTime: true,
-	})
+	logger := newLogger(stderr)
 	for _, warning := range cfg.warnings {
 		logger.Warn(warning)
 	}
@@ -65,7 +65,8 @@ func Run(ctx context.Context, cfg Config) int {
 		ConfigDeadline: cfg.Started.Add(cfg.ConfigWait),
 		Stop:           cfg.Stop,
 		Reaper:         reaper,
-		WriteFile:      cfg.writeFile,
+		InitOptions:    cfg.Init.forChild(),
+		Files:          files.NewSet(cfg.writeFile),
 		Signals:        signals,
 		Report:         func(*entrypointpb.ChildState) {},
 		Log:            func(message string) { logger.Warn(message) },
@@ -79,6 +80,10 @@ func Run(ctx context.Context, cfg Config) int {
 			EnvRequireConfig, EnvAddr, EnvCA, EnvToken, EnvTokenFile))
 	}
 	return cfg.exitCode(child.Run(supervised))
+}
+
+func newLogger(to io.Writer) hclog.Logger {
+	return hclog.New(&hclog.LoggerOptions{Name: "waypoint-entrypoint", Output: to, Level: hclog.Info, DisableTime: true})
 }
 
 // connect prepares the connection to the cluster. It returns nil if the entrypoint will run without a connection.
@@ -116,12 +121,7 @@ func runAttached(
 	ctx context.Context, cfg Config, supervised child.Config, up *uplink.Uplink,
 	logger hclog.Logger, tasks *sync.WaitGroup,
 ) int {
-	outputs, err := uplink.OpenOutputs(up.Log, cfg.Stdout, cfg.Stderr, cfg.RotateBytes)
-	if err != nil {
-		logger.Error("the output of the command is not sent to the cluster", "cause", err)
-	} else {
-		supervised.Stdout, supervised.Stderr = outputs.Stdout, outputs.Stderr
-	}
+	finishOutput := captureOutput(cfg, &supervised, up, logger)
 	for _, warning := range cfg.warnings {
 		up.Log.Add(warning)
 	}
@@ -157,12 +157,13 @@ func runAttached(
 	ctx, cancel := context.WithCancel(ctx)
 	tasks.Go(ignoringPanic(func() { finder.Run(ctx) }))
 	tasks.Go(ignoringPanic(func() { cfg.Network.keepNames(ctx, up, supervised.Log) }))
-	tasks.Go(ignoringPanic(func() { usage.Run(ctx, up.ReportUsage) }))
+	tasks.Go(ignoringPanic(func() { usage.Run(ctx, supervised.Init != nil, up.ReportUsage) }))
 	tasks.Go(func() { up.Run(ctx, sessions, tunnels) })
 	result := child.Run(supervised)
-	if outputs != nil {
-		outputs.Finish(cfg.Flush, cfg.Stop.Grace, supervised.Signals, supervised.Ends)
+	if supervised.Init != nil && cfg.MayExit && result.ExitCode == 0 {
+		result.Signaled = false // An init system that runs a task ends by itself.
 	}
+	finishOutput()
 	up.Finish(&entrypointpb.Goodbye{ExitCode: int32(result.ExitCode), Asked: result.Signaled}, cfg.goodbyeWait(result))
 	within(shutdownWait, tunnels.Wait) // what the app has written still arrives
 	cancel()

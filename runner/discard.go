@@ -11,6 +11,7 @@ import (
 
 	"waypoint/api/deploymentpb"
 	"waypoint/api/logspb"
+	"waypoint/runner/plugin"
 )
 
 const (
@@ -32,12 +33,12 @@ func (s *deployStage) showLastLines(ctx context.Context, d *deploymentpb.Deploym
 	}
 	if wantsPID1 && d.GetEntrypoint() {
 		s.printf("the command seems to run only as PID 1, and that is Waypoint's entrypoint: "+
-			"add disable_entrypoint = true to the block of app %q\n", d.GetApp().GetApp())
+			"set %s=1 in the static environment of app %q\n", plugin.EnvYield, d.GetApp().GetApp())
 	}
 }
 
 // asksForPID1 reports whether a program has complained that it is not the first process. It returns false if the
-// entrypoint, which knows the usual init systems, has explained the complaint already.
+// entrypoint of release 0.2, which an image may contain, has explained the complaint already.
 func asksForPID1(output string) bool {
 	complaint := regexp.MustCompile(`(?i)\b(only|must|unless|needs?|requires?)\b.{0,30}\b(pid ?|process (no\.? )?)1\b`)
 	return complaint.MatchString(output) && !strings.Contains(output, "disable_entrypoint")

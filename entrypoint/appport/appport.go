@@ -8,6 +8,7 @@ package appport
 import (
 	"context"
 	"net"
+	"os"
 	"slices"
 	"sync"
 	"time"
@@ -40,6 +41,10 @@ type Config struct {
 	// Forward are ports that may lead to the app's port once it is open. The first of them that differs from the app's
 	// port is forwarded.
 	Forward []uint32
+	// BelowInit says that the app's processes are below PID 1, and not below this process.
+	BelowInit bool
+	// Running says that the app was started before this process, so that its ports may be open already.
+	Running bool
 }
 
 // Finder adds the ports on which the child listens to the child's states.
@@ -61,7 +66,10 @@ type Finder struct {
 
 // New returns a finder that passes the states on to report, which must not block.
 func New(cfg Config, report func(*entrypointpb.ChildState)) *Finder {
-	older, _ := proc.Listeners() // Look handles a system that cannot tell
+	var older []proc.Listener
+	if !cfg.Running {
+		older, _ = proc.Listeners() // Look handles a system that cannot tell
+	}
 	return &Finder{older: older, cfg: cfg, report: report, changed: make(chan struct{}, 1), settled: true}
 }
 
@@ -138,7 +146,11 @@ func (f *Finder) find(all []proc.Listener) (port uint32, listening []string, ope
 	if reachable(all, assigned) {
 		return assigned, nil, true
 	}
-	own := proc.Own(all, f.older) // in the network of a machine, other programs listen too
+	root := os.Getpid()
+	if f.cfg.BelowInit {
+		root = 1
+	}
+	own := proc.Own(root, all, f.older) // in the network of a machine, other programs listen too
 	for _, other := range f.cfg.Others {
 		if reachable(own, other) {
 			return other, nil, true

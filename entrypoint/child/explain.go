@@ -128,7 +128,7 @@ func (s *supervisor) explainExit(code int) {
 
 // orphans returns the running processes whose parents have exited.
 func (r *Reaper) orphans() []proc.Process {
-	all := proc.Descendants()
+	all := proc.Descendants(os.Getpid())
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return slices.DeleteFunc(all, func(p proc.Process) bool {

@@ -17,9 +17,9 @@ const (
 	portCount = 12768
 )
 
-// choosePort returns the port that an environment has. If it has none, choosePort adds a free port. Each start may
+// ChoosePort returns the port that an environment has. If it has none, ChoosePort adds a free port. Each start may
 // get another port, because a process may have taken the last one.
-func choosePort(env []string) ([]string, uint32) {
+func ChoosePort(env []string) ([]string, uint32) {
 	if text := Getenv(env, EnvPort); text != "" {
 		port, err := strconv.ParseUint(text, 10, 16)
 		if err != nil {

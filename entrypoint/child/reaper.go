@@ -135,7 +135,7 @@ func (r *Reaper) record(p *Process, status syscall.WaitStatus) {
 		return
 	}
 	delete(r.started, p.PID)
-	p.ExitCode = exitCode(status)
+	p.ExitCode = ExitCode(status)
 	close(p.Exited)
 }
 
@@ -196,8 +196,8 @@ func (r *Reaper) whileRunning(p *Process, fn func()) {
 	}
 }
 
-// exitCode returns the exit code that a shell would show.
-func exitCode(status syscall.WaitStatus) int {
+// ExitCode returns the exit code that a shell would show.
+func ExitCode(status syscall.WaitStatus) int {
 	if status.Signaled() {
 		return 128 + int(status.Signal())
 	}

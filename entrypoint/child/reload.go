@@ -68,6 +68,7 @@ func (s *supervisor) applyLatest() {
 			s.signalChild(latest)
 		}
 	}
+	s.explainMissingRestart()
 	s.reportConfig()
 }
 
@@ -76,7 +77,11 @@ func (s *supervisor) signalChild(settings *settings) {
 	s.configs.childSignaled(settings)
 	if sig := settings.signal; sig > 0 {
 		s.logf("configuration changed: sending signal %d (%s) to the command", int(sig), sig)
-		s.cfg.Reaper.Signal(s.child, sig)
+		if s.cfg.Init != nil {
+			s.cfg.Init.Signal(sig)
+		} else {
+			s.cfg.Reaper.Signal(s.child, sig)
+		}
 	}
 	s.reportConfig()
 	if s.configs.needsSignal() {
@@ -114,6 +119,10 @@ func (s *supervisor) handleRestartGrant(starts uint32) {
 	}
 	s.logf("%s: restarting the command", s.configs.restartReason())
 	s.phase = restarting
+	if s.cfg.Init != nil {
+		s.restartInit()
+		return
+	}
 	s.stop(s.cfg.Stop.Signal)
 }
 

@@ -11,7 +11,8 @@ import (
 
 // settings are what a configuration means for the child.
 type settings struct {
-	hash   []byte // the hash of the configuration as it was received; nil without a configuration
+	source *entrypointpb.Config // nil without a configuration
+	hash   []byte               // the hash of the configuration as it was received; nil without a configuration
 	env    []string
 	files  []*entrypointpb.ConfigFile
 	reload entrypointpb.Reload
@@ -43,6 +44,10 @@ type configTracker struct {
 	failed *settings
 	// restarts is the value that latest.restarts had when the child was last started.
 	restarts uint64
+	// cannotRestart is set if a restart would end the child for good, or has had no effect.
+	cannotRestart bool
+	// explained is the newest configuration for which the log says so.
+	explained *settings
 
 	reported *entrypointpb.ChildState // the state that was reported last
 }
@@ -52,23 +57,30 @@ func newConfigTracker(env []string) *configTracker {
 	return &configTracker{base: base, latest: base, reported: &entrypointpb.ChildState{}}
 }
 
-// receive makes a configuration the latest one. It returns the names of
-// variables that no environment can hold.
-func (c *configTracker) receive(config *entrypointpb.Config) (invalid []string) {
-	next := &settings{
+// settingsOf returns the settings of a configuration, and the names of variables that no environment can hold.
+func (c *configTracker) settingsOf(config *entrypointpb.Config) (_ *settings, invalid []string) {
+	s := &settings{
+		source:   config,
 		hash:     config.GetHash(),
 		files:    config.GetFiles(),
 		reload:   config.GetReload(),
 		signal:   syscall.Signal(config.GetSignal()),
 		restarts: config.GetRestarts(),
 	}
+	if s.hash == nil {
+		s.hash = []byte{}
+	}
+	s.env, invalid = Environ(c.base.env, config.GetVariables())
+	return s, invalid
+}
+
+// receive makes a configuration the latest one. It returns the names of
+// variables that no environment can hold.
+func (c *configTracker) receive(config *entrypointpb.Config) (invalid []string) {
+	next, invalid := c.settingsOf(config)
 	if !c.received() {
 		c.restarts = next.restarts // earlier requests were for earlier processes
 	}
-	if next.hash == nil {
-		next.hash = []byte{}
-	}
-	next.env, invalid = Environ(c.base.env, config.GetVariables())
 	c.latest = next
 	if c.failed != nil && !c.failed.equal(next) {
 		c.failed = nil
@@ -106,7 +118,10 @@ func (c *configTracker) childSignaled(with *settings) {
 
 // needsRestart reports whether the child has to be restarted for the latest
 // configuration, once a restart is granted.
-func (c *configTracker) needsRestart() bool {
+func (c *configTracker) needsRestart() bool { return c.isOutdated() && !c.cannotRestart }
+
+// isOutdated reports whether the policy or a user asks for a restart.
+func (c *configTracker) isOutdated() bool {
 	return c.restartRequested() || c.latest.reload == entrypointpb.Reload_RELOAD_RESTART && c.differs(c.current)
 }
 

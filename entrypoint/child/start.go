@@ -102,12 +102,21 @@ func (s *supervisor) handleFilesLate() {
 
 func (s *supervisor) launch() {
 	s.timer.Stop()
+	if s.cfg.Init != nil {
+		s.launchInit()
+		return
+	}
 	settings := s.pending.settings
 	child, err := s.startProcess(settings)
 	if err != nil {
 		s.fallBack(err)
 		return
 	}
+	s.noteStart(child, settings)
+}
+
+// noteStart records and reports that a child has been started.
+func (s *supervisor) noteStart(child *Process, settings *settings) {
 	s.phase = running
 	s.child = child
 	s.paused = false
@@ -128,7 +137,7 @@ func (s *supervisor) startProcess(settings *settings) (*Process, error) {
 	}
 	env := settings.env
 	if s.cfg.ChoosePort {
-		env, s.port = choosePort(env)
+		env, s.port = ChoosePort(env)
 	}
 	return s.cfg.Reaper.Start(path, s.cfg.Argv, &os.ProcAttr{
 		Env:   env,
@@ -207,9 +216,14 @@ func (s *supervisor) giveUp(err error) {
 		return
 	}
 	s.logf("%v", err)
-	s.result.ExitCode = exitNotStarted
-	if errors.Is(err, fs.ErrNotExist) {
-		s.result.ExitCode = exitNotFound
-	}
+	s.result.ExitCode = ExitCodeOf(err)
 	s.phase = ended
+}
+
+// ExitCodeOf returns the exit code for the error because of which a command was not started.
+func ExitCodeOf(err error) int {
+	if errors.Is(err, fs.ErrNotExist) {
+		return exitNotFound
+	}
+	return exitNotStarted
 }

@@ -22,7 +22,7 @@ func TestPortIsFreeUnlessSomeAddressHasAListener(t *testing.T) {
 			}
 		})
 	}
-	if _, port := choosePort(nil); port == 0 {
+	if _, port := ChoosePort(nil); port == 0 {
 		t.Error("no port is free")
 	}
 }
@@ -34,7 +34,7 @@ func TestProcessWithoutVariablesDoesNotGetOurs(t *testing.T) {
 	var status syscall.WaitStatus
 	_, err = syscall.Wait4(pid, &status, 0, nil)
 	must.NoError(t, err)
-	if exitCode(status) != 0 {
-		t.Errorf("exit code %d", exitCode(status))
+	if ExitCode(status) != 0 {
+		t.Errorf("exit code %d", ExitCode(status))
 	}
 }

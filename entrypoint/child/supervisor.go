@@ -37,8 +37,10 @@ type Config struct {
 	Restart    Restart // what happens after the child has exited by itself
 	ChoosePort bool    // the child gets a free port in PORT if it has none
 
+	InitOptions
+
 	Reaper        *Reaper
-	WriteFile     files.WriteFunc
+	Files         *files.Set
 	Signals       <-chan os.Signal            // see CatchSignals
 	Configs       <-chan *entrypointpb.Config // one slot with the newest configuration; nil if none will come
 	RestartGrants <-chan uint32               // see entrypointpb.Restart
@@ -97,13 +99,18 @@ type supervisor struct {
 
 // Run starts the child and returns when it and its process group have ended for
 // good.
-func Run(cfg Config) Result { return newSupervisor(cfg).run() }
+func Run(cfg Config) Result {
+	if cfg.Init != nil {
+		return newSupervisor(cfg).runInit()
+	}
+	return newSupervisor(cfg).run()
+}
 
 func newSupervisor(cfg Config) *supervisor {
 	return &supervisor{
 		cfg:      cfg,
 		configs:  newConfigTracker(cfg.Env),
-		files:    newFileWriter(files.NewSet(cfg.WriteFile)),
+		files:    newFileWriter(cfg.Files),
 		logged:   make(map[string]string),
 		timer:    stoppedTimer(),
 		debounce: debounce{timer: stoppedTimer()},

@@ -7,7 +7,7 @@ import (
 	"strconv"
 )
 
-// MayRunGo reports whether a process in this PID namespace, besides the first one and this one, may be a Go program.
+// MayRunGo reports whether a process in this PID namespace, besides the entrypoint's own, may be a Go program.
 func MayRunGo() bool {
 	entries, err := os.ReadDir("/proc")
 	for _, entry := range entries {
@@ -21,7 +21,7 @@ func MayRunGo() bool {
 func mayBeGo(pid int) bool {
 	dir := "/proc/" + strconv.Itoa(pid)
 	// A Go program always has several threads. They can be counted even if the process has changed its user.
-	if threads, _ := os.ReadDir(dir + "/task"); len(threads) < 2 {
+	if threads, _ := os.ReadDir(dir + "/task"); len(threads) < 2 || isHelper(pid) {
 		return false
 	}
 	program, err := os.Open(dir + "/exe")

@@ -69,13 +69,16 @@ func parseListeners(table io.Reader) []Listener {
 	return all
 }
 
-// Own returns the listeners that belong to descendants of this process. Even root in a container may not look at
-// the sockets of a process that has changed its user. For such a process, all listeners of its old and its new user
-// count, unless they are in older.
-func Own(listeners, older []Listener) []Listener {
+// Own returns the listeners that belong to the app, whose processes are the descendants of root. Even the user root in
+// a container may not look at the sockets of a process that has changed its user. For such a process, all listeners of
+// its old and its new user count, unless they are in older.
+func Own(root int, listeners, older []Listener) []Listener {
 	sockets := map[string]bool{}
 	hidden := map[int]bool{} // users whose sockets cannot be seen
-	for _, p := range Descendants() {
+	for _, p := range Descendants(root) {
+		if isHelper(p.PID) {
+			continue
+		}
 		dir := "/proc/" + strconv.Itoa(p.PID) + "/fd/"
 		entries, err := os.ReadDir(dir)
 		for i := 0; i < len(entries) && !os.IsPermission(err); i++ {

@@ -1,4 +1,4 @@
-// Package proc reads from /proc which processes run below this one, and where they listen. Without /proc, as on macOS,
+// Package proc reads from /proc which processes run below another one, and where they listen. Without /proc, as on macOS,
 // it finds nothing.
 //
 // It must not know why anybody asks.
@@ -16,8 +16,17 @@ type Process struct {
 	Name        string
 }
 
-// Descendants returns the children of this process, their children, and so on.
-func Descendants() []Process {
+// HelperName is the name under which the entrypoint starts further processes of its own program.
+const HelperName = "waypoint-entrypoint (helper)"
+
+// isHelper reports whether a process was started under HelperName.
+func isHelper(pid int) bool {
+	arguments, _ := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/cmdline")
+	return strings.HasPrefix(string(arguments), HelperName+"\x00")
+}
+
+// Descendants returns the children of a process, their children, and so on.
+func Descendants(root int) []Process {
 	entries, _ := os.ReadDir("/proc")
 	children := map[int][]Process{}
 	for _, entry := range entries {
@@ -38,8 +47,8 @@ func Descendants() []Process {
 			children[parent] = append(children[parent], Process{pid, parent, text[from+1 : to]})
 		}
 	}
-	all := children[os.Getpid()]
-	delete(children, os.Getpid())
+	all := children[root]
+	delete(children, root)
 	for i := 0; i < len(all); i++ {
 		all = append(all, children[all[i].PID]...)
 		delete(children, all[i].PID)

@@ -37,7 +37,7 @@ type Outputs struct {
 type pipe struct {
 	source      logspb.Source
 	from        *os.File // our end
-	child       *os.File // the child's end
+	child       *os.File // the child's end; nil if this process does not have it
 	passThrough *os.File // our own stream
 }
 
@@ -62,10 +62,24 @@ func OpenOutputs(log *LogBuffer, stdout, stderr *os.File, rotate int) (*Outputs,
 		*s.file = child
 		o.pipes = append(o.pipes, &pipe{source: s.source, from: from, child: child, passThrough: own})
 	}
+	o.start()
+	return o, nil
+}
+
+// ReadOutputs is OpenOutputs for pipes that another process has made. It takes their reading ends.
+func ReadOutputs(log *LogBuffer, fromStdout, fromStderr, stdout, stderr *os.File) *Outputs {
+	o := &Outputs{log: log, pipes: []*pipe{
+		{source: logspb.Source_SOURCE_STDOUT, from: fromStdout, passThrough: stdout},
+		{source: logspb.Source_SOURCE_STDERR, from: fromStderr, passThrough: stderr},
+	}}
+	o.start()
+	return o
+}
+
+func (o *Outputs) start() {
 	for _, p := range o.pipes {
 		o.copiers.Go(func() { o.copy(p) })
 	}
-	return o, nil
 }
 
 // copy logs and passes on one stream until nobody can write to it any more. It logs

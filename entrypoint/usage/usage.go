@@ -19,9 +19,10 @@ const (
 	firstPeriod = 2 * time.Second // the time between the first two readings; short, so that figures come soon
 )
 
-// Run reports figures until ctx ends. It leaves out those that it cannot read.
-func Run(ctx context.Context, report func(*entrypointpb.Usage)) {
-	m := &meter{root: "/"}
+// Run reports figures until ctx ends. It leaves out those that it cannot read. BelowInit says that the app's
+// processes are below PID 1, and not below this process.
+func Run(ctx context.Context, belowInit bool, report func(*entrypointpb.Usage)) {
+	m := &meter{root: "/", belowInit: belowInit}
 	timer := time.NewTimer(startDelay)
 	defer timer.Stop()
 	for period := firstPeriod; ; period = protocol.UsageInterval {
@@ -46,6 +47,7 @@ type reading struct {
 // meter turns readings into figures.
 type meter struct {
 	root      string // the root of the file system
+	belowInit bool
 	cgroup    cgroup // nil if the instance has no cgroup of its own
 	processes processes
 
@@ -69,7 +71,11 @@ func (m *meter) sample(now time.Time) *entrypointpb.Usage {
 }
 
 func (m *meter) read() reading {
-	self, ok := m.processes.readOne(m.root, "self") // not os.Getpid: /proc may be that of another PID namespace
+	name := "self" // not os.Getpid: /proc may be that of another PID namespace
+	if m.belowInit {
+		name = "1"
+	}
+	self, ok := m.processes.readOne(m.root, name)
 	if !ok {
 		return reading{}
 	}

@@ -6,6 +6,9 @@ import (
 	"strings"
 )
 
+// EnvYield is the variable that makes the entrypoint leave PID 1 to its command.
+const EnvYield = "WAYPOINT_ENTRYPOINT_YIELD"
+
 // EnvStopSignal is the variable that tells the entrypoint which signal stops its command.
 const EnvStopSignal = "WAYPOINT_ENTRYPOINT_STOP_SIGNAL"
 
