@@ -122,6 +122,9 @@ type restart struct {
 
 	instanceAPI deploymentpb.InstanceServiceClient
 	starts      map[string]uint32 // how often each instance had started its app before the restart, by instance ID
+	// replaced is how many instances restart by exiting, because their command is PID 1. Each is missing from the list
+	// until its successor connects.
+	replaced int
 }
 
 func (r *restart) instances(ctx context.Context, d *deploymentpb.Deployment) ([]*deploymentpb.Instance, error) {
@@ -141,6 +144,9 @@ func (r *restart) start(ctx context.Context, d *deploymentpb.Deployment) (*deplo
 	r.starts = make(map[string]uint32, len(before))
 	for _, i := range before {
 		r.starts[i.GetId()] = i.GetChildStarts()
+		if i.GetChildPid() == 1 && i.GetState() == deploymentpb.InstanceState_INSTANCE_STATE_ATTACHED {
+			r.replaced++
+		}
 	}
 	reply, err := r.instanceAPI.Restart(ctx, &deploymentpb.RestartRequest{DeploymentId: d.GetId()})
 	if err != nil {
@@ -164,7 +170,7 @@ func (r *restart) wait(ctx context.Context, d *deploymentpb.Deployment) error {
 			return err
 		}
 		away := r.leftOut(list, awaySince)
-		expected := len(list) - len(away)
+		expected := max(len(list)-len(away), r.replaced)
 		done := 0
 		for _, i := range list {
 			if r.restarted(i) {

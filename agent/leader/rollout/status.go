@@ -8,6 +8,7 @@ import (
 
 	"waypoint/api/deploymentpb"
 	"waypoint/fsm/state"
+	"waypoint/internal/pid1"
 )
 
 // status is the condition of a deployment's instances at one moment. It follows only
@@ -28,6 +29,9 @@ import (
 // An instance that went away without having tried such a configuration, for example because its
 // machine died, no longer counts once a newer instance serves in its place.
 //
+// An instance whose command is PID 1 restarts by exiting, whereupon the platform starts a successor. It counts as
+// unavailable until its successor serves, and has failed if that takes longer than Deadline.
+//
 // A newer instance replaces a failed instance once it has run for Deadline. With a shorter
 // time, a platform that restarts failed instances again and again would let the rollout
 // go through all instances.
@@ -38,6 +42,8 @@ type status struct {
 	wanted        map[string]bool // the configurations that attached instances wait for
 	proven        map[string]bool // the wanted configurations with which an instance has run for Canary
 	failedConfigs map[string]bool // the wanted configurations that stuck or failed instances have tried
+
+	successors map[*deploymentpb.Instance]bool // the instances that serve for one that has exited to restart
 
 	present      int       // instances that are neither gone nor failed
 	unavailable  int       // present instances that are not available
@@ -72,7 +78,7 @@ func newStatus(rows []*deploymentpb.Instance, now time.Time, timing Timing) *sta
 		}
 	}
 	var present []*deploymentpb.Instance
-	for _, i := range rows {
+	for _, i := range s.withoutSucceeded(rows) {
 		config := string(i.GetChildConfig())
 		running := now.Sub(i.GetChildSince().AsTime())
 		if serves(i) && s.wanted[config] && running >= s.Canary {
@@ -86,6 +92,47 @@ func newStatus(rows []*deploymentpb.Instance, now time.Time, timing Timing) *sta
 		s.count(i)
 	}
 	return s
+}
+
+// withoutSucceeded removes the instances that have exited to restart and have a successor, which is an instance that
+// started later and serves. It records the successors in s.
+func (s *status) withoutSucceeded(rows []*deploymentpb.Instance) []*deploymentpb.Instance {
+	if !slices.ContainsFunc(rows, exitedToRestart) {
+		return rows
+	}
+	// The exit may be recorded after the successor's start, but the grant is always recorded before it.
+	since := func(i *deploymentpb.Instance) time.Time {
+		if exitedToRestart(i) {
+			return i.GetRestartGrant().GetAt().AsTime()
+		}
+		return i.GetStartedAt().AsTime()
+	}
+	newestFirst := slices.SortedFunc(slices.Values(rows), func(a, b *deploymentpb.Instance) int {
+		return since(b).Compare(since(a))
+	})
+	s.successors = map[*deploymentpb.Instance]bool{}
+	var rest, candidates []*deploymentpb.Instance
+	for _, i := range newestFirst {
+		if exitedToRestart(i) && len(candidates) > 0 {
+			s.successors[candidates[0]] = true
+			candidates = candidates[1:]
+			continue
+		}
+		longAgo := s.now.Sub(i.GetChangedAt().AsTime()) >= s.Deadline
+		if exitedToRestart(i) && longAgo && len(s.successors) > 0 {
+			continue // Its own successor has been replaced since.
+		}
+		if serves(i) {
+			candidates = append(candidates, i)
+		}
+		rest = append(rest, i)
+	}
+	return rest
+}
+
+// exitedToRestart reports whether an instance has used its grant to exit, because its command is PID 1.
+func exitedToRestart(i *deploymentpb.Instance) bool {
+	return i.GetAskedToEnd() && i.GetExitCode() == pid1.ExitForRestart && i.RestartDue()
 }
 
 // withoutReplaced removes the instances that are away, have not tried a wanted configuration, and have a
@@ -146,13 +193,15 @@ func (s *status) isPresent(i *deploymentpb.Instance) bool {
 	if attached(i) {
 		left = i.GetChildSince().AsTime()
 	}
-	if i.GetState() != deploymentpb.InstanceState_INSTANCE_STATE_EXITED && s.within(s.Deadline, left) {
+	expectedBack := i.GetState() != deploymentpb.InstanceState_INSTANCE_STATE_EXITED || exitedToRestart(i)
+	if expectedBack && s.within(s.Deadline, left) {
 		return true
 	}
 	granted := i.GetRestartGrant().GetAt().AsTime()
 	tried := string(state.RestartTried(i))
 	leftSoonAfterGrant := i.GetRestartGrant() != nil && left.Sub(granted) < s.Deadline
-	if !leftSoonAfterGrant || i.GetAskedToEnd() || !s.wanted[tried] {
+	stoppedOnPurpose := i.GetAskedToEnd() && !exitedToRestart(i)
+	if !leftSoonAfterGrant || stoppedOnPurpose || !s.wanted[tried] {
 		return false
 	}
 	if s.failed == 0 || granted.Before(s.firstFailure) {
@@ -205,7 +254,7 @@ func (s *status) count(i *deploymentpb.Instance) {
 
 // minHealthy is how long an instance's child must have run to count as available.
 func (s *status) minHealthy(i *deploymentpb.Instance) time.Duration {
-	restarted := i.GetRestartGrant() != nil && !i.RestartDue()
+	restarted := i.GetRestartGrant() != nil && !i.RestartDue() || s.successors[i]
 	if restarted && s.wanted[string(i.GetChildConfig())] && !s.proven[string(i.GetChildConfig())] {
 		return max(s.MinHealthy, s.Canary)
 	}

@@ -14,6 +14,7 @@ import (
 	"waypoint/api/configpb"
 	"waypoint/api/deploymentpb"
 	"waypoint/fsm/state"
+	"waypoint/internal/pid1"
 )
 
 const (
@@ -90,6 +91,13 @@ func newcomer(before time.Duration) func(*deploymentpb.Instance) {
 
 func unready(i *deploymentpb.Instance) { i.Phase = deploymentpb.Phase_PHASE_UNREADY }
 
+// yielded has exited that long ago, so that the platform starts a successor with "new".
+func yielded(before time.Duration) *deploymentpb.Instance {
+	i := row(granted("new", 1, before+time.Second), in(isExited, before), asked)
+	i.ExitCode = pid1.ExitForRestart
+	return i
+}
+
 func TestGrantsDependOnTheRows(t *testing.T) {
 	type rows = []*deploymentpb.Instance
 	for name, c := range map[string]struct {
@@ -99,53 +107,59 @@ func TestGrantsDependOnTheRows(t *testing.T) {
 		next    time.Duration
 		stopped bool
 	}{
-		"all want":                     {rows{row(), row(), row()}, "2", 2, 0, false},
-		"one instance":                 {rows{row()}, "25%", 1, 0, false},
-		"one that has just started":    {rows{row(started(time.Second))}, "25%", 1, 2 * time.Second, false},
-		"all have just started":        {rows{row(started(time.Second)), row(started(2 * time.Second))}, "1", 0, time.Second, false},
-		"one of two has just started":  {rows{row(started(time.Second)), row()}, "1", 0, 2 * time.Second, false},
-		"one that has started is last": {rows{row(started(time.Second)), row(), row()}, "2", 1, 2 * time.Second, false},
-		"budget for both":              {rows{row(started(time.Second)), row()}, "2", 2, 2 * time.Second, false},
-		"one is restarting":            {rows{row(granted("new", 1, time.Second)), row(), row()}, "2", 1, 59 * time.Second, false},
-		"restarting, no child":         {rows{row(granted("new", 1, time.Second), childless(0)), row(), row()}, "1", 0, time.Minute, false},
-		"one is back, not healthy":     {rows{row(restarted("new", time.Second)), row(), row()}, "1", 0, 9 * time.Second, false},
-		"one is back, still a canary":  {rows{row(restarted("new", 3*time.Second)), row(), row()}, "1", 0, 7 * time.Second, false},
-		"one is back and proven":       {rows{row(restarted("new", 10*time.Second)), row(), row()}, "1", 1, 0, false},
-		"another one is proven":        {rows{row(newcomer(10 * time.Second)), row(restarted("new", 3*time.Second)), row(), row()}, "1", 1, 0, false},
-		"another one, not healthy":     {rows{row(newcomer(10 * time.Second)), row(restarted("new", time.Second)), row(), row()}, "1", 0, 2 * time.Second, false},
-		"the proven one is gone":       {rows{row(newcomer(time.Hour), in(isExited, 0)), row(restarted("new", 3*time.Second)), row(), row()}, "1", 0, 7 * time.Second, false},
-		"back with an older one":       {rows{row(restarted("other", 3*time.Second)), row(), row()}, "1", 1, 0, false},
-		"grant no longer wanted":       {rows{row(granted("new", 1, time.Second), wanting("")), row(), row()}, "1", 1, 0, false},
-		"grant for an older one":       {rows{row(granted("other", 1, time.Second)), row()}, "1", 1, 59 * time.Second, false},
-		"one is lost with its node":    {rows{row(in(isLost, time.Second)), row(), row()}, "1", 0, 59 * time.Second, false},
-		"one is detached":              {rows{row(in(isDetached, time.Second)), row(), row()}, "2", 1, 59 * time.Second, false},
-		"lost, and replaced":           {rows{row(in(isLost, 20*time.Second)), row(started(10 * time.Second)), row(), row()}, "1", 1, 40 * time.Second, false},
-		"lost after the newest start":  {rows{row(in(isLost, 10*time.Second)), row(started(20 * time.Second)), row(), row()}, "1", 0, 50 * time.Second, false},
-		"two lost, one replaced":       {rows{row(in(isLost, 20*time.Second)), row(in(isDetached, 20*time.Second)), row(started(10 * time.Second)), row()}, "1", 0, 40 * time.Second, false},
-		"lost with the new one":        {rows{row(newcomer(30*time.Second), in(isLost, 20*time.Second)), row(newcomer(10 * time.Second)), row()}, "1", 0, 40 * time.Second, false},
-		"one is gone":                  {rows{row(in(isDetached, time.Minute)), row(), row()}, "1", 1, 0, false},
-		"one has exited":               {rows{row(in(isExited, 0)), row(), row()}, "1", 1, 0, false},
-		"exited ones do not count":     {rows{row(in(isExited, 0)), row(in(isExited, 0)), row(), row()}, "50%", 1, 0, false},
-		"one has no child":             {rows{row(childless(time.Second)), row()}, "1", 0, 59 * time.Second, false},
-		"one never had a child":        {rows{row(childless(time.Minute)), row()}, "1", 1, 0, false},
-		"failed, exited":               {rows{row(restarted("new", 9*time.Second), in(isExited, time.Second)), row(), row()}, "1", 0, 0, true},
-		"was asked to end":             {rows{row(restarted("new", 9*time.Second), in(isExited, time.Second), asked), row(), row()}, "1", 1, 0, false},
-		"failed, grant not used":       {rows{row(granted("new", 1, 9*time.Second), in(isExited, time.Second)), row(), row()}, "1", 0, 0, true},
-		"failed, detached long ago":    {rows{row(restarted("new", 2*time.Minute), in(isDetached, 70*time.Second)), row(), row()}, "1", 0, 0, true},
-		"failed, without a child":      {rows{row(restarted("new", 70*time.Second), wanting("new"), childless(time.Minute)), row(), row()}, "1", 0, 0, true},
-		"failed, others may restart":   {rows{row(restarted("new", 9*time.Second), in(isExited, time.Second)), row(), row()}, "2", 1, 0, false},
-		"failed with an older one":     {rows{row(restarted("other", 9*time.Second), in(isExited, time.Second)), row(), row()}, "1", 1, 0, false},
-		"failed counts in the size":    {rows{row(restarted("new", 9*time.Second), in(isExited, 0)), row(), row(), row()}, "50%", 1, 0, false},
-		"exited long after its grant":  {rows{row(restarted("new", time.Hour), in(isExited, 0)), row(), row()}, "1", 1, 0, false},
-		"grant not used in time":       {rows{row(granted("new", 1, time.Minute)), row(), row()}, "1", 0, 0, true},
-		"not used in time, older one":  {rows{row(granted("other", 1, time.Minute)), row(), row()}, "1", 1, 0, false},
-		"replaced":                     {rows{row(restarted("new", 2*time.Minute), in(isExited, 100*time.Second)), row(newcomer(time.Minute)), row()}, "1", 1, 0, false},
-		"replaced, too young":          {rows{row(restarted("new", 2*time.Minute), in(isExited, 100*time.Second)), row(newcomer(50 * time.Second)), row()}, "1", 0, 10 * time.Second, true},
-		"started before the failure":   {rows{row(restarted("new", 2*time.Minute), in(isExited, 100*time.Second)), row(newcomer(3 * time.Minute)), row()}, "1", 0, 0, true},
-		"new ones do not add up":       {rows{row(restarted("new", 9*time.Second), in(isExited, 8*time.Second)), row(newcomer(7 * time.Second)), row(), row()}, "50%", 0, 53 * time.Second, true},
-		"all fail their checks":        {rows{row(unready), row(unready), row(unready)}, "1", 3, 0, false},
-		"the restarted one fails them": {rows{row(unready, restarted("other", time.Minute), wanting("new")), row(), row()}, "1", 1, 0, false},
-		"newer one wanted by some":     {rows{row(), row(wanting("newer"))}, "2", 2, 0, false},
+		"all want":                        {rows{row(), row(), row()}, "2", 2, 0, false},
+		"one instance":                    {rows{row()}, "25%", 1, 0, false},
+		"one that has just started":       {rows{row(started(time.Second))}, "25%", 1, 2 * time.Second, false},
+		"all have just started":           {rows{row(started(time.Second)), row(started(2 * time.Second))}, "1", 0, time.Second, false},
+		"one of two has just started":     {rows{row(started(time.Second)), row()}, "1", 0, 2 * time.Second, false},
+		"one that has started is last":    {rows{row(started(time.Second)), row(), row()}, "2", 1, 2 * time.Second, false},
+		"budget for both":                 {rows{row(started(time.Second)), row()}, "2", 2, 2 * time.Second, false},
+		"one is restarting":               {rows{row(granted("new", 1, time.Second)), row(), row()}, "2", 1, 59 * time.Second, false},
+		"restarting, no child":            {rows{row(granted("new", 1, time.Second), childless(0)), row(), row()}, "1", 0, time.Minute, false},
+		"one is back, not healthy":        {rows{row(restarted("new", time.Second)), row(), row()}, "1", 0, 9 * time.Second, false},
+		"one is back, still a canary":     {rows{row(restarted("new", 3*time.Second)), row(), row()}, "1", 0, 7 * time.Second, false},
+		"one is back and proven":          {rows{row(restarted("new", 10*time.Second)), row(), row()}, "1", 1, 0, false},
+		"another one is proven":           {rows{row(newcomer(10 * time.Second)), row(restarted("new", 3*time.Second)), row(), row()}, "1", 1, 0, false},
+		"another one, not healthy":        {rows{row(newcomer(10 * time.Second)), row(restarted("new", time.Second)), row(), row()}, "1", 0, 2 * time.Second, false},
+		"the proven one is gone":          {rows{row(newcomer(time.Hour), in(isExited, 0)), row(restarted("new", 3*time.Second)), row(), row()}, "1", 0, 7 * time.Second, false},
+		"back with an older one":          {rows{row(restarted("other", 3*time.Second)), row(), row()}, "1", 1, 0, false},
+		"grant no longer wanted":          {rows{row(granted("new", 1, time.Second), wanting("")), row(), row()}, "1", 1, 0, false},
+		"grant for an older one":          {rows{row(granted("other", 1, time.Second)), row()}, "1", 1, 59 * time.Second, false},
+		"one is lost with its node":       {rows{row(in(isLost, time.Second)), row(), row()}, "1", 0, 59 * time.Second, false},
+		"one is detached":                 {rows{row(in(isDetached, time.Second)), row(), row()}, "2", 1, 59 * time.Second, false},
+		"lost, and replaced":              {rows{row(in(isLost, 20*time.Second)), row(started(10 * time.Second)), row(), row()}, "1", 1, 40 * time.Second, false},
+		"lost after the newest start":     {rows{row(in(isLost, 10*time.Second)), row(started(20 * time.Second)), row(), row()}, "1", 0, 50 * time.Second, false},
+		"two lost, one replaced":          {rows{row(in(isLost, 20*time.Second)), row(in(isDetached, 20*time.Second)), row(started(10 * time.Second)), row()}, "1", 0, 40 * time.Second, false},
+		"lost with the new one":           {rows{row(newcomer(30*time.Second), in(isLost, 20*time.Second)), row(newcomer(10 * time.Second)), row()}, "1", 0, 40 * time.Second, false},
+		"one is gone":                     {rows{row(in(isDetached, time.Minute)), row(), row()}, "1", 1, 0, false},
+		"one has exited":                  {rows{row(in(isExited, 0)), row(), row()}, "1", 1, 0, false},
+		"exited ones do not count":        {rows{row(in(isExited, 0)), row(in(isExited, 0)), row(), row()}, "50%", 1, 0, false},
+		"one has no child":                {rows{row(childless(time.Second)), row()}, "1", 0, 59 * time.Second, false},
+		"one never had a child":           {rows{row(childless(time.Minute)), row()}, "1", 1, 0, false},
+		"failed, exited":                  {rows{row(restarted("new", 9*time.Second), in(isExited, time.Second)), row(), row()}, "1", 0, 0, true},
+		"was asked to end":                {rows{row(restarted("new", 9*time.Second), in(isExited, time.Second), asked), row(), row()}, "1", 1, 0, false},
+		"failed, grant not used":          {rows{row(granted("new", 1, 9*time.Second), in(isExited, time.Second)), row(), row()}, "1", 0, 0, true},
+		"failed, detached long ago":       {rows{row(restarted("new", 2*time.Minute), in(isDetached, 70*time.Second)), row(), row()}, "1", 0, 0, true},
+		"failed, without a child":         {rows{row(restarted("new", 70*time.Second), wanting("new"), childless(time.Minute)), row(), row()}, "1", 0, 0, true},
+		"failed, others may restart":      {rows{row(restarted("new", 9*time.Second), in(isExited, time.Second)), row(), row()}, "2", 1, 0, false},
+		"failed with an older one":        {rows{row(restarted("other", 9*time.Second), in(isExited, time.Second)), row(), row()}, "1", 1, 0, false},
+		"failed counts in the size":       {rows{row(restarted("new", 9*time.Second), in(isExited, 0)), row(), row(), row()}, "50%", 1, 0, false},
+		"exited long after its grant":     {rows{row(restarted("new", time.Hour), in(isExited, 0)), row(), row()}, "1", 1, 0, false},
+		"grant not used in time":          {rows{row(granted("new", 1, time.Minute)), row(), row()}, "1", 0, 0, true},
+		"not used in time, older one":     {rows{row(granted("other", 1, time.Minute)), row(), row()}, "1", 1, 0, false},
+		"replaced":                        {rows{row(restarted("new", 2*time.Minute), in(isExited, 100*time.Second)), row(newcomer(time.Minute)), row()}, "1", 1, 0, false},
+		"replaced, too young":             {rows{row(restarted("new", 2*time.Minute), in(isExited, 100*time.Second)), row(newcomer(50 * time.Second)), row()}, "1", 0, 10 * time.Second, true},
+		"started before the failure":      {rows{row(restarted("new", 2*time.Minute), in(isExited, 100*time.Second)), row(newcomer(3 * time.Minute)), row()}, "1", 0, 0, true},
+		"new ones do not add up":          {rows{row(restarted("new", 9*time.Second), in(isExited, 8*time.Second)), row(newcomer(7 * time.Second)), row(), row()}, "50%", 0, 53 * time.Second, true},
+		"all fail their checks":           {rows{row(unready), row(unready), row(unready)}, "1", 3, 0, false},
+		"the restarted one fails them":    {rows{row(unready, restarted("other", time.Minute), wanting("new")), row(), row()}, "1", 1, 0, false},
+		"exited to restart":               {rows{yielded(time.Second), row(), row()}, "1", 0, 59 * time.Second, false},
+		"its successor is a canary":       {rows{yielded(5 * time.Second), row(newcomer(4 * time.Second)), row()}, "1", 0, 6 * time.Second, false},
+		"its successor is proven":         {rows{yielded(11 * time.Second), row(newcomer(10 * time.Second)), row()}, "1", 1, 0, false},
+		"one successor for two":           {rows{yielded(30 * time.Second), row(newcomer(20 * time.Second)), yielded(time.Second), row()}, "1", 0, 59 * time.Second, false},
+		"its successor has restarted too": {rows{yielded(time.Hour), yielded(30 * time.Second), row(newcomer(20 * time.Second)), row()}, "1", 1, 0, false},
+		"no successor in time":            {rows{yielded(time.Minute), row(), row()}, "1", 0, 0, true},
+		"newer one wanted by some":        {rows{row(), row(wanting("newer"))}, "2", 2, 0, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := newStatus(c.rows, testNow, testTiming)
