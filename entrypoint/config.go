@@ -53,6 +53,8 @@ const (
 	EnvForwardPort   = ownPrefix + "FORWARD_PORT"   // a port that is forwarded to the child's port
 	EnvNoPort        = ownPrefix + "NO_PORT"        // the child gets no free port in PORT
 	EnvNetwork       = ownPrefix + "NETWORK"        // NAME,SUBNET of the project's network
+	EnvOwnNames      = ownPrefix + "OWN_NAMES"      // names that lead to this instance, separated by spaces
+	EnvGrantedFiles  = ownPrefix + "GRANTED_FILES"  // paths that the platform makes writable, one in a line
 	EnvRelay         = ownPrefix + "RELAY"          // directory with sockets that lead to the servers
 	ownPrefix        = "WAYPOINT_ENTRYPOINT_"       // prefix of every option, including future ones
 	maxTokenFile     = 64 << 10                     // bytes
@@ -86,6 +88,7 @@ type Config struct {
 
 	warnings []string // about invalid options
 
+	grantedFiles []string
 	writeFile    files.WriteFunc
 	startProcess child.StartFunc
 }
@@ -171,6 +174,7 @@ func (c Config) FromEnviron(argv, environ []string) (Config, error) {
 	}
 	c.readNetwork(environ)
 	c.readInitOptions(environ)
+	c.grantedFiles = grantedPaths(child.Getenv(environ, EnvGrantedFiles))
 	c.bytes(environ, EnvLogBytes, &c.LogBytes)
 	c.bytes(environ, EnvRotateBytes, &c.RotateBytes)
 	switch text := child.Getenv(environ, EnvRestart); text {

@@ -38,6 +38,8 @@ func variables() []variable {
 		{EnvForwardPort, "a port to forward to that of COMMAND, once that is open; of several, the first that is not COMMAND's", "none", "3000"},
 		{EnvNoPort, "do not give COMMAND a free port if it has no PORT", "false", "1"},
 		{EnvNetwork, "the Docker network and subnet in which the names of apps are corrected in /etc/hosts", "none", "waypoint-shop-default,172.18.0.0/16"},
+		{EnvOwnNames, "names that lead to this container in its /etc/hosts, separated by spaces", "none", "web"},
+		{EnvGrantedFiles, "configuration files that root gives to this user with \"waypoint-entrypoint --own-hosts\", one in a line", "none", "/etc/app.conf"},
 		{EnvRelay, "a directory with the sockets of \"waypoint-entrypoint --relay DIR SERVER...\", through which to reach the servers", "none", "/run/relay"},
 	}
 }

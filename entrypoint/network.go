@@ -3,6 +3,7 @@ package entrypoint
 import (
 	"context"
 	"net/netip"
+	"os"
 	"os/signal"
 	"strconv"
 	"strings"
@@ -22,17 +23,19 @@ const maxNetworkName = 256
 
 // Network is what a platform says about the network of a container.
 type Network struct {
-	Ports  appport.Config
-	NoPort bool         // the child gets no free port in PORT
-	Name   string       // the network that is shared with the project's other apps, or ""
-	Subnet netip.Prefix // the subnet of the shared network
-	Relay  string       // the directory of the sockets that lead to the servers; "" if no relay is needed
+	Ports    appport.Config
+	NoPort   bool         // the child gets no free port in PORT
+	Name     string       // the network that is shared with the project's other apps, or ""
+	Subnet   netip.Prefix // the subnet of the shared network
+	Relay    string       // the directory of the sockets that lead to the servers; "" if no relay is needed
+	OwnNames []string     // names that must lead to this instance
 }
 
 // readNetwork sets the options about the network.
 func (c *Config) readNetwork(environ []string) {
 	c.Network.Relay = child.Getenv(environ, EnvRelay)
 	c.Network.Ports = appport.Config{Others: c.ports(environ, EnvOtherPorts), Forward: c.ports(environ, EnvForwardPort)}
+	c.Network.OwnNames = strings.Fields(child.Getenv(environ, EnvOwnNames))
 	c.Network.NoPort = c.flag(environ, EnvNoPort, false)
 	if text := child.Getenv(environ, EnvNetwork); text != "" {
 		name, cidr, _ := strings.Cut(text, ",")
@@ -78,9 +81,19 @@ func (n Network) forUplink() uplink.Network {
 	return known
 }
 
-// keepNames corrects the names of the project's apps until ctx ends.
-func (n Network) keepNames(ctx context.Context, up *uplink.Uplink, warn func(string)) {
-	if n.Name != "" {
+// keepNames corrects the names of the project's apps until ctx ends. It calls ownDone, maybe repeatedly, once the app's
+// own names lead to this instance or cannot be made to.
+func (n Network) keepNames(ctx context.Context, up *uplink.Uplink, warn func(string), ownDone func()) {
+	defer ownDone()
+	var own []string
+	if len(n.OwnNames) > 0 {
+		hostname, _ := os.Hostname() // Without it, no line is found.
+		own = hosts.OwnLines(hosts.Path, hostname, n.OwnNames)
+	}
+	if len(own) == 0 {
+		ownDone()
+	}
+	if n.Name != "" || len(own) > 0 {
 		updater := &hosts.Updater{
 			Path:    hosts.Path,
 			Subnet:  n.Subnet,
@@ -88,19 +101,21 @@ func (n Network) keepNames(ctx context.Context, up *uplink.Uplink, warn func(str
 			Current: up.NamesCurrent,
 			Known:   hosts.Engine(n.Name),
 			Warn:    warn,
+			Own:     own,
+			OwnDone: ownDone,
 		}
 		updater.Run(ctx)
 	}
 }
 
 // RunHelper runs the helper that the arguments name, and reports whether they name one. Platforms use these helpers
-// beside an instance: "--relay DIR SERVER..." (see package relay), "--own-hosts" (see hosts.Own), "--fresh-hosts"
+// beside an instance: "--relay DIR SERVER..." (see package relay), "--own-hosts" (see grantFiles), "--fresh-hosts"
 // (see hosts.CheckFresh) and "--copy FROM TO" (see copytree.Copy). The entrypoint itself starts the two helpers of
 // package sidecar.
 func RunHelper(ctx context.Context, args []string) (asked bool, err error) {
 	switch {
 	case len(args) == 1 && args[0] == "--own-hosts":
-		return true, hosts.Own()
+		return true, grantFiles()
 	case len(args) == 1 && args[0] == "--fresh-hosts":
 		return true, hosts.CheckFresh()
 	case len(args) > 1 && args[0] == sidecar.ArgMonitor:

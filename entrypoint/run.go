@@ -14,7 +14,6 @@ import (
 	"waypoint/entrypoint/appport"
 	"waypoint/entrypoint/child"
 	"waypoint/entrypoint/exec"
-	"waypoint/entrypoint/files"
 	"waypoint/entrypoint/tunnel"
 	"waypoint/entrypoint/uplink"
 	"waypoint/entrypoint/usage"
@@ -66,7 +65,7 @@ func Run(ctx context.Context, cfg Config) int {
 		Stop:           cfg.Stop,
 		Reaper:         reaper,
 		InitOptions:    cfg.Init.forChild(),
-		Files:          files.NewSet(cfg.writeFile),
+		Files:          cfg.newFileSet(),
 		Signals:        signals,
 		Report:         func(*entrypointpb.ChildState) {},
 		Log:            func(message string) { logger.Warn(message) },
@@ -132,7 +131,11 @@ func runAttached(
 		logger.Warn(message)
 		up.Log.Add(message)
 	}
+	// A health check that runs too early could ask another version by the app's name, and pass.
+	ownNamesSet := make(chan struct{})
+	ownDone := sync.OnceFunc(func() { close(ownNamesSet) })
 	sessions := exec.New(exec.Config{
+		Ready:      ownNamesSet,
 		API:        up.API(),
 		InstanceID: up.InstanceID(),
 		Reaper:     supervised.Reaper,
@@ -156,7 +159,7 @@ func runAttached(
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	tasks.Go(ignoringPanic(func() { finder.Run(ctx) }))
-	tasks.Go(ignoringPanic(func() { cfg.Network.keepNames(ctx, up, supervised.Log) }))
+	tasks.Go(ignoringPanic(func() { cfg.Network.keepNames(ctx, up, supervised.Log, ownDone) }))
 	tasks.Go(ignoringPanic(func() { usage.Run(ctx, supervised.Init != nil, up.ReportUsage) }))
 	tasks.Go(func() { up.Run(ctx, sessions, tunnels) })
 	result := child.Run(supervised)

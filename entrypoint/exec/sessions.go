@@ -48,6 +48,7 @@ type Config struct {
 	Env        []string // the container's environment
 	Disabled   bool     // refuse all sessions
 	Logger     hclog.Logger
+	Ready      <-chan struct{} // if set, no command starts before it is closed
 }
 
 // Sessions are the exec sessions of this instance.
@@ -116,6 +117,13 @@ func (s *Sessions) serve(ctx context.Context, id string) error {
 	<-s.starting
 	if err != nil {
 		return err
+	}
+	if s.cfg.Ready != nil {
+		select {
+		case <-s.cfg.Ready:
+		case <-ctx.Done():
+			return ctx.Err()
+		}
 	}
 	session, err := s.startOrResume(base, id, open, st)
 	if err != nil {

@@ -161,13 +161,13 @@ func (d *dir) replace(
 
 // has reports whether a regular file has a content.
 func (d *dir) has(name, content string) bool {
-	file, err := d.open(name, unix.O_NONBLOCK, 0)
+	file, err := d.openRegular(name, 0)
 	if err != nil {
 		return false
 	}
 	defer file.Close()
 	info, err := file.Stat()
-	if err != nil || !info.Mode().IsRegular() || info.Size() != int64(len(content)) {
+	if err != nil || info.Size() != int64(len(content)) {
 		return false
 	}
 	got := make([]byte, len(content))

@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -20,12 +21,18 @@ import (
 
 const defaultMode = 0o600 // applies to a file whose configuration has no mode
 
+// errOwner begins the error for a file that has its content, but not its owner.
+var errOwner = errors.New("set owner")
+
 // Set is the configuration files that this process has written.
 type Set struct {
 	write    WriteFunc
 	accounts accounts
 	written  map[string]*entrypointpb.ConfigFile // by path
 	dirs     []string                            // created, outer before inner
+
+	granted       []string // see ExpectGrants
+	grantDeadline time.Time
 }
 
 // WriteFunc writes the content of a new file, as (*os.File).Write does.
@@ -58,7 +65,7 @@ func (s *Set) Update(want []*entrypointpb.ConfigFile, rewrite bool) []Failure {
 		if !rewrite && Equal(s.written[path], file) {
 			continue
 		}
-		if err := s.replace(path, file); err != nil {
+		if err := s.put(path, file); err != nil {
 			failures = append(failures, Failure{
 				Path:    path,
 				Err:     fmt.Errorf("write %s: %w", path, err),
@@ -84,6 +91,26 @@ func (s *Set) remove(keep map[string]bool) (failures []Failure) {
 	return failures
 }
 
+// put writes one file: atomically if this user can write to its directory, and otherwise in place.
+func (s *Set) put(path string, file *entrypointpb.ConfigFile) error {
+	err := s.replace(path, file)
+	if errors.Is(err, errOwner) || !errors.Is(err, fs.ErrPermission) {
+		return err
+	}
+	if err := s.overwriteGranted(path, []byte(file.GetContent()), modeOf(file), err); err != nil {
+		return err
+	}
+	s.written[path] = file
+	return nil
+}
+
+func modeOf(file *entrypointpb.ConfigFile) fs.FileMode {
+	if file.GetMode() == 0 {
+		return defaultMode
+	}
+	return fs.FileMode(file.GetMode()).Perm()
+}
+
 // replace writes one file, if need be without its owner.
 func (s *Set) replace(path string, file *entrypointpb.ConfigFile) error {
 	dir, err := s.createDir(filepath.Dir(path))
@@ -91,10 +118,7 @@ func (s *Set) replace(path string, file *entrypointpb.ConfigFile) error {
 		return err
 	}
 	defer dir.close()
-	mode := fs.FileMode(file.GetMode()).Perm()
-	if file.GetMode() == 0 {
-		mode = defaultMode
-	}
+	mode := modeOf(file)
 	uid, gid, unknown := s.accounts.resolve(file.GetOwner())
 	ownerErr, err := dir.replace(filepath.Base(path), []byte(file.GetContent()), mode, uid, gid, s.write)
 	if err != nil {
@@ -102,7 +126,7 @@ func (s *Set) replace(path string, file *entrypointpb.ConfigFile) error {
 	}
 	s.written[path] = file
 	if err := errors.Join(unknown, ownerErr); err != nil {
-		return fmt.Errorf("set owner to %q: %w", file.GetOwner(), err)
+		return fmt.Errorf("%w to %q: %w", errOwner, file.GetOwner(), err)
 	}
 	return nil
 }

@@ -14,15 +14,6 @@ const Path = "/etc/hosts"
 // mark ends our lines.
 const mark = "\t# waypoint\n"
 
-// Own gives the file to the user of the container's first process. Only root can.
-func Own() error {
-	uid := proc.User(1)
-	if uid < 0 {
-		return errors.New("cannot read the user of process 1")
-	}
-	return os.Chown(Path, uid, -1)
-}
-
 // CheckFresh returns an error if a program in this container may use old lines: Go reads the file only every 5 s.
 func CheckFresh() error {
 	if proc.MayRunGo() {

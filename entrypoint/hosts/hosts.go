@@ -3,7 +3,8 @@
 // The DNS of the container engine answers with every running container of an app, including those of a version that
 // is not released or not ready. Swarms of Docker 29 can also lose a name for good after a machine was cut off. In
 // all other cases the engine's answer is the better one: it is fresh at each lookup, and needs no server. So the
-// file has our lines only while the engine is wrong.
+// file has our lines only while the engine is wrong. The exception are the app's own names, if a health check must
+// find this container by them.
 //
 // The package must not know how the cluster decides where names should lead.
 package hosts
@@ -47,6 +48,8 @@ type Updater struct {
 	Known   func(ctx context.Context, app string) bool // whether the engine has an address for an app
 	Warn    func(message string)                       // must not block
 	Every   time.Duration                              // the time between calls of Known; the default is lookupEvery
+	Own     []string                                   // lines that always hold; see OwnLines
+	OwnDone func()                                     // if set, it is called when Own has been written or has failed, and may be called again
 
 	latest  atomic.Pointer[entrypointpb.Names]
 	lost    []string  // names that the engine does not know
@@ -86,6 +89,9 @@ func (u *Updater) Run(ctx context.Context) {
 	defer looking.Wait()
 	lost := make(chan []string)
 	var again <-chan time.Time
+	if len(u.Own) > 0 {
+		again = time.After(0)
+	}
 	for started := false; ; {
 		select {
 		case names := <-u.Names:
@@ -141,9 +147,10 @@ func (u *Updater) update(now time.Time) time.Duration {
 		u.seen = now
 	}
 	lines, pause := u.lines(now.Sub(u.seen) > staleAfter)
-	err := write(u.Path, lines)
+	err := write(u.Path, slices.Concat(u.Own, lines))
 	if err == nil {
 		u.failing = time.Time{}
+		u.noteOwnDone()
 		return pause
 	}
 	if u.failing.IsZero() {
@@ -151,7 +158,8 @@ func (u *Updater) update(now time.Time) time.Duration {
 	}
 	if !u.warned && (!errors.Is(err, fs.ErrPermission) || now.Sub(u.failing) > warnAfter) {
 		u.warned = true
-		u.Warn("the names of other apps may lead to versions that are not released or ready: " + err.Error())
+		u.noteOwnDone()
+		u.Warn("the names of apps may lead to versions that are not released or ready: " + err.Error())
 	}
 	return min(firstRetry+now.Sub(u.failing)/2, lookupEvery)
 }
@@ -162,7 +170,7 @@ func (u *Updater) lines(stale bool) (lines []string, pause time.Duration) {
 	for _, name := range u.latest.Load().GetNames() {
 		lost := slices.Contains(u.lost, name.GetName())
 		overridden := name.GetOverride() && !stale
-		if !validName(name.GetName()) || !lost && !overridden {
+		if !validName(name.GetName()) || u.isOwn(name.GetName()) || !lost && !overridden {
 			continue
 		}
 		addresses := slices.DeleteFunc(slices.Clone(name.GetAddresses()), func(text string) bool {
