@@ -82,3 +82,21 @@ func TestLinesExpireWithoutANode(t *testing.T) {
 		t.Errorf("the lines are %q", added(t, u))
 	}
 }
+
+func TestOwnNamesLeadToThisContainer(t *testing.T) {
+	u := newUpdater(t)
+	u.Own = OwnLines(u.Path, "shop-1", []string{"shop", "alias", "a#b"})
+	done := false
+	u.OwnDone = func() { done = true }
+	u.latest.Store(&entrypointpb.Names{Names: []*entrypointpb.Name{
+		{Name: "api", Addresses: []string{"10.0.1.2"}, Override: true},
+		{Name: "shop", Addresses: []string{"10.0.1.3"}, Override: true},
+	}})
+	u.update(time.Now())
+	if got := added(t, u); got != "10.0.1.2 api,10.0.1.9 alias,10.0.1.9 shop," || !done {
+		t.Errorf("the lines are %q; done: %t", got, done)
+	}
+	if again := OwnLines(u.Path, "shop", []string{"shop"}); again != nil {
+		t.Errorf("our own lines count as the engine's: %q", again)
+	}
+}

@@ -52,7 +52,7 @@ func build() error {
 	if os.Geteuid() != 0 {
 		return errors.New("these tests make network, mount and process namespaces: run them as root")
 	}
-	for _, tool := range []string{"ip", "unshare", "setpriv", "strace", "bash", "npm"} {
+	for _, tool := range []string{"ip", "unshare", "setpriv", "strace", "bash", "npm", "s6-svscan"} {
 		if _, err := exec.LookPath(tool); err != nil {
 			return fmt.Errorf("%w: run \"make setup\"", err)
 		}
