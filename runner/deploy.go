@@ -110,6 +110,10 @@ func (s *deployStage) plan(
 		Hosts:      s.hosts,
 		Entrypoint: plugin.Entrypoint{Binary: s.config.entrypoint(s.app)},
 	}
+	req.Entrypoint.HealthCommand = s.app.Service.GetHealth().GetCommand()
+	for _, file := range s.app.Files {
+		req.Entrypoint.Files = append(req.Entrypoint.Files, file.Path)
+	}
 	plan, err := platform.Plan(ctx, req)
 	if err == nil {
 		err = cmp.Or(checkLifetime(req, plan), checkRules(s.app, plan), backupStage{s.appPipeline}.check(ctx, plan))

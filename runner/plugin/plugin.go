@@ -170,10 +170,13 @@ type Entrypoint struct {
 	ServerAddrs []string // the addresses of the servers, as host:port
 	ServerCA    string   // the servers' certificate authority, as PEM or "sha256:<hex>"
 	Token       string   // a secret that is valid only for this deployment
+
+	Files         []string // the paths of the configuration files that the project file declares
+	HealthCommand []string // the command of the app's health check, if it has one
 }
 
 // DeployRequest is the input of Platform. For Plan, the fields ID, Sequence, Data, Volumes and Serving are not
-// set, and of Entrypoint only Binary is set.
+// set, and of Entrypoint only Binary, Files and HealthCommand are set.
 type DeployRequest struct {
 	App      App
 	Body     Body

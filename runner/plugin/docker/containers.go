@@ -69,11 +69,8 @@ func deployContainers(
 		command:    config.Cmd,
 		ports:      plugin.PortsOf(config.Env, config.ExposedPorts),
 	}
-	l, err := newLaunch(req, body, ofImage, portTaken)
+	l, err := planLaunch(ctx, e, req, body, ofImage, portTaken)
 	if err != nil {
-		return nil, err
-	}
-	if err := checkInit(ctx, e, req, body, l); err != nil {
 		return nil, err
 	}
 	if hasEntrypoint && config.StopSignal != "" {

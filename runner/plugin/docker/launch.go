@@ -78,6 +78,10 @@ func newLaunch(req *plugin.DeployRequest, body *Body, image imageSettings, portT
 	}
 	if underEntrypoint {
 		body.tuning().addVariables(variables)
+		l.addOwnFiles(req, body, variables)
+		if l.restart == "" || l.restart == "always" {
+			variables[envRestarted] = "1"
+		}
 	}
 	l.env = environment(req, body, port, variables)
 

@@ -33,7 +33,7 @@ const (
 // networkVariable returns the variable that tells the entrypoint about the project's network. If it returns nothing,
 // the entrypoint leaves all names to the engine.
 func (l *launch) networkVariable(ctx context.Context, e *engine.Engine, name string) []string {
-	if l.labels[engine.LabelNames] == "" {
+	if l.labels[engine.LabelNames] != "true" {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, subnetTimeout)

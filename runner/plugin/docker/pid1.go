@@ -7,38 +7,51 @@ import (
 	"io"
 	"path"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/client"
 
-	"waypoint/errs"
 	"waypoint/internal/pid1"
 	"waypoint/runner/plugin"
 	"waypoint/runner/plugin/docker/engine"
 	"waypoint/runner/plugin/image"
 )
 
-// checkInit returns an error if the entrypoint would start an init system that must be PID 1 itself. It returns no
-// error if the engine cannot show the image's files: the entrypoint checks again when it starts, and warns.
-func checkInit(ctx context.Context, e *engine.Engine, req *plugin.DeployRequest, body *Body, l *launch) error {
+const envRestarted = "WAYPOINT_ENTRYPOINT_RESTARTED"
+
+// planLaunch is newLaunch, but looks into the image where that matters.
+//
+// An init system that is PID 1 exits with code 0 whenever it is stopped, also for a restart or a reboot. So for an app
+// that is only such an init system, that code cannot mean that the work is done, and may_exit does not apply.
+func planLaunch(
+	ctx context.Context, e *engine.Engine, req *plugin.DeployRequest, body *Body, image imageSettings, portTaken bool,
+) (*launch, error) {
+	l, err := newLaunch(req, body, image, portTaken)
+	if err != nil || req.Lifetime != plugin.MayExit || len(body.Command) > 0 || !startsInit(ctx, e, req, body, l) {
+		return l, err
+	}
+	keepsRunning := *req
+	keepsRunning.Lifetime = plugin.KeepsRunning
+	return newLaunch(&keepsRunning, body, image, portTaken)
+}
+
+// startsInit reports whether the entrypoint will leave PID 1 to its command. It returns false if the engine cannot
+// show the image's files.
+func startsInit(ctx context.Context, e *engine.Engine, req *plugin.DeployRequest, body *Body, l *launch) bool {
 	argv := slices.Concat(l.entrypoint, l.command)
-	if req.Entrypoint.Binary == nil || !image.StartsEntrypoint(argv) || !pid1.Suspect(argv) {
-		return nil
+	if req.Entrypoint.Binary == nil || !image.StartsEntrypoint(argv) {
+		return false
+	}
+	if yields, err := strconv.ParseBool(body.StaticEnvironment[plugin.EnvYield]); err == nil {
+		return yields
 	}
 	command := argv[1:] // what the entrypoint starts
 	if len(command) > 0 && command[0] == "--" {
 		command = command[1:]
 	}
-	name := initOf(ctx, e, req, body, l, command)
-	if name == "" {
-		return nil
-	}
-	return errs.New(errs.Invalid,
-		`use "docker": %q starts %s, which runs only as PID 1, and that is Waypoint's entrypoint: `+
-			`add disable_entrypoint = true to the block of app %q, which then has no URL, logs, exec and `+
-			`configuration; or start the app's program itself, with entrypoint = ["PROGRAM"] in use "docker"`,
-		strings.Join(command, " "), name, req.App.Name)
+	return pid1.Suspect(command) && initOf(ctx, e, req, body, l, command) != ""
 }
 
 // initOf returns the init system that a command starts in the artifact's image, or "".

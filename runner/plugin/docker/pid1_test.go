@@ -5,46 +5,42 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
-	"waypoint/errs"
+	"waypoint/internal/wait"
 	"waypoint/runner/plugin"
+	"waypoint/test/dockerd"
 	"waypoint/test/must"
 )
 
-// withInits builds an image with the real init of BusyBox, linked as in Alpine, and a stand-in for s6-overlay 3: its
-// /init runs s6-overlay-suexec, which refuses to be another process than the first.
-func (b *fixture) withInits() *plugin.Artifact {
+// withInit builds an image with a stand-in for s6-overlay 3: its /init runs s6-overlay-suexec, which refuses to be
+// another process than the first.
+func (b *fixture) withInit() *plugin.Artifact {
 	b.Helper()
 	for name, script := range map[string]string{
 		"init":              "exec s6-overlay-suexec \"$@\"",
-		"s6-overlay-suexec": "[ $$ = 1 ] || { echo 'fatal: can only run as pid 1'; exit 100; }\ntrap 'exit 0' TERM; while :; do sleep 0.1; done",
+		"s6-overlay-suexec": "[ $$ = 1 ] || { echo 'fatal: can only run as pid 1'; exit 100; }\necho is PID 1; trap 'exit 0' TERM; while :; do sleep 0.1; done",
 	} {
 		must.NoError(b, os.WriteFile(filepath.Join(b.app.Dir, name), []byte("#!/bin/sh\n"+script+"\n"), 0o755))
 	}
-	return b.build("FROM busybox\nCOPY init /\nCOPY s6-overlay-suexec /bin/\nRUN mkdir -p /sbin && ln -s ../bin/busybox /sbin/init\nENTRYPOINT [\"/init\"]\n", nil)
+	return b.build("FROM busybox\nCOPY init /\nCOPY s6-overlay-suexec /bin/\nENTRYPOINT [\"/init\"]\n", nil)
 }
 
-func TestInitThatMustBePID1IsRefusedBeforeItStarts(t *testing.T) {
+func TestInitThatMustBePID1RunsAndIsAlwaysRestarted(t *testing.T) {
 	b := newFixture(t)
-	image := b.withInits()
-	for want, entrypoint := range map[string][]string{`"/init" starts s6-overlay`: nil, `"init" starts BusyBox init`: {"init"}} {
-		req := b.request(image, func(body *Body) { body.Entrypoint = entrypoint })
-		d := b.deployment(req)
-		_, err := Platform{}.Deploy(t.Context(), req)
-		if !errs.Is(err, errs.Invalid) || !strings.Contains(err.Error(), want) || !strings.Contains(err.Error(), "disable_entrypoint = true") {
-			t.Errorf("error is %v, want %s", err, want)
-		}
-		if left := b.containers(d.ID); len(left) > 0 {
-			t.Errorf("containers are %+v", left)
-		}
-	}
-
-	own := filepath.Join(b.app.Dir, "s6-overlay-suexec")
-	b.deploy(b.request(image, func(body *Body) { body.Binds = []string{own + ":/init:ro"} })) // not that of the image
-	req := b.request(image, nil)
-	req.Entrypoint.Binary = nil
+	req := b.request(b.withInit(), nil)
+	req.Lifetime = plugin.MayExit
 	d, _ := b.deploy(req)
-	if states := b.states(d); states["running"] != 1 {
-		t.Errorf("without the entrypoint, the containers are %v", states)
+	containers := b.containers(d.ID)
+	if len(containers) != 1 {
+		t.Fatalf("the containers are %+v", containers)
 	}
+	id := containers[0].ID
+	policy := dockerd.Docker(t, "inspect", "--format={{.HostConfig.RestartPolicy.Name}}", id)
+	if strings.TrimSpace(policy) != "unless-stopped" {
+		t.Errorf("the restart policy is %q", policy)
+	}
+	wait.For(t, time.Minute, "the init system", func() bool {
+		return strings.Contains(dockerd.Docker(t, "logs", id), "is PID 1")
+	})
 }

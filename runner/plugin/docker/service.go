@@ -63,11 +63,8 @@ func deployService(
 		return false, err
 	}
 	ofImage := imageSettings{entrypoint: image.Entrypoint, command: image.Command, ports: image.Ports}
-	l, err := newLaunch(req, body, ofImage, false)
+	l, err := planLaunch(ctx, e, req, body, ofImage, false)
 	if err != nil {
-		return false, err
-	}
-	if err := checkInit(ctx, e, req, body, l); err != nil {
 		return false, err
 	}
 	l.labels[engine.LabelSettings] = settingsDigest(ctx, e, req, body, req.ID)

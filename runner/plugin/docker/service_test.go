@@ -52,11 +52,6 @@ func TestServices(t *testing.T) {
 		req.Entrypoint.ServerAddrs = []string{"127.0.0.1:9701"}
 		checkRefused(t, req, "-addr=")
 	})
-	t.Run("init that must be PID 1", func(t *testing.T) {
-		b := newFixture(t)
-		checkRefused(t, b.request(b.withInits(), nil), "starts s6-overlay")
-		b.gone()
-	})
 	t.Run("local network", func(t *testing.T) {
 		dockerd.Docker(t, "network", "create", "local")
 		defer dockerd.Docker(t, "network", "rm", "local")

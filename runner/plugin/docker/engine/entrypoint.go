@@ -69,8 +69,9 @@ func EntrypointCommand(option string) client.ExecCreateOptions {
 	}
 }
 
-// makeHostsWritable lets a container whose user is not root write its /etc/hosts. The permission lasts over restarts.
-// Failures are ignored, because the container's entrypoint reports them once it needs the file.
+// makeHostsWritable lets a container whose user is not root write its /etc/hosts and its configuration files. The
+// permission lasts over restarts. Failures are ignored, because the container's entrypoint reports them once it needs
+// a file.
 func makeHostsWritable(ctx context.Context, e *Engine, id string) {
 	found, err := e.ContainerInspect(ctx, id, client.ContainerInspectOptions{})
 	if err != nil {

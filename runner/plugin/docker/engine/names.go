@@ -25,6 +25,9 @@ const (
 	LabelMoving     = "waypoint.moving"     // "true" while a service's instances move: see Service.Restrict
 	LabelNames      = "waypoint.names"      // "true" if the entrypoint corrects the names of other apps in /etc/hosts
 
+	// OnlyOwnNames is the value of LabelNames if the entrypoint writes only its app's own names, or configuration files.
+	OnlyOwnNames = "own"
+
 	// LabelTask is set by the swarm on the containers of its services.
 	LabelTask = "com.docker.swarm.task.id"
 

@@ -1,0 +1,51 @@
+package docker
+
+import (
+	"regexp"
+	"slices"
+	"strings"
+
+	"waypoint/runner/plugin"
+	"waypoint/runner/plugin/docker/engine"
+)
+
+const (
+	envOwnNames     = "WAYPOINT_ENTRYPOINT_OWN_NAMES"
+	envGrantedFiles = "WAYPOINT_ENTRYPOINT_GRANTED_FILES"
+)
+
+// addOwnFiles tells the entrypoint what it must write where only root can: the app's own names in /etc/hosts, and the
+// configuration files. The label has the engine's runner give those files to the container's user.
+func (l *launch) addOwnFiles(req *plugin.DeployRequest, body *Body, variables map[string]string) {
+	if body.ReadOnly {
+		return
+	}
+	names := ownNames(req, body)
+	if len(names) > 0 && !l.hostNetwork {
+		variables[envOwnNames] = strings.Join(names, " ")
+	}
+	paths := slices.DeleteFunc(slices.Clone(req.Entrypoint.Files), func(path string) bool {
+		return strings.Contains(path, "\n") // It would be taken for two paths.
+	})
+	if len(paths) > 0 {
+		variables[envGrantedFiles] = strings.Join(paths, "\n")
+	}
+	if variables[envOwnNames] != "" || variables[envGrantedFiles] != "" {
+		l.labels[engine.LabelNames] = engine.OnlyOwnNames
+	}
+}
+
+// ownNames returns the names of the app that must lead to each instance itself, so that no other version answers its
+// health check. Replicas may need a name to find each other, so they lose only the names that the check contains.
+func ownNames(req *plugin.DeployRequest, body *Body) []string {
+	check := req.Entrypoint.HealthCommand
+	if len(check) == 0 {
+		return nil
+	}
+	names := append([]string{engine.ObjectName(req.App.Name)}, body.tuning().Aliases...)
+	if *body.Replicas <= 1 {
+		return names
+	}
+	words := regexp.MustCompile(`[\w.-]+`).FindAllString(strings.Join(check, " "), -1)
+	return slices.DeleteFunc(names, func(name string) bool { return !slices.Contains(words, name) })
+}
