@@ -102,7 +102,7 @@ func (f *findings) check(project *projectfile.Project, plugins *plugin.Table) er
 	// The second check uses the values that are here. Errors quote values, so secrets stay unknown too.
 	var unknown []string
 	for _, name := range f.file.Variables {
-		if project.Secrets[name] != "" || slices.Contains(project.Missing, name) {
+		if project.Secrets[name] != "" || slices.Contains(slices.Concat(project.Missing, project.Deferred), name) {
 			unknown = append(unknown, name)
 		}
 	}

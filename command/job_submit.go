@@ -146,11 +146,12 @@ func (opts *jobFlags) checkFile(
 		// Only the runner knows whether it can keep directories. If it can, it needs those that are only read.
 		KeepsDirectories: true,
 	}
-	if missing, err = projectfile.MissingVariables(sel.File.Path, options); err != nil {
+	missing, deferred, err := projectfile.MissingVariables(sel.File.Path, options)
+	if err != nil {
 		return nil, err
 	}
 	if !opts.remote {
-		if len(missing) == 0 {
+		if len(missing)+len(deferred) == 0 {
 			opts.project, err = runner.LoadProject(ctx, spec)
 		} else if sel.File.Shell != nil {
 			return nil, nil // If the cluster lacks the values too, the job names the line of the Compose file.
@@ -159,7 +160,7 @@ func (opts *jobFlags) checkFile(
 	}
 	options.Placeholders = len(missing) > 0
 	project, err := projectfile.LoadProject(sel.File.Path, options)
-	if err != nil && len(missing) > 0 {
+	if err != nil && len(missing)+len(deferred) > 0 {
 		return missing, nil // The placeholder for a missing value may have caused the error.
 	}
 	if err != nil {

@@ -131,6 +131,7 @@ or web/v12. Its apps restart in their present versions. Its present files become
 				if !jobs.reaches(target) {
 					return jobs.unreachable(v, target)
 				}
+				jobs.warnOfSecrets(ctx, v, until)
 				if err := approve.Confirm(env, restoreQuestion(v, target, until, env.Now())); err != nil {
 					return err
 				}
@@ -260,6 +261,16 @@ func agentHosts(ctx context.Context, cc cli.Conn) (hosts []string, err error) {
 	}
 	slices.Sort(hosts)
 	return slices.Compact(hosts), nil
+}
+
+// warnOfSecrets is warnOfChangedSecrets for the restore of a volume's last backup until a time, or of its newest.
+func (j *volumeJobs) warnOfSecrets(ctx context.Context, v *volumepb.Volume, until *timestamppb.Timestamp) {
+	savedAt := v.GetBackups().GetStatus().GetBackedUpAt().AsTime()
+	if until != nil {
+		savedAt = time.Time{} // Only the job finds out how old that backup is.
+	}
+	ref := &apppb.Ref{Project: v.GetProject(), Workspace: v.GetVolume().GetWorkspace()}
+	warnOfChangedSecrets(ctx, j.env, j.cc, ref, savedAt)
 }
 
 // reaches reports whether a job can run on a host.

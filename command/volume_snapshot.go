@@ -155,6 +155,7 @@ func (h *handovers) restore(ctx context.Context, names []string, before string, 
 			Project: v.GetProject(), Workspace: v.GetWorkspace(), Name: name, SnapshotId: snapshot.GetId(),
 		})
 		question.WriteString(describeRestore(v, snapshot, h.env.Now()))
+		warnOfChangedSecrets(ctx, h.env, h.cc, h.sel.Ref(), snapshot.GetCreatedAt().AsTime())
 	}
 	apps, err := h.appsMounting(ctx, volumes)
 	if err != nil {

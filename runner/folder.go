@@ -54,10 +54,10 @@ func localFolder(ctx context.Context, spec *jobpb.Spec) (*projectFolder, error) 
 	return f, err
 }
 
-// load evaluates the project file for a job, with the cluster's values for variables. For keepsDirectories, see
-// projectfile.Options.
+// load evaluates the project file for a job, with the cluster's values for variables. For keepsDirectories and
+// provider, see projectfile.Options.
 func (f *projectFolder) load(
-	spec *jobpb.Spec, stored map[string]string, keepsDirectories bool,
+	spec *jobpb.Spec, stored map[string]string, keepsDirectories bool, provider projectfile.Provider,
 ) (*projectfile.Project, error) {
 	options := projectfile.Options{
 		Name:      spec.GetProject(),
@@ -66,6 +66,7 @@ func (f *projectFolder) load(
 		Given:     spec.GetVariables(),
 		Environ:   subprocess.Environ(nil),
 		Temporary: f.temp != nil,
+		Provider:  provider,
 
 		KeepsDirectories: keepsDirectories,
 	}

@@ -27,7 +27,7 @@ func LoadProject(ctx context.Context, spec *jobpb.Spec) (*Project, error) {
 	if err != nil {
 		return nil, err
 	}
-	project, err := folder.load(spec, nil, false)
+	project, err := folder.load(spec, nil, false, nil)
 	if err != nil {
 		return nil, err
 	}
@@ -38,7 +38,8 @@ func LoadProject(ctx context.Context, spec *jobpb.Spec) (*Project, error) {
 func (p *Project) Close() error { return p.project.Close() }
 
 // validFor reports whether an attempt would get the same result if it evaluated the file itself. It would not if the
-// cluster has values for variables, because only attempts get these values. The receiver may be nil.
+// cluster has values for variables, or if the file has deferred variables, because only attempts get these values.
+// The receiver may be nil.
 func (p *Project) validFor(a *attempt) bool {
-	return p != nil && len(a.stored) == 0 && time.Since(p.loaded) < maxProjectAge
+	return p != nil && len(a.stored) == 0 && len(p.project.Deferred) == 0 && time.Since(p.loaded) < maxProjectAge
 }

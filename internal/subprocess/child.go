@@ -28,6 +28,7 @@ type Command struct {
 	Dir    string
 	Env    map[string]string // added to Environ
 	Output io.Writer         // stdout and stderr
+	Errors io.Writer         // if set, it gets stderr instead of Output
 }
 
 // Run runs the command and waits for it. When ctx ends, the command gets SIGTERM, followed by the processes that it
@@ -40,6 +41,9 @@ func Run(ctx context.Context, c Command) error {
 	cmd.Dir = c.Dir
 	cmd.Env = Environ(c.Env)
 	cmd.Stdout, cmd.Stderr = c.Output, c.Output
+	if c.Errors != nil {
+		cmd.Stderr = c.Errors
+	}
 	group, err := newGroup()
 	if err != nil {
 		return errs.New(errs.Internal, "start %s: %w", c.Args[0], err)

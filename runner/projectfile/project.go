@@ -45,6 +45,9 @@ type Project struct {
 	Unsupported hclfile.Mistakes
 	// Missing are the names of the variables that have a placeholder instead of a value. See Options.Placeholders.
 	Missing []string
+	// Deferred are the names of the variables whose values only a job can get. They have examples or placeholders
+	// instead. See Options.Provider.
+	Deferred []string
 	// Warnings say what has no effect, and where Compose files mean something else here than in Docker Compose.
 	Warnings hclfile.Mistakes
 	// Needs are the absolute paths that must be uploaded to a runner even if ignore files exclude them: .env files,
@@ -203,6 +206,9 @@ type Options struct {
 	// Placeholders gives each variable without a value a value that fits its type, so that the
 	// rest of the file can be checked. Placeholders are "1", 1 or true, and collections of those values.
 	Placeholders bool
+	// Provider gets the values of variables with "command" or "generate". If it is nil, no command runs, and these
+	// variables are in Project.Deferred.
+	Provider Provider
 
 	// Name is the name of the project if its Compose files set none. The default is the name of their directory.
 	Name string
@@ -233,13 +239,13 @@ func LoadProject(path string, options Options) (*Project, error) {
 	return l.project, nil
 }
 
-// MissingVariables returns the variables of the project file at path that have no value. It does not
-// evaluate the rest of the file.
-func MissingVariables(path string, options Options) ([]string, error) {
+// MissingVariables returns the variables of the project file at path that have no value, and those whose values only
+// a job can get. It does not evaluate the rest of the file.
+func MissingVariables(path string, options Options) (missing, deferred []string, err error) {
 	options.Placeholders = true
 	l, src, err := newLoader(path, options)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	diags := l.evaluator.Run(func() hcl.Diagnostics {
 		root, diags := parse(l.evaluator, src, l.path, l.translation)
@@ -249,9 +255,9 @@ func MissingVariables(path string, options Options) ([]string, error) {
 		return diags
 	})
 	if diags.HasErrors() {
-		return nil, diagnosticsError(diags, l.dir)
+		return nil, nil, diagnosticsError(diags, l.dir)
 	}
-	return l.project.Missing, nil
+	return l.project.Missing, l.project.Deferred, nil
 }
 
 // Close deletes the results of templates.

@@ -2,6 +2,7 @@ package projectfile
 
 import (
 	"errors"
+	"slices"
 	"strconv"
 	"time"
 
@@ -122,7 +123,7 @@ func (l *loader) source(root *rootBlock) (*Source, hcl.Diagnostics) {
 	if diags.HasErrors() {
 		return nil, diags
 	}
-	for _, missing := range l.project.Missing {
+	for _, missing := range slices.Concat(l.project.Missing, l.project.Deferred) {
 		values[missing] = cty.DynamicVal
 	}
 	attrs := &attributeReader{scope: l.projectScope(scope, name, values)}

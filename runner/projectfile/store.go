@@ -188,7 +188,9 @@ func validEndpoint(endpoint string) bool {
 }
 
 // isPlaceholder reports whether a text may stand for a variable that has no value. See Options.Placeholders.
-func (p *Project) isPlaceholder(text string) bool { return len(p.Missing) > 0 && text == "1" }
+func (p *Project) isPlaceholder(text string) bool {
+	return len(p.Missing)+len(p.Deferred) > 0 && text == "1"
+}
 
 func (o Options) getenv(name string) string {
 	for _, entry := range slices.Backward(o.Environ) {

@@ -18,8 +18,8 @@ import (
 )
 
 // variables returns the value of every declared variable, and adds the sensitive ones to the project's secrets.
-// Of these sources, the last that has a value wins: the default, env_file, env, the values that the cluster stores,
-// *.auto.wpvars, and the given values of the options.
+// Of these sources, the last that has a value wins: the default or the provider, env_file, env, the values that the
+// cluster stores, *.auto.wpvars, and the given values of the options.
 func (l *loader) variables(blocks []variableBlock) (map[string]cty.Value, hcl.Diagnostics) {
 	values := make(map[string]cty.Value, len(blocks))
 	for _, block := range blocks {
@@ -41,34 +41,58 @@ func (l *loader) variables(blocks []variableBlock) (map[string]cty.Value, hcl.Di
 			l.project.Secrets[name] = value // The file does not declare the variable, but a plugin may read it by name.
 		}
 	}
-	var sensitive []string
+	texts, d := l.texts(blocks, given)
+	diags = append(diags, d...)
+	if !diags.HasErrors() { // A file with mistakes runs no command and records no secret.
+		diags = append(diags, l.provide(blocks, texts)...)
+	}
 	var variables []eval.Variable
 	for _, block := range blocks {
-		if values[block.Name] != cty.NilVal {
+		text, isGiven := texts[block.Name]
+		variable, d := l.variable(block, text, isGiven)
+		l.evaluator.Charge(variable.Value) // A short text may have become a number with many digits.
+		variables = append(variables, variable)
+		diags = append(diags, d...)
+	}
+	values = l.evaluator.KeepNumberTexts(variables, l.evaluator.Root(l.options.Workspace))
+	for _, block := range blocks {
+		if l.isSensitive(block) {
+			addSecrets(l.project.Secrets, block.Name, values[block.Name])
+		}
+	}
+	if l.options.Provider != nil {
+		l.options.Provider.Hide(slices.Collect(maps.Values(l.project.Secrets))...)
+	}
+	return values, diags
+}
+
+func (l *loader) isSensitive(block variableBlock) bool {
+	if block.Sensitive != nil {
+		return *block.Sensitive
+	}
+	_, isStored := l.options.Stored[block.Name]
+	return isStored || block.isSecret()
+}
+
+// texts returns the result of textOf for each variable that has one, by name.
+func (l *loader) texts(blocks []variableBlock, given map[string]string) (map[string]string, hcl.Diagnostics) {
+	var diags hcl.Diagnostics
+	texts := map[string]string{}
+	declared := map[string]bool{}
+	for _, block := range blocks {
+		if declared[block.Name] {
 			diags = append(diags, hclfile.Invalid(block.Range, "Duplicate variable",
 				"This file already has a variable named "+strconv.Quote(block.Name)+"."))
 			continue
 		}
+		declared[block.Name] = true
 		text, isGiven, d := l.textOf(block, given)
 		diags = append(diags, d...)
-		variable, d := l.variable(block, text, isGiven)
-		l.evaluator.Charge(variable.Value) // A short text may have become a number with many digits.
-		values[block.Name] = variable.Value
-		variables = append(variables, variable)
-		diags = append(diags, d...)
-		_, isSensitive := l.options.Stored[block.Name]
-		if block.Sensitive != nil {
-			isSensitive = *block.Sensitive
-		}
-		if isSensitive {
-			sensitive = append(sensitive, block.Name)
+		if isGiven {
+			texts[block.Name] = text
 		}
 	}
-	values = l.evaluator.KeepNumberTexts(variables, l.evaluator.Root(l.options.Workspace))
-	for _, name := range sensitive {
-		addSecrets(l.project.Secrets, name, values[name])
-	}
-	return values, diags
+	return texts, diags
 }
 
 // textOf returns the text that the strongest source has for a variable, and false if no source has one.
@@ -136,6 +160,10 @@ func (l *loader) variable(block variableBlock, text string, isGiven bool) (eval.
 	}
 	if block.Default != nil && defaultValue.IsWhollyKnown() {
 		variable.Value = defaultValue
+		return variable, nil
+	}
+	if block.isProvided() { // No job evaluates the file, or the provider has failed, which is reported already.
+		variable.Value = l.evaluator.Placeholder(block.Name, want)
 		return variable, nil
 	}
 	if l.options.Placeholders {

@@ -153,7 +153,7 @@ app "x" {
 			t.Errorf("workspace %q has %q, want %q", workspace, got, want)
 		}
 	}
-	if missing, err := MissingVariables(write(t, text), Options{}); err != nil || strings.Join(missing, " ") != "zones" {
+	if missing, _, err := MissingVariables(write(t, text), Options{}); err != nil || strings.Join(missing, " ") != "zones" {
 		t.Errorf("missing are %v, %v", missing, err)
 	}
 }

@@ -1,0 +1,39 @@
+package runner
+
+import (
+	"context"
+
+	"waypoint/api/jobpb"
+	"waypoint/runner/projectfile"
+	"waypoint/runner/secrets"
+)
+
+// valueProvider is the projectfile.Provider of a job. It lives only while the job evaluates the project file.
+type valueProvider struct {
+	ctx context.Context
+	op  *operation
+}
+
+// Run implements projectfile.Provider.
+func (p valueProvider) Run(args []string, dir string) (string, error) {
+	command := secrets.Command{Args: args, Dir: dir, Host: p.op.config.Host, Timeout: secrets.CommandTimeout}
+	return command.Run(p.ctx)
+}
+
+// Generate implements projectfile.Provider.
+func (p valueProvider) Generate(variables []projectfile.Generated) (map[string]string, error) {
+	ctx, cancel := context.WithTimeout(p.ctx, callTimeout)
+	defer cancel()
+	operation := p.op.spec.GetOperation()
+	job := &secrets.Job{
+		API:       p.op.projects,
+		Project:   p.op.spec.GetProject(),
+		Workspace: p.op.spec.GetWorkspace(),
+		Deploys:   operation == jobpb.Operation_OPERATION_UP || operation == jobpb.Operation_OPERATION_DEPLOY,
+		Output:    p.op.attempt,
+	}
+	return job.Generate(ctx, variables)
+}
+
+// Hide implements projectfile.Provider.
+func (p valueProvider) Hide(secrets ...string) { p.op.hide(secrets...) }
