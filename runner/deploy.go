@@ -105,6 +105,7 @@ func (s *deployStage) plan(
 		Output:     s.output(),
 		Known:      s.known,
 		Siblings:   s.siblings(),
+		Labels:     s.labels(),
 		DryRun:     dryRun,
 		ShareData:  s.spec.GetShareData(),
 		Hosts:      s.hosts,
@@ -140,6 +141,7 @@ func (s *deployStage) deployArtifact(
 		Service:    s.app.Service,
 		Storage:    storageRecord(plan, s.attempt.registration.GetRecordsVolumeIds()),
 		Schedules:  s.app.Schedules,
+		Demands:    demandsRecord(plan.Demands),
 
 		Lifetime:    s.app.Lifetime(),
 		RestartWith: s.app.RestartWith,

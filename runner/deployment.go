@@ -56,6 +56,9 @@ func (d deployment) suspender() plugin.Suspender {
 
 // start starts the missing instances of the deployment on this host.
 func (d deployment) start(ctx context.Context) error {
+	if err := d.checkAllowed(); err != nil {
+		return err
+	}
 	return d.restore(ctx, &plugin.RestoreRequest{ShareData: d.spec.GetShareData()})
 }
 

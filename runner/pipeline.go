@@ -86,6 +86,9 @@ func (p *pipeline) runProject(ctx context.Context) error {
 // deployApps runs the operations "up" and "deploy". Before it deploys the apps, it provides the databases and, if the
 // user asks for that, removes the apps that the project file no longer has.
 func (p *pipeline) deployApps(ctx context.Context, apps []*projectfile.App) error {
+	if err := p.checkDemands(ctx, apps); err != nil {
+		return err
+	}
 	orphans, err := p.findOrphans()
 	if err != nil {
 		return err

@@ -41,6 +41,9 @@ func (s rollbackStage) run(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
+		if err := s.deployment(target).checkAllowed(); err != nil {
+			return err
+		}
 		if err := databaseStage(s).checkRelease(ctx, target); err != nil {
 			return err
 		}

@@ -42,6 +42,11 @@ func (s scaleStage) scale(ctx context.Context) (string, error) {
 		return "", err
 	}
 	wanted := s.spec.GetInstances()
+	if wanted > d.GetInstances() {
+		if err := s.deployment(d).checkAllowed(); err != nil {
+			return "", err
+		}
+	}
 	err = scaler.Scale(ctx, &plugin.ScaleRequest{
 		Deployment: *s.deployment(d).describe(),
 		Instances:  int(wanted),

@@ -15,6 +15,7 @@ import (
 	"waypoint/fsm/state"
 	"waypoint/internal/wait"
 	"waypoint/runner"
+	"waypoint/runner/plugin"
 	"waypoint/runner/swarm"
 )
 
@@ -89,6 +90,8 @@ func (e *engine) Join(_ context.Context, _ string, managers []string, token stri
 }
 
 func (e *engine) Stranded(context.Context) ([]swarm.Stranded, error) { return nil, nil }
+
+func (e *engine) Label(context.Context, plugin.Labels) error { return nil }
 
 func (e *engine) Pin(context.Context, swarm.Stranded, string) error { return nil }
 

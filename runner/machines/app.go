@@ -33,6 +33,9 @@ type app struct {
 	name       string     // for users: "shop/web v3"
 	listed     layout     // where the tasks were when the job listed the services
 	deployment Deployment // set by acquire
+
+	mayRunHere      bool // the job's machine matches the app's placement
+	mayRunElsewhere bool // the app has no placement, or another machine that takes tasks matches it
 }
 
 // apps returns the services of all deployments. These are neither the services of databases nor those of other tools.
@@ -65,10 +68,22 @@ func (j *job) apps(ctx context.Context) ([]*app, error) {
 		}
 		name := fmt.Sprintf("%s/%s v%s",
 			labels[engine.LabelProject], labels[engine.LabelApp], labels[engine.LabelVersion])
-		apps = append(apps, &app{job: j, service: s, name: name, listed: newLayout(ofService[s.ID], nodes)})
+		a := &app{job: j, service: s, name: name, listed: newLayout(ofService[s.ID], nodes)}
+		a.mayRunHere, a.mayRunElsewhere = whereAllowed(s.Placement(), nodes, j.node)
+		apps = append(apps, a)
 	}
 	slices.SortFunc(apps, func(a, b *app) int { return cmp.Compare(a.service.Spec.Name, b.service.Spec.Name) })
 	return apps, nil
+}
+
+// whereAllowed reports whether a placement matches one node, and whether it leaves a way off that node.
+func whereAllowed(rules []string, nodes []swarm.Node, node string) (here, elsewhere bool) {
+	for _, n := range nodes {
+		matches := engine.MachineOf(n).Matches(rules)
+		here = here || (matches && n.ID == node)
+		elsewhere = elsewhere || (matches && n.ID != node && takesTasks(n))
+	}
+	return here, elsewhere || len(rules) == 0
 }
 
 func (a *app) label(name string) string { return a.service.Spec.Labels[name] }
@@ -79,11 +94,11 @@ func (a *app) hasTasksHere() bool { return a.listed.unfinished[a.node] > 0 }
 func (a *app) isMoving() bool { return a.label(engine.LabelMoving) != "" }
 
 // mayBeDoubled reports whether the app may have more instances for a while. An app with storage, or with a port of the
-// machine, may not.
+// machine, may not. Neither may an app whose placement leaves no other machine for them.
 func (a *app) mayBeDoubled() bool {
 	isStorage := func(m mount.Mount) bool { return m.Type != mount.TypeTmpfs && !m.ReadOnly }
 	hasStorage := slices.ContainsFunc(a.service.Mounts(), isStorage)
-	isBound := a.service.PinnedNode() != "" || len(a.service.Copies()) > 0
+	isBound := a.service.PinnedNode() != "" || len(a.service.Copies()) > 0 || !a.mayRunElsewhere
 	return !hasStorage && !isBound && a.label(engine.LabelExclusive) == ""
 }
 

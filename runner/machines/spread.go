@@ -39,7 +39,8 @@ func (j *job) spread(ctx context.Context) (int, error) {
 	}
 	loads := make([]load, len(apps))
 	for i, a := range apps {
-		loads[i] = load{tasks: a.listed.staying, movable: a.mayBeDoubled() && !unserved[workspaceOf(a.service)]}
+		movable := a.mayBeDoubled() && a.mayRunHere && !unserved[workspaceOf(a.service)]
+		loads[i] = load{tasks: a.listed.staying, movable: movable}
 	}
 	moves := map[*app]move{}
 	for i, m := range planMoves(loads, j.node) {

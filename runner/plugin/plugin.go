@@ -156,6 +156,8 @@ type Plan struct {
 	// TiedBy describes storage that keeps the instances on one machine, such as "volume data". It is set only if Copies
 	// is not empty.
 	TiedBy string
+	// Demands are what the instances need of their machines.
+	Demands Demands
 	// PrintsToken says that Deploy writes the entrypoint's token to its output, for the user. The servers then hide
 	// the token from viewers.
 	PrintsToken bool
@@ -194,6 +196,7 @@ type DeployRequest struct {
 	Volumes  []Volume
 	Known    KnownVolumes
 	Siblings []Sibling
+	Labels   Labels
 	// DryRun makes Plan return an error instead of creating or converting a volume.
 	DryRun bool
 	// KeepAddresses is for Comparer. It says that other apps would suffer if the instances were replaced needlessly.

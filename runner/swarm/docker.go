@@ -33,6 +33,8 @@ type State struct {
 	ID        string // the ID of the swarm
 	JoinToken string // the token with which workers join
 	Nodes     []Node // sorted by ID
+	// Labels has the labels of machines as their nodes have them, by the IDs of the nodes.
+	Labels map[string]map[string]string
 }
 
 // Node is one engine of a swarm.
@@ -105,11 +107,13 @@ func addManagerState(ctx context.Context, e *engine.Engine, s *State) error {
 	s.ID = found.Swarm.ID
 	s.JoinToken = found.Swarm.JoinTokens.Worker
 	s.Managers = nil // The list of nodes replaces the peers that the engine has reported.
+	s.Labels = map[string]map[string]string{}
 	for _, n := range nodes.Items {
 		if n.ManagerStatus != nil && n.ManagerStatus.Addr != "" {
 			s.Managers = append(s.Managers, n.ManagerStatus.Addr)
 		}
 		s.Nodes = append(s.Nodes, describeNode(n))
+		s.Labels[n.ID] = engine.MachineOf(n).Labels
 	}
 	slices.Sort(s.Managers)
 	slices.SortFunc(s.Nodes, func(a, b Node) int { return strings.Compare(a.ID, b.ID) })

@@ -34,6 +34,8 @@ type view struct {
 	liveManagers []string        // the machines that manage that swarm and whose runners are connected
 	servers      int             // how many servers the cluster has
 	longDown     map[string]bool // the IDs of the nodes that have been down for longer than a reboot takes
+
+	labels map[string]map[string]string // the labels of the machines, as plugin.Labels returns them
 }
 
 // next returns the next step for this engine, or an error that says what its user must do.

@@ -1,6 +1,6 @@
 // Package swarm puts the Docker engine of a runner's machine into the swarm of the cluster's
-// machines, and keeps enough of them as its managers. A manager also moves the
-// services whose volumes have been restored on a worker.
+// machines, and keeps enough of them as its managers. A manager also gives the nodes the labels of their machines, and
+// moves the services whose volumes have been restored on a worker.
 //
 // It must not know how the jobs that call it are queued, nor how apps are deployed.
 package swarm
@@ -8,6 +8,7 @@ package swarm
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -22,6 +23,7 @@ import (
 	"waypoint/api/runnerpb"
 	"waypoint/api/volumepb"
 	"waypoint/errs"
+	"waypoint/runner/plugin"
 )
 
 // Config says how an engine becomes part of the swarm.
@@ -46,6 +48,7 @@ type Engine interface {
 	Remove(ctx context.Context, node string) error
 	Stranded(ctx context.Context) ([]Stranded, error)
 	Pin(ctx context.Context, service Stranded, node string) error
+	Label(ctx context.Context, labels plugin.Labels) error
 }
 
 const (
@@ -114,7 +117,7 @@ func (m *Member) Look(ctx context.Context) (role runnerpb.SwarmRole, due bool, e
 	default:
 		role = runnerpb.SwarmRole_SWARM_ROLE_WORKER
 	}
-	if next.action != nothing {
+	if next.action != nothing || v.hasStaleLabels() {
 		return role, true, nil
 	}
 	followers, err := m.followers(ctx, v.engine)
@@ -142,6 +145,7 @@ func (m *Member) view(ctx context.Context, fence *deploymentpb.Fence) (view, err
 		liveManagers: recorded.GetManagers(),
 		servers:      int(recorded.GetServers()),
 		longDown:     longDown,
+		labels:       byMachine(recorded.GetLabels()),
 	}, nil
 }
 
@@ -172,7 +176,7 @@ func (m *Member) Run(ctx context.Context, fence *deploymentpb.Fence, output io.W
 			return "", err
 		}
 		if next.action == nothing {
-			return describeRole(v.engine), m.follow(ctx, v.engine, output)
+			return describeRole(v.engine), errors.Join(m.relabel(ctx, v, output), m.follow(ctx, v.engine, output))
 		}
 		if err := m.do(ctx, job{fence, output}, v, next); err != nil {
 			return "", err

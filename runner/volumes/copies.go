@@ -159,8 +159,9 @@ func (c *Copies) provide(ctx context.Context, req *copiespb.ProvideRequest) (*co
 }
 
 // Create implements plugin.Copies.
-func (c *Copies) Create(ctx context.Context, name, writer string) (plugin.Volume, error) {
-	v, err := c.provide(ctx, &copiespb.ProvideRequest{Name: name, Options: c.options(name, 0), Writer: writer})
+func (c *Copies) Create(ctx context.Context, name, writer string, placement []string) (plugin.Volume, error) {
+	request := &copiespb.ProvideRequest{Name: name, Options: c.options(name, 0), Writer: writer, Placement: placement}
+	v, err := c.provide(ctx, request)
 	if err != nil {
 		return plugin.Volume{}, err
 	}

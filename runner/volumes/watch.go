@@ -2,6 +2,7 @@ package volumes
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -54,8 +55,8 @@ func Watch(ctx context.Context, api volumepb.VolumeServiceClient, host string, l
 		}
 		if time.Since(prunedAt) >= pruneInterval {
 			prunedAt = time.Now()
-			if err := engine.PruneCopies(ctx); err != nil {
-				logger.Debug("cannot remove the unused Docker volumes of volumes with copies", "error", err)
+			if err := errors.Join(engine.PruneCopies(ctx), engine.PruneRelays(ctx)); err != nil {
+				logger.Debug("cannot remove the unused Docker volumes of relays and of volumes with copies", "error", err)
 			}
 		}
 		select {

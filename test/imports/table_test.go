@@ -194,6 +194,8 @@ func manyFields() map[string]string {
 		"cluster.Config":       "the settings of a node, and what its caller plugs in",
 		"fsm/state.tables":     "a field for each table",
 		"machine/setup.System": "a field for each fact that one script finds on a machine",
+
+		"runner/plugin/docker.Body": "a field for each attribute of its block",
 	}
 }
 

@@ -1,6 +1,7 @@
 package docker
 
 import (
+	"cmp"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -10,6 +11,7 @@ import (
 	"github.com/moby/moby/api/types/mount"
 
 	"waypoint/errs"
+	"waypoint/internal/placement"
 	"waypoint/runner/plugin"
 	"waypoint/runner/plugin/docker/engine"
 )
@@ -70,6 +72,11 @@ type Body struct {
 	NoPort    bool    `hcl:"no_port,optional" json:",omitempty"`
 	Container *Tuning `hcl:"container,block" json:",omitempty"`
 
+	// Placement lists [rules](../guides/machine-access.md#placement) that a machine must match to run instances, such
+	// as `"disk == ssd"` or `"name != a"`. By default, any machine will do.
+	Placement []string `hcl:"placement,optional" json:",omitempty"`
+	Machine   *Access  `hcl:"machine,block" json:",omitempty"`
+
 	findings
 }
 
@@ -78,6 +85,9 @@ type findings struct {
 	node       string   // the ID of the swarm's node on which the instances must run; empty if any node will do
 	shares     []byte   // the value of labelShares
 	otherNames []string // the names under which other versions of the app write to the same files
+
+	overlay      bool   // the project's networks are those of a swarm
+	networkOwner string // as in deploymentData
 
 	copies map[string]copiesSource // as in deploymentData
 	shared []string                // as in deploymentData
@@ -134,8 +144,11 @@ func (b *Body) check(app plugin.App) error {
 		return errs.New(errs.Invalid,
 			`use "docker": no_port is for apps without a port: remove it, or the port %d`, b.ServicePort)
 	}
-	if err := b.tuning().check(); err != nil {
+	if err := cmp.Or(b.tuning().check(), b.checkAccess(app.Name)); err != nil {
 		return err
+	}
+	if err := placement.Check(b.Placement); err != nil {
+		return errs.New(errs.Invalid, `use "docker": placement: %w`, err)
 	}
 	if err := plugin.CheckVariables(`use "docker": static_environment`, b.StaticEnvironment); err != nil {
 		return err
@@ -150,6 +163,8 @@ func (b *Body) check(app plugin.App) error {
 // applyPlan applies what Plan has found out about the volumes. Afterward, Volumes has the engine's names.
 func (b *Body) applyPlan(data *deploymentData) {
 	b.node = data.Node
+	b.overlay = data.Swarm != "" || data.Overlay
+	b.networkOwner = data.NetworkOwner
 	b.copies = data.Copies
 	b.shared = data.Shared
 	b.Volumes = slices.Concat(b.Volumes, data.ImageVolumes)

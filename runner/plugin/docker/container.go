@@ -26,7 +26,7 @@ type template struct {
 	name     string // the name of the containers, without their number
 	config   container.Config
 	host     container.HostConfig
-	networks []string // the networks that the containers join; empty if they use the machine's network
+	networks []string // the networks that the containers join; empty if they use the machine's or another app's
 }
 
 // newTemplate returns the template for a new deployment. It names the image instead of giving its ID, so that
@@ -61,8 +61,15 @@ func newTemplate(req *plugin.DeployRequest, body *Body, l *launch, image string)
 		},
 	}
 	body.tuning().applyToContainer(&t.config, &t.host)
-	if !l.hostNetwork {
-		t.networks = append(body.ownNetworks(engine.NetworkName(req.App)), body.Networks...)
+	body.access().applyToContainer(&t.host)
+	switch {
+	case body.networkOwner != "":
+		t.host.NetworkMode = container.NetworkMode("container:" + body.networkOwner)
+	case !l.hostNetwork:
+		t.networks = append(body.ownNetworks(req.App), body.Networks...)
+		for _, name := range slices.Sorted(maps.Keys(req.Hosts)) {
+			t.host.ExtraHosts = append(t.host.ExtraHosts, name+":"+req.Hosts[name])
+		}
 	}
 	return t, nil
 }
@@ -96,10 +103,13 @@ func (t *template) create(ctx context.Context, e *engine.Engine, number int) (st
 	// A container is created with one network, and joins the others afterward.
 	options := client.ContainerCreateOptions{Name: t.name + "-" + instance, Config: &config, HostConfig: &host}
 	var otherNetworks []string
-	if len(t.networks) == 0 {
+	switch {
+	case host.NetworkMode.IsContainer():
+		config.Hostname = "" // The container has that of the other container.
+	case len(t.networks) == 0:
 		// Some programs look up their own hostname, which does not resolve in the machine's network.
 		host.ExtraHosts = append(slices.Clip(host.ExtraHosts), config.Hostname+":127.0.0.1")
-	} else {
+	default:
 		first := t.networks[0]
 		otherNetworks = t.networks[1:]
 		host.NetworkMode = container.NetworkMode(first)

@@ -105,6 +105,13 @@ func deployContainers(
 	if err := createContainers(ctx, e, t, *body.Replicas, entrypoint); err != nil {
 		return nil, err
 	}
+	if body.overlay {
+		fmt.Fprintf(req.Output, "the app is standalone, because a swarm cannot run it: it runs only on %s, "+
+			"and stops with that machine\n", settings.Name)
+	}
+	if err := warnOfBorrowers(ctx, e, req); err != nil {
+		return nil, err
+	}
 	deployed := &plugin.Deployed{}
 	if l.hostNetwork {
 		deployed.OwnPorts = l.otherPorts
@@ -143,22 +150,22 @@ func (t *template) provideNetworks(
 	ctx context.Context, e *engine.Engine, req *plugin.DeployRequest, body *Body, l *launch,
 ) error {
 	if l.hostNetwork {
-		fmt.Fprintln(req.Output,
-			"the servers have only loopback addresses: the containers use the network of this machine")
+		if !body.access().HostNetwork {
+			fmt.Fprintln(req.Output,
+				"the servers have only loopback addresses: the containers use the network of this machine")
+		}
 		return nil
 	}
-	common := engine.NetworkName(req.App)
-	for _, name := range body.ownNetworks(common) {
-		options := client.NetworkCreateOptions{Driver: "bridge", Labels: engine.WorkspaceLabels(req.App)}
-		if err := e.ProvideNetwork(ctx, name, options); err != nil {
+	if body.networkOwner == "" {
+		if err := body.provideOwnNetworks(ctx, e, req.App); err != nil {
 			return err
 		}
 	}
-	t.config.Env = append(t.config.Env, l.networkVariable(ctx, e, common)...)
+	t.config.Env = append(t.config.Env, l.networkVariable(ctx, e, body.commonNetwork(req.App))...)
 	if !l.relay {
 		return nil
 	}
-	if !body.ProjectNetwork {
+	if !body.ProjectNetwork && req.Entrypoint.Loopback() && body.networkOwner == "" {
 		fmt.Fprintln(req.Output, "the containers cannot share the network of this machine: "+
 			"they get their own, where localhost is not this machine")
 	}
@@ -231,7 +238,8 @@ func (s containerSet) Remove(ctx context.Context) error {
 // if need be, because new containers are copies of it.
 func (s containerSet) scale(ctx context.Context, replicas int, output io.Writer) error {
 	first := s.list[0]
-	if replicas > 1 && strings.Contains(first.Labels[labelExclusive], "port ") {
+	exclusive := first.Labels[labelExclusive]
+	if replicas > 1 && (strings.Contains(exclusive, "port ") || firstCommon(exclusive, claimHostNetwork) != "") {
 		return errs.New(errs.Invalid, "v%s can have only one instance: it has a fixed port in the network of "+
 			"this machine; set replicas and run \"waypoint up\"", first.Labels[engine.LabelVersion])
 	}
@@ -278,11 +286,14 @@ func templateOf(ctx context.Context, e *engine.Engine, c container.Summary) (*te
 		Memory:    t.host.Memory,
 		Ulimits:   t.host.Ulimits,
 		PidsLimit: t.host.PidsLimit,
+
+		Devices:        t.host.Devices,
+		DeviceRequests: t.host.DeviceRequests,
 	}
 	for _, limit := range t.host.Ulimits {
 		limit.Name = strings.ToLower(strings.TrimPrefix(limit.Name, "RLIMIT_"))
 	}
-	if inspected.HostConfig.NetworkMode.IsHost() {
+	if mode := inspected.HostConfig.NetworkMode; mode.IsHost() || mode.IsContainer() {
 		return t, nil
 	}
 	t.networks = slices.Sorted(maps.Keys(inspected.NetworkSettings.Networks))
@@ -290,6 +301,9 @@ func templateOf(ctx context.Context, e *engine.Engine, c container.Summary) (*te
 		// The project's common network comes first. NetworkMode cannot tell its name, because Podman reports "bridge".
 		app := plugin.App{Project: c.Labels[engine.LabelProject], Workspace: c.Labels[engine.LabelWorkspace]}
 		common := engine.NetworkName(app)
+		if slices.Contains(t.networks, engine.OverlayName(app)) {
+			common = engine.OverlayName(app)
+		}
 		others := slices.DeleteFunc(t.networks, func(name string) bool { return name == common })
 		t.networks = append([]string{common}, others...)
 	}

@@ -103,6 +103,9 @@ func (l *locator) findCopies(ctx context.Context, name string) (v plugin.Volume,
 	switch {
 	case err != nil:
 		return v, false, err
+	case found && l.isStandalone():
+		return v, false, errs.New(errs.Conflict, "volume %s has copies, and a standalone app cannot follow it to "+
+			"another machine: give the app a volume of its own, or remove what makes it standalone", name)
 	case found && len(l.nodes) == 0:
 		return v, false, errs.New(errs.Conflict, "volume %s has copies on the machines of the cluster, and the Docker "+
 			"engine on %s is not in their swarm: add -remote", name, l.Settings.Name)
@@ -146,7 +149,7 @@ func (l *locator) provideCopies(ctx context.Context, found layout) error {
 		return nil
 	}
 	if len(l.nodes) == 0 {
-		return errNoCopies(plain[0].Name, errNoSwarm(l.Settings.Name))
+		return errNoCopies(plain[0].Name, l.errNoSwarm())
 	}
 	return l.convert(ctx, plain)
 }
@@ -154,9 +157,9 @@ func (l *locator) provideCopies(ctx context.Context, found layout) error {
 // createCopies creates an empty volume with copies. If that is impossible, and was only the default, the volume is
 // noted as one that stays plain.
 func (l *locator) createCopies(ctx context.Context, name, writer string) error {
-	err := errNoSwarm(l.Settings.Name)
+	err := l.errNoSwarm()
 	if len(l.nodes) > 0 {
-		_, err = l.req.Known.Copies.Create(ctx, name, writer)
+		_, err = l.req.Known.Copies.Create(ctx, name, writer, l.placement)
 	}
 	if !errs.Is(err, errs.Unimplemented) {
 		return err
@@ -172,8 +175,15 @@ func (l *locator) createCopies(ctx context.Context, name, writer string) error {
 	return nil
 }
 
-func errNoSwarm(host string) error {
-	return errs.New(errs.Unimplemented, "the Docker engine on %s is not in the swarm of the cluster's machines", host)
+// isStandalone reports whether the deployment gets plain containers although the engine is in a swarm.
+func (l *locator) isStandalone() bool { return len(l.nodes) == 0 && l.Settings.Swarm.ControlAvailable }
+
+func (l *locator) errNoSwarm() error {
+	if l.isStandalone() {
+		return errs.New(errs.Unimplemented, "the app is standalone, and cannot follow a volume to another machine")
+	}
+	return errs.New(errs.Unimplemented,
+		"the Docker engine on %s is not in the swarm of the cluster's machines", l.Settings.Name)
 }
 
 func errNoCopies(name string, why error) error {

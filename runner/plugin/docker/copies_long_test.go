@@ -62,7 +62,7 @@ func (s *store) begin(name string) plugin.Volume {
 	return s.filling[name]
 }
 
-func (s *store) Create(ctx context.Context, name, _ string) (plugin.Volume, error) {
+func (s *store) Create(ctx context.Context, name, _ string, _ []string) (plugin.Volume, error) {
 	if s.refuses {
 		return plugin.Volume{}, errs.New(errs.Unimplemented, "no btrfs")
 	}

@@ -35,6 +35,7 @@ var (
 	_ plugin.Suspender      = Platform{}
 	_ plugin.Sharer         = Platform{}
 	_ plugin.Comparer       = Platform{}
+	_ plugin.Placer         = Platform{}
 )
 
 // NewBody implements plugin.Configurable.
@@ -55,6 +56,26 @@ type deploymentData struct {
 	Shared []string `json:"shared,omitempty"`
 	// Binds says what takes the place of some entries of Body.Binds: see directories.go.
 	Binds map[string]bindPlan `json:"binds,omitempty"`
+	// Overlay says that the containers of a standalone app are on the networks of the engine's swarm.
+	Overlay bool `json:"overlay,omitempty"`
+	// NetworkOwner is the ID of the container whose network the instances use: see Access.NetworkOf.
+	NetworkOwner string `json:"network_owner,omitempty"`
+}
+
+// newDeploymentData decides whether a new deployment is a service or plain containers, and on which networks.
+func newDeploymentData(ctx context.Context, e *engine.Engine, app plugin.App, access *Access) (*deploymentData, error) {
+	swarmID, err := e.SwarmID(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if swarmID != "" && !access.isStandalone() {
+		return &deploymentData{Swarm: swarmID}, nil
+	}
+	data := &deploymentData{Engine: e.DaemonHost(), Overlay: swarmID != ""}
+	if access.NetworkOf != "" {
+		data.NetworkOwner, err = findNetworkOwner(ctx, e, app, access.NetworkOf)
+	}
+	return data, err
 }
 
 func decodeData(encoded []byte) (*deploymentData, error) {
@@ -122,21 +143,21 @@ func (Platform) Plan(ctx context.Context, req *plugin.DeployRequest) (*plugin.Pl
 		return nil, err
 	}
 	defer e.Close()
-	swarmID, err := e.SwarmID(ctx)
+	data, err := newDeploymentData(ctx, e, req.App, body.access())
 	if err != nil {
 		return nil, err
 	}
-	inSwarm := swarmID != ""
-	data := &deploymentData{Swarm: swarmID}
-	if !inSwarm {
-		data.Engine = e.DaemonHost()
-	}
+	inSwarm := data.Swarm != ""
+	demands := body.Demands(req.App)
 	req, err = planImageVolumes(ctx, e, req, body, data)
 	if err != nil {
 		return nil, err
 	}
 	l, err := newLocator(ctx, e, req, inSwarm)
 	if err != nil {
+		return nil, err
+	}
+	if err := l.place(ctx, demands); err != nil {
 		return nil, err
 	}
 	volumes, err := l.locate(ctx, body, data)
@@ -165,6 +186,7 @@ func (Platform) Plan(ctx context.Context, req *plugin.DeployRequest) (*plugin.Pl
 		Volumes:    volumes,
 		Copies:     engine.CopiesIn(mounts),
 		TiedBy:     tiedBy(mounts),
+		Demands:    demands,
 
 		HonorsLifetime: true,
 	}, nil
@@ -319,5 +341,5 @@ func (Platform) Suspend(ctx context.Context, req *plugin.SuspendRequest) error {
 	if err := found.Stop(ctx); err != nil {
 		return err
 	}
-	return relay{e, req.ID}.withContainer(ctx, e.StopContainers)
+	return relay{e, req.ID}.stop(ctx)
 }

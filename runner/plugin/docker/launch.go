@@ -1,6 +1,7 @@
 package docker
 
 import (
+	"fmt"
 	"maps"
 	"slices"
 	"strconv"
@@ -31,7 +32,7 @@ type launch struct {
 	addEntrypoint       bool   // the instances start Waypoint's entrypoint, and their image lacks it
 	otherPorts          []int  // the ports on which the app may listen instead of PORT
 
-	// If the servers have only loopback addresses, one of these is set so that the entrypoint reaches them.
+	// If a network of their own would not lead the instances to the servers, one of these is set.
 	hostNetwork bool // the instances share the machine's network
 	relay       bool // the instances have a network of their own, and a relay
 }
@@ -46,17 +47,12 @@ type imageSettings struct {
 // body's port.
 func newLaunch(req *plugin.DeployRequest, body *Body, image imageSettings, portTaken bool) (*launch, error) {
 	underEntrypoint := req.Entrypoint.Binary != nil
-	segments := body.tuning().Segments
+	segments := body.tuning().segments()
 	l := &launch{entrypoint: image.entrypoint, command: image.command, labels: instanceLabels(req, body)}
 	if err := l.setCommand(body, underEntrypoint); err != nil {
 		return nil, err
 	}
-	if underEntrypoint && req.Entrypoint.Loopback() {
-		asksForNetworks := body.ProjectNetwork || len(body.Networks) > 0 || len(segments) > 0
-		portWouldClash := body.ServicePort != 0 && (*body.Replicas > 1 || portTaken)
-		l.relay = asksForNetworks || portWouldClash
-		l.hostNetwork = !l.relay
-	}
+	l.chooseNetwork(&req.Entrypoint, body, portTaken)
 
 	variables := map[string]string{}
 	if err := l.setLifetime(req.Lifetime, body, variables); err != nil {
@@ -85,14 +81,35 @@ func newLaunch(req *plugin.DeployRequest, body *Body, image imageSettings, portT
 	}
 	l.env = environment(req, body, port, variables)
 
-	if len(segments) > 0 {
+	switch {
+	case body.networkOwner != "":
+		l.labels[labelNetworkOf] = body.access().NetworkOf
+	case len(segments) > 0:
 		l.labels[labelSegments] = strings.Join(segments, ",")
-	} else if underEntrypoint && !l.hostNetwork {
+	case underEntrypoint && !l.hostNetwork:
 		l.labels[engine.LabelNames] = "true"
 	}
 	exclusive, err := l.exclusive(req.App, body, port)
 	l.labels[labelExclusive] = strings.Join(exclusive, ",")
 	return l, err
+}
+
+// chooseNetwork decides how the entrypoint reaches the servers.
+func (l *launch) chooseNetwork(entrypoint *plugin.Entrypoint, body *Body, portTaken bool) {
+	switch {
+	case body.access().HostNetwork:
+		l.hostNetwork = true
+	case entrypoint.Binary == nil:
+	case body.tuning().isIsolated() || body.networkOwner != "":
+		// The network of another app may be isolated too, or may lead only into a VPN.
+		l.relay = true
+	case entrypoint.Loopback():
+		hasNetworks := len(body.Networks)+len(body.tuning().segments()) > 0
+		asksForNetworks := body.ProjectNetwork || body.access().Standalone || body.overlay || hasNetworks
+		portWouldClash := body.ServicePort != 0 && (*body.Replicas > 1 || portTaken)
+		l.relay = asksForNetworks || portWouldClash
+		l.hostNetwork = !l.relay
+	}
 }
 
 // choosePort returns PORT for an app whose project file names no port, and adds the entrypoint's variables about other
@@ -155,7 +172,10 @@ func (l *launch) exclusive(app plugin.App, body *Body, port int) ([]string, erro
 	if l.hostNetwork && port != 0 {
 		all = append(all, "port "+strconv.Itoa(port))
 	}
-	return all, nil
+	if body.networkOwner != "" {
+		all = append(all, fmt.Sprintf("the network of container %.12s", body.networkOwner))
+	}
+	return append(all, body.access().exclusive()...), nil
 }
 
 // environment returns the variables that are added to those of the image. If port is 0, the entrypoint chooses a port.

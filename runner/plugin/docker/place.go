@@ -16,7 +16,7 @@ import (
 )
 
 // chooseNode returns the node of the swarm on which a deployment with these mounts must run. It chooses the node that
-// has the volumes and directories, or else that of the named writer, or else the engine's own node. The cluster's
+// has the volumes and directories, or else that of the named writer, or else freeNode. The cluster's
 // records say where the recorded volumes are. Where other storage is follows from the services that mount it already.
 func (l *locator) chooseNode(mounts []mount.Mount, recorded []plugin.Volume, writer string) (*swarm.Node, error) {
 	var choice nodeChoice
@@ -33,7 +33,8 @@ func (l *locator) chooseNode(mounts []mount.Mount, recorded []plugin.Volume, wri
 	// Once a recorded volume has decided on a node, directories are used on that node.
 	undecided := slices.DeleteFunc(slices.Clone(mounts), func(m mount.Mount) bool {
 		isRecorded := slices.ContainsFunc(recorded, func(v plugin.Volume) bool { return v.Source == m.Source })
-		return isRecorded || (m.Type == mount.TypeBind && choice.node != nil)
+		isOnEachMachine := len(l.placement) > 0 && !ties(m) // It must not hold the app against its placement.
+		return isRecorded || isOnEachMachine || (m.Type == mount.TypeBind && choice.node != nil)
 	})
 	if !l.req.Known.Here {
 		if err := l.followServices(&choice, undecided); err != nil {
@@ -46,7 +47,7 @@ func (l *locator) chooseNode(mounts []mount.Mount, recorded []plugin.Volume, wri
 	case writer != "":
 		return l.writerNode(writer)
 	}
-	return l.node(l.Settings.Swarm.NodeID), nil
+	return l.freeNode(), nil
 }
 
 // followServices requires the node of each pinned service that has one of these mounts too.

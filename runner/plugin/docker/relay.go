@@ -2,6 +2,7 @@ package docker
 
 import (
 	"context"
+	"errors"
 	"path"
 	"slices"
 
@@ -16,41 +17,50 @@ import (
 	"waypoint/runner/plugin/image"
 )
 
-// relay is a container in the machine's network. Through it, the instances of one deployment reach servers that have
-// only loopback addresses, by Unix sockets in a volume. The relay runs only the entrypoint, and opens no port. Most
-// deployments have no relay.
+// relay is a container in the machine's network. Through it, the instances of one deployment reach the servers by
+// Unix sockets in a volume. They need that if the servers have only loopback addresses, or if their own network does
+// not lead there. The relay runs only the entrypoint, and opens no port. Most deployments have no relay.
 type relay struct {
 	engine     *engine.Engine
 	deployment string
 }
 
 const (
-	labelRelay = "waypoint.relay" // on the relay's container and volume: the ID of the deployment
-	envRelay   = "WAYPOINT_ENTRYPOINT_RELAY"
-	relayDir   = "/.waypoint-relay"
+	envRelay = "WAYPOINT_ENTRYPOINT_RELAY"
+	relayDir = "/.waypoint-relay"
 )
+
+func (r relay) labels() map[string]string { return map[string]string{engine.LabelRelay: r.deployment} }
+
+// sockets returns the relay's own mount of the volume with a name.
+func (r relay) sockets(name string) mount.Mount {
+	return mount.Mount{
+		Type:          mount.TypeVolume,
+		Source:        name,
+		Target:        relayDir,
+		VolumeOptions: &mount.VolumeOptions{NoCopy: true, Labels: r.labels()},
+	}
+}
+
+// relayCommand returns the command of the relay for instances with a command, which begins with the entrypoint.
+func relayCommand(ofInstances, servers []string) []string {
+	return append([]string{ofInstances[0], "--relay", relayDir}, servers...)
+}
 
 // create creates the relay to the servers at these addresses, and adds its volume to the template of the instances.
 func (r relay) create(ctx context.Context, servers []string, t *template) error {
 	name := t.name + "-relay"
-	labels := map[string]string{labelRelay: r.deployment}
-	sockets := mount.Mount{
-		Type:          mount.TypeVolume,
-		Source:        name,
-		Target:        relayDir,
-		VolumeOptions: &mount.VolumeOptions{NoCopy: true, Labels: labels},
-	}
+	sockets := r.sockets(name)
 	// Of the instances' mounts, the relay gets only the volume with the entrypoint.
 	mounts := slices.DeleteFunc(slices.Clone(t.host.Mounts), func(m mount.Mount) bool {
 		return m.Target != path.Dir(image.EntrypointPath)
 	})
-	program := slices.Concat(t.config.Entrypoint, t.config.Cmd)[0]
 	_, err := r.engine.CreateContainer(ctx, client.ContainerCreateOptions{
 		Name: name,
 		Config: &container.Config{
 			Image:       t.config.Image,
-			Entrypoint:  append([]string{program, "--relay", relayDir}, servers...),
-			Labels:      labels,
+			Entrypoint:  relayCommand(slices.Concat(t.config.Entrypoint, t.config.Cmd), servers),
+			Labels:      r.labels(),
 			User:        "0",
 			StopSignal:  "SIGTERM",
 			Healthcheck: engine.NoHealthcheck(),
@@ -74,11 +84,16 @@ func (r relay) create(ctx context.Context, servers []string, t *template) error 
 
 // withContainer calls fn with the relay's container, or with an empty list if the deployment has no relay.
 func (r relay) withContainer(ctx context.Context, fn func(context.Context, []container.Summary) error) error {
-	list, err := r.engine.Containers(ctx, map[string]string{labelRelay: r.deployment})
+	list, err := r.engine.Containers(ctx, r.labels())
 	if err != nil {
 		return err
 	}
 	return fn(ctx, list)
+}
+
+// stop stops the relay, if the deployment has one.
+func (r relay) stop(ctx context.Context) error {
+	return errors.Join(r.withContainer(ctx, r.engine.StopContainers), r.switchService(ctx, false))
 }
 
 // remove removes the relay and its volume. The instances, which mount the volume too, must have been removed.
@@ -86,14 +101,22 @@ func (r relay) remove(ctx context.Context) error {
 	if err := r.withContainer(ctx, r.engine.RemoveContainers); err != nil {
 		return err
 	}
-	ofRelay := engine.WithLabels(map[string]string{labelRelay: r.deployment})
+	services, err := r.engine.Services(ctx, r.labels())
+	if err != nil {
+		return err
+	}
+	if len(services) > 0 {
+		// The tasks still have their volumes, which engine.PruneRelays removes later.
+		return engine.Each(services, func(s *engine.Service) error { return s.Remove(ctx) })
+	}
+	ofRelay := engine.WithLabels(r.labels())
 	found, err := r.engine.VolumeList(ctx, client.VolumeListOptions{Filters: ofRelay})
 	if err != nil {
 		return errs.New(errs.Unavailable, "list volumes: %w", err)
 	}
 	for _, v := range found.Items {
 		_, err := r.engine.VolumeRemove(ctx, v.Name, client.VolumeRemoveOptions{})
-		if err != nil && !errdefs.IsNotFound(err) {
+		if err != nil && !errdefs.IsNotFound(err) && !errdefs.IsConflict(err) {
 			return errs.New(errs.Unavailable, "remove volume %s: %w", v.Name, err)
 		}
 	}

@@ -80,29 +80,44 @@ func deployService(
 	if err != nil {
 		return false, err
 	}
-	common := engine.OverlayName(req.App)
-	overlay := client.NetworkCreateOptions{Driver: "overlay", Attachable: true, Labels: engine.WorkspaceLabels(req.App)}
-	for _, name := range body.ownNetworks(common) {
-		if err := e.ProvideNetwork(ctx, name, overlay); err != nil {
-			return false, err
-		}
-	}
-	task := spec.TaskTemplate.ContainerSpec
-	task.Env = append(task.Env, l.networkVariable(ctx, e, common)...)
-	created, err := e.Managers.ServiceCreate(ctx, client.ServiceCreateOptions{
-		Spec:                *spec,
-		EncodedRegistryAuth: login,
-		// The registry tells the swarm which architectures can run the image.
-		QueryRegistry: !image.offline,
-	})
+	// The registry tells the swarm which architectures can run the image.
+	options := client.ServiceCreateOptions{Spec: *spec, EncodedRegistryAuth: login, QueryRegistry: !image.offline}
+	s, err := createService(ctx, e, req, body, l, options)
 	if err != nil {
-		return false, errs.New(errs.Invalid, "create service %s: %w", spec.Name, err)
+		return false, err
 	}
-	s := service{&engine.Service{Engine: e, Service: swarm.Service{ID: created.ID, Spec: *spec}}, req.Known.Copies}
 	if err := s.gatherCopies(ctx); err != nil {
 		return false, err
 	}
 	return s.run(ctx, req.Output, s.snapshot)
+}
+
+// createService creates a service after all that it needs: its networks, the labels of machines, and a relay.
+func createService(
+	ctx context.Context, e *engine.Engine, req *plugin.DeployRequest, body *Body, l *launch,
+	options client.ServiceCreateOptions,
+) (service, error) {
+	if err := body.provideOwnNetworks(ctx, e, req.App); err != nil {
+		return service{}, err
+	}
+	task := options.Spec.TaskTemplate.ContainerSpec
+	task.Env = append(task.Env, l.networkVariable(ctx, e, body.commonNetwork(req.App))...)
+	if len(body.Placement) > 0 {
+		if err := e.Managers.LabelMachines(ctx, req.Labels); err != nil {
+			return service{}, err
+		}
+	}
+	if l.relay {
+		if err := (relay{e, req.ID}).createService(ctx, req.Entrypoint.ServerAddrs, body, &options); err != nil {
+			return service{}, err
+		}
+	}
+	created, err := e.Managers.ServiceCreate(ctx, options)
+	if err != nil {
+		return service{}, errs.New(errs.Invalid, "create service %s: %w", options.Spec.Name, err)
+	}
+	made := &engine.Service{Engine: e, Service: swarm.Service{ID: created.ID, Spec: options.Spec}}
+	return service{made, req.Known.Copies}, nil
 }
 
 // run gives the service as many instances as its label says. It first stops the app's versions that cannot run at the
@@ -120,6 +135,9 @@ func (s service) run(
 	}
 	writer, err := s.followCopies(ctx)
 	if err != nil {
+		return false, err
+	}
+	if err := (relay{s.Engine, s.Spec.Labels[engine.LabelDeployment]}).switchService(ctx, true); err != nil {
 		return false, err
 	}
 	labels := exclusiveLabels(s.Spec.Labels, s.Mounts())

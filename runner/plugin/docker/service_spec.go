@@ -34,6 +34,7 @@ func newServiceSpec(
 		return nil, err
 	}
 	placement := &swarm.Placement{Constraints: engine.Constraints(body.node, task.Mounts)}
+	placement.Constraints = append(placement.Constraints, engine.PlacementConstraints(body.Placement)...)
 	labels := maps.Clone(l.labels)
 	labels[engine.LabelReplicas] = strconv.Itoa(*body.Replicas)
 	restartDelay := engine.RestartDelay
@@ -56,7 +57,7 @@ func newServiceSpec(
 	}
 	engine.RequireVolumes(spec)
 	aliases := append([]string{engine.ObjectName(req.App.Name)}, body.tuning().Aliases...)
-	for _, name := range append(body.ownNetworks(engine.OverlayName(req.App)), body.Networks...) {
+	for _, name := range append(body.ownNetworks(req.App), body.Networks...) {
 		attachment := swarm.NetworkAttachmentConfig{Target: name, Aliases: aliases}
 		spec.TaskTemplate.Networks = append(spec.TaskTemplate.Networks, attachment)
 	}

@@ -2,6 +2,7 @@ package docker
 
 import (
 	"maps"
+	"net/netip"
 	"os"
 	"path"
 	"regexp"
@@ -34,6 +35,19 @@ type Tuning struct {
 	// Segments lists the [parts of the project's network](../guides/docker.md#names) that the app joins. It then
 	// reaches only apps that share a segment with it. By default, the app joins the network that all apps share.
 	Segments []string `hcl:"segments,optional"`
+	// InternalSegments is like `segments`, for segments that [lead nowhere else](../guides/docker.md#internal-segments).
+	// An app that has only such segments reaches no address outside of them. There are none by default.
+	InternalSegments []string `hcl:"internal_segments,optional" json:",omitempty"`
+	// DNS lists the IP addresses of the name servers for all names but those of apps. The default is those of the
+	// machine.
+	DNS []string `hcl:"dns,optional" json:",omitempty"`
+	// DNSSearch lists the domains in which short names are looked up. The default is those of the machine.
+	DNSSearch []string `hcl:"dns_search,optional" json:",omitempty"`
+	// DNSOptions lists options for `/etc/resolv.conf`, such as `"timeout:2"`. The default is those of the machine.
+	DNSOptions []string `hcl:"dns_options,optional" json:",omitempty"`
+	// GroupAdd lists further groups of the app's user, by their names in the image or their numbers. There are none by
+	// default.
+	GroupAdd []string `hcl:"group_add,optional" json:",omitempty"`
 	// ExtraHosts lists further entries for `/etc/hosts`, each as `"NAME:ADDRESS"`. The address `host-gateway` stands
 	// for the container's machine. There are none by default.
 	ExtraHosts []string `hcl:"extra_hosts,optional"`
@@ -89,6 +103,8 @@ func (t *Tuning) check() error {
 		"aliases":  t.Aliases,
 		"segments": t.Segments,
 		"hostname": strings.Fields(t.Hostname),
+
+		"internal_segments": t.InternalSegments,
 	}
 	for attribute, names := range namesByAttribute {
 		for _, name := range names {
@@ -100,6 +116,11 @@ func (t *Tuning) check() error {
 	for _, entry := range t.ExtraHosts {
 		if !engine.IsExtraHost(entry) {
 			return invalid("extra_hosts", entry, `of the form "db.internal:10.0.0.5"`)
+		}
+	}
+	for _, text := range t.DNS {
+		if _, err := netip.ParseAddr(text); err != nil {
+			return invalid("dns", text, "an IP address")
 		}
 	}
 	for name, text := range t.Ulimits {
@@ -167,6 +188,10 @@ func (t *Tuning) applyToContainer(config *container.Config, host *container.Host
 	}
 	host.CapAdd = t.CapAdd
 	host.CapDrop = t.CapDrop
+	host.GroupAdd = t.GroupAdd
+	host.DNS = t.nameservers()
+	host.DNSSearch = t.DNSSearch
+	host.DNSOptions = t.DNSOptions
 	host.Sysctls = t.Sysctls
 	host.ShmSize = t.shmSize()
 	host.Ulimits = t.ulimits()
@@ -189,6 +214,7 @@ func (t *Tuning) applyToTask(task *swarm.TaskSpec, apiVersion string) error {
 	c.StopSignal = t.StopSignal
 	c.CapabilityAdd = t.CapAdd
 	c.CapabilityDrop = t.CapDrop
+	c.Groups = t.GroupAdd
 	c.Sysctls = t.Sysctls
 	c.Ulimits = t.ulimits()
 	task.Resources.Limits.Pids = max(t.PidsLimit, 0)
@@ -197,6 +223,9 @@ func (t *Tuning) applyToTask(task *swarm.TaskSpec, apiVersion string) error {
 	}
 	if t.Hostname != "" {
 		c.Hostname = t.Hostname
+	}
+	if len(t.DNS)+len(t.DNSSearch)+len(t.DNSOptions) > 0 {
+		c.DNSConfig = &swarm.DNSConfig{Nameservers: t.nameservers(), Search: t.DNSSearch, Options: t.DNSOptions}
 	}
 	if size := t.shmSize(); size > 0 {
 		c.Mounts = append(c.Mounts, mount.Mount{
@@ -233,17 +262,4 @@ func (b *Body) createBinds(e *engine.Engine, app plugin.App) {
 			_ = os.MkdirAll(m.Source, 0o755)
 		}
 	}
-}
-
-// ownNetworks returns the networks of the project that instances join: the segments, or else the project's common
-// network, which has the given name.
-func (b *Body) ownNetworks(common string) []string {
-	if len(b.tuning().Segments) == 0 {
-		return []string{common}
-	}
-	var names []string
-	for _, segment := range b.Container.Segments {
-		names = append(names, engine.SwarmName(common+"_"+segment))
-	}
-	return names
 }

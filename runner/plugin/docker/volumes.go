@@ -42,6 +42,9 @@ type locator struct {
 	services []*engine.Service // all services of the swarm; empty if the engine is in no swarm
 	nodes    []swarm.Node      // all nodes of the swarm; empty if the engine is in no swarm
 	declined []string          // the names of the new volumes that were to have copies by default, but cannot
+
+	placement []string                     // the rules of Body.Placement
+	labels    map[string]map[string]string // the result of plugin.Labels, if there are rules
 }
 
 func newLocator(ctx context.Context, e *engine.Engine, req *plugin.DeployRequest, inSwarm bool) (*locator, error) {
@@ -153,7 +156,7 @@ func (l *locator) survey(
 	}
 	mounts = found.tying(mounts)
 	if len(l.nodes) == 0 || len(mounts) == 0 {
-		return found, nil
+		return found, l.checkPlaced(found)
 	}
 	var recorded []plugin.Volume
 	for _, v := range found.volumes {
@@ -162,7 +165,10 @@ func (l *locator) survey(
 		}
 	}
 	found.node, err = l.chooseNode(mounts, recorded, found.writer())
-	return found, err
+	if err != nil {
+		return layout{}, err
+	}
+	return found, l.checkPlaced(found)
 }
 
 // onNode describes a volume as the cluster is to record it. The node is that of the plain volumes, or nil.

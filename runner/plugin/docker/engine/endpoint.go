@@ -32,6 +32,15 @@ type Endpoint struct {
 // IsSocket reports whether the engine is reached by a Unix socket, so that it is on this machine.
 func (at Endpoint) IsSocket() bool { return strings.HasPrefix(at.Host, "unix://") }
 
+// SocketPath returns the path of the socket to which Connect connects, or "" if it uses none.
+func SocketPath() string {
+	at, err := findEndpoint()
+	if err != nil || !at.IsSocket() {
+		return ""
+	}
+	return strings.TrimPrefix(at.Host, "unix://")
+}
+
 // ConfigDir returns the directory of the Docker CLI's configuration, or "" if the user has no home directory.
 func ConfigDir() string {
 	if dir := os.Getenv("DOCKER_CONFIG"); dir != "" {

@@ -31,7 +31,10 @@ func OverlayName(app plugin.App) string { return SwarmName(NetworkName(app) + "-
 
 // ProvideNetwork creates a network, unless it exists.
 func (e *Engine) ProvideNetwork(ctx context.Context, name string, options client.NetworkCreateOptions) error {
-	_, err := e.NetworkInspect(ctx, name, client.NetworkInspectOptions{})
+	found, err := e.NetworkInspect(ctx, name, client.NetworkInspectOptions{})
+	if err == nil && options.Internal && !found.Network.Internal {
+		return errs.New(errs.Conflict, "network %s exists and is not internal: give the segment another name", name)
+	}
 	if errdefs.IsNotFound(err) {
 		err = e.createNetwork(ctx, name, options)
 	}
@@ -104,7 +107,7 @@ func (e *Engine) RemoveNetworks(ctx context.Context, app plugin.App) error {
 		return errs.New(errs.Unavailable, "list networks: %w", err)
 	}
 	for _, n := range found.Items {
-		if n.Scope == "local" && len(left) > 0 {
+		if len(left) > 0 {
 			continue // The engine would remove the network although stopped containers need it.
 		}
 		_, err := e.Managers.NetworkRemove(ctx, n.ID, client.NetworkRemoveOptions{})

@@ -48,10 +48,10 @@ func replicasOf(spec *swarm.ServiceSpec) int {
 	return 0
 }
 
-// Mounts returns the mounts that each task of the service has.
+// Mounts returns the mounts that each task of the service has, except for the sockets of a relay.
 func (s *Service) Mounts() []mount.Mount {
 	if c := s.Spec.TaskTemplate.ContainerSpec; c != nil {
-		return c.Mounts
+		return slices.DeleteFunc(slices.Clone(c.Mounts), isRelayMount)
 	}
 	return nil
 }
@@ -85,7 +85,8 @@ func (s *Service) Pin(ctx context.Context, node string) error {
 		if spec.TaskTemplate.Placement == nil {
 			spec.TaskTemplate.Placement = &swarm.Placement{}
 		}
-		spec.TaskTemplate.Placement.Constraints = Constraints(node, s.Mounts())
+		rules := (&Service{Service: swarm.Service{Spec: *spec}}).Placement()
+		spec.TaskTemplate.Placement.Constraints = append(Constraints(node, s.Mounts()), PlacementConstraints(rules)...)
 	})
 	if err != nil {
 		return errs.New(errs.Unavailable, "move service %s to this machine: %w; run \"waypoint up\"", s.Spec.Name, err)

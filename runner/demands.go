@@ -1,0 +1,92 @@
+package runner
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"waypoint/api/deploymentpb"
+	"waypoint/api/runnerpb"
+	"waypoint/errs"
+	"waypoint/internal/allowance"
+	"waypoint/runner/plugin"
+	"waypoint/runner/projectfile"
+	"waypoint/runner/swarm"
+)
+
+// DemandsOf returns what an app needs of its machines, as far as that is known before it is built. An app whose deploy
+// stage has a mistake has no demands.
+func DemandsOf(project *projectfile.Project, app *projectfile.App, table *plugin.Table) plugin.Demands {
+	described := plugin.App{Project: project.Name, Name: app.Name, Workspace: project.Workspace, Dir: app.Dir}
+	c := &valueCheck{req: plugin.CheckRequest{App: described}}
+	body := checkValues(c, app.Deploy, table.Platform, "artifact", "deployment")
+	if demander, ok := body.(plugin.Demander); ok {
+		return demander.Demands(described)
+	}
+	return plugin.Demands{}
+}
+
+// CheckAllowances returns an error that names all that the apps need beyond the granted allowances, and the one command
+// that allows it.
+func CheckAllowances(
+	project *projectfile.Project, apps []*projectfile.App, table *plugin.Table, granted []string,
+) error {
+	var lines, needed []string
+	for _, app := range apps {
+		for _, power := range DemandsOf(project, app, table).Powers {
+			if !slices.Contains(granted, power.Allowance) {
+				lines = append(lines, fmt.Sprintf("app %s has %s", app.Name, power.Setting))
+				needed = append(needed, power.Allowance)
+			}
+		}
+	}
+	if len(needed) == 0 {
+		return nil
+	}
+	return errs.New(errs.PermissionDenied, "%s, which gives power over the machine: %s",
+		strings.Join(lines, ", and "), allowance.Remedy(project.Name, allowance.Missing(needed, nil)))
+}
+
+// checkDemands refuses apps that need more than the project is allowed, or that no machine can run.
+func (p *pipeline) checkDemands(ctx context.Context, apps []*projectfile.App) error {
+	table := p.config.Plugins
+	found := []error{CheckAllowances(p.project, apps, table, p.attempt.registration.GetAllowances().Granted())}
+	for _, app := range apps {
+		demands := DemandsOf(p.project, app, table)
+		platform, _, _ := findPlugin(app.Deploy, table.Platform) // Check has reported the error.
+		placer, ok := platform.(plugin.Placer)
+		if !ok || len(demands.Placement) == 0 {
+			continue
+		}
+		if err := placer.CheckPlacement(ctx, demands, p.labels()); err != nil {
+			found = append(found, fmt.Errorf("app %s: %w", app.Name, err))
+		}
+	}
+	return errors.Join(found...)
+}
+
+func (o *operation) labels() plugin.Labels {
+	return swarm.Labels(runnerpb.NewRunnerServiceClient(o.config.Client.Conn()))
+}
+
+// demandsRecord returns what the cluster records of a plan's demands, or nil if there are none.
+func demandsRecord(demands plugin.Demands) *deploymentpb.Demands {
+	if len(demands.Placement)+len(demands.Powers) == 0 {
+		return nil
+	}
+	return &deploymentpb.Demands{Placement: demands.Placement, Allowances: allowance.Missing(demands.Allowances(), nil)}
+}
+
+// checkAllowed returns an error if the deployment must not start instances, because an admin has taken away an
+// allowance that it needs.
+func (d deployment) checkAllowed() error {
+	missing := allowance.Missing(d.row.GetDemands().GetAllowances(), d.attempt.registration.GetAllowances().Granted())
+	if len(missing) == 0 {
+		return nil
+	}
+	app := d.row.GetApp()
+	return errs.New(errs.PermissionDenied, "v%d of %s needs %s, which the project is no longer allowed: %s",
+		d.row.GetSequence(), app.GetApp(), strings.Join(missing, " and "), allowance.Remedy(app.GetProject(), missing))
+}
