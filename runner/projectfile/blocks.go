@@ -84,6 +84,11 @@ type variableBlock struct {
 	// Command is a program with its arguments, whose output is the value if no other source gives one. See
 	// [secrets from other programs](../guides/secrets.md#read-a-secret-from-another-program). By default, none is run.
 	Command *hcl.Attribute `hcl:"command,optional"`
+	// URLOf names an app of the file, whose URL without a final slash is the value if no other source gives one. See
+	// [an app's own URL](../guides/urls.md#telling-an-app-its-url). It has no default.
+	URLOf string `hcl:"url_of,optional"`
+	// HostOf is like `url_of`, for only the host in that URL, without a port. It has no default.
+	HostOf string `hcl:"host_of,optional"`
 }
 
 // appHeader is the part of an app's block that is decoded first, before any expression is evaluated.

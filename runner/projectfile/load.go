@@ -90,7 +90,7 @@ func (l *loader) load(src []byte) hcl.Diagnostics {
 	}
 	scope := l.evaluator.Root(l.options.Workspace)
 	name, diags := root.name(scope)
-	values, d := l.variables(root.Variables)
+	values, d := l.variables(root)
 	diags = append(diags, d...)
 	if diags.HasErrors() {
 		return diags

@@ -250,7 +250,7 @@ func MissingVariables(path string, options Options) (missing, deferred []string,
 	diags := l.evaluator.Run(func() hcl.Diagnostics {
 		root, diags := parse(l.evaluator, src, l.path, l.translation)
 		if !diags.HasErrors() {
-			_, diags = l.variables(root.Variables)
+			_, diags = l.variables(root)
 		}
 		return diags
 	})

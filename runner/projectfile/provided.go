@@ -18,13 +18,15 @@ import (
 // maxClaims limits the claims of a generated JWT, in bytes of JSON.
 const maxClaims = 8 << 10
 
-// Provider gets the values of variables with "command" or "generate". Only jobs have a Provider, so nothing else that
-// reads a project file can run its commands.
+// Provider gets the values of variables with "command", "generate", "url_of" or "host_of". Only jobs have a Provider,
+// so nothing else that reads a project file can run its commands.
 type Provider interface {
 	// Run runs a variable's command in a directory, and returns the value.
 	Run(command []string, dir string) (string, error)
 	// Generate returns the values of all generated variables of the file, by name.
 	Generate(variables []Generated) (map[string]string, error)
+	// URLs returns the URLs that the wanted apps have or will have, by name. All are the apps of the file.
+	URLs(all, wanted []string) (map[string]string, error)
 	// Hide is told the values of sensitive variables before any expression can put them into an error.
 	Hide(secrets ...string)
 }
@@ -40,7 +42,9 @@ type Generated struct {
 }
 
 // isProvided reports whether the value of a variable may come from the Provider.
-func (b *variableBlock) isProvided() bool { return b.Generate != "" || b.Command != nil }
+func (b *variableBlock) isProvided() bool {
+	return b.Generate != "" || b.Command != nil || b.addressedApp() != ""
+}
 
 // isSecret reports whether the variable is sensitive by default, because of where its value comes from.
 func (b *variableBlock) isSecret() bool {
@@ -158,7 +162,7 @@ func (b *variableBlock) invalid(summary string, err error) *hcl.Diagnostic {
 func (b *variableBlock) checkSource(all []variableBlock) error {
 	hasTokenAttributes := b.SignedWith != "" || b.Claims != nil
 	switch {
-	case b.Generate != "" && b.Command != nil, b.isProvided() && b.Default != nil:
+	case b.Generate != "" && b.Command != nil, (b.Generate != "" || b.Command != nil) && b.Default != nil:
 		return errors.New(`set only one of "default", "generate" and "command"`)
 	case b.Length != nil && b.Generate == "":
 		return errors.New(`"length" needs "generate"`)

@@ -24,6 +24,14 @@ func (p *echoProvider) Generate(variables []Generated) (map[string]string, error
 	return values, nil
 }
 
+func (p *echoProvider) URLs(_, wanted []string) (map[string]string, error) {
+	urls := map[string]string{}
+	for _, app := range wanted {
+		urls[app] = "https://" + app + ".apps.test:8443/"
+	}
+	return urls, nil
+}
+
 func (p *echoProvider) Hide(secrets ...string) { p.hidden = append(p.hidden, secrets...) }
 
 const provided = `

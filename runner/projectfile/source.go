@@ -118,7 +118,7 @@ func (l *loader) source(root *rootBlock) (*Source, hcl.Diagnostics) {
 	}
 	scope := l.evaluator.Root(l.options.Workspace)
 	name, diags := root.name(scope)
-	values, d := l.variables(root.Variables)
+	values, d := l.variables(root)
 	diags = append(diags, d...)
 	if diags.HasErrors() {
 		return nil, diags

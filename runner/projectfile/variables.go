@@ -20,7 +20,8 @@ import (
 // variables returns the value of every declared variable, and adds the sensitive ones to the project's secrets.
 // Of these sources, the last that has a value wins: the default or the provider, env_file, env, the values that the
 // cluster stores, *.auto.wpvars, and the given values of the options.
-func (l *loader) variables(blocks []variableBlock) (map[string]cty.Value, hcl.Diagnostics) {
+func (l *loader) variables(root *rootBlock) (map[string]cty.Value, hcl.Diagnostics) {
+	blocks := root.Variables
 	values := make(map[string]cty.Value, len(blocks))
 	for _, block := range blocks {
 		values[block.Name] = cty.NilVal
@@ -45,6 +46,9 @@ func (l *loader) variables(blocks []variableBlock) (map[string]cty.Value, hcl.Di
 	diags = append(diags, d...)
 	if !diags.HasErrors() { // A file with mistakes runs no command and records no secret.
 		diags = append(diags, l.provide(blocks, texts)...)
+	}
+	if !diags.HasErrors() {
+		diags = append(diags, l.provideURLs(root, texts)...)
 	}
 	var variables []eval.Variable
 	for _, block := range blocks {

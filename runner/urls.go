@@ -1,0 +1,51 @@
+package runner
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"waypoint/api/apppb"
+	"waypoint/api/hostnamepb"
+	"waypoint/api/projectpb"
+	"waypoint/errs"
+)
+
+// URLs implements projectfile.Provider.
+func (p valueProvider) URLs(all, wanted []string) (map[string]string, error) {
+	ctx, cancel := context.WithTimeout(p.ctx, callTimeout)
+	defer cancel()
+	spec := p.op.spec
+	// Only a registered app can have a name, and a new commit may bring new apps.
+	isNew := func(app string) bool { return !slices.Contains(p.op.attempt.registration.GetApps(), app) }
+	if slices.ContainsFunc(wanted, isNew) {
+		req := &projectpb.ApplyProjectRequest{Name: spec.GetProject(), Apps: all}
+		if _, err := p.op.projects.ApplyProject(ctx, req); err != nil {
+			return nil, fmt.Errorf("register the project: %w", err)
+		}
+	}
+	hostnames := hostnamepb.NewHostnameServiceClient(p.op.config.Client.Conn())
+	answer, err := hostnames.ReserveURLs(ctx, &hostnamepb.ReserveURLsRequest{
+		App:   &apppb.Ref{Project: spec.GetProject(), App: spec.GetApp(), Workspace: spec.GetWorkspace()},
+		Fence: p.op.fence,
+		Apps:  wanted,
+	})
+	if errs.Is(err, errs.Unimplemented) {
+		return nil, errs.New(errs.Unimplemented, `"url_of" and "host_of" need release 0.3 on all servers: `+
+			`see "waypoint operator upgrade check", or set the variable with -var`)
+	}
+	if err != nil {
+		return nil, err
+	}
+	if len(answer.GetUrls()) != len(wanted) {
+		return nil, errs.New(errs.Internal, "the server has sent %d URLs for %d apps", len(answer.GetUrls()), len(wanted))
+	}
+	for _, warning := range answer.GetWarnings() {
+		p.op.printf("Warning: %s\n", warning)
+	}
+	urls := map[string]string{}
+	for i, app := range wanted {
+		urls[app] = answer.GetUrls()[i]
+	}
+	return urls, nil
+}
