@@ -37,6 +37,9 @@ type Options struct {
 	KeepsDirectories bool
 	// Placeholders gives missing variables the value "1" if the files cannot be read without them.
 	Placeholders bool
+	// IsTemplate says that nothing has been deployed from the files, so that a template's values count even where the
+	// Compose file has defaults.
+	IsTemplate bool
 }
 
 // Position is a place in a Compose file. Line is 0 for the whole file.
@@ -111,7 +114,13 @@ type translator struct {
 	*input
 	project  *types.Project
 	problems []Problem
-	tasks    map[string]bool // the services that others wait for to complete; nil until service.isTask is called
+	// websites has the ports that get URLs, by service. It is nil until service.webPort is called.
+	websites map[string]website
+	// reach has the sentences about the URLs and ports that are written so far, and portBlocks counts the latter.
+	reach      []string
+	portBlocks int
+
+	tasks map[string]bool // the services that others wait for to complete; nil until service.isTask is called
 }
 
 func (t *translator) translate() *Translation {
@@ -153,6 +162,9 @@ func (t *translator) translate() *Translation {
 	t.writeVolumes(&w)
 	w.append(&apps)
 
+	t.checkStandIns(&w)
+	t.problems = append(t.problems, t.dialect.warnings...)
+	result.Reach = t.describeReach()
 	result.Text = w.format()
 	result.Origins = w.origins
 	result.Used = slices.Sorted(maps.Keys(t.vars.used))

@@ -36,6 +36,7 @@ type input struct {
 	options Options
 	vars    *variables
 	files   sources
+	dialect dialect
 	// needs is the set of absolute paths that becomes Translation.Needs.
 	needs map[string]bool
 	usage usage
@@ -222,6 +223,9 @@ func (r *reader) load() (*types.Project, error) {
 		content := append([]byte{}, text...)
 		details.ConfigFiles = append(details.ConfigFiles, types.ConfigFile{Filename: path, Content: content})
 	}
+	if err := r.readDialect(&details.ConfigFiles[0]); err != nil {
+		return nil, err
+	}
 	details.Environment = r.vars.references()
 	project, err := loadProject(details, func(o *loader.Options) { r.configure(o, details.WorkingDir) })
 	if err != nil {
@@ -234,6 +238,9 @@ func (r *reader) load() (*types.Project, error) {
 		if err := r.checkDependsOn(project); err != nil {
 			return nil, r.explain(err)
 		}
+	}
+	if r.dialect.finish != nil {
+		r.dialect.finish(project)
 	}
 	project.ComposeFiles = paths
 	return project, nil

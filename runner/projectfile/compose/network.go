@@ -1,11 +1,8 @@
 package compose
 
 import (
-	"fmt"
 	"maps"
-	"net/netip"
 	"path"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -29,124 +26,6 @@ func (s *service) isImage(names string) bool {
 }
 
 func (s *service) isDatabase() bool { return s.isImage(databases) }
-
-// isNonHTTPPort reports whether a port is well known for something other than a website over plain HTTP.
-func isNonHTTPPort(port uint32) bool {
-	return slices.Contains([]uint32{
-		// Databases
-		1433, 1521, 2379, 2380, 3306, 5432, 5984, 6379, 6432, 7687, 9042, 9200, 9300, 11211, 26257, 26379, 27017, 33060,
-		// Message brokers
-		1883, 2181, 4222, 5671, 5672, 8883, 9092, 9093, 29092, 61616,
-		// Mail, file transfer, remote logins and other protocols
-		21, 22, 23, 25, 53, 110, 143, 389, 445, 465, 587, 636, 993, 995, 1025, 2222, 3389, 5044, 5900, 25565, 50051,
-		// HTTP over TLS
-		443, 8443, 9443,
-		// Debuggers
-		2345, 5005, 5858, 9003, 9229, 9230, 35729,
-	}, port)
-}
-
-// These ranks say how likely a published port is to serve HTTP.
-const (
-	notHTTP = iota
-	maybeHTTP
-	commonlyHTTP
-	declaredHTTP
-)
-
-// webPort returns the published port that gets the URL, or nil if there is none.
-func (s *service) webPort() *types.ServicePortConfig {
-	if s.isTask() {
-		return nil
-	}
-	var best *types.ServicePortConfig
-	bestRank := notHTTP
-	for i, port := range s.config.Ports {
-		rank := maybeHTTP
-		switch {
-		case port.Protocol != "" && port.Protocol != "tcp":
-			rank = notHTTP
-		case port.AppProtocol == "http":
-			rank = declaredHTTP
-		case port.AppProtocol != "" || s.isDatabase() || isNonHTTPPort(port.Target):
-			rank = notHTTP
-		case slices.Contains([]uint32{80, 3000, 8000, 8080}, port.Target):
-			rank = commonlyHTTP
-		}
-		if rank > bestRank {
-			best = &s.config.Ports[i]
-			bestRank = rank
-		}
-	}
-	return best
-}
-
-// checkPorts reports the published ports other than web, the port that gets the URL. They cannot be published here.
-func (s *service) checkPorts(web *types.ServicePortConfig) {
-	var others []string
-	for _, p := range s.config.Ports {
-		text := strings.TrimSuffix(fmt.Sprintf("%d/%s", p.Target, p.Protocol), "/tcp")
-		if web == nil || text != fmt.Sprint(web.Target) {
-			others = append(others, text)
-		}
-	}
-	others = slices.Compact(others)
-	if len(others) == 0 {
-		return
-	}
-	first, _, _ := strings.Cut(others[0], "/")
-	if len(others) > 5 {
-		others = append(others[:5], "...")
-	}
-	what := "port " + others[0] + " is not published"
-	if len(others) > 1 {
-		what = "ports " + strings.Join(others, ", ") + " are not published"
-	}
-	hasURL := func(name string) bool {
-		other := service{translator: s.translator, config: s.serviceConfig(name)}
-		return other.webPort() != nil
-	}
-	if !s.isDatabase() && !slices.ContainsFunc(s.project.ServiceNames(), hasURL) {
-		s.refuse(what+`, and the project has no URL: only HTTP reaches apps from outside; `+
-			`write "app_protocol: http" if it is that, or remove ports`, "ports", "~"+first)
-		return
-	}
-	s.warn(what+`: only other services and "waypoint port-forward" reach it`, "ports", "~"+first)
-}
-
-// checkOwnURL warns of variables that tell an app the address that Docker Compose would give it.
-func (s *service) checkOwnURL(web *types.ServicePortConfig, env *environment) {
-	if web == nil || web.Published == "" {
-		return
-	}
-	old := regexp.MustCompile(`://(localhost|127\.0\.0\.1):` + regexp.QuoteMeta(web.Published) + `\b`)
-	for _, name := range slices.Sorted(maps.Keys(env.values)) {
-		if old.MatchString(env.values[name]) {
-			s.warn(name+" names localhost:"+web.Published+`, where visitors do not find the app: `+
-				`use the URL that "waypoint up" prints`, "environment", name)
-		}
-	}
-}
-
-func (s *service) writeURL(w *writer, port *types.ServicePortConfig) {
-	if port == nil {
-		w.set("enabled", "false")
-		return
-	}
-	where := []string{"ports", fmt.Sprint("~", port.Target)}
-	w.at = s.at(where...)
-	w.set("port", fmt.Sprint(port.Target))
-	addr, _ := netip.ParseAddr(port.HostIP) // A port without an address results in the invalid address.
-	switch {
-	case addr.IsLoopback():
-		s.warn("its URL admits only visitors on the servers' own machines, because the port is for "+
-			port.HostIP, where...)
-		w.set("allow", list([]string{"127.0.0.0/8", "::1"}, quote))
-	case addr.IsValid() && !addr.IsUnspecified():
-		s.refuse("a URL is on all addresses of the servers, not only on "+port.HostIP+`: remove the address, `+
-			`and use "allow" after "waypoint init"`, where...)
-	}
-}
 
 // writeNames writes the names by which other apps find this app, its segments of the network, and its extra hosts.
 func (s *service) writeNames(w *writer) {

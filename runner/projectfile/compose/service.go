@@ -47,12 +47,12 @@ func (s *service) write(w *writer) {
 	env := s.environment()
 	storage := s.storage()
 	port := s.webPort()
-	s.checkPorts(port)
 	s.checkOwnURL(port, env)
 	w.at = s.at()
 	w.block("app "+quote(s.config.Name), func() {
 		s.writeLifecycle(w, port != nil)
 		w.block("url", func() { s.writeURL(w, port) })
+		s.writePorts(w, port)
 		w.at = s.at("healthcheck")
 		w.block("health", func() { s.writeHealth(w, port != nil) })
 		w.at = s.at()

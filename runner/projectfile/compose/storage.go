@@ -179,6 +179,9 @@ func boundDirectory(volume types.VolumeConfig) string {
 }
 
 func (s *service) addBind(st *storage, v types.ServiceVolumeConfig, where []string) {
+	if needsBind := s.addTemplateFiles(st, v, where); !needsBind {
+		return
+	}
 	source := v.Source
 	// The library has made the source absolute. It becomes relative again if it is in the project's directory, or if
 	// the Compose file has it as a path with "..".

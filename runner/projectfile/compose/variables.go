@@ -47,6 +47,8 @@ type variable struct {
 	required bool
 	// sensitive says that a secret or a config of the Compose files takes its content from the variable.
 	sensitive bool
+	// supply is nil unless a template defines the variable.
+	supply *supply
 }
 
 // secret reports whether the value must be hidden. Compose files cannot say so, so it is mostly guessed from the name.
@@ -79,6 +81,8 @@ type variables struct {
 	blank map[string]bool
 	// placeholders are the names of the variables that get the value "1". See Options.Placeholders.
 	placeholders []string
+	// standIns are the names of the variables whose values only a job knows, by the numbers in their stand-ins.
+	standIns []string
 	// expanded counts the bytes that substitutions have inserted.
 	expanded int
 	// last is the text that was substituted most recently, as it was typed and with marked references.
@@ -318,6 +322,7 @@ func (v *variables) hide(text string) string {
 // expression returns a text with references as an expression of the project file.
 func (v *variables) expression(text string) string {
 	literals, references := v.split(text)
+	preferURLs(literals, references)
 	if len(references) == 1 && literals[0]+literals[1] == "" {
 		return v.expressionOf(references[0])
 	}
@@ -356,6 +361,9 @@ func (v *variables) declareOnce(found *variable) string {
 
 // expressionOf returns the expression for one reference, and notes that the project file must declare its variable.
 func (v *variables) expressionOf(r reference) string {
+	if supplied := v.suppliedExpression(r); supplied != "" {
+		return supplied
+	}
 	name := "path.project"
 	if r.name != "PWD" {
 		v.used[r.name] = true
@@ -376,9 +384,15 @@ func (v *variables) declare(w *writer, in *input) map[string]string {
 	values := map[string]string{}
 	for _, id := range slices.Sorted(maps.Keys(v.declared)) {
 		found := v.declared[id]
-		values[id] = found.value
+		if found.supply == nil {
+			values[id] = found.value
+		}
 		w.at = in.firstUse(found.name)
 		w.block("variable "+quote(id), func() {
+			if found.supply != nil {
+				found.writeSupplied(w)
+				return
+			}
 			w.set("env", list([]string{found.name}, quote))
 			w.set("env_file", quote(in.relative(cmp.Or(found.file, filepath.Join(in.dir, dotEnv)))))
 			if !found.required {

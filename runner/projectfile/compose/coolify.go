@@ -1,0 +1,339 @@
+package compose
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/compose-spec/compose-go/v2/types"
+)
+
+var (
+	// coolifyHint matches all files that may be templates of Coolify, and few others.
+	coolifyHint = regexp.MustCompile(`SERVICE_|exclude_from_hc|is_directory|isDirectory|content:|(?m:^# slogan:)`)
+	// coolifyHeader matches the comments with which the templates of the catalog begin.
+	coolifyHeader = regexp.MustCompile(`(?m)^# slogan:`)
+	coolifyPort   = regexp.MustCompile(`(?m)^# port: *(\d+)`)
+	// coolifyAddress matches the variables for a URL or a host, with the name of the address and its port.
+	coolifyAddress = regexp.MustCompile(`^SERVICE_(?:URL|FQDN)_(\w+?)(?:_(\d+))?$`)
+	// coolifySecret matches the variables with generated values, with their kind and their length.
+	coolifySecret = regexp.MustCompile(`^SERVICE_(PASSWORD|PASSWORDWITHSYMBOLS|BASE64|REALBASE64|HEX|USER|` +
+		`LOWERCASEUSER|SUPABASEANON|SUPABASESERVICE)_(?:(32|64|128)_)?\w+$`)
+	// coolifyDefault matches a value that is a single variable with a default. What follows "?" is a default too.
+	coolifyDefault = regexp.MustCompile(`^\$\{(\w+):?([-?])([^$]*|\$\{?\w+\}?)\}$`)
+	volumeName     = regexp.MustCompile(`^\w[\w.-]*$`)
+)
+
+// coolifyJWTKey is the variable with which the tokens for Supabase are signed.
+const coolifyJWTKey = "SERVICE_PASSWORD_JWT"
+
+// coolify reads a template of Coolify: a Compose file with further attributes and with variables that make values.
+type coolify struct {
+	*reader
+	names    []string
+	services map[string]document
+	uses     map[string]use
+	// mayEnd is the set of services with exclude_from_hc.
+	mayEnd map[string]bool
+}
+
+// coolifyClaim is a variable in a service's environment that asks for a URL.
+type coolifyClaim struct {
+	service, variable, address, path string
+	port                             uint32
+}
+
+// readCoolify fills in the dialect if the document, whose file is in dir, is a template of Coolify.
+func (r *reader) readCoolify(dir, text string, doc document, uses map[string]use) {
+	c := &coolify{reader: r, uses: uses, mayEnd: map[string]bool{}}
+	c.names, c.services = r.servicesOf(doc)
+	claims := c.claims()
+	hasAttributes := c.takeAttributes(dir)
+	if !hasAttributes && !coolifyHeader.MatchString(text) && !c.hasMagic(claims) {
+		return
+	}
+	c.declareVolumes(doc)
+	var headerPort uint32
+	if found := coolifyPort.FindStringSubmatch(text); found != nil {
+		headerPort = parsePort(found[1])
+	}
+	c.defineAddresses(claims, headerPort)
+	for _, name := range slices.Sorted(maps.Keys(uses)) {
+		c.defineSecret(name)
+	}
+	for _, name := range c.names {
+		variable := "SERVICE_NAME_" + coolifyName(name)
+		if c.mayDefine(variable, uses) {
+			c.vars.byName[variable] = c.vars.derived(variable, name)
+		}
+		c.defineDefaults(c.services[name])
+	}
+	r.dialect.fileMode = 0o755 // Coolify makes all files executable.
+	r.dialect.finish = c.finish
+}
+
+// coolifyName returns the name of a service as it is written in variables.
+func coolifyName(service string) string {
+	return strings.ToUpper(strings.NewReplacer("-", "_", ".", "_").Replace(service))
+}
+
+// environmentOf returns the names and values in a service's environment. A name without a value has "".
+func environmentOf(service document) (entries [][2]string) {
+	switch environment := service["environment"].(type) {
+	case []any:
+		for _, item := range environment {
+			name, value, _ := strings.Cut(fmt.Sprint(item), "=")
+			entries = append(entries, [2]string{name, value})
+		}
+	case document:
+		for _, name := range slices.Sorted(maps.Keys(environment)) {
+			value, _ := environment[name].(string)
+			entries = append(entries, [2]string{name, value})
+		}
+	}
+	return entries
+}
+
+func (c *coolify) claims() (claims []coolifyClaim) {
+	for _, service := range c.names {
+		for _, entry := range environmentOf(c.services[service]) {
+			name, value := entry[0], entry[1]
+			found := coolifyAddress.FindStringSubmatch(name)
+			isPath := strings.HasPrefix(value, "/")
+			if found == nil || (value != "" && !isPath && !strings.Contains(value, "SERVICE_")) {
+				continue
+			}
+			claim := coolifyClaim{service: service, variable: name, address: found[1], port: parsePort(found[2])}
+			if isPath {
+				claim.path = strings.TrimSuffix(value, "/")
+			}
+			claims = append(claims, claim)
+		}
+	}
+	return claims
+}
+
+// hasMagic reports whether the variables show that the file is for Coolify. Another file may well pass a variable such
+// as SERVICE_URL_BILLING to a service that must stay private.
+func (c *coolify) hasMagic(claims []coolifyClaim) bool {
+	for name, found := range c.uses {
+		if coolifySecret.MatchString(name) && found.withoutDefault && (len(claims) > 0 || c.mayDefine(name, c.uses)) {
+			return true
+		}
+	}
+	return slices.ContainsFunc(claims, func(claim coolifyClaim) bool {
+		isForItself := strings.ReplaceAll(claim.address, "_", "") == strings.ReplaceAll(coolifyName(claim.service), "_", "")
+		return c.options.IsTemplate || claim.port != 0 || isForItself
+	})
+}
+
+// takeAttributes removes the attributes that only Coolify knows, and reports whether there were any.
+func (c *coolify) takeAttributes(dir string) (found bool) {
+	take := func(from document, name string) (any, bool) {
+		value, has := from[name]
+		delete(from, name)
+		found = found || has
+		return value, has
+	}
+	for _, name := range c.names {
+		excluded, _ := take(c.services[name], "exclude_from_hc")
+		c.mayEnd[name] = excluded == true
+		mounts, _ := c.services[name]["volumes"].([]any)
+		for _, item := range mounts {
+			mount, _ := item.(document)
+			take(mount, "is_directory")
+			take(mount, "isDirectory")
+			content, _ := take(mount, "content")
+			if source, isText := mount["source"].(string); isText && content != nil {
+				// Variables are not replaced in the content, so it has no marks.
+				c.dialect.files[absolute(dir, source)] = strings.ReplaceAll(fmt.Sprint(content), mark, "")
+			}
+		}
+	}
+	return found
+}
+
+// declareVolumes declares the named volumes that services mount, which templates need not do.
+func (c *coolify) declareVolumes(doc document) {
+	for _, service := range c.services {
+		mounts, _ := service["volumes"].([]any)
+		for _, item := range mounts {
+			source, _, hasTarget := strings.Cut(fmt.Sprint(item), ":")
+			if mount, isLong := item.(document); isLong {
+				source, _ = mount["source"].(string)
+				hasTarget = mount["type"] == types.VolumeTypeVolume
+			}
+			if hasTarget && volumeName.MatchString(source) {
+				declareAtTop(doc, "volumes", source)
+			}
+		}
+	}
+}
+
+// defineAddresses adds a route for each claim, and defines the variables for URLs and hosts.
+func (c *coolify) defineAddresses(claims []coolifyClaim, headerPort uint32) {
+	// Several services can claim one address. It belongs to the first that claims all its paths.
+	owners := map[string]coolifyClaim{}
+	for _, claim := range claims {
+		if owner, isOwned := owners[claim.address]; !isOwned || (owner.path != "" && claim.path == "") {
+			owners[claim.address] = claim
+		}
+		if claim.port == headerPort {
+			headerPort = 0 // The header is about this claim, and not about one that names no port.
+		}
+	}
+	// An address that is only used belongs to the service of that name.
+	for _, name := range slices.Sorted(maps.Keys(c.uses)) {
+		found := coolifyAddress.FindStringSubmatch(name)
+		if found == nil {
+			continue
+		}
+		at := slices.IndexFunc(c.names, func(service string) bool { return coolifyName(service) == found[1] })
+		if _, isOwned := owners[found[1]]; !isOwned && at >= 0 {
+			owners[found[1]] = coolifyClaim{service: c.names[at], address: found[1], port: parsePort(found[2])}
+			claims = append(claims, owners[found[1]])
+		}
+	}
+	for _, claim := range claims {
+		r := &route{port: claim.port, source: cmp.Or(claim.variable, "SERVICE_URL_"+claim.address)}
+		routes := c.dialect.routes[claim.service]
+		owner := owners[claim.address]
+		switch {
+		case claim.port == 0 && len(routes) > 0:
+			continue
+		case owner.service != claim.service && claim.path == "":
+			continue // The service only wants to know the address, as a worker does that shares its environment.
+		case owner.service != claim.service:
+			r.sharesHostOf, r.path = owner.service, claim.path
+		case claim.port == 0:
+			r.fallback, headerPort = headerPort, 0
+		}
+		portless := func(other *route) bool { return other.port == 0 }
+		c.dialect.routes[claim.service] = append(slices.DeleteFunc(routes, portless), r)
+	}
+	names := slices.Collect(maps.Keys(c.uses))
+	for _, claim := range claims {
+		names = append(names, claim.variable)
+	}
+	for _, address := range slices.Sorted(maps.Keys(owners)) {
+		c.defineAddress(owners[address])
+	}
+	// The port in a name says where the proxy sends requests. Visitors do not see it.
+	for _, name := range names {
+		found := coolifyAddress.FindStringSubmatch(name)
+		if found == nil || found[2] == "" {
+			continue
+		}
+		if plain := c.vars.byName[strings.TrimSuffix(name, "_"+found[2])]; plain != nil && c.mayDefine(name, c.uses) {
+			c.vars.byName[name] = plain
+		}
+	}
+}
+
+func (c *coolify) defineAddress(owner coolifyClaim) {
+	host := c.vars.hostOf(owner.service, "SERVICE_FQDN_"+owner.address, "SERVICE_URL_"+owner.address)
+	for _, found := range []*variable{host, host.supply.url} {
+		if c.mayDefine(found.name, c.uses) {
+			c.vars.byName[found.name] = c.vars.derived(found.name, c.vars.textOf(found)+owner.path)
+		}
+	}
+}
+
+// defineSecret defines a variable if its name asks for a generated value.
+func (c *coolify) defineSecret(name string) {
+	found := coolifySecret.FindStringSubmatch(name)
+	if found == nil || !c.mayDefine(name, c.uses) {
+		return
+	}
+	length, _ := strconv.Atoi(cmp.Or(found[2], "32"))
+	from := supply{generate: "password", length: length} // BASE64 is letters and digits too, despite its name.
+	switch kind := found[1]; kind {
+	case "PASSWORDWITHSYMBOLS":
+		from.generate = "password_symbols"
+	case "REALBASE64":
+		from.generate = "base64"
+	case "HEX":
+		from.generate = "hex"
+	case "USER", "LOWERCASEUSER":
+		from = supply{generate: "user"}
+	case "SUPABASEANON", "SUPABASESERVICE":
+		role := map[string]string{"SUPABASEANON": "anon", "SUPABASESERVICE": "service_role"}[kind]
+		c.defineSecret(coolifyJWTKey)
+		claims := object(map[string]string{"iss": quote("supabase"), "role": quote(role)})
+		from = supply{generate: "jwt", claims: claims, signedWith: c.vars.byName[coolifyJWTKey]}
+	}
+	c.vars.byName[name] = c.vars.later(name, from)
+}
+
+// defineDefaults gives variables the defaults that a service's environment has for them. In Coolify, such a default
+// holds wherever the variable is used, and the user is asked for a required variable without one.
+func (c *coolify) defineDefaults(service document) {
+	for _, entry := range environmentOf(service) {
+		found := coolifyDefault.FindStringSubmatch(entry[1])
+		if found == nil {
+			continue
+		}
+		name, operator, value := found[1], found[2], found[3]
+		if c.vars.byName[name] != nil || !c.uses[name].withoutDefault {
+			continue
+		}
+		c.vars.used[name] = true
+		other := c.vars.byName[strings.Trim(value, "${}")]
+		switch {
+		case operator == "?" && value == "":
+			c.vars.byName[name] = c.vars.later(name, supply{})
+		case !strings.HasPrefix(value, "$"):
+			c.vars.byName[name] = c.vars.derived(name, strings.ReplaceAll(value, mark, ""))
+		case other != nil:
+			c.vars.byName[name] = other
+		}
+	}
+}
+
+func (c *coolify) finish(project *types.Project) {
+	for name, config := range project.Services {
+		if config.Restart == "" && !c.mayEnd[name] {
+			config.Restart = types.RestartPolicyUnlessStopped
+		}
+		joinDefaultNetwork(&config)
+		texts := slices.Concat([]string(config.Command), config.Entrypoint)
+		if config.HealthCheck != nil {
+			texts = append(texts, config.HealthCheck.Test...)
+		}
+		for i, mount := range config.Volumes {
+			if mount.Type == types.VolumeTypeBind && mount.Bind == nil {
+				config.Volumes[i].Bind = &types.ServiceVolumeBind{CreateHostPath: true}
+			}
+			texts = append(texts, c.dialect.files[mount.Source])
+		}
+		c.passVariables(&config, strings.Join(texts, "\n"))
+		project.Services[name] = config
+	}
+}
+
+// passVariables adds the template's variables that a service's scripts read to its environment, and gives its claims
+// their values. Coolify passes all variables to all services, but most have no business with the others' passwords.
+func (c *coolify) passVariables(config *types.ServiceConfig, scripts string) {
+	if config.Environment == nil {
+		config.Environment = types.MappingWithEquals{}
+	}
+	pass := func(name string) {
+		if found := c.vars.byName[name]; found != nil && (found.supply != nil || strings.HasPrefix(name, "SERVICE_")) {
+			config.Environment[name] = new(c.vars.textOf(found))
+		}
+	}
+	for name, text := range config.Environment {
+		if coolifyAddress.MatchString(name) && (text == nil || *text == "" || strings.HasPrefix(*text, "/")) {
+			pass(name)
+		}
+	}
+	for name := range usesOf(scripts) {
+		if config.Environment[name] == nil {
+			pass(name)
+		}
+	}
+}

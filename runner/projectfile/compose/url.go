@@ -1,0 +1,207 @@
+package compose
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"net/netip"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/compose-spec/compose-go/v2/types"
+)
+
+// website is the port of a service that gets the URL.
+type website struct {
+	port *types.ServicePortConfig
+	// route is nil if the port gets the URL because it is published.
+	route *route
+	// isGuess says that nothing in the files tells that the port speaks HTTP.
+	isGuess bool
+}
+
+// webPort returns the port that gets the URL, or nil if there is none.
+func (s *service) webPort() *types.ServicePortConfig {
+	if s.websites == nil {
+		s.chooseWebsites()
+	}
+	return s.websites[s.config.Name].port
+}
+
+// chooseWebsites decides for all services which of their ports gets a URL.
+func (t *translator) chooseWebsites() {
+	t.websites = map[string]website{}
+	var services []*service
+	harmless := map[string]bool{}
+	for _, name := range t.project.ServiceNames() {
+		s := t.serviceNamed(name)
+		addHarmless(harmless, s.labels())
+		if s.config.GetScale() > 0 && !s.isTask() {
+			services = append(services, s)
+		}
+	}
+	hasFront := false
+	for _, s := range services {
+		labels := s.labels()
+		labeled := cmp.Or(traefikRoute(labels, harmless), caddyRoute(labels))
+		if labeled != nil && strings.Contains(labeled.host, standIn) {
+			labeled.host = ""
+		}
+		site := s.chooseWebsite(labeled)
+		t.websites[s.config.Name] = site
+		hasFront = hasFront || site.port != nil || labeled != nil
+	}
+	if !hasFront && len(t.dialect.routes) == 0 {
+		t.chooseExposed(services)
+	}
+}
+
+// chooseWebsite returns the website of a service, whose port is nil if it has none. Labeled is the route that its labels
+// describe, or nil.
+func (s *service) chooseWebsite(labeled *route) website {
+	published, rank := s.likeliestHTTP(s.config.Ports)
+	if rank == declaredHTTP {
+		return website{port: published}
+	}
+	if site := s.follow(s.dialect.routes[s.config.Name]); site.port != nil {
+		return site
+	}
+	// A published port that the labels agree with stays as restricted as its address makes it.
+	agrees := published != nil && labeled != nil && (labeled.port == 0 || labeled.port == published.Target)
+	if labeled != nil && rank != commonlyHTTP && !agrees {
+		if site := s.follow([]*route{labeled}); site.port != nil {
+			return site
+		}
+	}
+	// A template names all its websites. But a service that may have been deployed with a URL keeps it.
+	if published == nil || (s.options.IsTemplate && len(s.dialect.routes) > 0) {
+		return website{}
+	}
+	return website{port: published, isGuess: rank == maybeHTTP && !agrees && published.Target != s.checkedPort()}
+}
+
+// follow returns the website for the first of a service's routes that a URL can replace. It warns of the other routes.
+func (s *service) follow(routes []*route) (site website) {
+	for _, r := range routes {
+		port, isGuess := r.port, false
+		if port == 0 {
+			port, isGuess = s.portForProxy(r)
+		}
+		switch {
+		case r.obstacle != "":
+			s.warn("it gets no URL from "+r.source+", because "+r.obstacle+`: publish its HTTP port with `+
+				`"app_protocol: http", and use "htpasswd" or "allow" after "waypoint init"`, "labels")
+		case isOtherProtocol(port):
+			s.warn(fmt.Sprintf("port %d gets no URL from %s, because it is known for another protocol: "+
+				`publish it in "ports", with "app_protocol: http" if it is that`, port, r.source))
+		case site.port == nil:
+			site = website{port: &types.ServicePortConfig{Target: port}, route: r, isGuess: isGuess}
+		case site.port.Target != port:
+			s.warn(fmt.Sprintf("port %d gets no URL from %s, because an app has one URL, which leads to port %d: "+
+				`publish it in "ports", and correct the variables that name its address`,
+				port, r.source, site.port.Target))
+		}
+	}
+	if r := site.route; r != nil && r.sharesHostOf != "" {
+		s.warn(fmt.Sprintf(`it gets a URL of its own, but %s is expected at the host of %s: `+
+			`after "waypoint up", run "waypoint hostname add -app=%s HOST%s"`,
+			r.path, r.sharesHostOf, s.config.Name, r.path))
+	}
+	return site
+}
+
+// portForProxy returns the port for a route that names none. A proxy would ask the image, which is not at hand.
+func (s *service) portForProxy(r *route) (port uint32, isGuess bool) {
+	if named, _ := s.likeliestHTTP(append(s.exposedPorts(), s.config.Ports...)); named != nil {
+		return named.Target, false
+	}
+	if port := cmp.Or(r.fallback, s.checkedPort()); port != 0 {
+		return port, false
+	}
+	return 80, true
+}
+
+// chooseExposed gives a URL to the service that a proxy outside of the files must be meant to reach: the only one that
+// exposes a likely port, and that no other service depends on.
+func (t *translator) chooseExposed(services []*service) {
+	isBackend := map[string]bool{}
+	for _, s := range services {
+		if port, _ := s.likeliestHTTP(s.exposedPorts()); port == nil && len(s.config.Ports) == 0 {
+			continue // A worker may well depend on the website.
+		}
+		for name := range s.config.DependsOn {
+			isBackend[name] = true
+		}
+	}
+	byRank := map[int][]*service{}
+	for _, s := range services {
+		_, rank := s.likeliestHTTP(s.exposedPorts())
+		if !isBackend[s.config.Name] && s.labels()["traefik.enable"] != "false" {
+			byRank[rank] = append(byRank[rank], s)
+		}
+	}
+	candidates := byRank[commonlyHTTP]
+	if len(candidates) == 0 {
+		candidates = byRank[maybeHTTP]
+	}
+	if len(candidates) != 1 {
+		return
+	}
+	s := candidates[0]
+	port, rank := s.likeliestHTTP(s.exposedPorts())
+	isGuess := rank == maybeHTTP && port.Target != s.checkedPort()
+	t.websites[s.config.Name] = website{port: port, route: &route{source: `"expose"`}, isGuess: isGuess}
+	s.warn(fmt.Sprintf(`its exposed port %d gets a URL, because nothing else does: `+
+		`to keep the port private, remove "expose", which other services do not need`, port.Target), "expose")
+}
+
+// checkOwnURL warns of variables that tell an app the address that Docker Compose would give it.
+func (s *service) checkOwnURL(web *types.ServicePortConfig, env *environment) {
+	if web == nil || web.Published == "" {
+		return
+	}
+	old := regexp.MustCompile(`://(localhost|127\.0\.0\.1):` + regexp.QuoteMeta(web.Published) + `\b`)
+	for _, name := range slices.Sorted(maps.Keys(env.values)) {
+		if old.MatchString(env.values[name]) {
+			s.warn(name+" names localhost:"+web.Published+`, where visitors do not find the app: `+
+				`use the URL that "waypoint up" prints`, "environment", name)
+		}
+	}
+}
+
+func (s *service) writeURL(w *writer, port *types.ServicePortConfig) {
+	if port == nil {
+		w.set("enabled", "false")
+		return
+	}
+	s.reach = append(s.reach, s.websites[s.config.Name].describe(s.config.Name))
+	where := []string{"ports", fmt.Sprint("~", port.Target)}
+	w.at = s.at(where...)
+	w.set("port", fmt.Sprint(port.Target))
+	addr, _ := netip.ParseAddr(port.HostIP) // A port without an address results in the invalid address.
+	switch {
+	case addr.IsLoopback():
+		s.warn("its URL admits only visitors on the servers' own machines, because the port is for "+
+			port.HostIP, where...)
+		w.set("allow", list([]string{"127.0.0.0/8", "::1"}, quote))
+	case addr.IsValid() && !addr.IsUnspecified():
+		s.refuse("a URL is on all addresses of the servers, not only on "+port.HostIP+`: remove the address, `+
+			`and use "allow" after "waypoint init"`, where...)
+	}
+}
+
+// describe returns the sentences about the website of an app for Translation.Reach.
+func (site website) describe(app string) string {
+	text := fmt.Sprintf("App %s gets a URL, which leads to its port %d", app, site.port.Target)
+	switch r := site.route; {
+	case site.isGuess:
+		return text + ". Nothing says that this port speaks HTTP: if it does not, change the app's url block."
+	case r == nil:
+		return text + "."
+	case r.host != "":
+		return fmt.Sprintf(`%s (from %s). To keep its domain, run "waypoint hostname add -app=%s %s".`,
+			text, r.source, app, r.host)
+	}
+	return text + " (from " + site.route.source + ")."
+}
