@@ -25,6 +25,7 @@ import (
 // initFlags are the flags of "waypoint init".
 type initFlags struct {
 	name, workspace string
+	from            string
 	conn            *cli.Connection
 }
 
@@ -33,6 +34,8 @@ func initCommand() *cli.Command {
 	opts := &initFlags{}
 	f.String(&opts.name, "name", "", complete.PredictAnything,
 		"`name` of the project in a new file; default: the directory's name")
+	f.String(&opts.from, "from", "", complete.PredictFiles("*"),
+		"start from the Compose files or the template of Coolify or Dokploy in this directory, file or `URL`")
 	f.String(&opts.workspace, "workspace", "", complete.PredictAnything,
 		"check the file for this `workspace`; default: \"default\"")
 	f.Alias("w", "workspace")
@@ -48,6 +51,7 @@ Unless the file has a mistake, it then registers the project and its apps with t
 For Compose files, and for a project with data, it ends with what the project survives and what has no backup.`,
 		Examples: `waypoint init
 			waypoint init -name=shop
+			waypoint init -from=https://github.com/Dokploy/templates/tree/main/blueprints/ghost
 			waypoint init -workspace=production`,
 		Flags: f,
 		Run: func(ctx context.Context, env *cli.Env, args []string) error {
@@ -63,7 +67,7 @@ For Compose files, and for a project with data, it ends with what the project su
 }
 
 func (opts *initFlags) run(ctx context.Context, env *cli.Env) error {
-	found, err := opts.prepare(env)
+	found, err := opts.prepare(ctx, env)
 	if err != nil {
 		return err
 	}
@@ -85,7 +89,10 @@ func (opts *initFlags) run(ctx context.Context, env *cli.Env) error {
 }
 
 // prepare checks the project file. If there is no project file, it writes one.
-func (opts *initFlags) prepare(env *cli.Env) (*findings, error) {
+func (opts *initFlags) prepare(ctx context.Context, env *cli.Env) (*findings, error) {
+	if opts.from != "" {
+		return opts.prepareFrom(ctx, env)
+	}
 	path, err := projectfile.FindProject(env.Dir)
 	if !errs.Is(err, errs.NotFound) || projectfile.Misnamed(env.Dir) != "" {
 		if err != nil {
@@ -98,11 +105,7 @@ func (opts *initFlags) prepare(env *cli.Env) (*findings, error) {
 		return nil, fmt.Errorf("cannot translate the Compose files (see docs/guides/compose.md):\n%w", err)
 	}
 	if found != nil {
-		for _, warning := range found.draft.Warnings {
-			fmt.Fprintf(env.Stderr, "Warning: %s\n", output.Escape(hclfile.Mistakes{warning}.Error()))
-		}
-		about := "from " + strings.Join(found.draft.Files, " and ") + ". From now on, only this file counts."
-		return found, opts.write(env, found.file.Path, string(found.draft.Text), about)
+		return found, opts.writeDraft(env, found.draft)
 	}
 	text, about := projectTemplate(env.Dir, cmp.Or(opts.name, projectName(filepath.Base(env.Dir))))
 	path = filepath.Join(env.Dir, projectfile.FileName)
@@ -151,13 +154,25 @@ func (opts *initFlags) checkCompose(env *cli.Env) (*findings, error) {
 // translate translates the Compose files in the working directory. It returns nil if there are none.
 func (opts *initFlags) translate(env *cli.Env) (*projectfile.Draft, error) {
 	values := projectfile.ShellValues(env.Environ, nil)
+	if opts.from != "" {
+		delete(values, compose.EnvFile) // It is meant for the user's own projects.
+	}
 	if !compose.Exists(env.Dir, values) {
 		return nil, nil
 	}
 	if opts.name != "" {
 		values[compose.EnvName] = opts.name
 	}
-	return projectfile.FromCompose(env.Dir, compose.Options{Values: values})
+	return projectfile.FromCompose(env.Dir, compose.Options{Values: values, IsTemplate: opts.from != ""})
+}
+
+// writeDraft prints the warnings about the Compose files, and creates the project file.
+func (opts *initFlags) writeDraft(env *cli.Env, draft *projectfile.Draft) error {
+	for _, warning := range draft.Warnings {
+		fmt.Fprintf(env.Stderr, "Warning: %s\n", output.Escape(hclfile.Mistakes{warning}.Error()))
+	}
+	about := "from " + strings.Join(draft.Files, " and ") + ". From now on, only this file counts."
+	return opts.write(env, draft.Path, string(draft.Text), about)
 }
 
 // write creates the project file. About ends the sentence "Wrote PATH ...".
