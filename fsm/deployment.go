@@ -47,11 +47,18 @@ func deploymentCreate(o *op, c *commandpb.DeploymentCreate) (*commandpb.Result, 
 		row.Backends = locateBackends(o, deployment)
 		row.Demands = deployment.GetDemands()
 	}
+	if o.active(nodeVersion5) {
+		row.Ports = deployment.GetPorts()
+	}
+	if err := checkPorts(o, row); err != nil {
+		return nil, err
+	}
 	if err := insertEntrypointToken(o, c.GetToken(), row); err != nil {
 		return nil, err
 	}
 	state.Put(o.WriteTx, row)
 	assignLabel(o, row)
+	claimPorts(o, row.GetApp())
 	return &commandpb.Result{Ids: []string{row.GetId()}, Sequence: row.GetSequence()}, nil
 }
 
@@ -122,6 +129,7 @@ func deploymentFinish(o *op, c *commandpb.DeploymentFinish) (*commandpb.Result, 
 	if row.GetStatus() == deploymentpb.Status_STATUS_SUCCEEDED {
 		recordVolumes(o, row)
 	}
+	releasePorts(o, row.GetApp())
 	return &commandpb.Result{Ids: []string{c.GetId()}, Sequence: row.GetSequence()}, nil
 }
 
@@ -163,6 +171,7 @@ func endDeployment(o *op, deployment *deploymentpb.Deployment) {
 	stopBackups(o, row.GetApp())
 	syncSchedules(o, row.GetApp())
 	dropUnusedSite(o, row.GetApp())
+	releasePorts(o, row.GetApp())
 	dropOldConfig(o, row)
 }
 

@@ -117,6 +117,8 @@ func addHostnameKinds(k kinds) {
 	add(k, nodeVersion4, pathDelete, aboutPath)
 	add(k, nodeVersion4, rulesSet, aboutApp)
 	add(k, nodeVersion4, maintenanceSet, aboutApp)
+	add(k, nodeVersion5, portRangesChange, aboutCluster)
+	add(k, nodeVersion5, portsReport, aboutCluster)
 	add(k, nodeVersion5, labelsReserve, aboutApp)
 }
 

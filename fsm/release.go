@@ -94,6 +94,7 @@ func releaseFinish(o *op, c *commandpb.ReleaseFinish) (*commandpb.Result, error)
 		cancelRestores(o, row)
 		followBackend(o, row.GetApp())
 		syncSchedules(o, row.GetApp())
+		claimPorts(o, row.GetApp())
 	}
 	return &commandpb.Result{Ids: []string{c.GetId()}, Sequence: row.GetSequence()}, nil
 }

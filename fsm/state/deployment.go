@@ -7,7 +7,7 @@ import (
 
 func deploymentTable() *table[*deploymentpb.Deployment] {
 	t := historyTable[*deploymentpb.Deployment]("deployments")
-	t.indexes = append(t.indexes, index[*deploymentpb.Deployment]{name: "backends", key: withBackends})
+	t.indexes = append(t.indexes, index[*deploymentpb.Deployment]{name: "backends", key: withBackends}, portsIndex())
 	return t
 }
 

@@ -19,6 +19,7 @@ import (
 	"waypoint/api/lockpb"
 	"waypoint/api/machinepb"
 	"waypoint/api/notifypb"
+	"waypoint/api/portpb"
 	"waypoint/api/projectpb"
 	"waypoint/api/runnerpb"
 	"waypoint/api/schedulepb"
@@ -33,7 +34,7 @@ type Row interface {
 		*jobpb.Job | *jobpb.Output | *execpb.Session | *notifypb.Target | *notifypb.Alert |
 		*lockpb.Key | *lockpb.Lease | *lockpb.Change | *databasepb.Database |
 		*schedulepb.Schedule | *schedulepb.Run | *projectpb.Predecessor | *projectpb.GeneratedSecret |
-		*machinepb.Machine | *machinepb.Settings | *copiespb.Volume |
+		*machinepb.Machine | *machinepb.Settings | *copiespb.Volume | *portpb.Claim |
 		*hostnamepb.Hostname | *hostnamepb.Settings | *hostnamepb.Certificate | *hostnamepb.Challenge | *hostnamepb.Site
 	proto.Message
 }
@@ -76,6 +77,7 @@ type tables struct {
 	certificates *table[*hostnamepb.Certificate]
 	challenges   *table[*hostnamepb.Challenge]
 	sites        *table[*hostnamepb.Site]
+	portClaims   *table[*portpb.Claim]
 
 	targets *table[*notifypb.Target]
 	alerts  *table[*notifypb.Alert]
@@ -120,6 +122,7 @@ func newTables() *tables {
 		certificates: certificateTable(),
 		challenges:   challengeTable(),
 		sites:        siteTable(),
+		portClaims:   portClaimTable(),
 		targets:      notifyTargetTable(),
 		alerts:       alertTable(),
 
@@ -154,6 +157,7 @@ func newTables() *tables {
 		rowName[*hostnamepb.Certificate]():    t.certificates,
 		rowName[*hostnamepb.Challenge]():      t.challenges,
 		rowName[*hostnamepb.Site]():           t.sites,
+		rowName[*portpb.Claim]():              t.portClaims,
 		rowName[*schedulepb.Schedule]():       t.schedules,
 		rowName[*schedulepb.Run]():            t.runs,
 		rowName[*notifypb.Target]():           t.targets,
@@ -191,7 +195,7 @@ func (t *tables) inOrder() []rows {
 		t.jobs, t.outputs, t.requests, t.execSessions,
 		t.hostnames, t.urlSettings, t.certificates, t.challenges, t.authority,
 		t.lockKeys, t.lockLeases, t.lockChanges, t.databases, t.sites, t.schedules, t.runs,
-		t.targets, t.alerts, t.predecessors, t.machines, t.machineSettings, t.copies, t.generated,
+		t.targets, t.alerts, t.predecessors, t.machines, t.machineSettings, t.copies, t.generated, t.portClaims,
 	}
 }
 
