@@ -91,7 +91,7 @@ func (t *Tunnels) connect(ctx context.Context, order *entrypointpb.Connect, home
 		return nil
 	}
 	hello := &entrypointpb.DataHello{Ticket: order.GetTicket(), NodeId: order.GetNodeId()}
-	app, err := t.dialApp(ctx, order.GetPort())
+	app, err := t.dialApp(ctx, order)
 	if err != nil {
 		hello.Refused = err.Error()
 	} else {
@@ -134,8 +134,9 @@ func (t *Tunnels) answerDirect(ctx context.Context, order *entrypointpb.Connect)
 	return protocol.WriteDataHello(node, &entrypointpb.DataHello{Ticket: order.GetTicket(), DirectPort: port}) == nil
 }
 
-// dialApp connects to a port of the application; port 0 is the one that it was told to listen on.
-func (t *Tunnels) dialApp(ctx context.Context, port uint32) (*net.TCPConn, error) {
+// dialApp connects to the order's port of the application; port 0 is the one that it was told to listen on.
+func (t *Tunnels) dialApp(ctx context.Context, order *entrypointpb.Connect) (*net.TCPConn, error) {
+	port := order.GetPort()
 	own := t.port.Load()
 	switch {
 	case port == 0 && own == 0:
@@ -146,6 +147,9 @@ func (t *Tunnels) dialApp(ctx context.Context, port uint32) (*net.TCPConn, error
 		return nil, fmt.Errorf(
 			"port %d is closed by WAYPOINT_ENTRYPOINT_DISABLE_EXEC, which leaves only the app's own one open",
 			port)
+	}
+	if order.GetPublished() {
+		return loopback.DialAsStranger(ctx, port)
 	}
 	return loopback.Dial(ctx, port)
 }

@@ -28,6 +28,30 @@ func Dial(ctx context.Context, port uint32) (*net.TCPConn, error) {
 	return nil, fmt.Errorf("connect to port %d: %w", port, cause(first))
 }
 
+// DialAsStranger connects to a port by IPv4, from an address of this network namespace that is not a loopback address.
+// So the connection does not get the rights that many programs give to local clients. If there is no such address, it
+// connects from 127.0.0.2.
+func DialAsStranger(ctx context.Context, port uint32) (*net.TCPConn, error) {
+	addrs, err := net.InterfaceAddrs()
+	if err != nil {
+		return nil, fmt.Errorf("connect to port %d: %w", port, err)
+	}
+	source := net.IPv4(127, 0, 0, 2)
+	for _, addr := range addrs {
+		network, ok := addr.(*net.IPNet)
+		if ok && network.IP.To4() != nil && network.IP.IsGlobalUnicast() {
+			source = network.IP
+			break
+		}
+	}
+	dialer := net.Dialer{Timeout: timeout, LocalAddr: &net.TCPAddr{IP: source}}
+	conn, err := dialer.DialContext(ctx, "tcp", net.JoinHostPort("127.0.0.1", strconv.Itoa(int(port))))
+	if err != nil {
+		return nil, fmt.Errorf("connect to port %d: %w", port, cause(err))
+	}
+	return conn.(*net.TCPConn), nil
+}
+
 // cause returns the innermost error: addresses on loopback say nothing.
 func cause(err error) error {
 	for {

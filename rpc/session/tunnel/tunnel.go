@@ -97,6 +97,20 @@ func New(cfg Config) *Tunnels {
 // listen on. If the instance cannot connect to the port, the error is a *RefusedError.
 // Any other error means that the instance was not reached.
 func (t *Tunnels) Connect(ctx context.Context, instance *deploymentpb.Instance, port uint32) (net.Conn, error) {
+	return t.connect(ctx, instance, port, false)
+}
+
+// ConnectPublished is Connect for a client of a published port. The app does not see a loopback address as the source
+// of the connection.
+func (t *Tunnels) ConnectPublished(
+	ctx context.Context, instance *deploymentpb.Instance, port uint32,
+) (net.Conn, error) {
+	return t.connect(ctx, instance, port, true)
+}
+
+func (t *Tunnels) connect(
+	ctx context.Context, instance *deploymentpb.Instance, port uint32, published bool,
+) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, ticketLifetime)
 	defer cancel()
 	w := &waiter{instanceID: instance.GetId(), result: make(chan result, 1)}
@@ -108,6 +122,7 @@ func (t *Tunnels) Connect(ctx context.Context, instance *deploymentpb.Instance, 
 		NodeId:       t.cfg.NodeID,
 		ServerAddr:   t.cfg.Addr,
 		DirectSocket: t.socketFor(port),
+		Published:    published,
 	})
 	if err == nil {
 		select {
@@ -186,6 +201,7 @@ func (t *Tunnels) Ask(req *nodepb.ConnectRequest) error {
 		NodeId:       req.GetNodeId(),
 		ServerAddr:   req.GetServerAddr(),
 		DirectSocket: req.GetDirectSocket(),
+		Published:    req.GetPublished(),
 	})
 }
 
