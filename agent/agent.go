@@ -48,7 +48,8 @@ type Agent struct {
 	server    *serve.Server // serves the gRPC API
 	jobs      *jobs.Jobs
 	edge      *edge.Edge
-	links     *link.Pool // connects the edge to the writers of volumes
+	appPorts  *edge.Ports // nil if the node serves no URLs
+	links     *link.Pool  // connects the edge to the writers of volumes
 	hostnames *rpchostname.Service
 	uploads   *uploads.Store
 	images    *rpcimage.Service
@@ -314,6 +315,12 @@ func (a *Agent) beforeLeave(ctx context.Context) {
 		},
 		func(ctx context.Context) error {
 			a.edge.Shutdown(ctx)
+			return nil
+		},
+		func(ctx context.Context) error {
+			if a.appPorts != nil {
+				a.appPorts.Shutdown(ctx)
+			}
 			return nil
 		},
 	)

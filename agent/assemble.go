@@ -39,6 +39,7 @@ import (
 	rpcmachine "waypoint/rpc/machine"
 	rpcnode "waypoint/rpc/node"
 	rpcnotify "waypoint/rpc/notify"
+	rpcport "waypoint/rpc/port"
 	rpcproject "waypoint/rpc/project"
 	rpcrunner "waypoint/rpc/runner"
 	rpcschedule "waypoint/rpc/schedule"
@@ -68,6 +69,7 @@ func (a *Agent) assemble(cfg Config, store *state.Store) (err error) {
 	if a.edge, err = a.newEdge(store); err != nil {
 		return err
 	}
+	a.appPorts = a.newAppPorts()
 	if err := a.newZone(store); err != nil {
 		return err
 	}
@@ -244,6 +246,7 @@ func (a *Agent) stateServices(replicated *call.State) []service {
 		}),
 		rpcrunner.New(rpcrunner.Config{Keyring: keyring, State: replicated, Runners: a.runners}),
 		rpcschedule.New(rpcschedule.Config{State: replicated, Now: now}),
+		rpcport.New(rpcport.Config{State: replicated}),
 		rpcnotify.New(rpcnotify.Config{State: replicated, Sealer: keyring, ParseURL: send.Describe}),
 		rpccopies.New(rpccopies.Config{State: replicated}),
 		usage,

@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net"
@@ -76,17 +77,19 @@ func (a *Agent) newEdge(store *state.Store) (*edge.Edge, error) {
 		Now:       a.cluster.Consensus.Clock.Now,
 		Logger:    a.logger.Named("edge"),
 		Connect: func(ctx context.Context, instance *deploymentpb.Instance) (net.Conn, error) {
-			// Prefer the row of this node's session: without a quorum, the row in the state may be older.
-			if row := a.instances.Row(instance.GetId()); row != nil {
-				instance = row
-			}
-			return a.tunnels.Connect(ctx, instance, 0)
+			return a.tunnels.Connect(ctx, a.newestRow(instance), 0)
 		},
 		Confirm:  a.confirmWrites,
 		Webhooks: a.webhooks(store),
 		Collect:  a.appLogs.Add,
 		CaughtUp: a.cluster.Consensus.Clock.WhenSynced(),
 	}), nil
+}
+
+// newestRow prefers the row of this node's session with an instance: without a quorum, the row in the state may be
+// older.
+func (a *Agent) newestRow(instance *deploymentpb.Instance) *deploymentpb.Instance {
+	return cmp.Or(a.instances.Row(instance.GetId()), instance)
 }
 
 // confirmWrites implements edge.Config.Confirm.
@@ -107,6 +110,9 @@ func (a *Agent) serveURLs(ctx context.Context) error {
 	}
 	if l := a.urls.redirect.listener; l != nil {
 		ports = append(ports, func(context.Context) error { return a.edge.RunRedirect(ctx, l) })
+	}
+	if a.appPorts != nil {
+		ports = append(ports, a.appPorts.Run)
 	}
 	return task.Run(ctx, ports...)
 }

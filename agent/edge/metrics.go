@@ -28,6 +28,7 @@ type metrics struct {
 	failures *prometheus.CounterVec
 	latency  *prometheus.HistogramVec
 	copyWait *prometheus.HistogramVec
+	ports    portVectors
 	others   *appMetrics // shared by the apps beyond maxMeasured
 }
 
@@ -41,6 +42,7 @@ type appMetrics struct {
 
 func newMetrics() *metrics {
 	m := &metrics{
+		ports: newPortVectors(),
 		requests: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "waypoint_url_requests_total",
 			Help: "Requests at an app's URLs, by the answer's status; `none` if the client left before there was one.",
@@ -71,6 +73,9 @@ func (m *metrics) Describe(descs chan<- *prometheus.Desc) {
 	m.failures.Describe(descs)
 	m.latency.Describe(descs)
 	m.copyWait.Describe(descs)
+	for _, vector := range m.ports.all() {
+		vector.Describe(descs)
+	}
 }
 
 // Collect implements prometheus.Collector.
@@ -79,6 +84,9 @@ func (m *metrics) Collect(samples chan<- prometheus.Metric) {
 	m.failures.Collect(samples)
 	m.latency.Collect(samples)
 	m.copyWait.Collect(samples)
+	for _, vector := range m.ports.all() {
+		vector.Collect(samples)
+	}
 }
 
 // add returns the metrics of a new app. The edge already knows knownApps other apps.

@@ -29,6 +29,7 @@ type route struct {
 	problem  *problem              // why there can be no backends
 	private  bool                  // clients need a ticket
 	changed  *state.WatchSet       // fires when the route may be outdated
+	port     *portTarget           // nil unless this is the route of a TCP port
 
 	volumes       volumes           // of the app's workspace, from the same view of the state as backends
 	boots         map[string]string // the boot IDs of their writers, by machine
@@ -86,6 +87,9 @@ func (e *Edge) hostAtAddress(name string) string {
 
 // findRoute makes a route from the state. The caller has locked e.mu.
 func (e *Edge) findRoute(name string) *route {
+	if strings.HasPrefix(name, portRoutePrefix) {
+		return e.findPortRoute(name)
+	}
 	host, _, _ := strings.Cut(name, "/")
 	r := &route{host: host, path: name[len(host):], changed: state.NewWatchSet()}
 	tx := e.cfg.Store.Read().Watch(r.changed)
@@ -120,7 +124,14 @@ func (e *Edge) findRoute(name string) *route {
 	}
 	r.log = e.log.Deployment(d.GetId())
 	r.private = r.numbered && d.GetService().GetPrivate()
-	r.volumes = volumesOf(tx, ref)
+	e.addBackends(r, tx, d)
+	return r
+}
+
+// addBackends gives a new route the ready instances of a deployment, and the volumes that they may write to.
+// The caller has locked e.mu.
+func (e *Edge) addBackends(r *route, tx *state.Tx, d *deploymentpb.Deployment) {
+	r.volumes = volumesOf(tx, d.GetApp())
 	r.boots = r.volumes.boots(tx)
 	r.changingSince = r.volumes.changingSince()
 	instances := tx.InstancesOfDeployment(d.GetId())
@@ -134,7 +145,6 @@ func (e *Edge) findRoute(name string) *route {
 			r.backends = append(r.backends, e.backend(instance))
 		}
 	}
-	return r
 }
 
 // ready reports whether an instance takes new requests.

@@ -18,14 +18,7 @@ type startup struct {
 }
 
 // over reports whether the node has caught up.
-func (s *startup) over() bool {
-	select {
-	case <-s.caughtUp:
-		return true
-	default:
-		return s.caughtUp == nil
-	}
-}
+func (s *startup) over() bool { return s.caughtUp == nil || isClosed(s.caughtUp) }
 
 // await returns when the node has caught up, the deadline has passed, or ctx has ended.
 func (s *startup) await(ctx context.Context, deadline time.Time) {

@@ -67,6 +67,9 @@ func newDeployment(ctx context.Context, req *deploymentpb.CreateDeploymentReques
 	if err := checkDemands(req.GetDemands()); err != nil {
 		return nil, err
 	}
+	if err := checkPorts(req); err != nil {
+		return nil, err
+	}
 	if req.GetInstances() > deploymentpb.MaxInstances {
 		return nil, errs.New(errs.Exhausted,
 			"%d instances of %s are too many for one deployment: ask for at most %d",
@@ -90,6 +93,7 @@ func newDeployment(ctx context.Context, req *deploymentpb.CreateDeploymentReques
 		Storage:    req.GetStorage(),
 		Schedules:  req.GetSchedules(),
 		Demands:    req.GetDemands(),
+		Ports:      req.GetPorts(),
 	}
 	if err := addLifecycle(deployment, req); err != nil {
 		return nil, err

@@ -43,6 +43,7 @@ func (s *Service) Status(ctx context.Context, req *deploymentpb.StatusRequest) (
 		if len(status.Urls) == 0 && tx.HasHost(ref) {
 			status.Warnings = append(status.Warnings, state.NeedsDomain)
 		}
+		status.Ports = tx.PortStatuses(ref)
 		status.Site = tx.Site(ref).Status()
 		if status.GetSite().GetMaintenanceSince() != nil {
 			status.Summary += "; in maintenance"

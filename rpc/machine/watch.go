@@ -96,6 +96,8 @@ func (s *Service) wanted(tx *state.Tx, tokenID string) (*machinepb.WatchResponse
 	if authority := tx.Authority(); authority != nil {
 		response.Authorities = state.Trusted(authority)
 	}
+	response.OpenTcpPorts = openTCPPorts(tx.For(access.Everything()), own)
+	response.ClosedUdpPorts = closedUDPPorts(tx.For(access.Everything()))
 	var deposed []string
 	// A machine service sees no project, but it sees the volumes that its machine holds.
 	for _, v := range tx.For(access.Everything()).AllCopies() {
