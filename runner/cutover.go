@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"waypoint/api/deploymentpb"
+	"waypoint/api/jobpb"
 	"waypoint/errs"
 	"waypoint/runner/plugin"
 )
@@ -22,6 +23,9 @@ func (d deployment) release(
 ) error {
 	h, err := d.history(ctx, d.row.GetApp())
 	if err != nil {
+		return err
+	}
+	if err := d.checkUDPPorts(ctx); err != nil {
 		return err
 	}
 	if err := d.prepare(ctx, h); err != nil {
@@ -54,6 +58,9 @@ func (d deployment) release(
 		return fmt.Errorf("record the release: %w", recordErr)
 	}
 	d.suspendPrevious(ctx, h)
+	if len(d.row.GetPorts()) > 0 && d.spec.GetOperation() != jobpb.Operation_OPERATION_UP {
+		d.warnOfPorts(ctx, d.row.GetApp()) // An "up" warns at its end, for all of its apps.
+	}
 	d.awaitProxies(ctx)
 	return nil
 }

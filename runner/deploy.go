@@ -17,13 +17,18 @@ import (
 // deployStage starts the instances of a new deployment and waits until they are ready.
 type deployStage struct {
 	appPipeline
-	replaced bool // the platform has stopped the instances of other deployments for the new deployment
-	hadRules bool // the cluster had rules for the app's URLs when the deployment began
+	replaced bool                     // the platform has stopped the instances of other deployments for the new deployment
+	hadRules bool                     // the cluster had rules for the app's URLs when the deployment began
+	ports    []*deploymentpb.PortSpec // of the new deployment
 }
 
 // run deploys an artifact. If record is nil, it deploys the artifact that the job selects, by default the latest. It
 // returns no deployment if the app has not changed and a new version would interrupt it.
 func (s *deployStage) run(ctx context.Context, record *deploymentpb.Artifact) (d *deploymentpb.Deployment, err error) {
+	s.ports, err = s.planPorts(ctx)
+	if err != nil {
+		return nil, err
+	}
 	if same := s.unchanged(ctx, record); same != nil {
 		if err := s.setRules(ctx); err != nil {
 			return nil, err
@@ -100,6 +105,7 @@ func (s *deployStage) plan(
 		Body:       body,
 		Artifact:   artifact,
 		Port:       int(s.app.Service.GetPort()),
+		Ports:      portsForPlugin(s.ports),
 		Settings:   settingsOf(s.app),
 		Lifetime:   pluginLifetime(s.app.Lifetime()),
 		Output:     s.output(),
@@ -117,7 +123,7 @@ func (s *deployStage) plan(
 	}
 	plan, err := platform.Plan(ctx, req)
 	if err == nil {
-		err = cmp.Or(checkLifetime(req, plan), checkRules(s.app, plan), backupStage{s.appPipeline}.check(ctx, plan))
+		err = cmp.Or(checkLifetime(req, plan), checkRules(s.app, plan), checkPublishes(req, plan), backupStage{s.appPipeline}.check(ctx, plan))
 	}
 	return platform, req, plan, err
 }
@@ -142,6 +148,7 @@ func (s *deployStage) deployArtifact(
 		Storage:    storageRecord(plan, s.attempt.registration.GetRecordsVolumeIds()),
 		Schedules:  s.app.Schedules,
 		Demands:    demandsRecord(plan.Demands),
+		Ports:      s.ports,
 
 		Lifetime:    s.app.Lifetime(),
 		RestartWith: s.app.RestartWith,

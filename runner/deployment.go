@@ -105,7 +105,7 @@ func (d deployment) startAgain(ctx context.Context) {
 // awaitRequests waits until the deployment's instances have no more requests from the URL service and no scheduled
 // runs, before they are stopped. It does not wait for a serving deployment, which gets new requests all the time.
 func (d deployment) awaitRequests(ctx context.Context) {
-	getsNoWork := d.row.GetService().GetWorker() && len(d.row.GetSchedules()) == 0
+	getsNoWork := d.row.GetService().GetWorker() && len(d.row.GetSchedules()) == 0 && len(d.row.GetPorts()) == 0
 	if !d.row.GetEntrypoint() || getsNoWork {
 		return
 	}

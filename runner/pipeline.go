@@ -94,6 +94,12 @@ func (p *pipeline) deployApps(ctx context.Context, apps []*projectfile.App) erro
 		return err
 	}
 	defer orphans.warn() // The orphans are named after a failure too, because they may have caused it.
+	if err := orphans.checkPorts(ctx, apps); err != nil {
+		return err
+	}
+	if slices.ContainsFunc(apps, func(app *projectfile.App) bool { return len(app.Ports) > 0 }) {
+		defer p.warnOfPorts(ctx, p.appRef(p.spec.GetApp()))
+	}
 	if err := p.chooseBackupKeys(ctx, apps); err != nil {
 		return err
 	}

@@ -38,7 +38,7 @@ func (s *deployStage) unchanged(ctx context.Context, record *deploymentpb.Artifa
 		return nil
 	}
 	sameSchedule := func(a, b *deploymentpb.ScheduleSpec) bool { return proto.Equal(a, b) }
-	if !slices.EqualFunc(d.GetSchedules(), s.app.Schedules, sameSchedule) {
+	if !slices.EqualFunc(d.GetSchedules(), s.app.Schedules, sameSchedule) || !hasSamePorts(status, s.ports) {
 		return nil
 	}
 	if !sameLifecycle(d, s.app) {

@@ -161,6 +161,8 @@ type Plan struct {
 	// PrintsToken says that Deploy writes the entrypoint's token to its output, for the user. The servers then hide
 	// the token from viewers.
 	PrintsToken bool
+	// PublishesUDP says that Deploy publishes the request's UDP ports.
+	PublishesUDP bool
 	// HonorsLifetime says that the platform does what DeployRequest.Lifetime says. It is then a StatusReporter and a
 	// Scaler.
 	HonorsLifetime bool
@@ -185,6 +187,8 @@ type DeployRequest struct {
 	Artifact *Artifact
 	// Port is the port that the app listens on, which the instances get as PORT. If it is 0, any free port will do.
 	Port int
+	// Ports are the further ports at which clients reach the app.
+	Ports Ports
 	// Settings is a digest of everything else that the project file says about the instances, such as the config block.
 	Settings string
 	Lifetime Lifetime

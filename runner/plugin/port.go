@@ -115,3 +115,17 @@ func JoinPorts(ports []int) string {
 	}
 	return strings.Join(texts, ",")
 }
+
+// Ports are the ports of an app's "port" blocks.
+type Ports struct {
+	// TCP has the ports on which the servers may listen for the app. The platform does not publish them.
+	TCP []PublishedPort
+	// UDP has the ports that the platform must publish on the machines of the instances.
+	UDP []PublishedPort
+}
+
+// PublishedPort leads from the port Published of a machine to the port Target of an instance.
+type PublishedPort struct{ Target, Published int }
+
+// Any reports whether there are any ports.
+func (p Ports) Any() bool { return len(p.TCP) > 0 || len(p.UDP) > 0 }

@@ -71,7 +71,7 @@ func newTemplate(req *plugin.DeployRequest, body *Body, l *launch, image string)
 			t.host.ExtraHosts = append(t.host.ExtraHosts, name+":"+req.Hosts[name])
 		}
 	}
-	return t, nil
+	return t, publishUDP(req.Ports, &t.config, &t.host)
 }
 
 // containerName returns the name for the containers of a deployment. It ends with a part of the deployment's ID,

@@ -243,6 +243,10 @@ func (s containerSet) scale(ctx context.Context, replicas int, output io.Writer)
 		return errs.New(errs.Invalid, "v%s can have only one instance: it has a fixed port in the network of "+
 			"this machine; set replicas and run \"waypoint up\"", first.Labels[engine.LabelVersion])
 	}
+	if replicas > 1 && strings.Contains(first.Labels[labelExclusive], udpClaim) {
+		return errs.New(errs.Invalid, "v%s can have only one instance: it publishes a UDP port of this machine",
+			first.Labels[engine.LabelVersion])
+	}
 	if replicas < len(s.list) {
 		if err := s.engine.StopContainers(ctx, s.list[replicas:]); err != nil {
 			return err

@@ -148,6 +148,9 @@ func (Platform) Plan(ctx context.Context, req *plugin.DeployRequest) (*plugin.Pl
 		return nil, err
 	}
 	inSwarm := data.Swarm != ""
+	if err := checkPublished(req.Ports, body, inSwarm); err != nil {
+		return nil, err
+	}
 	demands := body.Demands(req.App)
 	req, err = planImageVolumes(ctx, e, req, body, data)
 	if err != nil {
@@ -188,6 +191,7 @@ func (Platform) Plan(ctx context.Context, req *plugin.DeployRequest) (*plugin.Pl
 		TiedBy:     tiedBy(mounts),
 		Demands:    demands,
 
+		PublishesUDP:   true,
 		HonorsLifetime: true,
 	}, nil
 }

@@ -52,7 +52,8 @@ func newLaunch(req *plugin.DeployRequest, body *Body, image imageSettings, portT
 	if err := l.setCommand(body, underEntrypoint); err != nil {
 		return nil, err
 	}
-	l.chooseNetwork(&req.Entrypoint, body, portTaken)
+	// In the machine's network, an app would open its published ports beside the server that listens for it.
+	l.chooseNetwork(&req.Entrypoint, body, portTaken, req.Ports.Any())
 
 	variables := map[string]string{}
 	if err := l.setLifetime(req.Lifetime, body, variables); err != nil {
@@ -90,12 +91,12 @@ func newLaunch(req *plugin.DeployRequest, body *Body, image imageSettings, portT
 		l.labels[engine.LabelNames] = "true"
 	}
 	exclusive, err := l.exclusive(req.App, body, port)
-	l.labels[labelExclusive] = strings.Join(exclusive, ",")
+	l.labels[labelExclusive] = strings.Join(append(exclusive, udpClaims(req.Ports)...), ",")
 	return l, err
 }
 
 // chooseNetwork decides how the entrypoint reaches the servers.
-func (l *launch) chooseNetwork(entrypoint *plugin.Entrypoint, body *Body, portTaken bool) {
+func (l *launch) chooseNetwork(entrypoint *plugin.Entrypoint, body *Body, portTaken, hasPorts bool) {
 	switch {
 	case body.access().HostNetwork:
 		l.hostNetwork = true
@@ -107,7 +108,7 @@ func (l *launch) chooseNetwork(entrypoint *plugin.Entrypoint, body *Body, portTa
 		hasNetworks := len(body.Networks)+len(body.tuning().segments()) > 0
 		asksForNetworks := body.ProjectNetwork || body.access().Standalone || body.overlay || hasNetworks
 		portWouldClash := body.ServicePort != 0 && (*body.Replicas > 1 || portTaken)
-		l.relay = asksForNetworks || portWouldClash
+		l.relay = asksForNetworks || portWouldClash || hasPorts
 		l.hostNetwork = !l.relay
 	}
 }

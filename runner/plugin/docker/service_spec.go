@@ -42,7 +42,7 @@ func newServiceSpec(
 	spec := &swarm.ServiceSpec{
 		Annotations:  swarm.Annotations{Name: engine.SwarmName(containerName(req)), Labels: labels},
 		Mode:         swarm.ServiceMode{Replicated: &swarm.ReplicatedService{Replicas: &noReplicas}},
-		EndpointSpec: &swarm.EndpointSpec{Mode: swarm.ResolutionModeDNSRR},
+		EndpointSpec: &swarm.EndpointSpec{Mode: swarm.ResolutionModeDNSRR, Ports: udpOfService(req.Ports)},
 		TaskTemplate: swarm.TaskSpec{
 			ContainerSpec: task,
 			Resources: &swarm.ResourceRequirements{

@@ -115,6 +115,12 @@ func (p *Platform) Plan(_ context.Context, req *plugin.DeployRequest) (*plugin.P
 	if err != nil {
 		return nil, err
 	}
+	for _, port := range req.Ports.TCP {
+		if port.Target == port.Published {
+			return nil, errs.New(errs.Invalid, `use "local": the app and a server on its machine cannot both listen `+
+				"on port %d: give the port block another value for published", port.Target)
+		}
+	}
 	encoded, err := json.Marshal(data{StateDir: p.config.StateDir})
 	if err != nil {
 		return nil, errs.New(errs.Internal, "encode the deployment's data: %w", err)
