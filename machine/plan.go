@@ -17,10 +17,11 @@ const minPrefixBits = 16
 
 // plan is the network that the cluster wants, in a form that holds nothing but valid addresses, keys and ports.
 type plan struct {
-	network machinepb.Network
-	mesh    mesh.Config  // unset unless network is NETWORK_MESH; it lacks the peers that have no key yet
-	addrs   []netip.Addr // the addresses of all machines, outside of the mesh
-	deposed []netip.Addr // the addresses of the deposed peers, outside of the mesh and in it
+	network   machinepb.Network
+	mesh      mesh.Config  // unset unless network is NETWORK_MESH; it lacks the peers that have no key yet
+	addrs     []netip.Addr // the addresses of all machines, outside of the mesh
+	deposed   []netip.Addr // the addresses of the deposed peers, outside of the mesh and in it
+	closedUDP []uint16     // the ports that containers publish although they may not
 }
 
 // planFor validates what the cluster wants. The service runs as root, so it trusts no text to be what it should be.
@@ -30,6 +31,7 @@ func planFor(wish *machinepb.WatchResponse) (plan, error) {
 		return plan{}, fmt.Errorf("this machine: %w", err)
 	}
 	p := plan{network: wish.GetSettings().GetNetwork(), addrs: []netip.Addr{own}}
+	p.closedUDP = validPorts(wish.GetClosedUdpPorts())
 	for _, peer := range wish.GetPeers() {
 		addr, err := parseAddr(peer.GetAddr())
 		if err != nil {
@@ -122,7 +124,7 @@ func parsePrefix(text string) (netip.Prefix, error) {
 // rules returns the firewall rules. Members are the addresses outside of the mesh that the swarm uses today. As long as
 // it uses any, it is a swarm from before the mesh or is moving into it, and needs the machines' own addresses.
 func (p plan) rules(members []netip.Addr) firewall.Rules {
-	rules := firewall.Rules{Deposed: p.deposed}
+	rules := firewall.Rules{Deposed: p.deposed, ClosedUDP: p.closedUDP}
 	hasMesh := p.network == machinepb.Network_NETWORK_MESH
 	if hasMesh {
 		rules.Interface = mesh.Interface

@@ -80,6 +80,8 @@ type Service struct {
 	surveys      latest[survey]
 	rulesChanged latest[struct{}]
 	facts        latest[*machinepb.Facts]
+	tcpPorts     latest[[]uint16]
+	portErrors   latest[error]
 
 	keeper keeper
 }
@@ -100,6 +102,8 @@ type keeper struct {
 	rebootAfter time.Time
 	rebootError error
 
+	portError error // why the ports of apps are not open in ufw or firewalld
+
 	// problem and reached are what was logged last.
 	problem string
 	reached string
@@ -116,6 +120,8 @@ func New(cfg Config) *Service {
 		surveys:      newLatest[survey](),
 		rulesChanged: newLatest[struct{}](),
 		facts:        newLatest[*machinepb.Facts](),
+		tcpPorts:     newLatest[[]uint16](),
+		portErrors:   newLatest[error](),
 		keeper:       keeper{link: mesh.New(cfg.Logger)},
 	}
 }
@@ -130,7 +136,7 @@ func (s *Service) Run(ctx context.Context) error {
 	s.restore()
 	s.repair(ctx)
 	close(s.ready)
-	return task.Run(ctx, s.keep, s.follow, s.report, s.watchEngine, s.watchRules, s.cfg.Volumes.Run)
+	return task.Run(ctx, s.keep, s.follow, s.report, s.watchEngine, s.watchRules, s.openPorts, s.cfg.Volumes.Run)
 }
 
 // restore reads what the service has kept on disk. If that is lost, the cluster and the engine tell it again.
@@ -157,6 +163,8 @@ func (s *Service) keep(ctx context.Context) error {
 		case wish := <-wishes:
 			k.drain = wish.GetMachine().GetDrain()
 			s.accept(wish)
+			s.tcpPorts.put(validPorts(wish.GetOpenTcpPorts()))
+		case k.portError = <-s.portErrors:
 		case found := <-s.surveys:
 			wishes = s.wishes
 			k.swarm.note(found, time.Now())
@@ -220,7 +228,7 @@ func (s *Service) repair(ctx context.Context) time.Duration {
 	facts.Mesh = status.Kind
 	facts.MeshPeers = status.Reached
 	facts.Store = s.cfg.Volumes.Facts()
-	facts.Problem = s.noteProblem(errors.Join(k.refusal, saveErr, keyErr, rulesErr, meshErr, k.rebootError))
+	facts.Problem = s.noteProblem(errors.Join(k.refusal, saveErr, keyErr, rulesErr, meshErr, k.rebootError, k.portError))
 	s.facts.put(facts)
 	if status.Kind != "" && len(status.Reached) < len(k.plan.mesh.Peers) {
 		return shortInterval

@@ -111,9 +111,10 @@ func lasting(wish *machinepb.WatchResponse) *machinepb.WatchResponse {
 		})
 	}
 	return &machinepb.WatchResponse{
-		Machine:     &machinepb.Machine{Name: m.GetName(), Addr: m.GetAddr(), MeshAddr: m.GetMeshAddr()},
-		Settings:    wish.GetSettings(),
-		Peers:       peers,
-		ServerAddrs: wish.GetServerAddrs(),
+		Machine:        &machinepb.Machine{Name: m.GetName(), Addr: m.GetAddr(), MeshAddr: m.GetMeshAddr()},
+		Settings:       wish.GetSettings(),
+		Peers:          peers,
+		ServerAddrs:    wish.GetServerAddrs(),
+		ClosedUdpPorts: wish.GetClosedUdpPorts(),
 	}
 }

@@ -1,6 +1,6 @@
 // Package firewall closes the ports of the Docker swarm to all but the cluster's machines. It keeps an nftables table of
 // its own with the program nft, and touches no other table. A packet must pass all tables, so the rules of Docker, ufw
-// and firewalld apply as before.
+// and firewalld apply as before. Frontend opens the ports of apps in the latter two.
 //
 // The package must not know where its rules come from.
 package firewall
@@ -12,6 +12,7 @@ import (
 	"fmt"
 	"net/netip"
 	"os/exec"
+	"strconv"
 	"strings"
 	"time"
 )
@@ -26,6 +27,8 @@ type Rules struct {
 	// Deposed are the addresses of machines whose containers must not talk to those of this machine. The swarm's
 	// managers and the cluster's servers still reach them.
 	Deposed []netip.Addr
+	// ClosedUDP are ports that containers publish although they may not.
+	ClosedUDP []uint16
 }
 
 const (
@@ -84,6 +87,9 @@ func (r Rules) script() string {
 	if len(r.Deposed) > 0 {
 		b.WriteString(r.isolation())
 	}
+	if len(r.ClosedUDP) > 0 {
+		b.WriteString(r.closedPorts())
+	}
 	return b.String()
 }
 
@@ -104,6 +110,23 @@ func (r Rules) isolation() string {
 	sets := addressSet("deposed4", "ipv4_addr", r.Deposed, netip.Addr.Is4) +
 		addressSet("deposed6", "ipv6_addr", r.Deposed, netip.Addr.Is6)
 	return fmt.Sprintf("table %s {\n%s%s}\n", table, sets, chains)
+}
+
+// closedPorts adds the chain to the table that drops the packets of clients for the closed UDP ports. The chain runs
+// after the kernel has found a packet's connection, and before Docker redirects the packet to a container.
+func (r Rules) closedPorts() string {
+	const chain = `table %s {
+	chain closed_ports {
+		type filter hook prerouting priority dstnat - 10; policy accept;
+		udp dport { %s } fib daddr type local ct direction original counter drop
+	}
+}
+`
+	ports := make([]string, len(r.ClosedUDP))
+	for i, port := range r.ClosedUDP {
+		ports[i] = strconv.Itoa(int(port))
+	}
+	return fmt.Sprintf(chain, table, strings.Join(ports, ", "))
 }
 
 // addressSet declares a set with those of the addresses that belong to its family.
