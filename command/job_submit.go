@@ -234,6 +234,7 @@ func (opts *jobFlags) submit(
 	if err := showURLs(env.Stdout, status.GetApps()); err != nil {
 		return err
 	}
+	showPortAddresses(env.Stdout, status.GetApps())
 	explainMissingURLs(env, status.GetApps())
 	explainLocalhost(env, cc, urlsOf(status.GetApps())...)
 	return nil

@@ -112,7 +112,10 @@ func showStatus(w io.Writer, env *cli.Env, apps []*deploymentpb.AppStatus, copie
 	if err := table.Write(w); err != nil {
 		return err
 	}
-	if err := showWarnings(w, warnings); err != nil {
+	if err := showPorts(w, apps); err != nil {
+		return err
+	}
+	if err := showWarnings(w, append(warnings, portProblems(portsOf(apps))...)); err != nil {
 		return err
 	}
 	return showURLs(w, apps)
