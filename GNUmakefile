@@ -121,6 +121,11 @@ test-machines: setup-hosts ## as root: test "waypoint machine" on machines with 
 	@test/hosts/setup
 	go test -vet=off -count=1 -v -timeout=3h -tags=hosts -run="$${RUN:-}" ./test/hosts
 
+.PHONY: test-compose
+test-compose: setup-compose ## as root: run the same files with Docker Compose and with Waypoint, and compare (RUN=Ports: only some)
+	@test/compose/setup
+	$(go_test) -count=1 -v -parallel=4 -tags=compose -run="$${RUN:-}" ./test/compose
+
 .PHONY: fail-open
 fail-open: ## show how the entrypoint handles failures of network, server and token
 	go test -count=1 -v -timeout=5m -run='^TestFailOpen' ./test/entrypoint
@@ -134,7 +139,7 @@ exit-statuses: ## show the entrypoint's exit status for each way in which its ch
 	go test -count=1 -v -timeout=5m -run='^TestExitStatuses' ./test/entrypoint
 
 # These tags add files, and leave out only two stubs of one line. So one run of each linter is enough.
-lint_tags := faults,kubernetes,current,hosts,pprof
+lint_tags := faults,kubernetes,current,hosts,compose,pprof
 
 .PHONY: lint
 lint: shellcheck ## gofmt, go mod tidy, go vet, staticcheck, shellcheck

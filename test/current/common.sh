@@ -1,4 +1,4 @@
-# What the scripts of "make test-current" and "make test-machines" have in common.
+# What the scripts of "make test-current", "make test-machines" and "make test-compose" have in common.
 
 PATH+=:/usr/sbin:/sbin
 cache=${WAYPOINT_TEST_CACHE:-/var/cache/waypoint-test}
@@ -23,6 +23,8 @@ inside() {
 	cp --dereference /etc/resolv.conf /etc/hosts "$root/etc"
 	LC_ALL=C DEBIAN_FRONTEND=noninteractive unshare --mount --pid --fork --mount-proc="$root/proc" chroot "$@"
 }
+
+conda() { micromamba create --yes --quiet --override-channels --channel=conda-forge "$@"; }
 
 install_packages() { inside "$1" apt-get install --yes --no-install-recommends "${@:2}"; }
 

@@ -1,0 +1,22 @@
+services:
+  app:
+    image: busybox
+    user: "1000"
+    command: sh -c 'echo "$$PASSED, $${ABSENT-unset}, $$OWN" >/tmp/variables; sleep 600'
+    environment: [PASSED, ABSENT, OWN=$$literal]
+    configs: [{ source: conf, target: /etc/app/app.conf }]
+    dns_search: corp.test
+    stop_signal: SIGKILL
+  writer:
+    image: busybox
+    command: sh -c 'echo written >/data/note; sleep 600'
+    volumes: [/data]
+    stop_signal: SIGKILL
+  reader:
+    image: busybox
+    command: sleep 600
+    volumes_from: ["writer:ro"]
+    stop_signal: SIGKILL
+configs:
+  conf:
+    content: mode=${PASSED:-}
