@@ -27,6 +27,8 @@ type findings struct {
 	draft *projectfile.Draft // nil unless the file has just been translated from Compose files
 	data  outlook
 
+	demands map[string]plugin.Demands // by app
+
 	runnable []string         // the apps that need nothing that this version lacks
 	lacking  []error          // what the other apps need and this version lacks
 	values   []error          // errors caused by variables, files or the commit, which may all differ for "waypoint up"
@@ -59,7 +61,8 @@ func checkProject(env *cli.Env, file *projectfile.Outline, options projectfile.O
 	if f.draft != nil {
 		databaseApps = f.draft.DatabaseApps
 	}
-	f.data = outlookOf(project, runner.DataOf(project, plugins), databaseApps)
+	f.demands = runner.DemandsOf(project, project.Apps, plugins)
+	f.data = outlookOf(project, runner.DataOf(project, plugins), f.demands, databaseApps)
 	return f, nil
 }
 

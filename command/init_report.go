@@ -8,6 +8,7 @@ import (
 
 	"waypoint/api/projectpb"
 	"waypoint/command/output"
+	"waypoint/runner"
 	"waypoint/runner/plugin"
 	"waypoint/runner/projectfile"
 )
@@ -31,6 +32,7 @@ type initReport struct {
 
 	registered *projectpb.Project
 	unset      []string // the sentences of Refused that are about variables without a value
+	notAllowed string   // the sentence of Refused that is about allowances, if any
 	backups    []string // sentences about NoBackup and about the backups of databases
 }
 
@@ -59,6 +61,15 @@ func (f *findings) report(project *projectpb.Project, workspace string) *initRep
 	}
 	r.Refused = append(r.Refused, r.unset...)
 	r.Next = f.next(workspace, len(r.unset) > 0)
+	var granted []string // A project that is not registered yet will be new.
+	if project != nil {
+		granted = project.GetAllowances().Granted()
+	}
+	if err := runner.CheckAllowances(f.file.Name, f.demands, granted); err != nil {
+		r.notAllowed = err.Error()
+		r.Refused = append(r.Refused, r.notAllowed)
+		r.Next = "get the allowances, then " + r.Next
+	}
 	return r
 }
 
@@ -73,6 +84,9 @@ func (r *initReport) print(w io.Writer) error {
 		b.WriteString(section("How it is reached:", r.Reach))
 		b.WriteString(section("What it survives:", r.Survives))
 		b.WriteString(section("Backups:", r.backups))
+	}
+	if r.notAllowed != "" {
+		fmt.Fprintf(&b, "What \"waypoint up\" refuses:\n  %s\n", r.notAllowed) // Its command must stay in one line.
 	}
 	if r.Registered {
 		fmt.Fprintf(&b, "Registered project %s with %s. Next: %s\n",
@@ -106,9 +120,11 @@ type outlook struct {
 
 // outlookOf returns the outlook of a project. Data has the places to which each app writes, and databaseApps are the
 // apps that are known to run a database.
-func outlookOf(project *projectfile.Project, data map[string][]plugin.Data, databaseApps []string) outlook {
+func outlookOf(
+	project *projectfile.Project, data map[string][]plugin.Data, demands map[string]plugin.Demands, databaseApps []string,
+) outlook {
 	var o outlook
-	var stateless, withCopies, pinned []string
+	var stateless, withCopies, pinned, standalone []string
 	backedUp := map[string]bool{}
 	for _, app := range project.Apps {
 		for _, backup := range app.Backups {
@@ -123,6 +139,8 @@ func outlookOf(project *projectfile.Project, data map[string][]plugin.Data, data
 		places, isKnown := data[app.Name]
 		switch {
 		case !isKnown:
+		case demands[app.Name].Standalone:
+			standalone = append(standalone, app.Name)
 		case len(places) == 0:
 			stateless = append(stateless, app.Name)
 		case slices.ContainsFunc(places, staysOnMachine):
@@ -149,6 +167,7 @@ func outlookOf(project *projectfile.Project, data map[string][]plugin.Data, data
 		about(withCopies, `a crash, a reboot and, in a cluster made with "waypoint machine init", the loss of a `+
 			`machine. In other clusters, the data is on one machine.`),
 		about(pinned, "a crash and a reboot, but not the loss of the one machine that has the data."),
+		about(standalone, "a crash and a reboot, but not the loss of the machine, because the app is standalone."),
 		about(databases, "a crash, a reboot and, with three members on three machines, the loss of a machine."),
 		about(databaseApps, `no failover to a replica, because the database is a single container. For PostgreSQL `+
 			`and Redis, remove waypoint.hcl and run "waypoint init -databases" to get one.`),

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -16,45 +17,51 @@ import (
 	"waypoint/runner/swarm"
 )
 
-// DemandsOf returns what an app needs of its machines, as far as that is known before it is built. An app whose deploy
-// stage has a mistake has no demands.
-func DemandsOf(project *projectfile.Project, app *projectfile.App, table *plugin.Table) plugin.Demands {
-	described := plugin.App{Project: project.Name, Name: app.Name, Workspace: project.Workspace, Dir: app.Dir}
-	c := &valueCheck{req: plugin.CheckRequest{App: described}}
-	body := checkValues(c, app.Deploy, table.Platform, "artifact", "deployment")
-	if demander, ok := body.(plugin.Demander); ok {
-		return demander.Demands(described)
+// DemandsOf returns what apps need of their machines by the names of the apps, as far as that is known before they are
+// built. An app whose deploy stage has a mistake has no demands.
+func DemandsOf(project *projectfile.Project, apps []*projectfile.App, table *plugin.Table) map[string]plugin.Demands {
+	all := map[string]plugin.Demands{}
+	for _, app := range apps {
+		described := plugin.App{Project: project.Name, Name: app.Name, Workspace: project.Workspace, Dir: app.Dir}
+		c := &valueCheck{req: plugin.CheckRequest{App: described}}
+		body := checkValues(c, app.Deploy, table.Platform, "artifact", "deployment")
+		if demander, ok := body.(plugin.Demander); ok {
+			all[app.Name] = demander.Demands(described)
+		}
 	}
-	return plugin.Demands{}
+	return all
 }
 
-// CheckAllowances returns an error that names all that the apps need beyond the granted allowances, and the one command
-// that allows it.
-func CheckAllowances(
-	project *projectfile.Project, apps []*projectfile.App, table *plugin.Table, granted []string,
-) error {
+// CheckAllowances returns an error that names all that the apps of a project need beyond the granted allowances, and
+// the one command that allows it.
+func CheckAllowances(project string, demands map[string]plugin.Demands, granted []string) error {
 	var lines, needed []string
-	for _, app := range apps {
-		for _, power := range DemandsOf(project, app, table).Powers {
+	for _, app := range slices.Sorted(maps.Keys(demands)) {
+		var settings []string
+		for _, power := range demands[app].Powers {
 			if !slices.Contains(granted, power.Allowance) {
-				lines = append(lines, fmt.Sprintf("app %s has %s", app.Name, power.Setting))
+				settings = append(settings, power.Setting)
 				needed = append(needed, power.Allowance)
 			}
+		}
+		if len(settings) > 0 {
+			lines = append(lines, fmt.Sprintf("app %s asks for %s", app, strings.Join(settings, ", ")))
 		}
 	}
 	if len(needed) == 0 {
 		return nil
 	}
-	return errs.New(errs.PermissionDenied, "%s, which gives power over the machine: %s",
-		strings.Join(lines, ", and "), allowance.Remedy(project.Name, allowance.Missing(needed, nil)))
+	return errs.New(errs.PermissionDenied, "%s. That gives power over the machine: %s",
+		strings.Join(lines, "; "), allowance.Remedy(project, allowance.Missing(needed, nil)))
 }
 
 // checkDemands refuses apps that need more than the project is allowed, or that no machine can run.
 func (p *pipeline) checkDemands(ctx context.Context, apps []*projectfile.App) error {
 	table := p.config.Plugins
-	found := []error{CheckAllowances(p.project, apps, table, p.attempt.registration.GetAllowances().Granted())}
+	all := DemandsOf(p.project, apps, table)
+	found := []error{CheckAllowances(p.project.Name, all, p.attempt.registration.GetAllowances().Granted())}
 	for _, app := range apps {
-		demands := DemandsOf(p.project, app, table)
+		demands := all[app.Name]
 		platform, _, _ := findPlugin(app.Deploy, table.Platform) // Check has reported the error.
 		placer, ok := platform.(plugin.Placer)
 		if !ok || len(demands.Placement) == 0 {

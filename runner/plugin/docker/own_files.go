@@ -21,7 +21,7 @@ func (l *launch) addOwnFiles(req *plugin.DeployRequest, body *Body, variables ma
 		return
 	}
 	names := ownNames(req, body)
-	if len(names) > 0 && !l.hostNetwork {
+	if len(names) > 0 && !l.hostNetwork && body.networkOwner == "" { // These share /etc/hosts with others.
 		variables[envOwnNames] = strings.Join(names, " ")
 	}
 	paths := slices.DeleteFunc(slices.Clone(req.Entrypoint.Files), func(path string) bool {

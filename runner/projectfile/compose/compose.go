@@ -114,6 +114,7 @@ type translator struct {
 	*input
 	project  *types.Project
 	problems []Problem
+	networks *topology // nil until topology is called
 	// websites has the ports that get URLs, by service. It is nil until service.webPort is called.
 	websites map[string]website
 	// reach has the sentences about the URLs and ports that are written so far, and portBlocks counts the latter.

@@ -159,14 +159,14 @@ func TestFilesAreSelectedAsComposeDoes(t *testing.T) {
 func TestProblemsHaveTheirLines(t *testing.T) {
 	const head = "services:\n  web:\n    image: x\n"
 	for text, want := range map[string]string{
-		"    privileged: true":                                         "refused compose.yaml:4,5: service web: privileged has no counterpart",
-		"    deploy:\n      placement: { constraints: [a] }":           "refused compose.yaml:5,7: service web: deploy.placement has no",
+		"    uts: host": "refused compose.yaml:4,5: service web: uts has no counterpart",
+		"    deploy:\n      placement: { constraints: [a] }":           "refused compose.yaml:5,34: service web: a constraint can compare",
 		"    logging: { driver: syslog }":                              "warning compose.yaml:4,5: service web: logging has no effect",
 		"    ports:\n      - 80:80\n      - 9229:9229":                 "warning compose.yaml:6,9: service web: port 9229 is not published",
 		"    ports: ['10.0.0.1:80:80']":                                "refused compose.yaml:4,13: service web: a URL is on all addresses",
-		"    extends: { file: base.yml, service: base }":               "refused base.yml:3,5: service web: pid has no",
-		"    <<:\n      devices: [/dev/a]":                             "refused compose.yaml:5,7: service web: devices has no",
-		"networks:\n  default:\n    internal: true":                    "refused compose.yaml:6,5: network default: internal",
+		"    extends: { file: base.yml, service: base }":               "refused base.yml:3,5: service web: pid can only be host",
+		"    <<:\n      cgroup: host":                                  "refused compose.yaml:5,7: service web: cgroup has no",
+		"networks:\n  default:\n    driver: macvlan":                   "refused compose.yaml:6,5: network default: driver",
 		"    ports: [25565]":                                           "warning compose.yaml:4,13: service web: port 25565 is not published, because it has no number",
 		"    ports: [81:80]\n    environment: [u=http://localhost:81]": "warning compose.yaml:5,19: service web: u names localhost:81",
 		"  db: { image: mysql }":                                       "warning compose.yaml:4,9: service db: its data lasts only if its image declares a VOLUME for it",
@@ -185,7 +185,7 @@ func TestProblemsHaveTheirLines(t *testing.T) {
 		"    healthcheck: { test: [CMD, $LONG] }":                      "refused compose.yaml:2,3: Too large",
 	} {
 		dir := folder(t, files{
-			"compose.yaml": head + text, "base.yml": "services:\n  base:\n    pid: host", "conf/a": "", "big": "\xff",
+			"compose.yaml": head + text, "base.yml": "services:\n  base:\n    pid: 'container:x'", "conf/a": "", "big": "\xff",
 			".env": "PASSWORD=hush hush\nLONG=" + strings.Repeat("a", 5000),
 		})
 		if got := said(t, dir, projectfile.Options{Temporary: true}); !strings.Contains(got, want) || strings.Contains(got, "hush") {

@@ -27,31 +27,90 @@ func (s *service) isImage(names string) bool {
 
 func (s *service) isDatabase() bool { return s.isImage(databases) }
 
-// writeNames writes the names by which other apps find this app, its segments of the network, and its extra hosts.
+// topology is what the networks of all services mean together.
+type topology struct {
+	// segmented says that the networks keep services apart, or away from the outside. Otherwise one common network is
+	// enough.
+	segmented bool
+	owners    map[string]bool     // the services whose network another service uses
+	links     map[string][]string // the names under which other services link to a service
+}
+
+// topology looks at all services, whichever profiles are selected. It does that only once.
+func (t *translator) topology() *topology {
+	if t.networks != nil {
+		return t.networks
+	}
+	t.networks = &topology{owners: map[string]bool{}, links: map[string][]string{}}
+	for name, config := range t.project.Services {
+		t.networks.owners[t.serviceNamed(name).networkOwner()] = true
+		for _, link := range config.Links {
+			if target, alias, ok := strings.Cut(link, ":"); ok {
+				t.networks.links[target] = append(t.networks.links[target], alias)
+			}
+		}
+	}
+	all := slices.Collect(maps.Values(t.project.AllServices()))
+	all = slices.DeleteFunc(all, func(s types.ServiceConfig) bool { return len(s.Networks) == 0 })
+	t.networks.segmented = slices.ContainsFunc(all, func(a types.ServiceConfig) bool {
+		isApart := func(b types.ServiceConfig) bool { return !shareNetwork(a, b) }
+		return t.isIsolated(a) || slices.ContainsFunc(all, isApart)
+	})
+	return t.networks
+}
+
+// isIsolated reports whether all networks of a service are internal.
+func (t *translator) isIsolated(s types.ServiceConfig) bool {
+	for key := range s.Networks {
+		if network := t.project.Networks[key]; !network.Internal || bool(network.External) {
+			return false
+		}
+	}
+	return true
+}
+
+// writeNames writes the names by which other apps find this app, its segments of the network, and how it finds names.
 func (s *service) writeNames(w *writer) {
 	c := s.config
-	aliases := []string{c.ContainerName, c.Hostname}
+	if s.networkOwner() != "" {
+		// The engine refuses these settings for such a container, and other containers do not find it by its names.
+		for _, name := range attributesOf(c) {
+			if slices.Contains([]string{"hostname", "extra_hosts", "dns", "dns_search", "dns_opt"}, name) {
+				s.warn(name+" has no effect: that of service "+s.networkOwner()+" applies", name)
+			}
+		}
+		return
+	}
+	aliases := append([]string{c.ContainerName, c.Hostname}, s.topology().links[c.Name]...)
 	for _, network := range c.Networks {
 		if network != nil {
 			aliases = append(aliases, network.Aliases...)
 		}
 	}
-	for _, other := range s.project.Services {
-		for _, link := range other.Links {
-			if alias, ok := strings.CutPrefix(link, c.Name+":"); ok {
-				aliases = append(aliases, alias)
-			}
-		}
-	}
 	aliases = slices.DeleteFunc(aliases, func(name string) bool { return name == "" || name == c.Name })
 	w.text("hostname", c.Hostname)
 	w.set("aliases", list(slices.Compact(slices.Sorted(slices.Values(aliases))), quote))
-	w.set("segments", list(s.segments(), quote))
+	segments, internal := s.segments()
+	w.set("segments", list(segments, quote))
+	w.set("internal_segments", list(internal, quote))
 	w.set("extra_hosts", list(slices.Sorted(slices.Values(c.ExtraHosts.AsList(":"))), quote))
+	w.set("dns", s.nonEmpty(c.DNS))
+	w.set("dns_search", s.nonEmpty(c.DNSSearch))
+	w.set("dns_options", s.nonEmpty(c.DNSOpts))
+}
+
+// nonEmpty returns the expression for a list without the items that are empty because a variable has no value.
+func (s *service) nonEmpty(items []string) string {
+	isEmpty := func(item string) bool { return s.vars.value(item) == "" }
+	return list(slices.DeleteFunc(slices.Clone(items), isEmpty), s.vars.expression)
 }
 
 // externalNetworks returns the networks of the service that are not the project's, by their names in the engine.
 func (s *service) externalNetworks() (names []string) {
+	mode := s.networkMode()
+	if !slices.Contains([]string{"", "bridge", "default", "host", "none"}, mode) && !strings.Contains(mode, ":") {
+		return []string{mode}
+	}
 	for _, key := range slices.Sorted(maps.Keys(s.config.Networks)) {
 		if network := s.project.Networks[key]; network.External {
 			names = append(names, network.Name)
@@ -60,34 +119,29 @@ func (s *service) externalNetworks() (names []string) {
 	return names
 }
 
-// segments returns the service's networks as segments of the project's network. It returns nil if the networks
-// keep no services apart, because one common network is then enough.
-func (s *service) segments() (names []string) {
-	if !s.isSegmented() {
-		return nil
+// segments returns the service's networks as ordinary and internal segments of the project's network. Both are empty if
+// the common network will do.
+func (s *service) segments() (ordinary, internal []string) {
+	own := []string{"only-" + s.config.Name}
+	switch {
+	case s.networkMode() == "none":
+		return nil, own
+	case s.networkMode() == "host" || !s.topology().segmented:
+		return nil, nil
 	}
 	for _, key := range slices.Sorted(maps.Keys(s.config.Networks)) {
-		if !s.project.Networks[key].External {
-			names = append(names, key)
+		switch network := s.project.Networks[key]; {
+		case bool(network.External):
+		case network.Internal:
+			internal = append(internal, key)
+		default:
+			ordinary = append(ordinary, key)
 		}
 	}
-	if names == nil {
-		return []string{"only-" + s.config.Name}
+	if len(ordinary)+len(internal) == 0 {
+		return own, nil
 	}
-	return names
-}
-
-// isSegmented reports whether any two services have no network in common, whichever profiles are selected.
-func (t *translator) isSegmented() bool {
-	all := t.project.AllServices()
-	for _, a := range all {
-		for _, b := range all {
-			if len(a.Networks) > 0 && len(b.Networks) > 0 && !shareNetwork(a, b) {
-				return true
-			}
-		}
-	}
-	return false
+	return ordinary, internal
 }
 
 func shareNetwork(a, b types.ServiceConfig) bool {
@@ -100,6 +154,9 @@ func shareNetwork(a, b types.ServiceConfig) bool {
 }
 
 func (s *service) checkNetworks() {
+	if mode := s.networkMode(); mode == "bridge" || mode == "default" {
+		s.warn("network_mode has no effect", "network_mode")
+	}
 	for _, key := range slices.Sorted(maps.Keys(s.config.Networks)) {
 		for _, name := range attributesOf(s.config.Networks[key]) {
 			switch name {

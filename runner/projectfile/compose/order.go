@@ -124,7 +124,8 @@ func (s *service) writeLifecycle(w *writer, hasURL bool) {
 		}
 		d := s.config.DependsOn[name]
 		other := s.serviceNamed(name)
-		isBackend := (d.Restart || s.isProxy()) && !s.isTask() && !other.isTask()
+		// The owner of the service's network may become ready only when this service listens on its port.
+		isBackend := (d.Restart || s.isProxy()) && !s.isTask() && !other.isTask() && name != s.networkOwner()
 		if isBackend {
 			backends = append(backends, name)
 		}

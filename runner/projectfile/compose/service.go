@@ -136,11 +136,13 @@ func (s *service) writeDeploy(w *writer, port *types.ServicePortConfig, env *env
 		labels[s.vars.value(name)] = s.vars.expression(text)
 	}
 	w.set("labels", object(labels))
+	s.writePlacement(w)
 	w.block("container", func() {
 		w.flag("create_binds", storage.createBinds)
 		s.writeNames(w)
 		s.writeLimits(w)
 	})
+	w.block("machine", func() { s.writeMachine(w) })
 }
 
 func (s *service) writeCommand(w *writer) {
@@ -198,6 +200,7 @@ func (s *service) writeLimits(w *writer) {
 	if c.StopGracePeriod != nil {
 		w.text("stop_timeout", duration(max(time.Duration(*c.StopGracePeriod), time.Second)))
 	}
+	w.set("group_add", s.nonEmpty(c.GroupAdd))
 	w.set("cap_add", list(c.CapAdd, quote))
 	w.set("cap_drop", list(c.CapDrop, quote))
 	w.flag("no_new_privileges", slices.ContainsFunc(c.SecurityOpt, noNewPrivileges))

@@ -17,12 +17,14 @@ const (
 		"volumes volumes_from tmpfs secrets configs restart scale deploy user working_dir read_only labels " +
 		"cpus mem_limit pids_limit shm_size ulimits sysctls cap_add cap_drop security_opt " +
 		"stop_signal stop_grace_period init attach " +
+		"network_mode dns dns_search dns_opt group_add privileged devices gpus runtime pid ipc " +
+		"deploy.placement deploy.resources.reservations.devices " +
 		"build.context build.dockerfile build.args build.target build.platforms build.network build.no_cache " +
 		"build.cache_from build.cache_to build.extra_hosts build.ssh build.secrets " +
 		"deploy.replicas deploy.resources deploy.restart_policy " +
 		"deploy.resources.limits deploy.resources.reservations deploy.restart_policy.condition"
 	withoutEffect = "annotations label_file logging log_driver log_opt develop tty stdin_open " +
-		"domainname dns_opt pull_refresh_after cpu_count cpu_percent cpu_shares cpuset blkio_config " +
+		"domainname userns_mode pull_refresh_after cpu_count cpu_percent cpu_shares cpuset blkio_config " +
 		"mem_reservation memswap_limit mem_swappiness oom_kill_disable oom_score_adj " +
 		"build.labels build.tags build.pull build.provenance build.sbom build.no_cache_filter " +
 		"build.shm_size build.ulimits build.isolation " +
@@ -34,18 +36,12 @@ const (
 // remedy says what to do about an attribute that is refused.
 func remedy(attribute string) string {
 	switch attribute {
-	case "network_mode":
-		return "remove it, publish the web port, and reach other services by name"
-	case "privileged":
-		return "name the capabilities in cap_add"
 	case "build.dockerfile_inline":
 		return "move it to a Dockerfile"
 	case "cpu_quota", "cpu_period":
 		return "use cpus"
 	case "pre_start", "post_start":
 		return `use before_release after "waypoint init"`
-	case "dns", "dns_search":
-		return "use extra_hosts, or set it in the engine"
 	}
 	return "remove it if the app works without it"
 }
@@ -86,32 +82,14 @@ func (s *service) checkAttributes() {
 			switch {
 			case slices.Contains(strings.Fields(translated), name):
 			case name == "deploy.mode" && c.Deploy.Mode == "replicated":
-			case slices.Contains(strings.Fields(withoutEffect), name),
-				name == "network_mode" && c.NetworkMode == "bridge":
+			case slices.Contains(strings.Fields(withoutEffect), name):
 				s.warn(name+" has no effect", strings.Split(name, ".")...)
 			default:
 				s.refuse(name+" has no counterpart: "+remedy(name), strings.Split(name, ".")...)
 			}
 		}
 	}
-	for _, option := range c.SecurityOpt {
-		switch {
-		case noNewPrivileges(option):
-		case weakensSecurity(option):
-			s.warn("security_opt "+option+" has no effect: the engine's defaults apply", "security_opt", option)
-		default:
-			s.refuse("security_opt "+option+" has no counterpart: remove it if the engine's defaults will do",
-				"security_opt", option)
-		}
-	}
 	s.checkNetworks()
-}
-
-// weakensSecurity reports whether an item of security_opt turns a protection off, so that ignoring it is safe.
-func weakensSecurity(option string) bool {
-	return strings.HasSuffix(option, "unconfined") ||
-		strings.HasSuffix(option, "disable") ||
-		strings.HasSuffix(option, "false")
 }
 
 // checkProject reports the problems that do not belong to one service.
@@ -141,8 +119,6 @@ func (t *translator) checkProjectNetwork(key string, network types.NetworkConfig
 		case bool(network.External), name == "name" && network.Name == t.project.Name+"_"+key:
 		case name == "driver" && (network.Driver == "bridge" || network.Driver == "overlay"):
 		case name == "internal":
-			t.refuseAt("", at, "network "+key+": internal has no counterpart, "+
-				"because instances connect to the servers: remove it if they may reach the internet")
 		case name == "driver" || name == "driver_opts":
 			t.refuseAt("", at, "network "+key+": "+name+` has no counterpart: `+
 				`use "docker network create", and write "external: true"`)
