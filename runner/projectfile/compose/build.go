@@ -85,7 +85,7 @@ func (s *service) writeDockerBuild(w *writer) {
 		agents = append(agents, strings.TrimSuffix(key.ID+"="+key.Path, "="))
 	}
 	w.set("ssh", list(slices.Sorted(slices.Values(agents)), quote))
-	w.set("build_args", object(s.expressions(build.Args)))
+	w.set("build_args", s.listed(build.Args).expression())
 	secrets := map[string]string{}
 	for _, secret := range build.Secrets {
 		definition := types.FileObjectConfig(s.project.Secrets[secret.Source])

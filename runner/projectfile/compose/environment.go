@@ -20,6 +20,9 @@ type environment struct {
 	files []string
 	// own has the expressions for the variables in the service's environment attribute, by name.
 	own map[string]string
+	// passed is like own, for the variables that the attribute only names and that have no value yet. The app gets
+	// each of them as soon as it has one.
+	passed map[string]string
 	// values has the values of all variables, from both sources, by name.
 	values map[string]string
 }
@@ -27,6 +30,9 @@ type environment struct {
 // expression returns the expression for all variables, in which the service's own override those of its files.
 func (e *environment) expression() string {
 	parts := slices.Clone(e.files)
+	if len(e.passed) > 0 {
+		parts = append(parts, `{ for name, value in `+object(e.passed)+` : name => value if value != "" }`)
+	}
 	if len(e.own) > 0 || len(parts) == 0 {
 		parts = append(parts, object(e.own))
 	}
@@ -36,35 +42,41 @@ func (e *environment) expression() string {
 	return "merge(" + strings.Join(parts, ", ") + ")"
 }
 
-// expressions returns the expressions for the variables of an environment or of build arguments, by name. It leaves out
-// variables without a value.
-func (s *service) expressions(variables types.MappingWithEquals) map[string]string {
-	all := map[string]string{}
+// listed returns the variables that the attribute environment, or the arguments of a build, list.
+func (s *service) listed(variables types.MappingWithEquals) *environment {
+	e := &environment{own: map[string]string{}, passed: map[string]string{}, values: map[string]string{}}
 	for _, marked := range slices.Sorted(maps.Keys(variables)) {
 		name := s.vars.value(marked)
 		text := variables[marked]
 		switch {
 		case text != nil:
-			all[name] = s.vars.named(name, *text)
+			e.own[name] = s.vars.named(name, *text)
 		case name != marked:
 			s.refuse("an item of environment or args has only a reference: write NAME=${NAME}", "environment")
 		default:
-			s.vars.used[name] = true
+			if s.vars.byName[name] == nil {
+				s.vars.byName[name] = &variable{name: name}
+			}
+			e.passed[name] = s.vars.expressionOf(reference{variable: s.vars.byName[name]})
 		}
 	}
-	return all
+	return e
 }
 
 func (s *service) environment() *environment {
-	e := &environment{own: s.expressions(s.config.Environment), values: map[string]string{}}
+	e := s.listed(s.config.Environment)
 	// For each variable from an env_file, from has the expression that reads that file.
 	from := map[string]string{}
 	for i, file := range s.config.EnvFiles {
 		where := []string{"env_file", fmt.Sprint(i)}
-		if _, err := os.Stat(file.Path); errors.Is(err, fs.ErrNotExist) {
-			if file.Required {
-				s.refuse("there is no file "+s.relative(file.Path)+`: create it, or write "required: false"`, where...)
-			}
+		_, err := os.Stat(file.Path)
+		isMissing := errors.Is(err, fs.ErrNotExist)
+		if isMissing && bool(file.Required) {
+			s.refuse("there is no file "+s.relative(file.Path)+`: create it, or write "required: false"`, where...)
+		} else if isMissing && file.Format != "" {
+			s.warn(s.relative(file.Path)+" will not be read when it exists, because it has a format", where...)
+		} else if isMissing {
+			e.files = append(e.files, s.ifExists(file.Path, "envfile("+quote(s.relative(file.Path))+")"))
 		} else if file.Format != "" {
 			s.refuse("env_file cannot have a format: remove it, and put values with $ in single quotes", where...)
 		} else if err := s.addEnvFile(e, file.Path, from); err != nil {
@@ -73,6 +85,9 @@ func (s *service) environment() *environment {
 				problem = fileProblem(file.Path, err)
 			}
 			s.refuseAt(s.config.Name, problem.Position, problem.Message)
+		} else if !file.Required {
+			last := len(e.files) - 1
+			e.files[last] = s.ifExists(file.Path, e.files[last])
 		}
 	}
 	for name, text := range s.config.Environment {
@@ -81,6 +96,11 @@ func (s *service) environment() *environment {
 		}
 	}
 	return e
+}
+
+// ifExists returns the expression for an env_file that is not required. The call reads the file.
+func (s *service) ifExists(path, call string) string {
+	return "fileexists(" + quote(s.relative(path)) + ") ? " + call + " : {}"
 }
 
 // addEnvFile adds the variables of an env_file. A reference in the file means a variable of the project, of the
