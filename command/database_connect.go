@@ -102,7 +102,7 @@ func connectDatabase(
 		Port:       uint32(database.Port(engine, db.GetSpec())),
 	}
 	forwarding.Go(func() { forwardFrom(ctx, env, execpb.NewExecClient(cc), to, listener) })
-	address := engine.URL(reply.GetSecrets(), listener.Addr().String(), admin)
+	address := engine.URL(db.GetSpec(), reply.GetSecrets(), listener.Addr().String(), admin)
 	if port == 0 {
 		return runClient(ctx, env, program, engine.Traits(), address, args)
 	}

@@ -54,7 +54,7 @@ const (
 	ActionArchiving  = "archiving"  // fails if changes do not reach the backups
 	ActionFlush      = "flush"      // waits until the backups have all changes
 	ActionSwitchover = "switchover" // hands the primary's role to a replica
-	ActionPassword   = "password"   // gives the apps of a renamed database the password that is its input
+	ActionPassword   = "password"   // gives the apps the password that is its input
 	ActionEmpty      = "empty"      // prints "yes" if apps have stored nothing, else "no"
 	ActionShell      = "shell"      // runs the engine's client; its first argument is "app" or "admin"
 	ActionRestored   = "restored"   // prints which backup a restored database has; only with Traits.Snapshots
@@ -72,8 +72,8 @@ func Command(action string, args ...string) []string {
 type Engine interface {
 	// NewBody returns a pointer to a new struct for the body of the engine's use block.
 	NewBody() any
-	// Describe sets the base image, the parameters and the extensions of a spec from a decoded body. It refuses a spec
-	// whose other fields ask for something that the engine cannot do.
+	// Describe sets the base image, the parameters, the extensions and the login of a spec from a decoded body. It
+	// refuses a spec whose other fields ask for something that the engine cannot do.
 	Describe(body any, spec *databasepb.Spec) error
 	// Traits returns what is the same for all databases of the engine.
 	Traits() Traits
@@ -90,7 +90,7 @@ type Engine interface {
 	// named member-1, member-2 and so on, and only the primary may pass its checks.
 	Proxy(db *databasepb.Database, hosts []string) string
 	// URL returns how apps, or an administrator, connect through host:port.
-	URL(secrets *databasepb.Secrets, addr string, admin bool) string
+	URL(spec *databasepb.Spec, secrets *databasepb.Secrets, addr string, admin bool) string
 	// Observe returns what the members have published in the lock, by their names. It also reports whether the members
 	// are set to synchronous replication.
 	Observe(keys []Key) (members map[string]Observed, synchronous bool)
@@ -119,6 +119,8 @@ type Traits struct {
 	Asynchronous  bool // no write waits for a replica, so any replica can take over, and the last writes may be lost
 	Snapshots     bool // changes are not archived, so a restore goes to a backup, not to a time
 	CreatesBucket bool // the first backup creates a missing bucket
+
+	PasswordNeedsRestart bool // members read the password of apps only when they start
 }
 
 // Standby returns the role of the replicas that can take over.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"net/url"
+	"slices"
 
 	"waypoint/api/databasepb"
 	"waypoint/api/deploymentpb"
@@ -77,7 +78,7 @@ func (s databaseStage) provide(ctx context.Context, p *pipeline) error {
 		}
 		if u, err := url.Parse(address); err == nil {
 			password, _ := u.User.Password()
-			p.project.Secrets["database."+block.Name] = password
+			p.project.Secrets["database."+block.Name] = databases.Hideable(password)
 		}
 		if ip := db.GetSpec().GetPlacement().GetProxyIp(); ip != "" {
 			p.hosts[block.Name] = ip
@@ -108,11 +109,20 @@ func (s databaseStage) applyOrFind(
 	return status, err
 }
 
-// checkBlocks refuses to move a serving app of the job to an empty database, unless the user has allowed that.
+// checkBlocks refuses to move an app of the job from its data to an empty database, unless the user has allowed that.
 func (s databaseStage) checkBlocks(ctx context.Context, p *pipeline) error {
 	apps, err := p.apps()
 	if err != nil || len(p.project.Databases) == 0 {
 		return err
+	}
+	former := databases.Former{
+		Apps:    p.attempt.registration.GetApps(),
+		Volumes: slices.Concat(p.known.Volumes, p.known.Left),
+	}
+	for _, block := range p.project.Databases {
+		if err := s.job().CheckFormer(ctx, block, former, s.spec.GetSwitchDatabase()); err != nil {
+			return err
+		}
 	}
 	return s.job().CheckBlocks(ctx, p.project.Databases, apps, s.spec.GetSwitchDatabase())
 }

@@ -1,5 +1,6 @@
 # Installs extensions, checks the image and creates them, for the steps of a job: see setup.go.
 
+declare app_user app_database # setup.go sets them before this script
 major=$(postgres --version | sed -E 's/[^0-9]*([0-9]+).*/\1/') || major=0
 available=$(pg_config --sharedir 2>/dev/null || echo "/usr/share/postgresql/$major")/extension
 
@@ -66,14 +67,14 @@ check_image() {
 
 # create_extensions EXTENSION... creates them in the databases that the apps own, and in the template of their later ones.
 create_extensions() {
-	local IFS=, name
+	local IFS=, name role=\"$app_user\"
 	# The apps' role owns the extensions, so that its migrations can comment on them and drop them.
-	create_missing template1 postgres "$*" 'GRANT CREATE ON DATABASE template1 TO app; SET LOCAL ROLE app' 'RESET ROLE; REVOKE CREATE ON DATABASE template1 FROM app'
-	create_missing app app "$*"
+	create_missing template1 postgres "$*" "GRANT CREATE ON DATABASE template1 TO $role; SET LOCAL ROLE $role" "RESET ROLE; REVOKE CREATE ON DATABASE template1 FROM $role"
+	create_missing "$app_database" "$app_user" "$*"
 	maintenance psql --no-psqlrc --no-align --tuples-only --record-separator-zero \
-		--command="SELECT datname FROM pg_database WHERE datdba = 'app'::regrole AND datallowconn AND datname <> 'app'" |
+		--command="SELECT datname FROM pg_database WHERE datdba = '$role'::regrole AND datallowconn AND datname NOT IN ('template1', '$app_database')" |
 		while read -r -d '' name; do
-			create_missing "$name" app "$*" || echo "Warning: database $name may lack extensions" # it may have been dropped meanwhile
+			create_missing "$name" "$app_user" "$*" || echo "Warning: database $name may lack extensions" # it may have been dropped meanwhile
 		done
 }
 

@@ -15,17 +15,17 @@ import() {
 		advice="; if the functions, types or other objects that the database has ($objects) are in the way, add -replace to drop them"
 	fi
 	notes=$(mktemp)
-	# The apps' role owns all that is made. It may create extensions meanwhile, and must never keep that right.
-	trap 'rm -f "$notes"; sql --command="ALTER ROLE app NOSUPERUSER"' EXIT
+	# The apps' role owns all that is made. It may create extensions meanwhile, and keeps that right only if it had it before.
+	trap 'rm -f "$notes"; sql --command="ALTER ROLE \"$app_user\" $app_rights"' EXIT
 	# Unless all of the source was read, psql's input ends without the commit.
 	{ "read_$1" | python3 -B $config/dump_filter.py "$notes" && print_commit "$replaced"; } |
-		import_session --output=/dev/null --command='BEGIN; ALTER ROLE app SUPERUSER; SET ROLE app; RESET search_path' "${prepare[@]}" --file=- ||
+		import_session --output=/dev/null --command="BEGIN; ALTER ROLE \"$app_user\" SUPERUSER; SET ROLE \"$app_user\"; RESET search_path" "${prepare[@]}" --file=- ||
 		fail "nothing was imported$advice"
 	cat "$notes"
 	import_session --command=ANALYZE || echo "All was imported, but not analyzed: run ANALYZE."
 }
 
-import_session() { sql --dbname=app --file=$config/import.sql "$@"; }
+import_session() { sql --dbname="$app_database" --file=$config/import.sql "$@"; }
 
 # print_commit REPLACED prints what follows the source's statements, which may have changed the settings of psql.
 print_commit() {
@@ -36,7 +36,7 @@ print_commit() {
 		RESET client_encoding;
 		SELECT pg_temp.require_contents($1);
 		RESET ROLE;
-		ALTER ROLE app NOSUPERUSER;
+		ALTER ROLE "$app_user" $app_rights;
 		COMMIT;
 		SELECT note FROM pg_temp.import_notes \g |cat
 	EOS

@@ -9,6 +9,7 @@ renewals=$config/renewals
 supervisor=/.waypoint/waypoint-member
 # The servers set these variables: see scriptSettings in files.go.
 declare listen port api_port members creates bucket restore_target app_password admin_password replication_password
+declare app_user app_database app_rights
 # shellcheck source=/dev/null
 source $config/settings
 source $config/sessions.sh
@@ -126,10 +127,11 @@ create_app() {
 	[[ ! -e /tmp/restore.last ]] || check_replayed "$(cat /tmp/restore.last)"
 	sql <<-EOS
 		SET log_statement = none; SET log_min_duration_statement = -1; SET log_min_error_statement = panic;
-		SELECT 'CREATE ROLE ' || name FROM unnest('{app,replicator}'::text[]) name WHERE name NOT IN (SELECT rolname FROM pg_roles) \gexec
+		SET standard_conforming_strings = on;
+		SELECT format('CREATE ROLE %I', name) FROM unnest(ARRAY['$app_user', 'replicator']) name WHERE name NOT IN (SELECT rolname FROM pg_roles) \gexec
 		ALTER ROLE replicator LOGIN REPLICATION PASSWORD '$replication_password';
-		ALTER ROLE app LOGIN CREATEDB PASSWORD '$app_password';
-		SELECT 'CREATE DATABASE app OWNER app' WHERE NOT EXISTS (SELECT FROM pg_database WHERE datname = 'app') \gexec
+		ALTER ROLE "$app_user" LOGIN CREATEDB $app_rights PASSWORD '${app_password//\'/\'\'}';
+		SELECT 'CREATE DATABASE "$app_database" OWNER "$app_user"' WHERE NOT EXISTS (SELECT FROM pg_database WHERE datname = '$app_database') \gexec
 	EOS
 	exempt_patroni
 	reindex_if_sorted_differently
@@ -192,11 +194,11 @@ alone() {
 # set_password does not wait for a replica, since there may be none yet.
 set_password() {
 	local password
-	read -r password
+	IFS= read -r password
 	sql <<-EOS
 		SET log_statement = none; SET log_min_duration_statement = -1; SET log_min_error_statement = panic;
 		SET synchronous_commit = local; SET standard_conforming_strings = on;
-		ALTER ROLE app PASSWORD '${password//\'/\'\'}';
+		ALTER ROLE "$app_user" PASSWORD '${password//\'/\'\'}';
 	EOS
 }
 
@@ -217,9 +219,9 @@ is_empty() {
 }
 
 shell() {
-	local user=app
+	local user=$app_user
 	[[ $1 != admin ]] || user=postgres
-	exec psql --username=$user --dbname=app "${@:2}"
+	exec psql --username="$user" --dbname="$app_database" "${@:2}"
 }
 
 case $1 in

@@ -1,7 +1,7 @@
 # Checks and applies parameters, for the steps of a job: see setup.go. Patroni drops a parameter that it does not accept, and
 # says so only in its log.
 
-declare config data # setup.go sets them before this script
+declare config data app_user app_database # setup.go sets them before this script
 
 sql() { maintenance psql --no-psqlrc --quiet --no-align --tuples-only --set=ON_ERROR_STOP=1 "$@"; }
 
@@ -67,13 +67,13 @@ await_limit() {
 # verify_parameters JSON prints the parameters that are not in effect. It compares a value with the text that Patroni has written,
 # because PostgreSQL shows values in other units and spellings.
 verify_parameters() {
-	sql --set=wanted="$1" <<-'EOS'
+	sql --set=wanted="$1" --set=user="$app_user" --set=database="$app_database" <<-'EOS'
 		WITH written AS (
 			SELECT DISTINCT ON (lower(name)) lower(name) AS name, setting, error, sourcefile FROM pg_file_settings ORDER BY lower(name), seqno DESC
 		), overridden AS (
 			SELECT DISTINCT ON (1) lower(split_part(entry, '=', 1)) AS name, substr(entry, strpos(entry, '=') + 1) AS setting
 			FROM pg_db_role_setting, unnest(setconfig) AS entry
-			WHERE setrole IN (0, 'app'::regrole) AND setdatabase IN (0, (SELECT oid FROM pg_database WHERE datname = 'app'))
+			WHERE setrole IN (0, quote_ident(:'user')::regrole) AND setdatabase IN (0, (SELECT oid FROM pg_database WHERE datname = :'database'))
 			ORDER BY 1, setrole DESC, setdatabase DESC
 		), checked AS (
 			SELECT key, CASE

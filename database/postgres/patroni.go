@@ -119,7 +119,7 @@ func patroniConfig(db *databasepb.Database, secrets *databasepb.Secrets, lock da
 			"pgpass":          database.ConfigDir + "/pgpass",
 			"use_unix_socket": true,
 			"authentication": object{
-				"superuser":   login(adminUser, secrets.GetAdminPassword()),
+				"superuser":   login(adminUser, superuserPassword(db.GetSpec(), secrets)),
 				"replication": login(replicationUser, secrets.GetReplicationPassword()),
 			},
 			"pre_promote": script("create-slots"),

@@ -38,13 +38,22 @@ type Body struct {
 	// Parameters has settings of PostgreSQL, such as `max_connections`. A change restarts the members one after the
 	// other. There are none by default.
 	Parameters map[string]string `hcl:"parameters,optional"`
+	// User is the role as which apps log in. It cannot change later. The default is `"app"`.
+	User string `hcl:"user,optional"`
+	// Database is the name of the database that this role owns. It cannot change later. The default is `"app"`.
+	Database string `hcl:"database,optional"`
+	// Superuser makes the role a superuser, as the user of the official image is. Apps can then also break failover and
+	// backups. It cannot change later. The default is false.
+	Superuser bool `hcl:"superuser,optional"`
+	// Password is the password of the role. By default, a new database gets a random one, and any other keeps its own.
+	Password *string `hcl:"password,optional"`
 }
 
 const (
 	defaultVersion = "17" // never change it: files without a version would ask for an upgrade
 	defaultPort    = 5432
 	defaultAPIPort = 8008
-	appUser        = "app" // also the name of the database that this user owns
+	defaultName    = "app" // of the role of the apps, and of the database that it owns
 	adminUser      = "postgres"
 )
 
@@ -90,6 +99,11 @@ func (Engine) Describe(decoded any, spec *databasepb.Spec) error {
 				`use "postgres": extensions: %q is not a name as in CREATE EXTENSION, in lower case`, name)
 		}
 	}
+	login, err := body.login()
+	if err != nil {
+		return err
+	}
+	spec.Login = login
 	spec.Extensions = slices.Compact(slices.Sorted(slices.Values(body.Extensions)))
 	spec.BaseImage = cmp.Or(body.Image, "postgres:"+version)
 	spec.Parameters = body.Parameters
@@ -127,12 +141,12 @@ func restores(backups, image string) bool {
 }
 
 // URL implements database.Engine. Some drivers insist on TLS unless the URL says otherwise.
-func (Engine) URL(secrets *databasepb.Secrets, addr string, admin bool) string {
-	user := url.UserPassword(appUser, secrets.GetPassword())
+func (Engine) URL(spec *databasepb.Spec, secrets *databasepb.Secrets, addr string, admin bool) string {
+	user := url.UserPassword(appUser(spec), secrets.GetPassword())
 	if admin {
-		user = url.UserPassword(adminUser, secrets.GetAdminPassword())
+		user = url.UserPassword(adminUser, superuserPassword(spec, secrets))
 	}
-	u := url.URL{Scheme: "postgresql", User: user, Host: addr, Path: "/" + appUser, RawQuery: "sslmode=disable"}
+	u := url.URL{Scheme: "postgresql", User: user, Host: addr, Path: "/" + appDatabase(spec), RawQuery: "sslmode=disable"}
 	return u.String()
 }
 

@@ -23,7 +23,7 @@ var (
 
 // stepHeader begins the script of each step. PYTHONPATH is for patronictl.
 const stepHeader = `set -euo pipefail
-config=%s data=%s
+config=%s data=%s app_user=%s app_database=%s
 export PGHOST=%s PGPORT=%d PGUSER=%s PGDATABASE=postgres PGCONNECT_TIMEOUT=10
 export PYTHONPATH=$config/%s${PYTHONPATH:+:$PYTHONPATH}
 `
@@ -42,7 +42,9 @@ func (e Engine) Setup(step database.Step, spec *databasepb.Spec) string {
 		for _, arg := range args {
 			function += " " + database.Quote(arg)
 		}
-		header := fmt.Sprintf(stepHeader, database.ConfigDir, dataDir, socketDir, database.Port(e, spec), adminUser, pythonDir)
+		header := fmt.Sprintf(stepHeader, database.ConfigDir, dataDir,
+			database.Quote(appUser(spec)), database.Quote(appDatabase(spec)),
+			socketDir, database.Port(e, spec), adminUser, pythonDir)
 		return header + sessionsScript + script + function + "\n"
 	}
 	switch step {

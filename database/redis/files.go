@@ -168,6 +168,12 @@ func (e Engine) redisConfig(db *databasepb.Database, secrets *databasepb.Secrets
 	for _, name := range slices.Sorted(maps.Keys(spec.GetParameters())) {
 		lines = append(lines, name+" "+cmp.Or(spec.GetParameters()[name], `""`))
 	}
+	const appRights = "~* &* +@all -@admin +client|list +slowlog|get"
+	apps := user(appUser, secrets.GetPassword(), appRights)
+	if spec.GetLogin().GetNoPassword() {
+		apps = "user " + appUser + " on nopass " + appRights
+		lines = append(lines, "protected-mode no") // Otherwise Redis would admit only its own machine.
+	}
 	return strings.Join(append(lines,
 		"bind "+listen,
 		fmt.Sprint("port ", database.Port(e, spec)),
@@ -179,7 +185,7 @@ func (e Engine) redisConfig(db *databasepb.Database, secrets *databasepb.Secrets
 		"replica-announce-ip 127.0.0.1",
 		"masteruser member",
 		"masterauth "+secrets.GetReplicationPassword(),
-		user(appUser, secrets.GetPassword(), "~* &* +@all -@admin +client|list +slowlog|get"),
+		apps,
 		user(adminUser, secrets.GetAdminPassword(), "~* &* +@all"),
 		user("member", secrets.GetReplicationPassword(), "~* &* +@all"),
 		"user "+proxyUser(db)+" off nopass -@all +role", "",

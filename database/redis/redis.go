@@ -38,7 +38,16 @@ type Body struct {
 	// Parameters has settings as in `redis.conf`, such as `maxmemory`. A change restarts the members one after the
 	// other. There are none by default.
 	Parameters map[string]string `hcl:"parameters,optional"`
+	// Password is the password of apps. A change restarts the members one after the other. By default, a new database
+	// gets a random one, and any other keeps its own.
+	Password *string `hcl:"password,optional"`
+	// NoPassword admits everything on the project's network without a password, as the official image does. The default
+	// is false.
+	NoPassword bool `hcl:"no_password,optional"`
 }
+
+// AppPassword implements database.WithPassword.
+func (b *Body) AppPassword() *string { return b.Password }
 
 const (
 	defaultVersion = "7" // never change it: files without a version would ask for an upgrade
@@ -69,6 +78,8 @@ func (Engine) Describe(decoded any, spec *databasepb.Spec) error {
 	switch {
 	case body.Version != "" && body.Image != "":
 		return errs.New(errs.Invalid, `use "redis": set version or image, not both`)
+	case body.Password != nil && body.NoPassword:
+		return errs.New(errs.Invalid, `use "redis": set password or no_password, not both`)
 	case !versionForm.MatchString(version) || strings.HasSuffix(version, "-alpine"):
 		return errs.New(errs.Invalid, `use "redis": version must be 7 or newer, with Debian, `+
 			`such as "7" or "7.4-bookworm", not %q`, version)
@@ -84,6 +95,12 @@ func (Engine) Describe(decoded any, spec *databasepb.Spec) error {
 		case strings.ContainsFunc(body.Parameters[name], unicode.IsControl):
 			return errs.New(errs.Invalid, `use "redis": parameters: the value of %s must be one line`, name)
 		}
+	}
+	if err := database.CheckPassword(body.Password); err != nil {
+		return errs.New(errs.Invalid, `use "redis": %w`, err)
+	}
+	if body.Password != nil || body.NoPassword {
+		spec.Login = &databasepb.Login{GivenPassword: body.Password != nil, NoPassword: body.NoPassword}
 	}
 	spec.BaseImage = cmp.Or(body.Image, "redis:"+version)
 	spec.Parameters = body.Parameters
@@ -108,6 +125,8 @@ func (Engine) Traits() database.Traits {
 		Asynchronous:     true,
 		Snapshots:        true,
 		CreatesBucket:    true,
+
+		PasswordNeedsRestart: true,
 	}
 }
 
@@ -124,7 +143,7 @@ func restores(backups, image string) bool {
 
 // clientArgs avoids the URL, whose user redis-cli would take for the password.
 func clientArgs(u *url.URL) []string {
-	return []string{"-h", u.Hostname(), "-p", u.Port(), "--user", u.User.Username()}
+	return []string{"-h", u.Hostname(), "-p", u.Port(), "--user", cmp.Or(u.User.Username(), appUser)}
 }
 
 // Settings implements database.Engine. The members have no shared settings.
@@ -135,10 +154,12 @@ func (Engine) Settings(*databasepb.Spec, bool) string { return "" }
 func (Engine) Setup(database.Step, *databasepb.Spec) string { return "" }
 
 // URL implements database.Engine.
-func (Engine) URL(secrets *databasepb.Secrets, addr string, admin bool) string {
+func (Engine) URL(spec *databasepb.Spec, secrets *databasepb.Secrets, addr string, admin bool) string {
 	user := url.UserPassword(appUser, secrets.GetPassword())
 	if admin {
 		user = url.UserPassword(adminUser, secrets.GetAdminPassword())
+	} else if spec.GetLogin().GetNoPassword() {
+		user = nil
 	}
 	return (&url.URL{Scheme: "redis", User: user, Host: addr}).String()
 }

@@ -35,6 +35,11 @@ func (s *Service) ApplyDatabase(
 		return nil, errs.New(errs.Conflict,
 			"databases need the HTTPS port of the servers, and none has one: start them with -http-addr")
 	}
+	// A server of release 0.2 would give the members files with the default login.
+	if req.GetSpec().GetLogin() != nil && local.Meta().NodeVersion < 5 {
+		return nil, errs.New(errs.Unimplemented, "a user, a database or a password of its own needs release 0.3 "+
+			`on all servers: see "waypoint operator upgrade check"`)
+	}
 	db := &databasepb.Database{
 		Id:     req.GetId(),
 		App:    ref,

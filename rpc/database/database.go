@@ -94,7 +94,7 @@ func (s *Service) GetURL(ctx context.Context, req *databasepb.GetURLRequest) (*d
 	if err != nil {
 		return nil, err
 	}
-	return &databasepb.GetURLResponse{Url: engine.URL(secrets, database.Addr(engine, db), false)}, nil
+	return &databasepb.GetURLResponse{Url: engine.URL(db.GetSpec(), secrets, database.Addr(engine, db), false)}, nil
 }
 
 // open returns a database that the caller sees, and its secrets.

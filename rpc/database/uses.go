@@ -4,10 +4,11 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 
 	"waypoint/api/apppb"
 	"waypoint/api/databasepb"
+	"waypoint/database"
+	"waypoint/database/engines"
 	"waypoint/database/members"
 	"waypoint/errs"
 	"waypoint/fsm/state"
@@ -26,13 +27,17 @@ func (s *Service) GetUses(ctx context.Context, req *databasepb.GetUsesRequest) (
 		return nil, errs.New(errs.NotFound, "there is no deployment %q", names.Short(req.GetDeploymentId()))
 	}
 	databases := tx.Databases(&apppb.Ref{Project: d.GetApp().GetProject(), Workspace: d.GetApp().GetWorkspace()})
-	var passwords []string
+	var recognizers []func(value string) bool
 	for _, db := range databases {
+		engine, err := engines.Find(db.GetSpec().GetEngine())
+		if err != nil {
+			return nil, err
+		}
 		secrets, err := members.Secrets(db, s.cfg.Keyring.Open)
 		if err != nil {
 			return nil, err
 		}
-		passwords = append(passwords, secrets.GetPassword())
+		recognizers = append(recognizers, database.Recognizer(engine, db, secrets))
 	}
 	answer := &databasepb.GetUsesResponse{}
 	variables, _ := tx.EffectiveConfig(d.GetApp(), d.GetId())
@@ -46,9 +51,7 @@ func (s *Service) GetUses(ctx context.Context, req *databasepb.GetUsesRequest) (
 		}
 		appWide := v.GetScope().GetApp() != "" && v.GetScope().GetDeployment() == ""
 		use := &databasepb.Use{Variable: v.GetName(), Overrides: appWide}
-		at := slices.IndexFunc(passwords, func(password string) bool {
-			return password != "" && strings.Contains(string(value), password)
-		})
+		at := slices.IndexFunc(recognizers, func(leadsTo func(string) bool) bool { return leadsTo(string(value)) })
 		if at >= 0 {
 			use.DatabaseId = databases[at].GetId()
 		}

@@ -97,7 +97,7 @@ func (j *Job) Apply(ctx context.Context, block *projectfile.Database, rebuild bo
 		return nil, err
 	}
 	old := t.db.GetSpec()
-	oldSecrets := t.secrets.GetStore()
+	oldSecrets := proto.CloneOf(t.secrets)
 	// These fields are not in the block: earlier jobs have set them.
 	spec.Image = old.GetImage()
 	spec.Format = old.GetFormat()
@@ -108,6 +108,9 @@ func (j *Job) Apply(ctx context.Context, block *projectfile.Database, rebuild bo
 		wanted = 0 // A database that has lost machines must not keep its apps from being deployed.
 	}
 	t.db.Spec = spec
+	if err := t.setLogin(block, old); err != nil {
+		return nil, err
+	}
 	if err := t.setStore(ctx, block.Backup, old); err != nil {
 		return nil, err
 	}
@@ -117,12 +120,16 @@ func (j *Job) Apply(ctx context.Context, block *projectfile.Database, rebuild bo
 	if err := t.prepare(ctx, old, rebuild); err != nil {
 		return nil, err
 	}
-	secretsChanged := old == nil || !proto.Equal(t.secrets.GetStore(), oldSecrets)
+	secretsChanged := old == nil || !proto.Equal(t.secrets, oldSecrets)
 	if err := t.record(ctx, secretsChanged); err != nil {
 		return nil, err
 	}
 	t.reportKey()
-	return t.renameAndConverge(ctx)
+	status, err := t.renameAndConverge(ctx)
+	if err != nil || old == nil {
+		return status, err
+	}
+	return status, t.applyPassword(ctx, status, t.secrets.GetPassword() != oldSecrets.GetPassword())
 }
 
 // create returns a new database without a spec. It is not recorded yet.

@@ -254,6 +254,11 @@ func (t *target) describe(m *databasepb.Member) *containers.Member {
 	if revision := t.recorded.GetMemberRevision(); revision > 0 {
 		member.Settings += fmt.Sprint(" revision ", revision)
 	}
+	if login := spec.GetLogin(); login != nil && t.engine.Traits().PasswordNeedsRestart {
+		// The engine keeps a digest of the settings. With the random password in it, the other one cannot be guessed.
+		passwords := t.secrets.GetPassword() + t.secrets.GetAdminPassword()
+		member.Settings += fmt.Sprint(" login ", login.GetNoPassword(), passwords)
+	}
 	member.Env["WAYPOINT_ENTRYPOINT_REQUIRE_CONFIG"] = "1"
 	member.Env["MEMBER_HOSTS"] = strings.Join(t.memberHosts(), " ")
 	volume := spec.GetOrigin().GetVolume()

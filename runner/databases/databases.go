@@ -249,6 +249,6 @@ func (t *target) destroy(ctx context.Context) error {
 // hideSecrets keeps the database's secrets out of the job's output, which repeats what the engine's programs print.
 func (t *target) hideSecrets() {
 	s := t.secrets
-	t.Hide(s.GetEntrypointToken(), s.GetLockToken(), s.GetPassword(), s.GetAdminPassword(),
+	t.Hide(s.GetEntrypointToken(), s.GetLockToken(), Hideable(s.GetPassword()), s.GetAdminPassword(),
 		s.GetReplicationPassword(), s.GetStore().GetSecretAccessKey(), s.GetStore().GetPassword())
 }

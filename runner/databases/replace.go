@@ -129,6 +129,10 @@ func (t *target) checkReplacement(ctx context.Context, successor *target, force 
 	if name == with {
 		return errs.New(errs.Invalid, "a database cannot replace itself: name a restored copy with -with")
 	}
+	if !sameAccount(t.db.GetSpec(), successor.db.GetSpec()) {
+		return errs.New(errs.Conflict, "%s has another user, database or superuser than %s, so the apps could not "+
+			"log in: create it with the same attributes", with, name)
+	}
 	if err := successor.checkReach(); err != nil {
 		return fmt.Errorf("database %s: %w", with, err)
 	}

@@ -45,8 +45,12 @@ type databaseBlock struct {
 	MembersRange hcl.Range `hcl:"members,attr_value_range"`
 	// Resources limits each member. The key `cpu` is a number of cores, and `memory` is a size such as `"2GB"`.
 	// By default, there are no limits.
-	Resources map[string]string    `hcl:"resources,optional"`
-	Backup    *databaseBackupBlock `hcl:"backup,block"`
+	Resources map[string]string `hcl:"resources,optional"`
+	// FormerVolumes names the volumes in which a container kept this data before there was a `database` block. While
+	// one of them exists, or a container of Docker Compose for a service of this name, the database is created only with
+	// `-switch-database`. There are none by default.
+	FormerVolumes []string             `hcl:"former_volumes,optional"`
+	Backup        *databaseBackupBlock `hcl:"backup,block"`
 }
 
 // databaseBackupBlock says where and how often a database is backed up. A database without the block is backed up
@@ -66,6 +70,8 @@ type Database struct {
 	Members   int    // 0 for the default
 	Resources map[string]string
 	Backup    Backup
+	// FormerVolumes are the volumes that may have data which the database is to take over.
+	FormerVolumes []string
 }
 
 // addDatabase evaluates the block of a database and adds it to the project, which must have its apps already.
@@ -109,6 +115,8 @@ func (l *loader) addDatabase(header databaseHeader, scope *hcl.EvalContext) hcl.
 		Members:   block.Members,
 		Resources: block.Resources,
 		Backup:    backup,
+
+		FormerVolumes: block.FormerVolumes,
 	})
 	return diags
 }
