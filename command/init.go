@@ -136,8 +136,9 @@ func (opts *initFlags) checkFile(env *cli.Env, path string) (*findings, error) {
 
 // checkCompose translates the Compose files in the working directory, and checks the result without writing it: a
 // project file with a mistake would hide the Compose files from then on. It returns nil if there are no Compose files.
-func (opts *initFlags) checkCompose(env *cli.Env) (*findings, error) {
-	stop := env.ExitOnInterrupt()
+// The cleanups run if the user interrupts it.
+func (opts *initFlags) checkCompose(env *cli.Env, cleanups ...func() error) (*findings, error) {
+	stop := env.ExitOnInterrupt(cleanups...)
 	defer stop()
 	draft, err := opts.translate(env)
 	if draft == nil {

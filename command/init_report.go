@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"waypoint/api/projectpb"
-	"waypoint/command/output"
 	"waypoint/runner"
 	"waypoint/runner/plugin"
 	"waypoint/runner/projectfile"
@@ -55,6 +54,9 @@ func (f *findings) report(project *projectpb.Project, workspace string) *initRep
 	if f.draft != nil {
 		r.TranslatedFrom = f.draft.Files
 		r.Reach = append(r.Reach, f.draft.Reach...)
+		if len(r.NoBackup) == 0 {
+			r.backups = append(r.backups, "What an image keeps in a VOLUME that the files do not name has no backup.")
+		}
 	}
 	for _, err := range slices.Concat(f.values, f.lacking) {
 		r.Refused = append(r.Refused, err.Error())
@@ -100,14 +102,13 @@ func (r *initReport) print(w io.Writer) error {
 
 // section returns a title with indented sentences below it, or nothing if there are no sentences.
 func section(title string, sentences []string) string {
-	const width = 118
 	if len(sentences) == 0 {
 		return ""
 	}
 	var b strings.Builder
 	b.WriteString(title + "\n")
 	for _, sentence := range sentences {
-		b.WriteString(output.Wrap(sentence, "  ", width))
+		b.WriteString("  " + sentence + "\n") // It is not wrapped, so that its commands can be copied.
 	}
 	return b.String()
 }
@@ -138,10 +139,10 @@ func outlookOf(
 	for _, app := range project.Apps {
 		places, isKnown := data[app.Name]
 		switch {
-		case !isKnown:
+		case !isKnown || app.Task:
 		case demands[app.Name].Standalone:
 			standalone = append(standalone, app.Name)
-		case len(places) == 0:
+		case len(places) == 0 && !slices.Contains(databaseApps, app.Name): // A database's image has a VOLUME.
 			stateless = append(stateless, app.Name)
 		case slices.ContainsFunc(places, staysOnMachine):
 			pinned = append(pinned, app.Name)
@@ -164,13 +165,13 @@ func outlookOf(
 	}
 	o.survives = slices.Concat(
 		about(stateless, "a crash, a reboot and, in a cluster of several machines, the loss of a machine."),
-		about(withCopies, `a crash, a reboot and, in a cluster made with "waypoint machine init", the loss of a `+
-			`machine. In other clusters, the data is on one machine.`),
+		about(withCopies, `a crash, a reboot and, only in a cluster made with "waypoint machine init", `+
+			`the loss of a machine.`),
 		about(pinned, "a crash and a reboot, but not the loss of the one machine that has the data."),
 		about(standalone, "a crash and a reboot, but not the loss of the machine, because the app is standalone."),
 		about(databases, "a crash, a reboot and, with three members on three machines, the loss of a machine."),
-		about(databaseApps, `no failover to a replica, because the database is a single container. For PostgreSQL `+
-			`and Redis, remove waypoint.hcl and run "waypoint init -databases" to get one.`),
+		about(databaseApps, `a database in a single container, without failover. For PostgreSQL and Redis, `+
+			`remove waypoint.hcl and run "waypoint init -databases".`),
 	)
 	o.backups = slices.Concat(
 		about(o.noBackup, "no backup. Add a backup block to the app for each volume (see docs/guides/volumes.md)."),

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"os/signal"
@@ -38,11 +39,15 @@ func (e *Env) OnSignal(handle func(os.Signal), sigs ...os.Signal) (stop func()) 
 	}
 }
 
-// ExitOnInterrupt makes the first interrupt exit the process, until stop is called. It is for work that has nothing to
-// clean up and cannot watch a context, such as that of a parser.
-func (e *Env) ExitOnInterrupt() (stop func()) {
+// ExitOnInterrupt makes the first interrupt exit the process, until stop is called. It is for work that cannot watch
+// a context, such as that of a parser. The cleanups run before the exit, while that work goes on.
+func (e *Env) ExitOnInterrupt(cleanups ...func() error) (stop func()) {
 	return e.OnSignal(func(os.Signal) {
-		fmt.Fprintf(e.Stderr, "Error: %v\n", ErrInterrupted)
+		err := ErrInterrupted
+		for _, cleanup := range cleanups {
+			err = errors.Join(err, cleanup())
+		}
+		fmt.Fprintf(e.Stderr, "Error: %v\n", err)
 		e.Exit(ExitFailure)
 	}, os.Interrupt, syscall.SIGTERM)
 }
