@@ -62,7 +62,7 @@ func checkProject(env *cli.Env, file *projectfile.Outline, options projectfile.O
 		databaseApps = f.draft.DatabaseApps
 	}
 	f.demands = runner.DemandsOf(project, project.Apps, plugins)
-	f.data = outlookOf(project, runner.DataOf(project, plugins), f.demands, databaseApps)
+	f.data = outlookOf(project, runner.DurabilityOf(project, plugins), f.demands, databaseApps)
 	return f, nil
 }
 

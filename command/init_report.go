@@ -88,7 +88,7 @@ func (r *initReport) print(w io.Writer) error {
 		b.WriteString(section("Backups:", r.backups))
 	}
 	if r.notAllowed != "" {
-		fmt.Fprintf(&b, "What \"waypoint up\" refuses:\n  %s\n", r.notAllowed) // Its command must stay in one line.
+		b.WriteString(section(`What "waypoint up" refuses:`, []string{r.notAllowed}))
 	}
 	if r.Registered {
 		fmt.Fprintf(&b, "Registered project %s with %s. Next: %s\n",
@@ -119,13 +119,14 @@ type outlook struct {
 	noBackup          []string // as in initReport
 }
 
-// outlookOf returns the outlook of a project. Data has the places to which each app writes, and databaseApps are the
-// apps that are known to run a database.
+// outlookOf returns the outlook of a project. The maps are by the names of apps, and databaseApps are the apps that
+// are known to run a database.
 func outlookOf(
-	project *projectfile.Project, data map[string][]plugin.Data, demands map[string]plugin.Demands, databaseApps []string,
+	project *projectfile.Project, durability map[string]plugin.Durability, demands map[string]plugin.Demands,
+	databaseApps []string,
 ) outlook {
 	var o outlook
-	var stateless, withCopies, pinned, standalone []string
+	var stateless, withCopies, pinned, standalone, fragile []string
 	backedUp := map[string]bool{}
 	for _, app := range project.Apps {
 		for _, backup := range app.Backups {
@@ -137,9 +138,12 @@ func outlookOf(
 		return d.Volume == "" || slices.ContainsFunc(project.Volumes, isPlain)
 	}
 	for _, app := range project.Apps {
-		places, isKnown := data[app.Name]
+		lasting, isKnown := durability[app.Name]
+		places := lasting.Data
 		switch {
 		case !isKnown || app.Task:
+		case !lasting.Restarts:
+			fragile = append(fragile, app.Name)
 		case demands[app.Name].Standalone:
 			standalone = append(standalone, app.Name)
 		case len(places) == 0 && !slices.Contains(databaseApps, app.Name): // A database's image has a VOLUME.
@@ -169,6 +173,7 @@ func outlookOf(
 			`the loss of a machine.`),
 		about(pinned, "a crash and a reboot, but not the loss of the one machine that has the data."),
 		about(standalone, "a crash and a reboot, but not the loss of the machine, because the app is standalone."),
+		about(fragile, `neither a crash nor a reboot, because of restart = "never".`),
 		about(databases, "a crash, a reboot and, with three members on three machines, the loss of a machine."),
 		about(databaseApps, `a database in a single container, without failover. For PostgreSQL and Redis, `+
 			`remove waypoint.hcl and run "waypoint init -databases".`),

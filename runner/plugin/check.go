@@ -61,10 +61,16 @@ type Mounter interface {
 	MayMount(req *CheckRequest, projectDir, volume string) bool
 }
 
-// Keeper is the body of a platform that can tell where an app keeps its data.
+// Keeper is the body of a platform that can tell what lasts of an app.
 type Keeper interface {
-	// Data returns the places to which the app writes. The project's directory is as in KnownVolumes.
-	Data(app App, projectDir string) []Data
+	// Durability describes the app. The project's directory is as in KnownVolumes.
+	Durability(app App, projectDir string) Durability
+}
+
+// Durability says whether an app is started again after a crash, and where it keeps its data.
+type Durability struct {
+	Restarts bool
+	Data     []Data
 }
 
 // Data is a volume or a directory to which an app writes.

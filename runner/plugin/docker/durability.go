@@ -8,8 +8,8 @@ import (
 	"waypoint/runner/plugin"
 )
 
-// Data implements plugin.Keeper. It cannot know the volumes that the image declares.
-func (b *Body) Data(app plugin.App, projectDir string) []plugin.Data {
+// Durability implements plugin.Keeper. It cannot know the volumes that the image declares.
+func (b *Body) Durability(app plugin.App, projectDir string) plugin.Durability {
 	var all []plugin.Data
 	for i, text := range slices.Concat(b.Volumes, b.ExternalVolumes) {
 		m, err := parseMount("volumes", text)
@@ -38,7 +38,7 @@ func (b *Body) Data(app plugin.App, projectDir string) []plugin.Data {
 		}
 		all = append(all, data)
 	}
-	return all
+	return plugin.Durability{Restarts: b.Restart != "never", Data: all}
 }
 
 // isSystemPath reports whether a path is in a directory in which each machine has its own settings, devices or sockets.
