@@ -129,6 +129,7 @@ func TestProjectsShowTheirRepository(t *testing.T) {
 	w.Prints(`
 Name      shop
 Version   1
+Allowed   capabilities, docker-socket (as before release 0.3)
 Git       https://example.com/a, web
 Branches  default follows default branch, staging follows next at aaaaaaaaaa
 Polled    every 1m 0s

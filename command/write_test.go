@@ -120,7 +120,7 @@ func TestProjectCommands(t *testing.T) {
 	if got := w.Cluster.Request(projects + "ApplyProject"); !proto.Equal(got, want) {
 		t.Errorf("applied %v, want %v", got, want)
 	}
-	w.Prints("Name     shop\nVersion  2\nApps     web\nCreated  1h ago\nChanged  1m ago\n", "project", "inspect", "shop")
+	w.Prints("Name     shop\nVersion  2\nApps     web\nAllowed  capabilities, docker-socket (as before release 0.3)\nCreated  1h ago\nChanged  1m ago\n", "project", "inspect", "shop")
 	w.Fails(cli.ExitFailure, "select a project with -p", "project", "inspect")
 	w.WriteProject("shop", "web", "worker")
 	w.Succeeds("project", "apply")

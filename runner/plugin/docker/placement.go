@@ -50,6 +50,7 @@ func (l *locator) place(ctx context.Context, demands plugin.Demands) (err error)
 			matching = append(matching, n.Description.Hostname)
 		}
 	}
+	free := l.freeNode()
 	own := placement.Machine{Name: l.Settings.Name, Labels: engine.LabelsOfHost(l.labels, l.Settings.Name)}
 	switch {
 	case len(l.nodes) == 0 && own.Matches(l.placement):
@@ -59,12 +60,12 @@ func (l *locator) place(ctx context.Context, demands plugin.Demands) (err error)
 			"of the job: %s", own.Name, rules, labelRemedy)
 	case len(matching) == 0:
 		return errs.New(errs.Conflict, "no machine matches the placement (%s): %s", rules, labelRemedy)
-	case demands.Standalone && !own.Matches(l.placement):
-		return errs.New(errs.Conflict, "a standalone app runs on the machine of its job, and %s does not match the "+
-			"placement (%s): add -remote -host=%s", own.Name, rules, matching[0])
-	case l.freeNode() == nil:
+	case free == nil:
 		return errs.New(errs.Conflict, `the placement (%s) matches only %s, which can take no work now: `+
 			`see "waypoint machine list"`, rules, strings.Join(matching, ", "))
+	case demands.Standalone && !own.Matches(l.placement):
+		return errs.New(errs.Conflict, "a standalone app runs on the machine of its job, and %s does not match the "+
+			"placement (%s): add -remote -host=%s", own.Name, rules, free.Description.Hostname)
 	}
 	return nil
 }
