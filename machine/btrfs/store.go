@@ -10,7 +10,7 @@
 //	    snapshots/              all that "btrfs receive" can reach
 //	      NAME
 //
-// A name that begins with a dot belongs to unfinished work, and Open removes it.
+// Unfinished work has a name that begins with a dot, and Open removes it.
 package btrfs
 
 import (
@@ -27,6 +27,10 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 )
+
+// unfinishedPrefix begins the names of unfinished work. It is more than a dot, because the operator's directory may have
+// had a directory "volumes" before, whose hidden files are not ours to remove.
+const unfinishedPrefix = ".unfinished-"
 
 // Config says where a store is.
 type Config struct {
@@ -132,7 +136,7 @@ func (s *Store) removeUnfinished() error {
 			return err
 		}
 		for _, name := range names {
-			if !isUnfinished(name) {
+			if !strings.HasPrefix(name, unfinishedPrefix) {
 				continue
 			}
 			if err := s.remove(filepath.Join(dir, name)); err != nil {
@@ -185,4 +189,4 @@ func finishedIn(dir string) ([]string, error) {
 func isUnfinished(name string) bool { return strings.HasPrefix(name, ".") }
 
 // unfinishedName returns a new name for unfinished work.
-func unfinishedName() string { return "." + rand.Text() }
+func unfinishedName() string { return unfinishedPrefix + rand.Text() }

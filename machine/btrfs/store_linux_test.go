@@ -52,7 +52,7 @@ func TestAStoreOutlivesItsService(t *testing.T) {
 	}
 	app := p.open("file", 0)
 	p.snapshot()
-	command(t, "btrfs", "subvolume", "create", p.writer.SnapshotPath(".half-received"))
+	command(t, "btrfs", "subvolume", "create", p.writer.SnapshotPath(".unfinished-round"))
 
 	restart := func() {
 		t.Helper()
