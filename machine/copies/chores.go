@@ -23,14 +23,14 @@ const (
 	measureShare    = 200
 )
 
-// publish keeps the volume's paths, and the writer's report, up to date.
+// publish keeps the paths of snapshots, and the writer's report, up to date.
 func (w *writer) publish(ctx context.Context) error {
 	var shown *copiespb.Volume
 	for ctx.Err() == nil {
 		began := w.moment()
 		v := began.volume
 		if v != shown && v.GetGeneration() == w.generation {
-			if err := w.show(v); err != nil {
+			if err := w.showSnapshots(v); err != nil {
 				return err
 			}
 			shown = v
@@ -53,13 +53,12 @@ func (w *writer) publish(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// show makes the paths at which containers mount the volume and its snapshots.
-func (w *writer) show(v *copiespb.Volume) error {
+// show makes the path at which containers mount the volume.
+func (w *writer) show() error { return w.keeper.paths.add(w.id, "", w.files.LivePath(w.generation)) }
+
+// showSnapshots makes the paths at which containers mount the volume's snapshots, and removes the others.
+func (w *writer) showSnapshots(v *copiespb.Volume) (err error) {
 	paths := w.keeper.paths
-	var err error
-	if v.GetFill() == nil {
-		err = paths.add(w.id, "", w.files.LivePath(w.generation))
-	}
 	listed := []string{""}
 	for _, s := range v.GetSnapshots() {
 		listed = append(listed, s.GetId())
@@ -133,10 +132,14 @@ func (w *writer) takeSnapshot(ctx context.Context, id string) error {
 	return nil
 }
 
-// fill copies the files of a plain volume whenever a job asks for another pass.
+// fill copies the files of a plain volume whenever a job asks for another pass. A pass would undo what an app writes,
+// so a volume that was being filled is shown here, between two passes, and nowhere else.
 func (w *writer) fill(ctx context.Context) error {
 	for ctx.Err() == nil {
 		v := w.volume()
+		if v.GetFill() == nil && v.GetGeneration() == w.generation {
+			return w.show()
+		}
 		pass := v.GetFill().GetPass()
 		if pass <= w.holding.get().GetFilledPass() || v.GetGeneration() != w.generation {
 			w.awaitNews(ctx, v, time.Hour)

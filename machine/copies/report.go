@@ -43,6 +43,10 @@ func (h *holder) resetReport(first *copiespb.Holding) {
 		for _, holder := range v.GetHolders() {
 			first.Bytes = max(first.Bytes, holder.GetHolding().GetBytes())
 		}
+		// A pass must not be repeated once it is reported, since the job may then delete the plain volume.
+		if recorded := h.recorded(); recorded.GetGeneration() == first.GetGeneration() {
+			first.FilledPass = recorded.GetFilledPass()
+		}
 	}
 	h.holding.set(first)
 }

@@ -60,7 +60,12 @@ func (h *holder) write(ctx context.Context, files *btrfs.Volume, v *copiespb.Vol
 		_, err := w.history.trouble()
 		return err
 	}
-	if err := w.show(v); err != nil {
+	if v.GetFill() == nil {
+		if err := w.show(); err != nil {
+			return err
+		}
+	}
+	if err := w.showSnapshots(v); err != nil {
 		return err
 	}
 	h.resetReport(&copiespb.Holding{Generation: w.generation, Writing: true})

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -40,6 +41,7 @@ type cluster struct {
 	ca       *testcert.CA
 	edge     *link.Pool
 	machines []*machine
+	fills    chan struct{} // a fill takes one value when it begins, and one before it ends
 
 	mu     sync.Mutex // also guards the fields of the machines that change
 	volume *copiespb.Volume
@@ -52,6 +54,8 @@ type machine struct {
 	name    string
 	config  copies.Config
 
+	received atomic.Int64 // bytes, at its port
+
 	addr   string
 	key    []byte
 	keeper *copies.Keeper // nil while the machine is off
@@ -63,6 +67,14 @@ type machine struct {
 
 // start returns a cluster whose volume has the writer a, and the confirmers b and c.
 func start(t *testing.T) *cluster {
+	c := newCluster(t)
+	c.switchOn()
+	c.awaitWriter("a", "b", "c")
+	return c
+}
+
+// newCluster returns a cluster whose machines are off.
+func newCluster(t *testing.T) *cluster {
 	c := &cluster{t: t, ca: testcert.NewCA(t)}
 	certificate := c.ca.Issue(t, "server")
 	c.edge = link.NewPool(func() *tls.Certificate { return &certificate })
@@ -78,12 +90,14 @@ func start(t *testing.T) *cluster {
 	}
 	c.volume = &copiespb.Volume{Id: volumeID, Writer: "a", Options: &copiespb.Options{Copies: 3}}
 	must.NoError(t, c.world().Create(c.volume, nil))
+	return c
+}
+
+func (c *cluster) switchOn() {
 	for _, m := range c.machines {
 		m.on()
-		t.Cleanup(m.off)
+		c.t.Cleanup(m.off)
 	}
-	c.awaitWriter("a", "b", "c")
-	return c
 }
 
 func (c *cluster) machine(name string) *machine { return c.machines[name[0]-'a'] }
@@ -95,7 +109,7 @@ func (m *machine) on() {
 	must.NoError(c.t, err)
 	must.NoError(c.t, os.RemoveAll(m.config.Links))
 	config := m.config
-	config.Listen = func() (net.Listener, error) { return listener, nil }
+	config.Listen = func() (net.Listener, error) { return countingListener{listener, &m.received}, nil }
 	keeper := copies.New(config)
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
@@ -106,6 +120,27 @@ func (m *machine) on() {
 		m.key = keeper.Facts().GetKey()
 		m.stop = func() { cancel(); running.Wait() }
 	})
+}
+
+type countingListener struct {
+	net.Listener
+	received *atomic.Int64
+}
+
+func (l countingListener) Accept() (net.Conn, error) {
+	conn, err := l.Listener.Accept()
+	return countingConn{conn, l.received}, err
+}
+
+type countingConn struct {
+	net.Conn
+	received *atomic.Int64
+}
+
+func (c countingConn) Read(p []byte) (int, error) {
+	n, err := c.Conn.Read(p)
+	c.received.Add(int64(n))
+	return n, err
 }
 
 func (m *machine) off() {
@@ -193,7 +228,14 @@ func (m *machine) StopUsers(context.Context, *copiespb.Volume, time.Duration) er
 	return nil
 }
 
-func (m *machine) Fill(_ context.Context, v *copiespb.Volume, dir string) error {
+func (m *machine) Fill(ctx context.Context, v *copiespb.Volume, dir string) error {
+	for range 2 {
+		select {
+		case <-m.cluster.fills:
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
 	return os.WriteFile(filepath.Join(dir, v.GetFill().GetSource()), nil, 0o600)
 }
 

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
 	"time"
 
@@ -14,21 +15,19 @@ import (
 	"waypoint/test/must"
 )
 
-// rounds returns the directories of the rounds that the machine has, oldest first.
+// rounds returns the directories of the rounds that the machine has.
 func (m *machine) rounds() []string {
 	found, err := filepath.Glob(filepath.Join(m.config.Store.Dir, "volumes", volumeID, "snapshots", "[0-9]*"))
 	must.NoError(m.cluster.t, err)
 	return found
 }
 
-// has reports whether a file of the machine's newest round begins with a text.
+// has reports whether a file in one of the machine's rounds begins with a text.
 func (m *machine) has(name, text string) bool {
-	rounds := m.rounds()
-	if len(rounds) == 0 {
-		return false
-	}
-	data, _ := os.ReadFile(filepath.Join(rounds[len(rounds)-1], name))
-	return bytes.HasPrefix(data, []byte(text))
+	return slices.ContainsFunc(m.rounds(), func(round string) bool {
+		data, _ := os.ReadFile(filepath.Join(round, name))
+		return bytes.HasPrefix(data, []byte(text))
+	})
 }
 
 // mapFile makes a file on the writer a, and maps it into memory.
