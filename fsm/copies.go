@@ -163,6 +163,12 @@ func advanceWorkspaces(o *op, volumes []*copiespb.Volume) {
 func recoverCopies(o *op) {
 	markMachines(o, nil, nil)
 	for _, v := range o.AllCopies() {
+		// The fill may have ended since. The row would let another pass overwrite what the apps have written, or have
+		// the volume deleted as abandoned. Machines keep the files of a volume that has no row.
+		if v.GetFill() != nil && !v.GetRemoved() {
+			state.Delete(o.WriteTx, v)
+			continue
+		}
 		row := proto.CloneOf(v)
 		handover.Distrust(row)
 		putCopies(o, row)

@@ -8,6 +8,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"waypoint/api/clusterpb"
 	"waypoint/api/commandpb"
 	"waypoint/api/copiespb"
 	"waypoint/api/deploymentpb"
@@ -301,6 +302,19 @@ func TestAnAbandonedFillIsRemoved(t *testing.T) {
 	}
 	if m.copies("data") != nil || m.data() != nil {
 		t.Errorf("%v and %v are left", m.copies("data"), m.data())
+	}
+}
+
+func TestAStateThatMayBeOldDeletesAndFillsNothing(t *testing.T) {
+	m := newStores(t).withCopies("data")
+	m.ok(m.provide("data", &copiespb.ProvideRequest{Options: &copiespb.Options{Copies: 1}}))
+	if !m.copies("data").Holder("b").GetLeaving() {
+		t.Fatalf("b is not leaving %v", m.copies("data"))
+	}
+	m.ok(m.provide("filled", &copiespb.ProvideRequest{Writer: "a", FillSource: "files"}))
+	m.ok(m.lead(&commandpb.Recover{Epoch: "later", Node: &clusterpb.Node{Id: "n1", Name: "one"}}))
+	if m.copies("filled") != nil || m.copies("data").Holder("b").GetLeaving() {
+		t.Errorf("the state has %v and %v", m.copies("filled"), m.copies("data"))
 	}
 }
 

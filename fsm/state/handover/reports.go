@@ -106,4 +106,8 @@ func Distrust(v *copiespb.Volume) {
 	// The machines may have seen versions that the row has forgotten.
 	v.ConfirmersVersion += maxLeap
 	v.PlacedNode = ""
+	// A machine that was to delete its copy may have the newest files by now.
+	for _, h := range v.GetHolders() {
+		h.Leaving = false
+	}
 }
