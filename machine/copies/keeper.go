@@ -116,7 +116,7 @@ func (k *Keeper) Facts() *copiespb.StoreFacts {
 	ids, _ := o.store.Volumes() // A store that cannot be read fails its volumes, which report that.
 	c := k.cluster.get()
 	for _, id := range ids {
-		if c.self != "" && c.volumes[id] == nil && len(facts.Strays) < maxListed {
+		if c.self != "" && isID(id) && c.volumes[id] == nil && len(facts.Strays) < maxListed {
 			facts.Strays = append(facts.Strays, o.store.Volume(id).Dir())
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net"
 	"slices"
+	"strings"
 
 	"google.golang.org/protobuf/proto"
 
@@ -108,6 +109,9 @@ func problems(c *inventory.Cluster, m *inventory.Machine) (all []string) {
 	}
 	if problem := c.StoreProblem(m); problem != "" {
 		all = append(all, problem)
+	}
+	if strays := m.Row.GetFacts().GetStore().GetStrays(); len(strays) > 0 {
+		all = append(all, "it keeps the files of volumes that the servers do not know in "+strings.Join(strays, ", "))
 	}
 	return all
 }

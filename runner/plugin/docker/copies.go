@@ -7,6 +7,7 @@ import (
 	"path"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/api/types/swarm"
@@ -112,8 +113,31 @@ func (l *locator) findCopies(ctx context.Context, name string) (v plugin.Volume,
 	case !found && l.recordOf(name).HasCopies() && !l.req.Known.Here:
 		return v, false, errs.New(errs.Conflict, "volume %s was removed, and the app would start without its data: %s",
 			name, lostVolumeRemedy(name))
+	case !found && l.req.Known.Copies != nil && !l.req.Known.Here:
+		return v, false, l.checkNotForgotten(ctx, name)
 	}
 	return v, found, nil
+}
+
+// checkNotForgotten returns an error if a service of the workspace mounts a volume with copies of this name that the
+// cluster does not know. That is so after the servers were restored from a snapshot that is older than the volume.
+func (l *locator) checkNotForgotten(ctx context.Context, name string) error {
+	for _, s := range l.services {
+		for _, m := range s.Mounts() {
+			id, _ := engine.CopiesOf(m)
+			hasName := id != "" && strings.Contains(m.Source, "_"+name+"."+id)
+			if !hasName || !l.isOfWorkspace(s.Spec.Labels) {
+				continue
+			}
+			// Other errors are those of a volume whose conversion was interrupted, which this job finishes.
+			if _, err := l.req.Known.Copies.Writers(ctx, []string{id}); errs.Is(err, errs.NotFound) {
+				return errs.New(errs.Conflict, "service %s has volume %s with copies, which the servers do not know, "+
+					`so the app would start on old or empty files. "waypoint machine list" says where its files are. `+
+					"To go on without them, add -volumes-here", s.Spec.Name, name)
+			}
+		}
+	}
+	return nil
 }
 
 // errDryRun is the error of a dry run that would have to change a volume.
