@@ -138,7 +138,9 @@ func (h *history) needed() rounds {
 	for _, machine := range otherHolders(v, v.GetWriter()) {
 		has, isKnown := h.copies[machine]
 		if !isKnown {
-			needed = needed.with(h.inherited.shared(h.stored)...)
+			// Without this limit, each handover would add to what is kept for a copy that is away.
+			heardOf := v.Holder(machine).GetHolding().GetGeneration()
+			needed = needed.with(h.inherited.shared(h.stored).upTo(heardOf)...)
 		}
 		lists = append(lists, has)
 	}

@@ -52,6 +52,8 @@ type copyState struct {
 	owesSince time.Time // since when the writer waits for an answer; zero if it has got all answers
 	isPrompt  bool      // the last answer came within promptLimit
 	problem   string    // why the last attempt has failed
+	// lacksSnapshots keeps a copy from becoming a confirmer, and so a writer, with which the snapshots would be lost.
+	lacksSnapshots bool
 }
 
 func newLedger(confirmers []string, version uint64) ledger {
@@ -168,7 +170,7 @@ func (l *ledger) wanted(now time.Time) (set []string, isChange bool) {
 		late := c.lateBy(now)
 		isConfirmer := slices.Contains(l.confirmers, machine)
 		mayStay := isConfirmer && late < lateLimit
-		mayJoin := c.isPrompt && c.problem == "" && late < promptLimit
+		mayJoin := c.isPrompt && c.problem == "" && !c.lacksSnapshots && late < promptLimit
 		if !c.isDown && (mayStay || mayJoin) {
 			set = append(set, machine)
 		}

@@ -99,6 +99,11 @@ func (s rounds) without(other rounds) rounds { return slices.DeleteFunc(slices.C
 // shared returns the rounds that both sets have.
 func (s rounds) shared(other rounds) rounds { return s.without(s.without(other)) }
 
+// upTo returns the rounds of a generation and of the earlier ones.
+func (s rounds) upTo(generation uint64) rounds {
+	return slices.DeleteFunc(slices.Clone(s), func(r round) bool { return r.generation > generation })
+}
+
 // newest returns the newest round, or no round if the set is empty.
 func (s rounds) newest() round {
 	if len(s) == 0 {

@@ -99,7 +99,9 @@ func (s *sender) run(ctx context.Context) {
 		}
 		pause.Reset()
 		s.warn(ctx, "failed to delete old rounds", s.history.prune())
-		s.ledger.awaitFor(ctx, pollInterval-time.Since(began), func(l *ledger) bool { return l.isDue(machine) })
+		s.ledger.awaitFor(ctx, pollInterval-time.Since(began), func(l *ledger) bool {
+			return l.isDue(machine) || l.copies[machine].lacksSnapshots
+		})
 		s.awaitWork(ctx, known)
 	}
 }
@@ -107,13 +109,13 @@ func (s *sender) run(ctx context.Context) {
 // awaitWork returns when the copy may need another update.
 func (s *sender) awaitWork(ctx context.Context, since moment) {
 	machine := s.copy.machine
-	if !s.history.missing(machine).isZero() {
-		return
-	}
 	ctx, cancel := context.WithTimeout(ctx, recheckInterval-time.Since(s.answeredAt))
 	defer cancel()
-	// After a long round, only another update shows that the copy has caught up.
-	s.rest(ctx, since, func(l *ledger) bool { return l.isDue(machine) || !l.copies[machine].isPrompt })
+	s.rest(ctx, since, func(l *ledger) bool {
+		// After a long round or a snapshot, only another update shows that the copy has caught up.
+		c := l.copies[machine]
+		return l.isDue(machine) || !c.isPrompt || c.lacksSnapshots
+	})
 }
 
 // update covers the newest ticket. If nothing has changed and nobody waits, it does not use the network.
@@ -142,8 +144,12 @@ func (s *sender) update(ctx context.Context) error {
 			return err
 		}
 	}
-	s.note(func(l *ledger) { l.cover(machine, t, time.Now()) })
-	if named := s.history.missing(machine); !named.isZero() {
+	named := s.history.missing(machine)
+	s.note(func(l *ledger) {
+		l.cover(machine, t, time.Now())
+		l.copies[machine].lacksSnapshots = !named.isZero()
+	})
+	if !named.isZero() {
 		s.note(func(l *ledger) { l.ask(machine, time.Now()) })
 		return s.send(ctx, named)
 	}
