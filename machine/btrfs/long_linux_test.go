@@ -12,6 +12,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"os/exec"
+	"runtime/debug"
 	"slices"
 	"strings"
 	"testing"
@@ -149,6 +150,32 @@ func TestALargeFileDoesNotHoldUpOtherVolumes(t *testing.T) {
 	}
 	t.Logf("a round with one page of the large file takes %v", median(times))
 	command(t, "cmp", large.path("file"), large.copy.SnapshotPath(large.last)+"/file")
+}
+
+func TestAnIdleStoreGrowsUnderAFastWriter(t *testing.T) {
+	size, piece := *largeFile<<30, noise(mib)
+	for _, way := range []string{"write", "mmap"} {
+		t.Run(way, func(t *testing.T) {
+			store, _ := growing(t)
+			file := pairOf(t, store, store, "v").open("file", 0)
+			must.NoError(t, file.Truncate(int64(size)))
+			memory := mapped(t, file, size)
+			must.NoError(t, task.Sleep(t.Context(), 12*time.Second)) // The store falls asleep.
+
+			// A full store answers a write through mmap with a signal.
+			defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
+			start := time.Now()
+			for offset := 0; offset < size; offset += mib {
+				if way == "mmap" {
+					copy(memory[offset:], piece)
+				} else {
+					writeAt(t, file, piece, int64(offset))
+				}
+			}
+			t.Logf("%d GiB were written in %v", *largeFile, time.Since(start).Round(time.Millisecond))
+			must.NoError(t, file.Sync())
+		})
+	}
 }
 
 func TestManyRandomChangesArrive(t *testing.T) {
