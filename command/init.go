@@ -18,6 +18,7 @@ import (
 	"waypoint/command/output"
 	"waypoint/errs"
 	"waypoint/internal/hclfile"
+	"waypoint/runner/databases"
 	"waypoint/runner/projectfile"
 	"waypoint/runner/projectfile/compose"
 )
@@ -26,6 +27,7 @@ import (
 type initFlags struct {
 	name, workspace string
 	from            string
+	databases       bool
 	conn            *cli.Connection
 }
 
@@ -36,6 +38,8 @@ func initCommand() *cli.Command {
 		"`name` of the project in a new file; default: the directory's name")
 	f.String(&opts.from, "from", "", complete.PredictFiles("*"),
 		"start from the Compose files or the template of Coolify or Dokploy in this directory, file or `URL`")
+	f.Bool(&opts.databases, "databases",
+		"turn the services of PostgreSQL and Redis into database blocks, which have failover and backups")
 	f.String(&opts.workspace, "workspace", "", complete.PredictAnything,
 		"check the file for this `workspace`; default: \"default\"")
 	f.Alias("w", "workspace")
@@ -51,6 +55,7 @@ Unless the file has a mistake, it then registers the project and its apps with t
 For Compose files, and for a project with data, it ends with what the project survives and what has no backup.`,
 		Examples: `waypoint init
 			waypoint init -name=shop
+			waypoint init -databases
 			waypoint init -from=https://github.com/Dokploy/templates/tree/main/blueprints/ghost
 			waypoint init -workspace=production`,
 		Flags: f,
@@ -98,6 +103,9 @@ func (opts *initFlags) prepare(ctx context.Context, env *cli.Env) (*findings, er
 		if err != nil {
 			return nil, err
 		}
+		if opts.databases {
+			return nil, cli.Usagef("-databases is for a new file, and %s exists: move it away first", path)
+		}
 		return opts.checkFile(env, path)
 	}
 	found, err := opts.checkCompose(env)
@@ -106,6 +114,9 @@ func (opts *initFlags) prepare(ctx context.Context, env *cli.Env) (*findings, er
 	}
 	if found != nil {
 		return found, opts.writeDraft(env, found.draft)
+	}
+	if opts.databases {
+		return nil, cli.Usagef("-databases needs Compose files, and this directory has none")
 	}
 	text, about := projectTemplate(env.Dir, cmp.Or(opts.name, projectName(filepath.Base(env.Dir))))
 	path = filepath.Join(env.Dir, projectfile.FileName)
@@ -164,7 +175,11 @@ func (opts *initFlags) translate(env *cli.Env) (*projectfile.Draft, error) {
 	if opts.name != "" {
 		values[compose.EnvName] = opts.name
 	}
-	return projectfile.FromCompose(env.Dir, compose.Options{Values: values, IsTemplate: opts.from != ""})
+	options := compose.Options{Values: values, IsTemplate: opts.from != ""}
+	if opts.databases {
+		options.CheckDatabase = databases.CheckService
+	}
+	return projectfile.FromCompose(env.Dir, options)
 }
 
 // writeDraft prints the warnings about the Compose files, and creates the project file.

@@ -40,6 +40,9 @@ type Options struct {
 	// IsTemplate says that nothing has been deployed from the files, so that a template's values count even where the
 	// Compose file has defaults.
 	IsTemplate bool
+	// CheckDatabase, if it is set, turns services of PostgreSQL and Redis into database blocks. It returns an error for
+	// a block that would be refused, whose service then stays an app.
+	CheckDatabase func(Database) error
 }
 
 // Position is a place in a Compose file. Line is 0 for the whole file.
@@ -135,6 +138,7 @@ func (t *translator) translate() *Translation {
 	}
 	t.checkProject()
 	var apps writer
+	t.writeDatabases(&apps)
 	for _, config := range t.startOrder() {
 		s := &service{translator: t, config: config}
 		if config.GetScale() == 0 {
