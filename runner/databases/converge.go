@@ -15,6 +15,9 @@ import (
 // converge makes the recorded database what its spec says. The summary of the status names the parameters that are not
 // in effect.
 func (t *target) converge(ctx context.Context) (*databasepb.Status, error) {
+	if err := t.forward(ctx); err != nil {
+		return nil, err
+	}
 	if err := t.startProxy(ctx); err != nil {
 		return nil, err
 	}

@@ -67,3 +67,17 @@ func (t *target) applyPassword(ctx context.Context, status *databasepb.Status, i
 	}
 	return ctx.Err()
 }
+
+// forward makes a database in its machine's network reachable by its name, if its block says how apps log in. Such apps
+// do not read the database's URL, but have its name and the engine's usual port in their own settings.
+func (t *target) forward(ctx context.Context) error {
+	spec := t.db.GetSpec()
+	hostPort := int(spec.GetPlacement().GetHostPort())
+	switch {
+	case spec.GetLogin() == nil:
+		return nil
+	case hostPort == 0:
+		return t.containers().StopForwarding(ctx)
+	}
+	return t.containers().Forward(ctx, spec.GetImage(), t.engine.Traits().Port, hostPort)
+}

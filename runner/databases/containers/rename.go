@@ -27,8 +27,10 @@ func (d *Database) Stop(ctx context.Context, members []string) error {
 		return err
 	}
 	defer e.Close()
-	if err := removeAll(ctx, e, d.memberLabels("proxy")); err != nil {
-		return err
+	for _, name := range []string{"proxy", forwarder} {
+		if err := removeAll(ctx, e, d.memberLabels(name)); err != nil {
+			return err
+		}
 	}
 	return engine.Each(members, func(name string) error { return removeAll(ctx, e, d.memberLabels(name)) })
 }
