@@ -85,7 +85,8 @@ Ctrl-C ends the command; the restart continues.`,
 }
 
 // deploymentsToRestart returns the deployment that text names. If text is empty, it returns the serving deployment of
-// each app that runs under the entrypoint.
+// each app that runs under the entrypoint. An app that runs only once is left out, unless it is named: the server then
+// says why it cannot be restarted.
 func deploymentsToRestart(
 	ctx context.Context, api deploymentpb.DeploymentServiceClient, ref *apppb.Ref, text string,
 ) ([]*deploymentpb.Deployment, error) {
@@ -103,7 +104,9 @@ func deploymentsToRestart(
 	}
 	var list []*deploymentpb.Deployment
 	for _, a := range reply.GetApps() {
-		if d := a.GetDeployment(); d.GetEntrypoint() {
+		d := a.GetDeployment()
+		runsOnce := d.IsTask() || d.IsOver()
+		if d.GetEntrypoint() && (!runsOnce || ref.GetApp() != "") {
 			list = append(list, d)
 		}
 	}
