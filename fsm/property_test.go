@@ -351,8 +351,12 @@ func (d drawer) operation() proto.Message {
 	case 2:
 		id := d.id("d")
 		return &commandpb.DeploymentCreate{
-			Deployment: &deploymentpb.Deployment{Id: id, App: d.ref(), Fence: d.fence(), Entrypoint: true, ArtifactId: pick(d, "artifact", "", "", "", "art0")},
-			Token:      &authpb.Token{Id: "t-" + id},
+			Deployment: &deploymentpb.Deployment{
+				Id: id, App: d.ref(), Fence: d.fence(), Entrypoint: true, ArtifactId: pick(d, "artifact", "", "", "", "art0"),
+				Lifetime: deploymentpb.Lifetime(rapid.IntRange(0, 2).Draw(d.T, "lifetime")),
+				Backends: []*deploymentpb.Backend{{App: "web"}},
+			},
+			Token: &authpb.Token{Id: "t-" + id},
 		}
 	case 3:
 		return &commandpb.DeploymentFinish{Id: d.id("d"), Fence: d.fence(), Error: pick(d, "failure", "", "", "", "broken")}

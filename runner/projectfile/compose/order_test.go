@@ -1,0 +1,51 @@
+package compose_test
+
+import (
+	"fmt"
+	"testing"
+
+	"waypoint/runner/projectfile"
+)
+
+func TestServicesThatEndOrWait(t *testing.T) {
+	bothWays(t, files{"compose.yaml": `x-app: &app { image: shop, healthcheck: { test: ok } }
+services:
+  proxy: { image: nginx, ports: ["80:80"], depends_on: [web] }
+  front: { image: front, ports: ["81:80"], depends_on: { web: { condition: service_started, restart: true } } }
+  web:
+    <<: *app
+    restart: always
+    depends_on:
+      migrate: { condition: service_completed_successfully }
+      seed: { condition: service_started, required: false }
+      debug: { condition: service_started, required: false }
+      mongo: { condition: service_healthy }
+  migrate: { <<: *app, restart: "no", depends_on: [db] }
+  seed: { image: mongo, command: init, depends_on: [mongo] }
+  debug: { image: x, profiles: [debug] }
+  db: { image: postgres }
+  mongo: { image: mongo, healthcheck: { test: ok } }
+`}, nil, func(t *testing.T, p *projectfile.Project) {
+		equal(t, "parallel", p.Parallel, true)
+		got := map[string]string{}
+		for _, app := range p.Apps {
+			text := fmt.Sprint(app.Lifetime(), app.RestartWith)
+			for _, d := range app.Dependencies {
+				text += fmt.Sprintf(" %s:%s", d.App, d.Condition)
+				if d.Optional {
+					text += "?"
+				}
+			}
+			got[app.Name] = text
+		}
+		equal(t, "apps", got, map[string]string{
+			"proxy":   "LIFETIME_UNSPECIFIED [web] web:ready",
+			"front":   "LIFETIME_UNSPECIFIED [web] web:ready",
+			"web":     "LIFETIME_UNSPECIFIED [] migrate:completed mongo:ready seed:started?",
+			"migrate": "LIFETIME_TASK [] db:ready",
+			"seed":    "LIFETIME_MAY_EXIT [] mongo:started",
+			"db":      "LIFETIME_UNSPECIFIED []",
+			"mongo":   "LIFETIME_UNSPECIFIED []",
+		})
+	})
+}
