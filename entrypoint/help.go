@@ -28,7 +28,7 @@ func variables() []variable {
 		{EnvStopSignal, "signal that stops COMMAND for a restart: the image's STOPSIGNAL", "TERM", "INT"},
 		{EnvGrace, "time between that and SIGKILL for COMMAND", "25s", "40s"},
 		{EnvRestart, "start COMMAND again when it has exited: always, on-failure or never", "never", "always"},
-		{EnvMayExit, "exit with 143 instead of 0 if COMMAND was asked to end, because 0 means that it has done its work", "false", "1"},
+		{EnvMayExit, "0 means that COMMAND is done: exit with 143 instead if it was asked to end", "false", "1"},
 		{EnvYield, "let COMMAND be PID 1 instead of the entrypoint, which goes on beside it", "true for known init systems", "1"},
 		{EnvRestarted, "the container is started again whenever it ends, so that a COMMAND that is PID 1 may be restarted", "true in Kubernetes", "1"},
 		{EnvRotateBytes, "if stdout is a file: rename it to FILE.1 at this size and start a new one", "never", "10485760"},

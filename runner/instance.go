@@ -107,6 +107,7 @@ func fromPlatform(s plugin.InstanceStatus) instance {
 		i.failure = s.Reason
 		i.exits = s.Exits
 		i.isFinal = s.Exits == 0
+		i.ready = s.Recovered
 		return i
 	}
 	if s.Reason != "" {

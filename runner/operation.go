@@ -35,7 +35,7 @@ type operation struct {
 	spec    *jobpb.Spec
 	fence   *deploymentpb.Fence
 	secrets map[string]string // the secrets that plugins get, by the names of their variables
-	labeled io.Writer         // the output of one app's stages, if the job works on several apps at a time; otherwise nil
+	labeled io.Writer         // the output of one app, if the job works on several at a time; otherwise nil
 	member  *member           // the app that these stages deploy, if the job deploys apps; otherwise nil
 
 	projects    projectpb.ProjectServiceClient

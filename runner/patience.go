@@ -13,8 +13,8 @@ const lateCheck = 10 * time.Second
 const retriesAfterProgress = 2
 
 // patience excuses the instances of an app that starts together with other apps. Such an app often exits, or fails its
-// check, until one of the others is there. So it has failed only if it keeps doing that when no app is left to wait for.
-// The zero value excuses nothing.
+// check, until one of the others is there. So it has failed only if it keeps doing that when no app is left to wait
+// for. The zero value excuses nothing.
 type patience struct {
 	member *member
 

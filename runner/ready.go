@@ -79,6 +79,7 @@ func (r *readiness) await(ctx context.Context) (failed []instance, err error) {
 	}
 	var instances []instance
 	var lookErr error
+	wasExcused := false
 	isDecided := func() bool {
 		instances, lookErr = r.look(ctx)
 		if lookErr != nil {
@@ -86,11 +87,17 @@ func (r *readiness) await(ctx context.Context) (failed []instance, err error) {
 		}
 		r.show(instances)
 		failed = slices.DeleteFunc(slices.Clone(instances), func(i instance) bool { return i.failure == "" })
-		if r.patience.excuses(instances) && len(failed) > 0 {
+		allAreReady := countReady(instances) >= int(r.deployment.GetInstances())
+		isExcused := r.patience.excuses(instances)
+		if allAreReady && (isExcused || wasExcused) {
+			failed = nil // The instances that have exited were replaced.
+		}
+		if isExcused && len(failed) > 0 {
+			wasExcused = true
 			r.showOnce("excuse", "not given up yet, because it may need one of the apps that start with it")
 			return false
 		}
-		return len(failed) > 0 || countReady(instances) >= int(r.deployment.GetInstances())
+		return len(failed) > 0 || allAreReady
 	}
 	decided := waitUntil(ctx, r.limit, r.watchers, isDecided)
 	for !decided && ctx.Err() == nil {
@@ -151,7 +158,9 @@ func (r *readiness) look(ctx context.Context) ([]instance, error) {
 				instances = append(instances, completedInstance(s.Name))
 			}
 		case !r.deployment.GetEntrypoint() || s.State == plugin.InstanceFailed:
-			instances = append(instances, fromPlatform(s))
+			i := fromPlatform(s)
+			i.ready = i.ready && !r.deployment.GetEntrypoint() // With the entrypoint, only the cluster knows that.
+			instances = append(instances, i)
 		}
 	}
 	return instances, nil

@@ -24,3 +24,25 @@ func TestPlatformSaysWhyInstancesDoNotConnect(t *testing.T) {
 		t.Errorf("error is %v", err)
 	}
 }
+
+func TestInstanceThatHasWaitedForAnotherAppBecomesReady(t *testing.T) {
+	g := groupOf("worker", "api")
+	g.members["api"].setStarting(true)
+	var rows []*deploymentpb.Instance
+	r := &readiness{
+		deployment: &deploymentpb.Deployment{Entrypoint: true, Instances: 1}, limit: time.Minute, printf: t.Logf,
+		shown: map[string]string{}, wasReady: map[string]bool{},
+		patience: newPatience(g.members["worker"]), watchers: []watcher{pollEvery(time.Millisecond)},
+		rows: func(context.Context) ([]*deploymentpb.Instance, error) {
+			next := &deploymentpb.Instance{State: deploymentpb.InstanceState_INSTANCE_STATE_EXITED, ExitCode: 1}
+			if len(rows) == 2*maxExits {
+				next = &deploymentpb.Instance{State: deploymentpb.InstanceState_INSTANCE_STATE_ATTACHED, Phase: deploymentpb.Phase_PHASE_READY}
+			}
+			rows = append(rows, next)
+			return rows, nil
+		},
+	}
+	if failed, err := r.await(t.Context()); err != nil || len(rows) != 2*maxExits+1 {
+		t.Errorf("after %d looks: %v, %v", len(rows), failed, err)
+	}
+}

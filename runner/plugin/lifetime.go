@@ -13,7 +13,7 @@ type Lifetime string
 const (
 	KeepsRunning Lifetime = ""         // The platform's restart policy decides.
 	MayExit      Lifetime = "may_exit" // The instance has completed, and must not be started again.
-	Task         Lifetime = "task"     // As with MayExit, and by default it is not started again after a failure either.
+	Task         Lifetime = "task"     // Likewise, and by default it is not started again after a failure either.
 )
 
 // Restart returns the restart policy of the instances. Given is the attribute "restart" of the platform's body, and

@@ -33,6 +33,8 @@ type InstanceStatus struct {
 	Completed bool
 	// Exits is how often a failed instance has exited, if the platform keeps starting it. Otherwise it is 0.
 	Exits int
+	// Recovered says that such an instance would count as ready now, had it not exited so often.
+	Recovered bool
 }
 
 // InstanceState says whether an instance can serve.

@@ -11,7 +11,7 @@ import (
 )
 
 const (
-	// LabelLifetime has the plugin.Lifetime of instances that may end. They exit with code 0 only if they have completed.
+	// LabelLifetime has the plugin.Lifetime of instances that may end. Only those that complete exit with code 0.
 	LabelLifetime = "waypoint.lifetime"
 	// LabelOnFailure is "true" on a container whose restart policy is "on-failure" while it is not stopped.
 	LabelOnFailure = "waypoint.on-failure"
@@ -59,6 +59,7 @@ func (e *Engine) enableRestarts(ctx context.Context, c container.Summary) error 
 }
 
 func (e *Engine) setRestartPolicy(ctx context.Context, id string, name container.RestartPolicyMode) error {
-	_, err := e.ContainerUpdate(ctx, id, client.ContainerUpdateOptions{RestartPolicy: &container.RestartPolicy{Name: name}})
+	options := client.ContainerUpdateOptions{RestartPolicy: &container.RestartPolicy{Name: name}}
+	_, err := e.ContainerUpdate(ctx, id, options)
 	return err
 }

@@ -23,6 +23,8 @@ func ContainerStatus(c container.InspectResponse, now time.Time) plugin.Instance
 	justStarted := err != nil || now.Sub(startedAt) < settleTime
 	running := state.Status == container.StateRunning
 	crashing := c.RestartCount >= maxExits
+	hasHealthcheck := state.Health != nil && state.Health.Status != container.NoHealthcheck
+	awaitsHealth := hasHealthcheck && state.Health.Status != container.Healthy
 	switch {
 	case state.Status == container.StateExited && state.ExitCode == 0:
 		return completed("ended " + describeContainerEnd(c))
@@ -30,18 +32,18 @@ func ContainerStatus(c container.InspectResponse, now time.Time) plugin.Instance
 		// The engine forgets the exit code at each start, so the failure is reported after the next exit.
 		return starting("")
 	case crashing && running:
-		return keepsExiting(c.RestartCount, "")
+		status := keepsExiting(c.RestartCount, "")
+		status.Recovered = !awaitsHealth
+		return status
 	case crashing:
 		return keepsExiting(c.RestartCount, ", the last time "+describeContainerEnd(c))
 	case state.Status == container.StateExited || state.Status == container.StateDead:
 		return failed("ended " + describeContainerEnd(c))
 	case !running:
 		return starting("")
-	case state.Health != nil && state.Health.Status != container.NoHealthcheck:
-		if state.Health.Status != container.Healthy {
-			return starting(fmt.Sprintf("the image's health check says %q", state.Health.Status))
-		}
-	case justStarted:
+	case awaitsHealth:
+		return starting(fmt.Sprintf("the image's health check says %q", state.Health.Status))
+	case justStarted && !hasHealthcheck:
 		return starting("")
 	}
 	return plugin.InstanceStatus{State: plugin.InstanceReady}

@@ -19,8 +19,8 @@ func TestAContainerThatRunsAgainHasNoExitCode(t *testing.T) {
 		want   plugin.InstanceStatus
 	}{
 		{container.StateRunning, 0, time.Second, plugin.InstanceStatus{State: plugin.InstanceStarting}},
-		{container.StateRunning, 0, time.Minute, plugin.InstanceStatus{State: plugin.InstanceFailed, Reason: "ended 3 times"}},
-		{container.StateRestarting, 1, time.Second, plugin.InstanceStatus{State: plugin.InstanceFailed, Reason: "ended 3 times, the last time with exit code 1"}},
+		{container.StateRunning, 0, time.Minute, plugin.InstanceStatus{State: plugin.InstanceFailed, Reason: "ended 3 times", Exits: 3, Recovered: true}},
+		{container.StateRestarting, 1, time.Second, plugin.InstanceStatus{State: plugin.InstanceFailed, Reason: "ended 3 times, the last time with exit code 1", Exits: 3}},
 	} {
 		state := &container.State{Status: test.status, ExitCode: test.code, StartedAt: now.Add(-test.age).Format(time.RFC3339Nano)}
 		if got := ContainerStatus(container.InspectResponse{RestartCount: maxExits, State: state}, now); got != test.want {
