@@ -1,9 +1,13 @@
 package compose
 
 import (
+	"cmp"
 	"fmt"
+	"maps"
 	"regexp"
+	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/compose-spec/compose-go/v2/template"
 	"go.yaml.in/yaml/v4"
@@ -19,7 +23,7 @@ const (
 	maxEntries  = 2000      // in one mapping or list
 	maxAliases  = 5000      // in all files
 	maxPath     = 1024      // bytes of the path of a value, such as services.web.image
-	maxValues   = 100_000   // in all files, with the copies that aliases stand for, and each port of a range
+	maxValues   = 100_000   // in all files, with the copies that aliases stand for, each "$" and each port of a range
 	maxText     = 4 << 20   // bytes of those values
 	maxPasses   = 1000      // see extent.passes
 	maxVisits   = 2_000_000 // values times passes
@@ -49,8 +53,8 @@ func (s extent) excess() string {
 	case s.path > maxPath:
 		return fmt.Sprintf("this is nested too deeply: the keys that lead to a value may have %d bytes", maxPath)
 	case s.values > maxValues:
-		return fmt.Sprintf("the files have more than %d keys and values, counting what aliases stand for "+
-			"and each port of a range: split the project", maxValues)
+		return fmt.Sprintf("the files have more than %d keys and values, counting what aliases stand for, "+
+			"each $ and each port of a range: split the project", maxValues)
 	case s.bytes > maxText:
 		return fmt.Sprintf("the values have more than %d MiB, counting what aliases stand for: "+
 			"move large texts to files", maxText>>20)
@@ -68,6 +72,14 @@ type usage struct {
 	aliases   int
 	envBytes  int
 	expansion envfile.Expansion
+	// services has the services of all files by their names, which different files can share.
+	services map[string]*lineage
+}
+
+// lineage is what the services of one name have by themselves, and the names of those that they extend.
+type lineage struct {
+	values int
+	bases  []string
 }
 
 // measurer measures one file.
@@ -91,8 +103,71 @@ func (u *usage) addFile(path string, documents sources) error {
 		if message := u.total.excess(); message != "" {
 			return &Problem{Position: positionOf(path, document.root), Message: message}
 		}
+		u.addServices(document.root)
+	}
+	if u.inherited() > maxValues {
+		message := fmt.Sprintf("extends copies more than %d keys and values: split the project", maxValues)
+		return &Problem{Position: documents.find("services"), Message: message}
 	}
 	return nil
+}
+
+// addServices records the services of a document that has been measured.
+func (u *usage) addServices(root *yaml.Node) {
+	steps := maxValues
+	_, services := child(root, "services", &steps)
+	if services != nil && services.Kind == yaml.AliasNode {
+		services = services.Alias
+	}
+	if services == nil || services.Kind != yaml.MappingNode {
+		return
+	}
+	if u.services == nil {
+		u.services = map[string]*lineage{}
+	}
+	for pair := range slices.Chunk(services.Content, 2) {
+		l := cmp.Or(u.services[pair[0].Value], &lineage{})
+		u.services[pair[0].Value] = l
+		l.values += valuesIn(pair[1])
+		if _, extends := child(pair[1], "extends", &steps); extends != nil {
+			_, service := child(extends, "service", &steps)
+			l.bases = append(l.bases, cmp.Or(service, extends).Value)
+		}
+	}
+}
+
+func valuesIn(node *yaml.Node) int {
+	if node.Kind == yaml.AliasNode {
+		return valuesIn(node.Alias)
+	}
+	values := 1
+	for _, inner := range node.Content {
+		values += valuesIn(inner)
+	}
+	return values
+}
+
+// inherited returns how many values the services get through "extends", as far as their bases are known by name.
+func (u *usage) inherited() (total int) {
+	merged := map[string]int{}
+	var valuesOf func(name string) int
+	valuesOf = func(name string) int {
+		l := u.services[name]
+		if _, isKnown := merged[name]; isKnown || l == nil {
+			return merged[name]
+		}
+		merged[name] = l.values // This also ends a cycle.
+		largest := 0
+		for _, base := range l.bases {
+			largest = max(largest, valuesOf(base))
+		}
+		merged[name] += largest
+		return merged[name]
+	}
+	for _, name := range slices.Sorted(maps.Keys(u.services)) {
+		total += valuesOf(name) - u.services[name].values
+	}
+	return total
 }
 
 func (m *measurer) measure(node *yaml.Node) (extent, error) {
@@ -149,6 +224,10 @@ func (m *measurer) measure(node *yaml.Node) (extent, error) {
 func (r *reader) substitute(raw string, mapping template.Mapping) (string, error) {
 	if err := r.usage.expansion.Add(raw); err != nil {
 		return "", &Problem{Position: r.files.search(raw), Message: "this value " + err.Error()}
+	}
+	r.usage.total.values += strings.Count(raw, "$")
+	if message := r.usage.total.excess(); message != "" {
+		return "", &Problem{Position: r.files.search(raw), Message: message}
 	}
 	return r.vars.substitute(raw, mapping)
 }

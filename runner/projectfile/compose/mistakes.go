@@ -3,6 +3,7 @@ package compose
 import (
 	"errors"
 	"fmt"
+	"reflect"
 	"regexp"
 	"slices"
 	"strconv"
@@ -20,9 +21,22 @@ import (
 // parserContext matches what the YAML parser says before the problem itself.
 var parserContext = regexp.MustCompile(`^yaml: (.*\bline \d+(, column \d+)?: )?`)
 
+// withTrueLines returns the message of an error of the YAML parser, with lines that are counted from 1. The errors of
+// one type, which the parser does not export, count them from 0.
+func withTrueLines(err error) string {
+	if reflect.TypeOf(err).Name() != "ParserError" {
+		return err.Error()
+	}
+	message := strings.ReplaceAll(err.Error(), "<unknown position>", "line 0")
+	return lineNumber.ReplaceAllStringFunc(message, func(text string) string {
+		number, _ := strconv.Atoi(strings.TrimPrefix(text, "line "))
+		return fmt.Sprint("line ", number+1)
+	})
+}
+
 // syntaxProblem explains an error of the YAML parser about the text of a file.
 func syntaxProblem(path string, text []byte, err error) *Problem {
-	p := fileProblem(path, err)
+	p := fileProblem(path, errors.New(withTrueLines(err)))
 	lines := strings.Split(string(text), "\n")
 	at := func(number int, message string) *Problem {
 		return &Problem{Position: Position{path, number, 1}, Message: "this line " + message, Refused: true}
@@ -36,7 +50,8 @@ func syntaxProblem(path string, text []byte, err error) *Problem {
 		}
 		p.Line, p.Column = 1, 1
 	}
-	last := min(p.Line, len(lines))
+	p.Line = min(p.Line, len(lines))
+	last := p.Line
 	// A line that begins with an invisible character is valid by itself, and the parser fails at a later one.
 	for i, line := range lines[:last] {
 		if found := pastedSyntax.FindStringSubmatch(line); found != nil {

@@ -31,6 +31,7 @@ func TestMistakesAreNamedWithTheirLines(t *testing.T) {
 		"    env_file: pasted.env":                           "warning pasted.env:2,1: this line has a curly quote",
 		"    env_file: wrong.env":                            "refused wrong.env:2,1: line 2 has a zero-width space",
 		"   user: a":                                         "refused compose.yaml:4,1: this is not valid YAML",
+		"    ports: [80\n    user: a\n    init: true":        "in the part that begins at line 4",
 		"    user: *none":                                    "refused compose.yaml:4,1: this is not valid YAML: unknown anchor",
 		"    ports:\n      - 80:80\n      - 81:8o":           "refused compose.yaml:6,9: invalid containerPort",
 		"    mem_limit: much":                                "refused compose.yaml:4,5:",

@@ -24,9 +24,9 @@ volumes:
 		equal(t, "binds", append(cron.Binds, backup.Binds...), []string{"/mnt/disk:/disk", "/mnt/disk:/disk:ro"})
 	})
 	for text, want := range map[string]string{
-		"  b: { image: x, volumes_from: [a] }":                                           "refused compose.yaml:3,33: service b: a has no volumes",
-		"  b: { image: x, volumes_from: ['container:c'] }":                               "refused compose.yaml:3,33: service b: volumes_from can name only services",
-		"  b: { image: x, volumes: ['v:/v'] }\nvolumes: {v: {driver_opts: {type: nfs}}}": "refused compose.yaml:4,11: volume v: drivers",
+		"  b: { image: x, volumes_from: [a] }":                                               "refused compose.yaml:3,33: service b: a has no volumes",
+		"  b: { image: x, volumes_from: ['container:c'] }":                                   "refused compose.yaml:3,33: service b: volumes_from can name only services",
+		"  b: { image: x, volumes: ['far:/v'] }\nvolumes: {far: {driver_opts: {type: nfs}}}": "refused compose.yaml:4,11: volume far: drivers",
 	} {
 		dir := folder(t, files{"compose.yaml": "services:\n  a: { image: x }\n" + text})
 		if got := said(t, dir, projectfile.Options{}); !strings.Contains(got, want) {
