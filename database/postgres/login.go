@@ -32,7 +32,8 @@ func (b *Body) login() (*databasepb.Login, error) {
 	case isReservedRole || strings.HasPrefix(b.User, "pg_"):
 		return nil, errs.New(errs.Invalid, `use "postgres": the user %q is reserved: choose another name`, b.User)
 	case b.Database == "template0" || b.Database == "template1":
-		return nil, errs.New(errs.Invalid, `use "postgres": the database %q is reserved: choose another name`, b.Database)
+		return nil, errs.New(errs.Invalid,
+			`use "postgres": the database %q is reserved: choose another name`, b.Database)
 	case b.User == adminUser && !b.Superuser:
 		return nil, errs.New(errs.Invalid,
 			`use "postgres": the user %q is the superuser: add superuser = true, or choose another name`, adminUser)

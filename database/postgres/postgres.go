@@ -146,7 +146,8 @@ func (Engine) URL(spec *databasepb.Spec, secrets *databasepb.Secrets, addr strin
 	if admin {
 		user = url.UserPassword(adminUser, superuserPassword(spec, secrets))
 	}
-	u := url.URL{Scheme: "postgresql", User: user, Host: addr, Path: "/" + appDatabase(spec), RawQuery: "sslmode=disable"}
+	path := "/" + appDatabase(spec)
+	u := url.URL{Scheme: "postgresql", User: user, Host: addr, Path: path, RawQuery: "sslmode=disable"}
 	return u.String()
 }
 

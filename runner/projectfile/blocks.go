@@ -60,8 +60,8 @@ type variableBlock struct {
 	// Description explains the variable to readers of the file. It is empty by default.
 	Description string `hcl:"description,optional"`
 	// Sensitive hides the value in the output of jobs. By default, a variable is sensitive only if
-	// `waypoint project apply -var` has stored a value for it, if it has a `command`, or if it generates something other
-	// than a `"user"`, a `"port"` or a `"timestamp"`.
+	// `waypoint project apply -var` has stored a value for it, if it has a `command`, or if it generates something
+	// other than a `"user"`, a `"port"` or a `"timestamp"`.
 	Sensitive *bool `hcl:"sensitive,optional"`
 	// Env names environment variables of the runner. The first of them that is not empty overrides the default value.
 	// By default, none are read.

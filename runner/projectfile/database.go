@@ -47,8 +47,8 @@ type databaseBlock struct {
 	// By default, there are no limits.
 	Resources map[string]string `hcl:"resources,optional"`
 	// FormerVolumes names the volumes in which a container kept this data before there was a `database` block. While
-	// one of them exists, or a container of Docker Compose for a service of this name, the database is created only with
-	// `-switch-database`. There are none by default.
+	// one of them exists, or a container of Docker Compose for a service of this name, the database is created only
+	// with `-switch-database`. There are none by default.
 	FormerVolumes []string             `hcl:"former_volumes,optional"`
 	Backup        *databaseBackupBlock `hcl:"backup,block"`
 }

@@ -142,7 +142,9 @@ func (p *plan) checkUnasked(variables []projectfile.Generated) error {
 	}
 	var unused []string
 	for _, secret := range p.stored.GetSecrets() {
-		isInFile := slices.ContainsFunc(variables, func(v projectfile.Generated) bool { return v.Name == secret.GetName() })
+		isInFile := slices.ContainsFunc(variables, func(v projectfile.Generated) bool {
+			return v.Name == secret.GetName()
+		})
 		if !isInFile && secret.Current() != nil {
 			unused = append(unused, secret.GetName())
 		}

@@ -23,8 +23,8 @@ const (
 )
 
 // forwardScript runs HAProxy, which takes connections at the address $1 and passes them on to the address $2.
-const forwardScript = `printf '%s\n' global 'nbthread 1' 'maxconn 4096' 'listen forward' 'mode tcp' 'timeout connect 2s' \
-	'timeout client 24d' 'timeout server 24d' "bind $1" "server next $2" >/tmp/haproxy.cfg
+const forwardScript = `printf '%s\n' global 'nbthread 1' 'maxconn 4096' 'listen forward' 'mode tcp' \
+	'timeout connect 2s' 'timeout client 24d' 'timeout server 24d' "bind $1" "server next $2" >/tmp/haproxy.cfg
 exec haproxy -db -f /tmp/haproxy.cfg`
 
 // Forward lets the project's network reach a member that listens at 127.0.0.1:hostPort in its machine's network, under
@@ -67,7 +67,8 @@ func (d *Database) Forward(ctx context.Context, image string, port, hostPort int
 		if err != nil {
 			return errs.New(errs.Invalid, "create container %s: %w", options.Name, err)
 		}
-		if err := e.StartContainers(ctx, []container.Summary{{ID: made.ID, Names: []string{options.Name}}}); err != nil {
+		created := []container.Summary{{ID: made.ID, Names: []string{options.Name}}}
+		if err := e.StartContainers(ctx, created); err != nil {
 			return err
 		}
 	}

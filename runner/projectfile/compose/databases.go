@@ -185,7 +185,7 @@ func (s *service) checkDatabaseMounts(block *databaseBlock) error {
 		target := path.Clean(v.Target)
 		volume := s.project.Volumes[v.Source]
 		hasOwnName := volume.Name != "" && volume.Name != s.project.Name+"_"+v.Source
-		isSpecial := bool(volume.External) || hasOwnName || hasDriverOptions(volume) || volume.Extensions[extension] != nil
+		hasSettings := hasOwnName || hasDriverOptions(volume) || volume.Extensions[extension] != nil
 		switch {
 		case target == "/etc/localtime" || target == "/etc/timezone" || v.Type == types.VolumeTypeTmpfs:
 		case strings.HasPrefix(target, "/docker-entrypoint-initdb.d"):
@@ -198,8 +198,8 @@ func (s *service) checkDatabaseMounts(block *databaseBlock) error {
 			block.notes = append(block.notes, "it does not use "+s.relative(v.Source))
 		case v.Source == "":
 			block.formerVolumes = append(block.formerVolumes, nameFor(v.Target))
-		case isSpecial:
-			return errors.New("its volume " + v.Source + " has settings, and may have data: dump that, and remove the mount")
+		case bool(volume.External) || hasSettings:
+			return errors.New("its volume " + v.Source + " has settings: dump its data, and remove the mount")
 		default:
 			block.formerVolumes = append(block.formerVolumes, v.Source)
 		}
