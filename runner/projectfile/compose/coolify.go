@@ -25,7 +25,8 @@ var (
 		`LOWERCASEUSER|SUPABASEANON|SUPABASESERVICE)_(?:(32|64|128)_)?\w+$`)
 	// coolifyDefault matches a value that is a single variable with a default. What follows "?" is a default too.
 	coolifyDefault = regexp.MustCompile(`^\$\{(\w+):?([-?])([^$]*|\$\{?\w+\}?)\}$`)
-	volumeName     = regexp.MustCompile(`^\w[\w.-]*$`)
+	// volumeName matches the sources of mounts that Coolify takes for the names of volumes.
+	volumeName = regexp.MustCompile(`^\w[\w./-]*$`)
 )
 
 // coolifyJWTKey is the variable with which the tokens for Supabase are signed.
@@ -61,7 +62,9 @@ func (r *reader) readCoolify(dir, text string, doc document, uses map[string]use
 	if found := coolifyPort.FindStringSubmatch(text); found != nil {
 		headerPort = parsePort(found[1])
 	}
-	c.defineAddresses(claims, headerPort)
+	claims = append(claims, c.impliedClaims(claims)...)
+	c.addRoutes(claims, headerPort)
+	c.defineAddresses(claims)
 	for _, name := range slices.Sorted(maps.Keys(uses)) {
 		c.defineSecret(name)
 	}
@@ -126,9 +129,20 @@ func (c *coolify) hasMagic(claims []coolifyClaim) bool {
 		}
 	}
 	return slices.ContainsFunc(claims, func(claim coolifyClaim) bool {
-		isForItself := strings.ReplaceAll(claim.address, "_", "") == strings.ReplaceAll(coolifyName(claim.service), "_", "")
-		return c.options.IsTemplate || claim.port != 0 || isForItself
+		return c.options.IsTemplate || claim.port != 0 || claim.isNamedAfterService()
 	})
+}
+
+func (c coolifyClaim) isNamedAfterService() bool {
+	return strings.ReplaceAll(c.address, "_", "") == strings.ReplaceAll(coolifyName(c.service), "_", "")
+}
+
+// beats reports whether a claim is more likely than an earlier one to be that of the address's own service.
+func (c coolifyClaim) beats(earlier coolifyClaim) bool {
+	if (c.path == "") != (earlier.path == "") {
+		return c.path == ""
+	}
+	return c.isNamedAfterService() && !earlier.isNamedAfterService()
 }
 
 // takeAttributes removes the attributes that only Coolify knows, and reports whether there were any.
@@ -148,6 +162,9 @@ func (c *coolify) takeAttributes(dir string) (found bool) {
 			take(mount, "is_directory")
 			take(mount, "isDirectory")
 			content, _ := take(mount, "content")
+			if content != nil {
+				take(mount, "mode") // Coolify ignores it.
+			}
 			if source, isText := mount["source"].(string); isText && content != nil {
 				// Variables are not replaced in the content, so it has no marks.
 				c.dialect.files[absolute(dir, source)] = strings.ReplaceAll(fmt.Sprint(content), mark, "")
@@ -159,47 +176,76 @@ func (c *coolify) takeAttributes(dir string) (found bool) {
 
 // declareVolumes declares the named volumes that services mount, which templates need not do.
 func (c *coolify) declareVolumes(doc document) {
+	declare := func(source string) string {
+		if variable := strings.Trim(source, "${}"); strings.HasPrefix(variable, "COOLIFY_VOLUME_") {
+			source = strings.ToLower(variable) // Coolify takes this variable for a name, and never gives it a value.
+		}
+		if !volumeName.MatchString(source) {
+			return source
+		}
+		name := strings.ReplaceAll(strings.TrimRight(source, "/"), "/", "-")
+		declareAtTop(doc, "volumes", name)
+		return name
+	}
 	for _, service := range c.services {
 		mounts, _ := service["volumes"].([]any)
-		for _, item := range mounts {
-			source, _, hasTarget := strings.Cut(fmt.Sprint(item), ":")
-			if mount, isLong := item.(document); isLong {
-				source, _ = mount["source"].(string)
-				hasTarget = mount["type"] == types.VolumeTypeVolume
-			}
-			if hasTarget && volumeName.MatchString(source) {
-				declareAtTop(doc, "volumes", source)
+		for i, item := range mounts {
+			switch mount := item.(type) {
+			case string:
+				if source, rest, hasSource := strings.Cut(mount, ":"); hasSource {
+					mounts[i] = declare(source) + ":" + rest
+				}
+			case document:
+				if source, hasSource := mount["source"].(string); hasSource && mount["type"] == types.VolumeTypeVolume {
+					mount["source"] = declare(source)
+				}
 			}
 		}
 	}
 }
 
-// defineAddresses adds a route for each claim, and defines the variables for URLs and hosts.
-func (c *coolify) defineAddresses(claims []coolifyClaim, headerPort uint32) {
-	// Several services can claim one address. It belongs to the first that claims all its paths.
-	owners := map[string]coolifyClaim{}
+// impliedClaims returns a claim for each address that is only used, and is named after a service.
+func (c *coolify) impliedClaims(claims []coolifyClaim) (implied []coolifyClaim) {
+	isClaimed := map[string]bool{}
 	for _, claim := range claims {
-		if owner, isOwned := owners[claim.address]; !isOwned || (owner.path != "" && claim.path == "") {
-			owners[claim.address] = claim
-		}
-		if claim.port == headerPort {
-			headerPort = 0 // The header is about this claim, and not about one that names no port.
-		}
+		isClaimed[claim.address] = true
 	}
-	// An address that is only used belongs to the service of that name.
+	services := map[string]string{}
+	for _, service := range c.names {
+		services[strings.ReplaceAll(coolifyName(service), "_", "")] = service
+	}
 	for _, name := range slices.Sorted(maps.Keys(c.uses)) {
 		found := coolifyAddress.FindStringSubmatch(name)
-		if found == nil {
+		if found == nil || isClaimed[found[1]] || !c.mayDefine(name, c.uses) {
 			continue
 		}
-		at := slices.IndexFunc(c.names, func(service string) bool { return coolifyName(service) == found[1] })
-		if _, isOwned := owners[found[1]]; !isOwned && at >= 0 {
-			owners[found[1]] = coolifyClaim{service: c.names[at], address: found[1], port: parsePort(found[2])}
-			claims = append(claims, owners[found[1]])
+		if service := services[strings.ReplaceAll(found[1], "_", "")]; service != "" {
+			implied = append(implied,
+				coolifyClaim{service: service, variable: name, address: found[1], port: parsePort(found[2])})
 		}
 	}
+	return implied
+}
+
+// ownersOf returns, for each address, the claim of the service that it belongs to. Several services can claim it.
+func ownersOf(claims []coolifyClaim) map[string]coolifyClaim {
+	owners := map[string]coolifyClaim{}
 	for _, claim := range claims {
-		r := &route{port: claim.port, source: cmp.Or(claim.variable, "SERVICE_URL_"+claim.address)}
+		if earlier, isOwned := owners[claim.address]; !isOwned || claim.beats(earlier) {
+			owners[claim.address] = claim
+		}
+	}
+	return owners
+}
+
+// addRoutes adds the routes that claims ask for. HeaderPort is the port in the template's header, or 0.
+func (c *coolify) addRoutes(claims []coolifyClaim, headerPort uint32) {
+	if slices.ContainsFunc(claims, func(claim coolifyClaim) bool { return claim.port == headerPort }) {
+		headerPort = 0 // The header is about that claim, and not about one that names no port.
+	}
+	owners := ownersOf(claims)
+	for _, claim := range claims {
+		r := &route{port: claim.port, source: claim.variable}
 		routes := c.dialect.routes[claim.service]
 		owner := owners[claim.address]
 		switch {
@@ -212,15 +258,24 @@ func (c *coolify) defineAddresses(claims []coolifyClaim, headerPort uint32) {
 		case claim.port == 0:
 			r.fallback, headerPort = headerPort, 0
 		}
-		portless := func(other *route) bool { return other.port == 0 }
-		c.dialect.routes[claim.service] = append(slices.DeleteFunc(routes, portless), r)
+		hasNoPort := func(other *route) bool { return other.port == 0 }
+		c.dialect.routes[claim.service] = append(slices.DeleteFunc(routes, hasNoPort), r)
+	}
+	// If only the header tells of a website, it is that of the first service.
+	if len(claims) == 0 && headerPort != 0 && len(c.names) > 0 {
+		c.dialect.routes[c.names[0]] = []*route{{port: headerPort, source: `the comment "# port"`}}
+	}
+}
+
+// defineAddresses defines the variables for URLs and hosts.
+func (c *coolify) defineAddresses(claims []coolifyClaim) {
+	owners := ownersOf(claims)
+	for _, address := range slices.Sorted(maps.Keys(owners)) {
+		c.defineAddress(owners[address])
 	}
 	names := slices.Collect(maps.Keys(c.uses))
 	for _, claim := range claims {
 		names = append(names, claim.variable)
-	}
-	for _, address := range slices.Sorted(maps.Keys(owners)) {
-		c.defineAddress(owners[address])
 	}
 	// The port in a name says where the proxy sends requests. Visitors do not see it.
 	for _, name := range names {
@@ -270,7 +325,7 @@ func (c *coolify) defineSecret(name string) {
 }
 
 // defineDefaults gives variables the defaults that a service's environment has for them. In Coolify, such a default
-// holds wherever the variable is used, and the user is asked for a required variable without one.
+// holds wherever the variable is used.
 func (c *coolify) defineDefaults(service document) {
 	for _, entry := range environmentOf(service) {
 		found := coolifyDefault.FindStringSubmatch(entry[1])
@@ -285,7 +340,6 @@ func (c *coolify) defineDefaults(service document) {
 		other := c.vars.byName[strings.Trim(value, "${}")]
 		switch {
 		case operator == "?" && value == "":
-			c.vars.byName[name] = c.vars.later(name, supply{})
 		case !strings.HasPrefix(value, "$"):
 			c.vars.byName[name] = c.vars.derived(name, strings.ReplaceAll(value, mark, ""))
 		case other != nil:

@@ -29,6 +29,9 @@ type dialect struct {
 	warnings []Problem
 }
 
+// isNewTemplate reports whether the files are a template of a catalog, from which nothing has been deployed.
+func (in *input) isNewTemplate() bool { return in.options.IsTemplate && in.dialect.finish != nil }
+
 // document is a Compose file as plain data, in which aliases and merges are resolved.
 type document = map[string]any
 
@@ -55,6 +58,7 @@ func (r *reader) readDialect(file *types.ConfigFile) (err error) {
 		r.readCoolify(filepath.Dir(file.Filename), text, doc, uses)
 	}
 	if r.dialect.finish != nil {
+		r.leaveToUser(uses)
 		file.Config = doc
 	}
 	return err
@@ -90,7 +94,8 @@ func mergeLists(node *yaml.Node) {
 	}
 	items := slices.Clone(merged.Content)
 	for pair := range slices.Chunk(node.Content[2:], 2) {
-		items = append(items, &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!str", Value: pair[0].Value + "=" + pair[1].Value})
+		item := pair[0].Value + "=" + pair[1].Value
+		items = append(items, &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!str", Value: item})
 	}
 	node.Kind, node.Tag, node.Content = yaml.SequenceNode, "!!seq", items
 }

@@ -153,10 +153,11 @@ func (d *dokploy) addRoutes(domains []dokployDomain, services map[string]documen
 	for _, domain := range domains {
 		service := domain.ServiceName
 		if services[service] == nil {
-			d.warn(fmt.Sprintf("a domain is for the service %q, which does not exist: correct its serviceName", service))
+			d.warn(fmt.Sprintf("there is no service %q for a domain: correct its serviceName", service))
 			continue
 		}
-		r := &route{port: parsePort(d.vars.value(d.values.expand(fmt.Sprint(domain.Port), "port"))), source: DokployFile}
+		port := d.vars.value(d.values.expand(fmt.Sprint(domain.Port), "port"))
+		r := &route{port: parsePort(port), source: DokployFile}
 		owner := owners[domain.Host]
 		if owner == "" {
 			owners[domain.Host] = service

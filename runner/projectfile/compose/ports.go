@@ -103,7 +103,8 @@ func (s *service) writePorts(w *writer, web *types.ServicePortConfig) {
 		published = append(published, r.text(r.published))
 	}
 	if len(published) > 0 {
-		s.reach = append(s.reach, fmt.Sprintf(`App %s publishes %s, as far as an admin allows with "waypoint port open".`,
+		s.reach = append(s.reach, fmt.Sprintf(
+			`App %s publishes %s, as far as an admin allows with "waypoint port open".`,
 			s.config.Name, strings.Join(published, ", ")))
 	}
 }
@@ -113,6 +114,10 @@ func (s *service) whyPrivate(r portRun) string {
 	switch {
 	case r.protocol != "tcp" && r.protocol != "udp":
 		return "it is neither TCP nor UDP"
+	case s.networkMode() == "host":
+		return "the service has the network of its machine"
+	case r.protocol == "udp" && s.networkOwner() != "":
+		return "the service has the network of another service"
 	case s.isTask():
 		return "the service ends"
 	case r.address != "":
@@ -151,6 +156,7 @@ func (t *translator) describeReach() []string {
 	if len(t.dialect.routes) > 0 {
 		reason = "the template's domains do not lead to HTTP"
 	}
-	return []string{"No app gets a URL or a port, because " + reason + `. For a website, write "port = NUMBER" in place ` +
-		`of "enabled = false" in its app's url block. For another protocol, add a port block.`}
+	return []string{"No app gets a URL or a port, because " + reason + ". " +
+		`For a website, write "port = NUMBER" in place of "enabled = false" in its app's url block, and remove ` +
+		`"no_port". For another protocol, add a port block.`}
 }

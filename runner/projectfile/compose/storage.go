@@ -155,7 +155,7 @@ func (s *service) addVolume(st *storage, m mount) {
 		s.refuseAt(s.config.Name, s.files.find("volumes", v.Source),
 			"volume "+v.Source+`: drivers and their options have no counterpart: `+
 				`use "docker volume create", and write "external: true"`)
-	case volume.Name != "" && volume.Name != s.project.Name+"_"+v.Source:
+	case volume.Name != "" && volume.Name != s.project.Name+"_"+v.Source && !s.isNewTemplate():
 		s.warn("the volume "+volume.Name+` has a name of its own, and must exist: `+
 			`use "docker volume create", or remove the name`, where...)
 		st.external = append(st.external, mountText(volume.Name, v))

@@ -1,7 +1,9 @@
 package compose
 
 import (
+	"maps"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -31,7 +33,7 @@ type supply struct {
 }
 
 // use says how a Compose file refers to a variable.
-type use struct{ withDefault, withoutDefault bool }
+type use struct{ withDefault, withoutDefault, isRequired bool }
 
 // usesOf returns the variables to which the text of a Compose file refers.
 func usesOf(text string) map[string]use {
@@ -44,6 +46,7 @@ func usesOf(text string) map[string]use {
 		} else {
 			found.withoutDefault = true
 		}
+		found.isRequired = found.isRequired || groups[3] == ":?"
 		uses[name] = found
 	}
 	delete(uses, "") // The match was "$$".
@@ -93,6 +96,17 @@ func (r *reader) mayDefine(name string, uses map[string]use) bool {
 		return false
 	}
 	return r.options.IsTemplate || !uses[name].withDefault
+}
+
+// leaveToUser defines the variables that a template requires but leaves empty. They must be set before "waypoint up",
+// but need not keep "waypoint init" from writing the project file.
+func (r *reader) leaveToUser(uses map[string]use) {
+	for _, name := range slices.Sorted(maps.Keys(uses)) {
+		known := r.vars.byName[name]
+		if uses[name].isRequired && (known == nil || known.value == "") {
+			r.vars.byName[name] = r.vars.later(name, supply{})
+		}
+	}
 }
 
 // suppliedExpression is expressionOf for a variable of a template. It returns "" for one that is like any other.

@@ -12,12 +12,15 @@ import (
 	"github.com/compose-spec/compose-go/v2/types"
 )
 
+// exposeSource is the source of the route for an exposed port.
+const exposeSource = `"expose"`
+
 // website is the port of a service that gets the URL.
 type website struct {
 	port *types.ServicePortConfig
 	// route is nil if the port gets the URL because it is published.
 	route *route
-	// isGuess says that nothing in the files tells that the port speaks HTTP.
+	// isGuess says that the files do not name the port, or do not tell that it speaks HTTP.
 	isGuess bool
 }
 
@@ -52,13 +55,13 @@ func (t *translator) chooseWebsites() {
 		t.websites[s.config.Name] = site
 		hasFront = hasFront || site.port != nil || labeled != nil
 	}
-	if !hasFront && len(t.dialect.routes) == 0 {
+	if !hasFront && len(t.dialect.routes) == 0 && !t.isNewTemplate() {
 		t.chooseExposed(services)
 	}
 }
 
-// chooseWebsite returns the website of a service, whose port is nil if it has none. Labeled is the route that its labels
-// describe, or nil.
+// chooseWebsite returns the website of a service, whose port is nil if it has none. Labeled is the route that its
+// labels describe, or nil.
 func (s *service) chooseWebsite(labeled *route) website {
 	published, rank := s.likeliestHTTP(s.config.Ports)
 	if rank == declaredHTTP {
@@ -75,7 +78,8 @@ func (s *service) chooseWebsite(labeled *route) website {
 		}
 	}
 	// A template names all its websites. But a service that may have been deployed with a URL keeps it.
-	if published == nil || (s.options.IsTemplate && len(s.dialect.routes) > 0) {
+	isUnnamed := s.isNewTemplate() && (len(s.dialect.routes) > 0 || rank == maybeHTTP)
+	if published == nil || isUnnamed {
 		return website{}
 	}
 	return website{port: published, isGuess: rank == maybeHTTP && !agrees && published.Target != s.checkedPort()}
@@ -151,7 +155,7 @@ func (t *translator) chooseExposed(services []*service) {
 	s := candidates[0]
 	port, rank := s.likeliestHTTP(s.exposedPorts())
 	isGuess := rank == maybeHTTP && port.Target != s.checkedPort()
-	t.websites[s.config.Name] = website{port: port, route: &route{source: `"expose"`}, isGuess: isGuess}
+	t.websites[s.config.Name] = website{port: port, route: &route{source: exposeSource}, isGuess: isGuess}
 	s.warn(fmt.Sprintf(`its exposed port %d gets a URL, because nothing else does: `+
 		`to keep the port private, remove "expose", which other services do not need`, port.Target), "expose")
 }
@@ -195,6 +199,8 @@ func (s *service) writeURL(w *writer, port *types.ServicePortConfig) {
 func (site website) describe(app string) string {
 	text := fmt.Sprintf("App %s gets a URL, which leads to its port %d", app, site.port.Target)
 	switch r := site.route; {
+	case site.isGuess && r != nil && r.source != exposeSource:
+		return text + ". The files name no port: if the image listens on another, change the app's url block."
 	case site.isGuess:
 		return text + ". Nothing says that this port speaks HTTP: if it does not, change the app's url block."
 	case r == nil:
