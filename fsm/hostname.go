@@ -31,7 +31,8 @@ func labelsReserve(o *op, c *commandpb.LabelsReserve) (*commandpb.Result, error)
 		return nil, err
 	}
 	if o.URLSettings().GetOff() {
-		return nil, errs.New(errs.Conflict, "no app has a URL, because \"waypoint operator url\" says that URLs are off")
+		return nil, errs.New(errs.Conflict,
+			"no app has a URL, because \"waypoint operator url\" says that URLs are off")
 	}
 	result := unchanged()
 	for _, app := range c.GetApps() {

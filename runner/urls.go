@@ -38,7 +38,8 @@ func (p valueProvider) URLs(all, wanted []string) (map[string]string, error) {
 		return nil, err
 	}
 	if len(answer.GetUrls()) != len(wanted) {
-		return nil, errs.New(errs.Internal, "the server has sent %d URLs for %d apps", len(answer.GetUrls()), len(wanted))
+		return nil, errs.New(errs.Internal,
+			"the server has sent %d URLs for %d apps", len(answer.GetUrls()), len(wanted))
 	}
 	for _, warning := range answer.GetWarnings() {
 		p.op.printf("Warning: %s\n", warning)

@@ -70,8 +70,8 @@ func isComposeName(name string) bool {
 	return slices.Contains([]string{"compose.yaml", "compose.yml", "docker-compose.yaml", dokployCompose}, name)
 }
 
-// readSingle returns the template that one file stands for. Either file of a template of Dokploy brings the other along.
-// The function read returns a file next to it, or fs.ErrNotExist.
+// readSingle returns the template that one file stands for. Either file of a template of Dokploy brings the other
+// along. The function read returns a file next to it, or fs.ErrNotExist.
 func readSingle(name string, read func(name string) ([]byte, error)) ([]File, error) {
 	needsManifest := name == compose.DokployFile
 	if needsManifest {
@@ -121,7 +121,8 @@ func readDir(ctx context.Context, dir fs.FS, progress io.Writer) ([]File, error)
 		case err != nil || ctx.Err() != nil:
 			return errors.Join(err, ctx.Err())
 		case visited > maxFiles:
-			return errs.New(errs.Exhausted, "it has more than %d files: copy it, and run \"waypoint init -from=.\"", maxFiles)
+			return errs.New(errs.Exhausted,
+				"it has more than %d files: copy it, and run \"waypoint init -from=.\"", maxFiles)
 		case isGit && entry.IsDir():
 			return fs.SkipDir
 		case isGit || entry.IsDir():

@@ -39,7 +39,7 @@ func Write(dir string, files []File) (*Written, error) {
 	return w, nil
 }
 
-// checkNoOtherCompose refuses a directory with a Compose file that would be read in place of the template's, or with it.
+// checkNoOtherCompose refuses a directory with a Compose file that would be read instead of the template, or with it.
 func checkNoOtherCompose(root *os.Root, files []File) error {
 	entries, err := fs.ReadDir(root.FS(), ".")
 	if err != nil || len(files) == 0 {
@@ -55,7 +55,7 @@ func checkNoOtherCompose(root *os.Root, files []File) error {
 }
 
 func errExists(name string) error {
-	return errs.New(errs.AlreadyExists, "this directory has its own %q: move that away, or use an empty directory", name)
+	return errs.New(errs.AlreadyExists, "this directory has its own %q: move it, or use an empty directory", name)
 }
 
 func (w *Written) add(root *os.Root, file File) error {

@@ -1,0 +1,35 @@
+package command
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"waypoint/command/cli"
+	"waypoint/test/must"
+)
+
+func TestInitFromATemplate(t *testing.T) {
+	w := newInitEnv(t)
+	dir := filepath.Dir(w.WriteFile("README", ""))
+	source := filepath.Join(t.TempDir(), "notes.yaml")
+	write := func(attribute string) {
+		must.NoError(t, os.WriteFile(source, []byte("services:\n  web:\n    image: x\n    "+attribute), 0o600))
+	}
+	write("imge: y")
+	w.Fails(cli.ExitFailure, "compose.yaml:4,5: ", "init", "-from="+source)
+	write("env_file: " + source + ".env")
+	must.NoError(t, os.WriteFile(source+".env", []byte("A=b"), 0o600))
+	w.Fails(cli.ExitFailure, "which is outside of this directory", "init", "-from="+source)
+	if left, _ := filepath.Glob(filepath.Join(dir, "*.*l")); len(left) > 0 {
+		t.Fatalf("a refusal has left %q", left)
+	}
+
+	write("environment: [SERVICE_URL_WEB_3000, KEY=$SERVICE_PASSWORD_KEY]")
+	stdout, _ := w.Succeeds("init", "-from="+source, "-name=shop")
+	if !strings.Contains(stdout, "App web gets a URL, which leads to its port 3000") {
+		t.Errorf("init says: %s", stdout)
+	}
+	w.Fails(cli.ExitFailure, "waypoint.hcl exists", "init", "-from="+source)
+}
