@@ -12,6 +12,7 @@ import (
 	"waypoint/api/hostnamepb"
 	"waypoint/errs"
 	"waypoint/fsm/state"
+	"waypoint/internal/access"
 	"waypoint/rpc/names"
 )
 
@@ -41,6 +42,9 @@ func (s *Service) ReserveURLs(
 	if err != nil {
 		return nil, err
 	}
+	// A job for one app must get the same URLs as a job for all apps. The command has checked that the apps are in the
+	// job's project and workspace.
+	tx = tx.For(access.Everything())
 	answer := &hostnamepb.ReserveURLsResponse{}
 	for i, ref := range refs {
 		url, works := s.futureURL(tx, ref, i == 0)
