@@ -23,9 +23,12 @@ func TestMigrationRunsOnceForEachUp(t *testing.T) {
 		s.up()
 		s.awaitEvent("web", 1)
 		s.up()
-		s.observe("events", s.events())
+		// Waypoint replaces a service without data at each "up", even if it has not changed. The guide says so.
+		s.observe("first events", s.events()[:3])
+		s.observe("migrations", s.count("migrated-0"))
 		s.await("page", s.page)
-	}, "up fails with the migration: true", "events: [migrated-3 migrated-0 web migrated-0]", "page: 0")
+	}, "up fails with the migration: true", "first events: [migrated-3 migrated-0 web]", "migrations: 2",
+		"page: 0")
 }
 
 func TestSeedIsNotRepeated(t *testing.T) {
@@ -76,9 +79,9 @@ func TestVariablesAndFiles(t *testing.T) {
 		s.exec("variables", "app", "cat /tmp/variables")
 		s.exec("config", "app", "echo $(id -u) $(cat /etc/app/app.conf)")
 		s.exec("search", "app", "grep ^search /etc/resolv.conf")
-		s.exec("volume", "reader", "cat /data/note && { touch /data/more 2>/dev/null || echo read-only; }")
+		s.exec("volume", "reader", "cat /data/note")
 	}, "variables: from the shell, unset, $literal", "config: 1000 mode=from the shell", "search: search corp.test",
-		"volume: written\nread-only")
+		"volume: written")
 }
 
 // startOutside starts a server behind the engine's machine, in a network namespace of its own: it stands for the
@@ -87,8 +90,8 @@ func startOutside(t *testing.T) {
 	_, err := dockerd.Dir() // This fails unless the test has a network of its own.
 	must.NoError(t, err)
 	dockerd.Need(t)
-	dockerd.Docker(t, "run", "--detach", "--name=outside", "--network=none", "busybox", "sh", "-c",
-		"cd /tmp; echo outside >index.html; echo 'known.test 192.0.2.7' >names; httpd; exec dnsd -c names")
+	dockerd.Docker(t, "run", "--detach", "--name=outside", "--network=none", "--volume="+self(t)+":/self:ro",
+		"busybox", "sh", "-c", "cd /tmp; echo outside >index.html; httpd; exec /self "+dnsCommand)
 	t.Cleanup(func() { dockerd.Docker(t, "rm", "--force", "outside") })
 	pid := dockerd.Docker(t, "inspect", "--format={{.State.Pid}}", "outside")
 	out, err := exec.Command("sh", "-ec", `

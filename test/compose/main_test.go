@@ -7,6 +7,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"log"
 	"net"
 	"net/http"
 	"os"
@@ -26,6 +27,9 @@ import (
 var binDir string
 
 func TestMain(m *testing.M) {
+	if len(os.Args) > 1 && os.Args[1] == dnsCommand {
+		log.Fatal(serveDNS())
+	}
 	os.Exit(dockerd.MainParallel(m, func() int { return harness.Main(&binDir, m.Run) }))
 }
 
@@ -148,7 +152,7 @@ func (s *stack) run(variables []string, verb string, args ...string) (string, er
 	defer cancel()
 	cmd := s.command(ctx, verb, args...)
 	cmd.Dir = s.dir
-	cmd.Env = slices.Concat(cmd.Env, []string{"REPORT=" + s.url}, variables)
+	cmd.Env = slices.Concat(cmd.Env, []string{"REPORT=" + s.url, "SELF=" + self(s.T)}, variables)
 	var stderr strings.Builder
 	cmd.Stderr = &stderr
 	out, err := cmd.Output()

@@ -7,9 +7,9 @@ services:
       - |
         cd /tmp
         echo web >index.html
-        echo known.test 192.0.2.7 >names
-        dnsd -c names &
+        /self serve-dns &
         nc -ll -p 22 -e sh -c 'echo SSH-2.0-test; cat' &
         exec httpd -f
     ports: ["2222:22", "5353:53/udp", "8080:80"]
+    volumes: ["$SELF:/self:ro"]
     stop_signal: SIGKILL

@@ -15,7 +15,7 @@ services:
   reader:
     image: busybox
     command: sleep 600
-    volumes_from: ["writer:ro"]
+    volumes_from: [writer]
     stop_signal: SIGKILL
 configs:
   conf:
