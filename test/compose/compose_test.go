@@ -122,17 +122,18 @@ func TestNetworks(t *testing.T) {
 		"other reaches store: no", "sidecar finds at localhost: web", "sidecar reaches: store", "other resolves: 192.0.2.7")
 }
 
+// No service is privileged here: such a container cannot start on a machine that lacks any capability itself.
 func TestPowersOverTheMachine(t *testing.T) {
-	const mounts = "mount -t tmpfs none /tmp 2>/dev/null && echo yes || echo no"
+	const renames = "hostname new 2>/dev/null && echo yes || echo no"
 	compare(t, "powers", func(s *stack) {
 		s.admin(s.T, "project", "apply", "stack")
-		s.admin(s.T, "project", "allow", "devices", "privileged")
+		s.admin(s.T, "project", "allow", "capabilities", "devices")
 		s.up()
-		s.exec("privileged mounts", "privileged", mounts)
-		s.exec("other mounts", "other", mounts)
+		s.exec("admin sets its hostname", "admin", renames)
+		s.exec("other sets its hostname", "other", renames)
 		s.exec("device", "other", "head -c 3 /dev/extra | wc -c")
 		s.exec("group", "other", "cat /tmp/groups")
-	}, "privileged mounts: yes", "other mounts: no", "device: 3", "group: 44")
+	}, "admin sets its hostname: yes", "other sets its hostname: no", "device: 3", "group: 44")
 }
 
 func TestInitOfTheImageIsTheFirstProcess(t *testing.T) {
@@ -141,6 +142,7 @@ func TestInitOfTheImageIsTheFirstProcess(t *testing.T) {
 		printf '::once:echo init has started\n::respawn:httpd -f -h /tmp\n' >/etc/inittab`)
 	dockerd.Docker(t, "commit", `--change=CMD ["/bin/init"]`, "draft", "with-init")
 	dockerd.Docker(t, "rm", "draft")
+	dockerd.Unpublished(t, "with-init")
 	compare(t, "init", func(s *stack) {
 		s.up()
 		s.await("page", s.page)

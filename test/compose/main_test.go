@@ -121,6 +121,7 @@ type stack struct {
 // both, the scenario must observe what is wanted.
 func compare(t *testing.T, name string, scenario func(*stack), want ...string) {
 	dockerd.Need(t)
+	dockerd.Unpublished(t, "busybox")
 	text, err := os.ReadFile(filepath.Join("testdata", name+".yaml"))
 	must.NoError(t, err)
 	play := func(t *testing.T, with tool, dir string) {

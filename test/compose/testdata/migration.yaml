@@ -1,11 +1,11 @@
 # The migration takes a while, and exits with CODE.
 services:
   migrate:
-    image: busybox
+    image: 127.0.0.1:0/busybox
     command: sh -c 'sleep 3; echo ${CODE:-0} >/data/index.html; wget -qO- $REPORT/did/migrated-${CODE:-0}; exit ${CODE:-0}'
     volumes: ["data:/data"]
   web:
-    image: busybox
+    image: 127.0.0.1:0/busybox
     command: sh -c 'wget -qO- $REPORT/did/web; exec httpd -f -h /data'
     ports: ["8080:80"]
     volumes: ["data:/data:ro"]

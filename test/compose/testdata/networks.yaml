@@ -1,5 +1,5 @@
 x-server: &server
-  image: busybox
+  image: 127.0.0.1:0/busybox
   command: sh -c 'echo $$NAME >/tmp/index.html; exec httpd -f -h /tmp'
   stop_signal: SIGKILL
 services:

@@ -1,6 +1,6 @@
 services:
   web:
-    image: busybox
+    image: 127.0.0.1:0/busybox
     command:
       - sh
       - -c

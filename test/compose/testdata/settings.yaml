@@ -1,6 +1,6 @@
 services:
   app:
-    image: busybox
+    image: 127.0.0.1:0/busybox
     user: "1000"
     command: sh -c 'echo "$$PASSED, $${ABSENT-unset}, $$OWN" >/tmp/variables; sleep 600'
     environment: [PASSED, ABSENT, OWN=$$literal]
@@ -8,12 +8,12 @@ services:
     dns_search: corp.test
     stop_signal: SIGKILL
   writer:
-    image: busybox
+    image: 127.0.0.1:0/busybox
     command: sh -c 'echo written >/data/note; sleep 600'
     volumes: [/data]
     stop_signal: SIGKILL
   reader:
-    image: busybox
+    image: 127.0.0.1:0/busybox
     command: sleep 600
     volumes_from: [writer]
     stop_signal: SIGKILL

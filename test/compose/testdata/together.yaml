@@ -1,6 +1,6 @@
 # Neither a nor b is healthy before the other has started.
 x-service: &service
-  image: busybox
+  image: 127.0.0.1:0/busybox
   stop_signal: SIGKILL
 services:
   a:
