@@ -34,8 +34,8 @@ type app struct {
 	listed     layout     // where the tasks were when the job listed the services
 	deployment Deployment // set by acquire
 
-	mayRunHere      bool // the job's machine matches the app's placement
-	mayRunElsewhere bool // the app has no placement, or another machine that takes tasks matches it
+	mayRunHere bool // the job's machine matches the app's placement
+	confined   bool // the app has a placement that no other machine which takes tasks matches
 }
 
 // apps returns the services of all deployments. These are neither the services of databases nor those of other tools.
@@ -68,9 +68,9 @@ func (j *job) apps(ctx context.Context) ([]*app, error) {
 		}
 		name := fmt.Sprintf("%s/%s v%s",
 			labels[engine.LabelProject], labels[engine.LabelApp], labels[engine.LabelVersion])
-		a := &app{job: j, service: s, name: name, listed: newLayout(ofService[s.ID], nodes)}
-		a.mayRunHere, a.mayRunElsewhere = whereAllowed(s.Placement(), nodes, j.node)
-		apps = append(apps, a)
+		here, elsewhere := whereAllowed(s.Placement(), nodes, j.node)
+		listed := newLayout(ofService[s.ID], nodes)
+		apps = append(apps, &app{job: j, service: s, name: name, listed: listed, mayRunHere: here, confined: !elsewhere})
 	}
 	slices.SortFunc(apps, func(a, b *app) int { return cmp.Compare(a.service.Spec.Name, b.service.Spec.Name) })
 	return apps, nil
@@ -98,7 +98,7 @@ func (a *app) isMoving() bool { return a.label(engine.LabelMoving) != "" }
 func (a *app) mayBeDoubled() bool {
 	isStorage := func(m mount.Mount) bool { return m.Type != mount.TypeTmpfs && !m.ReadOnly }
 	hasStorage := slices.ContainsFunc(a.service.Mounts(), isStorage)
-	isBound := a.service.PinnedNode() != "" || len(a.service.Copies()) > 0 || !a.mayRunElsewhere
+	isBound := a.service.PinnedNode() != "" || len(a.service.Copies()) > 0 || a.confined
 	return !hasStorage && !isBound && a.label(engine.LabelExclusive) == ""
 }
 

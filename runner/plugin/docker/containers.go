@@ -239,7 +239,11 @@ func (s containerSet) Remove(ctx context.Context) error {
 func (s containerSet) scale(ctx context.Context, replicas int, output io.Writer) error {
 	first := s.list[0]
 	exclusive := first.Labels[labelExclusive]
-	if replicas > 1 && (strings.Contains(exclusive, "port ") || firstCommon(exclusive, claimHostNetwork) != "") {
+	if replicas > 1 && firstCommon(exclusive, claimHostNetwork) != "" {
+		return errs.New(errs.Invalid, "v%s can have only one instance, because it has host_network",
+			first.Labels[engine.LabelVersion])
+	}
+	if replicas > 1 && strings.Contains(exclusive, "port ") {
 		return errs.New(errs.Invalid, "v%s can have only one instance: it has a fixed port in the network of "+
 			"this machine; set replicas and run \"waypoint up\"", first.Labels[engine.LabelVersion])
 	}
