@@ -91,8 +91,9 @@ func showAllowed(w io.Writer, reply *projectpb.AllowResponse) error {
 	text := fmt.Sprintf("Project %s is allowed: %s.\n", project.GetName(), allowed)
 	for _, d := range reply.GetExceeding() {
 		missing := allowance.Missing(d.GetDemands().GetAllowances(), project.GetAllowances().Granted())
+		app := d.GetApp()
 		text += fmt.Sprintf("App %s in workspace %s keeps %s until it is deployed again or destroyed.\n",
-			output.Escape(d.GetApp().GetApp()), output.Escape(d.GetApp().GetWorkspace()), strings.Join(missing, " and "))
+			output.Escape(app.GetApp()), output.Escape(app.GetWorkspace()), strings.Join(missing, " and "))
 	}
 	_, err := io.WriteString(w, text)
 	return err

@@ -67,15 +67,15 @@ func (p *pipeline) checkDemands(ctx context.Context, apps []*projectfile.App) er
 		if !ok || len(demands.Placement) == 0 {
 			continue
 		}
-		if err := placer.CheckPlacement(ctx, demands, p.labels()); err != nil {
+		if err := placer.CheckPlacement(ctx, demands, machineLabels(p.config)); err != nil {
 			found = append(found, fmt.Errorf("app %s: %w", app.Name, err))
 		}
 	}
 	return errors.Join(found...)
 }
 
-func (o *operation) labels() plugin.Labels {
-	return swarm.Labels(runnerpb.NewRunnerServiceClient(o.config.Client.Conn()))
+func machineLabels(config Config) plugin.Labels {
+	return swarm.Labels(runnerpb.NewRunnerServiceClient(config.Client.Conn()))
 }
 
 // demandsRecord returns what the cluster records of a plan's demands, or nil if there are none.

@@ -111,7 +111,7 @@ func (s *deployStage) plan(
 		Output:     s.output(),
 		Known:      s.known,
 		Siblings:   s.siblings(),
-		Labels:     s.labels(),
+		Labels:     machineLabels(s.config),
 		DryRun:     dryRun,
 		ShareData:  s.spec.GetShareData(),
 		Hosts:      s.hosts,

@@ -68,9 +68,10 @@ func (j *job) apps(ctx context.Context) ([]*app, error) {
 		}
 		name := fmt.Sprintf("%s/%s v%s",
 			labels[engine.LabelProject], labels[engine.LabelApp], labels[engine.LabelVersion])
-		here, elsewhere := whereAllowed(s.Placement(), nodes, j.node)
-		listed := newLayout(ofService[s.ID], nodes)
-		apps = append(apps, &app{job: j, service: s, name: name, listed: listed, mayRunHere: here, confined: !elsewhere})
+		here, elsewhere := whereAllowed(engine.PlacementOf(&s.Spec), nodes, j.node)
+		a := &app{job: j, service: s, name: name, mayRunHere: here, confined: !elsewhere}
+		a.listed = newLayout(ofService[s.ID], nodes)
+		apps = append(apps, a)
 	}
 	slices.SortFunc(apps, func(a, b *app) int { return cmp.Compare(a.service.Spec.Name, b.service.Spec.Name) })
 	return apps, nil

@@ -56,7 +56,7 @@ func Watch(ctx context.Context, api volumepb.VolumeServiceClient, host string, l
 		if time.Since(prunedAt) >= pruneInterval {
 			prunedAt = time.Now()
 			if err := errors.Join(engine.PruneCopies(ctx), engine.PruneRelays(ctx)); err != nil {
-				logger.Debug("cannot remove the unused Docker volumes of relays and of volumes with copies", "error", err)
+				logger.Debug("cannot remove the unused Docker volumes of relays and copies", "error", err)
 			}
 		}
 		select {

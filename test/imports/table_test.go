@@ -195,7 +195,8 @@ func manyFields() map[string]string {
 		"fsm/state.tables":     "a field for each table",
 		"machine/setup.System": "a field for each fact that one script finds on a machine",
 
-		"runner/plugin/docker.Body": "a field for each attribute of its block",
+		"runner/plugin/docker.Body":   "a field for each attribute of its block",
+		"runner/plugin.DeployRequest": "all that a platform knows, because it may ask nobody",
 	}
 }
 
@@ -222,6 +223,15 @@ func manyMethods() map[string]string {
 		"runner.deployStage":                 "the longest stage, with what it embeds: its app, its project file and its job",
 		"runner/projectfile/compose.service": "one for each group of a service's attributes, and its translator's",
 		"runner/projectfile/eval.Evaluator":  "most implement one function of expressions, and share its budget",
+
+		"fsm/state/handover.World":     "each decision about a volume reads the same world; few of the methods are exported",
+		"runner/plugin/docker.locator": "where a deployment can run follows from its volumes, copies and placement, each in its file",
+		"runner.appPipeline":           "most of them it embeds from its job, which all stages share",
+		"runner.backupStage":           "most of them it embeds from its job, which all stages share",
+		"runner.buildStage":            "most of them it embeds from its job, which all stages share",
+		"runner.deployment":            "most of them it embeds from its job, which all stages share",
+		"runner.releaseStage":          "most of them it embeds from its job, which all stages share",
+		"runner.taskOutput":            "most of them it embeds from its job, which all stages share",
 	}
 }
 

@@ -83,7 +83,8 @@ func (k *checker) checkPlacedService(app inventory.App, targets []*inventory.Mac
 		k.add(matching[0].Name, outage(BoundApp, app.Ref, text, remedy))
 		return
 	}
-	k.checkService(app, slices.DeleteFunc(slices.Clone(targets), func(m *inventory.Machine) bool { return !matches(m) }))
+	isRuledOut := func(m *inventory.Machine) bool { return !matches(m) }
+	k.checkService(app, slices.DeleteFunc(slices.Clone(targets), isRuledOut))
 }
 
 // checkService is for a service that the swarm can move to one of the targets.

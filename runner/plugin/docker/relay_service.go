@@ -65,7 +65,8 @@ func (r relay) switchService(ctx context.Context, on bool) error {
 	return engine.Each(found, func(s *engine.Service) error {
 		err := r.engine.Managers.ChangeService(ctx, s.ID, func(spec *swarm.ServiceSpec) {
 			placement := spec.TaskTemplate.Placement
-			placement.Constraints = slices.DeleteFunc(placement.Constraints, func(c string) bool { return c == nowhere })
+			isNowhere := func(constraint string) bool { return constraint == nowhere }
+			placement.Constraints = slices.DeleteFunc(placement.Constraints, isNowhere)
 			if !on {
 				placement.Constraints = append(placement.Constraints, nowhere)
 			}

@@ -35,7 +35,7 @@ type Tuning struct {
 	// Segments lists the [parts of the project's network](../guides/docker.md#names) that the app joins. It then
 	// reaches only apps that share a segment with it. By default, the app joins the network that all apps share.
 	Segments []string `hcl:"segments,optional"`
-	// InternalSegments is like `segments`, for segments that [lead nowhere else](../guides/docker.md#internal-segments).
+	// InternalSegments is like `segments`, but these [lead nowhere else](../guides/docker.md#internal-segments).
 	// An app that has only such segments reaches no address outside of them. There are none by default.
 	InternalSegments []string `hcl:"internal_segments,optional" json:",omitempty"`
 	// DNS lists the IP addresses of the name servers for all names but those of apps. The default is those of the

@@ -40,12 +40,12 @@ func PlacementConstraints(rules []string) (all []string) {
 	return all
 }
 
-// Placement returns the rules from which PlacementConstraints has made constraints of the service.
-func (s *Service) Placement() (rules []string) {
-	if s.Spec.TaskTemplate.Placement == nil {
+// PlacementOf returns the rules from which PlacementConstraints has made constraints of a service.
+func PlacementOf(spec *swarm.ServiceSpec) (rules []string) {
+	if spec.TaskTemplate.Placement == nil {
 		return nil
 	}
-	for _, constraint := range s.Spec.TaskTemplate.Placement.Constraints {
+	for _, constraint := range spec.TaskTemplate.Placement.Constraints {
 		switch {
 		case strings.HasPrefix(constraint, labelKey):
 			rules = append(rules, strings.TrimPrefix(constraint, labelKey))

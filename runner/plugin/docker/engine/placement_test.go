@@ -12,7 +12,7 @@ func TestServicesRememberTheirPlacement(t *testing.T) {
 	rules := []string{"disk==ssd", "name!=a", "role==manager"}
 	s := &Service{}
 	s.Spec.TaskTemplate.Placement = &swarm.Placement{Constraints: append(PinnedTo("1"), PlacementConstraints(rules)...)}
-	if got := s.Placement(); !slices.Equal(got, rules) {
+	if got := PlacementOf(&s.Spec); !slices.Equal(got, rules) {
 		t.Errorf("the rules are %q", got)
 	}
 }

@@ -85,7 +85,7 @@ func (s *Service) Pin(ctx context.Context, node string) error {
 		if spec.TaskTemplate.Placement == nil {
 			spec.TaskTemplate.Placement = &swarm.Placement{}
 		}
-		rules := (&Service{Service: swarm.Service{Spec: *spec}}).Placement()
+		rules := PlacementOf(spec)
 		spec.TaskTemplate.Placement.Constraints = append(Constraints(node, s.Mounts()), PlacementConstraints(rules)...)
 	})
 	if err != nil {
