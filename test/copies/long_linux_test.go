@@ -122,8 +122,9 @@ func TestALargeFileDoesNotHoldSmallWritesOfItsVolume(t *testing.T) {
 	}
 	must.NoError(t, <-written)
 	slices.Sort(waits)
-	t.Logf("both copies had it after %v; %d of %d small writes were confirmed alone; the median wait was %v, the worst %v",
-		time.Since(began).Round(time.Second), alone, len(waits), waits[len(waits)/2], waits[max(len(waits)-5, 0):])
+	t.Logf("both copies had it after %v", time.Since(began).Round(time.Second))
+	t.Logf("%d of %d small writes were confirmed alone; the median wait was %v, and the worst %v",
+		alone, len(waits), waits[len(waits)/2], slices.Max(waits))
 	if slices.Max(waits) > 30*time.Second {
 		t.Error("the large file has held a small write")
 	}
