@@ -28,8 +28,8 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// unfinishedPrefix begins the names of unfinished work. It is more than a dot, because the operator's directory may have
-// had a directory "volumes" before, whose hidden files are not ours to remove.
+// unfinishedPrefix begins the names of unfinished work. It is more than a dot, because the operator's directory may
+// have had a directory "volumes" before, whose hidden files are not ours to remove.
 const unfinishedPrefix = ".unfinished-"
 
 // Config says where a store is.

@@ -27,7 +27,7 @@ const (
 func (w *writer) publish(ctx context.Context) error {
 	var shown *copiespb.Volume
 	for ctx.Err() == nil {
-		began := w.moment()
+		began := momentOf(w)
 		v := began.volume
 		if v != shown && v.GetGeneration() == w.generation {
 			if err := w.showSnapshots(v); err != nil {

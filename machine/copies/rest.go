@@ -33,7 +33,7 @@ type moment struct {
 	stirs  uint64
 }
 
-func (w *writer) moment() moment { return moment{volume: w.volume(), stirs: w.ledger.get().stirs} }
+func momentOf(w *writer) moment { return moment{volume: w.volume(), stirs: w.ledger.get().stirs} }
 
 // rest waits until the volume has changed or the writer was stirred after a moment, or the ledger has work.
 func (w *writer) rest(ctx context.Context, since moment, hasWork func(*ledger) bool) {

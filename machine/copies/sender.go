@@ -77,7 +77,7 @@ func start(ctx context.Context, group *task.Group, fn func(context.Context)) (st
 
 // sender keeps one copy up to date, with one round at a time.
 type sender struct {
-	*writer
+	writer     *writer
 	copy       remote
 	answeredAt time.Time // when the copy last said what it has; zero after a failure
 	refusals   int       // rounds in a row that have arrived, and that the copy could not apply
@@ -88,18 +88,18 @@ func (s *sender) run(ctx context.Context) {
 	pause := backoff.New(retryPause, maxRetryPause)
 	for ctx.Err() == nil {
 		began := time.Now()
-		known := s.moment()
-		s.note(func(l *ledger) { l.ask(machine, began) })
+		known := momentOf(s.writer)
+		s.writer.note(func(l *ledger) { l.ask(machine, began) })
 		if err := s.update(ctx); err != nil {
 			s.answeredAt = time.Time{}
-			s.note(func(l *ledger) { l.copies[machine].problem = describe(err) })
-			s.warn(ctx, "failed to update the copy on "+machine, err)
+			s.writer.note(func(l *ledger) { l.copies[machine].problem = describe(err) })
+			s.writer.warn(ctx, "failed to update the copy on "+machine, err)
 			_ = pause.Wait(ctx)
 			continue
 		}
 		pause.Reset()
-		s.warn(ctx, "failed to delete old rounds", s.history.prune())
-		s.ledger.awaitFor(ctx, pollInterval-time.Since(began), func(l *ledger) bool {
+		s.writer.warn(ctx, "failed to delete old rounds", s.writer.history.prune())
+		s.writer.ledger.awaitFor(ctx, pollInterval-time.Since(began), func(l *ledger) bool {
 			return l.isDue(machine) || l.copies[machine].lacksSnapshots
 		})
 		s.awaitWork(ctx, known)
@@ -111,7 +111,7 @@ func (s *sender) awaitWork(ctx context.Context, since moment) {
 	machine := s.copy.machine
 	ctx, cancel := context.WithTimeout(ctx, recheckInterval-time.Since(s.answeredAt))
 	defer cancel()
-	s.rest(ctx, since, func(l *ledger) bool {
+	s.writer.rest(ctx, since, func(l *ledger) bool {
 		// After a long round or a snapshot, only another update shows that the copy has caught up.
 		c := l.copies[machine]
 		return l.isDue(machine) || !c.isPrompt || c.lacksSnapshots
@@ -126,31 +126,31 @@ func (s *sender) update(ctx context.Context) error {
 			return err
 		}
 	}
-	t, r, release, err := s.look()
+	t, r, release, err := s.writer.look()
 	if err != nil {
 		return err
 	}
 	defer release()
 	var covered ticket
-	s.ledger.read(func(l *ledger) { covered = l.covered(machine) })
-	if covered < t && s.history.has(machine, r) {
+	s.writer.ledger.read(func(l *ledger) { covered = l.covered(machine) })
+	if covered < t && s.writer.history.has(machine, r) {
 		// The question shows that the copy has not heard of a takeover.
 		if err := s.ask(ctx); err != nil {
 			return err
 		}
 	}
-	if !s.history.has(machine, r) {
+	if !s.writer.history.has(machine, r) {
 		if err := s.send(ctx, r); err != nil {
 			return err
 		}
 	}
-	named := s.history.missing(machine)
-	s.note(func(l *ledger) {
+	named := s.writer.history.missing(machine)
+	s.writer.note(func(l *ledger) {
 		l.cover(machine, t, time.Now())
 		l.copies[machine].lacksSnapshots = !named.isZero()
 	})
 	if !named.isZero() {
-		s.note(func(l *ledger) { l.ask(machine, time.Now()) })
+		s.writer.note(func(l *ledger) { l.ask(machine, time.Now()) })
 		return s.send(ctx, named)
 	}
 	return nil
@@ -165,13 +165,13 @@ func (s *sender) ask(ctx context.Context) error {
 }
 
 func (s *sender) send(ctx context.Context, r round) error {
-	t, release := s.history.plan(s.copy.machine, r)
+	t, release := s.writer.history.plan(s.copy.machine, r)
 	defer release()
 	if s.refusals >= maxRefusals {
 		s.refusals = 0
 		t.parent = round{} // The copy's own parent may be damaged.
 	}
-	has, err := s.copy.send(ctx, s.files, t)
+	has, err := s.copy.send(ctx, s.writer.files, t)
 	if errs.Is(err, errs.Invalid) {
 		s.refusals++
 	}
@@ -184,5 +184,5 @@ func (s *sender) send(ctx context.Context, r round) error {
 
 func (s *sender) learn(has rounds) {
 	s.answeredAt = time.Now()
-	s.history.learn(s.copy.machine, has)
+	s.writer.history.learn(s.copy.machine, has)
 }

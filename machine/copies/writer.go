@@ -179,7 +179,7 @@ func (w *writer) keepConfirmers(ctx context.Context) error {
 		return isChange
 	}
 	for ctx.Err() == nil {
-		began := w.moment()
+		began := momentOf(w)
 		v := began.volume
 		now := time.Now()
 		var set []string

@@ -161,7 +161,8 @@ func TestOldRoundsAndRemovedVolumesAreDeleted(t *testing.T) {
 		c.post(fmt.Sprint(i))
 	}
 	for _, m := range c.machines {
-		c.await("few rounds on "+m.name, func(*copiespb.Volume) bool { return len(m.rounds()) > 0 && len(m.rounds()) <= 5 })
+		hasFew := func(*copiespb.Volume) bool { return len(m.rounds()) > 0 && len(m.rounds()) <= 5 }
+		c.await("few rounds on "+m.name, hasFew)
 	}
 	c.do(func(handover.World) { c.volume.Removed = true })
 	c.await("the end of the volume", func(v *copiespb.Volume) bool { return len(v.GetHolders()) == 0 })
