@@ -49,7 +49,7 @@ type Updater struct {
 	Warn    func(message string)                       // must not block
 	Every   time.Duration                              // the time between calls of Known; the default is lookupEvery
 	Own     []string                                   // lines that always hold; see OwnLines
-	OwnDone func()                                     // if set, it is called when Own has been written or has failed, and may be called again
+	OwnDone func()                                     // is called once Own is written or has failed; may be nil
 
 	latest  atomic.Pointer[entrypointpb.Names]
 	lost    []string  // names that the engine does not know

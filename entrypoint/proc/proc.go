@@ -1,5 +1,5 @@
-// Package proc reads from /proc which processes run below another one, and where they listen. Without /proc, as on macOS,
-// it finds nothing.
+// Package proc reads from /proc which processes run below another one, and where they listen. Without /proc, as on
+// macOS, it finds nothing.
 //
 // It must not know why anybody asks.
 package proc
