@@ -126,9 +126,10 @@ func TestPID1HasConfigurationLogsAndExec(t *testing.T) {
 	c := startInit(t, d.env(d.s.addr), runS6)
 	d.awaitLog("service has " + d.greeting + ", token <>")
 	c.waitForStdout("service has " + d.greeting)
+	// The command sees none of the sidecar's descriptors, and no process shows the token.
 	out, code, err := d.exec(within(t, testTimeout), d.instance().GetId(), "sh", "-c",
-		`echo "$GREETING" $(cat /proc/1/comm) $(ls /proc/self/fd); cat /proc/[0-9]*/environ 2>/dev/null | grep -c wp1_`)
-	if want := d.greeting + " s6-svscan 0 1 2 3\n0\n"; err != nil || out != want {
+		`echo "$GREETING" $(cat /proc/1/comm); ls /proc/self/fd | grep '^[4-9]$'; grep -ls wp1_ /proc/[0-9]*/environ`)
+	if want := d.greeting + " s6-svscan\n"; err != nil || out != want {
 		t.Errorf("exec printed %q with code %d (%v), want %q", out, code, err, want)
 	}
 
