@@ -37,8 +37,12 @@ type InitStart struct {
 	Port   uint32               // the value of PORT, or 0
 }
 
-// runInit is run for a command that is PID 1. Signals and the command's processes are not this process's business then.
-func (s *supervisor) runInit() Result {
+// initSupervisor is the supervisor of a command that is PID 1. It handles configurations and files like any supervisor,
+// but neither signals nor the command's processes.
+type initSupervisor struct{ *supervisor }
+
+// runInit returns when the container is about to end.
+func (s initSupervisor) runInit() Result {
 	defer s.files.close(fileCloseWait)
 	s.configs.cannotRestart = !s.cfg.Restarted
 	s.setTimer(time.Until(s.cfg.ConfigDeadline))
@@ -81,7 +85,7 @@ func initResult(code int, restartBegun bool, stop Stop) Result {
 }
 
 // launchInit is launch for an init system.
-func (s *supervisor) launchInit() {
+func (s initSupervisor) launchInit() {
 	start, err := s.cfg.Init.Start(s.pending.settings.source)
 	if err != nil {
 		s.fallBack(fmt.Errorf("start %s: %w", s.cfg.Argv[0], explainStart(s.cfg.Argv[0], err)))
@@ -91,7 +95,7 @@ func (s *supervisor) launchInit() {
 }
 
 // adoptInit records that the init system runs.
-func (s *supervisor) adoptInit(start *InitStart) {
+func (s initSupervisor) adoptInit(start *InitStart) {
 	s.timer.Stop()
 	with := s.configs.base
 	if start.Config != nil {
@@ -106,13 +110,13 @@ func (s *supervisor) adoptInit(start *InitStart) {
 }
 
 // restartInit asks the init system to shut down, so that the platform starts the container again.
-func (s *supervisor) restartInit() {
+func (s initSupervisor) restartInit() {
 	s.cfg.Init.Signal(s.cfg.Stop.Signal)
 	s.setTimer(s.cfg.Grace)
 }
 
 // explainMissingRestart says once for each configuration why an init system does not get it.
-func (s *supervisor) explainMissingRestart() {
+func (s initSupervisor) explainMissingRestart() {
 	if s.configs.cannotRestart && s.configs.isOutdated() && s.configs.explained != s.configs.latest {
 		s.configs.explained = s.configs.latest
 		s.logf(`%s, but the init system cannot be restarted from inside its container: `+
@@ -121,7 +125,7 @@ func (s *supervisor) explainMissingRestart() {
 }
 
 // handleInitTimeout is handleTimeout for an init system, which nothing inside its container can kill.
-func (s *supervisor) handleInitTimeout() {
+func (s initSupervisor) handleInitTimeout() {
 	if s.phase != restarting {
 		s.handleTimeout()
 		return

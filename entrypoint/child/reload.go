@@ -68,7 +68,7 @@ func (s *supervisor) applyLatest() {
 			s.signalChild(latest)
 		}
 	}
-	s.explainMissingRestart()
+	initSupervisor{s}.explainMissingRestart()
 	s.reportConfig()
 }
 
@@ -120,7 +120,7 @@ func (s *supervisor) handleRestartGrant(starts uint32) {
 	s.logf("%s: restarting the command", s.configs.restartReason())
 	s.phase = restarting
 	if s.cfg.Init != nil {
-		s.restartInit()
+		initSupervisor{s}.restartInit()
 		return
 	}
 	s.stop(s.cfg.Stop.Signal)

@@ -103,7 +103,7 @@ func (s *supervisor) handleFilesLate() {
 func (s *supervisor) launch() {
 	s.timer.Stop()
 	if s.cfg.Init != nil {
-		s.launchInit()
+		initSupervisor{s}.launchInit()
 		return
 	}
 	settings := s.pending.settings

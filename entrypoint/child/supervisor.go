@@ -101,7 +101,7 @@ type supervisor struct {
 // good.
 func Run(cfg Config) Result {
 	if cfg.Init != nil {
-		return newSupervisor(cfg).runInit()
+		return initSupervisor{newSupervisor(cfg)}.runInit()
 	}
 	return newSupervisor(cfg).run()
 }
