@@ -112,6 +112,7 @@ func TestUserCanRequestARestart(t *testing.T) {
 		return h.child.GetStarts() == 2 && bytes.Equal(h.child.GetConfigHash(), next.Hash) && h.child.GetRestartWanted() == nil
 	})
 	h.waitHandled(next)
+	wait.For(t, testTimeout, "the output of the second run", func() bool { return len(p.runs()) >= 2 })
 	p.wantRuns(2)
 }
 
