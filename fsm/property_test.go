@@ -22,6 +22,7 @@ import (
 	"waypoint/api/gitpb"
 	"waypoint/api/hostnamepb"
 	"waypoint/api/jobpb"
+	"waypoint/api/portpb"
 	"waypoint/api/projectpb"
 	"waypoint/api/runnerpb"
 	"waypoint/errs"
@@ -290,9 +291,14 @@ func (d drawer) source() proto.Message {
 
 func (d drawer) hostname() proto.Message {
 	name := pick(d, "hostname", "shop.test", "shop.test", "www.shop.test", "web")
-	switch rapid.IntRange(0, 9).Draw(d.T, "change") {
+	switch rapid.IntRange(0, 12).Draw(d.T, "change") {
 	case 0:
 		return &commandpb.HostnameDelete{Name: name}
+	case 10, 11:
+		ranges := []*portpb.Range{{Protocol: deploymentpb.TCP, First: pick[uint32](d, "first", 2222, 2223), Last: 2223}}
+		return &commandpb.PortRangesChange{Change: &portpb.ChangeRangesRequest{Ranges: ranges, Close: pick(d, "close", false, false, true)}}
+	case 12:
+		return &commandpb.PortsReport{NodeId: "n1", Ports: []*commandpb.PortResult{{Number: 2222, Error: d.failure()}}}
 	case 9:
 		return &commandpb.LabelsReserve{App: d.ref(), Apps: []string{d.ref().GetApp(), d.ref().GetApp()}}
 	case 2:
@@ -355,6 +361,7 @@ func (d drawer) operation() proto.Message {
 				Id: id, App: d.ref(), Fence: d.fence(), Entrypoint: true, ArtifactId: pick(d, "artifact", "", "", "", "art0"),
 				Lifetime: deploymentpb.Lifetime(rapid.IntRange(0, 2).Draw(d.T, "lifetime")),
 				Backends: []*deploymentpb.Backend{{App: "web"}},
+				Ports:    pick(d, "ports", nil, nil, []*deploymentpb.PortSpec{tcpPort(2222)}, []*deploymentpb.PortSpec{tcpPort(2223)}),
 			},
 			Token: &authpb.Token{Id: "t-" + id},
 		}

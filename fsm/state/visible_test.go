@@ -30,7 +30,7 @@ func TestRowsOfOtherProjectsAreHidden(t *testing.T) {
 		"alerts",  // read by the leader only
 		"outputs"} // read with their job only
 	ofProjects := []string{"projects", "counters", "config", "builds", "artifacts", "deployments", "releases", "instances", "jobs", "exec_sessions", "hostnames", "databases", "sites",
-		"schedules", "schedule_runs", "notify_targets", "predecessors", "generated_secrets", "copies"}
+		"port_claims", "schedules", "schedule_runs", "notify_targets", "predecessors", "generated_secrets", "copies"}
 	shop := &Tx{scope: new(scopeFor("shop"))}
 	for name, table := range newTables().byRow {
 		if slices.Contains(ofCluster, table.tableName()) {

@@ -29,6 +29,7 @@ import (
 	"waypoint/api/machinepb"
 	"waypoint/api/nodepb"
 	"waypoint/api/notifypb"
+	"waypoint/api/portpb"
 	"waypoint/api/projectpb"
 	"waypoint/api/runnerpb"
 	"waypoint/api/schedulepb"
@@ -79,6 +80,7 @@ func newFakeCluster(t *testing.T) *Cluster {
 	jobpb.RegisterJobServiceServer(server, jobpb.UnimplementedJobServiceServer{})
 	logspb.RegisterLogsServer(server, logspb.UnimplementedLogsServer{})
 	machinepb.RegisterMachineServiceServer(server, machinepb.UnimplementedMachineServiceServer{})
+	portpb.RegisterPortServiceServer(server, portpb.UnimplementedPortServiceServer{})
 	projectpb.RegisterProjectServiceServer(server, projectpb.UnimplementedProjectServiceServer{})
 	runnerpb.RegisterRunnerServiceServer(server, runnerpb.UnimplementedRunnerServiceServer{})
 	schedulepb.RegisterScheduleServiceServer(server, schedulepb.UnimplementedScheduleServiceServer{})

@@ -72,6 +72,10 @@ var admitted = map[string]string{
 	"waypoint.notify.NotifyService/RemoveTarget": "user",
 	"waypoint.notify.NotifyService/TestTarget":   "user",
 
+	"waypoint.port.PortService/List":         "user job",
+	"waypoint.port.PortService/Check":        "user job",
+	"waypoint.port.PortService/ChangeRanges": "user",
+
 	"waypoint.schedule.ScheduleService/List":     "user job",
 	"waypoint.schedule.ScheduleService/ListRuns": "user",
 	"waypoint.schedule.ScheduleService/GetRun":   "user",

@@ -26,6 +26,7 @@ func serveApp() int {
 	reported := make(chan struct{}, 1) // by the page
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /{$}", func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, page) })
+	mux.HandleFunc("GET /client", func(w http.ResponseWriter, r *http.Request) { fmt.Fprint(w, r.RemoteAddr) })
 	mux.HandleFunc("GET /events", sendEvents)
 	mux.HandleFunc("GET /websocket", echoMessages)
 	mux.HandleFunc("GET /content", func(w http.ResponseWriter, _ *http.Request) {
