@@ -117,8 +117,8 @@ func isInRanges(port *deploymentpb.PortStatus, ranges []*portpb.Range) bool {
 
 // changeRanges opens or closes ranges. It first asks the question if needsApproval is true for any port of an app.
 func changeRanges(
-	ctx context.Context, env *cli.Env, conn *cli.Connection, approval *cli.Approval, request *portpb.ChangeRangesRequest,
-	question string, needsApproval func(*deploymentpb.PortStatus) bool,
+	ctx context.Context, env *cli.Env, conn *cli.Connection, approval *cli.Approval,
+	request *portpb.ChangeRangesRequest, question string, needsApproval func(*deploymentpb.PortStatus) bool,
 ) error {
 	var before *portpb.ListResponse
 	err := conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) (err error) {
@@ -145,9 +145,11 @@ func changeRanges(
 		return conn.Show(env, reply, func(w io.Writer) error {
 			fmt.Fprintln(w, describeRanges(reply.GetRanges()))
 			after, _ := api.List(ctx, &portpb.ListRequest{}) // The change has succeeded, and the rest is only advice.
-			return showWarnings(w, portProblems(keepPorts(after.GetPorts(), func(port *deploymentpb.PortStatus) bool {
-				return port.GetState() == deploymentpb.PortState_PORT_STATE_PENDING && isInRanges(port, request.GetRanges())
-			})))
+			waiting := keepPorts(after.GetPorts(), func(port *deploymentpb.PortStatus) bool {
+				isPending := port.GetState() == deploymentpb.PortState_PORT_STATE_PENDING
+				return isPending && isInRanges(port, request.GetRanges())
+			})
+			return showWarnings(w, portProblems(waiting))
 		})
 	})
 }

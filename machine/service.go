@@ -228,7 +228,8 @@ func (s *Service) repair(ctx context.Context) time.Duration {
 	facts.Mesh = status.Kind
 	facts.MeshPeers = status.Reached
 	facts.Store = s.cfg.Volumes.Facts()
-	facts.Problem = s.noteProblem(errors.Join(k.refusal, saveErr, keyErr, rulesErr, meshErr, k.rebootError, k.portError))
+	problems := errors.Join(k.refusal, saveErr, keyErr, rulesErr, meshErr, k.rebootError, k.portError)
+	facts.Problem = s.noteProblem(problems)
 	s.facts.put(facts)
 	if status.Kind != "" && len(status.Reached) < len(k.plan.mesh.Peers) {
 		return shortInterval

@@ -17,7 +17,7 @@ import (
 // deployStage starts the instances of a new deployment and waits until they are ready.
 type deployStage struct {
 	appPipeline
-	replaced bool                     // the platform has stopped the instances of other deployments for the new deployment
+	replaced bool                     // the platform has stopped other deployments for the new one
 	hadRules bool                     // the cluster had rules for the app's URLs when the deployment began
 	ports    []*deploymentpb.PortSpec // of the new deployment
 }
@@ -123,7 +123,8 @@ func (s *deployStage) plan(
 	}
 	plan, err := platform.Plan(ctx, req)
 	if err == nil {
-		err = cmp.Or(checkLifetime(req, plan), checkRules(s.app, plan), checkPublishes(req, plan), backupStage{s.appPipeline}.check(ctx, plan))
+		err = cmp.Or(checkLifetime(req, plan), checkRules(s.app, plan), checkPublishes(req, plan),
+			backupStage{s.appPipeline}.check(ctx, plan))
 	}
 	return platform, req, plan, err
 }

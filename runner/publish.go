@@ -58,7 +58,8 @@ func (o *orphans) checkPorts(ctx context.Context, apps []*projectfile.App) error
 				conflicts = append(conflicts, errs.New(errs.Conflict, "app %s: %s", app.Name, status.GetProblem()))
 			case wantedBy[label] != "":
 				conflicts = append(conflicts, errs.New(errs.Conflict,
-					"apps %s and %s both publish port %s: give one of them another port", wantedBy[label], app.Name, label))
+					"apps %s and %s both publish port %s: give one of them another port",
+					wantedBy[label], app.Name, label))
 			default:
 				wantedBy[label] = app.Name
 			}

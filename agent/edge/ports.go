@@ -165,7 +165,8 @@ func (p *Ports) listen(ctx context.Context, claim *portpb.Claim) error {
 		return err
 	}
 	ctx, disconnect := context.WithCancel(ctx)
-	l := &portListener{Listener: listener, claim: claim, metrics: p.edge.metrics.ports.add(claim), disconnect: disconnect}
+	metrics := p.edge.metrics.ports.add(claim)
+	l := &portListener{Listener: listener, claim: claim, metrics: metrics, disconnect: disconnect}
 	p.open[number] = l
 	p.serving.Go(func() { p.accept(ctx, l) })
 	app := claim.GetApp()
