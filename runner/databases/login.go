@@ -8,6 +8,7 @@ import (
 	"waypoint/api/databasepb"
 	"waypoint/database"
 	"waypoint/errs"
+	"waypoint/runner/databases/containers"
 	"waypoint/runner/projectfile"
 )
 
@@ -77,7 +78,7 @@ func (t *target) forward(ctx context.Context) error {
 	case spec.GetLogin() == nil:
 		return nil
 	case hostPort == 0:
-		return t.containers().StopForwarding(ctx)
+		return containers.StopForwarding(ctx, t.containers())
 	}
-	return t.containers().Forward(ctx, spec.GetImage(), t.engine.Traits().Port, hostPort)
+	return containers.Forward(ctx, t.containers(), spec.GetImage(), t.engine.Traits().Port, hostPort)
 }

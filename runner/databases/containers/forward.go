@@ -30,7 +30,7 @@ exec haproxy -db -f /tmp/haproxy.cfg`
 // Forward lets the project's network reach a member that listens at 127.0.0.1:hostPort in its machine's network, under
 // the database's name and at a port. No container can be in both networks, so there is one in each, and they share a
 // socket in a volume. Forward changes nothing if they run like that already.
-func (d *Database) Forward(ctx context.Context, image string, port, hostPort int) error {
+func Forward(ctx context.Context, d *Database, image string, port, hostPort int) error {
 	e, err := engine.Connect(ctx)
 	if err != nil {
 		return err
@@ -102,4 +102,4 @@ func (d *Database) forwarderOptions(
 }
 
 // StopForwarding removes what Forward has started, if anything.
-func (d *Database) StopForwarding(ctx context.Context) error { return d.RemoveMember(ctx, forwarder) }
+func StopForwarding(ctx context.Context, d *Database) error { return d.RemoveMember(ctx, forwarder) }
