@@ -37,18 +37,15 @@ type InitStart struct {
 	Port   uint32               // the value of PORT, or 0
 }
 
-// initSupervisor is the supervisor of a command that is PID 1. It handles configurations and files like any supervisor,
-// but neither signals nor the command's processes.
-type initSupervisor struct{ *supervisor }
-
-// runInit returns when the container is about to end.
-func (s initSupervisor) runInit() Result {
+// runInit is run for a command that is PID 1. It handles configurations and files alike, but neither signals nor the
+// command's processes. It returns when the container is about to end.
+func runInit(s *supervisor) Result {
 	defer s.files.close(fileCloseWait)
 	s.configs.cannotRestart = !s.cfg.Restarted
 	s.setTimer(time.Until(s.cfg.ConfigDeadline))
 	if start := s.cfg.Init.Running(); start != nil {
 		s.logf("the entrypoint's sidecar has been started again, and the command has kept running")
-		s.adoptInit(start)
+		adoptInit(s, start)
 	}
 	restartBegun := false
 	for s.phase != ended {
@@ -63,7 +60,7 @@ func (s initSupervisor) runInit() Result {
 		case <-s.debounce.timer.C:
 			s.applyLatest()
 		case <-s.timer.C:
-			s.handleInitTimeout()
+			handleInitTimeout(s)
 		case code := <-s.cfg.Init.Ended():
 			s.child = nil
 			s.result = initResult(code, restartBegun, s.cfg.Stop)
@@ -85,17 +82,17 @@ func initResult(code int, restartBegun bool, stop Stop) Result {
 }
 
 // launchInit is launch for an init system.
-func (s initSupervisor) launchInit() {
+func launchInit(s *supervisor) {
 	start, err := s.cfg.Init.Start(s.pending.settings.source)
 	if err != nil {
 		s.fallBack(fmt.Errorf("start %s: %w", s.cfg.Argv[0], explainStart(s.cfg.Argv[0], err)))
 		return
 	}
-	s.adoptInit(start)
+	adoptInit(s, start)
 }
 
 // adoptInit records that the init system runs.
-func (s initSupervisor) adoptInit(start *InitStart) {
+func adoptInit(s *supervisor, start *InitStart) {
 	s.timer.Stop()
 	with := s.configs.base
 	if start.Config != nil {
@@ -110,13 +107,13 @@ func (s initSupervisor) adoptInit(start *InitStart) {
 }
 
 // restartInit asks the init system to shut down, so that the platform starts the container again.
-func (s initSupervisor) restartInit() {
+func restartInit(s *supervisor) {
 	s.cfg.Init.Signal(s.cfg.Stop.Signal)
 	s.setTimer(s.cfg.Grace)
 }
 
 // explainMissingRestart says once for each configuration why an init system does not get it.
-func (s initSupervisor) explainMissingRestart() {
+func explainMissingRestart(s *supervisor) {
 	if s.configs.cannotRestart && s.configs.isOutdated() && s.configs.explained != s.configs.latest {
 		s.configs.explained = s.configs.latest
 		s.logf(`%s, but the init system cannot be restarted from inside its container: `+
@@ -125,7 +122,7 @@ func (s initSupervisor) explainMissingRestart() {
 }
 
 // handleInitTimeout is handleTimeout for an init system, which nothing inside its container can kill.
-func (s initSupervisor) handleInitTimeout() {
+func handleInitTimeout(s *supervisor) {
 	if s.phase != restarting {
 		s.handleTimeout()
 		return

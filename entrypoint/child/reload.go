@@ -68,7 +68,7 @@ func (s *supervisor) applyLatest() {
 			s.signalChild(latest)
 		}
 	}
-	initSupervisor{s}.explainMissingRestart()
+	explainMissingRestart(s)
 	s.reportConfig()
 }
 
@@ -120,7 +120,7 @@ func (s *supervisor) handleRestartGrant(starts uint32) {
 	s.logf("%s: restarting the command", s.configs.restartReason())
 	s.phase = restarting
 	if s.cfg.Init != nil {
-		initSupervisor{s}.restartInit()
+		restartInit(s)
 		return
 	}
 	s.stop(s.cfg.Stop.Signal)

@@ -103,7 +103,7 @@ func (s *supervisor) handleFilesLate() {
 func (s *supervisor) launch() {
 	s.timer.Stop()
 	if s.cfg.Init != nil {
-		initSupervisor{s}.launchInit()
+		launchInit(s)
 		return
 	}
 	settings := s.pending.settings

@@ -101,7 +101,7 @@ type supervisor struct {
 // good.
 func Run(cfg Config) Result {
 	if cfg.Init != nil {
-		return initSupervisor{newSupervisor(cfg)}.runInit()
+		return runInit(newSupervisor(cfg))
 	}
 	return newSupervisor(cfg).run()
 }
