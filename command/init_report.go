@@ -68,7 +68,7 @@ func (f *findings) report(project *projectpb.Project, workspace string) *initRep
 		granted = project.GetAllowances().Granted()
 	}
 	if err := runner.CheckAllowances(f.file.Name, f.demands, granted); err != nil {
-		r.notAllowed = err.Error()
+		r.notAllowed = err.Error() + "."
 		r.Refused = append(r.Refused, r.notAllowed)
 		r.Next = "get the allowances, then " + r.Next
 	}
