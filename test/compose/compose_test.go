@@ -163,7 +163,7 @@ func TestPortsOfOtherProtocols(t *testing.T) {
 		s.admin(s.T, "port", "open", "2222", "5353/udp")
 		s.up()
 		s.await("tcp", func(ctx context.Context) (string, error) {
-			conn, err := dial(ctx, "tcp", "2222")
+			conn, err := dial(ctx, "tcp", s.host()+":2222")
 			if err != nil {
 				return "", err
 			}
@@ -173,7 +173,9 @@ func TestPortsOfOtherProtocols(t *testing.T) {
 			return string(greeting), err
 		})
 		s.await("udp", func(ctx context.Context) (string, error) {
-			toPort := func(ctx context.Context, _, _ string) (net.Conn, error) { return dial(ctx, "udp", "5353") }
+			toPort := func(ctx context.Context, _, _ string) (net.Conn, error) {
+				return dial(ctx, "udp", "127.0.0.1:5353") // Both tools leave UDP to the engine.
+			}
 			addrs, err := (&net.Resolver{PreferGo: true, Dial: toPort}).LookupIP(ctx, "ip4", "known.test.")
 			return fmt.Sprint(addrs), err
 		})

@@ -42,6 +42,8 @@ type tool interface {
 	command(ctx context.Context, verb string, args ...string) *exec.Cmd
 	// page returns the page of the service "web", which publishes port 8080.
 	page(ctx context.Context) (string, error)
+	// host returns the address on which the tool publishes TCP ports.
+	host() string
 	// admin runs a command with which an admin of Waypoint permits what Docker Compose does without asking.
 	admin(t *testing.T, args ...string)
 }
@@ -79,6 +81,8 @@ func (dockerCompose) page(ctx context.Context) (string, error) {
 	return string(body), err
 }
 
+func (dockerCompose) host() string { return "127.0.0.1" }
+
 func (dockerCompose) admin(*testing.T, ...string) {}
 
 type waypoint struct{ cluster *harness.Cluster }
@@ -99,6 +103,11 @@ func (w waypoint) command(ctx context.Context, verb string, args ...string) *exe
 
 func (w waypoint) page(ctx context.Context) (string, error) {
 	return w.cluster.Nodes[0].Get(ctx, "web.localhost")
+}
+
+func (w waypoint) host() string {
+	host, _, _ := strings.Cut(w.cluster.Nodes[0].Addr, ":")
+	return host
 }
 
 func (w waypoint) admin(t *testing.T, args ...string) {
@@ -202,9 +211,9 @@ func (s *stack) awaitEvent(event string, times int) {
 	}))
 }
 
-// dial connects to a published port. Both tools publish ports on the address of the test's own machine.
-func dial(ctx context.Context, network, port string) (net.Conn, error) {
-	conn, err := new(net.Dialer).DialContext(ctx, network, "127.0.0.1:"+port)
+// dial connects to a published port.
+func dial(ctx context.Context, network, addr string) (net.Conn, error) {
+	conn, err := new(net.Dialer).DialContext(ctx, network, addr)
 	if err != nil {
 		return nil, err
 	}
