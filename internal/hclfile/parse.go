@@ -25,6 +25,13 @@ const MaxNesting = 256
 // operators make the parser and the evaluation recurse too.
 const MaxStatement = 16 << 10
 
+// MaxNumber is how many characters a number may have. The time to convert one grows with the square of its digits.
+const MaxNumber = 4096
+
+// maxCopied limits the bytes that the parser copies to join the lines and escapes of texts. For each of these parts, it
+// copies all that come before it in the text.
+const maxCopied = 1 << 30
+
 // Parse parses a file that has at most maxTokens names, values and symbols.
 func Parse(src []byte, path string, maxTokens int) (*hcl.File, hcl.Diagnostics) {
 	tokens, _ := hclsyntax.LexConfig(src, path, hcl.InitialPos) // the parser reports its errors too
@@ -75,6 +82,9 @@ func TooComplex(tokens hclsyntax.Tokens, maxTokens int) (at hcl.Range, problem s
 	if len(tokens) > maxTokens {
 		return tokens[maxTokens].Range, fmt.Sprintf("has more than %d names, values and symbols", maxTokens)
 	}
+	if at, problem := tooLong(tokens); problem != "" {
+		return at, problem
+	}
 	depth, signs, statementStart := 0, 0, 0
 	for i, token := range tokens {
 		if depth == 0 && (token.Type == hclsyntax.TokenNewline || endsLine(token)) {
@@ -99,6 +109,26 @@ func TooComplex(tokens hclsyntax.Tokens, maxTokens int) (at hcl.Range, problem s
 		}
 		if depth+signs > MaxNesting {
 			return token.Range, fmt.Sprintf("is nested more than %d levels deep", MaxNesting)
+		}
+	}
+	return hcl.Range{}, ""
+}
+
+// tooLong is the part of TooComplex that is about numbers and texts.
+func tooLong(tokens hclsyntax.Tokens) (at hcl.Range, problem string) {
+	joined, copied := 0, 0
+	for _, token := range tokens {
+		if token.Type == hclsyntax.TokenNumberLit && len(token.Bytes) > MaxNumber {
+			return token.Range, fmt.Sprintf("has a number of more than %d characters", MaxNumber)
+		}
+		if token.Type != hclsyntax.TokenStringLit && token.Type != hclsyntax.TokenQuotedLit {
+			joined = 0
+			continue
+		}
+		joined += len(token.Bytes)
+		copied += joined
+		if copied > maxCopied {
+			return token.Range, "has a text with too many lines or escapes, which file() could read instead"
 		}
 	}
 	return hcl.Range{}, ""

@@ -24,3 +24,15 @@ func TestDeeplyNestedProjectFileIsRejected(t *testing.T) {
 		}
 	}
 }
+
+func TestWhatIsSlowToParseIsRejected(t *testing.T) {
+	for value, want := range map[string]string{
+		strings.Repeat("9", 100_000): "has a number of more than 4096 characters",
+		"<<E\n" + strings.Repeat(strings.Repeat("x", 60)+"\n", 10_000) + "E\n": "has a text with too many lines",
+	} {
+		_, err := LoadProject(write(t, "project = "+value), Options{})
+		if !errs.Is(err, errs.Invalid) || !strings.Contains(err.Error(), want) {
+			t.Errorf("got %.200v, want %s", err, want)
+		}
+	}
+}

@@ -55,6 +55,9 @@ func (e *Evaluator) ParseValue(name, text string, defaultType, want cty.Type) (c
 		// A string has neither attributes nor elements that the file could read.
 		isLiteral = len(e.accessed[name]) > 0
 	}
+	if want == cty.Number && len(text) > hclfile.MaxNumber {
+		return cty.NilVal, fmt.Errorf("a number may have at most %d characters", hclfile.MaxNumber)
+	}
 	if !isLiteral {
 		return convert.Convert(cty.StringVal(text), want)
 	}
