@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/compose-spec/compose-go/v2/template"
+	"github.com/compose-spec/compose-go/v2/types"
 	"go.yaml.in/yaml/v4"
 
 	"waypoint/internal/envfile"
@@ -20,6 +21,7 @@ import (
 // docs/reference/limits.md states them.
 const (
 	maxServices = 256       // as many apps as one call can register
+	maxDisabled = 512       // services whose profiles are not selected; their networks are compared with all others
 	maxEntries  = 2000      // in one mapping or list
 	maxAliases  = 5000      // in all files
 	maxPath     = 1024      // bytes of the path of a value, such as services.web.image
@@ -254,13 +256,16 @@ func (r *reader) count(more extent) error {
 	return nil
 }
 
-// checkServices refuses a project with too many services to run.
-func (r *reader) checkServices(names []string) error {
-	if len(names) <= maxServices {
+// checkServices refuses a project with too many services.
+func (r *reader) checkServices(project *types.Project) error {
+	var message string
+	switch n := len(project.Services); {
+	case n > maxServices:
+		message = fmt.Sprintf("there are %d services, and a project can have %d: split it", n, maxServices)
+	case len(project.DisabledServices) > maxDisabled:
+		message = fmt.Sprintf("more than %d services belong to other profiles: split the project", maxDisabled)
+	default:
 		return nil
 	}
-	return &Problem{
-		Position: r.files.find("services"),
-		Message:  fmt.Sprintf("there are %d services, and a project can have %d: split it", len(names), maxServices),
-	}
+	return &Problem{Position: r.files.find("services"), Message: message}
 }

@@ -34,6 +34,7 @@ func TestWhatWouldTakeLongIsRefused(t *testing.T) {
 		"which is too often for files with 2":                {"compose.yaml": numbered("x-#: "+list+"\n", 10) + web + numbered("  s#: {extends: web}\n", 200)},
 		"extends copies more than 100000":                    {"compose.yaml": web + "    command: " + list + "\n" + numbered("  s#: {extends: {service: web}}\n", 60)},
 		"compose.yaml:4,11: the files have more than 100000": {"compose.yaml": web + "    user: " + strings.Repeat("$A", 100_000)},
+		"more than 512 services belong to other":             {"compose.yaml": web + numbered("  s#: {image: x, profiles: [p]}\n", 513)},
 		"and each port of a range":                           {"compose.yaml": web + "    ports: [1-65535:1-65535, 1-65535:1-65535/udp]"},
 		`compose.yaml:4,11: this value has too many "${"`:    {"compose.yaml": web + "    user: " + strings.Repeat("${A:-b}", 20000)},
 		`.env:2,1: line 2 has too many "${"`:                 {"compose.yaml": web, ".env": "A=1\nB=" + strings.Repeat("${A:-b}", 15000)},

@@ -231,7 +231,7 @@ func (r *reader) load() (*types.Project, error) {
 	if err != nil {
 		return nil, r.explain(err)
 	}
-	if err := r.checkServices(project.ServiceNames()); err != nil {
+	if err := r.checkServices(project); err != nil {
 		return nil, err
 	}
 	if len(r.vars.placeholders) == 0 {
