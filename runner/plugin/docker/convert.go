@@ -97,11 +97,13 @@ func replaceVolume(spec *swarm.ServiceSpec, source string, v plugin.Volume) {
 			mounts[at] = engine.WithCopies(m, v.ID, v.Path)
 		}
 	}
+	changed := &engine.Service{Service: swarm.Service{Spec: *spec}}
 	node := ""
-	if tiedBy(mounts) != "" {
-		node = (&engine.Service{Service: swarm.Service{Spec: *spec}}).PinnedNode()
+	if tiedBy(changed.Mounts()) != "" {
+		node = changed.PinnedNode()
 	}
-	spec.TaskTemplate.Placement = &swarm.Placement{Constraints: engine.Constraints(node, mounts)}
+	constraints := append(engine.Constraints(node, mounts), engine.PlacementConstraints(engine.PlacementOf(spec))...)
+	spec.TaskTemplate.Placement = &swarm.Placement{Constraints: constraints}
 	if shares, found := spec.Labels[labelShares]; found {
 		spec.Labels[labelShares] = strings.ReplaceAll(shares, `"volume `+source+`"`, `"volume `+v.Source+`"`)
 	}

@@ -1,0 +1,29 @@
+package docker
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/moby/moby/api/types/mount"
+	"github.com/moby/moby/api/types/swarm"
+
+	"waypoint/runner/plugin"
+	"waypoint/runner/plugin/docker/engine"
+)
+
+func TestAConvertedServiceKeepsItsPlacementAndLosesItsPin(t *testing.T) {
+	rules := engine.PlacementConstraints([]string{"disk == ssd"})
+	mounts := []mount.Mount{
+		{Type: mount.TypeVolume, Source: "shop_data", Target: "/data"},
+		relay{deployment: "d1"}.sockets("shop-relay"),
+	}
+	spec := &swarm.ServiceSpec{TaskTemplate: swarm.TaskSpec{
+		ContainerSpec: &swarm.ContainerSpec{Mounts: mounts},
+		Placement:     &swarm.Placement{Constraints: append(engine.PinnedTo("1"), rules...)},
+	}}
+	replaceVolume(spec, "shop_data", plugin.Volume{ID: "ID", Source: "shop_data.ID", Path: "/run/ID"})
+	want := append(engine.Constraints("", mounts), rules...)
+	if got := spec.TaskTemplate.Placement.Constraints; len(got) != 2 || !slices.Equal(got, want) {
+		t.Errorf("the constraints are %q, want %q", got, want)
+	}
+}
