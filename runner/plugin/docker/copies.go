@@ -182,7 +182,13 @@ func (l *locator) provideCopies(ctx context.Context, found layout) error {
 // noted as one that stays plain.
 func (l *locator) createCopies(ctx context.Context, name, writer string) error {
 	err := l.errNoSwarm()
-	if len(l.nodes) > 0 {
+	standalone := l.standaloneSibling(name)
+	switch {
+	case len(l.nodes) == 0:
+	case standalone != "":
+		err = errs.New(errs.Unimplemented,
+			"app %s mounts it too, is standalone, and cannot follow a volume to another machine", standalone)
+	default:
 		_, err = l.req.Known.Copies.Create(ctx, name, writer, l.placement)
 	}
 	if !errs.Is(err, errs.Unimplemented) {
@@ -198,9 +204,6 @@ func (l *locator) createCopies(ctx context.Context, name, writer string) error {
 	l.declined = append(l.declined, name)
 	return nil
 }
-
-// isStandalone reports whether the deployment gets plain containers although the engine is in a swarm.
-func (l *locator) isStandalone() bool { return len(l.nodes) == 0 && l.Settings.Swarm.ControlAvailable }
 
 func (l *locator) errNoSwarm() error {
 	if l.isStandalone() {

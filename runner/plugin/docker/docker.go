@@ -176,6 +176,9 @@ func (Platform) Plan(ctx context.Context, req *plugin.DeployRequest) (*plugin.Pl
 	if err != nil {
 		return nil, err
 	}
+	if err := l.checkStandalone(ctx, mounts); err != nil {
+		return nil, err
+	}
 	encoded, err := json.Marshal(data)
 	if err != nil {
 		return nil, errs.New(errs.Internal, "encode the deployment's data: %w", err)

@@ -1,0 +1,42 @@
+package docker
+
+import (
+	"testing"
+
+	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/api/types/mount"
+	"github.com/moby/moby/api/types/swarm"
+
+	"waypoint/runner/plugin"
+	"waypoint/runner/plugin/docker/engine"
+)
+
+func TestAnAppThatBecomesStandaloneDoesNotLeaveItsDirectory(t *testing.T) {
+	app := plugin.App{Project: "home", Name: "hub", Workspace: "default"}
+	data := mount.Mount{Type: mount.TypeBind, Source: t.TempDir(), Target: "/data"}
+	readOnly := data
+	readOnly.ReadOnly = true
+	moved := []container.Summary{{Mounts: []container.MountPoint{{Type: data.Type, Source: data.Source, RW: true}}}}
+	for name, test := range map[string]struct {
+		mount      mount.Mount
+		node       string // of the app's service
+		containers []container.Summary
+		want       string
+	}{
+		"on another machine":   {data, "there", nil, "there"},
+		"on this machine":      {data, "here", nil, ""},
+		"moved already":        {data, "there", moved, ""},
+		"only read":            {readOnly, "there", nil, ""},
+		"on each machine":      {mount.Mount{Type: mount.TypeBind, Source: "/sys"}, "there", nil, ""},
+		"volumes have records": {mount.Mount{Type: mount.TypeVolume, Source: "home_data"}, "there", nil, ""},
+	} {
+		mounts := []mount.Mount{test.mount}
+		s := &engine.Service{}
+		s.Spec.Labels = appLabels(app)
+		s.Spec.TaskTemplate.ContainerSpec = &swarm.ContainerSpec{Mounts: mounts}
+		s.Spec.TaskTemplate.Placement = &swarm.Placement{Constraints: engine.PinnedTo(test.node)}
+		if _, node := directoryElsewhere(app, mounts, "here", []*engine.Service{s}, test.containers); node != test.want {
+			t.Errorf("%s: the directory is on node %q, want %q", name, node, test.want)
+		}
+	}
+}
