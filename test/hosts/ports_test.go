@@ -75,7 +75,9 @@ func TestGiteaTakesPushesBySSH(t *testing.T) {
 func deployGitea(l *Lab) *giteaClone {
 	cache := cmp.Or(os.Getenv("WAYPOINT_TEST_CACHE"), "/var/cache/waypoint-test")
 	files, err := os.Open(filepath.Join(cache, "hosts", "gitea.tar"))
-	must.NoError(l.t, err)
+	if err != nil {
+		l.t.Fatalf("Gitea comes from conda-forge: put micromamba in PATH, and try again: %v", err)
+	}
 	defer files.Close()
 	load := l.Machine("a").Command(`docker import --change='ENV PATH=/usr/local/bin:/usr/bin' ` +
 		`--change='CMD ["run-gitea", "web"]' - gitea/gitea:1.25`)
