@@ -35,7 +35,8 @@ func TestAnAppThatBecomesStandaloneDoesNotLeaveItsDirectory(t *testing.T) {
 		s.Spec.Labels = appLabels(app)
 		s.Spec.TaskTemplate.ContainerSpec = &swarm.ContainerSpec{Mounts: mounts}
 		s.Spec.TaskTemplate.Placement = &swarm.Placement{Constraints: engine.PinnedTo(test.node)}
-		if _, node := directoryElsewhere(app, mounts, "here", []*engine.Service{s}, test.containers); node != test.want {
+		_, node := directoryElsewhere(app, mounts, "here", []*engine.Service{s}, test.containers)
+		if node != test.want {
 			t.Errorf("%s: the directory is on node %q, want %q", name, node, test.want)
 		}
 	}
