@@ -166,8 +166,9 @@ func (s *service) addTemplateFiles(st *storage, v types.ServiceVolumeConfig, whe
 	return len(paths) == 0 || (paths[0] != v.Source && !v.ReadOnly)
 }
 
-// unfitForHeredoc matches what needs an escape sequence that only quoted texts have.
-var unfitForHeredoc = regexp.MustCompile(`[$%][$%]\{|[$%]\x00|(?m:^\s*EOT\s*$)`)
+// unfitForHeredoc matches what needs an escape sequence that only quoted texts have, and the word that ends a heredoc.
+// HCL accepts any white space of Unicode around that word, and would read the rest of the text as code.
+var unfitForHeredoc = regexp.MustCompile(`[$%][$%]\{|[$%]\x00|EOT`)
 
 // heredoc is like expression, but keeps the lines of a text if it can, so that people can edit them.
 func (v *variables) heredoc(text string) string {

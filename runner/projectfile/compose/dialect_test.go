@@ -242,7 +242,7 @@ func TestMistakesInTemplatesAreRefused(t *testing.T) {
 
 func TestFilesOfTemplatesKeepTheirText(t *testing.T) {
 	dir := folder(t, files{"docker-compose.yml": "services:\n  web: {image: x, volumes: ['../files/a:/a:ro']}"})
-	parts := []string{"$", "%", "{", "}", "\\", "\"", "\n", "\r", "\t", " ", "EOT", "x", "~", "${p}"}
+	parts := []string{"$", "%", "{", "}", "\\", "\"", "\n", "\r", "\t", " ", "EOT", "\n\u00a0EOT\n", "x", "~", "${p}"}
 	rapid.Check(t, func(t *rapid.T) {
 		content := strings.Join(rapid.SliceOfN(rapid.SampledFrom(parts), 1, 12).Draw(t, "parts"), "") + "\n"
 		if strings.Contains(strings.ReplaceAll(content, "${p}", "_"), "${") && strings.Contains(content, "${p}") {
