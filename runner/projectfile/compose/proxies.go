@@ -30,6 +30,7 @@ var (
 	traefikMiddleware = regexp.MustCompile(`^traefik\.http\.routers\.[^.]+\.middlewares$`)
 	traefikDefinition = regexp.MustCompile(`^traefik\.http\.middlewares\.([^.]+)\.([^.]+)`)
 	traefikOldGuard   = regexp.MustCompile(`^traefik\.frontend\.(auth|whitelist)`)
+	traefikRuleGuard  = regexp.MustCompile(`(?i)\b(ClientIP|Headers?(Regexp)?)\(`)
 	traefikHost       = regexp.MustCompile("Host(?:\\(`|:)([\\w.-]+)")
 
 	caddySite     = regexp.MustCompile(`^caddy(_\d+)?$`)
@@ -86,6 +87,9 @@ func traefikRoute(labels map[string]string, harmless map[string]bool) *route {
 			isRouted = true
 			if found := traefikHost.FindStringSubmatch(value); found != nil {
 				r.host = found[1]
+			}
+			if found := traefikRuleGuard.FindStringSubmatch(value); found != nil {
+				r.obstacle = "Traefik's rule with " + found[1] + " may keep visitors out"
 			}
 		case strings.HasSuffix(name, ".service") && strings.HasSuffix(value, "@internal"):
 			return nil // The route leads to Traefik's own dashboard.

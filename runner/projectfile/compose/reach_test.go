@@ -60,6 +60,7 @@ func TestWhatGetsAURLOrAPort(t *testing.T) {
 			web:   `labels: [` + port + `, ` + uses + `]`,
 			other: `image: x, labels: [traefik.http.middlewares.m.compress=true]`, want: "web url:4000",
 		},
+		{web: `labels: ["` + rule + " && ClientIP(`10.0.0.0/8`)" + `"]`, says: "rule with ClientIP may keep"},
 		{web: `labels: [traefik.http.services.a.loadbalancer.server.port=1883]`, says: "known for another protocol"},
 		{web: `labels: {caddy: shop.test, caddy.reverse_proxy: "{{upstreams 81}}"}`, want: "web url:81", says: "shop.test"},
 		{web: `labels: {caddy.reverse_proxy: "{{upstreams}}", caddy.basic_auth.ann: x}`, says: "may keep visitors out"},
@@ -69,6 +70,7 @@ func TestWhatGetsAURLOrAPort(t *testing.T) {
 		{web: `expose: [3000], depends_on: [other]`, other: `image: x, expose: [8080]`, want: "web url:3000"},
 		{web: `expose: [3000]`, other: `image: x, expose: [8080]`, says: "the files do not say which port"},
 		{web: `expose: [3000]`, other: `image: x, ports: ["80:80"]`, want: "other url:80"},
+		{web: `expose: [3000], network_mode: none`},
 		{web: `environment: [SERVICE_URL_BILLING]`},
 	} {
 		text := "services:\n  web: {image: x, " + c.web + "}\n"

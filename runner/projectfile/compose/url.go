@@ -141,7 +141,8 @@ func (t *translator) chooseExposed(services []*service) {
 	byRank := map[int][]*service{}
 	for _, s := range services {
 		_, rank := s.likeliestHTTP(s.exposedPorts())
-		if !isBackend[s.config.Name] && s.labels()["traefik.enable"] != "false" {
+		isSealed := s.networkMode() == "none" || (len(s.config.Networks) > 0 && t.isIsolated(*s.config))
+		if !isBackend[s.config.Name] && !isSealed && s.labels()["traefik.enable"] != "false" {
 			byRank[rank] = append(byRank[rank], s)
 		}
 	}
