@@ -55,9 +55,9 @@ func localFolder(ctx context.Context, spec *jobpb.Spec) (*projectFolder, error) 
 }
 
 // load evaluates the project file for a job, with the cluster's values for variables. For keepsDirectories and
-// provider, see projectfile.Options.
+// provider, see projectfile.Options. The provider is nil before there is a job.
 func (f *projectFolder) load(
-	spec *jobpb.Spec, stored map[string]string, keepsDirectories bool, provider projectfile.Provider,
+	spec *jobpb.Spec, stored map[string]string, keepsDirectories bool, provider *valueProvider,
 ) (*projectfile.Project, error) {
 	options := projectfile.Options{
 		Name:      spec.GetProject(),
@@ -66,9 +66,12 @@ func (f *projectFolder) load(
 		Given:     spec.GetVariables(),
 		Environ:   subprocess.Environ(nil),
 		Temporary: f.temp != nil,
-		Provider:  provider,
 
 		KeepsDirectories: keepsDirectories,
+	}
+	if provider != nil {
+		options.Provider = *provider
+		options.RunsWithoutURL = provider.runsWithoutURL
 	}
 	if s := f.source; s != nil {
 		options.Commit = &eval.Commit{Hash: s.GetCommit(), Tag: s.GetRef(), URL: s.GetUrl(), Modified: s.GetModified()}

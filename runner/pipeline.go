@@ -47,7 +47,7 @@ func (p *pipeline) run(ctx context.Context) error {
 	if p.folder.unchanged {
 		return nil
 	}
-	p.project, err = p.folder.load(p.spec, p.attempt.stored, p.keepsDirectories(), valueProvider{ctx, p.operation})
+	p.project, err = p.folder.load(p.spec, p.attempt.stored, p.keepsDirectories(), &valueProvider{ctx, p.operation})
 	if err != nil {
 		return err
 	}

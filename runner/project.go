@@ -38,8 +38,11 @@ func LoadProject(ctx context.Context, spec *jobpb.Spec) (*Project, error) {
 func (p *Project) Close() error { return p.project.Close() }
 
 // validFor reports whether an attempt would get the same result if it evaluated the file itself. It would not if the
-// cluster has values for variables, or if the file has deferred variables, because only attempts get these values.
-// The receiver may be nil.
+// cluster has values for variables, or if the file has deferred variables or an implied URL, because only attempts can
+// ask for these. The receiver may be nil.
 func (p *Project) validFor(a *attempt) bool {
-	return p != nil && len(a.stored) == 0 && len(p.project.Deferred) == 0 && time.Since(p.loaded) < maxProjectAge
+	if p == nil || len(p.project.Deferred) > 0 || p.project.HasImpliedURL {
+		return false
+	}
+	return len(a.stored) == 0 && time.Since(p.loaded) < maxProjectAge
 }

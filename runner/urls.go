@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"waypoint/api/apppb"
+	"waypoint/api/deploymentpb"
 	"waypoint/api/hostnamepb"
 	"waypoint/api/projectpb"
 	"waypoint/errs"
@@ -49,4 +50,22 @@ func (p valueProvider) URLs(all, wanted []string) (map[string]string, error) {
 		urls[app] = answer.GetUrls()[i]
 	}
 	return urls, nil
+}
+
+// runsWithoutURL is projectfile.Options.RunsWithoutURL. It asks only about the apps of the job.
+func (p valueProvider) runsWithoutURL(app string) (bool, error) {
+	only := p.op.spec.GetApp()
+	if (only != "" && only != app) || !slices.Contains(p.op.attempt.registration.GetApps(), app) {
+		return false, nil
+	}
+	ctx, cancel := context.WithTimeout(p.ctx, callTimeout)
+	defer cancel()
+	status, err := p.op.deployments.Status(ctx, &deploymentpb.StatusRequest{App: p.op.appRef(app)})
+	if err != nil && !errs.Is(err, errs.NotFound) {
+		return false, err
+	}
+	return slices.ContainsFunc(status.GetApps(), func(a *deploymentpb.AppStatus) bool {
+		released := a.GetReleased()
+		return released.GetStatus() == deploymentpb.Status_STATUS_SUCCEEDED && released.GetService().GetWorker()
+	}), nil
 }

@@ -144,6 +144,12 @@ func withAutoValues(dir string, stored, given map[string]string) map[string]stri
 // It changes the loader's options so that all variables of the translation have their values.
 func (l *loader) readCompose() ([]byte, error) {
 	original := l.options
+	runsWithoutURL := func(service string) (bool, error) {
+		if original.RunsWithoutURL == nil {
+			return false, nil
+		}
+		return original.RunsWithoutURL(CanonicalName(service))
+	}
 	t, err := translate(l.dir, compose.Options{
 		Values:       withAutoValues(l.dir, original.Stored, original.Given),
 		Name:         original.Name,
@@ -151,6 +157,7 @@ func (l *loader) readCompose() ([]byte, error) {
 		Placeholders: original.Placeholders,
 
 		KeepsDirectories: original.KeepsDirectories,
+		RunsWithoutURL:   runsWithoutURL,
 	})
 	if err != nil {
 		return nil, err
@@ -164,6 +171,7 @@ func (l *loader) readCompose() ([]byte, error) {
 
 	l.project.Path = filepath.Join(l.dir, t.Files[0])
 	l.project.Missing = t.Missing
+	l.project.HasImpliedURL = t.HasImpliedURL
 	l.project.Needs = slices.Clone(t.Needs)
 	for _, service := range t.Disabled {
 		l.project.Disabled = append(l.project.Disabled, CanonicalName(service))

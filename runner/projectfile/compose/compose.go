@@ -43,6 +43,9 @@ type Options struct {
 	// CheckDatabase, if it is set, turns services of PostgreSQL and Redis into database blocks. It returns an error for
 	// a block that would be refused, whose service then stays an app.
 	CheckDatabase func(Database) error
+	// RunsWithoutURL, if it is set, reports whether a service has been released without a URL. Labels and "expose" give
+	// such a service none, because release 0.2 ignored them and kept the service private.
+	RunsWithoutURL func(service string) (bool, error)
 }
 
 // Position is a place in a Compose file. Line is 0 for the whole file.
@@ -89,6 +92,8 @@ type Translation struct {
 	Problems []Problem
 	// Reach has sentences that say which apps get a URL or a port, or why none does.
 	Reach []string
+	// HasImpliedURL says that the result depends on Options.RunsWithoutURL.
+	HasImpliedURL bool
 }
 
 // Translate reads the Compose files in an absolute directory. If they are invalid, the error is a *Problem.
@@ -119,7 +124,8 @@ type translator struct {
 	problems []Problem
 	networks *topology // nil until topology is called
 	// websites has the ports that get URLs, by service. It is nil until service.webPort is called.
-	websites map[string]website
+	websites      map[string]website
+	hasImpliedURL bool
 	// reach has the sentences about the URLs and ports that are written so far, and portBlocks counts the latter.
 	reach      []string
 	portBlocks int
@@ -170,6 +176,7 @@ func (t *translator) translate() *Translation {
 	t.checkStandIns(&w)
 	t.problems = append(t.problems, t.dialect.warnings...)
 	result.Reach = t.describeReach()
+	result.HasImpliedURL = t.hasImpliedURL
 	result.Text = w.format()
 	result.Origins = w.origins
 	result.Used = slices.Sorted(maps.Keys(t.vars.used))

@@ -86,3 +86,19 @@ func TestWhatGetsAURLOrAPort(t *testing.T) {
 		}
 	}
 }
+
+func TestAServiceThatRunsWithoutAURLStaysPrivate(t *testing.T) {
+	options := projectfile.Options{RunsWithoutURL: func(string) (bool, error) { return true, nil }}
+	for web, want := range map[string]string{
+		`expose: [3000]`:              "",
+		`labels: [traefik.port=3000]`: "",
+		`labels: [traefik.port=3000], ports: [{target: 3000, app_protocol: http}]`: "web url:3000",
+	} {
+		dir := folder(t, files{"compose.yaml": "services:\n  web: {image: x, " + web + "}\n"})
+		equal(t, web, entrances(load(t, dir, options)), want)
+		warnings := said(t, dir, options)
+		if strings.Contains(warnings, "already runs without one") != (want == "") {
+			t.Errorf("%s: got %s", web, warnings)
+		}
+	}
+}

@@ -58,6 +58,36 @@ func (t *translator) chooseWebsites() {
 	if !hasFront && len(t.dialect.routes) == 0 && !t.isNewTemplate() {
 		t.chooseExposed(services)
 	}
+	for _, s := range services {
+		s.checkImpliedURL()
+	}
+}
+
+// checkImpliedURL takes away a URL that only labels or "expose" ask for, if the service has been private so far.
+func (s *service) checkImpliedURL() {
+	name := s.config.Name
+	site := s.websites[name]
+	if site.route == nil || slices.Contains(s.dialect.routes[name], site.route) {
+		return
+	}
+	s.hasImpliedURL = true
+	isPrivate := false
+	if s.options.RunsWithoutURL != nil {
+		var err error
+		isPrivate, err = s.options.RunsWithoutURL(name)
+		if err != nil {
+			s.refuse("cannot find out whether it has had a URL: " + err.Error())
+		}
+	}
+	switch {
+	case isPrivate:
+		delete(s.websites, name)
+		s.warn(fmt.Sprintf(`it gets no URL from %s, because it already runs without one: `+
+			`to give it one, publish port %d with "app_protocol: http"`, site.route.source, site.port.Target))
+	case site.route.source == exposeSource:
+		s.warn(fmt.Sprintf(`its exposed port %d gets a URL, because nothing else does: `+
+			`to keep the port private, remove "expose", which other services do not need`, site.port.Target), "expose")
+	}
 }
 
 // chooseWebsite returns the website of a service, whose port is nil if it has none. Labeled is the route that its
@@ -157,8 +187,6 @@ func (t *translator) chooseExposed(services []*service) {
 	port, rank := s.likeliestHTTP(s.exposedPorts())
 	isGuess := rank == maybeHTTP && port.Target != s.checkedPort()
 	t.websites[s.config.Name] = website{port: port, route: &route{source: exposeSource}, isGuess: isGuess}
-	s.warn(fmt.Sprintf(`its exposed port %d gets a URL, because nothing else does: `+
-		`to keep the port private, remove "expose", which other services do not need`, port.Target), "expose")
 }
 
 // checkOwnURL warns of variables that tell an app the address that Docker Compose would give it.
