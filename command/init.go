@@ -168,6 +168,8 @@ func (opts *initFlags) translate(env *cli.Env) (*projectfile.Draft, error) {
 	values := projectfile.ShellValues(env.Environ, nil)
 	if opts.from != "" {
 		delete(values, compose.EnvFile) // It is meant for the user's own projects.
+		// With a name of its own choice, a template could take over the data and the allowances of another project.
+		values[compose.EnvName] = projectName(filepath.Base(env.Dir))
 	}
 	if !compose.Exists(env.Dir, values) {
 		return nil, nil

@@ -33,3 +33,12 @@ func TestInitFromATemplate(t *testing.T) {
 	}
 	w.Fails(cli.ExitFailure, "waypoint.hcl exists", "init", "-from="+source)
 }
+
+func TestATemplateDoesNotNameItsProject(t *testing.T) {
+	w := newInitEnv(t)
+	dir := filepath.Dir(w.WriteFile("compose.yaml", "name: taken\nservices:\n  web: {image: x}\n"))
+	stdout, _ := w.Succeeds("init", "-from=.")
+	if want := "project " + projectName(filepath.Base(dir)) + " with web"; !strings.Contains(stdout, want) {
+		t.Errorf("init says %s, want %s", stdout, want)
+	}
+}
