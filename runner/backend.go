@@ -23,15 +23,13 @@ func (d deployment) awaitProxies(ctx context.Context) {
 		return
 	}
 	for _, row := range list.GetDeployments() {
-		if d.asBackendOf(row) == nil || !slices.Contains(list.GetServing(), row.GetId()) {
+		runs := slices.Contains(list.GetServing(), row.GetId()) && row.GetInstances() > 0
+		if !runs || d.asBackendOf(row) == nil {
 			continue
 		}
 		proxy := d.deployment(row)
 		name := row.GetApp().GetApp()
-		if proxy.hasFollowed(ctx, d) {
-			continue
-		}
-		d.printf("restart %s, so that it looks up %s again\n", name, d.row.GetApp().GetApp())
+		d.printf("%s restarts, so that it looks up %s again\n", name, d.row.GetApp().GetApp())
 		watchers := []watcher{proxy.watch, pollEvery(failurePoll)}
 		if !waitUntil(ctx, proxyWait, watchers, func() bool { return proxy.hasFollowed(ctx, d) }) {
 			d.printf("%s is not ready again yet: see \"waypoint status\"\n", name)

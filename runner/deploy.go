@@ -193,6 +193,7 @@ func (s *deployStage) runDeploy(
 	if recordErr != nil {
 		return nil, fmt.Errorf("record the deployment: %w", recordErr)
 	}
+	s.deployment(finished.GetDeployment()).retire(ctx, platform)
 	return finished.GetDeployment(), nil
 }
 

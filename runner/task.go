@@ -52,8 +52,7 @@ func (s *deployStage) adaptToServers(req *plugin.DeployRequest, d *deploymentpb.
 	return nil
 }
 
-// awaitTask shows the output of a task until the task has completed or failed. Then it lets the platform forget the
-// instances, so that nothing can start them again.
+// awaitTask shows the output of a task until the task has completed or failed.
 func (s *deployStage) awaitTask(ctx context.Context, platform plugin.Platform, d deployment) error {
 	output := &taskOutput{deployment: d, after: map[string]uint64{}}
 	r := d.readiness(platform)
@@ -61,22 +60,26 @@ func (s *deployStage) awaitTask(ctx context.Context, platform plugin.Platform, d
 	r.watchers = append(r.watchers, pollEvery(outputPoll))
 	failed, err := r.await(ctx)
 	output.print(ctx)
+	if err != nil && len(output.after) == 0 {
+		s.showLastLines(ctx, d.row, failed)
+	}
+	return err
+}
+
+// retire lets the platform forget the instances of a deployment that has done its work, and stops what has run beside
+// them. A failure is only printed, because the entrypoint would refuse to repeat the work anyway.
+func (d deployment) retire(ctx context.Context, platform plugin.Platform) {
+	scaler, ok := platform.(plugin.Scaler)
+	if !ok || !d.row.IsOver() {
+		return
+	}
+	err := scaler.Scale(ctx, &plugin.ScaleRequest{Deployment: *d.describe(), Output: io.Discard})
+	if err == nil {
+		err = d.suspend(ctx)
+	}
 	if err != nil {
-		if len(output.after) == 0 {
-			s.showLastLines(ctx, d.row, failed)
-		}
-		return err
+		d.printf("cannot clean up after v%d: %v\n", d.row.GetSequence(), err)
 	}
-	retire := &plugin.ScaleRequest{Deployment: *d.describe(), Output: io.Discard}
-	err = platform.(plugin.Scaler).Scale(ctx, retire) // See plugin.Plan.HonorsLifetime.
-	if suspender := d.suspender(); suspender != nil && err == nil {
-		err = suspender.Suspend(ctx, &plugin.SuspendRequest{Deployment: *d.describe(), Output: io.Discard})
-	}
-	if err != nil {
-		// The work is done, and the entrypoint would refuse to repeat it.
-		s.printf("cannot clean up after v%d: %v\n", d.row.GetSequence(), err)
-	}
-	return nil
 }
 
 // taskOutput copies the lines of a task's instances to the output of the job.

@@ -163,8 +163,7 @@ type Plan struct {
 	PrintsToken bool
 	// PublishesUDP says that Deploy publishes the request's UDP ports.
 	PublishesUDP bool
-	// HonorsLifetime says that the platform does what DeployRequest.Lifetime says. It is then a StatusReporter and a
-	// Scaler.
+	// HonorsLifetime says that the platform does what DeployRequest.Lifetime says. It is then a StatusReporter.
 	HonorsLifetime bool
 }
 

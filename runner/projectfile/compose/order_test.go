@@ -41,7 +41,7 @@ services:
 		equal(t, "apps", got, map[string]string{
 			"proxy":   "LIFETIME_UNSPECIFIED [web] web:ready",
 			"front":   "LIFETIME_UNSPECIFIED [web] web:ready",
-			"web":     "LIFETIME_UNSPECIFIED [] migrate:completed mongo:ready seed:started?",
+			"web":     "LIFETIME_UNSPECIFIED [] migrate:completed mongo:ready seed:ready?",
 			"migrate": "LIFETIME_TASK [] db:ready",
 			"seed":    "LIFETIME_MAY_EXIT [] mongo:started",
 			"db":      "LIFETIME_UNSPECIFIED []",
