@@ -63,7 +63,7 @@ func (j *job) apps(ctx context.Context) ([]*app, error) {
 			continue
 		}
 		// A task that still runs is waited for, like the job that runs it.
-		if s.IsOver(ofService[s.ID]) && !slices.ContainsFunc(ofService[s.ID], stays) {
+		if engine.IsOver(s, ofService[s.ID]) && !slices.ContainsFunc(ofService[s.ID], stays) {
 			continue
 		}
 		name := fmt.Sprintf("%s/%s v%s",

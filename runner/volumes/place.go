@@ -144,7 +144,7 @@ func (p *placement) start(ctx context.Context, s *engine.Service) (ready bool, e
 	if err != nil {
 		return false, err
 	}
-	if s.IsOver(tasks) {
+	if engine.IsOver(s, tasks) {
 		return true, nil
 	}
 	if s.GivenUp(tasks) {

@@ -19,7 +19,7 @@ const (
 
 // IsOver reports whether no instance of the service is to be started again, because it is a task or because all its
 // instances have completed. The tasks are those of the service.
-func (s *Service) IsOver(tasks []swarm.Task) bool {
+func IsOver(s *Service, tasks []swarm.Task) bool {
 	switch plugin.Lifetime(s.Spec.Labels[LabelLifetime]) {
 	case plugin.KeepsRunning:
 		return false

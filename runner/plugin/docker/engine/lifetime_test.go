@@ -26,7 +26,7 @@ func TestServiceThatHasDoneItsWorkIsOver(t *testing.T) {
 		for slot, state := range c.slots {
 			tasks = append(tasks, swarm.Task{Slot: slot + 1, Status: swarm.TaskStatus{State: state}})
 		}
-		if s.IsOver(tasks) != c.want {
+		if IsOver(s, tasks) != c.want {
 			t.Errorf("wrong result for %+v", c)
 		}
 	}
