@@ -25,7 +25,7 @@ func withInit() map[string]string {
 [ $$ = 1 ] || { echo 'fatal: can only run as pid 1'; exit 100; }
 mkdir -p /tmp/services/web /tmp/www
 cp /service /tmp/services/web/run
-exec /s6/s6-svscan /tmp/services
+exec /usr/bin/s6-svscan /tmp/services
 `,
 		"service": `#!/bin/sh
 echo "${GREETING:-hello} $(cat /etc/notes/theme)" | tee /tmp/www/index.html
@@ -37,7 +37,7 @@ services:
     build: .
     container_name: site
     user: "1000"
-    environment: { PATH: "/bin:/s6" }
+    environment: { PATH: "/bin:/usr/bin" }
     ports: ["8080:80"]
     configs: [{ source: theme, target: /etc/notes/theme }]
     healthcheck: { test: "wget -O- http://site/index.html", interval: 1s }
@@ -54,7 +54,7 @@ func copyS6(t *testing.T, root string) {
 		must.NoError(t, err)
 		linked, err := exec.Command("ldd", program).Output()
 		must.NoError(t, err)
-		copies := map[string]string{program: "/s6/" + name}
+		copies := map[string]string{program: "/usr/bin/" + name}
 		for _, library := range regexp.MustCompile(`/\S+`).FindAllString(string(linked), -1) {
 			copies[library] = library
 		}
