@@ -58,7 +58,15 @@ func (r *reader) readDokploy(path string, doc document, uses map[string]use) err
 	r.needs[path] = true
 	var manifest dokployManifest
 	if _, err := toml.Decode(strictTOML(string(text)), &manifest); err != nil {
-		return fileProblem(path, err)
+		problem := fileProblem(path, err)
+		if r.options.IsTemplate {
+			return problem
+		}
+		// The Compose file may work by itself, and may have been deployed that way.
+		problem.Refused = false
+		problem.Message = "this file has no effect, because it is not valid: " + problem.Message
+		r.dialect.warnings = append(r.dialect.warnings, *problem)
+		return nil
 	}
 	d := &dokploy{reader: r, path: path, filesDir: filepath.Join(filepath.Dir(path), "..", "files")}
 	d.values = newDokployValues(r.vars, manifest.Variables, dokployEnvironment(manifest.Config.Env))
