@@ -55,6 +55,7 @@ type pair struct {
 	generation   uint64
 	rounds       int
 	last         string // the newest snapshot
+	sent         int    // the size of the newest timed round, in bytes
 }
 
 func newPair(t *testing.T) *pair {

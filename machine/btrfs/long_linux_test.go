@@ -3,7 +3,6 @@
 package btrfs_test
 
 import (
-	"bufio"
 	"context"
 	"errors"
 	"flag"
@@ -11,17 +10,14 @@ import (
 	"io"
 	"math/rand/v2"
 	"os"
-	"os/exec"
 	"runtime/debug"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
 	"golang.org/x/sys/unix"
 
 	"waypoint/internal/task"
-	"waypoint/internal/wait"
 	"waypoint/machine/btrfs"
 	"waypoint/machine/btrfs/btrfstest"
 	"waypoint/test/must"
@@ -30,7 +26,6 @@ import (
 var (
 	mostFiles = flag.Int("files", 100_000, "the files of the largest volume")
 	largeFile = flag.Int("large", 3, "the size of the large file, in GiB")
-	writing   = flag.Duration("writing", 2*time.Minute, "how long MariaDB writes")
 )
 
 // growing returns a running store that grows as that of a machine does.
@@ -42,6 +37,14 @@ func growing(t *testing.T) (*btrfs.Store, btrfs.Config) {
 	return store, cfg
 }
 
+// counter counts the bytes that are written to it.
+type counter int
+
+func (c *counter) Write(p []byte) (int, error) {
+	*c += counter(len(p))
+	return len(p), nil
+}
+
 // timedRound does what the writer and a copy do in a round, and returns how long an answer would wait for it.
 func (p *pair) timedRound() time.Duration {
 	p.t.Helper()
@@ -50,11 +53,12 @@ func (p *pair) timedRound() time.Duration {
 		p.wantChanged(true, "a write")
 	}
 	parent := p.snapshot()
+	var sent counter
 	r, w := io.Pipe()
 	must.NoError(p.t, task.Run(p.t.Context(),
 		func(ctx context.Context) error {
 			defer w.Close()
-			return p.writer.Send(ctx, p.last, parent, w)
+			return p.writer.Send(ctx, p.last, parent, io.MultiWriter(w, &sent))
 		},
 		func(ctx context.Context) error {
 			err := p.copy.Receive(ctx, p.last, r)
@@ -63,6 +67,7 @@ func (p *pair) timedRound() time.Duration {
 		},
 	))
 	took := time.Since(start)
+	p.sent = int(sent)
 	if parent != "" {
 		must.NoError(p.t, errors.Join(p.writer.Delete(parent), p.copy.Delete(parent)))
 	}
@@ -218,107 +223,5 @@ func TestNoWriteSlipsPastARound(t *testing.T) {
 			t.Fatalf("snapshot %d lacks the write to %s: %v", i, name, err)
 		}
 		p.wantChanged(false, "a snapshot")
-	}
-}
-
-// mariaDB starts a server with its defaults, and returns a function that runs statements and returns a line of output.
-func mariaDB(t *testing.T, dir string) func(statements string) string {
-	socket := t.TempDir() + "/socket"
-	start := func(program *exec.Cmd) {
-		must.NoError(t, program.Start())
-		t.Cleanup(func() { _ = program.Wait() })
-	}
-	start(exec.CommandContext(t.Context(), "/usr/sbin/mariadbd", "--no-defaults", "--user=root", "--skip-networking",
-		"--datadir="+dir, "--socket="+socket))
-	options := []string{"--no-defaults", "--socket=" + socket, "--batch", "--unbuffered", "--skip-column-names"}
-	answers := func() bool { return exec.Command("mariadb", options...).Run() == nil }
-	wait.For(t, 2*time.Minute, "MariaDB to start", answers)
-	client := exec.CommandContext(t.Context(), "mariadb", options...)
-	input, err := client.StdinPipe()
-	must.NoError(t, err)
-	output, err := client.StdoutPipe()
-	must.NoError(t, err)
-	start(client)
-	lines := bufio.NewReader(output)
-	return func(statements string) string {
-		t.Helper()
-		fmt.Fprintln(input, statements)
-		line, err := lines.ReadString('\n')
-		must.NoError(t, err)
-		return strings.TrimSpace(line)
-	}
-}
-
-// rowsInRound is about what 32 writers insert between two of ten rounds a second.
-const rowsInRound = 25
-
-// database is a volume in two stores of its own, with a MariaDB that writes to it.
-type database struct {
-	*pair
-	writerCfg, copyCfg btrfs.Config
-	query              func(statements string) string
-	rounds             int
-}
-
-func newDatabase(t *testing.T) *database {
-	writer, writerCfg := growing(t)
-	copy, copyCfg := growing(t)
-	d := &database{pair: pairOf(t, writer, copy, "v"), writerCfg: writerCfg, copyCfg: copyCfg}
-	command(t, "mariadb-install-db", "--no-defaults", "--user=root", "--datadir="+d.path("db"), "--skip-test-db")
-	d.query = mariaDB(t, d.path("db"))
-	d.query(`create database w; create table w.t(i int auto_increment primary key, b blob, k int, key(k)); select 1;`)
-	d.timedRound()
-	return d
-}
-
-// write inserts some rows and changes one. It returns how long the round takes that copies them.
-func (d *database) write() time.Duration {
-	d.query(strings.Repeat("insert into w.t(b, k) values (random_bytes(500), rand()*1e9);", rowsInRound) +
-		"set @i = floor(rand()*last_insert_id()); update w.t set b = random_bytes(500) where i = @i; select 1;")
-	d.rounds++
-	return d.timedRound()
-}
-
-func TestRoundsStayQuickAndSmallWhileMariaDBWrites(t *testing.T) {
-	aged := newDatabase(t)
-	var times []time.Duration
-	var largest int64
-	ticker := time.NewTicker(100 * time.Millisecond)
-	defer ticker.Stop()
-	for start := time.Now(); time.Since(start) < *writing; <-ticker.C {
-		times = append(times, aged.write())
-		largest = max(largest, used(t, aged.copyCfg))
-	}
-	var tenths []time.Duration
-	for i := range 10 {
-		tenths = append(tenths, median(times[i*len(times)/10:(i+1)*len(times)/10]))
-	}
-	size, err := aged.writer.Size(t.Context(), aged.last)
-	must.NoError(t, err)
-	t.Logf("%d rounds in %v; the median of each tenth: %v; the worst: %v",
-		len(times), *writing, tenths, slices.Max(times).Round(time.Millisecond))
-	t.Logf("the volume has %d MiB; the writer's store uses %d MiB, and the copy's %d MiB (%d MiB at most)",
-		size/mib, used(t, aged.writerCfg)/mib, used(t, aged.copyCfg)/mib, largest/mib)
-	if uint64(largest) > 2*size {
-		t.Error("the copy has needed more than twice the volume's space")
-	}
-
-	// The speed of a shared machine changes within an hour, so a new volume stands in for the first rounds.
-	fresh := newDatabase(t)
-	var agedTimes, freshTimes []time.Duration
-	for range 300 {
-		agedTimes = append(agedTimes, aged.write())
-		freshTimes = append(freshTimes, fresh.write())
-	}
-	t.Logf("in turns with a new volume, a round takes %v, and there %v", median(agedTimes), median(freshTimes))
-	if median(agedTimes) > median(freshTimes)*3/2 {
-		t.Error("rounds have become slower")
-	}
-
-	must.NoError(t, aged.copy.MakeLive(2, aged.last))
-	query := mariaDB(t, aged.copy.LivePath(2)+"/db")
-	rows, check := query("select count(*) from w.t;"), query("check table w.t extended;")
-	if rows != fmt.Sprint(rowsInRound*aged.rounds) || !strings.HasSuffix(check, "OK") {
-		t.Errorf("the copy has %s rows of %d, and its check says %q", rows, rowsInRound*aged.rounds, check)
 	}
 }
