@@ -38,7 +38,7 @@ What it survives:
 Backups:
   /srv/files, rows: no backup. Add a backup block to the app for each volume (see docs/guides/volumes.md).
 What "waypoint up" refuses:
-  app files asks for the Docker socket through its bind of /var/run/docker.sock. That gives power over the machine: an admin can allow that with "waypoint project allow -project=shop docker-socket"
+  app files asks for the Docker socket through its bind of /var/run/docker.sock. That gives power over the machine: an admin can allow that with "waypoint project allow -project=shop docker-socket".
 Registered project shop with no apps. Next: get the allowances, then waypoint up
 `
 	if ending != want {
