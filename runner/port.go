@@ -25,7 +25,10 @@ func (s *deployStage) describeServing(ctx context.Context) plugin.Serving {
 	if d == nil || d.GetPlugin() != pluginName(s.app.Deploy) {
 		return plugin.Serving{}
 	}
-	found := plugin.Serving{ID: d.GetId(), Sequence: d.GetSequence()}
+	found := plugin.Serving{ID: d.GetId(), Sequence: d.GetSequence(), Shared: d.GetStorage().GetShared()}
+	if d.GetHost() != s.config.Host {
+		found.OtherHost = d.GetHost()
+	}
 	if d.GetService().GetWorker() || len(d.GetService().GetHealth().GetCommand()) > 0 {
 		return found // Its instances are ready without listening on a port.
 	}

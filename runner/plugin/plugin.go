@@ -228,6 +228,9 @@ type Serving struct {
 	ID       string
 	Sequence uint64
 	Port     int // the port on which the instances have passed their checks; 0 if it is not known
+	// OtherHost is the machine to which the deployment is bound, if that is not the machine of the job.
+	OtherHost string
+	Shared    []string // see Plan.Shared
 }
 
 // KnownVolumes says where the volumes of the app's project are. Volumes outlive deployments.

@@ -220,6 +220,13 @@ func (Platform) Deploy(ctx context.Context, req *plugin.DeployRequest) (*plugin.
 	if err != nil {
 		return nil, err
 	}
+	mounts, err := body.mounts(req.App)
+	if err != nil {
+		return nil, err
+	}
+	if err := checkLeftDirectories(req, mounts, inventory.Settings.Swarm.ControlAvailable); err != nil {
+		return nil, err
+	}
 	if err := provideVolumes(ctx, inventory, req, body); err != nil {
 		return nil, err
 	}

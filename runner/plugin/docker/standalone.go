@@ -85,3 +85,21 @@ func directoryElsewhere(
 	}
 	return "", ""
 }
+
+// checkLeftDirectories returns an error if a deployment with these mounts would start on an empty or old directory,
+// because the serving version writes to that path in plain containers on another machine. Only in a swarm can a job go
+// to another machine without the user's choice.
+func checkLeftDirectories(req *plugin.DeployRequest, mounts []mount.Mount, inSwarm bool) error {
+	host := req.Serving.OtherHost
+	if !inSwarm || host == "" || req.Known.Here {
+		return nil
+	}
+	for _, m := range writable(mounts) {
+		if m.Type == mount.TypeBind && ties(m) && slices.Contains(req.Serving.Shared, "directory "+m.Source) {
+			return errs.New(errs.Conflict, "v%d has its directory %s on %s, and a new version from this machine would "+
+				"start without that data: deploy with -remote -host=%[3]s, or copy the directory and add -volumes-here",
+				req.Serving.Sequence, m.Source, host)
+		}
+	}
+	return nil
+}

@@ -41,3 +41,23 @@ func TestAnAppThatBecomesStandaloneDoesNotLeaveItsDirectory(t *testing.T) {
 		}
 	}
 }
+
+func TestAJobOnAnotherMachineDoesNotLeaveTheDirectoryOfAStandaloneApp(t *testing.T) {
+	mounts := []mount.Mount{{Type: mount.TypeBind, Source: t.TempDir(), Target: "/data"}}
+	elsewhere := plugin.Serving{OtherHost: "there", Shared: writtenStorage(mounts)}
+	otherDirectory := plugin.Serving{OtherHost: "there", Shared: []string{"directory /srv/other"}}
+	for name, test := range map[string]struct {
+		req              plugin.DeployRequest
+		inSwarm, refused bool
+	}{
+		"on another machine": {plugin.DeployRequest{Serving: elsewhere}, true, true},
+		"on this machine":    {plugin.DeployRequest{Serving: plugin.Serving{Shared: elsewhere.Shared}}, true, false},
+		"another directory":  {plugin.DeployRequest{Serving: otherDirectory}, true, false},
+		"-volumes-here":      {plugin.DeployRequest{Serving: elsewhere, Known: plugin.KnownVolumes{Here: true}}, true, false},
+		"without a swarm":    {plugin.DeployRequest{Serving: elsewhere}, false, false},
+	} {
+		if err := checkLeftDirectories(&test.req, mounts, test.inSwarm); (err != nil) != test.refused {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+}
