@@ -3,6 +3,7 @@ package runner_test
 import (
 	"context"
 	"errors"
+	"reflect"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -154,7 +155,7 @@ func TestPlatformLearnsWhereTheReleasedVersionListens(t *testing.T) {
 	b.start(c.on)
 	b.up(0)
 	want := plugin.Serving{ID: b.deployments()[0].GetId(), Sequence: 1, Port: 3000}
-	if b.up(0); c.serving != want {
+	if b.up(0); !reflect.DeepEqual(c.serving, want) {
 		t.Errorf("it has learned %+v, not %+v", c.serving, want)
 	}
 }
