@@ -219,6 +219,7 @@ func manyMethods() map[string]string {
 		"rpc/rpctest.Fixture":           "what the tests of all services need of a node",
 		"rpc/session/instance.Registry": "one mutex guards all that a node knows of its instances; each job has its own file",
 		"runner/databases.target":       "the steps that all jobs take on one database; each kind of job has its own file",
+		"test/clitest.Fixture":          "what the tests of all commands need, with the cli.Env that it embeds",
 		"test/sessiontest.Node":         "what a node does with instances, and with their exec sessions",
 
 		"runner/plugin/docker/engine.Engine": "one connection, with each call that adds something to that of Docker's client",

@@ -271,7 +271,13 @@ func (c *coolify) addRoutes(claims []coolifyClaim, headerPort uint32) {
 func (c *coolify) defineAddresses(claims []coolifyClaim) {
 	owners := ownersOf(claims)
 	for _, address := range slices.Sorted(maps.Keys(owners)) {
-		c.defineAddress(owners[address])
+		owner := owners[address]
+		host := c.vars.hostOf(owner.service, "SERVICE_FQDN_"+owner.address, "SERVICE_URL_"+owner.address)
+		for _, found := range []*variable{host, host.supply.url} {
+			if c.mayDefine(found.name, c.uses) {
+				c.vars.byName[found.name] = c.vars.derived(found.name, c.vars.textOf(found)+owner.path)
+			}
+		}
 	}
 	names := slices.Collect(maps.Keys(c.uses))
 	for _, claim := range claims {
@@ -285,15 +291,6 @@ func (c *coolify) defineAddresses(claims []coolifyClaim) {
 		}
 		if plain := c.vars.byName[strings.TrimSuffix(name, "_"+found[2])]; plain != nil && c.mayDefine(name, c.uses) {
 			c.vars.byName[name] = plain
-		}
-	}
-}
-
-func (c *coolify) defineAddress(owner coolifyClaim) {
-	host := c.vars.hostOf(owner.service, "SERVICE_FQDN_"+owner.address, "SERVICE_URL_"+owner.address)
-	for _, found := range []*variable{host, host.supply.url} {
-		if c.mayDefine(found.name, c.uses) {
-			c.vars.byName[found.name] = c.vars.derived(found.name, c.vars.textOf(found)+owner.path)
 		}
 	}
 }

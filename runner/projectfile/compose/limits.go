@@ -76,6 +76,8 @@ type usage struct {
 	expansion envfile.Expansion
 	// services has the services of all files by their names, which different files can share.
 	services map[string]*lineage
+	// refusal is about the value whose references have passed a limit.
+	refusal *Problem
 }
 
 // lineage is what the services of one name have by themselves, and the names of those that they extend.
@@ -224,12 +226,17 @@ func (m *measurer) measure(node *yaml.Node) (extent, error) {
 
 // substitute replaces the variables in a text, unless that would take too long.
 func (r *reader) substitute(raw string, mapping template.Mapping) (string, error) {
-	if err := r.usage.expansion.Add(raw); err != nil {
-		return "", &Problem{Position: r.files.search(raw), Message: "this value " + err.Error()}
+	if r.usage.refusal != nil {
+		return "", r.usage.refusal // The library goes on after an error, but the later values are not its cause.
 	}
 	r.usage.total.values += strings.Count(raw, "$")
-	if message := r.usage.total.excess(); message != "" {
-		return "", &Problem{Position: r.files.search(raw), Message: message}
+	message := r.usage.total.excess()
+	if err := r.usage.expansion.Add(raw); err != nil {
+		message = "this value " + err.Error()
+	}
+	if message != "" {
+		r.usage.refusal = &Problem{Position: r.files.search(raw), Message: message}
+		return "", r.usage.refusal
 	}
 	return r.vars.substitute(raw, mapping)
 }
