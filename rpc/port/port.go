@@ -11,6 +11,7 @@ import (
 	"waypoint/api/portpb"
 	"waypoint/errs"
 	"waypoint/fsm/state"
+	"waypoint/internal/access"
 	"waypoint/rpc/call"
 	"waypoint/rpc/names"
 )
@@ -50,6 +51,11 @@ func (s *Service) Check(ctx context.Context, req *portpb.CheckRequest) (*portpb.
 	ref, err := names.Ref(req.GetApp())
 	if err != nil {
 		return nil, err
+	}
+	// The answer names the owner of a port to the apps of its project, so the caller must not pose as one of them.
+	asker := access.Object{Project: ref.GetProject(), App: ref.GetApp(), Workspace: ref.GetWorkspace()}
+	if !call.From(ctx).Scope.Sees(asker) {
+		return nil, errs.New(errs.NotFound, `project %s does not exist: see "waypoint project list"`, ref.GetProject())
 	}
 	tx, err := s.cfg.State.Read(ctx)
 	if err != nil {
