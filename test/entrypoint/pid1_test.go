@@ -239,8 +239,10 @@ func TestPID1StartsInTimeWhateverFails(t *testing.T) {
 	for name, signal := range map[string]syscall.Signal{"no server": 0, "sidecar hangs": syscall.SIGSTOP} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			c := startInit(t, deploy(t).env("127.0.0.1:1"), `: >"${0%/*}/started"; exit 3`)
+			// The init system waits, because a busy machine can take longer to find the sidecar than to start it.
+			c := startInit(t, deploy(t).env("127.0.0.1:1"), `: >"${0%/*}/started"; read _ <"${0%/*}/say"; exit 3`)
 			must.NoError(t, syscall.Kill(c.sidecar(), signal))
+			c.say("exit")
 			code := c.code()
 			started, err := os.Stat(filepath.Join(c.dir, "started"))
 			must.NoError(t, err)
