@@ -142,7 +142,7 @@ func entrypointPackages() []string {
 // entrypointLibraries are the packages of internal that waypoint-entrypoint may reach, without those below them.
 func entrypointLibraries() []string {
 	return []string{
-		"amount", "backoff", "clock", "environ", "ids", "logonce", "logs", "loopback", "pid1", "procgroup",
+		"amount", "backoff", "clock", "environ", "handoff", "ids", "logonce", "logs", "loopback", "pid1", "procgroup",
 		"resume", "signals", "sockopt", "splice", "task", "terminal", "window",
 	}
 }
