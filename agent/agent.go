@@ -24,6 +24,7 @@ import (
 	"waypoint/errs"
 	"waypoint/fsm"
 	"waypoint/fsm/state"
+	"waypoint/internal/handoff"
 	"waypoint/internal/link"
 	"waypoint/internal/logfile"
 	"waypoint/internal/logs/collect"
@@ -251,6 +252,12 @@ func (a *Agent) Run(ctx context.Context) error {
 		a.tunnels.RunDirect(sessions)
 		return nil
 	})
+	if dir := handoff.Dir(); dir != "" {
+		group.Go("connections of containers", func(context.Context) error {
+			a.tunnels.RunHandoff(sessions, dir)
+			return nil
+		})
+	}
 	group.Go("urls", func(context.Context) error { return a.serveURLs(sessions) })
 	group.Go("zone", func(context.Context) error { return a.serveZone(sessions) })
 	group.Go("uploads", func(context.Context) error { return a.uploads.Run(sessions) })

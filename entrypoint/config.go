@@ -56,6 +56,7 @@ const (
 	EnvOwnNames      = ownPrefix + "OWN_NAMES"      // names that lead to this instance, separated by spaces
 	EnvGrantedFiles  = ownPrefix + "GRANTED_FILES"  // paths that the platform makes writable, one in a line
 	EnvRelay         = ownPrefix + "RELAY"          // directory with sockets that lead to the servers
+	EnvSockets       = ownPrefix + "SOCKETS"        // directory with the sockets of this machine's servers
 	ownPrefix        = "WAYPOINT_ENTRYPOINT_"       // prefix of every option, including future ones
 	maxTokenFile     = 64 << 10                     // bytes
 	maxMachine       = 253                          // bytes, as a hostname
@@ -106,7 +107,7 @@ type Connection struct {
 // Restrictions are what servers may not do.
 type Restrictions struct {
 	DisableExec   bool // exec sessions are refused, and connections to ports other than the app's own
-	DisableDirect bool // a server in the same network namespace gets a tunnel like any other
+	DisableDirect bool // a server on the same machine gets a tunnel like any other
 }
 
 // Streams are the standard streams of this process.

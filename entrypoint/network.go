@@ -28,12 +28,16 @@ type Network struct {
 	Name     string       // the network that is shared with the project's other apps, or ""
 	Subnet   netip.Prefix // the subnet of the shared network
 	Relay    string       // the directory of the sockets that lead to the servers; "" if no relay is needed
+	Sockets  string       // the directory in which this machine's servers take connections to the app, or ""
 	OwnNames []string     // names that must lead to this instance
 }
 
 // readNetwork sets the options about the network.
 func (c *Config) readNetwork(environ []string) {
 	c.Network.Relay = child.Getenv(environ, EnvRelay)
+	if !c.DisableDirect {
+		c.Network.Sockets = child.Getenv(environ, EnvSockets)
+	}
 	c.Network.Ports = appport.Config{Others: c.ports(environ, EnvOtherPorts), Forward: c.ports(environ, EnvForwardPort)}
 	c.Network.OwnNames = strings.Fields(child.Getenv(environ, EnvOwnNames))
 	c.Network.NoPort = c.flag(environ, EnvNoPort, false)

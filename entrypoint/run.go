@@ -151,6 +151,7 @@ func runAttached(
 	tunnels = tunnel.New(up.Dial, tunnel.Options{
 		OwnPort:  cfg.DisableExec,
 		NoDirect: cfg.DisableDirect || cfg.Network.Relay != "",
+		Sockets:  cfg.Network.Sockets,
 		Before:   func() { finder.Look() },
 	}, logger)
 	supervised.Report = func(child *entrypointpb.ChildState) {

@@ -1,7 +1,7 @@
 // Package tunnel connects ports of the application with nodes of the cluster that ask for
 // it. Each connection is a TLS connection of its own, which the entrypoint opens, and
 // outlives the stream on which it was asked for. A node in the same network namespace is
-// only told the port.
+// only told the port, and any other node on the same machine gets the connection to the port itself.
 //
 // It must not know how the entrypoint is attached, or what is sent over the connections.
 package tunnel
@@ -19,6 +19,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"waypoint/api/entrypointpb"
+	"waypoint/internal/handoff"
 	"waypoint/internal/loopback"
 	"waypoint/internal/splice"
 	"waypoint/internal/task"
@@ -40,6 +41,7 @@ type Dial func(ctx context.Context, addr, alpn string) (splice.Conn, error)
 type Options struct {
 	OwnPort  bool   // refuse all ports but the one that the application was told to listen on
 	NoDirect bool   // also a node in the same network namespace gets a tunnel
+	Sockets  string // the directory with the sockets of this machine's nodes, or ""
 	Before   func() // if set, runs before each connection to the app's own port, and may call SetPort
 }
 
@@ -87,7 +89,7 @@ func (t *Tunnels) connect(ctx context.Context, order *entrypointpb.Connect, home
 	if t.options.Before != nil && order.GetPort() == 0 {
 		t.options.Before()
 	}
-	if t.answerDirect(ctx, order) {
+	if t.answerDirect(ctx, order) || t.handOff(ctx, order) {
 		return nil
 	}
 	hello := &entrypointpb.DataHello{Ticket: order.GetTicket(), NodeId: order.GetNodeId()}
@@ -132,6 +134,30 @@ func (t *Tunnels) answerDirect(ctx context.Context, order *entrypointpb.Connect)
 	}
 	defer node.Close()
 	return protocol.WriteDataHello(node, &entrypointpb.DataHello{Ticket: order.GetTicket(), DirectPort: port}) == nil
+}
+
+// handOff gives a node on this machine a connection to the app's port, and reports whether it has. Other ports get a
+// tunnel, because a tunnel ends with the instance.
+func (t *Tunnels) handOff(ctx context.Context, order *entrypointpb.Connect) bool {
+	if t.options.Sockets == "" || order.GetPort() != 0 || order.GetProbe() {
+		return false
+	}
+	socket := handoff.SocketOf(t.options.Sockets, order.GetNodeId())
+	node, err := net.DialUnix(handoff.Network, nil, &net.UnixAddr{Name: socket})
+	if err != nil {
+		return false
+	}
+	defer node.Close()
+	app, err := t.dialApp(ctx, order)
+	if err != nil {
+		return false
+	}
+	defer app.Close()
+	defer context.AfterFunc(ctx, func() { node.Close() })()
+	if node.SetDeadline(time.Now().Add(nodeTimeout)) != nil {
+		return false
+	}
+	return handoff.Send(node, order.GetTicket(), app) == nil
 }
 
 // dialApp connects to the order's port of the application; port 0 is the one that it was told to listen on.

@@ -5,18 +5,10 @@ import (
 	"crypto/rand"
 	"net"
 	"runtime"
-	"time"
 
 	"waypoint/errs"
-	"waypoint/internal/backoff"
-	"waypoint/internal/connlimit"
 	"waypoint/internal/loopback"
-	"waypoint/internal/task"
 )
-
-// maxDirect bounds the connections to the socket that have not shown a ticket yet. Any process
-// in the network namespace can make them.
-const maxDirect = 1024
 
 // RunDirect lets instances in this node's network namespace be reached without a tunnel, until ctx ends.
 //
@@ -28,39 +20,14 @@ func (t *Tunnels) RunDirect(ctx context.Context) {
 		return
 	}
 	name := "waypoint-" + rand.Text()
-	listener, err := net.Listen("unix", "@"+name)
+	listener, err := net.ListenUnix("unix", &net.UnixAddr{Name: "@" + name})
 	if err != nil {
 		t.cfg.Logger.Warn("instances on this machine are reached through tunnels", "error", err)
 		return
 	}
-	var serving task.WaitGroup
-	var pending connlimit.Set
-	pending.SetLimit(maxDirect)
-	defer serving.Wait()
-	defer pending.Close()
-	context.AfterFunc(ctx, func() {
-		t.setSocket("")
-		listener.Close()
-	})
 	t.setSocket(name)
-	pause := backoff.New(5*time.Millisecond, time.Second)
-	for ctx.Err() == nil {
-		conn, err := listener.Accept()
-		if err != nil {
-			_ = pause.Wait(ctx) // The error may be temporary, such as too many open files.
-			continue
-		}
-		pause.Reset()
-		member := pending.Member(conn)
-		member.Join()
-		serving.Go(func() {
-			defer conn.Close()
-			defer member.Leave()
-			if err := task.Protect(func() error { return t.serveDirect(conn) }); err != nil {
-				t.cfg.Logger.Debug("direct connection refused", "error", err)
-			}
-		})
-	}
+	defer t.setSocket("")
+	t.serveSocket(ctx, listener, t.serveDirect)
 }
 
 func (t *Tunnels) setSocket(name string) { t.socket.Store(&name) }
@@ -75,7 +42,7 @@ func (t *Tunnels) socketFor(port uint32) string {
 }
 
 // serveDirect passes the port that an instance names to the caller that waits for it.
-func (t *Tunnels) serveDirect(conn net.Conn) error {
+func (t *Tunnels) serveDirect(conn *net.UnixConn) error {
 	hello, key, err := readHello(conn)
 	if err != nil {
 		return err

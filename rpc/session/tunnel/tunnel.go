@@ -2,7 +2,8 @@
 // attached to. An instance opens no port to the network: it is asked over its attach
 // stream to connect back to the node that wants the connection, with a ticket. If it
 // cannot reach that node, its home node relays. If it shares that node's network namespace, it
-// only names its port, and the node connects to the port by itself.
+// only names its port, and the node connects to the port by itself. If it is a container on that node's machine, it
+// hands its connection to the port over.
 //
 // The package must not know gRPC servers, Raft, or what is sent over the connections.
 package tunnel

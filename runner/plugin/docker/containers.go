@@ -91,6 +91,10 @@ func deployContainers(
 		return nil, err
 	}
 	t.host.LogConfig = engine.LogLimits(settings)
+	if hasEntrypoint && e.ProvideSockets(ctx) {
+		t.host.Mounts = append(t.host.Mounts, engine.SocketsMount())
+		t.config.Env = append(t.config.Env, engine.SocketsVariable)
+	}
 	var entrypoint *entrypointVolume
 	if l.addEntrypoint {
 		entrypoint, err = newEntrypointVolume(image, req.Entrypoint.Binary)

@@ -112,6 +112,10 @@ func createService(
 			return service{}, err
 		}
 	}
+	if req.Entrypoint.Binary != nil && e.ProvideSockets(ctx) {
+		task.Mounts = append(task.Mounts, engine.SocketsMount())
+		task.Env = append(task.Env, engine.SocketsVariable)
+	}
 	created, err := e.Managers.ServiceCreate(ctx, options)
 	if err != nil {
 		return service{}, errs.New(errs.Invalid, "create service %s: %w", options.Spec.Name, err)

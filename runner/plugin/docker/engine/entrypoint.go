@@ -94,11 +94,13 @@ func makeHostsWritable(ctx context.Context, e *Engine, id string) {
 }
 
 // PrepareTasks makes /etc/hosts writable in each container that a swarm starts on this machine, so that the entrypoint
-// can correct the names of apps as any user. It outlasts restarts of the engine, and returns when ctx ends.
+// can correct the names of apps as any user. It also provides the sockets of this machine's servers. It outlasts
+// restarts of the engine, and returns when ctx ends.
 func PrepareTasks(ctx context.Context) {
 	pause := backoff.New(time.Second, 15*time.Second)
 	for {
 		if e, err := Connect(ctx); err == nil {
+			e.ProvideSockets(ctx)
 			prepareTasks(ctx, e)
 			e.Close()
 		}

@@ -48,10 +48,10 @@ func replicasOf(spec *swarm.ServiceSpec) int {
 	return 0
 }
 
-// Mounts returns the mounts that each task of the service has, except for the sockets of a relay.
+// Mounts returns the mounts that each task of the service has, except for those with sockets.
 func (s *Service) Mounts() []mount.Mount {
 	if c := s.Spec.TaskTemplate.ContainerSpec; c != nil {
-		return slices.DeleteFunc(slices.Clone(c.Mounts), isRelayMount)
+		return withoutSockets(c.Mounts)
 	}
 	return nil
 }
