@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"math"
-	"net"
 	"os"
 	"sync"
 	"time"
@@ -118,7 +117,7 @@ func (c *appConn) interrupt() error { return c.SetReadDeadline(time.Unix(1, 0)) 
 // quiet reports whether the app has neither closed an idle connection nor sent anything on it. The next
 // request would take such bytes for its answer.
 func (c *appConn) quiet() bool {
-	if _, plainTCP := c.Conn.(*net.TCPConn); plainTCP && c.watched == nil {
+	if isDirect(c.Conn) && c.watched == nil {
 		return c.in.Buffered() == 0 && !sockopt.Readable(c.Conn)
 	}
 	if c.interrupt() != nil {

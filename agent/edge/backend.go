@@ -34,9 +34,11 @@ type backend struct {
 	instance atomic.Pointer[deploymentpb.Instance] // the newest row of the instance
 	conns    pool
 	open     connSet
+	pace     pace
 
 	requests  atomic.Int64  // the number of requests in flight
 	stopping  atomic.Bool   // the instance gets no new requests
+	nearby    atomic.Bool   // the newest connection to the instance has needed no tunnel
 	trying    atomic.Bool   // dialer.tryAgain is running
 	retryAt   atomic.Int64  // when the instance may be tried again, in Unix nanoseconds; 0 if it has not failed
 	reachedAt atomic.Int64  // when the instance was last connected to, in Unix nanoseconds

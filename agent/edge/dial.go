@@ -92,6 +92,7 @@ func (d *dialer) dial(ctx context.Context, b *backend, needless <-chan struct{})
 	if err != nil {
 		return nil, &dialError{err}
 	}
+	b.nearby.Store(isDirect(conn))
 	tuneConn(conn)
 	return conn, nil
 }

@@ -99,6 +99,9 @@ func (x *exchange) send(out *http.Request, kept *replay) (_ *http.Response, err 
 			return nil, err
 		}
 	}
+	begun := time.Now()
+	x.backend.pace.begin(begun)
+	defer func() { x.backend.pace.end(begun, time.Now()) }()
 	if isGRPC(out) {
 		return x.sendHTTP2(out, body, kept.reader)
 	}
@@ -131,7 +134,7 @@ func (x *exchange) choose(ctx context.Context, method string) error {
 			continue
 		}
 		now := time.Now()
-		b := r.choose(now, failed)
+		b := r.preferNearby(now, r.choose(now, failed), failed)
 		if other := r.dueForRetry(now); other != nil && other != b {
 			x.edge.dialer.tryAgain(ctx, other)
 		}
