@@ -17,6 +17,7 @@ const (
 type buffers struct {
 	small, large sync.Pool
 	largeInUse   atomic.Int32
+	batches      sync.Pool // for batchers
 }
 
 // get returns a buffer for a body of this length. A negative length means that the length is unknown.

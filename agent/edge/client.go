@@ -25,6 +25,8 @@ type clientConn struct {
 	offloaded bool              // a proxy has ended the client's TLS
 	stall     time.Duration     // see Config.Stall
 	idle      *connlimit.Member // the connection's place in Edge.clients
+	// batcher is set by the first request with HTTP/2.
+	batcher atomic.Pointer[batcher]
 }
 
 // Read implements io.Reader.
@@ -36,12 +38,31 @@ func (c *clientConn) Read(p []byte) (int, error) {
 	return c.Conn.Read(p)
 }
 
-// Write implements io.Writer. It fails when the client has read nothing for c.stall. A slow client may need
-// longer than that for all of p, so Write checks for progress several times within c.stall.
-func (c *clientConn) Write(p []byte) (n int, err error) {
+// Write implements io.Writer.
+func (c *clientConn) Write(p []byte) (int, error) {
+	if b := c.batcher.Load(); b != nil {
+		return b.Write(p)
+	}
+	return c.send(p)
+}
+
+// SetWriteDeadline does nothing, because send sets deadlines of its own.
+func (*clientConn) SetWriteDeadline(time.Time) error { return nil }
+
+// Close implements io.Closer.
+func (c *clientConn) Close() error {
+	if b := c.batcher.Load(); b != nil {
+		return b.Close()
+	}
+	return c.Conn.Close()
+}
+
+// send writes to the connection. It fails when the client has read nothing for c.stall. A slow client may need
+// longer than that for all of p, so send checks for progress several times within c.stall.
+func (c *clientConn) send(p []byte) (n int, err error) {
 	const checks = 8
 	for withoutProgress := 0; withoutProgress < checks; {
-		if err := c.SetWriteDeadline(time.Now().Add(c.stall / checks)); err != nil {
+		if err := c.Conn.SetWriteDeadline(time.Now().Add(c.stall / checks)); err != nil {
 			return n, err
 		}
 		var written int

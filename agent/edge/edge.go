@@ -145,7 +145,6 @@ func (e *Edge) newServer(handler http.HandlerFunc) *http.Server {
 		HTTP2: &http.HTTP2Config{
 			MaxConcurrentStreams: maxStreams,
 			SendPingTimeout:      e.cfg.Stall,
-			WriteByteTimeout:     e.cfg.Stall,
 		},
 		MaxHeaderBytes:    maxHeader,
 		ReadHeaderTimeout: headerTimeout,
@@ -159,6 +158,9 @@ func (e *Edge) newServer(handler http.HandlerFunc) *http.Server {
 func (e *Edge) dispatch(w http.ResponseWriter, r *http.Request, handler http.HandlerFunc) {
 	client := r.Context().Value(clientKey{}).(*clientConn)
 	client.idle.Leave()
+	if r.ProtoMajor == 2 && client.batcher.Load() == nil {
+		client.batcher.CompareAndSwap(nil, newBatcher(client, &e.buffers.batches))
+	}
 	if r.ProtoMajor == 1 && r.Body != http.NoBody {
 		// Even a body that no handler reads needs a deadline, because net/http reads it after the answer.
 		_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(e.cfg.Stall))
