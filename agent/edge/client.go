@@ -155,7 +155,7 @@ func limitStalls(
 		end = body.end
 	}
 	if r.ProtoMajor == 2 {
-		w = &stallWriter{w, control, limit}
+		w = &stallWriter{ResponseWriter: w, control: control, limit: limit}
 	}
 	return w, r, end
 }
@@ -267,12 +267,16 @@ func (w *stallWriter) Write(p []byte) (n int, err error) {
 // FlushError implements what http.ResponseController calls.
 func (w *stallWriter) FlushError() error { return w.within(w.control.Flush) }
 
+// within has a timer of its own, because each change of a stream's deadline is a message to another goroutine.
 func (w *stallWriter) within(write func() error) error {
-	if err := w.control.SetWriteDeadline(time.Now().Add(w.limit)); err != nil {
-		return err
+	expired := make(chan struct{})
+	timer := time.AfterFunc(w.limit, func() {
+		defer close(expired)
+		_ = w.control.SetWriteDeadline(time.Unix(1, 0)) // HTTP/2 has deadlines, and this one resets the stream.
+	})
+	err := write()
+	if !timer.Stop() {
+		<-expired // The handler must not end while the timer uses control.
 	}
-	if err := write(); err != nil {
-		return err
-	}
-	return w.control.SetWriteDeadline(time.Time{})
+	return err
 }
