@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"time"
 
@@ -55,10 +54,12 @@ func measureDocker(ctx context.Context, shared *harness.Cluster) ([]row, error) 
 				return nil, err
 			}
 			theirs, err := timeChange(c, 2*n+1, func() error {
-				return docker(ctx, c.Dir, "docker build --quiet --tag=bench . && docker run --detach --name=bench --env=PORT=8000 bench")
+				const run = "docker build --quiet --tag=bench . && docker run --detach --name=bench --env=PORT=8000 bench"
+				_, err := script(ctx, c.Dir, run)
+				return err
 			})
 			if err == nil {
-				err = docker(ctx, c.Dir, "docker rm --force bench")
+				_, err = script(ctx, c.Dir, "docker rm --force bench")
 			}
 			if err != nil {
 				return nil, err
@@ -79,13 +80,4 @@ func timeChange(c *harness.Cluster, version int, fn func() error) (float64, erro
 	start := time.Now()
 	err := fn()
 	return time.Since(start).Seconds(), err
-}
-
-func docker(ctx context.Context, dir, script string) error {
-	cmd := exec.CommandContext(ctx, "sh", "-c", script)
-	cmd.Dir, cmd.Env = dir, append(os.Environ(), "DOCKER_BUILDKIT=1")
-	if out, err := cmd.CombinedOutput(); err != nil {
-		return fmt.Errorf("%s: %w\n%s", script, err, out)
-	}
-	return nil
 }

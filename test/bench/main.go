@@ -6,7 +6,8 @@
 //
 //	go run ./test/bench [-v] [-against=FOLDER] [NAME...]
 //
-// Without names it runs every benchmark but "release", "visitor" and "data", which take long, and "docker", which needs an engine.
+// Without names it runs every benchmark but "release", "visitor" and "data", which take long, and "docker".
+// The benchmarks "url", "data" and "docker" start engines in namespaces of their own, so they need root.
 // It exits with 1 when a bar was missed.
 // With -v it also prints rows that explain others: where the CPU went, and how
 // long calls took.
@@ -68,7 +69,7 @@ func (o options) benchmarks() []benchmark {
 		{name: "failover", run: o.measureFailover},
 		{name: "entrypoint", run: o.inTurns(1, measureEntrypoint)},
 		{name: "logs", run: measureLogs},
-		{name: "url", run: o.inTurns(rounds, measureURL)},
+		{name: urlName, run: o.inTurns(rounds, measureURL)},
 		{name: "burst", run: measureBurst},
 		{name: "release", run: measureRelease, long: true},
 		{name: "visitor", run: measureVisitor, long: true},
@@ -85,7 +86,7 @@ func main() {
 		os.Exit(generate(os.Args[2:]))
 	}
 	if len(os.Args) > 1 && os.Args[1] == webCommand {
-		os.Exit(serveWeb())
+		os.Exit(serveWeb(os.Args[2:]))
 	}
 	if len(os.Args) > 3 && os.Args[1] == proxyCommand {
 		os.Exit(serveProxy(os.Args[2], os.Args[3]))
@@ -117,7 +118,7 @@ func main() {
 	if slices.Contains(flag.Args(), dataName) {
 		os.Exit(machines.Main(run))
 	}
-	if slices.Contains(flag.Args(), dockerName) {
+	if flag.NArg() == 0 || slices.Contains(flag.Args(), urlName) || slices.Contains(flag.Args(), dockerName) {
 		os.Exit(dockerd.Main(run))
 	}
 	os.Exit(run())
@@ -163,8 +164,11 @@ func (o options) choose(names []string) ([]benchmark, error) {
 	if len(names) == 0 {
 		return slices.DeleteFunc(all, func(b benchmark) bool { return b.long }), nil
 	}
-	if slices.Contains(names, dataName) && slices.Contains(names, dockerName) {
-		return nil, fmt.Errorf("%s and %s need different engines: run one after the other", dataName, dockerName)
+	engines := slices.DeleteFunc([]string{dataName, dockerName, urlName}, func(name string) bool {
+		return !slices.Contains(names, name)
+	})
+	if len(engines) > 1 {
+		return nil, fmt.Errorf("%s and %s need different engines: run one after the other", engines[0], engines[1])
 	}
 	var chosen []benchmark
 	for _, name := range names {

@@ -3,36 +3,56 @@ package main
 import (
 	"context"
 	"fmt"
+	"net"
+	"net/http"
+	"net/http/httputil"
+	"net/url"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"syscall"
+	"time"
+
+	"waypoint/test/harness"
 )
 
-// nginxConfig has nginx's defaults but for a worker on each core, as in Debian, connections to the app that
-// stay open, and no files.
+// proxyCommand makes this binary a reverse proxy from the first address to the second.
+const proxyCommand = "proxy"
+
+// nginxConfig has nginx's defaults but for a worker on each core, as in Debian, connections that stay open, and no
+// files. It takes the scheme and the address of the app, the number of idle connections, and two addresses to listen on.
 const nginxConfig = `daemon off;
 worker_processes auto;
-pid nginx.pid;
+pid nginx-%[1]s.pid;
 events {}
 http {
   access_log off;
   client_body_temp_path temp; proxy_temp_path temp; fastcgi_temp_path temp; uwsgi_temp_path temp; scgi_temp_path temp;
   proxy_max_temp_file_size 0;
-  upstream app { server %s; keepalive %d; }
+  keepalive_requests 1000000;
+  upstream app { server %[2]s; keepalive %[3]d; }
   server {
-    listen %s;
-    location / { proxy_pass http://app; proxy_http_version 1.1; proxy_set_header Connection ""; }
+    listen %[4]s;
+    listen %[5]s ssl http2;
+    ssl_protocols TLSv1.3; ssl_certificate cert.pem; ssl_certificate_key key.pem;
+    location / { proxy_pass %[1]s://app; proxy_http_version 1.1; proxy_set_header Connection ""; }
   }
 }
 `
 
-// caddyConfig has Caddy's defaults but for listening on one address only.
+// caddyConfig has Caddy's defaults but for its addresses and its certificate. It takes the handler, and two addresses.
 const caddyConfig = `{
   "admin": {"disabled": true},
-  "apps": {"http": {"servers": {"bench": {
-    "listen": [%q], "automatic_https": {"disable": true},
-    "routes": [{"handle": [{"handler": "reverse_proxy", "upstreams": [{"dial": %q}]}]}]
-  }}}}
+  "apps": {
+    "tls": {"certificates": {"load_files": [{"certificate": "cert.pem", "key": "key.pem"}]}},
+    "http": {"servers": {
+      "plain": {"listen": [%[2]q], "automatic_https": {"disable": true}, "routes": [{"handle": [%[1]s]}]},
+      "secure": {
+        "listen": [%[3]q], "automatic_https": {"disable": true}, "routes": [{"handle": [%[1]s]}],
+        "tls_connection_policies": [{}]
+      }
+    }}
+  }
 }
 `
 
@@ -44,32 +64,92 @@ func nginxProgram() string {
 	return "/usr/sbin/nginx"
 }
 
-// startNginx starts nginx in front of an app, with its files in dir.
-func startNginx(ctx context.Context, dir, app string) (addr string, stop func(), err error) {
+// startNginx starts nginx in front of an app. The folder dir has the certificate.
+func startNginx(ctx context.Context, dir string, app url.URL) (to target, stop func(), err error) {
+	addrs, err := freeAddrs(2)
+	if err != nil {
+		return to, nil, err
+	}
+	config := filepath.Join(dir, "nginx-"+app.Scheme+".conf")
+	text := fmt.Appendf(nil, nginxConfig, app.Scheme, app.Host, urlRequests, addrs[0], addrs[1])
+	if err := os.WriteFile(config, text, 0o600); err != nil {
+		return to, nil, err
+	}
+	stop, err = startServer(ctx, addrs[1], exec.Command(nginxProgram(), "-p", dir, "-c", config, "-e", "stderr"))
+	return target{host: webHost, plain: addrs[0], secure: addrs[1]}, stop, err
+}
+
+// startCaddy starts Caddy in front of an app. The folder dir has the certificate.
+func startCaddy(ctx context.Context, dir string, app url.URL) (to target, stop func(), err error) {
+	addrs, err := freeAddrs(2)
+	if err != nil {
+		return to, nil, err
+	}
+	transport := ""
+	if app.Scheme == "https" {
+		transport = `, "transport": {"protocol": "http", "tls": {"insecure_skip_verify": true}}`
+	}
+	handler := fmt.Sprintf(`{"handler": "reverse_proxy", "upstreams": [{"dial": %q}]%s}`, app.Host, transport)
+	config := filepath.Join(dir, "caddy-"+app.Scheme+".json")
+	if err := os.WriteFile(config, fmt.Appendf(nil, caddyConfig, handler, addrs[0], addrs[1]), 0o600); err != nil {
+		return to, nil, err
+	}
+	cmd := exec.Command("caddy", "run", "--config", config)
+	cmd.Dir = dir
+	cmd.Env = append(os.Environ(), "XDG_CONFIG_HOME="+dir, "XDG_DATA_HOME="+dir)
+	stop, err = startServer(ctx, addrs[1], cmd)
+	return target{host: webHost, plain: addrs[0], secure: addrs[1]}, stop, err
+}
+
+// serveProxy is the proxy that bursts are compared with: the standard library's,
+// without anything in between.
+func serveProxy(listen, to string) int {
+	transport := &http.Transport{MaxIdleConnsPerHost: urlRequests}
+	server := http.Server{Addr: listen, Protocols: new(http.Protocols), Handler: &httputil.ReverseProxy{
+		Transport: transport,
+		Rewrite:   func(r *httputil.ProxyRequest) { r.SetURL(&url.URL{Scheme: "http", Host: to}) },
+	}}
+	server.Protocols.SetHTTP1(true)
+	server.Protocols.SetUnencryptedHTTP2(true)
+	err := server.ListenAndServe()
+	fmt.Fprintln(os.Stderr, err)
+	return 1
+}
+
+// startProxy starts the plain proxy in a process of its own.
+func startProxy(ctx context.Context, app string) (addr string, stop func(), err error) {
+	self, err := os.Executable()
+	if err != nil {
+		return "", nil, err
+	}
 	addrs, err := freeAddrs(1)
 	if err != nil {
 		return "", nil, err
 	}
-	config := filepath.Join(dir, "nginx.conf")
-	if err := os.WriteFile(config, fmt.Appendf(nil, nginxConfig, app, urlConnections, addrs[0]), 0o600); err != nil {
-		return "", nil, err
-	}
-	stop, err = startServer(ctx, addrs[0], exec.Command(nginxProgram(), "-p", dir, "-c", config, "-e", "stderr"))
+	stop, err = startServer(ctx, addrs[0], exec.Command(self, proxyCommand, addrs[0], app))
 	return addrs[0], stop, err
 }
 
-// startCaddy starts Caddy in front of an app, with its files in dir.
-func startCaddy(ctx context.Context, dir, app string) (addr string, stop func(), err error) {
-	addrs, err := freeAddrs(1)
+// startServer starts a process and waits until it listens on addr.
+func startServer(ctx context.Context, addr string, cmd *exec.Cmd) (stop func(), err error) {
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+	if err := cmd.Start(); err != nil {
+		return nil, err
+	}
+	stop = func() {
+		_ = syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) // with its workers; it may have ended already
+		_ = cmd.Wait()                                      // killed, as it should be
+	}
+	err = harness.Until(ctx, 10*time.Second, func() error {
+		conn, err := net.Dial("tcp", addr)
+		if err == nil {
+			conn.Close()
+		}
+		return err
+	})
 	if err != nil {
-		return "", nil, err
+		stop()
+		return nil, fmt.Errorf("start %s: %w", filepath.Base(cmd.Path), err)
 	}
-	config := filepath.Join(dir, "caddy.json")
-	if err := os.WriteFile(config, fmt.Appendf(nil, caddyConfig, addrs[0], app), 0o600); err != nil {
-		return "", nil, err
-	}
-	cmd := exec.Command("caddy", "run", "--config", config)
-	cmd.Env = append(os.Environ(), "XDG_CONFIG_HOME="+dir, "XDG_DATA_HOME="+dir)
-	stop, err = startServer(ctx, addrs[0], cmd)
-	return addrs[0], stop, err
+	return stop, nil
 }

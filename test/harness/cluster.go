@@ -25,6 +25,7 @@ import (
 	"waypoint/api/clusterpb"
 	"waypoint/api/deploymentpb"
 	"waypoint/client"
+	"waypoint/internal/handoff"
 )
 
 // Cluster is a set of node processes and what a user needs to talk to them.
@@ -148,7 +149,8 @@ func (c *Cluster) env() []string {
 		"HOME=" + c.Dir, "XDG_CONFIG_HOME=" + filepath.Join(c.Dir, "config"),
 		"XDG_STATE_HOME=" + filepath.Join(c.Dir, "state"), "PATH=" + c.Bin + ":" + os.Getenv("PATH"),
 	}
-	for _, name := range []string{"TERM", "LANG", "TMPDIR", "GORACE", "DOCKER_HOST", "WAYPOINT_LOG_HISTORY"} {
+	passed := []string{"TERM", "LANG", "TMPDIR", "GORACE", "DOCKER_HOST", "WAYPOINT_LOG_HISTORY", handoff.EnvDir}
+	for _, name := range passed {
 		if v, ok := os.LookupEnv(name); ok {
 			env = append(env, name+"="+v)
 		}
