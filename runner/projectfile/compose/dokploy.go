@@ -116,7 +116,8 @@ func dokployEnvironment(env any) map[string]string {
 	switch env := env.(type) {
 	case string:
 		name, value, isAssignment := strings.Cut(env, "=")
-		if name = strings.TrimSpace(name); isAssignment && plainKey.MatchString(name) {
+		name = strings.TrimSpace(name)
+		if isAssignment && plainKey.MatchString(name) {
 			values[name] = dotEnvValue(value)
 		}
 	case map[string]any:

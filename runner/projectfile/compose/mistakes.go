@@ -145,7 +145,8 @@ func (in *inspector) inspectValue(node *yaml.Node, inProse bool) {
 	}
 	r, found := textfile.PastedInValue(node.Value)
 	if name, value, isAssignment := strings.Cut(node.Value, "="); !found && isAssignment && isPlain {
-		if r, found = textfile.Pasted(name); !found || strings.Contains(name, " ") {
+		r, found = textfile.Pasted(name)
+		if !found || strings.Contains(name, " ") {
 			r, found = textfile.PastedInValue(value)
 		}
 	}
@@ -254,7 +255,8 @@ func pathIn(message string) (path []string) {
 func quotedValues(message string) (values []string) {
 	const maxParts = 4
 	for _, part := range strings.SplitN(message, ": ", maxParts)[1:] {
-		if part = strings.Trim(part, `"' `); part != "" {
+		part = strings.Trim(part, `"' `)
+		if part != "" {
 			values = append(values, part)
 		}
 	}
