@@ -256,13 +256,13 @@ func TestCopiesOutliveTheirMachines(t *testing.T) {
 	verify()
 
 	t.Log("the next writer is lost, and the quorum with it")
-	survivor := second.GetConfirmers()[0]
+	remaining := second.GetConfirmers()[0]
 	l.PowerOff(second.GetWriter())
 	l.Until(2*time.Minute, func() error { return l.wantOutput(`dead`, "operator", "members", "-stale") })
-	harness.Prints(t, l.Laptop("waypoint", "machine", "recover", "root@"+survivor, approve), 3, "-accept-loss")
+	harness.Prints(t, l.Laptop("waypoint", "machine", "recover", "root@"+remaining, approve), 3, "-accept-loss")
 	move := []string{"waypoint", "volume", "move", "-project=" + app.project, "-accept-loss"}
 	harness.Prints(t, l.Laptop(append(move, "data")...), 2, approve)
-	l.Machine(survivor).Run("! test -e " + copiespb.Path(first.GetId()))
+	l.Machine(remaining).Run("! test -e " + copiespb.Path(first.GetId()))
 	l.show(l.Laptop(append(move, approve, "data")...))
 	visitAll(l, app)()
 
