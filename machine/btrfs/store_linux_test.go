@@ -147,11 +147,13 @@ func TestAnIdleStoreWakesForAWrite(t *testing.T) {
 	t.Parallel()
 	store := open(t, btrfstest.New(t))
 	app := pairOf(t, store, store, "v").open("file", 0)
-	ctx, cancel := context.WithTimeout(t.Context(), 1200*time.Millisecond)
-	defer cancel()
-	if err := store.AwaitWrite(ctx); err == nil || ctx.Err() == nil {
-		t.Fatalf("the wait has ended without a write: %v", err)
-	}
+	// A wait also ends when btrfs assigns room, which the kernel's workers may still do for a new store.
+	wait.For(t, time.Minute, "a wait to outlast a look at the idle store", func() bool {
+		ctx, cancel := context.WithTimeout(t.Context(), 1200*time.Millisecond)
+		defer cancel()
+		err := store.AwaitWrite(ctx)
+		return err != nil && ctx.Err() != nil
+	})
 
 	woken := make(chan error, 1)
 	go func() { woken <- store.AwaitWrite(t.Context()) }()
