@@ -16,8 +16,8 @@ const noAddress = "224.0.0.1"
 //   - A member gets no connections before it has passed a check, if /tmp/haproxy.state has the text of ProxyState.
 //   - It keeps a member's last address if its name vanishes, as in swarms after a machine was cut off.
 //   - It cuts the connections to a member that is not the primary any more.
-//   - Without a primary, new connections go to a port that refuses them, and are tried again each second for half
-//     a minute. With no server at all, HAProxy would close them at once.
+//   - Without a primary, new connections go to a port that refuses them, and are tried again for half a
+//     minute. With no server at all, HAProxy would close them at once.
 //   - Idle connections last: the timeouts are HAProxy's longest, and keepalives find dead peers.
 //   - HAProxy 2.2, which images with Debian 11 get, accepts it.
 func ProxyConfig(e Engine, db *databasepb.Database, hosts []string) string {

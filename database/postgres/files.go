@@ -56,11 +56,12 @@ func (e Engine) Files(db *databasepb.Database, secrets *databasepb.Secrets, lock
 		"import.sql":      importFunctions,
 		"dump_filter.py":  dumpFilter,
 		"sql_scanner.py":  sqlScanner,
-		"settings":        e.scriptSettings(db, secrets),
+		"settings":        e.scriptSettings(db, secrets, lock),
 		"patroni/all.yml": patroniConfig(db, secrets, lock),
 		"sync.json":       e.Settings(spec, true),
 		"async.json":      e.Settings(spec, false),
 		"lock-ca.pem":     lock.CA,
+		"lock-header":     "Authorization: " + secrets.GetLockToken() + "\n",
 		"pgbackrest.conf": pgBackRestConfig(spec, spec.GetStore(), secrets.GetStore(), database.BackupsDir),
 		"store-ca.pem":    spec.GetStore().GetCa(),
 	}
@@ -86,7 +87,7 @@ func (Engine) DrainFiles(db *databasepb.Database, draining string) map[string]st
 }
 
 // scriptSettings returns the variables that the script and the supervisor read.
-func (e Engine) scriptSettings(db *databasepb.Database, secrets *databasepb.Secrets) string {
+func (e Engine) scriptSettings(db *databasepb.Database, secrets *databasepb.Secrets, lock database.Lock) string {
 	spec := db.GetSpec()
 	listen := "0.0.0.0"
 	apiPort := defaultAPIPort
@@ -111,6 +112,10 @@ func (e Engine) scriptSettings(db *databasepb.Database, secrets *databasepb.Secr
 		{"listen", listen},
 		{"port", strconv.Itoa(database.Port(e, spec))},
 		{"api_port", strconv.Itoa(apiPort)},
+		{"supervisor_port", strconv.Itoa(supervisorPort)},
+		{"lock_addrs", strings.Join(lock.Addrs, " ")},
+		{"lock_name", lock.ServerName},
+		{"key_prefix", keyPrefix + db.GetId() + "/"},
 		{"app_user", appUser(spec)},
 		{"app_database", appDatabase(spec)},
 		{"app_rights", appRights(spec)},

@@ -142,12 +142,14 @@ create_app() {
 
 # await_last_wal delays a promotion, for up to 10 s, while the former primary still sends its last WAL. Patroni 3.0 does not
 # wait for the rest of the last segment, nor for the checkpoint behind it. The other members could then be ahead of this one,
-# and would have to be rewound before they confirm a write. A failure must not prevent the promotion.
+# and would have to be rewound before they confirm a write. A primary that has been silent for 6 s is lost, and sends no
+# more. A failure must not prevent the promotion.
 await_last_wal() {
 	sql >/dev/null <<-'EOS' || true
 		DO $$ BEGIN
 			FOR i IN 1..200 LOOP
-				EXIT WHEN NOT EXISTS (SELECT FROM pg_catalog.pg_stat_wal_receiver WHERE status = 'streaming');
+				EXIT WHEN NOT EXISTS (SELECT FROM pg_catalog.pg_stat_wal_receiver WHERE status = 'streaming'
+					AND last_msg_receipt_time > pg_catalog.clock_timestamp() - interval '6 s');
 				PERFORM pg_catalog.pg_sleep(0.05);
 			END LOOP;
 		END $$;
@@ -172,8 +174,14 @@ configure() {
 switchover() {
 	local answer
 	[[ ! -e $data/standby.signal ]] || fail "$MEMBER is not the primary any more"
+	sql --command=CHECKPOINT || true # so that no connection waits for a long one
+	# While this file is locked, the supervisor tells the proxies to hold new connections back. They ask every 0.3 s.
+	exec 5>>$config/switchover
+	flock 5
+	sleep 0.3
 	answer=$(patronictl --config-file=$config/patroni switchover --force 2>&1) || true
 	[[ $answer == *Successfully* ]] || fail "$(grep -v '^[+|]\|^Current' <<<"$answer")"
+	sleep 2 # until this member has failed two checks of each proxy
 }
 
 # alone [force] relies on Patroni, which promotes only a member that has all confirmed writes. That takes until the lock of

@@ -48,7 +48,8 @@ func dynamicConfig(spec *databasepb.Spec, synchronous bool) object {
 		maxLag = 1 << 60
 	}
 	return object{
-		// The ttl is the shortest that Patroni allows. It must cover loop_wait and twice retry_timeout.
+		// The ttl is the shortest that Patroni allows. It must cover loop_wait and twice retry_timeout. Package
+		// database/supervisor/witness ends the lock of a lost primary sooner.
 		"ttl":           20,
 		"loop_wait":     2,
 		"retry_timeout": 9,
@@ -76,9 +77,9 @@ func fixedParameters() object {
 		"archive_command": script("pgbackrest-push") + " %p",
 		// Writes wait for a dead synchronous replica, and a replica follows a dead primary, until these timeouts have
 		// passed.
-		"wal_sender_timeout":          "10s",
+		"wal_sender_timeout":          "8s",
 		"wal_receiver_timeout":        "10s",
-		"wal_retrieve_retry_interval": "1s",
+		"wal_retrieve_retry_interval": "500ms",
 		"unix_socket_directories":     socketDir,
 		"password_encryption":         "scram-sha-256",
 	}

@@ -53,6 +53,7 @@ const (
 	defaultVersion = "17" // never change it: files without a version would ask for an upgrade
 	defaultPort    = 5432
 	defaultAPIPort = 8008
+	supervisorPort = 8007  // UDP for heartbeats between members, TCP for the agent checks of the proxies
 	defaultName    = "app" // of the role of the apps, and of the database that it owns
 	adminUser      = "postgres"
 )
@@ -155,9 +156,14 @@ func (Engine) URL(spec *databasepb.Spec, secrets *databasepb.Secrets, addr strin
 // belong to the primary of another database by now. The answer must also name the role, because the status is 200 from
 // when a member has the lock, before it is promoted. Patroni logs each check that is closed before the whole answer was
 // read.
+//
+// The agent check lets a primary hold new connections back before it hands over. HAProxy ignores an agent that it cannot
+// reach. The timeout for connecting is also the pause between the attempts of a connection that waits.
 func (Engine) Proxy(db *databasepb.Database, hosts []string) string {
 	var text strings.Builder
 	fmt.Fprintf(&text, `backend primary
+  timeout connect 500ms
+  retries 60
   option httpchk
   http-check connect default linger
   http-check send meth GET uri /primary
@@ -166,7 +172,8 @@ func (Engine) Proxy(db *databasepb.Database, hosts []string) string {
   http-check expect status 200
 `, db.GetId())
 	for i, host := range hosts {
-		fmt.Fprintf(&text, "  server member-%d %s:%d check port %d\n", i+1, host, defaultPort, defaultAPIPort)
+		fmt.Fprintf(&text, "  server member-%d %s:%d check port %d agent-check agent-port %d agent-inter 300ms\n",
+			i+1, host, defaultPort, defaultAPIPort, supervisorPort)
 	}
 	return text.String()
 }

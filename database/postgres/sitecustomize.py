@@ -1,15 +1,19 @@
-"""Makes Patroni name the lock as the server in its TLS handshakes, so that a node shows the cluster's certificate.
+"""Changes two things for which Patroni has no setting.
 
-Patroni has no setting for that. It dials IP addresses, for which Python sends no name. Python runs this module at its start
-because the directory is in PYTHONPATH.
+Python runs this module at its start because the directory is in PYTHONPATH.
 """
 import os
 import sys
+import time
 
 SERVER_NAME = "@SERVER_NAME@"
 
 
 def name_the_lock():
+    """Names the lock as the server in TLS handshakes, so that a node shows the cluster's certificate.
+
+    Patroni dials IP addresses, for which Python sends no name.
+    """
     import etcd  # Patroni's client for the lock is a subclass of etcd.Client
     import urllib3
 
@@ -28,6 +32,33 @@ def name_the_lock():
     etcd.Client.__init__ = initialize_with_name
 
 
+def follow_without_delay():
+    """Wakes a replica as soon as another one has taken the lock in a switchover.
+
+    Patroni sleeps for 2 s to leave time for that, and the new primary confirms no write until a replica follows it.
+    A version of Patroni that sleeps elsewhere is left as it is.
+    """
+    import patroni.ha
+
+    class Time:
+        def __getattr__(self, name):
+            return getattr(time, name)
+
+        def sleep(self, seconds):
+            caller = sys._getframe(1)
+            dcs = getattr(caller.f_locals.get("self"), "dcs", None)
+            if caller.f_code.co_name == "process_unhealthy_cluster" and hasattr(dcs, "event"):
+                dcs.event.wait(seconds)
+            else:
+                time.sleep(seconds)
+
+    if getattr(patroni.ha, "time", None) is time:
+        patroni.ha.time = Time()
+
+
 # Other programs inherit PYTHONPATH too, such as PostgreSQL with PL/Python.
-if os.path.basename(getattr(sys, "argv", [""])[0]) in ("patroni", "patronictl"):
+program = os.path.basename(getattr(sys, "argv", [""])[0])
+if program in ("patroni", "patronictl"):
     name_the_lock()
+if program == "patroni":
+    follow_without_delay()

@@ -33,6 +33,10 @@ type member struct {
 	apiAddr   string
 	transport *http.Transport
 	queryEnv  []string // the environment of psql
+
+	// Servers of release 0.2 send neither of these settings.
+	supervisorPort int
+	keyPrefix      string
 }
 
 func newMember(sessionOptions string) (*member, error) {
@@ -42,6 +46,7 @@ func newMember(sessionOptions string) (*member, error) {
 	}
 	port, errPort := settings.Int("port")
 	apiPort, errAPIPort := settings.Int("api_port")
+	supervisorPort, _ := settings.Int("supervisor_port")
 	dialer := &net.Dialer{Timeout: apiTimeout}
 	return &member{
 		dataDir:  supervisor.DataDir + "/postgres",
@@ -51,6 +56,8 @@ func newMember(sessionOptions string) (*member, error) {
 		transport: &http.Transport{DialContext: dialer.DialContext, DisableKeepAlives: true},
 		queryEnv: append(os.Environ(), "PGHOST=/tmp", fmt.Sprint("PGPORT=", port), "PGUSER=postgres",
 			"PGDATABASE=postgres", "PGCONNECT_TIMEOUT=5", "PGOPTIONS="+sessionOptions),
+		supervisorPort: supervisorPort,
+		keyPrefix:      settings["key_prefix"],
 	}, errors.Join(errPort, errAPIPort)
 }
 

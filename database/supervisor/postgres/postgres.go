@@ -1,5 +1,6 @@
 // Package postgres supervises a member of a PostgreSQL database in a swarm. It runs Patroni, which elects the primary,
 // and three watchers that stop or replace a primary where Patroni would not, or too late. Their rules are in decide.go.
+// Package witness shortens the wait for a primary that is lost.
 //
 // The member's script has prepared Patroni's configuration and holds the lock of the volume.
 package postgres
@@ -15,6 +16,7 @@ import (
 	"time"
 
 	"waypoint/database/supervisor"
+	"waypoint/database/supervisor/witness"
 	"waypoint/internal/diskspace"
 	"waypoint/internal/task"
 )
@@ -45,6 +47,17 @@ func Run(ctx context.Context, sessionOptions string) (exitCode int, err error) {
 	group := task.NewGroup(ctx)
 	for _, loop := range newWatchers(m).loops() {
 		group.Go("", loop.Run)
+	}
+	if m.supervisorPort != 0 {
+		cfg := witness.Config{
+			Name:      os.Getenv("MEMBER"),
+			Port:      m.supervisorPort,
+			KeyPrefix: m.keyPrefix,
+			IsPrimary: m.isPrimary,
+			Fence:     m.stopPostgres,
+		}
+		group.Go("", func(ctx context.Context) error { return witness.Run(ctx, cfg) })
+		group.Go("", func(ctx context.Context) error { return serveAgent(ctx, m.supervisorPort) })
 	}
 	group.Go("", supervisor.Maintain)
 	group.Go("", func(ctx context.Context) error {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"waypoint/database/supervisor"
+	"waypoint/database/supervisor/lockclient"
 )
 
 const pauseBetweenRounds = 300 * time.Millisecond
@@ -29,7 +30,7 @@ type Publisher struct {
 // New returns a publisher for the member with a name. Different numbers spread the members over the servers.
 func New(member string, number int, clock supervisor.Clock, firstReport string) *Publisher {
 	p := &Publisher{key: "members/" + member, clock: clock, state: state{server: number}}
-	p.lock.readAccess = readAccess
+	p.lock.readAccess = lockclient.ReadAccess
 	p.Set(firstReport)
 	return p
 }

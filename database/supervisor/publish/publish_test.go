@@ -11,6 +11,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"waypoint/database/supervisor/lockclient"
 	"waypoint/test/testcert"
 )
 
@@ -133,8 +134,8 @@ func TestTheTokenGoesOnlyToAServerOfTheCluster(t *testing.T) {
 		"another authority":         {addr, []byte(testcert.NewCA(t).PEM()), 0},
 		"another host":              {"localhost" + addr[len("127.0.0.1"):], own, 0},
 	} {
-		client := lockClient{readAccess: func() (access, error) {
-			return access{addrs: []string{c.addr}, serverName: "lock", authority: c.authority, token: "token"}, nil
+		client := lockClient{readAccess: func() (lockclient.Access, error) {
+			return lockclient.Access{Addrs: []string{c.addr}, ServerName: "lock", Authority: c.authority, Token: "token"}, nil
 		}}
 		if lease, err := client.grant(t.Context(), 1); lease != c.want {
 			t.Errorf("%s: got lease %d, %v", name, lease, err)
