@@ -38,7 +38,7 @@ func (o options) measureData(ctx context.Context, shared *harness.Cluster) (rows
 	}
 	for _, fault := range []data.Fault{
 		data.PrimaryOff(), data.Switchover(), data.PrimaryKilled(), data.ProxyKilled(), data.PatroniPaused(), data.DiskFull(),
-		data.CutOff(), data.SynchronousOff(), data.TwoOff(), data.LeaderKilled().Lasting(),
+		data.PrimaryFrozen(), data.CutOff(), data.SynchronousOff(), data.TwoOff(), data.LeaderKilled().Lasting(),
 	} {
 		begin := time.Now()
 		result, err := site.Try(ctx, fault)

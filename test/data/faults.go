@@ -9,14 +9,15 @@ import (
 	"time"
 
 	"waypoint/api/databasepb"
+	"waypoint/internal/task"
 	"waypoint/test/harness"
 	"waypoint/test/machines"
 )
 
 // The promises.
 const (
-	machineBar = 30 * time.Second
-	plannedBar = 5 * time.Second
+	machineBar = 12 * time.Second
+	plannedBar = 3 * time.Second
 )
 
 // lockTTL is how long the primary's lock lasts unless it is renewed or revoked.
@@ -31,10 +32,49 @@ func PrimaryOff() Fault {
 	}
 }
 
+// PrimaryFrozen lets the primary's machine stand still for a time that must not cause a failover.
+func PrimaryFrozen() Fault {
+	return Fault{
+		Name: "primary's machine frozen for 5 s", KeepsPrimary: true,
+		Inject: func(ctx context.Context, s *Scene) error { return s.Primary.Machine.Freeze(ctx, 5*time.Second) },
+	}
+}
+
+// ReplicationCut drops the packets between the primary and its synchronous replica. Both still reach a server.
+func ReplicationCut() Fault {
+	f := CutOff()
+	f.Name = "primary cut off from the synchronous replica"
+	f.KeepsPrimary = true
+	f.Inject = func(ctx context.Context, s *Scene) error {
+		return machines.Cut(ctx, s.Primary.Machine, s.Synchronous.Machine)
+	}
+	return f
+}
+
+// ServersAway kills all servers, for longer than a primary goes on that has lost its synchronous replica too.
+func ServersAway() Fault {
+	return Fault{
+		Name: "all servers away for 10 s", Outage: true, KeepsPrimary: true, // the guest comes through the servers
+		Inject: func(ctx context.Context, s *Scene) error {
+			for _, node := range s.Swarm.Cluster.Nodes {
+				node.Kill()
+			}
+			return harness.Pause(ctx, 10*time.Second)
+		},
+		Mend: func(ctx context.Context, s *Scene) error {
+			group := task.NewGroup(ctx)
+			for _, node := range s.Swarm.Cluster.Nodes {
+				group.Go("", func(context.Context) error { return node.Start(ctx) })
+			}
+			return group.Wait()
+		},
+	}
+}
+
 // SynchronousOff switches off the machine of the replica for which writes wait.
 func SynchronousOff() Fault {
 	return Fault{
-		Name: "synchronous replica's machine off", Bar: machineBar,
+		Name: "synchronous replica's machine off", Bar: machineBar, KeepsPrimary: true,
 		Inject: func(_ context.Context, s *Scene) error { return s.Swarm.Kill(s.Synchronous.Node) },
 		Mend:   func(ctx context.Context, s *Scene) error { return s.powerOn(ctx, s.Synchronous) },
 	}
@@ -236,15 +276,31 @@ func Replaced() Fault {
 	return f
 }
 
-// Switchover is "waypoint database switchover".
+// Switchover is "waypoint database switchover". No connection that is opened meanwhile may be refused.
 func Switchover() Fault {
 	return Fault{
 		Name: "switchover", Bar: plannedBar,
 		Inject: func(ctx context.Context, s *Scene) error {
+			refusals := make(chan error, 1)
+			go func() { refusals <- s.connectUntilMoved(ctx) }()
 			_, err := s.Swarm.Cluster.Run(ctx, "database", "switchover")
-			return err
+			return errors.Join(err, <-refusals)
 		},
 	}
+}
+
+// connectUntilMoved opens one connection after the other through the proxies, until one leads to another primary. It
+// returns an error if one fails, or leads to a replica.
+func (s *Scene) connectUntilMoved(ctx context.Context) error {
+	const script = `source /waypoint/config/settings
+		export PGHOST=db PGUSER=$app_user PGDATABASE=$app_database PGPASSWORD=$app_password PGTARGETSESSIONATTRS=primary
+		at=$(hostname -i)
+		while [[ $(hostname -i) == *"$at"* ]]; do
+			at=$(psql --no-align --tuples-only --command='SELECT host(inet_server_addr())')
+			sleep 0.05
+		done`
+	_, err := s.Primary.Machine.Docker(ctx, "exec", s.Primary.ID, "timeout", "120", "bash", "-ec", script)
+	return err
 }
 
 // ProxyKilled kills the proxy on a machine with an app. The pause is that of this app.

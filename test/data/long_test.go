@@ -17,13 +17,14 @@ import (
 	"waypoint/test/s3"
 )
 
-// TestDataSurvivesFaults injects one fault after the other into the same site. LeaderKilled begins with the primary's machine
-// off, and Replaced with that of the synchronous replica.
+// TestDataSurvivesFaults injects one fault after the other into the same site. Replaced begins with the machine of the
+// synchronous replica off.
 func TestDataSurvivesFaults(t *testing.T) {
 	site := start(t)
 	store := s3.Start(t, "10.78.0.254:0") // where the machines reach the test
 	must.NoError(t, site.Deploy(t.Context(), example, "backup {\n"+store.Attributes("guestbook")+"}\n"))
 	for _, fault := range []data.Fault{
+		data.PrimaryFrozen(), data.ReplicationCut(), data.ServersAway(), data.PrimaryOff(),
 		data.Switchover(), data.PrimaryKilled(), data.ProxyKilled(), data.PatroniSilent(), data.PatroniPaused(), data.DiskFull(),
 		data.ReplicaBehind(), data.CutFrom(), data.CutTo(), data.CutOff(), data.LeaderKilled(), data.TwoOff(), data.Replaced(),
 		storeUnreachable(store), // last, because it also needs backups to work after all those failovers
@@ -31,7 +32,8 @@ func TestDataSurvivesFaults(t *testing.T) {
 		t.Run(fault.Name, func(t *testing.T) {
 			result := try(t, site, fault)
 			// A lock that nobody revokes lasts for at least 18 s.
-			if fault.Name == data.PrimaryKilled().Name && result.Pause >= 18*time.Second {
+			endsEarly := fault.Name == data.PrimaryKilled().Name || fault.Name == data.PrimaryOff().Name
+			if endsEarly && result.Pause >= 18*time.Second {
 				t.Errorf("writes paused for %s: the lock was not revoked", result.Pause)
 			}
 		})

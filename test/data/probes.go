@@ -137,6 +137,21 @@ func (p *probes) lastAsPrimary(member string, at time.Time) (last time.Time) {
 	return last
 }
 
+// promotedSince reports whether writes were confirmed on a new timeline after a time.
+func (p *probes) promotedSince(at time.Time) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	before := ""
+	for _, w := range p.writes {
+		if w.confirmed.Before(at) {
+			before = w.timeline
+		} else if w.timeline != before {
+			return true
+		}
+	}
+	return false
+}
+
 // twoPrimaries returns an error if, since a time, a member was out of recovery after another one had left it, or has confirmed a
 // write that began after another member had confirmed one on the same timeline or a later one.
 func (p *probes) twoPrimaries(since time.Time) error {

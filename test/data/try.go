@@ -19,6 +19,8 @@ type Fault struct {
 	Bar time.Duration
 	// Outage says that no write can be confirmed until the fault is mended.
 	Outage bool
+	// KeepsPrimary makes it an error if the primary is replaced or restarted.
+	KeepsPrimary bool
 	// Inject begins the fault. Mend, which may be nil, ends it, as far as that is not Waypoint's task.
 	Inject, Mend func(context.Context, *Scene) error
 
@@ -77,6 +79,9 @@ func (s *Site) Try(ctx context.Context, f Fault) (r Result, err error) {
 	}
 	if err := errors.Join(err, s.probes.twoPrimaries(scene.Begin)); err != nil {
 		return r, err
+	}
+	if f.KeepsPrimary && s.probes.promotedSince(scene.Begin) {
+		return r, errors.New("the primary has lost its role")
 	}
 	return scene.result(ctx)
 }

@@ -4,10 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"os/exec"
 	"path/filepath"
 	"strconv"
 	"strings"
+	"time"
 )
 
 // CutOneWay drops all packets from one machine and its containers to another, silently, until that is healed or switched
@@ -37,6 +39,34 @@ func Heal(ctx context.Context, all ...*Machine) error {
 		}
 	}
 	return errors.Join(failed...)
+}
+
+// Freeze stops all processes of the machine and of its containers for a time, as if it were too busy to run them. Its
+// kernel still answers.
+func (m *Machine) Freeze(ctx context.Context, d time.Duration) error {
+	// The machine has its own PID namespace, and its /proc lists only that.
+	const script = `[[ $(readlink /proc/1/ns/pid) != "$2" ]] || { echo "this is not a machine"; exit 1; }
+		others=()
+		for p in /proc/[0-9]*; do
+			[[ $p == /proc/$$ ]] || others+=("${p#/proc/}")
+		done
+		trap 'kill -s CONT "${others[@]}" || true' EXIT
+		kill -s STOP "${others[@]}" || true # some may have ended
+		sleep "$1"`
+	outside, err := os.Readlink("/proc/self/ns/pid")
+	if err != nil {
+		return fmt.Errorf("freeze %s: %w", m.Name, err)
+	}
+	// The nsenter of Enter stops with its command, but does not continue with it.
+	const resume = `for p in /proc/[0-9]*; do
+			if [[ $p/ns/net -ef /proc/$1/ns/net ]] && read -r name <"$p/comm" && [[ $name == nsenter ]]; then
+				kill -s CONT "${p#/proc/}" || true
+			fi
+		done`
+	if err := m.shell(ctx, "freeze", script, fmt.Sprint(d.Seconds()), outside); err != nil {
+		return err
+	}
+	return m.outside(ctx, "end the freeze", resume, strconv.Itoa(m.cmd.Process.Pid))
 }
 
 // Container is a container on a machine.
