@@ -48,6 +48,11 @@ type primaryState struct {
 	ackedAt time.Duration // when the newest acknowledged heartbeat was sent
 }
 
+// sends is false for a primary that has fenced itself. Its heartbeats might still arrive, and delay its successor.
+func (s primaryState) sends(now time.Duration) bool {
+	return s.witness != (peer{}) && !s.mustFence(now)
+}
+
 func (s primaryState) heartbeat(now time.Duration) heartbeat {
 	return heartbeat{Witness: s.witness.name, Permit: s.permit, SentAt: now}
 }

@@ -116,7 +116,7 @@ func (m *member) sendOrFence(context.Context) (time.Duration, error) {
 		m.Fence()
 		supervisor.Logf("this primary has lost contact with %s, which may take over: stopping it", s.witness.name)
 	}
-	if s.witness != (peer{}) {
+	if s.sends(now) {
 		m.socket.send(s.heartbeat(now), net.JoinHostPort(s.witness.host, fmt.Sprint(m.Port)))
 	}
 	return heartbeatEvery, nil

@@ -72,7 +72,7 @@ func (w *world) runPrimary(c conditions) {
 		}
 	}
 	w.fenced = w.fenced || w.primary.mustFence(w.now)
-	if c.HeartbeatsLost || c.WitnessFrozen || w.primary.witness == (peer{}) {
+	if c.HeartbeatsLost || c.WitnessFrozen || !w.primary.sends(w.now) {
 		return
 	}
 	h := w.primary.heartbeat(w.now)
@@ -120,14 +120,15 @@ func TestOnlyAPrimaryThatReachesNobodyIsReplaced(t *testing.T) {
 		lasts    time.Duration
 		replaced bool
 	}{
-		"frozen for 7 s":  {conditions{PrimaryFrozen: true}, 7 * time.Second, true},
-		"cut off for 7 s": {isolated, 7 * time.Second, true},
-		"frozen for 5 s":  {conditions{PrimaryFrozen: true}, 5 * time.Second, false},
-		"cut off for 5 s": {isolated, 5 * time.Second, false},
-		"servers away":    {conditions{PrimaryLacksLock: true, WitnessLacksLock: true}, time.Minute, false},
-		"witness frozen":  {conditions{WitnessFrozen: true}, 10 * time.Second, false},
-		"heartbeats lost": {conditions{HeartbeatsLost: true}, time.Minute, false},
-		"answers lost":    {conditions{AcksLost: true}, time.Minute, false},
+		"frozen for 7 s":   {conditions{PrimaryFrozen: true}, 7 * time.Second, true},
+		"cut off for 7 s":  {isolated, 7 * time.Second, true},
+		"receives nothing": {conditions{AcksLost: true, PrimaryLacksLock: true}, 14 * time.Second, true},
+		"frozen for 5 s":   {conditions{PrimaryFrozen: true}, 5 * time.Second, false},
+		"cut off for 5 s":  {isolated, 5 * time.Second, false},
+		"servers away":     {conditions{PrimaryLacksLock: true, WitnessLacksLock: true}, time.Minute, false},
+		"witness frozen":   {conditions{WitnessFrozen: true}, 10 * time.Second, false},
+		"heartbeats lost":  {conditions{HeartbeatsLost: true}, time.Minute, false},
+		"answers lost":     {conditions{AcksLost: true}, time.Minute, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld()
