@@ -4284,6 +4284,9 @@ type ProjectApply struct {
 	DeleteSource    bool                   `protobuf:"varint,6,opt,name=delete_source,json=deleteSource,proto3" json:"delete_source,omitempty"`
 	InheritTokens   bool                   `protobuf:"varint,250,opt,name=inherit_tokens,json=inheritTokens,proto3" json:"inherit_tokens,omitempty"`    // since version 5
 	InheritVolumes  bool                   `protobuf:"varint,251,opt,name=inherit_volumes,json=inheritVolumes,proto3" json:"inherit_volumes,omitempty"` // since version 5
+	Files           *projectpb.StoredFiles `protobuf:"bytes,290,opt,name=files,proto3" json:"files,omitempty"`                                          // names and sealed; since version 5
+	DeleteFiles     bool                   `protobuf:"varint,291,opt,name=delete_files,json=deleteFiles,proto3" json:"delete_files,omitempty"`          // since version 5
+	IfVersion       *uint64                `protobuf:"varint,292,opt,name=if_version,json=ifVersion,proto3,oneof" json:"if_version,omitempty"`          // since version 5
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
 }
@@ -4372,6 +4375,27 @@ func (x *ProjectApply) GetInheritVolumes() bool {
 		return x.InheritVolumes
 	}
 	return false
+}
+
+func (x *ProjectApply) GetFiles() *projectpb.StoredFiles {
+	if x != nil {
+		return x.Files
+	}
+	return nil
+}
+
+func (x *ProjectApply) GetDeleteFiles() bool {
+	if x != nil {
+		return x.DeleteFiles
+	}
+	return false
+}
+
+func (x *ProjectApply) GetIfVersion() uint64 {
+	if x != nil && x.IfVersion != nil {
+		return *x.IfVersion
+	}
+	return 0
 }
 
 // SecretsUpdate gives generated secrets their next values.
@@ -6067,6 +6091,7 @@ type JobFinish struct {
 	OutputBytes     uint64                 `protobuf:"varint,5,opt,name=output_bytes,json=outputBytes,proto3" json:"output_bytes,omitempty"`
 	OutputTruncated bool                   `protobuf:"varint,6,opt,name=output_truncated,json=outputTruncated,proto3" json:"output_truncated,omitempty"`
 	SealedTokens    []byte                 `protobuf:"bytes,250,opt,name=sealed_tokens,json=sealedTokens,proto3" json:"sealed_tokens,omitempty"` // see waypoint.job.Output; since version 5
+	Report          *jobpb.Report          `protobuf:"bytes,290,opt,name=report,proto3" json:"report,omitempty"`                                 // since version 5
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
 }
@@ -6146,6 +6171,13 @@ func (x *JobFinish) GetOutputTruncated() bool {
 func (x *JobFinish) GetSealedTokens() []byte {
 	if x != nil {
 		return x.SealedTokens
+	}
+	return nil
+}
+
+func (x *JobFinish) GetReport() *jobpb.Report {
+	if x != nil {
+		return x.Report
 	}
 	return nil
 }
@@ -9600,7 +9632,7 @@ const file_api_commandpb_command_proto_rawDesc = "" +
 	"\fcsr_key_hash\x18\x03 \x01(\fR\n" +
 	"csrKeyHash\x12\x16\n" +
 	"\x06serial\x18\x04 \x01(\tR\x06serial\x12*\n" +
-	"\x04node\x18\x05 \x01(\v2\x16.waypoint.cluster.NodeR\x04node\"\xc0\x02\n" +
+	"\x04node\x18\x05 \x01(\v2\x16.waypoint.cluster.NodeR\x04node\"\xce\x03\n" +
 	"\fProjectApply\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04apps\x18\x02 \x03(\tR\x04apps\x128\n" +
@@ -9609,7 +9641,12 @@ const file_api_commandpb_command_proto_rawDesc = "" +
 	"\x06source\x18\x05 \x01(\v2\x14.waypoint.git.SourceR\x06source\x12#\n" +
 	"\rdelete_source\x18\x06 \x01(\bR\fdeleteSource\x12&\n" +
 	"\x0einherit_tokens\x18\xfa\x01 \x01(\bR\rinheritTokens\x12(\n" +
-	"\x0finherit_volumes\x18\xfb\x01 \x01(\bR\x0einheritVolumes\"\x81\x01\n" +
+	"\x0finherit_volumes\x18\xfb\x01 \x01(\bR\x0einheritVolumes\x124\n" +
+	"\x05files\x18\xa2\x02 \x01(\v2\x1d.waypoint.project.StoredFilesR\x05files\x12\"\n" +
+	"\fdelete_files\x18\xa3\x02 \x01(\bR\vdeleteFiles\x12#\n" +
+	"\n" +
+	"if_version\x18\xa4\x02 \x01(\x04H\x00R\tifVersion\x88\x01\x01B\r\n" +
+	"\v_if_version\"\x81\x01\n" +
 	"\rSecretsUpdate\x12\x18\n" +
 	"\aproject\x18\x01 \x01(\tR\aproject\x12\x1c\n" +
 	"\tworkspace\x18\x02 \x01(\tR\tworkspace\x128\n" +
@@ -9731,7 +9768,7 @@ const file_api_commandpb_command_proto_rawDesc = "" +
 	"credential\"g\n" +
 	"\bJobStage\x120\n" +
 	"\x05fence\x18\x01 \x01(\v2\x1a.waypoint.deployment.FenceR\x05fence\x12)\n" +
-	"\x05stage\x18\x02 \x01(\v2\x13.waypoint.job.StageR\x05stage\"\x93\x02\n" +
+	"\x05stage\x18\x02 \x01(\v2\x13.waypoint.job.StageR\x05stage\"\xc2\x02\n" +
 	"\tJobFinish\x120\n" +
 	"\x05fence\x18\x01 \x01(\v2\x1a.waypoint.deployment.FenceR\x05fence\x12)\n" +
 	"\x05state\x18\x02 \x01(\x0e2\x13.waypoint.job.StateR\x05state\x12\x14\n" +
@@ -9740,7 +9777,8 @@ const file_api_commandpb_command_proto_rawDesc = "" +
 	"outputZstd\x12!\n" +
 	"\foutput_bytes\x18\x05 \x01(\x04R\voutputBytes\x12)\n" +
 	"\x10output_truncated\x18\x06 \x01(\bR\x0foutputTruncated\x12$\n" +
-	"\rsealed_tokens\x18\xfa\x01 \x01(\fR\fsealedTokens\"\x1b\n" +
+	"\rsealed_tokens\x18\xfa\x01 \x01(\fR\fsealedTokens\x12-\n" +
+	"\x06report\x18\xa2\x02 \x01(\v2\x14.waypoint.job.ReportR\x06report\"\x1b\n" +
 	"\tJobCancel\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\"\x92\x01\n" +
 	"\tJobExpire\x120\n" +
@@ -10119,43 +10157,45 @@ var file_api_commandpb_command_proto_goTypes = []any{
 	(*projectpb.GeneratedSecret)(nil),      // 157: waypoint.project.GeneratedSecret
 	(*projectpb.Variable)(nil),             // 158: waypoint.project.Variable
 	(*gitpb.Source)(nil),                   // 159: waypoint.git.Source
-	(*projectpb.SecretUpdate)(nil),         // 160: waypoint.project.SecretUpdate
-	(*projectpb.ChangeSecretsRequest)(nil), // 161: waypoint.project.ChangeSecretsRequest
-	(*projectpb.AllowRequest)(nil),         // 162: waypoint.project.AllowRequest
-	(*gitpb.Report)(nil),                   // 163: waypoint.git.Report
-	(*deploymentpb.Instance)(nil),          // 164: waypoint.deployment.Instance
-	(deploymentpb.InstanceState)(0),        // 165: waypoint.deployment.InstanceState
-	(deploymentpb.Phase)(0),                // 166: waypoint.deployment.Phase
-	(*execpb.Session)(nil),                 // 167: waypoint.exec.Session
-	(*execpb.Exit)(nil),                    // 168: waypoint.exec.Exit
-	(*runnerpb.Runner)(nil),                // 169: waypoint.runner.Runner
-	(*jobpb.Spec)(nil),                     // 170: waypoint.job.Spec
-	(*jobpb.Credential)(nil),               // 171: waypoint.job.Credential
-	(*jobpb.Stage)(nil),                    // 172: waypoint.job.Stage
-	(jobpb.State)(0),                       // 173: waypoint.job.State
-	(*durationpb.Duration)(nil),            // 174: google.protobuf.Duration
-	(*hostnamepb.Rules)(nil),               // 175: waypoint.hostname.Rules
-	(*portpb.ChangeRangesRequest)(nil),     // 176: waypoint.port.ChangeRangesRequest
-	(schedulepb.State)(0),                  // 177: waypoint.schedule.State
-	(*schedulepb.Output)(nil),              // 178: waypoint.schedule.Output
-	(*hostnamepb.Challenge)(nil),           // 179: waypoint.hostname.Challenge
-	(*notifypb.Event)(nil),                 // 180: waypoint.notify.Event
-	(*notifypb.Alert)(nil),                 // 181: waypoint.notify.Alert
-	(*lockpb.TxnRequest)(nil),              // 182: waypoint.lock.TxnRequest
-	(*lockpb.Lease)(nil),                   // 183: waypoint.lock.Lease
-	(*machinepb.SetSettingsRequest)(nil),   // 184: waypoint.machine.SetSettingsRequest
-	(*machinepb.LabelRequest)(nil),         // 185: waypoint.machine.LabelRequest
-	(*machinepb.Facts)(nil),                // 186: waypoint.machine.Facts
-	(machinepb.Drain_Reason)(0),            // 187: waypoint.machine.Drain.Reason
-	(machinepb.Drain_Phase)(0),             // 188: waypoint.machine.Drain.Phase
-	(*copiespb.ProvideRequest)(nil),        // 189: waypoint.copies.ProvideRequest
-	(*copiespb.ReportRequest)(nil),         // 190: waypoint.copies.ReportRequest
-	(*copiespb.SetConfirmersRequest)(nil),  // 191: waypoint.copies.SetConfirmersRequest
-	(*copiespb.TakeSnapshotRequest)(nil),   // 192: waypoint.copies.TakeSnapshotRequest
-	(*copiespb.PlacedRequest)(nil),         // 193: waypoint.copies.PlacedRequest
-	(*copiespb.MoveRequest)(nil),           // 194: waypoint.copies.MoveRequest
-	(*copiespb.RestoreRequest)(nil),        // 195: waypoint.copies.RestoreRequest
-	(*copiespb.RemoveRequest)(nil),         // 196: waypoint.copies.RemoveRequest
+	(*projectpb.StoredFiles)(nil),          // 160: waypoint.project.StoredFiles
+	(*projectpb.SecretUpdate)(nil),         // 161: waypoint.project.SecretUpdate
+	(*projectpb.ChangeSecretsRequest)(nil), // 162: waypoint.project.ChangeSecretsRequest
+	(*projectpb.AllowRequest)(nil),         // 163: waypoint.project.AllowRequest
+	(*gitpb.Report)(nil),                   // 164: waypoint.git.Report
+	(*deploymentpb.Instance)(nil),          // 165: waypoint.deployment.Instance
+	(deploymentpb.InstanceState)(0),        // 166: waypoint.deployment.InstanceState
+	(deploymentpb.Phase)(0),                // 167: waypoint.deployment.Phase
+	(*execpb.Session)(nil),                 // 168: waypoint.exec.Session
+	(*execpb.Exit)(nil),                    // 169: waypoint.exec.Exit
+	(*runnerpb.Runner)(nil),                // 170: waypoint.runner.Runner
+	(*jobpb.Spec)(nil),                     // 171: waypoint.job.Spec
+	(*jobpb.Credential)(nil),               // 172: waypoint.job.Credential
+	(*jobpb.Stage)(nil),                    // 173: waypoint.job.Stage
+	(jobpb.State)(0),                       // 174: waypoint.job.State
+	(*jobpb.Report)(nil),                   // 175: waypoint.job.Report
+	(*durationpb.Duration)(nil),            // 176: google.protobuf.Duration
+	(*hostnamepb.Rules)(nil),               // 177: waypoint.hostname.Rules
+	(*portpb.ChangeRangesRequest)(nil),     // 178: waypoint.port.ChangeRangesRequest
+	(schedulepb.State)(0),                  // 179: waypoint.schedule.State
+	(*schedulepb.Output)(nil),              // 180: waypoint.schedule.Output
+	(*hostnamepb.Challenge)(nil),           // 181: waypoint.hostname.Challenge
+	(*notifypb.Event)(nil),                 // 182: waypoint.notify.Event
+	(*notifypb.Alert)(nil),                 // 183: waypoint.notify.Alert
+	(*lockpb.TxnRequest)(nil),              // 184: waypoint.lock.TxnRequest
+	(*lockpb.Lease)(nil),                   // 185: waypoint.lock.Lease
+	(*machinepb.SetSettingsRequest)(nil),   // 186: waypoint.machine.SetSettingsRequest
+	(*machinepb.LabelRequest)(nil),         // 187: waypoint.machine.LabelRequest
+	(*machinepb.Facts)(nil),                // 188: waypoint.machine.Facts
+	(machinepb.Drain_Reason)(0),            // 189: waypoint.machine.Drain.Reason
+	(machinepb.Drain_Phase)(0),             // 190: waypoint.machine.Drain.Phase
+	(*copiespb.ProvideRequest)(nil),        // 191: waypoint.copies.ProvideRequest
+	(*copiespb.ReportRequest)(nil),         // 192: waypoint.copies.ReportRequest
+	(*copiespb.SetConfirmersRequest)(nil),  // 193: waypoint.copies.SetConfirmersRequest
+	(*copiespb.TakeSnapshotRequest)(nil),   // 194: waypoint.copies.TakeSnapshotRequest
+	(*copiespb.PlacedRequest)(nil),         // 195: waypoint.copies.PlacedRequest
+	(*copiespb.MoveRequest)(nil),           // 196: waypoint.copies.MoveRequest
+	(*copiespb.RestoreRequest)(nil),        // 197: waypoint.copies.RestoreRequest
+	(*copiespb.RemoveRequest)(nil),         // 198: waypoint.copies.RemoveRequest
 }
 var file_api_commandpb_command_proto_depIdxs = []int32{
 	2,   // 0: waypoint.command.Entry.commands:type_name -> waypoint.command.Command
@@ -10329,95 +10369,97 @@ var file_api_commandpb_command_proto_depIdxs = []int32{
 	153, // 168: waypoint.command.JoinTokenUse.node:type_name -> waypoint.cluster.Node
 	158, // 169: waypoint.command.ProjectApply.variables:type_name -> waypoint.project.Variable
 	159, // 170: waypoint.command.ProjectApply.source:type_name -> waypoint.git.Source
-	160, // 171: waypoint.command.SecretsUpdate.updates:type_name -> waypoint.project.SecretUpdate
-	161, // 172: waypoint.command.SecretsChange.request:type_name -> waypoint.project.ChangeSecretsRequest
-	162, // 173: waypoint.command.ProjectAllow.request:type_name -> waypoint.project.AllowRequest
-	163, // 174: waypoint.command.SourceReport.report:type_name -> waypoint.git.Report
-	155, // 175: waypoint.command.ConfigSet.changes:type_name -> waypoint.config.Change
-	132, // 176: waypoint.command.ConfigPolicySet.policy:type_name -> waypoint.config.Policy
-	133, // 177: waypoint.command.BuildCreate.build:type_name -> waypoint.deployment.Build
-	147, // 178: waypoint.command.BuildFinish.fence:type_name -> waypoint.deployment.Fence
-	134, // 179: waypoint.command.BuildFinish.artifact:type_name -> waypoint.deployment.Artifact
-	135, // 180: waypoint.command.DeploymentCreate.deployment:type_name -> waypoint.deployment.Deployment
-	129, // 181: waypoint.command.DeploymentCreate.token:type_name -> waypoint.auth.Token
-	147, // 182: waypoint.command.DeploymentFinish.fence:type_name -> waypoint.deployment.Fence
-	147, // 183: waypoint.command.DeploymentDestroy.fence:type_name -> waypoint.deployment.Fence
-	147, // 184: waypoint.command.DeploymentScale.fence:type_name -> waypoint.deployment.Fence
-	136, // 185: waypoint.command.ReleaseCreate.release:type_name -> waypoint.deployment.Release
-	147, // 186: waypoint.command.ReleaseFinish.fence:type_name -> waypoint.deployment.Fence
-	164, // 187: waypoint.command.InstanceAttach.instance:type_name -> waypoint.deployment.Instance
-	165, // 188: waypoint.command.InstanceUpdate.state:type_name -> waypoint.deployment.InstanceState
-	166, // 189: waypoint.command.InstanceUpdate.phase:type_name -> waypoint.deployment.Phase
-	126, // 190: waypoint.command.RestartGrant.instances:type_name -> waypoint.command.RestartGrant.Instance
-	167, // 191: waypoint.command.ExecStart.session:type_name -> waypoint.exec.Session
-	154, // 192: waypoint.command.ExecEnd.ended_at:type_name -> google.protobuf.Timestamp
-	168, // 193: waypoint.command.ExecEnd.exit:type_name -> waypoint.exec.Exit
-	169, // 194: waypoint.command.RunnerAttach.runner:type_name -> waypoint.runner.Runner
-	147, // 195: waypoint.command.SwarmSet.fence:type_name -> waypoint.deployment.Fence
-	170, // 196: waypoint.command.JobSubmit.spec:type_name -> waypoint.job.Spec
-	171, // 197: waypoint.command.JobAssign.credential:type_name -> waypoint.job.Credential
-	147, // 198: waypoint.command.JobStage.fence:type_name -> waypoint.deployment.Fence
-	172, // 199: waypoint.command.JobStage.stage:type_name -> waypoint.job.Stage
-	147, // 200: waypoint.command.JobFinish.fence:type_name -> waypoint.deployment.Fence
-	173, // 201: waypoint.command.JobFinish.state:type_name -> waypoint.job.State
-	147, // 202: waypoint.command.JobExpire.fence:type_name -> waypoint.deployment.Fence
-	174, // 203: waypoint.command.Prune.instance_age:type_name -> google.protobuf.Duration
-	149, // 204: waypoint.command.Prune.apps:type_name -> waypoint.app.Ref
-	138, // 205: waypoint.command.HostnameAdd.hostname:type_name -> waypoint.hostname.Hostname
-	149, // 206: waypoint.command.LabelsReserve.app:type_name -> waypoint.app.Ref
-	147, // 207: waypoint.command.LabelsReserve.fence:type_name -> waypoint.deployment.Fence
-	138, // 208: waypoint.command.HostnameRedirect.hostname:type_name -> waypoint.hostname.Hostname
-	149, // 209: waypoint.command.PathAdd.app:type_name -> waypoint.app.Ref
-	149, // 210: waypoint.command.RulesSet.app:type_name -> waypoint.app.Ref
-	147, // 211: waypoint.command.RulesSet.fence:type_name -> waypoint.deployment.Fence
-	175, // 212: waypoint.command.RulesSet.rules:type_name -> waypoint.hostname.Rules
-	149, // 213: waypoint.command.MaintenanceSet.app:type_name -> waypoint.app.Ref
-	174, // 214: waypoint.command.MaintenanceSet.retry_after:type_name -> google.protobuf.Duration
-	176, // 215: waypoint.command.PortRangesChange.change:type_name -> waypoint.port.ChangeRangesRequest
-	83,  // 216: waypoint.command.PortsReport.ports:type_name -> waypoint.command.PortResult
-	149, // 217: waypoint.command.ScheduleDue.app:type_name -> waypoint.app.Ref
-	154, // 218: waypoint.command.ScheduleDue.due_at:type_name -> google.protobuf.Timestamp
-	154, // 219: waypoint.command.ScheduleDue.until:type_name -> google.protobuf.Timestamp
-	149, // 220: waypoint.command.ScheduleStart.app:type_name -> waypoint.app.Ref
-	149, // 221: waypoint.command.ScheduleStop.app:type_name -> waypoint.app.Ref
-	177, // 222: waypoint.command.ScheduleReport.state:type_name -> waypoint.schedule.State
-	178, // 223: waypoint.command.ScheduleReport.output:type_name -> waypoint.schedule.Output
-	139, // 224: waypoint.command.URLSettingsSet.settings:type_name -> waypoint.hostname.Settings
-	156, // 225: waypoint.command.CertificatePut.certificate:type_name -> waypoint.hostname.Certificate
-	179, // 226: waypoint.command.ChallengeSet.challenge:type_name -> waypoint.hostname.Challenge
-	142, // 227: waypoint.command.NotifyAdd.target:type_name -> waypoint.notify.Target
-	180, // 228: waypoint.command.NotifyTest.event:type_name -> waypoint.notify.Event
-	181, // 229: waypoint.command.NotifyAlerts.alerts:type_name -> waypoint.notify.Alert
-	154, // 230: waypoint.command.NotifyAttempt.retry_at:type_name -> google.protobuf.Timestamp
-	154, // 231: waypoint.command.NotifyAttempt.paced_until:type_name -> google.protobuf.Timestamp
-	154, // 232: waypoint.command.NotifyReport.retry_at:type_name -> google.protobuf.Timestamp
-	182, // 233: waypoint.command.LockTxn.txn:type_name -> waypoint.lock.TxnRequest
-	183, // 234: waypoint.command.LockExpire.leases:type_name -> waypoint.lock.Lease
-	3,   // 235: waypoint.command.Request.result:type_name -> waypoint.command.Result
-	154, // 236: waypoint.command.Request.at:type_name -> google.protobuf.Timestamp
-	149, // 237: waypoint.command.Counters.app:type_name -> waypoint.app.Ref
-	154, // 238: waypoint.command.Counters.active_at:type_name -> google.protobuf.Timestamp
-	107, // 239: waypoint.command.SnapshotEnd.tables:type_name -> waypoint.command.TableRows
-	184, // 240: waypoint.command.MachineSettingsSet.change:type_name -> waypoint.machine.SetSettingsRequest
-	144, // 241: waypoint.command.MachineRegister.machine:type_name -> waypoint.machine.Machine
-	129, // 242: waypoint.command.MachineRegister.token:type_name -> waypoint.auth.Token
-	185, // 243: waypoint.command.MachineLabel.request:type_name -> waypoint.machine.LabelRequest
-	186, // 244: waypoint.command.MachineReport.facts:type_name -> waypoint.machine.Facts
-	187, // 245: waypoint.command.MachineDrain.reason:type_name -> waypoint.machine.Drain.Reason
-	188, // 246: waypoint.command.MachineProgress.phase:type_name -> waypoint.machine.Drain.Phase
-	189, // 247: waypoint.command.CopiesProvide.request:type_name -> waypoint.copies.ProvideRequest
-	190, // 248: waypoint.command.CopiesReport.request:type_name -> waypoint.copies.ReportRequest
-	191, // 249: waypoint.command.CopiesConfirmers.request:type_name -> waypoint.copies.SetConfirmersRequest
-	192, // 250: waypoint.command.CopiesSnapshot.request:type_name -> waypoint.copies.TakeSnapshotRequest
-	193, // 251: waypoint.command.CopiesPlaced.request:type_name -> waypoint.copies.PlacedRequest
-	194, // 252: waypoint.command.CopiesMove.request:type_name -> waypoint.copies.MoveRequest
-	195, // 253: waypoint.command.CopiesRestore.request:type_name -> waypoint.copies.RestoreRequest
-	196, // 254: waypoint.command.CopiesRemove.request:type_name -> waypoint.copies.RemoveRequest
-	255, // [255:255] is the sub-list for method output_type
-	255, // [255:255] is the sub-list for method input_type
-	255, // [255:255] is the sub-list for extension type_name
-	255, // [255:255] is the sub-list for extension extendee
-	0,   // [0:255] is the sub-list for field type_name
+	160, // 171: waypoint.command.ProjectApply.files:type_name -> waypoint.project.StoredFiles
+	161, // 172: waypoint.command.SecretsUpdate.updates:type_name -> waypoint.project.SecretUpdate
+	162, // 173: waypoint.command.SecretsChange.request:type_name -> waypoint.project.ChangeSecretsRequest
+	163, // 174: waypoint.command.ProjectAllow.request:type_name -> waypoint.project.AllowRequest
+	164, // 175: waypoint.command.SourceReport.report:type_name -> waypoint.git.Report
+	155, // 176: waypoint.command.ConfigSet.changes:type_name -> waypoint.config.Change
+	132, // 177: waypoint.command.ConfigPolicySet.policy:type_name -> waypoint.config.Policy
+	133, // 178: waypoint.command.BuildCreate.build:type_name -> waypoint.deployment.Build
+	147, // 179: waypoint.command.BuildFinish.fence:type_name -> waypoint.deployment.Fence
+	134, // 180: waypoint.command.BuildFinish.artifact:type_name -> waypoint.deployment.Artifact
+	135, // 181: waypoint.command.DeploymentCreate.deployment:type_name -> waypoint.deployment.Deployment
+	129, // 182: waypoint.command.DeploymentCreate.token:type_name -> waypoint.auth.Token
+	147, // 183: waypoint.command.DeploymentFinish.fence:type_name -> waypoint.deployment.Fence
+	147, // 184: waypoint.command.DeploymentDestroy.fence:type_name -> waypoint.deployment.Fence
+	147, // 185: waypoint.command.DeploymentScale.fence:type_name -> waypoint.deployment.Fence
+	136, // 186: waypoint.command.ReleaseCreate.release:type_name -> waypoint.deployment.Release
+	147, // 187: waypoint.command.ReleaseFinish.fence:type_name -> waypoint.deployment.Fence
+	165, // 188: waypoint.command.InstanceAttach.instance:type_name -> waypoint.deployment.Instance
+	166, // 189: waypoint.command.InstanceUpdate.state:type_name -> waypoint.deployment.InstanceState
+	167, // 190: waypoint.command.InstanceUpdate.phase:type_name -> waypoint.deployment.Phase
+	126, // 191: waypoint.command.RestartGrant.instances:type_name -> waypoint.command.RestartGrant.Instance
+	168, // 192: waypoint.command.ExecStart.session:type_name -> waypoint.exec.Session
+	154, // 193: waypoint.command.ExecEnd.ended_at:type_name -> google.protobuf.Timestamp
+	169, // 194: waypoint.command.ExecEnd.exit:type_name -> waypoint.exec.Exit
+	170, // 195: waypoint.command.RunnerAttach.runner:type_name -> waypoint.runner.Runner
+	147, // 196: waypoint.command.SwarmSet.fence:type_name -> waypoint.deployment.Fence
+	171, // 197: waypoint.command.JobSubmit.spec:type_name -> waypoint.job.Spec
+	172, // 198: waypoint.command.JobAssign.credential:type_name -> waypoint.job.Credential
+	147, // 199: waypoint.command.JobStage.fence:type_name -> waypoint.deployment.Fence
+	173, // 200: waypoint.command.JobStage.stage:type_name -> waypoint.job.Stage
+	147, // 201: waypoint.command.JobFinish.fence:type_name -> waypoint.deployment.Fence
+	174, // 202: waypoint.command.JobFinish.state:type_name -> waypoint.job.State
+	175, // 203: waypoint.command.JobFinish.report:type_name -> waypoint.job.Report
+	147, // 204: waypoint.command.JobExpire.fence:type_name -> waypoint.deployment.Fence
+	176, // 205: waypoint.command.Prune.instance_age:type_name -> google.protobuf.Duration
+	149, // 206: waypoint.command.Prune.apps:type_name -> waypoint.app.Ref
+	138, // 207: waypoint.command.HostnameAdd.hostname:type_name -> waypoint.hostname.Hostname
+	149, // 208: waypoint.command.LabelsReserve.app:type_name -> waypoint.app.Ref
+	147, // 209: waypoint.command.LabelsReserve.fence:type_name -> waypoint.deployment.Fence
+	138, // 210: waypoint.command.HostnameRedirect.hostname:type_name -> waypoint.hostname.Hostname
+	149, // 211: waypoint.command.PathAdd.app:type_name -> waypoint.app.Ref
+	149, // 212: waypoint.command.RulesSet.app:type_name -> waypoint.app.Ref
+	147, // 213: waypoint.command.RulesSet.fence:type_name -> waypoint.deployment.Fence
+	177, // 214: waypoint.command.RulesSet.rules:type_name -> waypoint.hostname.Rules
+	149, // 215: waypoint.command.MaintenanceSet.app:type_name -> waypoint.app.Ref
+	176, // 216: waypoint.command.MaintenanceSet.retry_after:type_name -> google.protobuf.Duration
+	178, // 217: waypoint.command.PortRangesChange.change:type_name -> waypoint.port.ChangeRangesRequest
+	83,  // 218: waypoint.command.PortsReport.ports:type_name -> waypoint.command.PortResult
+	149, // 219: waypoint.command.ScheduleDue.app:type_name -> waypoint.app.Ref
+	154, // 220: waypoint.command.ScheduleDue.due_at:type_name -> google.protobuf.Timestamp
+	154, // 221: waypoint.command.ScheduleDue.until:type_name -> google.protobuf.Timestamp
+	149, // 222: waypoint.command.ScheduleStart.app:type_name -> waypoint.app.Ref
+	149, // 223: waypoint.command.ScheduleStop.app:type_name -> waypoint.app.Ref
+	179, // 224: waypoint.command.ScheduleReport.state:type_name -> waypoint.schedule.State
+	180, // 225: waypoint.command.ScheduleReport.output:type_name -> waypoint.schedule.Output
+	139, // 226: waypoint.command.URLSettingsSet.settings:type_name -> waypoint.hostname.Settings
+	156, // 227: waypoint.command.CertificatePut.certificate:type_name -> waypoint.hostname.Certificate
+	181, // 228: waypoint.command.ChallengeSet.challenge:type_name -> waypoint.hostname.Challenge
+	142, // 229: waypoint.command.NotifyAdd.target:type_name -> waypoint.notify.Target
+	182, // 230: waypoint.command.NotifyTest.event:type_name -> waypoint.notify.Event
+	183, // 231: waypoint.command.NotifyAlerts.alerts:type_name -> waypoint.notify.Alert
+	154, // 232: waypoint.command.NotifyAttempt.retry_at:type_name -> google.protobuf.Timestamp
+	154, // 233: waypoint.command.NotifyAttempt.paced_until:type_name -> google.protobuf.Timestamp
+	154, // 234: waypoint.command.NotifyReport.retry_at:type_name -> google.protobuf.Timestamp
+	184, // 235: waypoint.command.LockTxn.txn:type_name -> waypoint.lock.TxnRequest
+	185, // 236: waypoint.command.LockExpire.leases:type_name -> waypoint.lock.Lease
+	3,   // 237: waypoint.command.Request.result:type_name -> waypoint.command.Result
+	154, // 238: waypoint.command.Request.at:type_name -> google.protobuf.Timestamp
+	149, // 239: waypoint.command.Counters.app:type_name -> waypoint.app.Ref
+	154, // 240: waypoint.command.Counters.active_at:type_name -> google.protobuf.Timestamp
+	107, // 241: waypoint.command.SnapshotEnd.tables:type_name -> waypoint.command.TableRows
+	186, // 242: waypoint.command.MachineSettingsSet.change:type_name -> waypoint.machine.SetSettingsRequest
+	144, // 243: waypoint.command.MachineRegister.machine:type_name -> waypoint.machine.Machine
+	129, // 244: waypoint.command.MachineRegister.token:type_name -> waypoint.auth.Token
+	187, // 245: waypoint.command.MachineLabel.request:type_name -> waypoint.machine.LabelRequest
+	188, // 246: waypoint.command.MachineReport.facts:type_name -> waypoint.machine.Facts
+	189, // 247: waypoint.command.MachineDrain.reason:type_name -> waypoint.machine.Drain.Reason
+	190, // 248: waypoint.command.MachineProgress.phase:type_name -> waypoint.machine.Drain.Phase
+	191, // 249: waypoint.command.CopiesProvide.request:type_name -> waypoint.copies.ProvideRequest
+	192, // 250: waypoint.command.CopiesReport.request:type_name -> waypoint.copies.ReportRequest
+	193, // 251: waypoint.command.CopiesConfirmers.request:type_name -> waypoint.copies.SetConfirmersRequest
+	194, // 252: waypoint.command.CopiesSnapshot.request:type_name -> waypoint.copies.TakeSnapshotRequest
+	195, // 253: waypoint.command.CopiesPlaced.request:type_name -> waypoint.copies.PlacedRequest
+	196, // 254: waypoint.command.CopiesMove.request:type_name -> waypoint.copies.MoveRequest
+	197, // 255: waypoint.command.CopiesRestore.request:type_name -> waypoint.copies.RestoreRequest
+	198, // 256: waypoint.command.CopiesRemove.request:type_name -> waypoint.copies.RemoveRequest
+	257, // [257:257] is the sub-list for method output_type
+	257, // [257:257] is the sub-list for method input_type
+	257, // [257:257] is the sub-list for extension type_name
+	257, // [257:257] is the sub-list for extension extendee
+	0,   // [0:257] is the sub-list for field type_name
 }
 
 func init() { file_api_commandpb_command_proto_init() }
@@ -10536,6 +10578,7 @@ func file_api_commandpb_command_proto_init() {
 		(*Command_PortRangesChange)(nil),
 		(*Command_PortsReport)(nil),
 	}
+	file_api_commandpb_command_proto_msgTypes[38].OneofWrappers = []any{}
 	file_api_commandpb_command_proto_msgTypes[87].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{

@@ -44,6 +44,9 @@ type Source struct {
 	ProblemSince  *timestamppb.Timestamp `protobuf:"bytes,12,opt,name=problem_since,json=problemSince,proto3" json:"problem_since,omitempty"`
 	Asked         uint64                 `protobuf:"varint,13,opt,name=asked,proto3" json:"asked,omitempty"`       // how many polls webhooks and users have asked for
 	Answered      uint64                 `protobuf:"varint,14,opt,name=answered,proto3" json:"answered,omitempty"` // how many of these have been made
+	// auto_init lets jobs do without a waypoint.hcl: a Dockerfile alone is one app, and Compose files get the project's
+	// name, whatever they say. It stays set while the URL stays.
+	AutoInit      bool `protobuf:"varint,16,opt,name=auto_init,json=autoInit,proto3" json:"auto_init,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -181,6 +184,13 @@ func (x *Source) GetAnswered() uint64 {
 		return x.Answered
 	}
 	return 0
+}
+
+func (x *Source) GetAutoInit() bool {
+	if x != nil {
+		return x.AutoInit
+	}
+	return false
 }
 
 // Branch is the branch or tag that a workspace follows.
@@ -439,7 +449,7 @@ var File_api_gitpb_git_proto protoreflect.FileDescriptor
 
 const file_api_gitpb_git_proto_rawDesc = "" +
 	"\n" +
-	"\x13api/gitpb/git.proto\x12\fwaypoint.git\x1a\x19api/policypb/policy.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xbe\x04\n" +
+	"\x13api/gitpb/git.proto\x12\fwaypoint.git\x1a\x19api/policypb/policy.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xdb\x04\n" +
 	"\x06Source\x12\x17\n" +
 	"\x03url\x18\x01 \x01(\tB\x05\xf8\xe0\x18\x80\x10R\x03url\x12\x19\n" +
 	"\x04path\x18\x02 \x01(\tB\x05\xf8\xe0\x18\x80 R\x04path\x12\x1e\n" +
@@ -458,7 +468,8 @@ const file_api_gitpb_git_proto_rawDesc = "" +
 	"\aproblem\x18\v \x01(\tR\aproblem\x12?\n" +
 	"\rproblem_since\x18\f \x01(\v2\x1a.google.protobuf.TimestampR\fproblemSince\x12\x14\n" +
 	"\x05asked\x18\r \x01(\x04R\x05asked\x12\x1a\n" +
-	"\banswered\x18\x0e \x01(\x04R\banswered\"P\n" +
+	"\banswered\x18\x0e \x01(\x04R\banswered\x12\x1b\n" +
+	"\tauto_init\x18\x10 \x01(\bR\bautoInit\"P\n" +
 	"\x06Branch\x12\x1c\n" +
 	"\tworkspace\x18\x01 \x01(\tR\tworkspace\x12\x10\n" +
 	"\x03ref\x18\x02 \x01(\tR\x03ref\x12\x16\n" +

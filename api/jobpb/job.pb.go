@@ -50,6 +50,7 @@ const (
 	Operation_OPERATION_DATABASE_REPAIR  Operation = 260 // give a database a member on each machine that should have one; needs no project file
 	Operation_OPERATION_MACHINE          Operation = 261 // move the swarm's instances off a machine or onto it; without a project, made by the cluster
 	Operation_OPERATION_VOLUME_PLACE     Operation = 270 // send the apps of a workspace to the writers of their volumes; without an app, made by the cluster
+	Operation_OPERATION_INIT             Operation = 290 // check the project's files as "waypoint init" does, and end with a report; changes nothing
 )
 
 // Enum value maps for Operation.
@@ -75,6 +76,7 @@ var (
 		260: "OPERATION_DATABASE_REPAIR",
 		261: "OPERATION_MACHINE",
 		270: "OPERATION_VOLUME_PLACE",
+		290: "OPERATION_INIT",
 	}
 	Operation_value = map[string]int32{
 		"OPERATION_UNSPECIFIED":      0,
@@ -97,6 +99,7 @@ var (
 		"OPERATION_DATABASE_REPAIR":  260,
 		"OPERATION_MACHINE":          261,
 		"OPERATION_VOLUME_PLACE":     270,
+		"OPERATION_INIT":             290,
 	}
 )
 
@@ -393,6 +396,7 @@ type Spec struct {
 	RemoveOrphans   bool                   `protobuf:"varint,250,opt,name=remove_orphans,json=removeOrphans,proto3" json:"remove_orphans,omitempty"`    // destroy the deployments of apps that the project file no longer deploys. "up" and "deploy"; runners before 0.3 ignore it
 	SwitchDatabase  bool                   `protobuf:"varint,230,opt,name=switch_database,json=switchDatabase,proto3" json:"switch_database,omitempty"` // apps may move to an empty database, or with an older deployment to another one
 	Machine         *MachineWork           `protobuf:"bytes,260,opt,name=machine,proto3" json:"machine,omitempty"`
+	FilesVersion    uint64                 `protobuf:"varint,290,opt,name=files_version,json=filesVersion,proto3" json:"files_version,omitempty"` // use the project's stored files instead of folder; the job fails unless they have this version
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
 }
@@ -635,6 +639,13 @@ func (x *Spec) GetMachine() *MachineWork {
 		return x.Machine
 	}
 	return nil
+}
+
+func (x *Spec) GetFilesVersion() uint64 {
+	if x != nil {
+		return x.FilesVersion
+	}
+	return 0
 }
 
 // MachineWork is what a job does about the swarm's instances on one machine.
@@ -968,6 +979,7 @@ type Job struct {
 	Credential        *Credential            `protobuf:"bytes,16,opt,name=credential,proto3" json:"credential,omitempty"`                                         // of the running attempt; not in answers
 	UnstartedAttempts uint32                 `protobuf:"varint,20,opt,name=unstarted_attempts,json=unstartedAttempts,proto3" json:"unstarted_attempts,omitempty"` // that their runners never started; they do not count against max_attempts
 	Actor             *actorpb.Actor         `protobuf:"bytes,40,opt,name=actor,proto3" json:"actor,omitempty"`
+	Report            *Report                `protobuf:"bytes,290,opt,name=report,proto3" json:"report,omitempty"` // of an init job that has succeeded
 	unknownFields     protoimpl.UnknownFields
 	sizeCache         protoimpl.SizeCache
 }
@@ -1128,6 +1140,207 @@ func (x *Job) GetActor() *actorpb.Actor {
 	return nil
 }
 
+func (x *Job) GetReport() *Report {
+	if x != nil {
+		return x.Report
+	}
+	return nil
+}
+
+// Report is what an init job has found out about a project. Its lists have sentences, unless they say otherwise.
+type Report struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Files         []string               `protobuf:"bytes,1,rep,name=files,proto3" json:"files,omitempty"` // names of those that describe the project
+	Apps          []string               `protobuf:"bytes,2,rep,name=apps,proto3" json:"apps,omitempty"`   // names
+	Reach         []string               `protobuf:"bytes,3,rep,name=reach,proto3" json:"reach,omitempty"` // how the apps of Compose files are reached
+	Survives      []string               `protobuf:"bytes,4,rep,name=survives,proto3" json:"survives,omitempty"`
+	Backups       []string               `protobuf:"bytes,5,rep,name=backups,proto3" json:"backups,omitempty"`
+	Warnings      []string               `protobuf:"bytes,6,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	Refused       []string               `protobuf:"bytes,7,rep,name=refused,proto3" json:"refused,omitempty"` // by "up", besides missing values
+	Inputs        []*Input               `protobuf:"bytes,8,rep,name=inputs,proto3" json:"inputs,omitempty"`   // the required ones first
+	Commit        string                 `protobuf:"bytes,9,opt,name=commit,proto3" json:"commit,omitempty"`   // that was checked; empty unless the files are from a repository
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Report) Reset() {
+	*x = Report{}
+	mi := &file_api_jobpb_job_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Report) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Report) ProtoMessage() {}
+
+func (x *Report) ProtoReflect() protoreflect.Message {
+	mi := &file_api_jobpb_job_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Report.ProtoReflect.Descriptor instead.
+func (*Report) Descriptor() ([]byte, []int) {
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *Report) GetFiles() []string {
+	if x != nil {
+		return x.Files
+	}
+	return nil
+}
+
+func (x *Report) GetApps() []string {
+	if x != nil {
+		return x.Apps
+	}
+	return nil
+}
+
+func (x *Report) GetReach() []string {
+	if x != nil {
+		return x.Reach
+	}
+	return nil
+}
+
+func (x *Report) GetSurvives() []string {
+	if x != nil {
+		return x.Survives
+	}
+	return nil
+}
+
+func (x *Report) GetBackups() []string {
+	if x != nil {
+		return x.Backups
+	}
+	return nil
+}
+
+func (x *Report) GetWarnings() []string {
+	if x != nil {
+		return x.Warnings
+	}
+	return nil
+}
+
+func (x *Report) GetRefused() []string {
+	if x != nil {
+		return x.Refused
+	}
+	return nil
+}
+
+func (x *Report) GetInputs() []*Input {
+	if x != nil {
+		return x.Inputs
+	}
+	return nil
+}
+
+func (x *Report) GetCommit() string {
+	if x != nil {
+		return x.Commit
+	}
+	return ""
+}
+
+// Input is a variable to which users can give a value. A report has no values, because viewers read it.
+type Input struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Description   string                 `protobuf:"bytes,2,opt,name=description,proto3" json:"description,omitempty"`
+	Required      bool                   `protobuf:"varint,3,opt,name=required,proto3" json:"required,omitempty"` // it has no value yet, and "up" needs one
+	Sensitive     bool                   `protobuf:"varint,4,opt,name=sensitive,proto3" json:"sensitive,omitempty"`
+	Generated     bool                   `protobuf:"varint,5,opt,name=generated,proto3" json:"generated,omitempty"` // jobs make a value unless it has one
+	Blank         bool                   `protobuf:"varint,6,opt,name=blank,proto3" json:"blank,omitempty"`         // Compose files use it without a value or a default, so it is empty
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Input) Reset() {
+	*x = Input{}
+	mi := &file_api_jobpb_job_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Input) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Input) ProtoMessage() {}
+
+func (x *Input) ProtoReflect() protoreflect.Message {
+	mi := &file_api_jobpb_job_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Input.ProtoReflect.Descriptor instead.
+func (*Input) Descriptor() ([]byte, []int) {
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *Input) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *Input) GetDescription() string {
+	if x != nil {
+		return x.Description
+	}
+	return ""
+}
+
+func (x *Input) GetRequired() bool {
+	if x != nil {
+		return x.Required
+	}
+	return false
+}
+
+func (x *Input) GetSensitive() bool {
+	if x != nil {
+		return x.Sensitive
+	}
+	return false
+}
+
+func (x *Input) GetGenerated() bool {
+	if x != nil {
+		return x.Generated
+	}
+	return false
+}
+
+func (x *Input) GetBlank() bool {
+	if x != nil {
+		return x.Blank
+	}
+	return false
+}
+
 // Credential is what the runner of an attempt calls with. It may do only what the job needs, and ends
 // with the attempt.
 type Credential struct {
@@ -1140,7 +1353,7 @@ type Credential struct {
 
 func (x *Credential) Reset() {
 	*x = Credential{}
-	mi := &file_api_jobpb_job_proto_msgTypes[7]
+	mi := &file_api_jobpb_job_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1152,7 +1365,7 @@ func (x *Credential) String() string {
 func (*Credential) ProtoMessage() {}
 
 func (x *Credential) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[7]
+	mi := &file_api_jobpb_job_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1165,7 +1378,7 @@ func (x *Credential) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Credential.ProtoReflect.Descriptor instead.
 func (*Credential) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{7}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Credential) GetSecretHash() []byte {
@@ -1195,7 +1408,7 @@ type Output struct {
 
 func (x *Output) Reset() {
 	*x = Output{}
-	mi := &file_api_jobpb_job_proto_msgTypes[8]
+	mi := &file_api_jobpb_job_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1207,7 +1420,7 @@ func (x *Output) String() string {
 func (*Output) ProtoMessage() {}
 
 func (x *Output) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[8]
+	mi := &file_api_jobpb_job_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1220,7 +1433,7 @@ func (x *Output) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Output.ProtoReflect.Descriptor instead.
 func (*Output) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{8}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Output) GetJobId() string {
@@ -1262,7 +1475,7 @@ type SubmitRequest struct {
 
 func (x *SubmitRequest) Reset() {
 	*x = SubmitRequest{}
-	mi := &file_api_jobpb_job_proto_msgTypes[9]
+	mi := &file_api_jobpb_job_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1274,7 +1487,7 @@ func (x *SubmitRequest) String() string {
 func (*SubmitRequest) ProtoMessage() {}
 
 func (x *SubmitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[9]
+	mi := &file_api_jobpb_job_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1287,7 +1500,7 @@ func (x *SubmitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubmitRequest.ProtoReflect.Descriptor instead.
 func (*SubmitRequest) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{9}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *SubmitRequest) GetSpec() *Spec {
@@ -1320,7 +1533,7 @@ type SubmitResponse struct {
 
 func (x *SubmitResponse) Reset() {
 	*x = SubmitResponse{}
-	mi := &file_api_jobpb_job_proto_msgTypes[10]
+	mi := &file_api_jobpb_job_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1332,7 +1545,7 @@ func (x *SubmitResponse) String() string {
 func (*SubmitResponse) ProtoMessage() {}
 
 func (x *SubmitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[10]
+	mi := &file_api_jobpb_job_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1345,7 +1558,7 @@ func (x *SubmitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubmitResponse.ProtoReflect.Descriptor instead.
 func (*SubmitResponse) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{10}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *SubmitResponse) GetJob() *Job {
@@ -1364,7 +1577,7 @@ type GetRequest struct {
 
 func (x *GetRequest) Reset() {
 	*x = GetRequest{}
-	mi := &file_api_jobpb_job_proto_msgTypes[11]
+	mi := &file_api_jobpb_job_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1376,7 +1589,7 @@ func (x *GetRequest) String() string {
 func (*GetRequest) ProtoMessage() {}
 
 func (x *GetRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[11]
+	mi := &file_api_jobpb_job_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1389,7 +1602,7 @@ func (x *GetRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRequest.ProtoReflect.Descriptor instead.
 func (*GetRequest) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{11}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *GetRequest) GetId() string {
@@ -1408,7 +1621,7 @@ type GetResponse struct {
 
 func (x *GetResponse) Reset() {
 	*x = GetResponse{}
-	mi := &file_api_jobpb_job_proto_msgTypes[12]
+	mi := &file_api_jobpb_job_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1420,7 +1633,7 @@ func (x *GetResponse) String() string {
 func (*GetResponse) ProtoMessage() {}
 
 func (x *GetResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[12]
+	mi := &file_api_jobpb_job_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1433,7 +1646,7 @@ func (x *GetResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetResponse.ProtoReflect.Descriptor instead.
 func (*GetResponse) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{12}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *GetResponse) GetJob() *Job {
@@ -1457,7 +1670,7 @@ type ListRequest struct {
 
 func (x *ListRequest) Reset() {
 	*x = ListRequest{}
-	mi := &file_api_jobpb_job_proto_msgTypes[13]
+	mi := &file_api_jobpb_job_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1469,7 +1682,7 @@ func (x *ListRequest) String() string {
 func (*ListRequest) ProtoMessage() {}
 
 func (x *ListRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[13]
+	mi := &file_api_jobpb_job_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1482,7 +1695,7 @@ func (x *ListRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRequest.ProtoReflect.Descriptor instead.
 func (*ListRequest) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{13}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *ListRequest) GetProject() string {
@@ -1537,7 +1750,7 @@ type ListResponse struct {
 
 func (x *ListResponse) Reset() {
 	*x = ListResponse{}
-	mi := &file_api_jobpb_job_proto_msgTypes[14]
+	mi := &file_api_jobpb_job_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1549,7 +1762,7 @@ func (x *ListResponse) String() string {
 func (*ListResponse) ProtoMessage() {}
 
 func (x *ListResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[14]
+	mi := &file_api_jobpb_job_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1562,7 +1775,7 @@ func (x *ListResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListResponse.ProtoReflect.Descriptor instead.
 func (*ListResponse) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{14}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *ListResponse) GetJobs() []*Job {
@@ -1590,7 +1803,7 @@ type WatchRequest struct {
 
 func (x *WatchRequest) Reset() {
 	*x = WatchRequest{}
-	mi := &file_api_jobpb_job_proto_msgTypes[15]
+	mi := &file_api_jobpb_job_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1602,7 +1815,7 @@ func (x *WatchRequest) String() string {
 func (*WatchRequest) ProtoMessage() {}
 
 func (x *WatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[15]
+	mi := &file_api_jobpb_job_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1615,7 +1828,7 @@ func (x *WatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRequest.ProtoReflect.Descriptor instead.
 func (*WatchRequest) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{15}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *WatchRequest) GetId() string {
@@ -1654,7 +1867,7 @@ type WatchResponse struct {
 
 func (x *WatchResponse) Reset() {
 	*x = WatchResponse{}
-	mi := &file_api_jobpb_job_proto_msgTypes[16]
+	mi := &file_api_jobpb_job_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1666,7 +1879,7 @@ func (x *WatchResponse) String() string {
 func (*WatchResponse) ProtoMessage() {}
 
 func (x *WatchResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[16]
+	mi := &file_api_jobpb_job_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1679,7 +1892,7 @@ func (x *WatchResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchResponse.ProtoReflect.Descriptor instead.
 func (*WatchResponse) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{16}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *WatchResponse) GetJob() *Job {
@@ -1726,7 +1939,7 @@ type CancelRequest struct {
 
 func (x *CancelRequest) Reset() {
 	*x = CancelRequest{}
-	mi := &file_api_jobpb_job_proto_msgTypes[17]
+	mi := &file_api_jobpb_job_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1738,7 +1951,7 @@ func (x *CancelRequest) String() string {
 func (*CancelRequest) ProtoMessage() {}
 
 func (x *CancelRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[17]
+	mi := &file_api_jobpb_job_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1751,7 +1964,7 @@ func (x *CancelRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelRequest.ProtoReflect.Descriptor instead.
 func (*CancelRequest) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{17}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *CancelRequest) GetId() string {
@@ -1770,7 +1983,7 @@ type CancelResponse struct {
 
 func (x *CancelResponse) Reset() {
 	*x = CancelResponse{}
-	mi := &file_api_jobpb_job_proto_msgTypes[18]
+	mi := &file_api_jobpb_job_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1782,7 +1995,7 @@ func (x *CancelResponse) String() string {
 func (*CancelResponse) ProtoMessage() {}
 
 func (x *CancelResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[18]
+	mi := &file_api_jobpb_job_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1795,7 +2008,7 @@ func (x *CancelResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelResponse.ProtoReflect.Descriptor instead.
 func (*CancelResponse) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{18}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *CancelResponse) GetJob() *Job {
@@ -1816,7 +2029,7 @@ const file_api_jobpb_job_proto_rawDesc = "" +
 	"\x06labels\x18\x03 \x03(\v2 .waypoint.job.Target.LabelsEntryB\x04\x80\xe1\x18@R\x06labels\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xc8\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xee\n" +
 	"\n" +
 	"\x04Spec\x125\n" +
 	"\toperation\x18\x01 \x01(\x0e2\x17.waypoint.job.OperationR\toperation\x12\x18\n" +
@@ -1852,7 +2065,8 @@ const file_api_jobpb_job_proto_rawDesc = "" +
 	"\bdatabase\x18\x1b \x01(\v2\x1a.waypoint.job.DatabaseWorkR\bdatabase\x12&\n" +
 	"\x0eremove_orphans\x18\xfa\x01 \x01(\bR\rremoveOrphans\x12(\n" +
 	"\x0fswitch_database\x18\xe6\x01 \x01(\bR\x0eswitchDatabase\x124\n" +
-	"\amachine\x18\x84\x02 \x01(\v2\x19.waypoint.job.MachineWorkR\amachine\x1a<\n" +
+	"\amachine\x18\x84\x02 \x01(\v2\x19.waypoint.job.MachineWorkR\amachine\x12$\n" +
+	"\rfiles_version\x18\xa2\x02 \x01(\x04R\ffilesVersion\x1a<\n" +
 	"\x0eVariablesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1aB\n" +
@@ -1889,7 +2103,7 @@ const file_api_jobpb_job_proto_rawDesc = "" +
 	"\amessage\x18\x04 \x01(\tB\x06\xf8\xe0\x18\x80\x80\x01R\amessage\x129\n" +
 	"\n" +
 	"started_at\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\tstartedAt\x125\n" +
-	"\bended_at\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\aendedAt\"\xd9\x05\n" +
+	"\bended_at\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\aendedAt\"\x88\x06\n" +
 	"\x03Job\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12&\n" +
 	"\x04spec\x18\x02 \x01(\v2\x12.waypoint.job.SpecR\x04spec\x12)\n" +
@@ -1914,7 +2128,32 @@ const file_api_jobpb_job_proto_rawDesc = "" +
 	"credential\x18\x10 \x01(\v2\x18.waypoint.job.CredentialR\n" +
 	"credential\x12-\n" +
 	"\x12unstarted_attempts\x18\x14 \x01(\rR\x11unstartedAttempts\x12+\n" +
-	"\x05actor\x18( \x01(\v2\x15.waypoint.actor.ActorR\x05actor\"R\n" +
+	"\x05actor\x18( \x01(\v2\x15.waypoint.actor.ActorR\x05actor\x12-\n" +
+	"\x06report\x18\xa2\x02 \x01(\v2\x14.waypoint.job.ReportR\x06report\"\xd4\x02\n" +
+	"\x06Report\x12 \n" +
+	"\x05files\x18\x01 \x03(\tB\n" +
+	"\xf8\xe0\x18\x80 \x80\xe1\x18\x80\x02R\x05files\x12\x1e\n" +
+	"\x04apps\x18\x02 \x03(\tB\n" +
+	"\xf8\xe0\x18\x80 \x80\xe1\x18\x80\x02R\x04apps\x12 \n" +
+	"\x05reach\x18\x03 \x03(\tB\n" +
+	"\xf8\xe0\x18\x80 \x80\xe1\x18\x80\x02R\x05reach\x12&\n" +
+	"\bsurvives\x18\x04 \x03(\tB\n" +
+	"\xf8\xe0\x18\x80 \x80\xe1\x18\x80\x02R\bsurvives\x12$\n" +
+	"\abackups\x18\x05 \x03(\tB\n" +
+	"\xf8\xe0\x18\x80 \x80\xe1\x18\x80\x02R\abackups\x12&\n" +
+	"\bwarnings\x18\x06 \x03(\tB\n" +
+	"\xf8\xe0\x18\x80 \x80\xe1\x18\x80\x02R\bwarnings\x12$\n" +
+	"\arefused\x18\a \x03(\tB\n" +
+	"\xf8\xe0\x18\x80 \x80\xe1\x18\x80\x02R\arefused\x122\n" +
+	"\x06inputs\x18\b \x03(\v2\x13.waypoint.job.InputB\x05\x80\xe1\x18\x80\x02R\x06inputs\x12\x16\n" +
+	"\x06commit\x18\t \x01(\tR\x06commit\"\xb2\x01\n" +
+	"\x05Input\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12'\n" +
+	"\vdescription\x18\x02 \x01(\tB\x05\xf8\xe0\x18\x80 R\vdescription\x12\x1a\n" +
+	"\brequired\x18\x03 \x01(\bR\brequired\x12\x1c\n" +
+	"\tsensitive\x18\x04 \x01(\bR\tsensitive\x12\x1c\n" +
+	"\tgenerated\x18\x05 \x01(\bR\tgenerated\x12\x14\n" +
+	"\x05blank\x18\x06 \x01(\bR\x05blank\"R\n" +
 	"\n" +
 	"Credential\x12\x1f\n" +
 	"\vsecret_hash\x18\x01 \x01(\fR\n" +
@@ -1960,7 +2199,7 @@ const file_api_jobpb_job_proto_rawDesc = "" +
 	"\rCancelRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\"5\n" +
 	"\x0eCancelResponse\x12#\n" +
-	"\x03job\x18\x01 \x01(\v2\x11.waypoint.job.JobR\x03job*\x8a\x04\n" +
+	"\x03job\x18\x01 \x01(\v2\x11.waypoint.job.JobR\x03job*\x9f\x04\n" +
 	"\tOperation\x12\x19\n" +
 	"\x15OPERATION_UNSPECIFIED\x10\x00\x12\x12\n" +
 	"\x0eOPERATION_NOOP\x10\x01\x12\x13\n" +
@@ -1982,7 +2221,8 @@ const file_api_jobpb_job_proto_rawDesc = "" +
 	"\x1aOPERATION_DATABASE_REPLACE\x10\xe6\x01\x12\x1e\n" +
 	"\x19OPERATION_DATABASE_REPAIR\x10\x84\x02\x12\x16\n" +
 	"\x11OPERATION_MACHINE\x10\x85\x02\x12\x1b\n" +
-	"\x16OPERATION_VOLUME_PLACE\x10\x8e\x02*~\n" +
+	"\x16OPERATION_VOLUME_PLACE\x10\x8e\x02\x12\x13\n" +
+	"\x0eOPERATION_INIT\x10\xa2\x02*~\n" +
 	"\x05State\x12\x15\n" +
 	"\x11STATE_UNSPECIFIED\x10\x00\x12\x10\n" +
 	"\fSTATE_QUEUED\x10\x01\x12\x11\n" +
@@ -2024,7 +2264,7 @@ func file_api_jobpb_job_proto_rawDescGZIP() []byte {
 }
 
 var file_api_jobpb_job_proto_enumTypes = make([]protoimpl.EnumInfo, 4)
-var file_api_jobpb_job_proto_msgTypes = make([]protoimpl.MessageInfo, 22)
+var file_api_jobpb_job_proto_msgTypes = make([]protoimpl.MessageInfo, 24)
 var file_api_jobpb_job_proto_goTypes = []any{
 	(Operation)(0),                // 0: waypoint.job.Operation
 	(State)(0),                    // 1: waypoint.job.State
@@ -2037,72 +2277,76 @@ var file_api_jobpb_job_proto_goTypes = []any{
 	(*Lost)(nil),                  // 8: waypoint.job.Lost
 	(*Stage)(nil),                 // 9: waypoint.job.Stage
 	(*Job)(nil),                   // 10: waypoint.job.Job
-	(*Credential)(nil),            // 11: waypoint.job.Credential
-	(*Output)(nil),                // 12: waypoint.job.Output
-	(*SubmitRequest)(nil),         // 13: waypoint.job.SubmitRequest
-	(*SubmitResponse)(nil),        // 14: waypoint.job.SubmitResponse
-	(*GetRequest)(nil),            // 15: waypoint.job.GetRequest
-	(*GetResponse)(nil),           // 16: waypoint.job.GetResponse
-	(*ListRequest)(nil),           // 17: waypoint.job.ListRequest
-	(*ListResponse)(nil),          // 18: waypoint.job.ListResponse
-	(*WatchRequest)(nil),          // 19: waypoint.job.WatchRequest
-	(*WatchResponse)(nil),         // 20: waypoint.job.WatchResponse
-	(*CancelRequest)(nil),         // 21: waypoint.job.CancelRequest
-	(*CancelResponse)(nil),        // 22: waypoint.job.CancelResponse
-	nil,                           // 23: waypoint.job.Target.LabelsEntry
-	nil,                           // 24: waypoint.job.Spec.VariablesEntry
-	nil,                           // 25: waypoint.job.Spec.SealedVariablesEntry
-	(*deploymentpb.Source)(nil),   // 26: waypoint.deployment.Source
-	(*timestamppb.Timestamp)(nil), // 27: google.protobuf.Timestamp
-	(*actorpb.Actor)(nil),         // 28: waypoint.actor.Actor
+	(*Report)(nil),                // 11: waypoint.job.Report
+	(*Input)(nil),                 // 12: waypoint.job.Input
+	(*Credential)(nil),            // 13: waypoint.job.Credential
+	(*Output)(nil),                // 14: waypoint.job.Output
+	(*SubmitRequest)(nil),         // 15: waypoint.job.SubmitRequest
+	(*SubmitResponse)(nil),        // 16: waypoint.job.SubmitResponse
+	(*GetRequest)(nil),            // 17: waypoint.job.GetRequest
+	(*GetResponse)(nil),           // 18: waypoint.job.GetResponse
+	(*ListRequest)(nil),           // 19: waypoint.job.ListRequest
+	(*ListResponse)(nil),          // 20: waypoint.job.ListResponse
+	(*WatchRequest)(nil),          // 21: waypoint.job.WatchRequest
+	(*WatchResponse)(nil),         // 22: waypoint.job.WatchResponse
+	(*CancelRequest)(nil),         // 23: waypoint.job.CancelRequest
+	(*CancelResponse)(nil),        // 24: waypoint.job.CancelResponse
+	nil,                           // 25: waypoint.job.Target.LabelsEntry
+	nil,                           // 26: waypoint.job.Spec.VariablesEntry
+	nil,                           // 27: waypoint.job.Spec.SealedVariablesEntry
+	(*deploymentpb.Source)(nil),   // 28: waypoint.deployment.Source
+	(*timestamppb.Timestamp)(nil), // 29: google.protobuf.Timestamp
+	(*actorpb.Actor)(nil),         // 30: waypoint.actor.Actor
 }
 var file_api_jobpb_job_proto_depIdxs = []int32{
-	23, // 0: waypoint.job.Target.labels:type_name -> waypoint.job.Target.LabelsEntry
+	25, // 0: waypoint.job.Target.labels:type_name -> waypoint.job.Target.LabelsEntry
 	0,  // 1: waypoint.job.Spec.operation:type_name -> waypoint.job.Operation
 	4,  // 2: waypoint.job.Spec.target:type_name -> waypoint.job.Target
-	24, // 3: waypoint.job.Spec.variables:type_name -> waypoint.job.Spec.VariablesEntry
-	26, // 4: waypoint.job.Spec.source:type_name -> waypoint.deployment.Source
-	25, // 5: waypoint.job.Spec.sealed_variables:type_name -> waypoint.job.Spec.SealedVariablesEntry
+	26, // 3: waypoint.job.Spec.variables:type_name -> waypoint.job.Spec.VariablesEntry
+	28, // 4: waypoint.job.Spec.source:type_name -> waypoint.deployment.Source
+	27, // 5: waypoint.job.Spec.sealed_variables:type_name -> waypoint.job.Spec.SealedVariablesEntry
 	8,  // 6: waypoint.job.Spec.lost:type_name -> waypoint.job.Lost
-	27, // 7: waypoint.job.Spec.backup_at:type_name -> google.protobuf.Timestamp
+	29, // 7: waypoint.job.Spec.backup_at:type_name -> google.protobuf.Timestamp
 	7,  // 8: waypoint.job.Spec.database:type_name -> waypoint.job.DatabaseWork
 	6,  // 9: waypoint.job.Spec.machine:type_name -> waypoint.job.MachineWork
 	3,  // 10: waypoint.job.MachineWork.action:type_name -> waypoint.job.MachineWork.Action
-	27, // 11: waypoint.job.DatabaseWork.at:type_name -> google.protobuf.Timestamp
+	29, // 11: waypoint.job.DatabaseWork.at:type_name -> google.protobuf.Timestamp
 	2,  // 12: waypoint.job.Stage.state:type_name -> waypoint.job.StageState
-	27, // 13: waypoint.job.Stage.started_at:type_name -> google.protobuf.Timestamp
-	27, // 14: waypoint.job.Stage.ended_at:type_name -> google.protobuf.Timestamp
+	29, // 13: waypoint.job.Stage.started_at:type_name -> google.protobuf.Timestamp
+	29, // 14: waypoint.job.Stage.ended_at:type_name -> google.protobuf.Timestamp
 	5,  // 15: waypoint.job.Job.spec:type_name -> waypoint.job.Spec
 	1,  // 16: waypoint.job.Job.state:type_name -> waypoint.job.State
 	9,  // 17: waypoint.job.Job.stages:type_name -> waypoint.job.Stage
-	27, // 18: waypoint.job.Job.created_at:type_name -> google.protobuf.Timestamp
-	27, // 19: waypoint.job.Job.assigned_at:type_name -> google.protobuf.Timestamp
-	27, // 20: waypoint.job.Job.ended_at:type_name -> google.protobuf.Timestamp
-	11, // 21: waypoint.job.Job.credential:type_name -> waypoint.job.Credential
-	28, // 22: waypoint.job.Job.actor:type_name -> waypoint.actor.Actor
-	27, // 23: waypoint.job.Output.ended_at:type_name -> google.protobuf.Timestamp
-	5,  // 24: waypoint.job.SubmitRequest.spec:type_name -> waypoint.job.Spec
-	10, // 25: waypoint.job.SubmitResponse.job:type_name -> waypoint.job.Job
-	10, // 26: waypoint.job.GetResponse.job:type_name -> waypoint.job.Job
-	1,  // 27: waypoint.job.ListRequest.states:type_name -> waypoint.job.State
-	10, // 28: waypoint.job.ListResponse.jobs:type_name -> waypoint.job.Job
-	10, // 29: waypoint.job.WatchResponse.job:type_name -> waypoint.job.Job
-	10, // 30: waypoint.job.CancelResponse.job:type_name -> waypoint.job.Job
-	13, // 31: waypoint.job.JobService.Submit:input_type -> waypoint.job.SubmitRequest
-	15, // 32: waypoint.job.JobService.Get:input_type -> waypoint.job.GetRequest
-	17, // 33: waypoint.job.JobService.List:input_type -> waypoint.job.ListRequest
-	19, // 34: waypoint.job.JobService.Watch:input_type -> waypoint.job.WatchRequest
-	21, // 35: waypoint.job.JobService.Cancel:input_type -> waypoint.job.CancelRequest
-	14, // 36: waypoint.job.JobService.Submit:output_type -> waypoint.job.SubmitResponse
-	16, // 37: waypoint.job.JobService.Get:output_type -> waypoint.job.GetResponse
-	18, // 38: waypoint.job.JobService.List:output_type -> waypoint.job.ListResponse
-	20, // 39: waypoint.job.JobService.Watch:output_type -> waypoint.job.WatchResponse
-	22, // 40: waypoint.job.JobService.Cancel:output_type -> waypoint.job.CancelResponse
-	36, // [36:41] is the sub-list for method output_type
-	31, // [31:36] is the sub-list for method input_type
-	31, // [31:31] is the sub-list for extension type_name
-	31, // [31:31] is the sub-list for extension extendee
-	0,  // [0:31] is the sub-list for field type_name
+	29, // 18: waypoint.job.Job.created_at:type_name -> google.protobuf.Timestamp
+	29, // 19: waypoint.job.Job.assigned_at:type_name -> google.protobuf.Timestamp
+	29, // 20: waypoint.job.Job.ended_at:type_name -> google.protobuf.Timestamp
+	13, // 21: waypoint.job.Job.credential:type_name -> waypoint.job.Credential
+	30, // 22: waypoint.job.Job.actor:type_name -> waypoint.actor.Actor
+	11, // 23: waypoint.job.Job.report:type_name -> waypoint.job.Report
+	12, // 24: waypoint.job.Report.inputs:type_name -> waypoint.job.Input
+	29, // 25: waypoint.job.Output.ended_at:type_name -> google.protobuf.Timestamp
+	5,  // 26: waypoint.job.SubmitRequest.spec:type_name -> waypoint.job.Spec
+	10, // 27: waypoint.job.SubmitResponse.job:type_name -> waypoint.job.Job
+	10, // 28: waypoint.job.GetResponse.job:type_name -> waypoint.job.Job
+	1,  // 29: waypoint.job.ListRequest.states:type_name -> waypoint.job.State
+	10, // 30: waypoint.job.ListResponse.jobs:type_name -> waypoint.job.Job
+	10, // 31: waypoint.job.WatchResponse.job:type_name -> waypoint.job.Job
+	10, // 32: waypoint.job.CancelResponse.job:type_name -> waypoint.job.Job
+	15, // 33: waypoint.job.JobService.Submit:input_type -> waypoint.job.SubmitRequest
+	17, // 34: waypoint.job.JobService.Get:input_type -> waypoint.job.GetRequest
+	19, // 35: waypoint.job.JobService.List:input_type -> waypoint.job.ListRequest
+	21, // 36: waypoint.job.JobService.Watch:input_type -> waypoint.job.WatchRequest
+	23, // 37: waypoint.job.JobService.Cancel:input_type -> waypoint.job.CancelRequest
+	16, // 38: waypoint.job.JobService.Submit:output_type -> waypoint.job.SubmitResponse
+	18, // 39: waypoint.job.JobService.Get:output_type -> waypoint.job.GetResponse
+	20, // 40: waypoint.job.JobService.List:output_type -> waypoint.job.ListResponse
+	22, // 41: waypoint.job.JobService.Watch:output_type -> waypoint.job.WatchResponse
+	24, // 42: waypoint.job.JobService.Cancel:output_type -> waypoint.job.CancelResponse
+	38, // [38:43] is the sub-list for method output_type
+	33, // [33:38] is the sub-list for method input_type
+	33, // [33:33] is the sub-list for extension type_name
+	33, // [33:33] is the sub-list for extension extendee
+	0,  // [0:33] is the sub-list for field type_name
 }
 
 func init() { file_api_jobpb_job_proto_init() }
@@ -2116,7 +2360,7 @@ func file_api_jobpb_job_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_jobpb_job_proto_rawDesc), len(file_api_jobpb_job_proto_rawDesc)),
 			NumEnums:      4,
-			NumMessages:   22,
+			NumMessages:   24,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -44,6 +44,7 @@ type Project struct {
 	Volumes       []*deploymentpb.Volume `protobuf:"bytes,8,rep,name=volumes,proto3" json:"volumes,omitempty"`         // sorted by workspace and name
 	Backups       []*volumepb.Backups    `protobuf:"bytes,20,rep,name=backups,proto3" json:"backups,omitempty"`        // of the volumes, only in the state
 	Allowances    *Allowances            `protobuf:"bytes,280,opt,name=allowances,proto3" json:"allowances,omitempty"` // unset: the project is older than node version 5, and no admin has changed them
+	Files         *StoredFiles           `protobuf:"bytes,290,opt,name=files,proto3" json:"files,omitempty"`           // never together with source; since node version 5
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -148,6 +149,135 @@ func (x *Project) GetAllowances() *Allowances {
 	return nil
 }
 
+func (x *Project) GetFiles() *StoredFiles {
+	if x != nil {
+		return x.Files
+	}
+	return nil
+}
+
+// StoredFiles are the files of a project that has no folder or repository, such as a Compose file that was pasted.
+type StoredFiles struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Names         []string               `protobuf:"bytes,1,rep,name=names,proto3" json:"names,omitempty"`      // sorted
+	Sealed        []byte                 `protobuf:"bytes,2,opt,name=sealed,proto3" json:"sealed,omitempty"`    // Files; empty in answers
+	Version       uint64                 `protobuf:"varint,3,opt,name=version,proto3" json:"version,omitempty"` // that the project had when they were stored
+	UpdatedAt     *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=updated_at,json=updatedAt,proto3" json:"updated_at,omitempty"`
+	IsTemplate    bool                   `protobuf:"varint,5,opt,name=is_template,json=isTemplate,proto3" json:"is_template,omitempty"` // the project began with stored files, so they are read as by "waypoint init -from"
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StoredFiles) Reset() {
+	*x = StoredFiles{}
+	mi := &file_api_projectpb_project_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StoredFiles) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StoredFiles) ProtoMessage() {}
+
+func (x *StoredFiles) ProtoReflect() protoreflect.Message {
+	mi := &file_api_projectpb_project_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StoredFiles.ProtoReflect.Descriptor instead.
+func (*StoredFiles) Descriptor() ([]byte, []int) {
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *StoredFiles) GetNames() []string {
+	if x != nil {
+		return x.Names
+	}
+	return nil
+}
+
+func (x *StoredFiles) GetSealed() []byte {
+	if x != nil {
+		return x.Sealed
+	}
+	return nil
+}
+
+func (x *StoredFiles) GetVersion() uint64 {
+	if x != nil {
+		return x.Version
+	}
+	return 0
+}
+
+func (x *StoredFiles) GetUpdatedAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.UpdatedAt
+	}
+	return nil
+}
+
+func (x *StoredFiles) GetIsTemplate() bool {
+	if x != nil {
+		return x.IsTemplate
+	}
+	return false
+}
+
+// Files are the contents of stored files.
+type Files struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Texts         map[string]string      `protobuf:"bytes,1,rep,name=texts,proto3" json:"texts,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // by name, without directories
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Files) Reset() {
+	*x = Files{}
+	mi := &file_api_projectpb_project_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Files) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Files) ProtoMessage() {}
+
+func (x *Files) ProtoReflect() protoreflect.Message {
+	mi := &file_api_projectpb_project_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Files.ProtoReflect.Descriptor instead.
+func (*Files) Descriptor() ([]byte, []int) {
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *Files) GetTexts() map[string]string {
+	if x != nil {
+		return x.Texts
+	}
+	return nil
+}
+
 // Allowances are the kinds of power over their machines that an admin has given to the apps of a project.
 type Allowances struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -158,7 +288,7 @@ type Allowances struct {
 
 func (x *Allowances) Reset() {
 	*x = Allowances{}
-	mi := &file_api_projectpb_project_proto_msgTypes[1]
+	mi := &file_api_projectpb_project_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -170,7 +300,7 @@ func (x *Allowances) String() string {
 func (*Allowances) ProtoMessage() {}
 
 func (x *Allowances) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[1]
+	mi := &file_api_projectpb_project_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -183,7 +313,7 @@ func (x *Allowances) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Allowances.ProtoReflect.Descriptor instead.
 func (*Allowances) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{1}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *Allowances) GetNames() []string {
@@ -205,7 +335,7 @@ type Variable struct {
 
 func (x *Variable) Reset() {
 	*x = Variable{}
-	mi := &file_api_projectpb_project_proto_msgTypes[2]
+	mi := &file_api_projectpb_project_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -217,7 +347,7 @@ func (x *Variable) String() string {
 func (*Variable) ProtoMessage() {}
 
 func (x *Variable) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[2]
+	mi := &file_api_projectpb_project_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -230,7 +360,7 @@ func (x *Variable) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Variable.ProtoReflect.Descriptor instead.
 func (*Variable) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{2}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *Variable) GetName() string {
@@ -266,7 +396,7 @@ type App struct {
 
 func (x *App) Reset() {
 	*x = App{}
-	mi := &file_api_projectpb_project_proto_msgTypes[3]
+	mi := &file_api_projectpb_project_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -278,7 +408,7 @@ func (x *App) String() string {
 func (*App) ProtoMessage() {}
 
 func (x *App) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[3]
+	mi := &file_api_projectpb_project_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -291,7 +421,7 @@ func (x *App) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use App.ProtoReflect.Descriptor instead.
 func (*App) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{3}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *App) GetName() string {
@@ -336,7 +466,7 @@ type Predecessor struct {
 
 func (x *Predecessor) Reset() {
 	*x = Predecessor{}
-	mi := &file_api_projectpb_project_proto_msgTypes[4]
+	mi := &file_api_projectpb_project_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -348,7 +478,7 @@ func (x *Predecessor) String() string {
 func (*Predecessor) ProtoMessage() {}
 
 func (x *Predecessor) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[4]
+	mi := &file_api_projectpb_project_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -361,7 +491,7 @@ func (x *Predecessor) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Predecessor.ProtoReflect.Descriptor instead.
 func (*Predecessor) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{4}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Predecessor) GetName() string {
@@ -452,7 +582,7 @@ type Inheritance struct {
 
 func (x *Inheritance) Reset() {
 	*x = Inheritance{}
-	mi := &file_api_projectpb_project_proto_msgTypes[5]
+	mi := &file_api_projectpb_project_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -464,7 +594,7 @@ func (x *Inheritance) String() string {
 func (*Inheritance) ProtoMessage() {}
 
 func (x *Inheritance) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[5]
+	mi := &file_api_projectpb_project_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -477,7 +607,7 @@ func (x *Inheritance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Inheritance.ProtoReflect.Descriptor instead.
 func (*Inheritance) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{5}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Inheritance) GetTokensSince() uint32 {
@@ -505,7 +635,7 @@ type LeftVolume struct {
 
 func (x *LeftVolume) Reset() {
 	*x = LeftVolume{}
-	mi := &file_api_projectpb_project_proto_msgTypes[6]
+	mi := &file_api_projectpb_project_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -517,7 +647,7 @@ func (x *LeftVolume) String() string {
 func (*LeftVolume) ProtoMessage() {}
 
 func (x *LeftVolume) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[6]
+	mi := &file_api_projectpb_project_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -530,7 +660,7 @@ func (x *LeftVolume) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeftVolume.ProtoReflect.Descriptor instead.
 func (*LeftVolume) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{6}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *LeftVolume) GetVolume() *deploymentpb.Volume {
@@ -564,7 +694,7 @@ type GeneratedSecret struct {
 
 func (x *GeneratedSecret) Reset() {
 	*x = GeneratedSecret{}
-	mi := &file_api_projectpb_project_proto_msgTypes[7]
+	mi := &file_api_projectpb_project_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -576,7 +706,7 @@ func (x *GeneratedSecret) String() string {
 func (*GeneratedSecret) ProtoMessage() {}
 
 func (x *GeneratedSecret) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[7]
+	mi := &file_api_projectpb_project_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -589,7 +719,7 @@ func (x *GeneratedSecret) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GeneratedSecret.ProtoReflect.Descriptor instead.
 func (*GeneratedSecret) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{7}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *GeneratedSecret) GetProject() string {
@@ -655,7 +785,7 @@ type SecretValue struct {
 
 func (x *SecretValue) Reset() {
 	*x = SecretValue{}
-	mi := &file_api_projectpb_project_proto_msgTypes[8]
+	mi := &file_api_projectpb_project_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -667,7 +797,7 @@ func (x *SecretValue) String() string {
 func (*SecretValue) ProtoMessage() {}
 
 func (x *SecretValue) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[8]
+	mi := &file_api_projectpb_project_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -680,7 +810,7 @@ func (x *SecretValue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SecretValue.ProtoReflect.Descriptor instead.
 func (*SecretValue) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{8}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *SecretValue) GetNumber() uint32 {
@@ -732,7 +862,7 @@ type SecretUpdate struct {
 
 func (x *SecretUpdate) Reset() {
 	*x = SecretUpdate{}
-	mi := &file_api_projectpb_project_proto_msgTypes[9]
+	mi := &file_api_projectpb_project_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -744,7 +874,7 @@ func (x *SecretUpdate) String() string {
 func (*SecretUpdate) ProtoMessage() {}
 
 func (x *SecretUpdate) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[9]
+	mi := &file_api_projectpb_project_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -757,7 +887,7 @@ func (x *SecretUpdate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SecretUpdate.ProtoReflect.Descriptor instead.
 func (*SecretUpdate) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{9}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *SecretUpdate) GetName() string {
@@ -807,7 +937,7 @@ type Workspace struct {
 
 func (x *Workspace) Reset() {
 	*x = Workspace{}
-	mi := &file_api_projectpb_project_proto_msgTypes[10]
+	mi := &file_api_projectpb_project_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -819,7 +949,7 @@ func (x *Workspace) String() string {
 func (*Workspace) ProtoMessage() {}
 
 func (x *Workspace) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[10]
+	mi := &file_api_projectpb_project_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -832,7 +962,7 @@ func (x *Workspace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Workspace.ProtoReflect.Descriptor instead.
 func (*Workspace) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{10}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Workspace) GetName() string {
@@ -870,13 +1000,17 @@ type ApplyProjectRequest struct {
 	// whoever has destroyed it. Servers before release 0.3 ignore them.
 	InheritTokens  bool `protobuf:"varint,7,opt,name=inherit_tokens,json=inheritTokens,proto3" json:"inherit_tokens,omitempty"` // and the rules of single sign-on
 	InheritVolumes bool `protobuf:"varint,8,opt,name=inherit_volumes,json=inheritVolumes,proto3" json:"inherit_volumes,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// The following are for users, and need node version 5. Servers before release 0.3 ignore them.
+	Files         *Files  `protobuf:"bytes,9,opt,name=files,proto3" json:"files,omitempty"` // replaces all stored files
+	DeleteFiles   bool    `protobuf:"varint,10,opt,name=delete_files,json=deleteFiles,proto3" json:"delete_files,omitempty"`
+	IfVersion     *uint64 `protobuf:"varint,11,opt,name=if_version,json=ifVersion,proto3,oneof" json:"if_version,omitempty"` // of the project; 0: it must not exist
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ApplyProjectRequest) Reset() {
 	*x = ApplyProjectRequest{}
-	mi := &file_api_projectpb_project_proto_msgTypes[11]
+	mi := &file_api_projectpb_project_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -888,7 +1022,7 @@ func (x *ApplyProjectRequest) String() string {
 func (*ApplyProjectRequest) ProtoMessage() {}
 
 func (x *ApplyProjectRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[11]
+	mi := &file_api_projectpb_project_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -901,7 +1035,7 @@ func (x *ApplyProjectRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ApplyProjectRequest.ProtoReflect.Descriptor instead.
 func (*ApplyProjectRequest) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{11}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *ApplyProjectRequest) GetName() string {
@@ -960,6 +1094,27 @@ func (x *ApplyProjectRequest) GetInheritVolumes() bool {
 	return false
 }
 
+func (x *ApplyProjectRequest) GetFiles() *Files {
+	if x != nil {
+		return x.Files
+	}
+	return nil
+}
+
+func (x *ApplyProjectRequest) GetDeleteFiles() bool {
+	if x != nil {
+		return x.DeleteFiles
+	}
+	return false
+}
+
+func (x *ApplyProjectRequest) GetIfVersion() uint64 {
+	if x != nil && x.IfVersion != nil {
+		return *x.IfVersion
+	}
+	return 0
+}
+
 type ApplyProjectResponse struct {
 	state          protoimpl.MessageState `protogen:"open.v1"`
 	Project        *Project               `protobuf:"bytes,1,opt,name=project,proto3" json:"project,omitempty"`
@@ -971,7 +1126,7 @@ type ApplyProjectResponse struct {
 
 func (x *ApplyProjectResponse) Reset() {
 	*x = ApplyProjectResponse{}
-	mi := &file_api_projectpb_project_proto_msgTypes[12]
+	mi := &file_api_projectpb_project_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -983,7 +1138,7 @@ func (x *ApplyProjectResponse) String() string {
 func (*ApplyProjectResponse) ProtoMessage() {}
 
 func (x *ApplyProjectResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[12]
+	mi := &file_api_projectpb_project_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -996,7 +1151,7 @@ func (x *ApplyProjectResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ApplyProjectResponse.ProtoReflect.Descriptor instead.
 func (*ApplyProjectResponse) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{12}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *ApplyProjectResponse) GetProject() *Project {
@@ -1029,7 +1184,7 @@ type GetProjectRequest struct {
 
 func (x *GetProjectRequest) Reset() {
 	*x = GetProjectRequest{}
-	mi := &file_api_projectpb_project_proto_msgTypes[13]
+	mi := &file_api_projectpb_project_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1041,7 +1196,7 @@ func (x *GetProjectRequest) String() string {
 func (*GetProjectRequest) ProtoMessage() {}
 
 func (x *GetProjectRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[13]
+	mi := &file_api_projectpb_project_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1054,7 +1209,7 @@ func (x *GetProjectRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetProjectRequest.ProtoReflect.Descriptor instead.
 func (*GetProjectRequest) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{13}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *GetProjectRequest) GetName() string {
@@ -1074,7 +1229,7 @@ type GetProjectResponse struct {
 
 func (x *GetProjectResponse) Reset() {
 	*x = GetProjectResponse{}
-	mi := &file_api_projectpb_project_proto_msgTypes[14]
+	mi := &file_api_projectpb_project_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1086,7 +1241,7 @@ func (x *GetProjectResponse) String() string {
 func (*GetProjectResponse) ProtoMessage() {}
 
 func (x *GetProjectResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[14]
+	mi := &file_api_projectpb_project_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1099,7 +1254,7 @@ func (x *GetProjectResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetProjectResponse.ProtoReflect.Descriptor instead.
 func (*GetProjectResponse) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{14}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *GetProjectResponse) GetProject() *Project {
@@ -1116,6 +1271,58 @@ func (x *GetProjectResponse) GetPredecessor() *Predecessor {
 	return nil
 }
 
+type GetFilesResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Files         *Files                 `protobuf:"bytes,1,opt,name=files,proto3" json:"files,omitempty"`
+	Project       *Project               `protobuf:"bytes,2,opt,name=project,proto3" json:"project,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GetFilesResponse) Reset() {
+	*x = GetFilesResponse{}
+	mi := &file_api_projectpb_project_proto_msgTypes[17]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GetFilesResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GetFilesResponse) ProtoMessage() {}
+
+func (x *GetFilesResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_api_projectpb_project_proto_msgTypes[17]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GetFilesResponse.ProtoReflect.Descriptor instead.
+func (*GetFilesResponse) Descriptor() ([]byte, []int) {
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{17}
+}
+
+func (x *GetFilesResponse) GetFiles() *Files {
+	if x != nil {
+		return x.Files
+	}
+	return nil
+}
+
+func (x *GetFilesResponse) GetProject() *Project {
+	if x != nil {
+		return x.Project
+	}
+	return nil
+}
+
 type ListProjectsRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	PageSize      uint32                 `protobuf:"varint,1,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`   // the most rows; 0: as many as fit into an answer
@@ -1126,7 +1333,7 @@ type ListProjectsRequest struct {
 
 func (x *ListProjectsRequest) Reset() {
 	*x = ListProjectsRequest{}
-	mi := &file_api_projectpb_project_proto_msgTypes[15]
+	mi := &file_api_projectpb_project_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1138,7 +1345,7 @@ func (x *ListProjectsRequest) String() string {
 func (*ListProjectsRequest) ProtoMessage() {}
 
 func (x *ListProjectsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[15]
+	mi := &file_api_projectpb_project_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1151,7 +1358,7 @@ func (x *ListProjectsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListProjectsRequest.ProtoReflect.Descriptor instead.
 func (*ListProjectsRequest) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{15}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *ListProjectsRequest) GetPageSize() uint32 {
@@ -1178,7 +1385,7 @@ type ListProjectsResponse struct {
 
 func (x *ListProjectsResponse) Reset() {
 	*x = ListProjectsResponse{}
-	mi := &file_api_projectpb_project_proto_msgTypes[16]
+	mi := &file_api_projectpb_project_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1190,7 +1397,7 @@ func (x *ListProjectsResponse) String() string {
 func (*ListProjectsResponse) ProtoMessage() {}
 
 func (x *ListProjectsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[16]
+	mi := &file_api_projectpb_project_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1203,7 +1410,7 @@ func (x *ListProjectsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListProjectsResponse.ProtoReflect.Descriptor instead.
 func (*ListProjectsResponse) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{16}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *ListProjectsResponse) GetProjects() []*Project {
@@ -1229,7 +1436,7 @@ type DestroyProjectRequest struct {
 
 func (x *DestroyProjectRequest) Reset() {
 	*x = DestroyProjectRequest{}
-	mi := &file_api_projectpb_project_proto_msgTypes[17]
+	mi := &file_api_projectpb_project_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1241,7 +1448,7 @@ func (x *DestroyProjectRequest) String() string {
 func (*DestroyProjectRequest) ProtoMessage() {}
 
 func (x *DestroyProjectRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[17]
+	mi := &file_api_projectpb_project_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1254,7 +1461,7 @@ func (x *DestroyProjectRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DestroyProjectRequest.ProtoReflect.Descriptor instead.
 func (*DestroyProjectRequest) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{17}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *DestroyProjectRequest) GetName() string {
@@ -1273,7 +1480,7 @@ type DestroyProjectResponse struct {
 
 func (x *DestroyProjectResponse) Reset() {
 	*x = DestroyProjectResponse{}
-	mi := &file_api_projectpb_project_proto_msgTypes[18]
+	mi := &file_api_projectpb_project_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1285,7 +1492,7 @@ func (x *DestroyProjectResponse) String() string {
 func (*DestroyProjectResponse) ProtoMessage() {}
 
 func (x *DestroyProjectResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[18]
+	mi := &file_api_projectpb_project_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1298,7 +1505,7 @@ func (x *DestroyProjectResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DestroyProjectResponse.ProtoReflect.Descriptor instead.
 func (*DestroyProjectResponse) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{18}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *DestroyProjectResponse) GetPredecessor() *Predecessor {
@@ -1319,7 +1526,7 @@ type AllowRequest struct {
 
 func (x *AllowRequest) Reset() {
 	*x = AllowRequest{}
-	mi := &file_api_projectpb_project_proto_msgTypes[19]
+	mi := &file_api_projectpb_project_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1331,7 +1538,7 @@ func (x *AllowRequest) String() string {
 func (*AllowRequest) ProtoMessage() {}
 
 func (x *AllowRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[19]
+	mi := &file_api_projectpb_project_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1344,7 +1551,7 @@ func (x *AllowRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AllowRequest.ProtoReflect.Descriptor instead.
 func (*AllowRequest) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{19}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *AllowRequest) GetProject() string {
@@ -1379,7 +1586,7 @@ type AllowResponse struct {
 
 func (x *AllowResponse) Reset() {
 	*x = AllowResponse{}
-	mi := &file_api_projectpb_project_proto_msgTypes[20]
+	mi := &file_api_projectpb_project_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1391,7 +1598,7 @@ func (x *AllowResponse) String() string {
 func (*AllowResponse) ProtoMessage() {}
 
 func (x *AllowResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[20]
+	mi := &file_api_projectpb_project_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1404,7 +1611,7 @@ func (x *AllowResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AllowResponse.ProtoReflect.Descriptor instead.
 func (*AllowResponse) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{20}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *AllowResponse) GetProject() *Project {
@@ -1431,7 +1638,7 @@ type DestroyAppRequest struct {
 
 func (x *DestroyAppRequest) Reset() {
 	*x = DestroyAppRequest{}
-	mi := &file_api_projectpb_project_proto_msgTypes[21]
+	mi := &file_api_projectpb_project_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1443,7 +1650,7 @@ func (x *DestroyAppRequest) String() string {
 func (*DestroyAppRequest) ProtoMessage() {}
 
 func (x *DestroyAppRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[21]
+	mi := &file_api_projectpb_project_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1456,7 +1663,7 @@ func (x *DestroyAppRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DestroyAppRequest.ProtoReflect.Descriptor instead.
 func (*DestroyAppRequest) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{21}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *DestroyAppRequest) GetProject() string {
@@ -1481,7 +1688,7 @@ type DestroyAppResponse struct {
 
 func (x *DestroyAppResponse) Reset() {
 	*x = DestroyAppResponse{}
-	mi := &file_api_projectpb_project_proto_msgTypes[22]
+	mi := &file_api_projectpb_project_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1493,7 +1700,7 @@ func (x *DestroyAppResponse) String() string {
 func (*DestroyAppResponse) ProtoMessage() {}
 
 func (x *DestroyAppResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[22]
+	mi := &file_api_projectpb_project_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1506,7 +1713,7 @@ func (x *DestroyAppResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DestroyAppResponse.ProtoReflect.Descriptor instead.
 func (*DestroyAppResponse) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{22}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{25}
 }
 
 type ListWorkspacesRequest struct {
@@ -1520,7 +1727,7 @@ type ListWorkspacesRequest struct {
 
 func (x *ListWorkspacesRequest) Reset() {
 	*x = ListWorkspacesRequest{}
-	mi := &file_api_projectpb_project_proto_msgTypes[23]
+	mi := &file_api_projectpb_project_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1532,7 +1739,7 @@ func (x *ListWorkspacesRequest) String() string {
 func (*ListWorkspacesRequest) ProtoMessage() {}
 
 func (x *ListWorkspacesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[23]
+	mi := &file_api_projectpb_project_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1545,7 +1752,7 @@ func (x *ListWorkspacesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListWorkspacesRequest.ProtoReflect.Descriptor instead.
 func (*ListWorkspacesRequest) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{23}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *ListWorkspacesRequest) GetProject() string {
@@ -1579,7 +1786,7 @@ type ListWorkspacesResponse struct {
 
 func (x *ListWorkspacesResponse) Reset() {
 	*x = ListWorkspacesResponse{}
-	mi := &file_api_projectpb_project_proto_msgTypes[24]
+	mi := &file_api_projectpb_project_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1591,7 +1798,7 @@ func (x *ListWorkspacesResponse) String() string {
 func (*ListWorkspacesResponse) ProtoMessage() {}
 
 func (x *ListWorkspacesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[24]
+	mi := &file_api_projectpb_project_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1604,7 +1811,7 @@ func (x *ListWorkspacesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListWorkspacesResponse.ProtoReflect.Descriptor instead.
 func (*ListWorkspacesResponse) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{24}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *ListWorkspacesResponse) GetWorkspaces() []*Workspace {
@@ -1632,7 +1839,7 @@ type GetSecretsRequest struct {
 
 func (x *GetSecretsRequest) Reset() {
 	*x = GetSecretsRequest{}
-	mi := &file_api_projectpb_project_proto_msgTypes[25]
+	mi := &file_api_projectpb_project_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1644,7 +1851,7 @@ func (x *GetSecretsRequest) String() string {
 func (*GetSecretsRequest) ProtoMessage() {}
 
 func (x *GetSecretsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[25]
+	mi := &file_api_projectpb_project_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1657,7 +1864,7 @@ func (x *GetSecretsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSecretsRequest.ProtoReflect.Descriptor instead.
 func (*GetSecretsRequest) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{25}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *GetSecretsRequest) GetProject() string {
@@ -1692,7 +1899,7 @@ type GetSecretsResponse struct {
 
 func (x *GetSecretsResponse) Reset() {
 	*x = GetSecretsResponse{}
-	mi := &file_api_projectpb_project_proto_msgTypes[26]
+	mi := &file_api_projectpb_project_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1704,7 +1911,7 @@ func (x *GetSecretsResponse) String() string {
 func (*GetSecretsResponse) ProtoMessage() {}
 
 func (x *GetSecretsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[26]
+	mi := &file_api_projectpb_project_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1717,7 +1924,7 @@ func (x *GetSecretsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSecretsResponse.ProtoReflect.Descriptor instead.
 func (*GetSecretsResponse) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{26}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *GetSecretsResponse) GetSecrets() []*GeneratedSecret {
@@ -1752,7 +1959,7 @@ type UpdateSecretsRequest struct {
 
 func (x *UpdateSecretsRequest) Reset() {
 	*x = UpdateSecretsRequest{}
-	mi := &file_api_projectpb_project_proto_msgTypes[27]
+	mi := &file_api_projectpb_project_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1764,7 +1971,7 @@ func (x *UpdateSecretsRequest) String() string {
 func (*UpdateSecretsRequest) ProtoMessage() {}
 
 func (x *UpdateSecretsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[27]
+	mi := &file_api_projectpb_project_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1777,7 +1984,7 @@ func (x *UpdateSecretsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateSecretsRequest.ProtoReflect.Descriptor instead.
 func (*UpdateSecretsRequest) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{27}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *UpdateSecretsRequest) GetProject() string {
@@ -1809,7 +2016,7 @@ type UpdateSecretsResponse struct {
 
 func (x *UpdateSecretsResponse) Reset() {
 	*x = UpdateSecretsResponse{}
-	mi := &file_api_projectpb_project_proto_msgTypes[28]
+	mi := &file_api_projectpb_project_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1821,7 +2028,7 @@ func (x *UpdateSecretsResponse) String() string {
 func (*UpdateSecretsResponse) ProtoMessage() {}
 
 func (x *UpdateSecretsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[28]
+	mi := &file_api_projectpb_project_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1834,7 +2041,7 @@ func (x *UpdateSecretsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateSecretsResponse.ProtoReflect.Descriptor instead.
 func (*UpdateSecretsResponse) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{28}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{31}
 }
 
 // ChangeSecretsRequest has exactly one of renew, delete and rename_to.
@@ -1852,7 +2059,7 @@ type ChangeSecretsRequest struct {
 
 func (x *ChangeSecretsRequest) Reset() {
 	*x = ChangeSecretsRequest{}
-	mi := &file_api_projectpb_project_proto_msgTypes[29]
+	mi := &file_api_projectpb_project_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1864,7 +2071,7 @@ func (x *ChangeSecretsRequest) String() string {
 func (*ChangeSecretsRequest) ProtoMessage() {}
 
 func (x *ChangeSecretsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[29]
+	mi := &file_api_projectpb_project_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1877,7 +2084,7 @@ func (x *ChangeSecretsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeSecretsRequest.ProtoReflect.Descriptor instead.
 func (*ChangeSecretsRequest) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{29}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *ChangeSecretsRequest) GetProject() string {
@@ -1930,7 +2137,7 @@ type ChangeSecretsResponse struct {
 
 func (x *ChangeSecretsResponse) Reset() {
 	*x = ChangeSecretsResponse{}
-	mi := &file_api_projectpb_project_proto_msgTypes[30]
+	mi := &file_api_projectpb_project_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1942,7 +2149,7 @@ func (x *ChangeSecretsResponse) String() string {
 func (*ChangeSecretsResponse) ProtoMessage() {}
 
 func (x *ChangeSecretsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[30]
+	mi := &file_api_projectpb_project_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1955,14 +2162,14 @@ func (x *ChangeSecretsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeSecretsResponse.ProtoReflect.Descriptor instead.
 func (*ChangeSecretsResponse) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{30}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{33}
 }
 
 var File_api_projectpb_project_proto protoreflect.FileDescriptor
 
 const file_api_projectpb_project_proto_rawDesc = "" +
 	"\n" +
-	"\x1bapi/projectpb/project.proto\x12\x10waypoint.project\x1a\x17api/actorpb/actor.proto\x1a\x19api/configpb/config.proto\x1a!api/deploymentpb/deployment.proto\x1a\x13api/gitpb/git.proto\x1a\x19api/policypb/policy.proto\x1a\x19api/volumepb/volume.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xea\x03\n" +
+	"\x1bapi/projectpb/project.proto\x12\x10waypoint.project\x1a\x17api/actorpb/actor.proto\x1a\x19api/configpb/config.proto\x1a!api/deploymentpb/deployment.proto\x1a\x13api/gitpb/git.proto\x1a\x19api/policypb/policy.proto\x1a\x19api/volumepb/volume.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xa0\x04\n" +
 	"\aProject\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\x04R\aversion\x129\n" +
@@ -1977,7 +2184,23 @@ const file_api_projectpb_project_proto_rawDesc = "" +
 	"\abackups\x18\x14 \x03(\v2\x18.waypoint.volume.BackupsR\abackups\x12=\n" +
 	"\n" +
 	"allowances\x18\x98\x02 \x01(\v2\x1c.waypoint.project.AllowancesR\n" +
-	"allowances\"\"\n" +
+	"allowances\x124\n" +
+	"\x05files\x18\xa2\x02 \x01(\v2\x1d.waypoint.project.StoredFilesR\x05files\"\xb1\x01\n" +
+	"\vStoredFiles\x12\x14\n" +
+	"\x05names\x18\x01 \x03(\tR\x05names\x12\x16\n" +
+	"\x06sealed\x18\x02 \x01(\fR\x06sealed\x12\x18\n" +
+	"\aversion\x18\x03 \x01(\x04R\aversion\x129\n" +
+	"\n" +
+	"updated_at\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\tupdatedAt\x12\x1f\n" +
+	"\vis_template\x18\x05 \x01(\bR\n" +
+	"isTemplate\"\x87\x01\n" +
+	"\x05Files\x12D\n" +
+	"\x05texts\x18\x01 \x03(\v2\".waypoint.project.Files.TextsEntryB\n" +
+	"\xf8\xe0\x18\x80\x80\x10\x80\xe1\x18\x10R\x05texts\x1a8\n" +
+	"\n" +
+	"TextsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\"\n" +
 	"\n" +
 	"Allowances\x12\x14\n" +
 	"\x05names\x18\x01 \x03(\tR\x05names\"q\n" +
@@ -2044,7 +2267,7 @@ const file_api_projectpb_project_proto_rawDesc = "" +
 	"\tWorkspace\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1a\n" +
 	"\bprojects\x18\x02 \x03(\tR\bprojects\x127\n" +
-	"\tactive_at\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\bactiveAt\"\xb8\x03\n" +
+	"\tactive_at\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\bactiveAt\"\xbd\x04\n" +
 	"\x13ApplyProjectRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x19\n" +
 	"\x04apps\x18\x02 \x03(\tB\x05\x80\xe1\x18\x80\x02R\x04apps\x12_\n" +
@@ -2053,10 +2276,16 @@ const file_api_projectpb_project_proto_rawDesc = "" +
 	"\x06source\x18\x05 \x01(\v2\x14.waypoint.git.SourceR\x06source\x12#\n" +
 	"\rdelete_source\x18\x06 \x01(\bR\fdeleteSource\x12%\n" +
 	"\x0einherit_tokens\x18\a \x01(\bR\rinheritTokens\x12'\n" +
-	"\x0finherit_volumes\x18\b \x01(\bR\x0einheritVolumes\x1a<\n" +
+	"\x0finherit_volumes\x18\b \x01(\bR\x0einheritVolumes\x12-\n" +
+	"\x05files\x18\t \x01(\v2\x17.waypoint.project.FilesR\x05files\x12!\n" +
+	"\fdelete_files\x18\n" +
+	" \x01(\bR\vdeleteFiles\x12\"\n" +
+	"\n" +
+	"if_version\x18\v \x01(\x04H\x00R\tifVersion\x88\x01\x01\x1a<\n" +
 	"\x0eVariablesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xb5\x01\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\r\n" +
+	"\v_if_version\"\xb5\x01\n" +
 	"\x14ApplyProjectResponse\x123\n" +
 	"\aproject\x18\x01 \x01(\v2\x19.waypoint.project.ProjectR\aproject\x12'\n" +
 	"\x0frecords_volumes\x18\x02 \x01(\bR\x0erecordsVolumes\x12?\n" +
@@ -2065,7 +2294,10 @@ const file_api_projectpb_project_proto_rawDesc = "" +
 	"\x04name\x18\x01 \x01(\tR\x04name\"\x8a\x01\n" +
 	"\x12GetProjectResponse\x123\n" +
 	"\aproject\x18\x01 \x01(\v2\x19.waypoint.project.ProjectR\aproject\x12?\n" +
-	"\vpredecessor\x18\x02 \x01(\v2\x1d.waypoint.project.PredecessorR\vpredecessor\"X\n" +
+	"\vpredecessor\x18\x02 \x01(\v2\x1d.waypoint.project.PredecessorR\vpredecessor\"v\n" +
+	"\x10GetFilesResponse\x12-\n" +
+	"\x05files\x18\x01 \x01(\v2\x17.waypoint.project.FilesR\x05files\x123\n" +
+	"\aproject\x18\x02 \x01(\v2\x19.waypoint.project.ProjectR\aproject\"X\n" +
 	"\x13ListProjectsRequest\x12\x1b\n" +
 	"\tpage_size\x18\x01 \x01(\rR\bpageSize\x12$\n" +
 	"\n" +
@@ -2118,14 +2350,17 @@ const file_api_projectpb_project_proto_rawDesc = "" +
 	"\x05renew\x18\x04 \x01(\bR\x05renew\x12\x16\n" +
 	"\x06delete\x18\x05 \x01(\bR\x06delete\x12\x1b\n" +
 	"\trename_to\x18\x06 \x01(\tR\brenameTo\"\x17\n" +
-	"\x15ChangeSecretsResponse2\xac\t\n" +
+	"\x15ChangeSecretsResponse2\x92\n" +
+	"\n" +
 	"\x0eProjectService\x12k\n" +
 	"\fApplyProject\x12%.waypoint.project.ApplyProjectRequest\x1a&.waypoint.project.ApplyProjectResponse\"\f\xea\xe0\x18\b\n" +
 	"\x02\x02\x06\x10\x02(\x04\x12g\n" +
 	"\n" +
 	"GetProject\x12#.waypoint.project.GetProjectRequest\x1a$.waypoint.project.GetProjectResponse\"\x0e\xea\xe0\x18\n" +
 	"\n" +
-	"\x02\x02\x06\x10\x02\x18\x01(\x01\x12m\n" +
+	"\x02\x02\x06\x10\x02\x18\x01(\x01\x12d\n" +
+	"\bGetFiles\x12#.waypoint.project.GetProjectRequest\x1a\".waypoint.project.GetFilesResponse\"\x0f\xea\xe0\x18\v\n" +
+	"\x01\x02\x10\x02\x18\x01 \x01(\x03\x12m\n" +
 	"\fListProjects\x12%.waypoint.project.ListProjectsRequest\x1a&.waypoint.project.ListProjectsResponse\"\x0e\xea\xe0\x18\n" +
 	"\n" +
 	"\x02\x02\x06\x10\x02\x18\x01(\x01\x12p\n" +
@@ -2162,110 +2397,122 @@ func file_api_projectpb_project_proto_rawDescGZIP() []byte {
 	return file_api_projectpb_project_proto_rawDescData
 }
 
-var file_api_projectpb_project_proto_msgTypes = make([]protoimpl.MessageInfo, 32)
+var file_api_projectpb_project_proto_msgTypes = make([]protoimpl.MessageInfo, 36)
 var file_api_projectpb_project_proto_goTypes = []any{
 	(*Project)(nil),                 // 0: waypoint.project.Project
-	(*Allowances)(nil),              // 1: waypoint.project.Allowances
-	(*Variable)(nil),                // 2: waypoint.project.Variable
-	(*App)(nil),                     // 3: waypoint.project.App
-	(*Predecessor)(nil),             // 4: waypoint.project.Predecessor
-	(*Inheritance)(nil),             // 5: waypoint.project.Inheritance
-	(*LeftVolume)(nil),              // 6: waypoint.project.LeftVolume
-	(*GeneratedSecret)(nil),         // 7: waypoint.project.GeneratedSecret
-	(*SecretValue)(nil),             // 8: waypoint.project.SecretValue
-	(*SecretUpdate)(nil),            // 9: waypoint.project.SecretUpdate
-	(*Workspace)(nil),               // 10: waypoint.project.Workspace
-	(*ApplyProjectRequest)(nil),     // 11: waypoint.project.ApplyProjectRequest
-	(*ApplyProjectResponse)(nil),    // 12: waypoint.project.ApplyProjectResponse
-	(*GetProjectRequest)(nil),       // 13: waypoint.project.GetProjectRequest
-	(*GetProjectResponse)(nil),      // 14: waypoint.project.GetProjectResponse
-	(*ListProjectsRequest)(nil),     // 15: waypoint.project.ListProjectsRequest
-	(*ListProjectsResponse)(nil),    // 16: waypoint.project.ListProjectsResponse
-	(*DestroyProjectRequest)(nil),   // 17: waypoint.project.DestroyProjectRequest
-	(*DestroyProjectResponse)(nil),  // 18: waypoint.project.DestroyProjectResponse
-	(*AllowRequest)(nil),            // 19: waypoint.project.AllowRequest
-	(*AllowResponse)(nil),           // 20: waypoint.project.AllowResponse
-	(*DestroyAppRequest)(nil),       // 21: waypoint.project.DestroyAppRequest
-	(*DestroyAppResponse)(nil),      // 22: waypoint.project.DestroyAppResponse
-	(*ListWorkspacesRequest)(nil),   // 23: waypoint.project.ListWorkspacesRequest
-	(*ListWorkspacesResponse)(nil),  // 24: waypoint.project.ListWorkspacesResponse
-	(*GetSecretsRequest)(nil),       // 25: waypoint.project.GetSecretsRequest
-	(*GetSecretsResponse)(nil),      // 26: waypoint.project.GetSecretsResponse
-	(*UpdateSecretsRequest)(nil),    // 27: waypoint.project.UpdateSecretsRequest
-	(*UpdateSecretsResponse)(nil),   // 28: waypoint.project.UpdateSecretsResponse
-	(*ChangeSecretsRequest)(nil),    // 29: waypoint.project.ChangeSecretsRequest
-	(*ChangeSecretsResponse)(nil),   // 30: waypoint.project.ChangeSecretsResponse
-	nil,                             // 31: waypoint.project.ApplyProjectRequest.VariablesEntry
-	(*timestamppb.Timestamp)(nil),   // 32: google.protobuf.Timestamp
-	(*gitpb.Source)(nil),            // 33: waypoint.git.Source
-	(*deploymentpb.Volume)(nil),     // 34: waypoint.deployment.Volume
-	(*volumepb.Backups)(nil),        // 35: waypoint.volume.Backups
-	(*configpb.Policy)(nil),         // 36: waypoint.config.Policy
-	(*actorpb.Actor)(nil),           // 37: waypoint.actor.Actor
-	(*deploymentpb.Deployment)(nil), // 38: waypoint.deployment.Deployment
+	(*StoredFiles)(nil),             // 1: waypoint.project.StoredFiles
+	(*Files)(nil),                   // 2: waypoint.project.Files
+	(*Allowances)(nil),              // 3: waypoint.project.Allowances
+	(*Variable)(nil),                // 4: waypoint.project.Variable
+	(*App)(nil),                     // 5: waypoint.project.App
+	(*Predecessor)(nil),             // 6: waypoint.project.Predecessor
+	(*Inheritance)(nil),             // 7: waypoint.project.Inheritance
+	(*LeftVolume)(nil),              // 8: waypoint.project.LeftVolume
+	(*GeneratedSecret)(nil),         // 9: waypoint.project.GeneratedSecret
+	(*SecretValue)(nil),             // 10: waypoint.project.SecretValue
+	(*SecretUpdate)(nil),            // 11: waypoint.project.SecretUpdate
+	(*Workspace)(nil),               // 12: waypoint.project.Workspace
+	(*ApplyProjectRequest)(nil),     // 13: waypoint.project.ApplyProjectRequest
+	(*ApplyProjectResponse)(nil),    // 14: waypoint.project.ApplyProjectResponse
+	(*GetProjectRequest)(nil),       // 15: waypoint.project.GetProjectRequest
+	(*GetProjectResponse)(nil),      // 16: waypoint.project.GetProjectResponse
+	(*GetFilesResponse)(nil),        // 17: waypoint.project.GetFilesResponse
+	(*ListProjectsRequest)(nil),     // 18: waypoint.project.ListProjectsRequest
+	(*ListProjectsResponse)(nil),    // 19: waypoint.project.ListProjectsResponse
+	(*DestroyProjectRequest)(nil),   // 20: waypoint.project.DestroyProjectRequest
+	(*DestroyProjectResponse)(nil),  // 21: waypoint.project.DestroyProjectResponse
+	(*AllowRequest)(nil),            // 22: waypoint.project.AllowRequest
+	(*AllowResponse)(nil),           // 23: waypoint.project.AllowResponse
+	(*DestroyAppRequest)(nil),       // 24: waypoint.project.DestroyAppRequest
+	(*DestroyAppResponse)(nil),      // 25: waypoint.project.DestroyAppResponse
+	(*ListWorkspacesRequest)(nil),   // 26: waypoint.project.ListWorkspacesRequest
+	(*ListWorkspacesResponse)(nil),  // 27: waypoint.project.ListWorkspacesResponse
+	(*GetSecretsRequest)(nil),       // 28: waypoint.project.GetSecretsRequest
+	(*GetSecretsResponse)(nil),      // 29: waypoint.project.GetSecretsResponse
+	(*UpdateSecretsRequest)(nil),    // 30: waypoint.project.UpdateSecretsRequest
+	(*UpdateSecretsResponse)(nil),   // 31: waypoint.project.UpdateSecretsResponse
+	(*ChangeSecretsRequest)(nil),    // 32: waypoint.project.ChangeSecretsRequest
+	(*ChangeSecretsResponse)(nil),   // 33: waypoint.project.ChangeSecretsResponse
+	nil,                             // 34: waypoint.project.Files.TextsEntry
+	nil,                             // 35: waypoint.project.ApplyProjectRequest.VariablesEntry
+	(*timestamppb.Timestamp)(nil),   // 36: google.protobuf.Timestamp
+	(*gitpb.Source)(nil),            // 37: waypoint.git.Source
+	(*deploymentpb.Volume)(nil),     // 38: waypoint.deployment.Volume
+	(*volumepb.Backups)(nil),        // 39: waypoint.volume.Backups
+	(*configpb.Policy)(nil),         // 40: waypoint.config.Policy
+	(*actorpb.Actor)(nil),           // 41: waypoint.actor.Actor
+	(*deploymentpb.Deployment)(nil), // 42: waypoint.deployment.Deployment
 }
 var file_api_projectpb_project_proto_depIdxs = []int32{
-	32, // 0: waypoint.project.Project.created_at:type_name -> google.protobuf.Timestamp
-	32, // 1: waypoint.project.Project.updated_at:type_name -> google.protobuf.Timestamp
-	3,  // 2: waypoint.project.Project.apps:type_name -> waypoint.project.App
-	2,  // 3: waypoint.project.Project.variables:type_name -> waypoint.project.Variable
-	33, // 4: waypoint.project.Project.source:type_name -> waypoint.git.Source
-	34, // 5: waypoint.project.Project.volumes:type_name -> waypoint.deployment.Volume
-	35, // 6: waypoint.project.Project.backups:type_name -> waypoint.volume.Backups
-	1,  // 7: waypoint.project.Project.allowances:type_name -> waypoint.project.Allowances
-	32, // 8: waypoint.project.Variable.updated_at:type_name -> google.protobuf.Timestamp
-	32, // 9: waypoint.project.App.created_at:type_name -> google.protobuf.Timestamp
-	36, // 10: waypoint.project.App.config_policy:type_name -> waypoint.config.Policy
-	32, // 11: waypoint.project.Predecessor.created_at:type_name -> google.protobuf.Timestamp
-	32, // 12: waypoint.project.Predecessor.destroyed_at:type_name -> google.protobuf.Timestamp
-	37, // 13: waypoint.project.Predecessor.destroyed_by:type_name -> waypoint.actor.Actor
-	5,  // 14: waypoint.project.Predecessor.inheritance:type_name -> waypoint.project.Inheritance
-	5,  // 15: waypoint.project.Predecessor.former_inheritance:type_name -> waypoint.project.Inheritance
-	6,  // 16: waypoint.project.Predecessor.volumes:type_name -> waypoint.project.LeftVolume
-	34, // 17: waypoint.project.LeftVolume.volume:type_name -> waypoint.deployment.Volume
-	8,  // 18: waypoint.project.GeneratedSecret.values:type_name -> waypoint.project.SecretValue
-	32, // 19: waypoint.project.SecretValue.created_at:type_name -> google.protobuf.Timestamp
-	32, // 20: waypoint.project.Workspace.active_at:type_name -> google.protobuf.Timestamp
-	31, // 21: waypoint.project.ApplyProjectRequest.variables:type_name -> waypoint.project.ApplyProjectRequest.VariablesEntry
-	33, // 22: waypoint.project.ApplyProjectRequest.source:type_name -> waypoint.git.Source
-	0,  // 23: waypoint.project.ApplyProjectResponse.project:type_name -> waypoint.project.Project
-	4,  // 24: waypoint.project.ApplyProjectResponse.predecessor:type_name -> waypoint.project.Predecessor
-	0,  // 25: waypoint.project.GetProjectResponse.project:type_name -> waypoint.project.Project
-	4,  // 26: waypoint.project.GetProjectResponse.predecessor:type_name -> waypoint.project.Predecessor
-	0,  // 27: waypoint.project.ListProjectsResponse.projects:type_name -> waypoint.project.Project
-	4,  // 28: waypoint.project.DestroyProjectResponse.predecessor:type_name -> waypoint.project.Predecessor
-	0,  // 29: waypoint.project.AllowResponse.project:type_name -> waypoint.project.Project
-	38, // 30: waypoint.project.AllowResponse.exceeding:type_name -> waypoint.deployment.Deployment
-	10, // 31: waypoint.project.ListWorkspacesResponse.workspaces:type_name -> waypoint.project.Workspace
-	7,  // 32: waypoint.project.GetSecretsResponse.secrets:type_name -> waypoint.project.GeneratedSecret
-	9,  // 33: waypoint.project.UpdateSecretsRequest.updates:type_name -> waypoint.project.SecretUpdate
-	11, // 34: waypoint.project.ProjectService.ApplyProject:input_type -> waypoint.project.ApplyProjectRequest
-	13, // 35: waypoint.project.ProjectService.GetProject:input_type -> waypoint.project.GetProjectRequest
-	15, // 36: waypoint.project.ProjectService.ListProjects:input_type -> waypoint.project.ListProjectsRequest
-	17, // 37: waypoint.project.ProjectService.DestroyProject:input_type -> waypoint.project.DestroyProjectRequest
-	21, // 38: waypoint.project.ProjectService.DestroyApp:input_type -> waypoint.project.DestroyAppRequest
-	19, // 39: waypoint.project.ProjectService.Allow:input_type -> waypoint.project.AllowRequest
-	23, // 40: waypoint.project.ProjectService.ListWorkspaces:input_type -> waypoint.project.ListWorkspacesRequest
-	25, // 41: waypoint.project.ProjectService.ListSecrets:input_type -> waypoint.project.GetSecretsRequest
-	25, // 42: waypoint.project.ProjectService.GetSecrets:input_type -> waypoint.project.GetSecretsRequest
-	27, // 43: waypoint.project.ProjectService.UpdateSecrets:input_type -> waypoint.project.UpdateSecretsRequest
-	29, // 44: waypoint.project.ProjectService.ChangeSecrets:input_type -> waypoint.project.ChangeSecretsRequest
-	12, // 45: waypoint.project.ProjectService.ApplyProject:output_type -> waypoint.project.ApplyProjectResponse
-	14, // 46: waypoint.project.ProjectService.GetProject:output_type -> waypoint.project.GetProjectResponse
-	16, // 47: waypoint.project.ProjectService.ListProjects:output_type -> waypoint.project.ListProjectsResponse
-	18, // 48: waypoint.project.ProjectService.DestroyProject:output_type -> waypoint.project.DestroyProjectResponse
-	22, // 49: waypoint.project.ProjectService.DestroyApp:output_type -> waypoint.project.DestroyAppResponse
-	20, // 50: waypoint.project.ProjectService.Allow:output_type -> waypoint.project.AllowResponse
-	24, // 51: waypoint.project.ProjectService.ListWorkspaces:output_type -> waypoint.project.ListWorkspacesResponse
-	26, // 52: waypoint.project.ProjectService.ListSecrets:output_type -> waypoint.project.GetSecretsResponse
-	26, // 53: waypoint.project.ProjectService.GetSecrets:output_type -> waypoint.project.GetSecretsResponse
-	28, // 54: waypoint.project.ProjectService.UpdateSecrets:output_type -> waypoint.project.UpdateSecretsResponse
-	30, // 55: waypoint.project.ProjectService.ChangeSecrets:output_type -> waypoint.project.ChangeSecretsResponse
-	45, // [45:56] is the sub-list for method output_type
-	34, // [34:45] is the sub-list for method input_type
-	34, // [34:34] is the sub-list for extension type_name
-	34, // [34:34] is the sub-list for extension extendee
-	0,  // [0:34] is the sub-list for field type_name
+	36, // 0: waypoint.project.Project.created_at:type_name -> google.protobuf.Timestamp
+	36, // 1: waypoint.project.Project.updated_at:type_name -> google.protobuf.Timestamp
+	5,  // 2: waypoint.project.Project.apps:type_name -> waypoint.project.App
+	4,  // 3: waypoint.project.Project.variables:type_name -> waypoint.project.Variable
+	37, // 4: waypoint.project.Project.source:type_name -> waypoint.git.Source
+	38, // 5: waypoint.project.Project.volumes:type_name -> waypoint.deployment.Volume
+	39, // 6: waypoint.project.Project.backups:type_name -> waypoint.volume.Backups
+	3,  // 7: waypoint.project.Project.allowances:type_name -> waypoint.project.Allowances
+	1,  // 8: waypoint.project.Project.files:type_name -> waypoint.project.StoredFiles
+	36, // 9: waypoint.project.StoredFiles.updated_at:type_name -> google.protobuf.Timestamp
+	34, // 10: waypoint.project.Files.texts:type_name -> waypoint.project.Files.TextsEntry
+	36, // 11: waypoint.project.Variable.updated_at:type_name -> google.protobuf.Timestamp
+	36, // 12: waypoint.project.App.created_at:type_name -> google.protobuf.Timestamp
+	40, // 13: waypoint.project.App.config_policy:type_name -> waypoint.config.Policy
+	36, // 14: waypoint.project.Predecessor.created_at:type_name -> google.protobuf.Timestamp
+	36, // 15: waypoint.project.Predecessor.destroyed_at:type_name -> google.protobuf.Timestamp
+	41, // 16: waypoint.project.Predecessor.destroyed_by:type_name -> waypoint.actor.Actor
+	7,  // 17: waypoint.project.Predecessor.inheritance:type_name -> waypoint.project.Inheritance
+	7,  // 18: waypoint.project.Predecessor.former_inheritance:type_name -> waypoint.project.Inheritance
+	8,  // 19: waypoint.project.Predecessor.volumes:type_name -> waypoint.project.LeftVolume
+	38, // 20: waypoint.project.LeftVolume.volume:type_name -> waypoint.deployment.Volume
+	10, // 21: waypoint.project.GeneratedSecret.values:type_name -> waypoint.project.SecretValue
+	36, // 22: waypoint.project.SecretValue.created_at:type_name -> google.protobuf.Timestamp
+	36, // 23: waypoint.project.Workspace.active_at:type_name -> google.protobuf.Timestamp
+	35, // 24: waypoint.project.ApplyProjectRequest.variables:type_name -> waypoint.project.ApplyProjectRequest.VariablesEntry
+	37, // 25: waypoint.project.ApplyProjectRequest.source:type_name -> waypoint.git.Source
+	2,  // 26: waypoint.project.ApplyProjectRequest.files:type_name -> waypoint.project.Files
+	0,  // 27: waypoint.project.ApplyProjectResponse.project:type_name -> waypoint.project.Project
+	6,  // 28: waypoint.project.ApplyProjectResponse.predecessor:type_name -> waypoint.project.Predecessor
+	0,  // 29: waypoint.project.GetProjectResponse.project:type_name -> waypoint.project.Project
+	6,  // 30: waypoint.project.GetProjectResponse.predecessor:type_name -> waypoint.project.Predecessor
+	2,  // 31: waypoint.project.GetFilesResponse.files:type_name -> waypoint.project.Files
+	0,  // 32: waypoint.project.GetFilesResponse.project:type_name -> waypoint.project.Project
+	0,  // 33: waypoint.project.ListProjectsResponse.projects:type_name -> waypoint.project.Project
+	6,  // 34: waypoint.project.DestroyProjectResponse.predecessor:type_name -> waypoint.project.Predecessor
+	0,  // 35: waypoint.project.AllowResponse.project:type_name -> waypoint.project.Project
+	42, // 36: waypoint.project.AllowResponse.exceeding:type_name -> waypoint.deployment.Deployment
+	12, // 37: waypoint.project.ListWorkspacesResponse.workspaces:type_name -> waypoint.project.Workspace
+	9,  // 38: waypoint.project.GetSecretsResponse.secrets:type_name -> waypoint.project.GeneratedSecret
+	11, // 39: waypoint.project.UpdateSecretsRequest.updates:type_name -> waypoint.project.SecretUpdate
+	13, // 40: waypoint.project.ProjectService.ApplyProject:input_type -> waypoint.project.ApplyProjectRequest
+	15, // 41: waypoint.project.ProjectService.GetProject:input_type -> waypoint.project.GetProjectRequest
+	15, // 42: waypoint.project.ProjectService.GetFiles:input_type -> waypoint.project.GetProjectRequest
+	18, // 43: waypoint.project.ProjectService.ListProjects:input_type -> waypoint.project.ListProjectsRequest
+	20, // 44: waypoint.project.ProjectService.DestroyProject:input_type -> waypoint.project.DestroyProjectRequest
+	24, // 45: waypoint.project.ProjectService.DestroyApp:input_type -> waypoint.project.DestroyAppRequest
+	22, // 46: waypoint.project.ProjectService.Allow:input_type -> waypoint.project.AllowRequest
+	26, // 47: waypoint.project.ProjectService.ListWorkspaces:input_type -> waypoint.project.ListWorkspacesRequest
+	28, // 48: waypoint.project.ProjectService.ListSecrets:input_type -> waypoint.project.GetSecretsRequest
+	28, // 49: waypoint.project.ProjectService.GetSecrets:input_type -> waypoint.project.GetSecretsRequest
+	30, // 50: waypoint.project.ProjectService.UpdateSecrets:input_type -> waypoint.project.UpdateSecretsRequest
+	32, // 51: waypoint.project.ProjectService.ChangeSecrets:input_type -> waypoint.project.ChangeSecretsRequest
+	14, // 52: waypoint.project.ProjectService.ApplyProject:output_type -> waypoint.project.ApplyProjectResponse
+	16, // 53: waypoint.project.ProjectService.GetProject:output_type -> waypoint.project.GetProjectResponse
+	17, // 54: waypoint.project.ProjectService.GetFiles:output_type -> waypoint.project.GetFilesResponse
+	19, // 55: waypoint.project.ProjectService.ListProjects:output_type -> waypoint.project.ListProjectsResponse
+	21, // 56: waypoint.project.ProjectService.DestroyProject:output_type -> waypoint.project.DestroyProjectResponse
+	25, // 57: waypoint.project.ProjectService.DestroyApp:output_type -> waypoint.project.DestroyAppResponse
+	23, // 58: waypoint.project.ProjectService.Allow:output_type -> waypoint.project.AllowResponse
+	27, // 59: waypoint.project.ProjectService.ListWorkspaces:output_type -> waypoint.project.ListWorkspacesResponse
+	29, // 60: waypoint.project.ProjectService.ListSecrets:output_type -> waypoint.project.GetSecretsResponse
+	29, // 61: waypoint.project.ProjectService.GetSecrets:output_type -> waypoint.project.GetSecretsResponse
+	31, // 62: waypoint.project.ProjectService.UpdateSecrets:output_type -> waypoint.project.UpdateSecretsResponse
+	33, // 63: waypoint.project.ProjectService.ChangeSecrets:output_type -> waypoint.project.ChangeSecretsResponse
+	52, // [52:64] is the sub-list for method output_type
+	40, // [40:52] is the sub-list for method input_type
+	40, // [40:40] is the sub-list for extension type_name
+	40, // [40:40] is the sub-list for extension extendee
+	0,  // [0:40] is the sub-list for field type_name
 }
 
 func init() { file_api_projectpb_project_proto_init() }
@@ -2273,13 +2520,14 @@ func file_api_projectpb_project_proto_init() {
 	if File_api_projectpb_project_proto != nil {
 		return
 	}
+	file_api_projectpb_project_proto_msgTypes[13].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_projectpb_project_proto_rawDesc), len(file_api_projectpb_project_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   32,
+			NumMessages:   36,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -24,6 +24,7 @@ const _ = grpc.SupportPackageIsVersion9
 const (
 	ProjectService_ApplyProject_FullMethodName   = "/waypoint.project.ProjectService/ApplyProject"
 	ProjectService_GetProject_FullMethodName     = "/waypoint.project.ProjectService/GetProject"
+	ProjectService_GetFiles_FullMethodName       = "/waypoint.project.ProjectService/GetFiles"
 	ProjectService_ListProjects_FullMethodName   = "/waypoint.project.ProjectService/ListProjects"
 	ProjectService_DestroyProject_FullMethodName = "/waypoint.project.ProjectService/DestroyProject"
 	ProjectService_DestroyApp_FullMethodName     = "/waypoint.project.ProjectService/DestroyApp"
@@ -41,6 +42,8 @@ const (
 type ProjectServiceClient interface {
 	ApplyProject(ctx context.Context, in *ApplyProjectRequest, opts ...grpc.CallOption) (*ApplyProjectResponse, error)
 	GetProject(ctx context.Context, in *GetProjectRequest, opts ...grpc.CallOption) (*GetProjectResponse, error)
+	// GetFiles returns the stored files of a project, which may have passwords.
+	GetFiles(ctx context.Context, in *GetProjectRequest, opts ...grpc.CallOption) (*GetFilesResponse, error)
 	ListProjects(ctx context.Context, in *ListProjectsRequest, opts ...grpc.CallOption) (*ListProjectsResponse, error)
 	// DestroyProject forgets a project. It is refused while a deployment of it
 	// is not destroyed.
@@ -82,6 +85,16 @@ func (c *projectServiceClient) GetProject(ctx context.Context, in *GetProjectReq
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(GetProjectResponse)
 	err := c.cc.Invoke(ctx, ProjectService_GetProject_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *projectServiceClient) GetFiles(ctx context.Context, in *GetProjectRequest, opts ...grpc.CallOption) (*GetFilesResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(GetFilesResponse)
+	err := c.cc.Invoke(ctx, ProjectService_GetFiles_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -184,6 +197,8 @@ func (c *projectServiceClient) ChangeSecrets(ctx context.Context, in *ChangeSecr
 type ProjectServiceServer interface {
 	ApplyProject(context.Context, *ApplyProjectRequest) (*ApplyProjectResponse, error)
 	GetProject(context.Context, *GetProjectRequest) (*GetProjectResponse, error)
+	// GetFiles returns the stored files of a project, which may have passwords.
+	GetFiles(context.Context, *GetProjectRequest) (*GetFilesResponse, error)
 	ListProjects(context.Context, *ListProjectsRequest) (*ListProjectsResponse, error)
 	// DestroyProject forgets a project. It is refused while a deployment of it
 	// is not destroyed.
@@ -216,6 +231,9 @@ func (UnimplementedProjectServiceServer) ApplyProject(context.Context, *ApplyPro
 }
 func (UnimplementedProjectServiceServer) GetProject(context.Context, *GetProjectRequest) (*GetProjectResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method GetProject not implemented")
+}
+func (UnimplementedProjectServiceServer) GetFiles(context.Context, *GetProjectRequest) (*GetFilesResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method GetFiles not implemented")
 }
 func (UnimplementedProjectServiceServer) ListProjects(context.Context, *ListProjectsRequest) (*ListProjectsResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ListProjects not implemented")
@@ -297,6 +315,24 @@ func _ProjectService_GetProject_Handler(srv interface{}, ctx context.Context, de
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(ProjectServiceServer).GetProject(ctx, req.(*GetProjectRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _ProjectService_GetFiles_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(GetProjectRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ProjectServiceServer).GetFiles(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: ProjectService_GetFiles_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ProjectServiceServer).GetFiles(ctx, req.(*GetProjectRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -477,6 +513,10 @@ var ProjectService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "GetProject",
 			Handler:    _ProjectService_GetProject_Handler,
+		},
+		{
+			MethodName: "GetFiles",
+			Handler:    _ProjectService_GetFiles_Handler,
 		},
 		{
 			MethodName: "ListProjects",

@@ -1146,6 +1146,7 @@ type Finish struct {
 	OutputZstd      []byte                 `protobuf:"bytes,4,opt,name=output_zstd,json=outputZstd,proto3" json:"output_zstd,omitempty"`
 	OutputBytes     uint64                 `protobuf:"varint,5,opt,name=output_bytes,json=outputBytes,proto3" json:"output_bytes,omitempty"`
 	OutputTruncated bool                   `protobuf:"varint,6,opt,name=output_truncated,json=outputTruncated,proto3" json:"output_truncated,omitempty"`
+	Report          *jobpb.Report          `protobuf:"bytes,7,opt,name=report,proto3" json:"report,omitempty"`
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
 }
@@ -1220,6 +1221,13 @@ func (x *Finish) GetOutputTruncated() bool {
 		return x.OutputTruncated
 	}
 	return false
+}
+
+func (x *Finish) GetReport() *jobpb.Report {
+	if x != nil {
+		return x.Report
+	}
+	return nil
 }
 
 type Goodbye struct {
@@ -1739,6 +1747,8 @@ type Assign struct {
 	Git              *gitpb.Source          `protobuf:"bytes,4,opt,name=git,proto3" json:"git,omitempty"`                                                                                                                             // the project's repository with its credentials, if the job is built from it
 	Token            string                 `protobuf:"bytes,5,opt,name=token,proto3" json:"token,omitempty"`                                                                                                                         // for the calls that the job needs; ends with the attempt
 	Registration     *Registration          `protobuf:"bytes,6,opt,name=registration,proto3" json:"registration,omitempty"`                                                                                                           // nodes of release 0.1 send none
+	Files            *projectpb.Files       `protobuf:"bytes,7,opt,name=files,proto3" json:"files,omitempty"`                                                                                                                         // the project's stored files, if they have the version that the job names
+	IsTemplate       bool                   `protobuf:"varint,8,opt,name=is_template,json=isTemplate,proto3" json:"is_template,omitempty"`                                                                                            // see waypoint.project.StoredFiles
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
 }
@@ -1813,6 +1823,20 @@ func (x *Assign) GetRegistration() *Registration {
 		return x.Registration
 	}
 	return nil
+}
+
+func (x *Assign) GetFiles() *projectpb.Files {
+	if x != nil {
+		return x.Files
+	}
+	return nil
+}
+
+func (x *Assign) GetIsTemplate() bool {
+	if x != nil {
+		return x.IsTemplate
+	}
+	return false
 }
 
 // Registration is what the cluster knows of a job's project when it assigns the job.
@@ -2335,7 +2359,7 @@ const file_api_runnerpb_runner_proto_rawDesc = "" +
 	"\x06fences\x18\x02 \x03(\v2\x1a.waypoint.deployment.FenceB\x05\x80\xe1\x18\x80\bR\x06fences\"d\n" +
 	"\x05Stage\x120\n" +
 	"\x05fence\x18\x01 \x01(\v2\x1a.waypoint.deployment.FenceR\x05fence\x12)\n" +
-	"\x05stage\x18\x02 \x01(\v2\x13.waypoint.job.StageR\x05stage\"\xfa\x01\n" +
+	"\x05stage\x18\x02 \x01(\v2\x13.waypoint.job.StageR\x05stage\"\xa8\x02\n" +
 	"\x06Finish\x120\n" +
 	"\x05fence\x18\x01 \x01(\v2\x1a.waypoint.deployment.FenceR\x05fence\x12)\n" +
 	"\x05state\x18\x02 \x01(\x0e2\x13.waypoint.job.StateR\x05state\x12\x1c\n" +
@@ -2343,7 +2367,8 @@ const file_api_runnerpb_runner_proto_rawDesc = "" +
 	"\voutput_zstd\x18\x04 \x01(\fB\x06\xf8\xe0\x18\x80\x80@R\n" +
 	"outputZstd\x12!\n" +
 	"\foutput_bytes\x18\x05 \x01(\x04R\voutputBytes\x12)\n" +
-	"\x10output_truncated\x18\x06 \x01(\bR\x0foutputTruncated\"\t\n" +
+	"\x10output_truncated\x18\x06 \x01(\bR\x0foutputTruncated\x12,\n" +
+	"\x06report\x18\a \x01(\v2\x14.waypoint.job.ReportR\x06report\"\t\n" +
 	"\aGoodbye\"N\n" +
 	"\x05Disks\x12\x12\n" +
 	"\x04host\x18\x01 \x01(\tR\x04host\x121\n" +
@@ -2374,14 +2399,17 @@ const file_api_runnerpb_runner_proto_rawDesc = "" +
 	"\x06resume\x18\x03 \x03(\v2\x17.waypoint.runner.ResumeR\x06resume\"_\n" +
 	"\x06Resume\x120\n" +
 	"\x05fence\x18\x01 \x01(\v2\x1a.waypoint.deployment.FenceR\x05fence\x12#\n" +
-	"\routput_offset\x18\x02 \x01(\x04R\foutputOffset\"\x80\x03\n" +
+	"\routput_offset\x18\x02 \x01(\x04R\foutputOffset\"\xd0\x03\n" +
 	"\x06Assign\x12#\n" +
 	"\x03job\x18\x01 \x01(\v2\x11.waypoint.job.JobR\x03job\x12/\n" +
 	"\x05lease\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\x05lease\x12Z\n" +
 	"\x11project_variables\x18\x03 \x03(\v2-.waypoint.runner.Assign.ProjectVariablesEntryR\x10projectVariables\x12&\n" +
 	"\x03git\x18\x04 \x01(\v2\x14.waypoint.git.SourceR\x03git\x12\x14\n" +
 	"\x05token\x18\x05 \x01(\tR\x05token\x12A\n" +
-	"\fregistration\x18\x06 \x01(\v2\x1d.waypoint.runner.RegistrationR\fregistration\x1aC\n" +
+	"\fregistration\x18\x06 \x01(\v2\x1d.waypoint.runner.RegistrationR\fregistration\x12-\n" +
+	"\x05files\x18\a \x01(\v2\x17.waypoint.project.FilesR\x05files\x12\x1f\n" +
+	"\vis_template\x18\b \x01(\bR\n" +
+	"isTemplate\x1aC\n" +
 	"\x15ProjectVariablesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xc0\x03\n" +
@@ -2495,13 +2523,15 @@ var file_api_runnerpb_runner_proto_goTypes = []any{
 	(*machinepb.Labels)(nil),      // 37: waypoint.machine.Labels
 	(*jobpb.Stage)(nil),           // 38: waypoint.job.Stage
 	(jobpb.State)(0),              // 39: waypoint.job.State
-	(*jobpb.Job)(nil),             // 40: waypoint.job.Job
-	(*durationpb.Duration)(nil),   // 41: google.protobuf.Duration
-	(*gitpb.Source)(nil),          // 42: waypoint.git.Source
-	(*deploymentpb.Volume)(nil),   // 43: waypoint.deployment.Volume
-	(*apppb.Ref)(nil),             // 44: waypoint.app.Ref
-	(*projectpb.Predecessor)(nil), // 45: waypoint.project.Predecessor
-	(*projectpb.Allowances)(nil),  // 46: waypoint.project.Allowances
+	(*jobpb.Report)(nil),          // 40: waypoint.job.Report
+	(*jobpb.Job)(nil),             // 41: waypoint.job.Job
+	(*durationpb.Duration)(nil),   // 42: google.protobuf.Duration
+	(*gitpb.Source)(nil),          // 43: waypoint.git.Source
+	(*projectpb.Files)(nil),       // 44: waypoint.project.Files
+	(*deploymentpb.Volume)(nil),   // 45: waypoint.deployment.Volume
+	(*apppb.Ref)(nil),             // 46: waypoint.app.Ref
+	(*projectpb.Predecessor)(nil), // 47: waypoint.project.Predecessor
+	(*projectpb.Allowances)(nil),  // 48: waypoint.project.Allowances
 }
 var file_api_runnerpb_runner_proto_depIdxs = []int32{
 	32, // 0: waypoint.runner.Runner.labels:type_name -> waypoint.runner.Runner.LabelsEntry
@@ -2532,44 +2562,46 @@ var file_api_runnerpb_runner_proto_depIdxs = []int32{
 	38, // 25: waypoint.runner.Stage.stage:type_name -> waypoint.job.Stage
 	36, // 26: waypoint.runner.Finish.fence:type_name -> waypoint.deployment.Fence
 	39, // 27: waypoint.runner.Finish.state:type_name -> waypoint.job.State
-	19, // 28: waypoint.runner.Disks.disks:type_name -> waypoint.runner.Disk
-	22, // 29: waypoint.runner.Down.welcome:type_name -> waypoint.runner.Welcome
-	24, // 30: waypoint.runner.Down.assign:type_name -> waypoint.runner.Assign
-	28, // 31: waypoint.runner.Down.cancel:type_name -> waypoint.runner.Cancel
-	29, // 32: waypoint.runner.Down.renewed:type_name -> waypoint.runner.Renewed
-	30, // 33: waypoint.runner.Down.finished:type_name -> waypoint.runner.Finished
-	31, // 34: waypoint.runner.Down.move:type_name -> waypoint.runner.Move
-	21, // 35: waypoint.runner.Down.keep:type_name -> waypoint.runner.Keep
-	23, // 36: waypoint.runner.Welcome.resume:type_name -> waypoint.runner.Resume
-	36, // 37: waypoint.runner.Resume.fence:type_name -> waypoint.deployment.Fence
-	40, // 38: waypoint.runner.Assign.job:type_name -> waypoint.job.Job
-	41, // 39: waypoint.runner.Assign.lease:type_name -> google.protobuf.Duration
-	33, // 40: waypoint.runner.Assign.project_variables:type_name -> waypoint.runner.Assign.ProjectVariablesEntry
-	42, // 41: waypoint.runner.Assign.git:type_name -> waypoint.git.Source
-	25, // 42: waypoint.runner.Assign.registration:type_name -> waypoint.runner.Registration
-	43, // 43: waypoint.runner.Registration.volumes:type_name -> waypoint.deployment.Volume
-	44, // 44: waypoint.runner.Registration.backed_up:type_name -> waypoint.app.Ref
-	45, // 45: waypoint.runner.Registration.predecessor:type_name -> waypoint.project.Predecessor
-	26, // 46: waypoint.runner.Registration.deployed:type_name -> waypoint.runner.Deployed
-	46, // 47: waypoint.runner.Registration.allowances:type_name -> waypoint.project.Allowances
-	27, // 48: waypoint.runner.Deployed.apps:type_name -> waypoint.runner.DeployedApp
-	36, // 49: waypoint.runner.Cancel.fence:type_name -> waypoint.deployment.Fence
-	36, // 50: waypoint.runner.Renewed.fences:type_name -> waypoint.deployment.Fence
-	36, // 51: waypoint.runner.Renewed.refused:type_name -> waypoint.deployment.Fence
-	36, // 52: waypoint.runner.Finished.fence:type_name -> waypoint.deployment.Fence
-	8,  // 53: waypoint.runner.RunnerService.List:input_type -> waypoint.runner.ListRequest
-	4,  // 54: waypoint.runner.RunnerService.GetSwarm:input_type -> waypoint.runner.GetSwarmRequest
-	6,  // 55: waypoint.runner.RunnerService.SetSwarm:input_type -> waypoint.runner.SetSwarmRequest
-	10, // 56: waypoint.runner.RunnerService.Session:input_type -> waypoint.runner.Up
-	9,  // 57: waypoint.runner.RunnerService.List:output_type -> waypoint.runner.ListResponse
-	5,  // 58: waypoint.runner.RunnerService.GetSwarm:output_type -> waypoint.runner.GetSwarmResponse
-	7,  // 59: waypoint.runner.RunnerService.SetSwarm:output_type -> waypoint.runner.SetSwarmResponse
-	20, // 60: waypoint.runner.RunnerService.Session:output_type -> waypoint.runner.Down
-	57, // [57:61] is the sub-list for method output_type
-	53, // [53:57] is the sub-list for method input_type
-	53, // [53:53] is the sub-list for extension type_name
-	53, // [53:53] is the sub-list for extension extendee
-	0,  // [0:53] is the sub-list for field type_name
+	40, // 28: waypoint.runner.Finish.report:type_name -> waypoint.job.Report
+	19, // 29: waypoint.runner.Disks.disks:type_name -> waypoint.runner.Disk
+	22, // 30: waypoint.runner.Down.welcome:type_name -> waypoint.runner.Welcome
+	24, // 31: waypoint.runner.Down.assign:type_name -> waypoint.runner.Assign
+	28, // 32: waypoint.runner.Down.cancel:type_name -> waypoint.runner.Cancel
+	29, // 33: waypoint.runner.Down.renewed:type_name -> waypoint.runner.Renewed
+	30, // 34: waypoint.runner.Down.finished:type_name -> waypoint.runner.Finished
+	31, // 35: waypoint.runner.Down.move:type_name -> waypoint.runner.Move
+	21, // 36: waypoint.runner.Down.keep:type_name -> waypoint.runner.Keep
+	23, // 37: waypoint.runner.Welcome.resume:type_name -> waypoint.runner.Resume
+	36, // 38: waypoint.runner.Resume.fence:type_name -> waypoint.deployment.Fence
+	41, // 39: waypoint.runner.Assign.job:type_name -> waypoint.job.Job
+	42, // 40: waypoint.runner.Assign.lease:type_name -> google.protobuf.Duration
+	33, // 41: waypoint.runner.Assign.project_variables:type_name -> waypoint.runner.Assign.ProjectVariablesEntry
+	43, // 42: waypoint.runner.Assign.git:type_name -> waypoint.git.Source
+	25, // 43: waypoint.runner.Assign.registration:type_name -> waypoint.runner.Registration
+	44, // 44: waypoint.runner.Assign.files:type_name -> waypoint.project.Files
+	45, // 45: waypoint.runner.Registration.volumes:type_name -> waypoint.deployment.Volume
+	46, // 46: waypoint.runner.Registration.backed_up:type_name -> waypoint.app.Ref
+	47, // 47: waypoint.runner.Registration.predecessor:type_name -> waypoint.project.Predecessor
+	26, // 48: waypoint.runner.Registration.deployed:type_name -> waypoint.runner.Deployed
+	48, // 49: waypoint.runner.Registration.allowances:type_name -> waypoint.project.Allowances
+	27, // 50: waypoint.runner.Deployed.apps:type_name -> waypoint.runner.DeployedApp
+	36, // 51: waypoint.runner.Cancel.fence:type_name -> waypoint.deployment.Fence
+	36, // 52: waypoint.runner.Renewed.fences:type_name -> waypoint.deployment.Fence
+	36, // 53: waypoint.runner.Renewed.refused:type_name -> waypoint.deployment.Fence
+	36, // 54: waypoint.runner.Finished.fence:type_name -> waypoint.deployment.Fence
+	8,  // 55: waypoint.runner.RunnerService.List:input_type -> waypoint.runner.ListRequest
+	4,  // 56: waypoint.runner.RunnerService.GetSwarm:input_type -> waypoint.runner.GetSwarmRequest
+	6,  // 57: waypoint.runner.RunnerService.SetSwarm:input_type -> waypoint.runner.SetSwarmRequest
+	10, // 58: waypoint.runner.RunnerService.Session:input_type -> waypoint.runner.Up
+	9,  // 59: waypoint.runner.RunnerService.List:output_type -> waypoint.runner.ListResponse
+	5,  // 60: waypoint.runner.RunnerService.GetSwarm:output_type -> waypoint.runner.GetSwarmResponse
+	7,  // 61: waypoint.runner.RunnerService.SetSwarm:output_type -> waypoint.runner.SetSwarmResponse
+	20, // 62: waypoint.runner.RunnerService.Session:output_type -> waypoint.runner.Down
+	59, // [59:63] is the sub-list for method output_type
+	55, // [55:59] is the sub-list for method input_type
+	55, // [55:55] is the sub-list for extension type_name
+	55, // [55:55] is the sub-list for extension extendee
+	0,  // [0:55] is the sub-list for field type_name
 }
 
 func init() { file_api_runnerpb_runner_proto_init() }
