@@ -6,7 +6,7 @@ func (x *Spec) AboutMachine() bool { return x.GetOperation() == Operation_OPERAT
 // ChangesInstances reports whether the job may start or stop instances of its project.
 func (x *Spec) ChangesInstances() bool {
 	switch x.GetOperation() {
-	case Operation_OPERATION_NOOP, Operation_OPERATION_BUILD, Operation_OPERATION_VOLUME_PLACE:
+	case Operation_OPERATION_NOOP, Operation_OPERATION_INIT, Operation_OPERATION_BUILD, Operation_OPERATION_VOLUME_PLACE:
 		return false
 	}
 	return x.GetProject() != "" && !x.BesideApps()
