@@ -113,6 +113,7 @@ func Open(cfg Config) (*Consensus, error) {
 func (c *Consensus) Run(ctx context.Context) error {
 	return task.Run(ctx,
 		c.leader.run,
+		c.Replica.runElectionTimer,
 		c.leadership.receiveNotifications,
 		func(ctx context.Context) error { return c.leadership.run(ctx, c.Clock, c.proposer) },
 		c.proposer.run,

@@ -34,7 +34,7 @@ func (o options) measureFailover(ctx context.Context, c *harness.Cluster) ([]row
 	if err != nil {
 		return nil, err
 	}
-	rows := killed.rows("leader killed", peer.name(), o.beside(bar{ratioAtMost, 0.5}))
+	rows := killed.rows("leader killed", peer.name(), o.beside(bar{ratioAtMost, 0.4}))
 	stopped, err := killAlternately(ctx, c, peer, syscall.SIGTERM)
 	if err != nil {
 		return rows, err
