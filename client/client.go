@@ -43,6 +43,9 @@ type Config struct {
 	// Spread chooses nodes at random, and moves some clients when a node comes back, so
 	// that the load stays even. Runners and entrypoints set it.
 	Spread bool
+	// Probe makes the client leave a frozen node within 5 s instead of 16 s, at the cost of a call
+	// every 2 s while the node is quiet. Runners set it, because jobs wait for them.
+	Probe bool
 	// Logger logs when the client changes nodes. Default: no log.
 	Logger hclog.Logger
 	// Dial opens a TCP connection to host:port. Default: a net.Dialer. Tests set it to reach

@@ -7,8 +7,11 @@ import (
 
 	"google.golang.org/grpc/connectivity"
 
+	"waypoint/api/versionpb"
 	"waypoint/errs"
+	"waypoint/internal/liveness"
 	"waypoint/internal/task"
+	"waypoint/protocol"
 )
 
 var errClosed = errs.New(errs.Canceled, "the client is closed")
@@ -85,7 +88,12 @@ func (c *Client) background(fn func()) {
 
 // watch retires a connection when it ends or the server announces its end.
 func (c *Client) watch(n *nodeConn) {
+	whileReady, cancel := context.WithCancel(c.ctx)
+	if c.cfg.Probe {
+		c.background(func() { c.probe(whileReady, n) })
+	}
 	n.cc.WaitForStateChange(c.ctx, connectivity.Ready)
+	cancel()
 	if c.ctx.Err() == nil && !n.isRetired() {
 		c.cfg.Logger.Debug("connection ended", "server", n.addr)
 		c.fail(n, "the connection ended")
@@ -99,6 +107,18 @@ func (c *Client) watch(n *nodeConn) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	delete(c.open, n)
+}
+
+// probe ends a connection, with its calls and streams, if the node stops answering before ctx ends.
+func (c *Client) probe(ctx context.Context, n *nodeConn) {
+	n.monitor.Run(ctx, liveness.Config{
+		Interval: protocol.ProbeInterval,
+		Probe: func(ctx context.Context) bool {
+			_, _ = versionpb.NewVersionClient(n.cc).Get(ctx, &versionpb.GetRequest{})
+			return true
+		},
+		OnSilence: func() { c.fail(n, liveness.ErrSilent.Error()) },
+	})
 }
 
 // fail leaves a connection and records that its node failed.

@@ -19,6 +19,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"waypoint/api/versionpb"
+	"waypoint/internal/liveness"
 	"waypoint/internal/sockopt"
 	"waypoint/protocol"
 )
@@ -38,6 +39,7 @@ var errDialedBefore = errors.New("the connection has ended")
 type nodeConn struct {
 	addr    string
 	cc      *grpc.ClientConn
+	monitor *liveness.Monitor
 	servers []string      // the cluster's servers according to the node's first answer; nil if it named none
 	retired chan struct{} // closed by retire
 
@@ -119,7 +121,13 @@ func (c *Client) connect(ctx context.Context, addr string, useDrained bool) (*no
 		cc.Close()
 		return nil, err
 	}
-	return &nodeConn{addr: addr, cc: cc, servers: first.GetServers(), retired: make(chan struct{})}, nil
+	return &nodeConn{
+		addr:    addr,
+		cc:      cc,
+		monitor: &transport.monitor,
+		servers: first.GetServers(),
+		retired: make(chan struct{}),
+	}, nil
 }
 
 func (c *Client) dialOptions(transport *dialTracker) []grpc.DialOption {
@@ -183,6 +191,7 @@ func (c *Client) firstCall(
 type dialTracker struct {
 	credentials.TransportCredentials
 	dialFunc func(ctx context.Context, addr string) (net.Conn, error)
+	monitor  liveness.Monitor
 
 	mu      sync.Mutex
 	dialed  bool
@@ -222,7 +231,7 @@ func (d *dialTracker) ClientHandshake(
 ) (net.Conn, credentials.AuthInfo, error) {
 	// This replaces the limit that gRPC has set, under which a single lost probe would end the connection.
 	sockopt.LimitSilence(raw, protocol.ProbeTimeout)
-	secure, info, err := d.TransportCredentials.ClientHandshake(ctx, authority, raw)
+	secure, info, err := d.TransportCredentials.ClientHandshake(ctx, authority, d.monitor.Track(raw))
 	d.record(err, "connected, but no HTTP/2")
 	return secure, info, err
 }

@@ -102,6 +102,7 @@ func (c *Cluster) open(ctx context.Context) error {
 		BootID:    c.Self.GetBootId(),
 		Addr:      c.Self.GetAddr(),
 		RetryJoin: c.cfg.RetryJoin,
+		Probe:     c.tuning.Probe,
 	})
 	c.cleanup.add("peer connections", c.Peers.Close)
 	// From here on the state may be written in the form of this release.

@@ -19,6 +19,7 @@ import (
 	"waypoint/cluster/raftstore"
 	"waypoint/errs"
 	"waypoint/fsm/state"
+	"waypoint/protocol"
 )
 
 // A node has these addresses unless it is given others.
@@ -81,6 +82,8 @@ type Tuning struct {
 	Consensus  consensus.Tuning
 	Membership membership.Tuning
 	Gossip     string // profile of the gossip: "lan", "wan" or "local"
+	// Probe is the time between two checks that another node still answers.
+	Probe time.Duration
 	// Leave limits how long stopping takes. It must be longer than Consensus.IO, which is how long
 	// Raft waits for a peer that is down.
 	Leave time.Duration
@@ -113,6 +116,7 @@ func LAN() Tuning {
 			DeadAfter: 72 * time.Hour,
 		},
 		Gossip:      "lan",
+		Probe:       protocol.ProbeInterval,
 		Leave:       8 * time.Second,
 		BeforeLeave: 15 * time.Second,
 	}
@@ -129,6 +133,7 @@ func WAN() Tuning {
 	c.IO = 10 * time.Second
 	c.Confirm = 3 * time.Second
 	t.Membership.NoLeader = 5 * time.Second
+	t.Probe = 2 * protocol.ProbeInterval
 	t.Leave = 15 * time.Second
 	t.Gossip = "wan"
 	return t

@@ -55,6 +55,8 @@ type Config struct {
 	Addr     string // the advertised address of this node
 	// RetryJoin are addresses where other nodes may be, with commas between them. The default port is 9701.
 	RetryJoin string
+	// Probe is the time between two checks that a node still answers.
+	Probe time.Duration
 }
 
 // Peers holds one connection to each other node.
@@ -63,7 +65,7 @@ type Peers struct {
 	caughtUp atomic.Bool // set once the state has recorded this start
 
 	mu     sync.Mutex
-	conns  map[string]*grpc.ClientConn
+	conns  map[string]*link
 	closed bool
 
 	foundMu sync.Mutex
@@ -78,7 +80,7 @@ type Peers struct {
 func New(cfg Config) *Peers {
 	return &Peers{
 		cfg:      cfg,
-		conns:    make(map[string]*grpc.ClientConn),
+		conns:    make(map[string]*link),
 		found:    make(map[string]string),
 		outbound: make(map[*outbound]struct{}),
 		shown:    cfg.Identity.Certificate(),
@@ -93,10 +95,10 @@ func (p *Peers) Peer(nodeID string) (grpc.ClientConnInterface, error) {
 	if err != nil {
 		return nil, err
 	}
-	return conn, nil
+	return conn.ClientConn, nil
 }
 
-func (p *Peers) conn(nodeID string) (*grpc.ClientConn, error) {
+func (p *Peers) conn(nodeID string) (*link, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.closed {
@@ -108,15 +110,17 @@ func (p *Peers) conn(nodeID string) (*grpc.ClientConn, error) {
 	if !p.exists(nodeID) {
 		return nil, errs.New(errs.NotFound, "there is no node %s", nodeID)
 	}
-	conn, err := grpc.NewClient("passthrough:///"+nodeID, p.options(nodeID)...)
+	l := new(link)
+	conn, err := grpc.NewClient("passthrough:///"+nodeID, p.options(l, nodeID)...)
 	if err != nil {
 		return nil, errs.New(errs.Internal, "connect to node %s: %w", nodeID, err)
 	}
-	p.conns[nodeID] = conn
-	return conn, nil
+	l.ClientConn = conn
+	p.conns[nodeID] = l
+	return l, nil
 }
 
-func (p *Peers) options(nodeID string) []grpc.DialOption {
+func (p *Peers) options(l *link, nodeID string) []grpc.DialOption {
 	ranges := protocol.EncodeRanges(p.cfg.Ranges)
 	unaryWithRanges := func(
 		ctx context.Context, method string, req, reply any,
@@ -136,13 +140,7 @@ func (p *Peers) options(nodeID string) []grpc.DialOption {
 		grpc.WithTransportCredentials(peerCredentials{credentials.NewTLS(p.config(nodeID, pki.ALPNGRPC))}),
 		// Ignore the proxy settings in the environment.
 		grpc.WithNoProxy(),
-		grpc.WithContextDialer(func(context.Context, string) (net.Conn, error) {
-			conn, err := p.dialEach(nodeID, dialTimeout, p.cfg.Dial)
-			if err != nil {
-				return nil, err
-			}
-			return p.track(conn), nil
-		}),
+		grpc.WithContextDialer(func(context.Context, string) (net.Conn, error) { return p.dial(l, nodeID) }),
 		grpc.WithKeepaliveParams(keepalive.ClientParameters{
 			Time:    protocol.PeerKeepalive,
 			Timeout: protocol.PeerKeepaliveTimeout,
@@ -181,6 +179,8 @@ func HasKeyOf(node *clusterpb.Node, conn tls.ConnectionState) bool {
 
 // Run keeps a connection to every other member, until ctx ends.
 func (p *Peers) Run(ctx context.Context) error {
+	var watching sync.WaitGroup
+	defer watching.Wait()
 	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
 	for {
@@ -188,6 +188,7 @@ func (p *Peers) Run(ctx context.Context) error {
 		case <-tick.C:
 			p.closeRemoved()
 			p.connect()
+			p.watchNew(ctx, &watching)
 		case <-ctx.Done():
 			return nil
 		}
@@ -202,7 +203,7 @@ func (p *Peers) closeRemoved() {
 	defer p.mu.Unlock()
 	for id, conn := range p.conns {
 		if !p.exists(id) {
-			conn.Close()
+			conn.close()
 			delete(p.conns, id)
 		}
 	}
@@ -221,13 +222,27 @@ func (p *Peers) connect() {
 	}
 }
 
+// watchNew starts to watch the connections that are not watched yet.
+func (p *Peers) watchNew(ctx context.Context, watching *sync.WaitGroup) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, l := range p.conns {
+		if l.unwatch != nil {
+			continue
+		}
+		ctx, cancel := context.WithCancel(ctx)
+		l.unwatch = cancel
+		watching.Go(func() { l.watch(ctx, p.cfg.Probe) })
+	}
+}
+
 // Close closes all connections. They are not reopened.
 func (p *Peers) Close() error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.closed = true
 	for _, conn := range p.conns {
-		conn.Close()
+		conn.close()
 	}
 	return nil
 }

@@ -35,8 +35,16 @@ func dial(t Target) (Conn, error) {
 	return liveConn{ClientConnInterface: c.Conn(), Client: c.Client}, nil
 }
 
-func newClient(t Target, spread bool, logger hclog.Logger) (*pinningClient, error) {
-	c, err := client.New(client.Config{Addrs: t.Addrs, CA: t.CA, Token: t.Token, Spread: spread, Logger: logger})
+// newClient returns a client for a command, or for a runner that runs as a service.
+func newClient(t Target, isService bool, logger hclog.Logger) (*pinningClient, error) {
+	c, err := client.New(client.Config{
+		Addrs:  t.Addrs,
+		CA:     t.CA,
+		Token:  t.Token,
+		Spread: isService,
+		Probe:  isService,
+		Logger: logger,
+	})
 	return &pinningClient{Client: c, pin: CAFingerprint(t.CA)}, err
 }
 

@@ -142,8 +142,8 @@ func entrypointPackages() []string {
 // entrypointLibraries are the packages of internal that waypoint-entrypoint may reach, without those below them.
 func entrypointLibraries() []string {
 	return []string{
-		"amount", "backoff", "clock", "environ", "handoff", "ids", "logonce", "logs", "loopback", "pid1", "procgroup",
-		"resume", "signals", "sockopt", "splice", "task", "terminal", "window",
+		"amount", "backoff", "clock", "environ", "handoff", "ids", "liveness", "logonce", "logs", "loopback", "pid1",
+		"procgroup", "resume", "signals", "sockopt", "splice", "task", "terminal", "window",
 	}
 }
 
