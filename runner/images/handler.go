@@ -221,7 +221,7 @@ func (h *handler) putManifest(r *request) error {
 			return errs.New(errs.Invalid, "the manifest has the digest %s, not %s", digest, r.reference)
 		}
 	} else {
-		if !validTag.MatchString(r.reference) {
+		if len(r.reference) > maxTagLength || !validTag.MatchString(r.reference) {
 			return errs.New(errs.Invalid,
 				"%.200q is not a tag: use up to 128 letters, digits, dots, dashes and underscores", r.reference)
 		}

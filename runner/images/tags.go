@@ -12,7 +12,9 @@ import (
 	"waypoint/errs"
 )
 
-var validTag = regexp.MustCompile(`^\w[\w.-]{0,127}$`)
+const maxTagLength = 128
+
+var validTag = regexp.MustCompile(`^\w[\w.-]*$`)
 
 // listTags sends the tags that this machine has of a repository. It begins after the tag in the parameter "last", and
 // sends at most "n" tags.

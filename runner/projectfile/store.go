@@ -126,8 +126,10 @@ func (b *storeBlock) evaluate(l *loader, at hcl.Range) (Backup, hcl.Diagnostics)
 	return Backup{Store: store, KeySource: b.keySource(l.options), Every: every, Keep: keep}, diags
 }
 
+const maxBucketName = 255
+
 var (
-	bucketName = regexp.MustCompile(`^[a-zA-Z0-9][a-zA-Z0-9._-]{0,254}$`)
+	bucketName = regexp.MustCompile(`^[a-zA-Z0-9][a-zA-Z0-9._-]*$`)
 	bucketPath = regexp.MustCompile(`^[a-zA-Z0-9._/=+@-]*$`)
 )
 
@@ -141,7 +143,8 @@ func (b *storeBlock) bucket(l *loader, store *backuppb.Store, at hcl.Range) hcl.
 	}
 	rest, isS3 := strings.CutPrefix(b.To, "s3://")
 	store.Bucket, store.Path, _ = strings.Cut(strings.TrimRight(rest, "/"), "/")
-	if !isS3 || !bucketName.MatchString(store.Bucket) || !validBucketPath(store.Path) {
+	validName := len(store.Bucket) <= maxBucketName && bucketName.MatchString(store.Bucket)
+	if !isS3 || !validName || !validBucketPath(store.Path) {
 		refuse(b.To, b.ToRange, "Invalid store", `"to" must be like "s3://BUCKET/PATH", not `+strconv.Quote(b.To)+
 			`. The URL of a store other than Amazon S3 belongs in "endpoint".`)
 	}

@@ -84,8 +84,10 @@ const (
 	killMargin = 5 * time.Second
 )
 
+const maxNetworkWord = 253
+
 // networkWord matches the names of hosts and segments. It allows no comma, because labels list these names with commas.
-var networkWord = regexp.MustCompile(`^\w[\w.-]{0,252}$`)
+var networkWord = regexp.MustCompile(`^\w[\w.-]*$`)
 
 // tuning returns the block "container", or empty settings if the body has no such block.
 func (b *Body) tuning() *Tuning {
@@ -108,7 +110,7 @@ func (t *Tuning) check() error {
 	}
 	for attribute, names := range namesByAttribute {
 		for _, name := range names {
-			if !networkWord.MatchString(name) {
+			if len(name) > maxNetworkWord || !networkWord.MatchString(name) {
 				return invalid(attribute, name, `a name of letters, digits, "_", "." and "-"`)
 			}
 		}

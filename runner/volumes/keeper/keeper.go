@@ -26,12 +26,13 @@ import (
 const (
 	maxFile = 1 << 30 // the largest file that is accepted, in bytes; restic's largest files have 128 MiB
 	// maxReserve is the space that backups leave free for the machine's own apps. On a small disk they leave a tenth.
-	maxReserve = 2 << 30
-	listType   = "application/vnd.x.restic.rest.v2"
+	maxReserve    = 2 << 30
+	maxFolderName = 255
+	listType      = "application/vnd.x.restic.rest.v2"
 )
 
 var (
-	folderName = regexp.MustCompile(`^[a-zA-Z0-9][a-zA-Z0-9_.-]{0,254}$`)
+	folderName = regexp.MustCompile(`^[a-zA-Z0-9][a-zA-Z0-9_.-]*$`)
 	filePath   = regexp.MustCompile(`^/(data|index|keys|locks|snapshots)/([0-9a-f]{64})?$`)
 	fileName   = regexp.MustCompile(`^[0-9a-f]{64}$`)
 )

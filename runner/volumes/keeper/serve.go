@@ -27,7 +27,7 @@ type stream = grpc.BidiStreamingClient[volumepb.Chunk, volumepb.Chunk]
 // Serve serves the connection that a node has announced, until the connection or ctx ends. The repositories are in dir.
 // Streams that are opened with ctx must go to the announcing node.
 func Serve(ctx context.Context, api volumepb.VolumeServiceClient, dir string, keep *runnerpb.Keep) error {
-	if !folderName.MatchString(keep.GetRepository()) {
+	if len(keep.GetRepository()) > maxFolderName || !folderName.MatchString(keep.GetRepository()) {
 		return errs.New(errs.Invalid, "%.100q is not the name of a repository", keep.GetRepository())
 	}
 	ctx, cancel := context.WithCancel(ctx)
