@@ -215,7 +215,7 @@ func (s *Server) refresh(v *view, conn *socket, p page, last []byte) ([]byte, er
 		return last, err
 	}
 	var out bytes.Buffer
-	if err := s.templates[p.template].ExecuteTemplate(&out, "live", content{v, data}); err != nil {
+	if err := s.templates.execute(&out, p.template, "live", content{v, data}); err != nil {
 		return last, err
 	}
 	if bytes.Equal(out.Bytes(), last) {

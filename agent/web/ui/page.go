@@ -232,7 +232,7 @@ type content struct {
 // render writes a page. If its template fails, no part of the page is written.
 func (s *Server) render(w http.ResponseWriter, name string, v *view, data any) {
 	var out bytes.Buffer
-	if err := s.templates[name].ExecuteTemplate(&out, "layout", content{v, data}); err != nil {
+	if err := s.templates.execute(&out, name, "layout", content{v, data}); err != nil {
 		s.cfg.Logger.Error("cannot render a page", "page", name, "error", err)
 		http.Error(w, "This page cannot be shown. The server's log says why.", http.StatusInternalServerError)
 		return

@@ -6,11 +6,13 @@ import (
 	"encoding/hex"
 	"fmt"
 	"html/template"
+	"io"
 	"io/fs"
 	"net/http"
 	"net/url"
 	"path"
 	"strings"
+	"sync"
 	"time"
 
 	"google.golang.org/protobuf/types/known/timestamppb"
@@ -22,14 +24,21 @@ import (
 //go:embed templates static
 var files embed.FS
 
-// parseTemplates returns a template for each page, with the layout and the parts that pages share.
-func parseTemplates() (map[string]*template.Template, error) {
-	assets, err := newAssetPaths()
+// pageTemplates has a template for each page, by name. A page is parsed when it is first shown, because each holds its
+// own copy of the layout and the shared parts, and most servers never show most pages.
+type pageTemplates map[string]func() (*template.Template, error)
+
+// execute writes one part of a page.
+func (t pageTemplates) execute(out io.Writer, name, part string, data content) error {
+	page, err := t[name]()
 	if err != nil {
-		return nil, err
+		return err
 	}
-	shared := template.New("").Funcs(functions(assets))
-	shared, err = shared.ParseFS(files, "templates/layout.html", "templates/parts.html")
+	return page.ExecuteTemplate(out, part, data)
+}
+
+func newPageTemplates() (pageTemplates, error) {
+	assets, err := newAssetPaths()
 	if err != nil {
 		return nil, err
 	}
@@ -37,15 +46,14 @@ func parseTemplates() (map[string]*template.Template, error) {
 	if err != nil {
 		return nil, err
 	}
-	parsed := map[string]*template.Template{}
+	all := pageTemplates{}
 	for _, file := range found {
-		page := template.Must(shared.Clone())
-		if _, err := page.ParseFS(files, file); err != nil {
-			return nil, err
-		}
-		parsed[strings.TrimSuffix(path.Base(file), ".html")] = page
+		all[strings.TrimSuffix(path.Base(file), ".html")] = sync.OnceValues(func() (*template.Template, error) {
+			page := template.New("").Funcs(functions(assets))
+			return page.ParseFS(files, "templates/layout.html", "templates/parts.html", file)
+		})
 	}
-	return parsed, nil
+	return all, nil
 }
 
 func functions(assets assetPaths) template.FuncMap {

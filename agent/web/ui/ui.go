@@ -6,7 +6,6 @@ package ui
 import (
 	"context"
 	"errors"
-	"html/template"
 	"net/http"
 	"strings"
 	"time"
@@ -35,7 +34,7 @@ type Config struct {
 type Server struct {
 	cfg       Config
 	sessions  sessions
-	templates map[string]*template.Template
+	templates pageTemplates
 	routes    *http.ServeMux
 
 	closing context.Context // ends the WebSockets
@@ -45,7 +44,7 @@ type Server struct {
 
 // New returns the handler.
 func New(cfg Config) (*Server, error) {
-	templates, err := parseTemplates()
+	templates, err := newPageTemplates()
 	if err != nil {
 		return nil, err
 	}
