@@ -22,6 +22,8 @@ import (
 type Peers interface {
 	// Peer returns the shared connection to the node of that id.
 	Peer(nodeID string) (grpc.ClientConnInterface, error)
+	// Connected reports whether that connection is open.
+	Connected(nodeID string) bool
 }
 
 // Gossip reports which nodes are up. It only helps to choose the node that leadership
@@ -113,7 +115,7 @@ func Open(cfg Config) (*Consensus, error) {
 func (c *Consensus) Run(ctx context.Context) error {
 	return task.Run(ctx,
 		c.leader.run,
-		c.Replica.runElectionTimer,
+		func(ctx context.Context) error { return c.Replica.runElectionTimer(ctx, c.leader.peers.Connected) },
 		c.leadership.receiveNotifications,
 		func(ctx context.Context) error { return c.leadership.run(ctx, c.Clock, c.proposer) },
 		c.proposer.run,

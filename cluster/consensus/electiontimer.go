@@ -20,7 +20,9 @@ const turnsPerHeartbeat = 4
 // The library looks at the last contact only at random intervals of one to two timeouts, so it notices a dead leader
 // after up to three. It also refuses its vote until then, so an election waits for the slowest node of a majority.
 // This timer only makes the library look in time. The library still decides.
-func (r *Replica) runElectionTimer(ctx context.Context) error {
+//
+// It does so only if the connection to the leader has ended too. A leader that is merely busy keeps the extra time.
+func (r *Replica) runElectionTimer(ctx context.Context, connected func(nodeID string) bool) error {
 	for {
 		pause := r.Heartbeat
 		if leader := r.leaderID(); leader != "" && leader != r.id {
@@ -28,8 +30,10 @@ func (r *Replica) runElectionTimer(ctx context.Context) error {
 			left := delay - time.Since(r.Raft.LastContact())
 			if left > 0 {
 				pause = left
-			} else if err := r.checkContact(); err != nil {
-				return err
+			} else if !connected(leader) {
+				if err := r.checkContact(); err != nil {
+					return err
+				}
 			}
 		}
 		if task.Sleep(ctx, pause) != nil {

@@ -35,7 +35,7 @@ func startInMemory(t *testing.T, heartbeat time.Duration, ids []string) (all []*
 		must.NoError(t, err)
 		r := &Replica{Raft: &asynclog.Raft{Raft: library}, Heartbeat: heartbeat, id: id}
 		ended := make(chan error)
-		go func() { ended <- r.runElectionTimer(t.Context()) }()
+		go func() { ended <- r.runElectionTimer(t.Context(), func(string) bool { return false }) }()
 		t.Cleanup(func() {
 			must.NoError(t, <-ended)
 			must.NoError(t, library.Shutdown().Error())

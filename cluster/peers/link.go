@@ -22,6 +22,12 @@ type link struct {
 	unwatch context.CancelFunc // ends watch; nil until Peers.Run has started it
 }
 
+// Connected reports whether the connection that Peer returns is open.
+func (p *Peers) Connected(nodeID string) bool {
+	l, err := p.conn(nodeID)
+	return err == nil && l.GetState() == connectivity.Ready
+}
+
 // dial opens the next connection of a link.
 func (p *Peers) dial(l *link, nodeID string) (net.Conn, error) {
 	// New calls would wait for the handshake with the silent node. After one failed attempt, gRPC refuses
