@@ -4020,7 +4020,7 @@ type StatusRequest struct {
 	App           *apppb.Ref             `protobuf:"bytes,1,opt,name=app,proto3" json:"app,omitempty"`                                             // empty fields match all
 	PageSize      uint32                 `protobuf:"varint,2,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`                  // the most rows; 0: as many as fit into an answer
 	PageToken     string                 `protobuf:"bytes,3,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`                // next_page_token of the answer before
-	CheckMachines bool                   `protobuf:"varint,260,opt,name=check_machines,json=checkMachines,proto3" json:"check_machines,omitempty"` // also fill machine_check, which reads the whole state
+	CheckMachines bool                   `protobuf:"varint,260,opt,name=check_machines,json=checkMachines,proto3" json:"check_machines,omitempty"` // also fill machine_check and causes, which reads the whole state
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4331,7 +4331,9 @@ type StatusResponse struct {
 	NextPageToken string                 `protobuf:"bytes,2,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"` // empty: there are no more
 	// machine_check is unset unless it was requested, for a cluster on one machine that was set up by hand, and with
 	// servers before release 0.3.
-	MachineCheck  *MachineCheck `protobuf:"bytes,260,opt,name=machine_check,json=machineCheck,proto3" json:"machine_check,omitempty"`
+	MachineCheck *MachineCheck `protobuf:"bytes,260,opt,name=machine_check,json=machineCheck,proto3" json:"machine_check,omitempty"`
+	// causes are set together with machine_check. They cover all that the caller may see, whatever the request's app.
+	Causes        []*Cause `protobuf:"bytes,261,rep,name=causes,proto3" json:"causes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4387,6 +4389,213 @@ func (x *StatusResponse) GetMachineCheck() *MachineCheck {
 	return nil
 }
 
+func (x *StatusResponse) GetCauses() []*Cause {
+	if x != nil {
+		return x.Causes
+	}
+	return nil
+}
+
+// Cause is the one reason for several symptoms, such as a machine that is off. It explains the state of its machine,
+// of that machine's server and runner, and of all that it lists as waiting.
+type Cause struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// kind is a stable name for scripts: "machine-off" or "machine-drained".
+	Kind    string `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`
+	Machine string `protobuf:"bytes,2,opt,name=machine,proto3" json:"machine,omitempty"`
+	// server is the name of the machine's server. It is empty for a worker.
+	Server string `protobuf:"bytes,3,opt,name=server,proto3" json:"server,omitempty"`
+	// since is unset if nothing shows when it began.
+	Since *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=since,proto3" json:"since,omitempty"`
+	// planned is true during a drain, a reboot or an upgrade.
+	Planned bool `protobuf:"varint,5,opt,name=planned,proto3" json:"planned,omitempty"`
+	// title is a sentence: "Machine n1 has been off for 3 minutes."
+	Title string `protobuf:"bytes,6,opt,name=title,proto3" json:"title,omitempty"`
+	// moved lists what other machines have taken over.
+	Moved []*Consequence `protobuf:"bytes,7,rep,name=moved,proto3" json:"moved,omitempty"`
+	// waiting lists what is down or weakened until the machine is back or replaced. What is down comes first.
+	Waiting []*Consequence `protobuf:"bytes,8,rep,name=waiting,proto3" json:"waiting,omitempty"`
+	// remedy says in whole sentences what to do.
+	Remedy        string `protobuf:"bytes,9,opt,name=remedy,proto3" json:"remedy,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Cause) Reset() {
+	*x = Cause{}
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[49]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Cause) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Cause) ProtoMessage() {}
+
+func (x *Cause) ProtoReflect() protoreflect.Message {
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[49]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Cause.ProtoReflect.Descriptor instead.
+func (*Cause) Descriptor() ([]byte, []int) {
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{49}
+}
+
+func (x *Cause) GetKind() string {
+	if x != nil {
+		return x.Kind
+	}
+	return ""
+}
+
+func (x *Cause) GetMachine() string {
+	if x != nil {
+		return x.Machine
+	}
+	return ""
+}
+
+func (x *Cause) GetServer() string {
+	if x != nil {
+		return x.Server
+	}
+	return ""
+}
+
+func (x *Cause) GetSince() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Since
+	}
+	return nil
+}
+
+func (x *Cause) GetPlanned() bool {
+	if x != nil {
+		return x.Planned
+	}
+	return false
+}
+
+func (x *Cause) GetTitle() string {
+	if x != nil {
+		return x.Title
+	}
+	return ""
+}
+
+func (x *Cause) GetMoved() []*Consequence {
+	if x != nil {
+		return x.Moved
+	}
+	return nil
+}
+
+func (x *Cause) GetWaiting() []*Consequence {
+	if x != nil {
+		return x.Waiting
+	}
+	return nil
+}
+
+func (x *Cause) GetRemedy() string {
+	if x != nil {
+		return x.Remedy
+	}
+	return ""
+}
+
+// Consequence is what a cause has done to one thing.
+type Consequence struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// kind is "app", "database", "volume" or "cluster".
+	Kind string `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`
+	// app has the name of a database or volume in place of the name of an app. It is unset for the cluster.
+	App *apppb.Ref `protobuf:"bytes,2,opt,name=app,proto3" json:"app,omitempty"`
+	// text names the thing and its state: "app shop/web (2 of 3 instances ready)".
+	Text string `protobuf:"bytes,3,opt,name=text,proto3" json:"text,omitempty"`
+	// down is true if the thing does not work at all.
+	Down bool `protobuf:"varint,4,opt,name=down,proto3" json:"down,omitempty"`
+	// warnings are those entries of AppStatus.warnings, in the same project and workspace, that the cause explains.
+	Warnings      []string `protobuf:"bytes,5,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Consequence) Reset() {
+	*x = Consequence{}
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[50]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Consequence) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Consequence) ProtoMessage() {}
+
+func (x *Consequence) ProtoReflect() protoreflect.Message {
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[50]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Consequence.ProtoReflect.Descriptor instead.
+func (*Consequence) Descriptor() ([]byte, []int) {
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{50}
+}
+
+func (x *Consequence) GetKind() string {
+	if x != nil {
+		return x.Kind
+	}
+	return ""
+}
+
+func (x *Consequence) GetApp() *apppb.Ref {
+	if x != nil {
+		return x.App
+	}
+	return nil
+}
+
+func (x *Consequence) GetText() string {
+	if x != nil {
+		return x.Text
+	}
+	return ""
+}
+
+func (x *Consequence) GetDown() bool {
+	if x != nil {
+		return x.Down
+	}
+	return false
+}
+
+func (x *Consequence) GetWarnings() []string {
+	if x != nil {
+		return x.Warnings
+	}
+	return nil
+}
+
 // MachineCheck is the result of waypoint.machine.MachineService.Check, without its findings.
 type MachineCheck struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -4398,7 +4607,7 @@ type MachineCheck struct {
 
 func (x *MachineCheck) Reset() {
 	*x = MachineCheck{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[49]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4410,7 +4619,7 @@ func (x *MachineCheck) String() string {
 func (*MachineCheck) ProtoMessage() {}
 
 func (x *MachineCheck) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[49]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4423,7 +4632,7 @@ func (x *MachineCheck) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineCheck.ProtoReflect.Descriptor instead.
 func (*MachineCheck) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{49}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *MachineCheck) GetSafe() bool {
@@ -4451,7 +4660,7 @@ type WatchRequest struct {
 
 func (x *WatchRequest) Reset() {
 	*x = WatchRequest{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[50]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4463,7 +4672,7 @@ func (x *WatchRequest) String() string {
 func (*WatchRequest) ProtoMessage() {}
 
 func (x *WatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[50]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4476,7 +4685,7 @@ func (x *WatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRequest.ProtoReflect.Descriptor instead.
 func (*WatchRequest) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{50}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *WatchRequest) GetApp() *apppb.Ref {
@@ -4506,7 +4715,7 @@ type WatchResponse struct {
 
 func (x *WatchResponse) Reset() {
 	*x = WatchResponse{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[51]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4518,7 +4727,7 @@ func (x *WatchResponse) String() string {
 func (*WatchResponse) ProtoMessage() {}
 
 func (x *WatchResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[51]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4531,7 +4740,7 @@ func (x *WatchResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchResponse.ProtoReflect.Descriptor instead.
 func (*WatchResponse) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{51}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *WatchResponse) GetEpoch() string {
@@ -4566,7 +4775,7 @@ type RestartRequest struct {
 
 func (x *RestartRequest) Reset() {
 	*x = RestartRequest{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[52]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4578,7 +4787,7 @@ func (x *RestartRequest) String() string {
 func (*RestartRequest) ProtoMessage() {}
 
 func (x *RestartRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[52]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4591,7 +4800,7 @@ func (x *RestartRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestartRequest.ProtoReflect.Descriptor instead.
 func (*RestartRequest) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{52}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *RestartRequest) GetDeploymentId() string {
@@ -4610,7 +4819,7 @@ type RestartResponse struct {
 
 func (x *RestartResponse) Reset() {
 	*x = RestartResponse{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[53]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4622,7 +4831,7 @@ func (x *RestartResponse) String() string {
 func (*RestartResponse) ProtoMessage() {}
 
 func (x *RestartResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[53]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4635,7 +4844,7 @@ func (x *RestartResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestartResponse.ProtoReflect.Descriptor instead.
 func (*RestartResponse) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{53}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *RestartResponse) GetDeployment() *Deployment {
@@ -4657,7 +4866,7 @@ type ScaleRequest struct {
 
 func (x *ScaleRequest) Reset() {
 	*x = ScaleRequest{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[54]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4669,7 +4878,7 @@ func (x *ScaleRequest) String() string {
 func (*ScaleRequest) ProtoMessage() {}
 
 func (x *ScaleRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[54]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4682,7 +4891,7 @@ func (x *ScaleRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScaleRequest.ProtoReflect.Descriptor instead.
 func (*ScaleRequest) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{54}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *ScaleRequest) GetDeploymentId() string {
@@ -4715,7 +4924,7 @@ type ScaleResponse struct {
 
 func (x *ScaleResponse) Reset() {
 	*x = ScaleResponse{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[55]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4727,7 +4936,7 @@ func (x *ScaleResponse) String() string {
 func (*ScaleResponse) ProtoMessage() {}
 
 func (x *ScaleResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[55]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4740,7 +4949,7 @@ func (x *ScaleResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScaleResponse.ProtoReflect.Descriptor instead.
 func (*ScaleResponse) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{55}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *ScaleResponse) GetDeployment() *Deployment {
@@ -5136,11 +5345,28 @@ const file_api_deploymentpb_deployment_proto_rawDesc = "" +
 	"\n" +
 	"error_page\x18\x04 \x01(\bR\terrorPage\x12)\n" +
 	"\x10maintenance_page\x18\x05 \x01(\bR\x0fmaintenancePage\x12G\n" +
-	"\x11maintenance_since\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\x10maintenanceSince\"\xb5\x01\n" +
+	"\x11maintenance_since\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\x10maintenanceSince\"\xea\x01\n" +
 	"\x0eStatusResponse\x122\n" +
 	"\x04apps\x18\x01 \x03(\v2\x1e.waypoint.deployment.AppStatusR\x04apps\x12&\n" +
 	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\x12G\n" +
-	"\rmachine_check\x18\x84\x02 \x01(\v2!.waypoint.deployment.MachineCheckR\fmachineCheck\"<\n" +
+	"\rmachine_check\x18\x84\x02 \x01(\v2!.waypoint.deployment.MachineCheckR\fmachineCheck\x123\n" +
+	"\x06causes\x18\x85\x02 \x03(\v2\x1a.waypoint.deployment.CauseR\x06causes\"\xbb\x02\n" +
+	"\x05Cause\x12\x12\n" +
+	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x18\n" +
+	"\amachine\x18\x02 \x01(\tR\amachine\x12\x16\n" +
+	"\x06server\x18\x03 \x01(\tR\x06server\x120\n" +
+	"\x05since\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\x05since\x12\x18\n" +
+	"\aplanned\x18\x05 \x01(\bR\aplanned\x12\x14\n" +
+	"\x05title\x18\x06 \x01(\tR\x05title\x126\n" +
+	"\x05moved\x18\a \x03(\v2 .waypoint.deployment.ConsequenceR\x05moved\x12:\n" +
+	"\awaiting\x18\b \x03(\v2 .waypoint.deployment.ConsequenceR\awaiting\x12\x16\n" +
+	"\x06remedy\x18\t \x01(\tR\x06remedy\"\x8a\x01\n" +
+	"\vConsequence\x12\x12\n" +
+	"\x04kind\x18\x01 \x01(\tR\x04kind\x12#\n" +
+	"\x03app\x18\x02 \x01(\v2\x11.waypoint.app.RefR\x03app\x12\x12\n" +
+	"\x04text\x18\x03 \x01(\tR\x04text\x12\x12\n" +
+	"\x04down\x18\x04 \x01(\bR\x04down\x12\x1a\n" +
+	"\bwarnings\x18\x05 \x03(\tR\bwarnings\"<\n" +
 	"\fMachineCheck\x12\x12\n" +
 	"\x04safe\x18\x01 \x01(\bR\x04safe\x12\x18\n" +
 	"\asummary\x18\x02 \x01(\tR\asummary\"X\n" +
@@ -5261,7 +5487,7 @@ func file_api_deploymentpb_deployment_proto_rawDescGZIP() []byte {
 }
 
 var file_api_deploymentpb_deployment_proto_enumTypes = make([]protoimpl.EnumInfo, 6)
-var file_api_deploymentpb_deployment_proto_msgTypes = make([]protoimpl.MessageInfo, 56)
+var file_api_deploymentpb_deployment_proto_msgTypes = make([]protoimpl.MessageInfo, 58)
 var file_api_deploymentpb_deployment_proto_goTypes = []any{
 	(Status)(0),                       // 0: waypoint.deployment.Status
 	(Lifetime)(0),                     // 1: waypoint.deployment.Lifetime
@@ -5318,81 +5544,83 @@ var file_api_deploymentpb_deployment_proto_goTypes = []any{
 	(*AppStatus)(nil),                 // 52: waypoint.deployment.AppStatus
 	(*SiteStatus)(nil),                // 53: waypoint.deployment.SiteStatus
 	(*StatusResponse)(nil),            // 54: waypoint.deployment.StatusResponse
-	(*MachineCheck)(nil),              // 55: waypoint.deployment.MachineCheck
-	(*WatchRequest)(nil),              // 56: waypoint.deployment.WatchRequest
-	(*WatchResponse)(nil),             // 57: waypoint.deployment.WatchResponse
-	(*RestartRequest)(nil),            // 58: waypoint.deployment.RestartRequest
-	(*RestartResponse)(nil),           // 59: waypoint.deployment.RestartResponse
-	(*ScaleRequest)(nil),              // 60: waypoint.deployment.ScaleRequest
-	(*ScaleResponse)(nil),             // 61: waypoint.deployment.ScaleResponse
-	(*apppb.Ref)(nil),                 // 62: waypoint.app.Ref
-	(*timestamppb.Timestamp)(nil),     // 63: google.protobuf.Timestamp
-	(*actorpb.Actor)(nil),             // 64: waypoint.actor.Actor
-	(*durationpb.Duration)(nil),       // 65: google.protobuf.Duration
-	(*versionpb.Build)(nil),           // 66: waypoint.version.Build
+	(*Cause)(nil),                     // 55: waypoint.deployment.Cause
+	(*Consequence)(nil),               // 56: waypoint.deployment.Consequence
+	(*MachineCheck)(nil),              // 57: waypoint.deployment.MachineCheck
+	(*WatchRequest)(nil),              // 58: waypoint.deployment.WatchRequest
+	(*WatchResponse)(nil),             // 59: waypoint.deployment.WatchResponse
+	(*RestartRequest)(nil),            // 60: waypoint.deployment.RestartRequest
+	(*RestartResponse)(nil),           // 61: waypoint.deployment.RestartResponse
+	(*ScaleRequest)(nil),              // 62: waypoint.deployment.ScaleRequest
+	(*ScaleResponse)(nil),             // 63: waypoint.deployment.ScaleResponse
+	(*apppb.Ref)(nil),                 // 64: waypoint.app.Ref
+	(*timestamppb.Timestamp)(nil),     // 65: google.protobuf.Timestamp
+	(*actorpb.Actor)(nil),             // 66: waypoint.actor.Actor
+	(*durationpb.Duration)(nil),       // 67: google.protobuf.Duration
+	(*versionpb.Build)(nil),           // 68: waypoint.version.Build
 }
 var file_api_deploymentpb_deployment_proto_depIdxs = []int32{
-	62,  // 0: waypoint.deployment.Build.app:type_name -> waypoint.app.Ref
+	64,  // 0: waypoint.deployment.Build.app:type_name -> waypoint.app.Ref
 	6,   // 1: waypoint.deployment.Build.fence:type_name -> waypoint.deployment.Fence
 	0,   // 2: waypoint.deployment.Build.status:type_name -> waypoint.deployment.Status
-	63,  // 3: waypoint.deployment.Build.created_at:type_name -> google.protobuf.Timestamp
-	63,  // 4: waypoint.deployment.Build.ended_at:type_name -> google.protobuf.Timestamp
+	65,  // 3: waypoint.deployment.Build.created_at:type_name -> google.protobuf.Timestamp
+	65,  // 4: waypoint.deployment.Build.ended_at:type_name -> google.protobuf.Timestamp
 	8,   // 5: waypoint.deployment.Build.source:type_name -> waypoint.deployment.Source
-	64,  // 6: waypoint.deployment.Build.actor:type_name -> waypoint.actor.Actor
-	62,  // 7: waypoint.deployment.Artifact.app:type_name -> waypoint.app.Ref
-	63,  // 8: waypoint.deployment.Artifact.created_at:type_name -> google.protobuf.Timestamp
+	66,  // 6: waypoint.deployment.Build.actor:type_name -> waypoint.actor.Actor
+	64,  // 7: waypoint.deployment.Artifact.app:type_name -> waypoint.app.Ref
+	65,  // 8: waypoint.deployment.Artifact.created_at:type_name -> google.protobuf.Timestamp
 	10,  // 9: waypoint.deployment.Artifact.image:type_name -> waypoint.deployment.Image
 	12,  // 10: waypoint.deployment.Service.health:type_name -> waypoint.deployment.HealthCheck
-	65,  // 11: waypoint.deployment.Service.start_timeout:type_name -> google.protobuf.Duration
-	65,  // 12: waypoint.deployment.HealthCheck.interval:type_name -> google.protobuf.Duration
-	65,  // 13: waypoint.deployment.HealthCheck.timeout:type_name -> google.protobuf.Duration
-	62,  // 14: waypoint.deployment.Deployment.app:type_name -> waypoint.app.Ref
+	67,  // 11: waypoint.deployment.Service.start_timeout:type_name -> google.protobuf.Duration
+	67,  // 12: waypoint.deployment.HealthCheck.interval:type_name -> google.protobuf.Duration
+	67,  // 13: waypoint.deployment.HealthCheck.timeout:type_name -> google.protobuf.Duration
+	64,  // 14: waypoint.deployment.Deployment.app:type_name -> waypoint.app.Ref
 	6,   // 15: waypoint.deployment.Deployment.fence:type_name -> waypoint.deployment.Fence
 	0,   // 16: waypoint.deployment.Deployment.status:type_name -> waypoint.deployment.Status
-	63,  // 17: waypoint.deployment.Deployment.created_at:type_name -> google.protobuf.Timestamp
-	63,  // 18: waypoint.deployment.Deployment.ended_at:type_name -> google.protobuf.Timestamp
-	63,  // 19: waypoint.deployment.Deployment.destroyed_at:type_name -> google.protobuf.Timestamp
+	65,  // 17: waypoint.deployment.Deployment.created_at:type_name -> google.protobuf.Timestamp
+	65,  // 18: waypoint.deployment.Deployment.ended_at:type_name -> google.protobuf.Timestamp
+	65,  // 19: waypoint.deployment.Deployment.destroyed_at:type_name -> google.protobuf.Timestamp
 	11,  // 20: waypoint.deployment.Deployment.service:type_name -> waypoint.deployment.Service
 	18,  // 21: waypoint.deployment.Deployment.storage:type_name -> waypoint.deployment.Storage
 	17,  // 22: waypoint.deployment.Deployment.schedules:type_name -> waypoint.deployment.ScheduleSpec
 	15,  // 23: waypoint.deployment.Deployment.ports:type_name -> waypoint.deployment.PortSpec
-	64,  // 24: waypoint.deployment.Deployment.actor:type_name -> waypoint.actor.Actor
-	64,  // 25: waypoint.deployment.Deployment.destroyed_by:type_name -> waypoint.actor.Actor
+	66,  // 24: waypoint.deployment.Deployment.actor:type_name -> waypoint.actor.Actor
+	66,  // 25: waypoint.deployment.Deployment.destroyed_by:type_name -> waypoint.actor.Actor
 	32,  // 26: waypoint.deployment.Deployment.demands:type_name -> waypoint.deployment.Demands
 	1,   // 27: waypoint.deployment.Deployment.lifetime:type_name -> waypoint.deployment.Lifetime
 	14,  // 28: waypoint.deployment.Deployment.backends:type_name -> waypoint.deployment.Backend
-	63,  // 29: waypoint.deployment.Deployment.backend_moved_at:type_name -> google.protobuf.Timestamp
-	62,  // 30: waypoint.deployment.PortStatus.app:type_name -> waypoint.app.Ref
+	65,  // 29: waypoint.deployment.Deployment.backend_moved_at:type_name -> google.protobuf.Timestamp
+	64,  // 30: waypoint.deployment.PortStatus.app:type_name -> waypoint.app.Ref
 	15,  // 31: waypoint.deployment.PortStatus.spec:type_name -> waypoint.deployment.PortSpec
 	2,   // 32: waypoint.deployment.PortStatus.state:type_name -> waypoint.deployment.PortState
-	62,  // 33: waypoint.deployment.PortStatus.owner:type_name -> waypoint.app.Ref
+	64,  // 33: waypoint.deployment.PortStatus.owner:type_name -> waypoint.app.Ref
 	3,   // 34: waypoint.deployment.ScheduleSpec.overlap:type_name -> waypoint.deployment.Overlap
-	65,  // 35: waypoint.deployment.ScheduleSpec.timeout:type_name -> google.protobuf.Duration
-	65,  // 36: waypoint.deployment.ScheduleSpec.start_within:type_name -> google.protobuf.Duration
+	67,  // 35: waypoint.deployment.ScheduleSpec.timeout:type_name -> google.protobuf.Duration
+	67,  // 36: waypoint.deployment.ScheduleSpec.start_within:type_name -> google.protobuf.Duration
 	19,  // 37: waypoint.deployment.Storage.volumes:type_name -> waypoint.deployment.Volume
-	63,  // 38: waypoint.deployment.Volume.created_at:type_name -> google.protobuf.Timestamp
-	63,  // 39: waypoint.deployment.Volume.missing_since:type_name -> google.protobuf.Timestamp
-	62,  // 40: waypoint.deployment.Release.app:type_name -> waypoint.app.Ref
+	65,  // 38: waypoint.deployment.Volume.created_at:type_name -> google.protobuf.Timestamp
+	65,  // 39: waypoint.deployment.Volume.missing_since:type_name -> google.protobuf.Timestamp
+	64,  // 40: waypoint.deployment.Release.app:type_name -> waypoint.app.Ref
 	6,   // 41: waypoint.deployment.Release.fence:type_name -> waypoint.deployment.Fence
 	0,   // 42: waypoint.deployment.Release.status:type_name -> waypoint.deployment.Status
-	63,  // 43: waypoint.deployment.Release.created_at:type_name -> google.protobuf.Timestamp
-	63,  // 44: waypoint.deployment.Release.ended_at:type_name -> google.protobuf.Timestamp
-	64,  // 45: waypoint.deployment.Release.actor:type_name -> waypoint.actor.Actor
-	62,  // 46: waypoint.deployment.Instance.app:type_name -> waypoint.app.Ref
+	65,  // 43: waypoint.deployment.Release.created_at:type_name -> google.protobuf.Timestamp
+	65,  // 44: waypoint.deployment.Release.ended_at:type_name -> google.protobuf.Timestamp
+	66,  // 45: waypoint.deployment.Release.actor:type_name -> waypoint.actor.Actor
+	64,  // 46: waypoint.deployment.Instance.app:type_name -> waypoint.app.Ref
 	4,   // 47: waypoint.deployment.Instance.state:type_name -> waypoint.deployment.InstanceState
-	66,  // 48: waypoint.deployment.Instance.build:type_name -> waypoint.version.Build
-	63,  // 49: waypoint.deployment.Instance.started_at:type_name -> google.protobuf.Timestamp
-	63,  // 50: waypoint.deployment.Instance.attached_at:type_name -> google.protobuf.Timestamp
-	63,  // 51: waypoint.deployment.Instance.changed_at:type_name -> google.protobuf.Timestamp
-	63,  // 52: waypoint.deployment.Instance.child_since:type_name -> google.protobuf.Timestamp
+	68,  // 48: waypoint.deployment.Instance.build:type_name -> waypoint.version.Build
+	65,  // 49: waypoint.deployment.Instance.started_at:type_name -> google.protobuf.Timestamp
+	65,  // 50: waypoint.deployment.Instance.attached_at:type_name -> google.protobuf.Timestamp
+	65,  // 51: waypoint.deployment.Instance.changed_at:type_name -> google.protobuf.Timestamp
+	65,  // 52: waypoint.deployment.Instance.child_since:type_name -> google.protobuf.Timestamp
 	23,  // 53: waypoint.deployment.Instance.restart_grant:type_name -> waypoint.deployment.RestartGrant
 	5,   // 54: waypoint.deployment.Instance.phase:type_name -> waypoint.deployment.Phase
-	63,  // 55: waypoint.deployment.Instance.phase_since:type_name -> google.protobuf.Timestamp
+	65,  // 55: waypoint.deployment.Instance.phase_since:type_name -> google.protobuf.Timestamp
 	22,  // 56: waypoint.deployment.Instance.homes:type_name -> waypoint.deployment.Home
 	19,  // 57: waypoint.deployment.Instance.volumes:type_name -> waypoint.deployment.Volume
-	63,  // 58: waypoint.deployment.Home.since:type_name -> google.protobuf.Timestamp
-	63,  // 59: waypoint.deployment.RestartGrant.at:type_name -> google.protobuf.Timestamp
-	62,  // 60: waypoint.deployment.CreateBuildRequest.app:type_name -> waypoint.app.Ref
+	65,  // 58: waypoint.deployment.Home.since:type_name -> google.protobuf.Timestamp
+	65,  // 59: waypoint.deployment.RestartGrant.at:type_name -> google.protobuf.Timestamp
+	64,  // 60: waypoint.deployment.CreateBuildRequest.app:type_name -> waypoint.app.Ref
 	6,   // 61: waypoint.deployment.CreateBuildRequest.fence:type_name -> waypoint.deployment.Fence
 	8,   // 62: waypoint.deployment.CreateBuildRequest.source:type_name -> waypoint.deployment.Source
 	7,   // 63: waypoint.deployment.CreateBuildResponse.build:type_name -> waypoint.deployment.Build
@@ -5400,11 +5628,11 @@ var file_api_deploymentpb_deployment_proto_depIdxs = []int32{
 	9,   // 65: waypoint.deployment.FinishBuildRequest.artifact:type_name -> waypoint.deployment.Artifact
 	7,   // 66: waypoint.deployment.FinishBuildResponse.build:type_name -> waypoint.deployment.Build
 	9,   // 67: waypoint.deployment.FinishBuildResponse.artifact:type_name -> waypoint.deployment.Artifact
-	62,  // 68: waypoint.deployment.ListBuildsRequest.app:type_name -> waypoint.app.Ref
+	64,  // 68: waypoint.deployment.ListBuildsRequest.app:type_name -> waypoint.app.Ref
 	7,   // 69: waypoint.deployment.ListBuildsResponse.builds:type_name -> waypoint.deployment.Build
-	62,  // 70: waypoint.deployment.GetArtifactRequest.app:type_name -> waypoint.app.Ref
+	64,  // 70: waypoint.deployment.GetArtifactRequest.app:type_name -> waypoint.app.Ref
 	9,   // 71: waypoint.deployment.GetArtifactResponse.artifact:type_name -> waypoint.deployment.Artifact
-	62,  // 72: waypoint.deployment.CreateDeploymentRequest.app:type_name -> waypoint.app.Ref
+	64,  // 72: waypoint.deployment.CreateDeploymentRequest.app:type_name -> waypoint.app.Ref
 	6,   // 73: waypoint.deployment.CreateDeploymentRequest.fence:type_name -> waypoint.deployment.Fence
 	11,  // 74: waypoint.deployment.CreateDeploymentRequest.service:type_name -> waypoint.deployment.Service
 	18,  // 75: waypoint.deployment.CreateDeploymentRequest.storage:type_name -> waypoint.deployment.Storage
@@ -5420,19 +5648,19 @@ var file_api_deploymentpb_deployment_proto_depIdxs = []int32{
 	13,  // 85: waypoint.deployment.GetDeploymentResponse.deployment:type_name -> waypoint.deployment.Deployment
 	9,   // 86: waypoint.deployment.GetDeploymentResponse.artifact:type_name -> waypoint.deployment.Artifact
 	7,   // 87: waypoint.deployment.GetDeploymentResponse.build:type_name -> waypoint.deployment.Build
-	62,  // 88: waypoint.deployment.ListDeploymentsRequest.app:type_name -> waypoint.app.Ref
+	64,  // 88: waypoint.deployment.ListDeploymentsRequest.app:type_name -> waypoint.app.Ref
 	13,  // 89: waypoint.deployment.ListDeploymentsResponse.deployments:type_name -> waypoint.deployment.Deployment
-	62,  // 90: waypoint.deployment.CreateReleaseRequest.app:type_name -> waypoint.app.Ref
+	64,  // 90: waypoint.deployment.CreateReleaseRequest.app:type_name -> waypoint.app.Ref
 	6,   // 91: waypoint.deployment.CreateReleaseRequest.fence:type_name -> waypoint.deployment.Fence
 	20,  // 92: waypoint.deployment.CreateReleaseResponse.release:type_name -> waypoint.deployment.Release
 	6,   // 93: waypoint.deployment.FinishReleaseRequest.fence:type_name -> waypoint.deployment.Fence
 	20,  // 94: waypoint.deployment.FinishReleaseResponse.release:type_name -> waypoint.deployment.Release
-	62,  // 95: waypoint.deployment.ListReleasesRequest.app:type_name -> waypoint.app.Ref
+	64,  // 95: waypoint.deployment.ListReleasesRequest.app:type_name -> waypoint.app.Ref
 	20,  // 96: waypoint.deployment.ListReleasesResponse.releases:type_name -> waypoint.deployment.Release
-	62,  // 97: waypoint.deployment.ListInstancesRequest.app:type_name -> waypoint.app.Ref
+	64,  // 97: waypoint.deployment.ListInstancesRequest.app:type_name -> waypoint.app.Ref
 	21,  // 98: waypoint.deployment.ListInstancesResponse.instances:type_name -> waypoint.deployment.Instance
-	62,  // 99: waypoint.deployment.StatusRequest.app:type_name -> waypoint.app.Ref
-	62,  // 100: waypoint.deployment.AppStatus.app:type_name -> waypoint.app.Ref
+	64,  // 99: waypoint.deployment.StatusRequest.app:type_name -> waypoint.app.Ref
+	64,  // 100: waypoint.deployment.AppStatus.app:type_name -> waypoint.app.Ref
 	7,   // 101: waypoint.deployment.AppStatus.build:type_name -> waypoint.deployment.Build
 	13,  // 102: waypoint.deployment.AppStatus.deployment:type_name -> waypoint.deployment.Deployment
 	20,  // 103: waypoint.deployment.AppStatus.release:type_name -> waypoint.deployment.Release
@@ -5440,52 +5668,57 @@ var file_api_deploymentpb_deployment_proto_depIdxs = []int32{
 	53,  // 105: waypoint.deployment.AppStatus.site:type_name -> waypoint.deployment.SiteStatus
 	19,  // 106: waypoint.deployment.AppStatus.volumes:type_name -> waypoint.deployment.Volume
 	16,  // 107: waypoint.deployment.AppStatus.ports:type_name -> waypoint.deployment.PortStatus
-	63,  // 108: waypoint.deployment.SiteStatus.maintenance_since:type_name -> google.protobuf.Timestamp
+	65,  // 108: waypoint.deployment.SiteStatus.maintenance_since:type_name -> google.protobuf.Timestamp
 	52,  // 109: waypoint.deployment.StatusResponse.apps:type_name -> waypoint.deployment.AppStatus
-	55,  // 110: waypoint.deployment.StatusResponse.machine_check:type_name -> waypoint.deployment.MachineCheck
-	62,  // 111: waypoint.deployment.WatchRequest.app:type_name -> waypoint.app.Ref
-	13,  // 112: waypoint.deployment.RestartResponse.deployment:type_name -> waypoint.deployment.Deployment
-	6,   // 113: waypoint.deployment.ScaleRequest.fence:type_name -> waypoint.deployment.Fence
-	13,  // 114: waypoint.deployment.ScaleResponse.deployment:type_name -> waypoint.deployment.Deployment
-	24,  // 115: waypoint.deployment.DeploymentService.CreateBuild:input_type -> waypoint.deployment.CreateBuildRequest
-	26,  // 116: waypoint.deployment.DeploymentService.FinishBuild:input_type -> waypoint.deployment.FinishBuildRequest
-	28,  // 117: waypoint.deployment.DeploymentService.ListBuilds:input_type -> waypoint.deployment.ListBuildsRequest
-	30,  // 118: waypoint.deployment.DeploymentService.GetArtifact:input_type -> waypoint.deployment.GetArtifactRequest
-	33,  // 119: waypoint.deployment.DeploymentService.CreateDeployment:input_type -> waypoint.deployment.CreateDeploymentRequest
-	35,  // 120: waypoint.deployment.DeploymentService.FinishDeployment:input_type -> waypoint.deployment.FinishDeploymentRequest
-	37,  // 121: waypoint.deployment.DeploymentService.DestroyDeployment:input_type -> waypoint.deployment.DestroyDeploymentRequest
-	39,  // 122: waypoint.deployment.DeploymentService.GetDeployment:input_type -> waypoint.deployment.GetDeploymentRequest
-	41,  // 123: waypoint.deployment.DeploymentService.ListDeployments:input_type -> waypoint.deployment.ListDeploymentsRequest
-	43,  // 124: waypoint.deployment.DeploymentService.CreateRelease:input_type -> waypoint.deployment.CreateReleaseRequest
-	45,  // 125: waypoint.deployment.DeploymentService.FinishRelease:input_type -> waypoint.deployment.FinishReleaseRequest
-	47,  // 126: waypoint.deployment.DeploymentService.ListReleases:input_type -> waypoint.deployment.ListReleasesRequest
-	49,  // 127: waypoint.deployment.DeploymentService.ListInstances:input_type -> waypoint.deployment.ListInstancesRequest
-	51,  // 128: waypoint.deployment.DeploymentService.Status:input_type -> waypoint.deployment.StatusRequest
-	60,  // 129: waypoint.deployment.InstanceService.Scale:input_type -> waypoint.deployment.ScaleRequest
-	58,  // 130: waypoint.deployment.InstanceService.Restart:input_type -> waypoint.deployment.RestartRequest
-	56,  // 131: waypoint.deployment.WatchService.Watch:input_type -> waypoint.deployment.WatchRequest
-	25,  // 132: waypoint.deployment.DeploymentService.CreateBuild:output_type -> waypoint.deployment.CreateBuildResponse
-	27,  // 133: waypoint.deployment.DeploymentService.FinishBuild:output_type -> waypoint.deployment.FinishBuildResponse
-	29,  // 134: waypoint.deployment.DeploymentService.ListBuilds:output_type -> waypoint.deployment.ListBuildsResponse
-	31,  // 135: waypoint.deployment.DeploymentService.GetArtifact:output_type -> waypoint.deployment.GetArtifactResponse
-	34,  // 136: waypoint.deployment.DeploymentService.CreateDeployment:output_type -> waypoint.deployment.CreateDeploymentResponse
-	36,  // 137: waypoint.deployment.DeploymentService.FinishDeployment:output_type -> waypoint.deployment.FinishDeploymentResponse
-	38,  // 138: waypoint.deployment.DeploymentService.DestroyDeployment:output_type -> waypoint.deployment.DestroyDeploymentResponse
-	40,  // 139: waypoint.deployment.DeploymentService.GetDeployment:output_type -> waypoint.deployment.GetDeploymentResponse
-	42,  // 140: waypoint.deployment.DeploymentService.ListDeployments:output_type -> waypoint.deployment.ListDeploymentsResponse
-	44,  // 141: waypoint.deployment.DeploymentService.CreateRelease:output_type -> waypoint.deployment.CreateReleaseResponse
-	46,  // 142: waypoint.deployment.DeploymentService.FinishRelease:output_type -> waypoint.deployment.FinishReleaseResponse
-	48,  // 143: waypoint.deployment.DeploymentService.ListReleases:output_type -> waypoint.deployment.ListReleasesResponse
-	50,  // 144: waypoint.deployment.DeploymentService.ListInstances:output_type -> waypoint.deployment.ListInstancesResponse
-	54,  // 145: waypoint.deployment.DeploymentService.Status:output_type -> waypoint.deployment.StatusResponse
-	61,  // 146: waypoint.deployment.InstanceService.Scale:output_type -> waypoint.deployment.ScaleResponse
-	59,  // 147: waypoint.deployment.InstanceService.Restart:output_type -> waypoint.deployment.RestartResponse
-	57,  // 148: waypoint.deployment.WatchService.Watch:output_type -> waypoint.deployment.WatchResponse
-	132, // [132:149] is the sub-list for method output_type
-	115, // [115:132] is the sub-list for method input_type
-	115, // [115:115] is the sub-list for extension type_name
-	115, // [115:115] is the sub-list for extension extendee
-	0,   // [0:115] is the sub-list for field type_name
+	57,  // 110: waypoint.deployment.StatusResponse.machine_check:type_name -> waypoint.deployment.MachineCheck
+	55,  // 111: waypoint.deployment.StatusResponse.causes:type_name -> waypoint.deployment.Cause
+	65,  // 112: waypoint.deployment.Cause.since:type_name -> google.protobuf.Timestamp
+	56,  // 113: waypoint.deployment.Cause.moved:type_name -> waypoint.deployment.Consequence
+	56,  // 114: waypoint.deployment.Cause.waiting:type_name -> waypoint.deployment.Consequence
+	64,  // 115: waypoint.deployment.Consequence.app:type_name -> waypoint.app.Ref
+	64,  // 116: waypoint.deployment.WatchRequest.app:type_name -> waypoint.app.Ref
+	13,  // 117: waypoint.deployment.RestartResponse.deployment:type_name -> waypoint.deployment.Deployment
+	6,   // 118: waypoint.deployment.ScaleRequest.fence:type_name -> waypoint.deployment.Fence
+	13,  // 119: waypoint.deployment.ScaleResponse.deployment:type_name -> waypoint.deployment.Deployment
+	24,  // 120: waypoint.deployment.DeploymentService.CreateBuild:input_type -> waypoint.deployment.CreateBuildRequest
+	26,  // 121: waypoint.deployment.DeploymentService.FinishBuild:input_type -> waypoint.deployment.FinishBuildRequest
+	28,  // 122: waypoint.deployment.DeploymentService.ListBuilds:input_type -> waypoint.deployment.ListBuildsRequest
+	30,  // 123: waypoint.deployment.DeploymentService.GetArtifact:input_type -> waypoint.deployment.GetArtifactRequest
+	33,  // 124: waypoint.deployment.DeploymentService.CreateDeployment:input_type -> waypoint.deployment.CreateDeploymentRequest
+	35,  // 125: waypoint.deployment.DeploymentService.FinishDeployment:input_type -> waypoint.deployment.FinishDeploymentRequest
+	37,  // 126: waypoint.deployment.DeploymentService.DestroyDeployment:input_type -> waypoint.deployment.DestroyDeploymentRequest
+	39,  // 127: waypoint.deployment.DeploymentService.GetDeployment:input_type -> waypoint.deployment.GetDeploymentRequest
+	41,  // 128: waypoint.deployment.DeploymentService.ListDeployments:input_type -> waypoint.deployment.ListDeploymentsRequest
+	43,  // 129: waypoint.deployment.DeploymentService.CreateRelease:input_type -> waypoint.deployment.CreateReleaseRequest
+	45,  // 130: waypoint.deployment.DeploymentService.FinishRelease:input_type -> waypoint.deployment.FinishReleaseRequest
+	47,  // 131: waypoint.deployment.DeploymentService.ListReleases:input_type -> waypoint.deployment.ListReleasesRequest
+	49,  // 132: waypoint.deployment.DeploymentService.ListInstances:input_type -> waypoint.deployment.ListInstancesRequest
+	51,  // 133: waypoint.deployment.DeploymentService.Status:input_type -> waypoint.deployment.StatusRequest
+	62,  // 134: waypoint.deployment.InstanceService.Scale:input_type -> waypoint.deployment.ScaleRequest
+	60,  // 135: waypoint.deployment.InstanceService.Restart:input_type -> waypoint.deployment.RestartRequest
+	58,  // 136: waypoint.deployment.WatchService.Watch:input_type -> waypoint.deployment.WatchRequest
+	25,  // 137: waypoint.deployment.DeploymentService.CreateBuild:output_type -> waypoint.deployment.CreateBuildResponse
+	27,  // 138: waypoint.deployment.DeploymentService.FinishBuild:output_type -> waypoint.deployment.FinishBuildResponse
+	29,  // 139: waypoint.deployment.DeploymentService.ListBuilds:output_type -> waypoint.deployment.ListBuildsResponse
+	31,  // 140: waypoint.deployment.DeploymentService.GetArtifact:output_type -> waypoint.deployment.GetArtifactResponse
+	34,  // 141: waypoint.deployment.DeploymentService.CreateDeployment:output_type -> waypoint.deployment.CreateDeploymentResponse
+	36,  // 142: waypoint.deployment.DeploymentService.FinishDeployment:output_type -> waypoint.deployment.FinishDeploymentResponse
+	38,  // 143: waypoint.deployment.DeploymentService.DestroyDeployment:output_type -> waypoint.deployment.DestroyDeploymentResponse
+	40,  // 144: waypoint.deployment.DeploymentService.GetDeployment:output_type -> waypoint.deployment.GetDeploymentResponse
+	42,  // 145: waypoint.deployment.DeploymentService.ListDeployments:output_type -> waypoint.deployment.ListDeploymentsResponse
+	44,  // 146: waypoint.deployment.DeploymentService.CreateRelease:output_type -> waypoint.deployment.CreateReleaseResponse
+	46,  // 147: waypoint.deployment.DeploymentService.FinishRelease:output_type -> waypoint.deployment.FinishReleaseResponse
+	48,  // 148: waypoint.deployment.DeploymentService.ListReleases:output_type -> waypoint.deployment.ListReleasesResponse
+	50,  // 149: waypoint.deployment.DeploymentService.ListInstances:output_type -> waypoint.deployment.ListInstancesResponse
+	54,  // 150: waypoint.deployment.DeploymentService.Status:output_type -> waypoint.deployment.StatusResponse
+	63,  // 151: waypoint.deployment.InstanceService.Scale:output_type -> waypoint.deployment.ScaleResponse
+	61,  // 152: waypoint.deployment.InstanceService.Restart:output_type -> waypoint.deployment.RestartResponse
+	59,  // 153: waypoint.deployment.WatchService.Watch:output_type -> waypoint.deployment.WatchResponse
+	137, // [137:154] is the sub-list for method output_type
+	120, // [120:137] is the sub-list for method input_type
+	120, // [120:120] is the sub-list for extension type_name
+	120, // [120:120] is the sub-list for extension extendee
+	0,   // [0:120] is the sub-list for field type_name
 }
 
 func init() { file_api_deploymentpb_deployment_proto_init() }
@@ -5499,7 +5732,7 @@ func file_api_deploymentpb_deployment_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_deploymentpb_deployment_proto_rawDesc), len(file_api_deploymentpb_deployment_proto_rawDesc)),
 			NumEnums:      6,
-			NumMessages:   56,
+			NumMessages:   58,
 			NumExtensions: 0,
 			NumServices:   3,
 		},

@@ -17,6 +17,7 @@ import (
 	unsafe "unsafe"
 	apppb "waypoint/api/apppb"
 	copiespb "waypoint/api/copiespb"
+	deploymentpb "waypoint/api/deploymentpb"
 	_ "waypoint/api/policypb"
 	portpb "waypoint/api/portpb"
 	versionpb "waypoint/api/versionpb"
@@ -186,6 +187,58 @@ func (Drain_Phase) EnumDescriptor() ([]byte, []int) {
 	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{2, 1}
 }
 
+type Workload_Outcome int32
+
+const (
+	Workload_OUTCOME_UNSPECIFIED Workload_Outcome = 0
+	Workload_OUTCOME_CONTINUES   Workload_Outcome = 1 // Nothing has to move, as for a replica or a copy.
+	Workload_OUTCOME_MOVES       Workload_Outcome = 2 // Another machine takes over.
+	Workload_OUTCOME_STOPS       Workload_Outcome = 3 // It is down until the machine is back.
+)
+
+// Enum value maps for Workload_Outcome.
+var (
+	Workload_Outcome_name = map[int32]string{
+		0: "OUTCOME_UNSPECIFIED",
+		1: "OUTCOME_CONTINUES",
+		2: "OUTCOME_MOVES",
+		3: "OUTCOME_STOPS",
+	}
+	Workload_Outcome_value = map[string]int32{
+		"OUTCOME_UNSPECIFIED": 0,
+		"OUTCOME_CONTINUES":   1,
+		"OUTCOME_MOVES":       2,
+		"OUTCOME_STOPS":       3,
+	}
+)
+
+func (x Workload_Outcome) Enum() *Workload_Outcome {
+	p := new(Workload_Outcome)
+	*p = x
+	return p
+}
+
+func (x Workload_Outcome) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (Workload_Outcome) Descriptor() protoreflect.EnumDescriptor {
+	return file_api_machinepb_machine_proto_enumTypes[3].Descriptor()
+}
+
+func (Workload_Outcome) Type() protoreflect.EnumType {
+	return &file_api_machinepb_machine_proto_enumTypes[3]
+}
+
+func (x Workload_Outcome) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use Workload_Outcome.Descriptor instead.
+func (Workload_Outcome) EnumDescriptor() ([]byte, []int) {
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{6, 0}
+}
+
 type Finding_Effect int32
 
 const (
@@ -222,11 +275,11 @@ func (x Finding_Effect) String() string {
 }
 
 func (Finding_Effect) Descriptor() protoreflect.EnumDescriptor {
-	return file_api_machinepb_machine_proto_enumTypes[3].Descriptor()
+	return file_api_machinepb_machine_proto_enumTypes[4].Descriptor()
 }
 
 func (Finding_Effect) Type() protoreflect.EnumType {
-	return &file_api_machinepb_machine_proto_enumTypes[3]
+	return &file_api_machinepb_machine_proto_enumTypes[4]
 }
 
 func (x Finding_Effect) Number() protoreflect.EnumNumber {
@@ -439,6 +492,8 @@ type Facts struct {
 	// three minutes.
 	MeshPeers []string             `protobuf:"bytes,15,rep,name=mesh_peers,json=meshPeers,proto3" json:"mesh_peers,omitempty"`
 	Store     *copiespb.StoreFacts `protobuf:"bytes,16,opt,name=store,proto3" json:"store,omitempty"`
+	// cpu_percent is how busy all CPUs together have lately been, from 0 to 100. It is unset if that is not known.
+	CpuPercent *uint32 `protobuf:"varint,17,opt,name=cpu_percent,json=cpuPercent,proto3,oneof" json:"cpu_percent,omitempty"`
 	// ssh_ports are the ports that sshd is configured to listen on.
 	SshPorts      []uint32 `protobuf:"varint,55,rep,packed,name=ssh_ports,json=sshPorts,proto3" json:"ssh_ports,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -585,6 +640,13 @@ func (x *Facts) GetStore() *copiespb.StoreFacts {
 		return x.Store
 	}
 	return nil
+}
+
+func (x *Facts) GetCpuPercent() uint32 {
+	if x != nil && x.CpuPercent != nil {
+		return *x.CpuPercent
+	}
+	return 0
 }
 
 func (x *Facts) GetSshPorts() []uint32 {
@@ -996,7 +1058,11 @@ type Workload struct {
 	App       *apppb.Ref `protobuf:"bytes,2,opt,name=app,proto3" json:"app,omitempty"`
 	Instances uint32     `protobuf:"varint,3,opt,name=instances,proto3" json:"instances,omitempty"`
 	// role is that of a database's member, such as "primary".
-	Role          string `protobuf:"bytes,4,opt,name=role,proto3" json:"role,omitempty"`
+	Role string `protobuf:"bytes,4,opt,name=role,proto3" json:"role,omitempty"`
+	// if_off is what happens if the machine goes off now. It is set if the request has check and the machine is up.
+	IfOff Workload_Outcome `protobuf:"varint,5,opt,name=if_off,json=ifOff,proto3,enum=waypoint.machine.Workload_Outcome" json:"if_off,omitempty"`
+	// moves_to has the machines that could take over, for OUTCOME_MOVES.
+	MovesTo       []string `protobuf:"bytes,6,rep,name=moves_to,json=movesTo,proto3" json:"moves_to,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1057,6 +1123,20 @@ func (x *Workload) GetRole() string {
 		return x.Role
 	}
 	return ""
+}
+
+func (x *Workload) GetIfOff() Workload_Outcome {
+	if x != nil {
+		return x.IfOff
+	}
+	return Workload_OUTCOME_UNSPECIFIED
+}
+
+func (x *Workload) GetMovesTo() []string {
+	if x != nil {
+		return x.MovesTo
+	}
+	return nil
 }
 
 // Finding is one thing that happens if a machine goes off.
@@ -1701,7 +1781,9 @@ func (x *LabelResponse) GetLabels() *Labels {
 }
 
 type ListRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// check also fills in the answer's check, and if_off of each workload.
+	Check         bool `protobuf:"varint,1,opt,name=check,proto3" json:"check,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1736,11 +1818,22 @@ func (*ListRequest) Descriptor() ([]byte, []int) {
 	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{19}
 }
 
+func (x *ListRequest) GetCheck() bool {
+	if x != nil {
+		return x.Check
+	}
+	return false
+}
+
 type ListResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// machines are sorted by name.
-	Machines      []*Status `protobuf:"bytes,1,rep,name=machines,proto3" json:"machines,omitempty"`
-	Settings      *Settings `protobuf:"bytes,2,opt,name=settings,proto3" json:"settings,omitempty"`
+	Machines []*Status `protobuf:"bytes,1,rep,name=machines,proto3" json:"machines,omitempty"`
+	Settings *Settings `protobuf:"bytes,2,opt,name=settings,proto3" json:"settings,omitempty"`
+	// check is what Check returns, if it was requested.
+	Check *CheckResponse `protobuf:"bytes,3,opt,name=check,proto3" json:"check,omitempty"`
+	// causes are sorted by machine. A machine has at most one.
+	Causes        []*deploymentpb.Cause `protobuf:"bytes,4,rep,name=causes,proto3" json:"causes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1785,6 +1878,20 @@ func (x *ListResponse) GetMachines() []*Status {
 func (x *ListResponse) GetSettings() *Settings {
 	if x != nil {
 		return x.Settings
+	}
+	return nil
+}
+
+func (x *ListResponse) GetCheck() *CheckResponse {
+	if x != nil {
+		return x.Check
+	}
+	return nil
+}
+
+func (x *ListResponse) GetCauses() []*deploymentpb.Cause {
+	if x != nil {
+		return x.Causes
 	}
 	return nil
 }
@@ -2424,7 +2531,7 @@ var File_api_machinepb_machine_proto protoreflect.FileDescriptor
 
 const file_api_machinepb_machine_proto_rawDesc = "" +
 	"\n" +
-	"\x1bapi/machinepb/machine.proto\x12\x10waypoint.machine\x1a\x13api/apppb/app.proto\x1a\x19api/copiespb/copies.proto\x1a\x19api/policypb/policy.proto\x1a\x15api/portpb/port.proto\x1a\x1bapi/versionpb/version.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xa4\x04\n" +
+	"\x1bapi/machinepb/machine.proto\x12\x10waypoint.machine\x1a\x13api/apppb/app.proto\x1a\x19api/copiespb/copies.proto\x1a!api/deploymentpb/deployment.proto\x1a\x19api/policypb/policy.proto\x1a\x15api/portpb/port.proto\x1a\x1bapi/versionpb/version.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xa4\x04\n" +
 	"\aMachine\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1b\n" +
 	"\tsystem_id\x18\x02 \x01(\tR\bsystemId\x12\x10\n" +
@@ -2444,7 +2551,7 @@ const file_api_machinepb_machine_proto_rawDesc = "" +
 	"created_at\x18\r \x01(\v2\x1a.google.protobuf.TimestampR\tcreatedAt\x129\n" +
 	"\n" +
 	"down_since\x18\x0e \x01(\v2\x1a.google.protobuf.TimestampR\tdownSince\x12\x12\n" +
-	"\x04lost\x18\x0f \x01(\bR\x04lost\"\xe7\x04\n" +
+	"\x04lost\x18\x0f \x01(\bR\x04lost\"\x9d\x05\n" +
 	"\x05Facts\x12\x17\n" +
 	"\aboot_id\x18\x01 \x01(\tR\x06bootId\x127\n" +
 	"\tbooted_at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\bbootedAt\x12-\n" +
@@ -2465,8 +2572,11 @@ const file_api_machinepb_machine_proto_rawDesc = "" +
 	"\aproblem\x18\x0e \x01(\tB\x05\xf8\xe0\x18\x80\x10R\aproblem\x12$\n" +
 	"\n" +
 	"mesh_peers\x18\x0f \x03(\tB\x05\x80\xe1\x18\x80\x02R\tmeshPeers\x121\n" +
-	"\x05store\x18\x10 \x01(\v2\x1b.waypoint.copies.StoreFactsR\x05store\x12!\n" +
-	"\tssh_ports\x187 \x03(\rB\x04\x80\xe1\x18\x10R\bsshPorts\"\xbd\x04\n" +
+	"\x05store\x18\x10 \x01(\v2\x1b.waypoint.copies.StoreFactsR\x05store\x12$\n" +
+	"\vcpu_percent\x18\x11 \x01(\rH\x00R\n" +
+	"cpuPercent\x88\x01\x01\x12!\n" +
+	"\tssh_ports\x187 \x03(\rB\x04\x80\xe1\x18\x10R\bsshPortsB\x0e\n" +
+	"\f_cpu_percent\"\xbd\x04\n" +
 	"\x05Drain\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x126\n" +
 	"\x06reason\x18\x02 \x01(\x0e2\x1e.waypoint.machine.Drain.ReasonR\x06reason\x123\n" +
@@ -2524,12 +2634,19 @@ const file_api_machinepb_machine_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"u\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xac\x02\n" +
 	"\bWorkload\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12#\n" +
 	"\x03app\x18\x02 \x01(\v2\x11.waypoint.app.RefR\x03app\x12\x1c\n" +
 	"\tinstances\x18\x03 \x01(\rR\tinstances\x12\x12\n" +
-	"\x04role\x18\x04 \x01(\tR\x04role\"\xa2\x02\n" +
+	"\x04role\x18\x04 \x01(\tR\x04role\x129\n" +
+	"\x06if_off\x18\x05 \x01(\x0e2\".waypoint.machine.Workload.OutcomeR\x05ifOff\x12\x19\n" +
+	"\bmoves_to\x18\x06 \x03(\tR\amovesTo\"_\n" +
+	"\aOutcome\x12\x17\n" +
+	"\x13OUTCOME_UNSPECIFIED\x10\x00\x12\x15\n" +
+	"\x11OUTCOME_CONTINUES\x10\x01\x12\x11\n" +
+	"\rOUTCOME_MOVES\x10\x02\x12\x11\n" +
+	"\rOUTCOME_STOPS\x10\x03\"\xa2\x02\n" +
 	"\aFinding\x128\n" +
 	"\x06effect\x18\x01 \x01(\x0e2 .waypoint.machine.Finding.EffectR\x06effect\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\tR\x04kind\x12#\n" +
@@ -2577,11 +2694,14 @@ const file_api_machinepb_machine_proto_rawDesc = "" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"A\n" +
 	"\rLabelResponse\x120\n" +
-	"\x06labels\x18\x01 \x01(\v2\x18.waypoint.machine.LabelsR\x06labels\"\r\n" +
-	"\vListRequest\"|\n" +
+	"\x06labels\x18\x01 \x01(\v2\x18.waypoint.machine.LabelsR\x06labels\"#\n" +
+	"\vListRequest\x12\x14\n" +
+	"\x05check\x18\x01 \x01(\bR\x05check\"\xe7\x01\n" +
 	"\fListResponse\x124\n" +
 	"\bmachines\x18\x01 \x03(\v2\x18.waypoint.machine.StatusR\bmachines\x126\n" +
-	"\bsettings\x18\x02 \x01(\v2\x1a.waypoint.machine.SettingsR\bsettings\"\x0e\n" +
+	"\bsettings\x18\x02 \x01(\v2\x1a.waypoint.machine.SettingsR\bsettings\x125\n" +
+	"\x05check\x18\x03 \x01(\v2\x1f.waypoint.machine.CheckResponseR\x05check\x122\n" +
+	"\x06causes\x18\x04 \x03(\v2\x1a.waypoint.deployment.CauseR\x06causes\"\x0e\n" +
 	"\fCheckRequest\"\xa9\x01\n" +
 	"\rCheckResponse\x123\n" +
 	"\bmachines\x18\x01 \x03(\v2\x17.waypoint.machine.CheckR\bmachines\x125\n" +
@@ -2661,127 +2781,132 @@ func file_api_machinepb_machine_proto_rawDescGZIP() []byte {
 	return file_api_machinepb_machine_proto_rawDescData
 }
 
-var file_api_machinepb_machine_proto_enumTypes = make([]protoimpl.EnumInfo, 4)
+var file_api_machinepb_machine_proto_enumTypes = make([]protoimpl.EnumInfo, 5)
 var file_api_machinepb_machine_proto_msgTypes = make([]protoimpl.MessageInfo, 36)
 var file_api_machinepb_machine_proto_goTypes = []any{
 	(Network)(0),                  // 0: waypoint.machine.Network
 	(Drain_Reason)(0),             // 1: waypoint.machine.Drain.Reason
 	(Drain_Phase)(0),              // 2: waypoint.machine.Drain.Phase
-	(Finding_Effect)(0),           // 3: waypoint.machine.Finding.Effect
-	(*Machine)(nil),               // 4: waypoint.machine.Machine
-	(*Facts)(nil),                 // 5: waypoint.machine.Facts
-	(*Drain)(nil),                 // 6: waypoint.machine.Drain
-	(*Settings)(nil),              // 7: waypoint.machine.Settings
-	(*Labels)(nil),                // 8: waypoint.machine.Labels
-	(*Status)(nil),                // 9: waypoint.machine.Status
-	(*Workload)(nil),              // 10: waypoint.machine.Workload
-	(*Finding)(nil),               // 11: waypoint.machine.Finding
-	(*Check)(nil),                 // 12: waypoint.machine.Check
-	(*GetSettingsRequest)(nil),    // 13: waypoint.machine.GetSettingsRequest
-	(*GetSettingsResponse)(nil),   // 14: waypoint.machine.GetSettingsResponse
-	(*SetSettingsRequest)(nil),    // 15: waypoint.machine.SetSettingsRequest
-	(*SetSettingsResponse)(nil),   // 16: waypoint.machine.SetSettingsResponse
-	(*RegisterRequest)(nil),       // 17: waypoint.machine.RegisterRequest
-	(*RegisterResponse)(nil),      // 18: waypoint.machine.RegisterResponse
-	(*RemoveRequest)(nil),         // 19: waypoint.machine.RemoveRequest
-	(*RemoveResponse)(nil),        // 20: waypoint.machine.RemoveResponse
-	(*LabelRequest)(nil),          // 21: waypoint.machine.LabelRequest
-	(*LabelResponse)(nil),         // 22: waypoint.machine.LabelResponse
-	(*ListRequest)(nil),           // 23: waypoint.machine.ListRequest
-	(*ListResponse)(nil),          // 24: waypoint.machine.ListResponse
-	(*CheckRequest)(nil),          // 25: waypoint.machine.CheckRequest
-	(*CheckResponse)(nil),         // 26: waypoint.machine.CheckResponse
-	(*DrainRequest)(nil),          // 27: waypoint.machine.DrainRequest
-	(*DrainResponse)(nil),         // 28: waypoint.machine.DrainResponse
-	(*ResumeRequest)(nil),         // 29: waypoint.machine.ResumeRequest
-	(*ResumeResponse)(nil),        // 30: waypoint.machine.ResumeResponse
-	(*ReportRequest)(nil),         // 31: waypoint.machine.ReportRequest
-	(*ReportResponse)(nil),        // 32: waypoint.machine.ReportResponse
-	(*WatchRequest)(nil),          // 33: waypoint.machine.WatchRequest
-	(*WatchResponse)(nil),         // 34: waypoint.machine.WatchResponse
-	(*Peer)(nil),                  // 35: waypoint.machine.Peer
-	nil,                           // 36: waypoint.machine.Labels.ValuesEntry
-	nil,                           // 37: waypoint.machine.Status.ReleasesEntry
-	nil,                           // 38: waypoint.machine.Status.LabelsEntry
-	nil,                           // 39: waypoint.machine.LabelRequest.SetEntry
-	(*timestamppb.Timestamp)(nil), // 40: google.protobuf.Timestamp
-	(*versionpb.Build)(nil),       // 41: waypoint.version.Build
-	(*copiespb.StoreFacts)(nil),   // 42: waypoint.copies.StoreFacts
-	(*portpb.Range)(nil),          // 43: waypoint.port.Range
-	(*apppb.Ref)(nil),             // 44: waypoint.app.Ref
-	(*copiespb.Volume)(nil),       // 45: waypoint.copies.Volume
+	(Workload_Outcome)(0),         // 3: waypoint.machine.Workload.Outcome
+	(Finding_Effect)(0),           // 4: waypoint.machine.Finding.Effect
+	(*Machine)(nil),               // 5: waypoint.machine.Machine
+	(*Facts)(nil),                 // 6: waypoint.machine.Facts
+	(*Drain)(nil),                 // 7: waypoint.machine.Drain
+	(*Settings)(nil),              // 8: waypoint.machine.Settings
+	(*Labels)(nil),                // 9: waypoint.machine.Labels
+	(*Status)(nil),                // 10: waypoint.machine.Status
+	(*Workload)(nil),              // 11: waypoint.machine.Workload
+	(*Finding)(nil),               // 12: waypoint.machine.Finding
+	(*Check)(nil),                 // 13: waypoint.machine.Check
+	(*GetSettingsRequest)(nil),    // 14: waypoint.machine.GetSettingsRequest
+	(*GetSettingsResponse)(nil),   // 15: waypoint.machine.GetSettingsResponse
+	(*SetSettingsRequest)(nil),    // 16: waypoint.machine.SetSettingsRequest
+	(*SetSettingsResponse)(nil),   // 17: waypoint.machine.SetSettingsResponse
+	(*RegisterRequest)(nil),       // 18: waypoint.machine.RegisterRequest
+	(*RegisterResponse)(nil),      // 19: waypoint.machine.RegisterResponse
+	(*RemoveRequest)(nil),         // 20: waypoint.machine.RemoveRequest
+	(*RemoveResponse)(nil),        // 21: waypoint.machine.RemoveResponse
+	(*LabelRequest)(nil),          // 22: waypoint.machine.LabelRequest
+	(*LabelResponse)(nil),         // 23: waypoint.machine.LabelResponse
+	(*ListRequest)(nil),           // 24: waypoint.machine.ListRequest
+	(*ListResponse)(nil),          // 25: waypoint.machine.ListResponse
+	(*CheckRequest)(nil),          // 26: waypoint.machine.CheckRequest
+	(*CheckResponse)(nil),         // 27: waypoint.machine.CheckResponse
+	(*DrainRequest)(nil),          // 28: waypoint.machine.DrainRequest
+	(*DrainResponse)(nil),         // 29: waypoint.machine.DrainResponse
+	(*ResumeRequest)(nil),         // 30: waypoint.machine.ResumeRequest
+	(*ResumeResponse)(nil),        // 31: waypoint.machine.ResumeResponse
+	(*ReportRequest)(nil),         // 32: waypoint.machine.ReportRequest
+	(*ReportResponse)(nil),        // 33: waypoint.machine.ReportResponse
+	(*WatchRequest)(nil),          // 34: waypoint.machine.WatchRequest
+	(*WatchResponse)(nil),         // 35: waypoint.machine.WatchResponse
+	(*Peer)(nil),                  // 36: waypoint.machine.Peer
+	nil,                           // 37: waypoint.machine.Labels.ValuesEntry
+	nil,                           // 38: waypoint.machine.Status.ReleasesEntry
+	nil,                           // 39: waypoint.machine.Status.LabelsEntry
+	nil,                           // 40: waypoint.machine.LabelRequest.SetEntry
+	(*timestamppb.Timestamp)(nil), // 41: google.protobuf.Timestamp
+	(*versionpb.Build)(nil),       // 42: waypoint.version.Build
+	(*copiespb.StoreFacts)(nil),   // 43: waypoint.copies.StoreFacts
+	(*portpb.Range)(nil),          // 44: waypoint.port.Range
+	(*apppb.Ref)(nil),             // 45: waypoint.app.Ref
+	(*deploymentpb.Cause)(nil),    // 46: waypoint.deployment.Cause
+	(*copiespb.Volume)(nil),       // 47: waypoint.copies.Volume
 }
 var file_api_machinepb_machine_proto_depIdxs = []int32{
-	5,  // 0: waypoint.machine.Machine.facts:type_name -> waypoint.machine.Facts
-	40, // 1: waypoint.machine.Machine.reported_at:type_name -> google.protobuf.Timestamp
-	6,  // 2: waypoint.machine.Machine.drain:type_name -> waypoint.machine.Drain
-	40, // 3: waypoint.machine.Machine.created_at:type_name -> google.protobuf.Timestamp
-	40, // 4: waypoint.machine.Machine.down_since:type_name -> google.protobuf.Timestamp
-	40, // 5: waypoint.machine.Facts.booted_at:type_name -> google.protobuf.Timestamp
-	41, // 6: waypoint.machine.Facts.build:type_name -> waypoint.version.Build
-	42, // 7: waypoint.machine.Facts.store:type_name -> waypoint.copies.StoreFacts
+	6,  // 0: waypoint.machine.Machine.facts:type_name -> waypoint.machine.Facts
+	41, // 1: waypoint.machine.Machine.reported_at:type_name -> google.protobuf.Timestamp
+	7,  // 2: waypoint.machine.Machine.drain:type_name -> waypoint.machine.Drain
+	41, // 3: waypoint.machine.Machine.created_at:type_name -> google.protobuf.Timestamp
+	41, // 4: waypoint.machine.Machine.down_since:type_name -> google.protobuf.Timestamp
+	41, // 5: waypoint.machine.Facts.booted_at:type_name -> google.protobuf.Timestamp
+	42, // 6: waypoint.machine.Facts.build:type_name -> waypoint.version.Build
+	43, // 7: waypoint.machine.Facts.store:type_name -> waypoint.copies.StoreFacts
 	1,  // 8: waypoint.machine.Drain.reason:type_name -> waypoint.machine.Drain.Reason
 	2,  // 9: waypoint.machine.Drain.phase:type_name -> waypoint.machine.Drain.Phase
-	40, // 10: waypoint.machine.Drain.started_at:type_name -> google.protobuf.Timestamp
-	40, // 11: waypoint.machine.Drain.phase_at:type_name -> google.protobuf.Timestamp
+	41, // 10: waypoint.machine.Drain.started_at:type_name -> google.protobuf.Timestamp
+	41, // 11: waypoint.machine.Drain.phase_at:type_name -> google.protobuf.Timestamp
 	0,  // 12: waypoint.machine.Settings.network:type_name -> waypoint.machine.Network
-	8,  // 13: waypoint.machine.Settings.labels:type_name -> waypoint.machine.Labels
-	43, // 14: waypoint.machine.Settings.port_ranges:type_name -> waypoint.port.Range
-	36, // 15: waypoint.machine.Labels.values:type_name -> waypoint.machine.Labels.ValuesEntry
-	4,  // 16: waypoint.machine.Status.machine:type_name -> waypoint.machine.Machine
-	37, // 17: waypoint.machine.Status.releases:type_name -> waypoint.machine.Status.ReleasesEntry
-	10, // 18: waypoint.machine.Status.workloads:type_name -> waypoint.machine.Workload
-	38, // 19: waypoint.machine.Status.labels:type_name -> waypoint.machine.Status.LabelsEntry
-	44, // 20: waypoint.machine.Workload.app:type_name -> waypoint.app.Ref
-	3,  // 21: waypoint.machine.Finding.effect:type_name -> waypoint.machine.Finding.Effect
-	44, // 22: waypoint.machine.Finding.app:type_name -> waypoint.app.Ref
-	11, // 23: waypoint.machine.Check.findings:type_name -> waypoint.machine.Finding
-	7,  // 24: waypoint.machine.GetSettingsResponse.settings:type_name -> waypoint.machine.Settings
-	0,  // 25: waypoint.machine.SetSettingsRequest.network:type_name -> waypoint.machine.Network
-	7,  // 26: waypoint.machine.SetSettingsResponse.settings:type_name -> waypoint.machine.Settings
-	4,  // 27: waypoint.machine.RegisterRequest.machine:type_name -> waypoint.machine.Machine
-	4,  // 28: waypoint.machine.RegisterResponse.machine:type_name -> waypoint.machine.Machine
-	39, // 29: waypoint.machine.LabelRequest.set:type_name -> waypoint.machine.LabelRequest.SetEntry
-	8,  // 30: waypoint.machine.LabelResponse.labels:type_name -> waypoint.machine.Labels
-	9,  // 31: waypoint.machine.ListResponse.machines:type_name -> waypoint.machine.Status
-	7,  // 32: waypoint.machine.ListResponse.settings:type_name -> waypoint.machine.Settings
-	12, // 33: waypoint.machine.CheckResponse.machines:type_name -> waypoint.machine.Check
-	11, // 34: waypoint.machine.CheckResponse.findings:type_name -> waypoint.machine.Finding
-	1,  // 35: waypoint.machine.DrainRequest.reason:type_name -> waypoint.machine.Drain.Reason
-	4,  // 36: waypoint.machine.DrainResponse.machine:type_name -> waypoint.machine.Machine
-	4,  // 37: waypoint.machine.ResumeResponse.machine:type_name -> waypoint.machine.Machine
-	5,  // 38: waypoint.machine.ReportRequest.facts:type_name -> waypoint.machine.Facts
-	4,  // 39: waypoint.machine.WatchResponse.machine:type_name -> waypoint.machine.Machine
-	7,  // 40: waypoint.machine.WatchResponse.settings:type_name -> waypoint.machine.Settings
-	35, // 41: waypoint.machine.WatchResponse.peers:type_name -> waypoint.machine.Peer
-	45, // 42: waypoint.machine.WatchResponse.volumes:type_name -> waypoint.copies.Volume
-	13, // 43: waypoint.machine.MachineService.GetSettings:input_type -> waypoint.machine.GetSettingsRequest
-	15, // 44: waypoint.machine.MachineService.SetSettings:input_type -> waypoint.machine.SetSettingsRequest
-	17, // 45: waypoint.machine.MachineService.Register:input_type -> waypoint.machine.RegisterRequest
-	19, // 46: waypoint.machine.MachineService.Remove:input_type -> waypoint.machine.RemoveRequest
-	21, // 47: waypoint.machine.MachineService.Label:input_type -> waypoint.machine.LabelRequest
-	23, // 48: waypoint.machine.MachineService.List:input_type -> waypoint.machine.ListRequest
-	25, // 49: waypoint.machine.MachineService.Check:input_type -> waypoint.machine.CheckRequest
-	27, // 50: waypoint.machine.MachineService.Drain:input_type -> waypoint.machine.DrainRequest
-	29, // 51: waypoint.machine.MachineService.Resume:input_type -> waypoint.machine.ResumeRequest
-	31, // 52: waypoint.machine.MachineService.Report:input_type -> waypoint.machine.ReportRequest
-	33, // 53: waypoint.machine.MachineService.Watch:input_type -> waypoint.machine.WatchRequest
-	14, // 54: waypoint.machine.MachineService.GetSettings:output_type -> waypoint.machine.GetSettingsResponse
-	16, // 55: waypoint.machine.MachineService.SetSettings:output_type -> waypoint.machine.SetSettingsResponse
-	18, // 56: waypoint.machine.MachineService.Register:output_type -> waypoint.machine.RegisterResponse
-	20, // 57: waypoint.machine.MachineService.Remove:output_type -> waypoint.machine.RemoveResponse
-	22, // 58: waypoint.machine.MachineService.Label:output_type -> waypoint.machine.LabelResponse
-	24, // 59: waypoint.machine.MachineService.List:output_type -> waypoint.machine.ListResponse
-	26, // 60: waypoint.machine.MachineService.Check:output_type -> waypoint.machine.CheckResponse
-	28, // 61: waypoint.machine.MachineService.Drain:output_type -> waypoint.machine.DrainResponse
-	30, // 62: waypoint.machine.MachineService.Resume:output_type -> waypoint.machine.ResumeResponse
-	32, // 63: waypoint.machine.MachineService.Report:output_type -> waypoint.machine.ReportResponse
-	34, // 64: waypoint.machine.MachineService.Watch:output_type -> waypoint.machine.WatchResponse
-	54, // [54:65] is the sub-list for method output_type
-	43, // [43:54] is the sub-list for method input_type
-	43, // [43:43] is the sub-list for extension type_name
-	43, // [43:43] is the sub-list for extension extendee
-	0,  // [0:43] is the sub-list for field type_name
+	9,  // 13: waypoint.machine.Settings.labels:type_name -> waypoint.machine.Labels
+	44, // 14: waypoint.machine.Settings.port_ranges:type_name -> waypoint.port.Range
+	37, // 15: waypoint.machine.Labels.values:type_name -> waypoint.machine.Labels.ValuesEntry
+	5,  // 16: waypoint.machine.Status.machine:type_name -> waypoint.machine.Machine
+	38, // 17: waypoint.machine.Status.releases:type_name -> waypoint.machine.Status.ReleasesEntry
+	11, // 18: waypoint.machine.Status.workloads:type_name -> waypoint.machine.Workload
+	39, // 19: waypoint.machine.Status.labels:type_name -> waypoint.machine.Status.LabelsEntry
+	45, // 20: waypoint.machine.Workload.app:type_name -> waypoint.app.Ref
+	3,  // 21: waypoint.machine.Workload.if_off:type_name -> waypoint.machine.Workload.Outcome
+	4,  // 22: waypoint.machine.Finding.effect:type_name -> waypoint.machine.Finding.Effect
+	45, // 23: waypoint.machine.Finding.app:type_name -> waypoint.app.Ref
+	12, // 24: waypoint.machine.Check.findings:type_name -> waypoint.machine.Finding
+	8,  // 25: waypoint.machine.GetSettingsResponse.settings:type_name -> waypoint.machine.Settings
+	0,  // 26: waypoint.machine.SetSettingsRequest.network:type_name -> waypoint.machine.Network
+	8,  // 27: waypoint.machine.SetSettingsResponse.settings:type_name -> waypoint.machine.Settings
+	5,  // 28: waypoint.machine.RegisterRequest.machine:type_name -> waypoint.machine.Machine
+	5,  // 29: waypoint.machine.RegisterResponse.machine:type_name -> waypoint.machine.Machine
+	40, // 30: waypoint.machine.LabelRequest.set:type_name -> waypoint.machine.LabelRequest.SetEntry
+	9,  // 31: waypoint.machine.LabelResponse.labels:type_name -> waypoint.machine.Labels
+	10, // 32: waypoint.machine.ListResponse.machines:type_name -> waypoint.machine.Status
+	8,  // 33: waypoint.machine.ListResponse.settings:type_name -> waypoint.machine.Settings
+	27, // 34: waypoint.machine.ListResponse.check:type_name -> waypoint.machine.CheckResponse
+	46, // 35: waypoint.machine.ListResponse.causes:type_name -> waypoint.deployment.Cause
+	13, // 36: waypoint.machine.CheckResponse.machines:type_name -> waypoint.machine.Check
+	12, // 37: waypoint.machine.CheckResponse.findings:type_name -> waypoint.machine.Finding
+	1,  // 38: waypoint.machine.DrainRequest.reason:type_name -> waypoint.machine.Drain.Reason
+	5,  // 39: waypoint.machine.DrainResponse.machine:type_name -> waypoint.machine.Machine
+	5,  // 40: waypoint.machine.ResumeResponse.machine:type_name -> waypoint.machine.Machine
+	6,  // 41: waypoint.machine.ReportRequest.facts:type_name -> waypoint.machine.Facts
+	5,  // 42: waypoint.machine.WatchResponse.machine:type_name -> waypoint.machine.Machine
+	8,  // 43: waypoint.machine.WatchResponse.settings:type_name -> waypoint.machine.Settings
+	36, // 44: waypoint.machine.WatchResponse.peers:type_name -> waypoint.machine.Peer
+	47, // 45: waypoint.machine.WatchResponse.volumes:type_name -> waypoint.copies.Volume
+	14, // 46: waypoint.machine.MachineService.GetSettings:input_type -> waypoint.machine.GetSettingsRequest
+	16, // 47: waypoint.machine.MachineService.SetSettings:input_type -> waypoint.machine.SetSettingsRequest
+	18, // 48: waypoint.machine.MachineService.Register:input_type -> waypoint.machine.RegisterRequest
+	20, // 49: waypoint.machine.MachineService.Remove:input_type -> waypoint.machine.RemoveRequest
+	22, // 50: waypoint.machine.MachineService.Label:input_type -> waypoint.machine.LabelRequest
+	24, // 51: waypoint.machine.MachineService.List:input_type -> waypoint.machine.ListRequest
+	26, // 52: waypoint.machine.MachineService.Check:input_type -> waypoint.machine.CheckRequest
+	28, // 53: waypoint.machine.MachineService.Drain:input_type -> waypoint.machine.DrainRequest
+	30, // 54: waypoint.machine.MachineService.Resume:input_type -> waypoint.machine.ResumeRequest
+	32, // 55: waypoint.machine.MachineService.Report:input_type -> waypoint.machine.ReportRequest
+	34, // 56: waypoint.machine.MachineService.Watch:input_type -> waypoint.machine.WatchRequest
+	15, // 57: waypoint.machine.MachineService.GetSettings:output_type -> waypoint.machine.GetSettingsResponse
+	17, // 58: waypoint.machine.MachineService.SetSettings:output_type -> waypoint.machine.SetSettingsResponse
+	19, // 59: waypoint.machine.MachineService.Register:output_type -> waypoint.machine.RegisterResponse
+	21, // 60: waypoint.machine.MachineService.Remove:output_type -> waypoint.machine.RemoveResponse
+	23, // 61: waypoint.machine.MachineService.Label:output_type -> waypoint.machine.LabelResponse
+	25, // 62: waypoint.machine.MachineService.List:output_type -> waypoint.machine.ListResponse
+	27, // 63: waypoint.machine.MachineService.Check:output_type -> waypoint.machine.CheckResponse
+	29, // 64: waypoint.machine.MachineService.Drain:output_type -> waypoint.machine.DrainResponse
+	31, // 65: waypoint.machine.MachineService.Resume:output_type -> waypoint.machine.ResumeResponse
+	33, // 66: waypoint.machine.MachineService.Report:output_type -> waypoint.machine.ReportResponse
+	35, // 67: waypoint.machine.MachineService.Watch:output_type -> waypoint.machine.WatchResponse
+	57, // [57:68] is the sub-list for method output_type
+	46, // [46:57] is the sub-list for method input_type
+	46, // [46:46] is the sub-list for extension type_name
+	46, // [46:46] is the sub-list for extension extendee
+	0,  // [0:46] is the sub-list for field type_name
 }
 
 func init() { file_api_machinepb_machine_proto_init() }
@@ -2789,13 +2914,14 @@ func file_api_machinepb_machine_proto_init() {
 	if File_api_machinepb_machine_proto != nil {
 		return
 	}
+	file_api_machinepb_machine_proto_msgTypes[1].OneofWrappers = []any{}
 	file_api_machinepb_machine_proto_msgTypes[11].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_machinepb_machine_proto_rawDesc), len(file_api_machinepb_machine_proto_rawDesc)),
-			NumEnums:      4,
+			NumEnums:      5,
 			NumMessages:   36,
 			NumExtensions: 0,
 			NumServices:   1,
