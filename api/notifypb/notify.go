@@ -13,6 +13,7 @@ const (
 	TypeSchedule   = "schedule"
 	TypeBackup     = "backup"
 	TypeVolume     = "volume"
+	TypeMachine    = "machine"
 	TypeServer     = "server"
 	TypeRunner     = "runner"
 	TypeQuorum     = "quorum"
@@ -31,7 +32,7 @@ func ProjectTypes() []string {
 
 // Types lists the types of events that a target can choose.
 func Types() []string {
-	return append(ProjectTypes(), TypeServer, TypeRunner, TypeQuorum, TypeExpiry, TypeDisk)
+	return append(ProjectTypes(), TypeMachine, TypeServer, TypeRunner, TypeQuorum, TypeExpiry, TypeDisk)
 }
 
 // Wants reports whether a target gets an event.

@@ -421,6 +421,7 @@ type Event struct {
 	Since         *timestamppb.Timestamp `protobuf:"bytes,9,opt,name=since,proto3" json:"since,omitempty"`       // when the problem began
 	At            *timestamppb.Timestamp `protobuf:"bytes,10,opt,name=at,proto3" json:"at,omitempty"`            // when this has happened
 	Repeats       uint32                 `protobuf:"varint,11,opt,name=repeats,proto3" json:"repeats,omitempty"` // earlier events like it that it stands for
+	Cause         string                 `protobuf:"bytes,12,opt,name=cause,proto3" json:"cause,omitempty"`      // the key of the problem of which this one is a symptom; empty: none
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -530,6 +531,13 @@ func (x *Event) GetRepeats() uint32 {
 		return x.Repeats
 	}
 	return 0
+}
+
+func (x *Event) GetCause() string {
+	if x != nil {
+		return x.Cause
+	}
+	return ""
 }
 
 // Alert is what targets were told last about a problem.
@@ -1004,7 +1012,7 @@ const file_api_notifypb_notify_proto_rawDesc = "" +
 	"\aMessage\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12.\n" +
 	"\x06events\x18\x02 \x03(\v2\x16.waypoint.notify.EventR\x06events\x12\x18\n" +
-	"\adropped\x18\x03 \x01(\rR\adropped\"\xc0\x02\n" +
+	"\adropped\x18\x03 \x01(\rR\adropped\"\xd6\x02\n" +
 	"\x05Event\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x12\n" +
 	"\x04type\x18\x02 \x01(\tR\x04type\x12#\n" +
@@ -1017,7 +1025,8 @@ const file_api_notifypb_notify_proto_rawDesc = "" +
 	"\x05since\x18\t \x01(\v2\x1a.google.protobuf.TimestampR\x05since\x12*\n" +
 	"\x02at\x18\n" +
 	" \x01(\v2\x1a.google.protobuf.TimestampR\x02at\x12\x18\n" +
-	"\arepeats\x18\v \x01(\rR\arepeats\"g\n" +
+	"\arepeats\x18\v \x01(\rR\arepeats\x12\x14\n" +
+	"\x05cause\x18\f \x01(\tR\x05cause\"g\n" +
 	"\x05Alert\x12,\n" +
 	"\x05event\x18\x01 \x01(\v2\x16.waypoint.notify.EventR\x05event\x12\x1a\n" +
 	"\brevision\x18\x02 \x01(\x04R\brevision\x12\x14\n" +
