@@ -558,6 +558,8 @@ type Source struct {
 	Url           string                 `protobuf:"bytes,3,opt,name=url,proto3" json:"url,omitempty"`            // of the repository; empty: a user's own working tree
 	Ref           string                 `protobuf:"bytes,4,opt,name=ref,proto3" json:"ref,omitempty"`            // branch or tag; empty: the repository's default branch
 	Path          string                 `protobuf:"bytes,5,opt,name=path,proto3" json:"path,omitempty"`          // of the project's folder in the repository; empty: its root
+	Author        string                 `protobuf:"bytes,6,opt,name=author,proto3" json:"author,omitempty"`      // name of the commit's author; empty: unknown
+	Subject       string                 `protobuf:"bytes,7,opt,name=subject,proto3" json:"subject,omitempty"`    // first line of the commit's message, which may be shortened
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -623,6 +625,20 @@ func (x *Source) GetRef() string {
 func (x *Source) GetPath() string {
 	if x != nil {
 		return x.Path
+	}
+	return ""
+}
+
+func (x *Source) GetAuthor() string {
+	if x != nil {
+		return x.Author
+	}
+	return ""
+}
+
+func (x *Source) GetSubject() string {
+	if x != nil {
+		return x.Subject
 	}
 	return ""
 }
@@ -1032,6 +1048,7 @@ type Deployment struct {
 	Completed      uint32                 `protobuf:"varint,51,opt,name=completed,proto3" json:"completed,omitempty"`                                  // instances that have done their work; they no longer count in instances
 	Backends       []*Backend             `protobuf:"bytes,52,rep,name=backends,proto3" json:"backends,omitempty"`                                     // its instances are restarted when one of these has moved
 	BackendMovedAt *timestamppb.Timestamp `protobuf:"bytes,53,opt,name=backend_moved_at,json=backendMovedAt,proto3" json:"backend_moved_at,omitempty"` // of the newest such restart
+	Uses           []string               `protobuf:"bytes,60,rep,name=uses,proto3" json:"uses,omitempty"`                                             // the apps and databases that its configuration names, for display; since node version 5
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -1272,6 +1289,13 @@ func (x *Deployment) GetBackends() []*Backend {
 func (x *Deployment) GetBackendMovedAt() *timestamppb.Timestamp {
 	if x != nil {
 		return x.BackendMovedAt
+	}
+	return nil
+}
+
+func (x *Deployment) GetUses() []string {
+	if x != nil {
+		return x.Uses
 	}
 	return nil
 }
@@ -2877,6 +2901,7 @@ type CreateDeploymentRequest struct {
 	Ports                []*PortSpec            `protobuf:"bytes,55,rep,name=ports,proto3" json:"ports,omitempty"`                                                             // before node protocol 5, the deployment does not get them
 	Lifetime             Lifetime               `protobuf:"varint,50,opt,name=lifetime,proto3,enum=waypoint.deployment.Lifetime" json:"lifetime,omitempty"`                    // before node protocol 5, the deployment gets neither this nor restart_with
 	RestartWith          []string               `protobuf:"bytes,51,rep,name=restart_with,json=restartWith,proto3" json:"restart_with,omitempty"`                              // names of apps
+	Uses                 []string               `protobuf:"bytes,60,rep,name=uses,proto3" json:"uses,omitempty"`                                                               // before node protocol 5, the deployment does not get them
 	unknownFields        protoimpl.UnknownFields
 	sizeCache            protoimpl.SizeCache
 }
@@ -3019,6 +3044,13 @@ func (x *CreateDeploymentRequest) GetLifetime() Lifetime {
 func (x *CreateDeploymentRequest) GetRestartWith() []string {
 	if x != nil {
 		return x.RestartWith
+	}
+	return nil
+}
+
+func (x *CreateDeploymentRequest) GetUses() []string {
+	if x != nil {
+		return x.Uses
 	}
 	return nil
 }
@@ -4982,13 +5014,15 @@ const file_api_deploymentpb_deployment_proto_rawDesc = "" +
 	"\bsequence\x18\n" +
 	" \x01(\x04R\bsequence\x123\n" +
 	"\x06source\x18\v \x01(\v2\x1b.waypoint.deployment.SourceR\x06source\x12+\n" +
-	"\x05actor\x18( \x01(\v2\x15.waypoint.actor.ActorR\x05actor\"\x82\x01\n" +
+	"\x05actor\x18( \x01(\v2\x15.waypoint.actor.ActorR\x05actor\"\xb4\x01\n" +
 	"\x06Source\x12\x16\n" +
 	"\x06commit\x18\x01 \x01(\tR\x06commit\x12\x1a\n" +
 	"\bmodified\x18\x02 \x01(\bR\bmodified\x12\x17\n" +
 	"\x03url\x18\x03 \x01(\tB\x05\xf8\xe0\x18\x80\x10R\x03url\x12\x10\n" +
 	"\x03ref\x18\x04 \x01(\tR\x03ref\x12\x19\n" +
-	"\x04path\x18\x05 \x01(\tB\x05\xf8\xe0\x18\x80 R\x04path\"\xb8\x02\n" +
+	"\x04path\x18\x05 \x01(\tB\x05\xf8\xe0\x18\x80 R\x04path\x12\x16\n" +
+	"\x06author\x18\x06 \x01(\tR\x06author\x12\x18\n" +
+	"\asubject\x18\a \x01(\tR\asubject\"\xb8\x02\n" +
 	"\bArtifact\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12#\n" +
 	"\x03app\x18\x02 \x01(\v2\x11.waypoint.app.RefR\x03app\x12\x19\n" +
@@ -5025,7 +5059,8 @@ const file_api_deploymentpb_deployment_proto_rawDesc = "" +
 	"\xf8\xe0\x18\x80 \x80\xe1\x18\x80\x02R\acommand\x125\n" +
 	"\binterval\x18\x04 \x01(\v2\x19.google.protobuf.DurationR\binterval\x123\n" +
 	"\atimeout\x18\x05 \x01(\v2\x19.google.protobuf.DurationR\atimeout\x12\x12\n" +
-	"\x04host\x18\x06 \x01(\tR\x04host\"\xee\t\n" +
+	"\x04host\x18\x06 \x01(\tR\x04host\"\x82\n" +
+	"\n" +
 	"\n" +
 	"Deployment\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12#\n" +
@@ -5062,7 +5097,8 @@ const file_api_deploymentpb_deployment_proto_rawDesc = "" +
 	"\blifetime\x182 \x01(\x0e2\x1d.waypoint.deployment.LifetimeR\blifetime\x12\x1c\n" +
 	"\tcompleted\x183 \x01(\rR\tcompleted\x128\n" +
 	"\bbackends\x184 \x03(\v2\x1c.waypoint.deployment.BackendR\bbackends\x12D\n" +
-	"\x10backend_moved_at\x185 \x01(\v2\x1a.google.protobuf.TimestampR\x0ebackendMovedAt\"^\n" +
+	"\x10backend_moved_at\x185 \x01(\v2\x1a.google.protobuf.TimestampR\x0ebackendMovedAt\x12\x12\n" +
+	"\x04uses\x18< \x03(\tR\x04uses\"^\n" +
 	"\aBackend\x12\x10\n" +
 	"\x03app\x18\x01 \x01(\tR\x03app\x12#\n" +
 	"\rdeployment_id\x18\x02 \x01(\tR\fdeploymentId\x12\x1c\n" +
@@ -5215,7 +5251,7 @@ const file_api_deploymentpb_deployment_proto_rawDesc = "" +
 	"\tplacement\x18\x01 \x03(\tB\x04\x80\xe1\x18 R\tplacement\x12$\n" +
 	"\n" +
 	"allowances\x18\x02 \x03(\tB\x04\x80\xe1\x18\x10R\n" +
-	"allowances\"\xe3\x05\n" +
+	"allowances\"\xfd\x05\n" +
 	"\x17CreateDeploymentRequest\x12#\n" +
 	"\x03app\x18\x01 \x01(\v2\x11.waypoint.app.RefR\x03app\x120\n" +
 	"\x05fence\x18\x02 \x01(\v2\x1a.waypoint.deployment.FenceR\x05fence\x12\x1f\n" +
@@ -5236,7 +5272,8 @@ const file_api_deploymentpb_deployment_proto_rawDesc = "" +
 	"\ademands\x18\x98\x02 \x01(\v2\x1c.waypoint.deployment.DemandsR\ademands\x12:\n" +
 	"\x05ports\x187 \x03(\v2\x1d.waypoint.deployment.PortSpecB\x05\x80\xe1\x18\x80\x02R\x05ports\x129\n" +
 	"\blifetime\x182 \x01(\x0e2\x1d.waypoint.deployment.LifetimeR\blifetime\x12'\n" +
-	"\frestart_with\x183 \x03(\tB\x04\x80\xe1\x18@R\vrestartWith\"\xe3\x01\n" +
+	"\frestart_with\x183 \x03(\tB\x04\x80\xe1\x18@R\vrestartWith\x12\x18\n" +
+	"\x04uses\x18< \x03(\tB\x04\x80\xe1\x18@R\x04uses\"\xe3\x01\n" +
 	"\x18CreateDeploymentResponse\x12?\n" +
 	"\n" +
 	"deployment\x18\x01 \x01(\v2\x1f.waypoint.deployment.DeploymentR\n" +

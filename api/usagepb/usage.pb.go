@@ -4,8 +4,8 @@
 // 	protoc        (unknown)
 // source: api/usagepb/usage.proto
 
-// Package waypoint.usage reports the CPU and memory that instances use. Each node keeps the figures
-// of its own instances in memory; none are replicated.
+// Package waypoint.usage reports the CPU and memory that instances use, and the requests at the URLs of apps. Each
+// node keeps the figures of its own instances and requests in memory; none are replicated.
 
 package usagepb
 
@@ -412,6 +412,317 @@ func (x *ListLocalResponse) GetInstances() map[string]*entrypointpb.Usage {
 	return nil
 }
 
+type ListTrafficRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	App           *apppb.Ref             `protobuf:"bytes,1,opt,name=app,proto3" json:"app,omitempty"` // empty fields match all
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListTrafficRequest) Reset() {
+	*x = ListTrafficRequest{}
+	mi := &file_api_usagepb_usage_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListTrafficRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListTrafficRequest) ProtoMessage() {}
+
+func (x *ListTrafficRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_api_usagepb_usage_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListTrafficRequest.ProtoReflect.Descriptor instead.
+func (*ListTrafficRequest) Descriptor() ([]byte, []int) {
+	return file_api_usagepb_usage_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *ListTrafficRequest) GetApp() *apppb.Ref {
+	if x != nil {
+		return x.App
+	}
+	return nil
+}
+
+// TrafficResponse counts requests in steps of time. The last step is still under way.
+type TrafficResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Start         *timestamppb.Timestamp `protobuf:"bytes,1,opt,name=start,proto3" json:"start,omitempty"` // of the first step
+	Step          *durationpb.Duration   `protobuf:"bytes,2,opt,name=step,proto3" json:"step,omitempty"`
+	Apps          []*Traffic             `protobuf:"bytes,3,rep,name=apps,proto3" json:"apps,omitempty"`                                  // sorted; apps without requests are left out
+	SilentNodes   []string               `protobuf:"bytes,4,rep,name=silent_nodes,json=silentNodes,proto3" json:"silent_nodes,omitempty"` // sorted names of the nodes whose requests are missing
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TrafficResponse) Reset() {
+	*x = TrafficResponse{}
+	mi := &file_api_usagepb_usage_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TrafficResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TrafficResponse) ProtoMessage() {}
+
+func (x *TrafficResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_api_usagepb_usage_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TrafficResponse.ProtoReflect.Descriptor instead.
+func (*TrafficResponse) Descriptor() ([]byte, []int) {
+	return file_api_usagepb_usage_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *TrafficResponse) GetStart() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Start
+	}
+	return nil
+}
+
+func (x *TrafficResponse) GetStep() *durationpb.Duration {
+	if x != nil {
+		return x.Step
+	}
+	return nil
+}
+
+func (x *TrafficResponse) GetApps() []*Traffic {
+	if x != nil {
+		return x.Apps
+	}
+	return nil
+}
+
+func (x *TrafficResponse) GetSilentNodes() []string {
+	if x != nil {
+		return x.SilentNodes
+	}
+	return nil
+}
+
+// Traffic has the requests at the URLs of an app. Each list of counts has an entry for every step, oldest first.
+type Traffic struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	App           *apppb.Ref             `protobuf:"bytes,1,opt,name=app,proto3" json:"app,omitempty"`
+	Requests      []uint64               `protobuf:"varint,2,rep,packed,name=requests,proto3" json:"requests,omitempty"`
+	Errors        []uint64               `protobuf:"varint,3,rep,packed,name=errors,proto3" json:"errors,omitempty"` // answers with a status of 500 or above
+	Latency       []*LatencyBucket       `protobuf:"bytes,4,rep,name=latency,proto3" json:"latency,omitempty"`       // fastest first; ListTraffic leaves them out
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Traffic) Reset() {
+	*x = Traffic{}
+	mi := &file_api_usagepb_usage_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Traffic) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Traffic) ProtoMessage() {}
+
+func (x *Traffic) ProtoReflect() protoreflect.Message {
+	mi := &file_api_usagepb_usage_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Traffic.ProtoReflect.Descriptor instead.
+func (*Traffic) Descriptor() ([]byte, []int) {
+	return file_api_usagepb_usage_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *Traffic) GetApp() *apppb.Ref {
+	if x != nil {
+		return x.App
+	}
+	return nil
+}
+
+func (x *Traffic) GetRequests() []uint64 {
+	if x != nil {
+		return x.Requests
+	}
+	return nil
+}
+
+func (x *Traffic) GetErrors() []uint64 {
+	if x != nil {
+		return x.Errors
+	}
+	return nil
+}
+
+func (x *Traffic) GetLatency() []*LatencyBucket {
+	if x != nil {
+		return x.Latency
+	}
+	return nil
+}
+
+// LatencyBucket counts the answers that began within a time, and not within that of the bucket before.
+type LatencyBucket struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Within        *durationpb.Duration   `protobuf:"bytes,1,opt,name=within,proto3" json:"within,omitempty"` // unset in the last bucket, which has no bound
+	Answers       []uint64               `protobuf:"varint,2,rep,packed,name=answers,proto3" json:"answers,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LatencyBucket) Reset() {
+	*x = LatencyBucket{}
+	mi := &file_api_usagepb_usage_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LatencyBucket) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LatencyBucket) ProtoMessage() {}
+
+func (x *LatencyBucket) ProtoReflect() protoreflect.Message {
+	mi := &file_api_usagepb_usage_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LatencyBucket.ProtoReflect.Descriptor instead.
+func (*LatencyBucket) Descriptor() ([]byte, []int) {
+	return file_api_usagepb_usage_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *LatencyBucket) GetWithin() *durationpb.Duration {
+	if x != nil {
+		return x.Within
+	}
+	return nil
+}
+
+func (x *LatencyBucket) GetAnswers() []uint64 {
+	if x != nil {
+		return x.Answers
+	}
+	return nil
+}
+
+type TrafficLocalRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	App           *apppb.Ref             `protobuf:"bytes,1,opt,name=app,proto3" json:"app,omitempty"` // empty fields match all
+	Start         *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=start,proto3" json:"start,omitempty"`
+	Step          *durationpb.Duration   `protobuf:"bytes,3,opt,name=step,proto3" json:"step,omitempty"`
+	Steps         uint32                 `protobuf:"varint,4,opt,name=steps,proto3" json:"steps,omitempty"`
+	Latency       bool                   `protobuf:"varint,5,opt,name=latency,proto3" json:"latency,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TrafficLocalRequest) Reset() {
+	*x = TrafficLocalRequest{}
+	mi := &file_api_usagepb_usage_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TrafficLocalRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TrafficLocalRequest) ProtoMessage() {}
+
+func (x *TrafficLocalRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_api_usagepb_usage_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TrafficLocalRequest.ProtoReflect.Descriptor instead.
+func (*TrafficLocalRequest) Descriptor() ([]byte, []int) {
+	return file_api_usagepb_usage_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *TrafficLocalRequest) GetApp() *apppb.Ref {
+	if x != nil {
+		return x.App
+	}
+	return nil
+}
+
+func (x *TrafficLocalRequest) GetStart() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Start
+	}
+	return nil
+}
+
+func (x *TrafficLocalRequest) GetStep() *durationpb.Duration {
+	if x != nil {
+		return x.Step
+	}
+	return nil
+}
+
+func (x *TrafficLocalRequest) GetSteps() uint32 {
+	if x != nil {
+		return x.Steps
+	}
+	return 0
+}
+
+func (x *TrafficLocalRequest) GetLatency() bool {
+	if x != nil {
+		return x.Latency
+	}
+	return false
+}
+
 var File_api_usagepb_usage_proto protoreflect.FileDescriptor
 
 const file_api_usagepb_usage_proto_rawDesc = "" +
@@ -442,12 +753,39 @@ const file_api_usagepb_usage_proto_rawDesc = "" +
 	"\tinstances\x18\x01 \x03(\v20.waypoint.usage.ListLocalResponse.InstancesEntryR\tinstances\x1aX\n" +
 	"\x0eInstancesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x120\n" +
-	"\x05value\x18\x02 \x01(\v2\x1a.waypoint.entrypoint.UsageR\x05value:\x028\x012\xef\x02\n" +
+	"\x05value\x18\x02 \x01(\v2\x1a.waypoint.entrypoint.UsageR\x05value:\x028\x01\"9\n" +
+	"\x12ListTrafficRequest\x12#\n" +
+	"\x03app\x18\x01 \x01(\v2\x11.waypoint.app.RefR\x03app\"\xc2\x01\n" +
+	"\x0fTrafficResponse\x120\n" +
+	"\x05start\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x05start\x12-\n" +
+	"\x04step\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\x04step\x12+\n" +
+	"\x04apps\x18\x03 \x03(\v2\x17.waypoint.usage.TrafficR\x04apps\x12!\n" +
+	"\fsilent_nodes\x18\x04 \x03(\tR\vsilentNodes\"\x9b\x01\n" +
+	"\aTraffic\x12#\n" +
+	"\x03app\x18\x01 \x01(\v2\x11.waypoint.app.RefR\x03app\x12\x1a\n" +
+	"\brequests\x18\x02 \x03(\x04R\brequests\x12\x16\n" +
+	"\x06errors\x18\x03 \x03(\x04R\x06errors\x127\n" +
+	"\alatency\x18\x04 \x03(\v2\x1d.waypoint.usage.LatencyBucketR\alatency\"\\\n" +
+	"\rLatencyBucket\x121\n" +
+	"\x06within\x18\x01 \x01(\v2\x19.google.protobuf.DurationR\x06within\x12\x18\n" +
+	"\aanswers\x18\x02 \x03(\x04R\aanswers\"\xcb\x01\n" +
+	"\x13TrafficLocalRequest\x12#\n" +
+	"\x03app\x18\x01 \x01(\v2\x11.waypoint.app.RefR\x03app\x120\n" +
+	"\x05start\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x05start\x12-\n" +
+	"\x04step\x18\x03 \x01(\v2\x19.google.protobuf.DurationR\x04step\x12\x14\n" +
+	"\x05steps\x18\x04 \x01(\rR\x05steps\x12\x18\n" +
+	"\alatency\x18\x05 \x01(\bR\alatency2\x95\x05\n" +
 	"\fUsageService\x12P\n" +
 	"\x04List\x12\x1b.waypoint.usage.ListRequest\x1a\x1c.waypoint.usage.ListResponse\"\r\xea\xe0\x18\t\n" +
 	"\x01\x02\x10\x02\x18\x01(\x01\x12Y\n" +
 	"\aHistory\x12\x1e.waypoint.usage.HistoryRequest\x1a\x1f.waypoint.usage.HistoryResponse\"\r\xea\xe0\x18\t\n" +
-	"\x01\x02\x10\x02\x18\x01(\x01\x12V\n" +
+	"\x01\x02\x10\x02\x18\x01(\x01\x12`\n" +
+	"\x0eTrafficHistory\x12\x1e.waypoint.usage.HistoryRequest\x1a\x1f.waypoint.usage.TrafficResponse\"\r\xea\xe0\x18\t\n" +
+	"\x01\x02\x10\x02\x18\x01(\x01\x12a\n" +
+	"\vListTraffic\x12\".waypoint.usage.ListTrafficRequest\x1a\x1f.waypoint.usage.TrafficResponse\"\r\xea\xe0\x18\t\n" +
+	"\x01\x02\x10\x02\x18\x01(\x01\x12_\n" +
+	"\fTrafficLocal\x12#.waypoint.usage.TrafficLocalRequest\x1a\x1f.waypoint.usage.TrafficResponse\"\t\xea\xe0\x18\x05\n" +
+	"\x01\x05\x10\x04\x12V\n" +
 	"\tListLocal\x12\x1b.waypoint.usage.ListRequest\x1a!.waypoint.usage.ListLocalResponse\"\t\xea\xe0\x18\x05\n" +
 	"\x01\x05\x10\x04\x12Z\n" +
 	"\fHistoryLocal\x12\x1e.waypoint.usage.HistoryRequest\x1a\x1f.waypoint.usage.HistoryResponse\"\t\xea\xe0\x18\x05\n" +
@@ -465,7 +803,7 @@ func file_api_usagepb_usage_proto_rawDescGZIP() []byte {
 	return file_api_usagepb_usage_proto_rawDescData
 }
 
-var file_api_usagepb_usage_proto_msgTypes = make([]protoimpl.MessageInfo, 8)
+var file_api_usagepb_usage_proto_msgTypes = make([]protoimpl.MessageInfo, 13)
 var file_api_usagepb_usage_proto_goTypes = []any{
 	(*ListRequest)(nil),           // 0: waypoint.usage.ListRequest
 	(*ListResponse)(nil),          // 1: waypoint.usage.ListResponse
@@ -474,38 +812,59 @@ var file_api_usagepb_usage_proto_goTypes = []any{
 	(*HistoryResponse)(nil),       // 4: waypoint.usage.HistoryResponse
 	(*Peak)(nil),                  // 5: waypoint.usage.Peak
 	(*ListLocalResponse)(nil),     // 6: waypoint.usage.ListLocalResponse
-	nil,                           // 7: waypoint.usage.ListLocalResponse.InstancesEntry
-	(*apppb.Ref)(nil),             // 8: waypoint.app.Ref
-	(*entrypointpb.Usage)(nil),    // 9: waypoint.entrypoint.Usage
-	(*durationpb.Duration)(nil),   // 10: google.protobuf.Duration
-	(*timestamppb.Timestamp)(nil), // 11: google.protobuf.Timestamp
+	(*ListTrafficRequest)(nil),    // 7: waypoint.usage.ListTrafficRequest
+	(*TrafficResponse)(nil),       // 8: waypoint.usage.TrafficResponse
+	(*Traffic)(nil),               // 9: waypoint.usage.Traffic
+	(*LatencyBucket)(nil),         // 10: waypoint.usage.LatencyBucket
+	(*TrafficLocalRequest)(nil),   // 11: waypoint.usage.TrafficLocalRequest
+	nil,                           // 12: waypoint.usage.ListLocalResponse.InstancesEntry
+	(*apppb.Ref)(nil),             // 13: waypoint.app.Ref
+	(*entrypointpb.Usage)(nil),    // 14: waypoint.entrypoint.Usage
+	(*durationpb.Duration)(nil),   // 15: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil), // 16: google.protobuf.Timestamp
 }
 var file_api_usagepb_usage_proto_depIdxs = []int32{
-	8,  // 0: waypoint.usage.ListRequest.app:type_name -> waypoint.app.Ref
+	13, // 0: waypoint.usage.ListRequest.app:type_name -> waypoint.app.Ref
 	2,  // 1: waypoint.usage.ListResponse.instances:type_name -> waypoint.usage.Instance
-	8,  // 2: waypoint.usage.Instance.app:type_name -> waypoint.app.Ref
-	9,  // 3: waypoint.usage.Instance.usage:type_name -> waypoint.entrypoint.Usage
-	8,  // 4: waypoint.usage.HistoryRequest.app:type_name -> waypoint.app.Ref
-	10, // 5: waypoint.usage.HistoryRequest.span:type_name -> google.protobuf.Duration
-	10, // 6: waypoint.usage.HistoryResponse.step:type_name -> google.protobuf.Duration
+	13, // 2: waypoint.usage.Instance.app:type_name -> waypoint.app.Ref
+	14, // 3: waypoint.usage.Instance.usage:type_name -> waypoint.entrypoint.Usage
+	13, // 4: waypoint.usage.HistoryRequest.app:type_name -> waypoint.app.Ref
+	15, // 5: waypoint.usage.HistoryRequest.span:type_name -> google.protobuf.Duration
+	15, // 6: waypoint.usage.HistoryResponse.step:type_name -> google.protobuf.Duration
 	5,  // 7: waypoint.usage.HistoryResponse.peaks:type_name -> waypoint.usage.Peak
-	11, // 8: waypoint.usage.Peak.start:type_name -> google.protobuf.Timestamp
-	9,  // 9: waypoint.usage.Peak.usage:type_name -> waypoint.entrypoint.Usage
-	7,  // 10: waypoint.usage.ListLocalResponse.instances:type_name -> waypoint.usage.ListLocalResponse.InstancesEntry
-	9,  // 11: waypoint.usage.ListLocalResponse.InstancesEntry.value:type_name -> waypoint.entrypoint.Usage
-	0,  // 12: waypoint.usage.UsageService.List:input_type -> waypoint.usage.ListRequest
-	3,  // 13: waypoint.usage.UsageService.History:input_type -> waypoint.usage.HistoryRequest
-	0,  // 14: waypoint.usage.UsageService.ListLocal:input_type -> waypoint.usage.ListRequest
-	3,  // 15: waypoint.usage.UsageService.HistoryLocal:input_type -> waypoint.usage.HistoryRequest
-	1,  // 16: waypoint.usage.UsageService.List:output_type -> waypoint.usage.ListResponse
-	4,  // 17: waypoint.usage.UsageService.History:output_type -> waypoint.usage.HistoryResponse
-	6,  // 18: waypoint.usage.UsageService.ListLocal:output_type -> waypoint.usage.ListLocalResponse
-	4,  // 19: waypoint.usage.UsageService.HistoryLocal:output_type -> waypoint.usage.HistoryResponse
-	16, // [16:20] is the sub-list for method output_type
-	12, // [12:16] is the sub-list for method input_type
-	12, // [12:12] is the sub-list for extension type_name
-	12, // [12:12] is the sub-list for extension extendee
-	0,  // [0:12] is the sub-list for field type_name
+	16, // 8: waypoint.usage.Peak.start:type_name -> google.protobuf.Timestamp
+	14, // 9: waypoint.usage.Peak.usage:type_name -> waypoint.entrypoint.Usage
+	12, // 10: waypoint.usage.ListLocalResponse.instances:type_name -> waypoint.usage.ListLocalResponse.InstancesEntry
+	13, // 11: waypoint.usage.ListTrafficRequest.app:type_name -> waypoint.app.Ref
+	16, // 12: waypoint.usage.TrafficResponse.start:type_name -> google.protobuf.Timestamp
+	15, // 13: waypoint.usage.TrafficResponse.step:type_name -> google.protobuf.Duration
+	9,  // 14: waypoint.usage.TrafficResponse.apps:type_name -> waypoint.usage.Traffic
+	13, // 15: waypoint.usage.Traffic.app:type_name -> waypoint.app.Ref
+	10, // 16: waypoint.usage.Traffic.latency:type_name -> waypoint.usage.LatencyBucket
+	15, // 17: waypoint.usage.LatencyBucket.within:type_name -> google.protobuf.Duration
+	13, // 18: waypoint.usage.TrafficLocalRequest.app:type_name -> waypoint.app.Ref
+	16, // 19: waypoint.usage.TrafficLocalRequest.start:type_name -> google.protobuf.Timestamp
+	15, // 20: waypoint.usage.TrafficLocalRequest.step:type_name -> google.protobuf.Duration
+	14, // 21: waypoint.usage.ListLocalResponse.InstancesEntry.value:type_name -> waypoint.entrypoint.Usage
+	0,  // 22: waypoint.usage.UsageService.List:input_type -> waypoint.usage.ListRequest
+	3,  // 23: waypoint.usage.UsageService.History:input_type -> waypoint.usage.HistoryRequest
+	3,  // 24: waypoint.usage.UsageService.TrafficHistory:input_type -> waypoint.usage.HistoryRequest
+	7,  // 25: waypoint.usage.UsageService.ListTraffic:input_type -> waypoint.usage.ListTrafficRequest
+	11, // 26: waypoint.usage.UsageService.TrafficLocal:input_type -> waypoint.usage.TrafficLocalRequest
+	0,  // 27: waypoint.usage.UsageService.ListLocal:input_type -> waypoint.usage.ListRequest
+	3,  // 28: waypoint.usage.UsageService.HistoryLocal:input_type -> waypoint.usage.HistoryRequest
+	1,  // 29: waypoint.usage.UsageService.List:output_type -> waypoint.usage.ListResponse
+	4,  // 30: waypoint.usage.UsageService.History:output_type -> waypoint.usage.HistoryResponse
+	8,  // 31: waypoint.usage.UsageService.TrafficHistory:output_type -> waypoint.usage.TrafficResponse
+	8,  // 32: waypoint.usage.UsageService.ListTraffic:output_type -> waypoint.usage.TrafficResponse
+	8,  // 33: waypoint.usage.UsageService.TrafficLocal:output_type -> waypoint.usage.TrafficResponse
+	6,  // 34: waypoint.usage.UsageService.ListLocal:output_type -> waypoint.usage.ListLocalResponse
+	4,  // 35: waypoint.usage.UsageService.HistoryLocal:output_type -> waypoint.usage.HistoryResponse
+	29, // [29:36] is the sub-list for method output_type
+	22, // [22:29] is the sub-list for method input_type
+	22, // [22:22] is the sub-list for extension type_name
+	22, // [22:22] is the sub-list for extension extendee
+	0,  // [0:22] is the sub-list for field type_name
 }
 
 func init() { file_api_usagepb_usage_proto_init() }
@@ -519,7 +878,7 @@ func file_api_usagepb_usage_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_usagepb_usage_proto_rawDesc), len(file_api_usagepb_usage_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   8,
+			NumMessages:   13,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -4,8 +4,8 @@
 // - protoc             (unknown)
 // source: api/usagepb/usage.proto
 
-// Package waypoint.usage reports the CPU and memory that instances use. Each node keeps the figures
-// of its own instances in memory; none are replicated.
+// Package waypoint.usage reports the CPU and memory that instances use, and the requests at the URLs of apps. Each
+// node keeps the figures of its own instances and requests in memory; none are replicated.
 
 package usagepb
 
@@ -22,10 +22,13 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	UsageService_List_FullMethodName         = "/waypoint.usage.UsageService/List"
-	UsageService_History_FullMethodName      = "/waypoint.usage.UsageService/History"
-	UsageService_ListLocal_FullMethodName    = "/waypoint.usage.UsageService/ListLocal"
-	UsageService_HistoryLocal_FullMethodName = "/waypoint.usage.UsageService/HistoryLocal"
+	UsageService_List_FullMethodName           = "/waypoint.usage.UsageService/List"
+	UsageService_History_FullMethodName        = "/waypoint.usage.UsageService/History"
+	UsageService_TrafficHistory_FullMethodName = "/waypoint.usage.UsageService/TrafficHistory"
+	UsageService_ListTraffic_FullMethodName    = "/waypoint.usage.UsageService/ListTraffic"
+	UsageService_TrafficLocal_FullMethodName   = "/waypoint.usage.UsageService/TrafficLocal"
+	UsageService_ListLocal_FullMethodName      = "/waypoint.usage.UsageService/ListLocal"
+	UsageService_HistoryLocal_FullMethodName   = "/waypoint.usage.UsageService/HistoryLocal"
 )
 
 // UsageServiceClient is the client API for UsageService service.
@@ -36,6 +39,12 @@ const (
 type UsageServiceClient interface {
 	List(ctx context.Context, in *ListRequest, opts ...grpc.CallOption) (*ListResponse, error)
 	History(ctx context.Context, in *HistoryRequest, opts ...grpc.CallOption) (*HistoryResponse, error)
+	// TrafficHistory returns the requests of one app, in the steps of History. It exists since release 0.3.
+	TrafficHistory(ctx context.Context, in *HistoryRequest, opts ...grpc.CallOption) (*TrafficResponse, error)
+	// ListTraffic returns the last hour of many apps, in 20 steps. It exists since release 0.3.
+	ListTraffic(ctx context.Context, in *ListTrafficRequest, opts ...grpc.CallOption) (*TrafficResponse, error)
+	// TrafficLocal returns the requests that this node has taken.
+	TrafficLocal(ctx context.Context, in *TrafficLocalRequest, opts ...grpc.CallOption) (*TrafficResponse, error)
 	// ListLocal returns the figures of the instances that are attached to this node.
 	ListLocal(ctx context.Context, in *ListRequest, opts ...grpc.CallOption) (*ListLocalResponse, error)
 	// HistoryLocal returns the peaks of instances while they were attached to this node.
@@ -70,6 +79,36 @@ func (c *usageServiceClient) History(ctx context.Context, in *HistoryRequest, op
 	return out, nil
 }
 
+func (c *usageServiceClient) TrafficHistory(ctx context.Context, in *HistoryRequest, opts ...grpc.CallOption) (*TrafficResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(TrafficResponse)
+	err := c.cc.Invoke(ctx, UsageService_TrafficHistory_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *usageServiceClient) ListTraffic(ctx context.Context, in *ListTrafficRequest, opts ...grpc.CallOption) (*TrafficResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(TrafficResponse)
+	err := c.cc.Invoke(ctx, UsageService_ListTraffic_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *usageServiceClient) TrafficLocal(ctx context.Context, in *TrafficLocalRequest, opts ...grpc.CallOption) (*TrafficResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(TrafficResponse)
+	err := c.cc.Invoke(ctx, UsageService_TrafficLocal_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *usageServiceClient) ListLocal(ctx context.Context, in *ListRequest, opts ...grpc.CallOption) (*ListLocalResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(ListLocalResponse)
@@ -98,6 +137,12 @@ func (c *usageServiceClient) HistoryLocal(ctx context.Context, in *HistoryReques
 type UsageServiceServer interface {
 	List(context.Context, *ListRequest) (*ListResponse, error)
 	History(context.Context, *HistoryRequest) (*HistoryResponse, error)
+	// TrafficHistory returns the requests of one app, in the steps of History. It exists since release 0.3.
+	TrafficHistory(context.Context, *HistoryRequest) (*TrafficResponse, error)
+	// ListTraffic returns the last hour of many apps, in 20 steps. It exists since release 0.3.
+	ListTraffic(context.Context, *ListTrafficRequest) (*TrafficResponse, error)
+	// TrafficLocal returns the requests that this node has taken.
+	TrafficLocal(context.Context, *TrafficLocalRequest) (*TrafficResponse, error)
 	// ListLocal returns the figures of the instances that are attached to this node.
 	ListLocal(context.Context, *ListRequest) (*ListLocalResponse, error)
 	// HistoryLocal returns the peaks of instances while they were attached to this node.
@@ -117,6 +162,15 @@ func (UnimplementedUsageServiceServer) List(context.Context, *ListRequest) (*Lis
 }
 func (UnimplementedUsageServiceServer) History(context.Context, *HistoryRequest) (*HistoryResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method History not implemented")
+}
+func (UnimplementedUsageServiceServer) TrafficHistory(context.Context, *HistoryRequest) (*TrafficResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method TrafficHistory not implemented")
+}
+func (UnimplementedUsageServiceServer) ListTraffic(context.Context, *ListTrafficRequest) (*TrafficResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ListTraffic not implemented")
+}
+func (UnimplementedUsageServiceServer) TrafficLocal(context.Context, *TrafficLocalRequest) (*TrafficResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method TrafficLocal not implemented")
 }
 func (UnimplementedUsageServiceServer) ListLocal(context.Context, *ListRequest) (*ListLocalResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ListLocal not implemented")
@@ -181,6 +235,60 @@ func _UsageService_History_Handler(srv interface{}, ctx context.Context, dec fun
 	return interceptor(ctx, in, info, handler)
 }
 
+func _UsageService_TrafficHistory_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(HistoryRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(UsageServiceServer).TrafficHistory(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: UsageService_TrafficHistory_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(UsageServiceServer).TrafficHistory(ctx, req.(*HistoryRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _UsageService_ListTraffic_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ListTrafficRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(UsageServiceServer).ListTraffic(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: UsageService_ListTraffic_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(UsageServiceServer).ListTraffic(ctx, req.(*ListTrafficRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _UsageService_TrafficLocal_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(TrafficLocalRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(UsageServiceServer).TrafficLocal(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: UsageService_TrafficLocal_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(UsageServiceServer).TrafficLocal(ctx, req.(*TrafficLocalRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _UsageService_ListLocal_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(ListRequest)
 	if err := dec(in); err != nil {
@@ -231,6 +339,18 @@ var UsageService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "History",
 			Handler:    _UsageService_History_Handler,
+		},
+		{
+			MethodName: "TrafficHistory",
+			Handler:    _UsageService_TrafficHistory_Handler,
+		},
+		{
+			MethodName: "ListTraffic",
+			Handler:    _UsageService_ListTraffic_Handler,
+		},
+		{
+			MethodName: "TrafficLocal",
+			Handler:    _UsageService_TrafficLocal_Handler,
 		},
 		{
 			MethodName: "ListLocal",

@@ -174,10 +174,13 @@ var admitted = map[string]string{
 	"waypoint.exec.Exec/Start":        "user job",
 	"waypoint.exec.Exec/Forward":      "user",
 
-	"waypoint.usage.UsageService/List":         "user",
-	"waypoint.usage.UsageService/History":      "user",
-	"waypoint.usage.UsageService/ListLocal":    "node",
-	"waypoint.usage.UsageService/HistoryLocal": "node",
+	"waypoint.usage.UsageService/List":           "user",
+	"waypoint.usage.UsageService/History":        "user",
+	"waypoint.usage.UsageService/ListTraffic":    "user",
+	"waypoint.usage.UsageService/TrafficHistory": "user",
+	"waypoint.usage.UsageService/TrafficLocal":   "node",
+	"waypoint.usage.UsageService/ListLocal":      "node",
+	"waypoint.usage.UsageService/HistoryLocal":   "node",
 
 	"waypoint.entrypoint.Entrypoint/Attach": "entrypoint",
 	"waypoint.entrypoint.Entrypoint/Exec":   "entrypoint",
