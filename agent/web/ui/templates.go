@@ -1,6 +1,7 @@
 package ui
 
 import (
+	"bytes"
 	"crypto/sha256"
 	"embed"
 	"encoding/hex"
@@ -28,13 +29,18 @@ var files embed.FS
 // own copy of the layout and the shared parts, and most servers never show most pages.
 type pageTemplates map[string]func() (*template.Template, error)
 
-// execute writes one part of a page.
+// execute writes one part of a page, with its control characters made visible.
 func (t pageTemplates) execute(out io.Writer, name, part string, data content) error {
 	page, err := t[name]()
 	if err != nil {
 		return err
 	}
-	return page.ExecuteTemplate(out, part, data)
+	var html bytes.Buffer
+	if err := page.ExecuteTemplate(&html, part, data); err != nil {
+		return err
+	}
+	_, err = out.Write(showControls(html.Bytes()))
+	return err
 }
 
 func newPageTemplates() (pageTemplates, error) {

@@ -54,7 +54,7 @@ class Connection {
 			}
 			// An empty message is a heartbeat, which must not clear the error.
 			if (event.data !== "{}") this.error = message.error;
-			this.tell(this.error || "");
+			this.tell(plain(this.error || ""));
 			this.message(message);
 		};
 	}
@@ -72,26 +72,42 @@ class Connection {
 	}
 }
 
+// controls matches what isControl in controls.go matches.
+const controls = /[\x00-\x08\x0b-\x1f\x7f-\x9f\u061c\u200e\u200f\u2028-\u202e\u2066-\u2069]/g;
+
 // plain removes colors and other control sequences, and shows the control characters that are left.
 function plain(text) {
-	if (!/[\x00-\x08\x0b-\x1f\x7f-\x9f]/.test(text)) return text;
+	if (text.search(controls) < 0) return text;
 	const escapeSequence = /\x1b(\[[0-?]*[ -/]*[@-~]|\][^\x07\x1b]*(\x07|\x1b\\)|[()][0-9A-Z]|[=>])/g;
-	const asHex = (character) => "\\x" + character.charCodeAt(0).toString(16).padStart(2, "0");
+	const asHex = (character) => {
+		const digits = character.charCodeAt(0).toString(16);
+		return digits.length > 2 ? "\\u" + digits.padStart(4, "0") : "\\x" + digits.padStart(2, "0");
+	};
 	return text
 		.replace(/\r$/gm, "")
 		.replace(escapeSequence, "")
-		.replace(/[\x00-\x08\x0b-\x1f\x7f-\x9f]/g, asHex);
+		.replace(controls, asHex);
 }
-document.querySelectorAll("pre.plain").forEach((log) => {
-	log.textContent = plain(log.textContent);
-	log.scrollTop = log.scrollHeight;
-});
+
+// cleanOutputs applies plain to the output of programs that came with the page.
+function cleanOutputs() {
+	for (const output of document.querySelectorAll("pre.plain")) {
+		const text = plain(output.textContent);
+		if (text !== output.textContent) output.textContent = text;
+	}
+}
+cleanOutputs();
+document.querySelectorAll("pre.plain").forEach((log) => { log.scrollTop = log.scrollHeight; });
 
 const live = document.getElementById("live");
 if (!document.querySelector("[data-stream]")) {
+	// An update leaves open what the user has opened.
+	const callbacks = { beforeAttributeUpdated: (name) => name !== "open" };
 	new Connection({
 		message({ html }) {
-			if (html) Idiomorph.morph(live, html, { morphStyle: "innerHTML" });
+			if (!html) return;
+			Idiomorph.morph(live, html, { morphStyle: "innerHTML", callbacks });
+			cleanOutputs();
 		},
 	});
 }
