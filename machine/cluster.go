@@ -100,6 +100,7 @@ func (s *Service) report(ctx context.Context) error {
 	retry := s.newRetrier("failed to report the facts of this machine")
 	var sent, facts *machinepb.Facts
 	var sentAt time.Time
+	var sentCPU cpuTimes
 	for {
 		// After a failure, the same facts are sent again unless there are newer ones.
 		if facts == nil || len(s.facts) > 0 {
@@ -113,11 +114,14 @@ func (s *Service) report(ctx context.Context) error {
 			facts = nil
 			continue
 		}
+		cpu := parseCPUTimes(readText("/proc/stat"))
+		facts.CpuPercent = cpu.percentSince(sentCPU)
 		_, err := s.api.Report(ctx, &machinepb.ReportRequest{Facts: facts})
 		if err == nil {
 			retry.succeeded()
 			sent = facts
 			sentAt = time.Now()
+			sentCPU = cpu
 			continue
 		}
 		sent = nil // The cluster may have got the facts all the same.
