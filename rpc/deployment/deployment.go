@@ -26,8 +26,8 @@ type Config struct {
 	URL func(host string) string
 	// Now returns the cluster's time. Default: time.Now.
 	Now func() time.Time
-	// CheckMachines says whether any one machine can go off. It may return nil. Default: no such check.
-	CheckMachines func(context.Context, *state.Tx) (*deploymentpb.MachineCheck, error)
+	// CheckMachines says whether any one machine can go off, and finds causes. Both may be nil. Default: no such check.
+	CheckMachines func(context.Context, *state.Tx) (*deploymentpb.MachineCheck, []*deploymentpb.Cause)
 }
 
 // Service answers for package waypoint.deployment.

@@ -16,6 +16,7 @@ import (
 	"waypoint/internal/amount"
 	"waypoint/internal/shorten"
 	"waypoint/rpc/call"
+	"waypoint/rpc/machine/inventory"
 	"waypoint/rpc/names"
 )
 
@@ -54,10 +55,7 @@ func (s *Service) Status(ctx context.Context, req *deploymentpb.StatusRequest) (
 		return nil, err
 	}
 	if req.GetCheckMachines() && req.GetPageToken() == "" && s.cfg.CheckMachines != nil {
-		answer.MachineCheck, err = s.cfg.CheckMachines(ctx, tx)
-		if err != nil { // The status of the apps is needed most when something else is wrong.
-			answer.MachineCheck = &deploymentpb.MachineCheck{Summary: fmt.Sprintf("The machines' check failed: %v.", err)}
-		}
+		answer.MachineCheck, answer.Causes = s.cfg.CheckMachines(ctx, tx)
 	}
 	return answer, nil
 }
@@ -76,8 +74,8 @@ func volumeWarnings(tx *state.Tx, status *deploymentpb.AppStatus, now time.Time)
 		if !backsUp && !lacks && !hasCopies {
 			continue
 		}
-		if problem := tx.VolumeProblem(project, v, now); problem != "" {
-			warnings = append(warnings, "volume "+v.GetName()+": "+problem)
+		if warning := inventory.VolumeWarning(tx, project, v, now); warning != "" {
+			warnings = append(warnings, warning)
 		}
 	}
 	return warnings
@@ -294,7 +292,6 @@ func instanceText(deployment *deploymentpb.Deployment, instances []*deploymentpb
 	if deployment.IsTask() {
 		return "the task has not completed yet"
 	}
-	counts := countStates(instances)
 	phases := countPhases(instances)
 	ready := phases[deploymentpb.Phase_PHASE_READY]
 	words := fmt.Sprintf("%d of %s ready", ready, amount.Count(wanted, "instance"))
@@ -308,15 +305,8 @@ func instanceText(deployment *deploymentpb.Deployment, instances []*deploymentpb
 			words += fmt.Sprintf(", %d %s", n, phase.Text())
 		}
 	}
-	if n := counts[deploymentpb.InstanceState_INSTANCE_STATE_DETACHED]; n > 0 {
-		words += fmt.Sprintf(", %d detached", n)
-	}
-	if n := counts[deploymentpb.InstanceState_INSTANCE_STATE_LOST]; n > 0 {
-		whose := "its node"
-		if n > 1 {
-			whose = "their nodes"
-		}
-		words += fmt.Sprintf(", %d lost with %s", n, whose)
+	if n := countUnreplaced(instances, int(wanted)); n > 0 {
+		words += fmt.Sprintf(", %d not responding", n)
 	}
 	if n := deployment.GetCompleted(); n > 0 {
 		words += fmt.Sprintf(", %d completed", n)
@@ -338,13 +328,16 @@ func countPhases(instances []*deploymentpb.Instance) map[deploymentpb.Phase]int 
 	return counts
 }
 
-// countStates counts the instances by state.
-func countStates(instances []*deploymentpb.Instance) map[deploymentpb.InstanceState]int {
-	counts := map[deploymentpb.InstanceState]int{}
+// countUnreplaced counts the instances that have lost their connection, and whose place no other instance has taken.
+// The instances must not have exited.
+func countUnreplaced(instances []*deploymentpb.Instance, wanted int) int {
+	connected := 0
 	for _, instance := range instances {
-		counts[instance.GetState()]++
+		if instance.GetState() == deploymentpb.InstanceState_INSTANCE_STATE_ATTACHED {
+			connected++
+		}
 	}
-	return counts
+	return max(min(len(instances), wanted)-connected, 0)
 }
 
 // wantingRestart counts the instances that wait to restart, for a newer configuration or because somebody has

@@ -58,13 +58,16 @@ func TestStatusFollowsADeployment(t *testing.T) {
 	n.Do(&commandpb.Command_InstanceUpdate{InstanceUpdate: &commandpb.InstanceUpdate{
 		Id: second, NodeId: n.NodeID, NodeBoot: n.BootID, Generation: 1, State: deploymentpb.InstanceState_INSTANCE_STATE_DETACHED,
 	}})
-	n.check("one away", "1 of 2 instances ready, 1 detached", false)
+	n.check("one away", "1 of 2 instances ready, 1 not responding", false)
 	n.Lead(&commandpb.Command_NodeLost{NodeLost: &commandpb.NodeLost{NodeId: n.NodeID, BootId: n.BootID}})
-	n.check("node lost", "0 of 2 instances ready, 1 detached, 1 lost with its node", false)
+	n.check("node lost", "0 of 2 instances ready, 2 not responding", false)
 	n.exit(n.attach(d), 3)
-	n.check("one ended", "0 of 2 instances ready, 1 detached, 1 lost with its node, 1 ended with exit code 3", false)
+	n.check("one ended", "0 of 2 instances ready, 2 not responding, 1 ended with exit code 3", false)
 	n.exit(n.attach(d), 127)
-	n.check("two ended", "0 of 2 instances ready, 1 detached, 1 lost with its node, 2 ended, the newest with exit code 127", false)
+	n.check("two ended", "0 of 2 instances ready, 2 not responding, 2 ended, the newest with exit code 127", false)
+	n.attach(d)
+	n.attach(d)
+	n.check("all replaced", "2 of 2 instances ready", true)
 	if _, err := n.client.DestroyDeployment(t.Context(), &deploymentpb.DestroyDeploymentRequest{Id: d.GetId()}); err != nil {
 		t.Fatal(err)
 	}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/netip"
 	"strings"
+	"time"
 
 	"google.golang.org/protobuf/proto"
 
@@ -16,6 +17,7 @@ import (
 	"waypoint/errs"
 	"waypoint/fsm/state"
 	"waypoint/rpc/call"
+	"waypoint/rpc/machine/cause"
 	"waypoint/rpc/machine/check"
 	"waypoint/rpc/machine/inventory"
 )
@@ -29,25 +31,34 @@ func (s *Service) Check(ctx context.Context, _ *machinepb.CheckRequest) (*machin
 	if err != nil {
 		return nil, err
 	}
-	return s.check(ctx, tx)
+	return s.check(ctx, tx, s.gather(tx))
 }
 
-// Summary returns the result of Check for the status of apps. It returns nil for a cluster that was set up by hand on
-// one machine, whose users know what happens if that machine goes off.
-func (s *Service) Summary(ctx context.Context, tx *state.Tx) (*deploymentpb.MachineCheck, error) {
-	if len(tx.Machines()) == 0 && onOneMachine(tx) {
+// Summary returns the result of Check, and the causes, for the status of apps. It returns neither for a cluster that
+// was set up by hand on one machine, whose users know what happens if that machine goes off.
+func (s *Service) Summary(ctx context.Context, tx *state.Tx) (*deploymentpb.MachineCheck, []*deploymentpb.Cause) {
+	if byHandOnOneMachine(tx) {
 		return nil, nil
 	}
-	result, err := s.check(ctx, tx)
-	if err != nil {
-		return nil, err
-	}
-	return &deploymentpb.MachineCheck{Safe: result.GetSafe(), Summary: result.GetSummary()}, nil
+	cluster := s.gather(tx)
+	result := s.checkOrSayWhyNot(ctx, tx, cluster)
+	return &deploymentpb.MachineCheck{Safe: result.GetSafe(), Summary: result.GetSummary()}, cause.Find(cluster)
 }
 
-// onOneMachine reports whether all servers have the same IP address or a loopback address, and whether at most one
-// Docker engine is in the swarm.
-func onOneMachine(tx *state.Tx) bool {
+// Causes returns the causes that List and Summary return, for callers without a request.
+func Causes(tx *state.Tx, servers []*clusterpb.Member, now time.Time) []*deploymentpb.Cause {
+	if byHandOnOneMachine(tx) {
+		return nil
+	}
+	return cause.Find(inventory.Gather(tx, servers, now))
+}
+
+// byHandOnOneMachine reports whether no machine is registered, all servers have the same IP address or a loopback
+// address, and at most one Docker engine is in the swarm.
+func byHandOnOneMachine(tx *state.Tx) bool {
+	if len(tx.Machines()) > 0 {
+		return false
+	}
 	hosts := map[string]bool{}
 	for _, node := range tx.Nodes() {
 		hosts[hostOf(node)] = true
@@ -87,7 +98,7 @@ func (s *Service) checkCarried(ctx context.Context, name string, reason machinep
 	if current.GetReason() == reason && current.GetPhase() != machinepb.Drain_PHASE_RESUMING {
 		return nil // The request repeats a drain that has begun.
 	}
-	result, err := s.check(ctx, tx)
+	result, err := s.check(ctx, tx, s.gather(tx))
 	if err != nil {
 		return err
 	}
@@ -103,8 +114,25 @@ func (s *Service) checkCarried(ctx context.Context, name string, reason machinep
 		`"waypoint machine check" lists all findings, and -force accepts the interruption`, name, lines.String())
 }
 
-func (s *Service) check(ctx context.Context, tx *state.Tx) (*machinepb.CheckResponse, error) {
-	cluster := inventory.Gather(tx, s.cfg.Roster.Members(), s.cfg.Now())
+func (s *Service) gather(tx *state.Tx) *inventory.Cluster {
+	return inventory.Gather(tx, s.cfg.Roster.Members(), s.cfg.Now())
+}
+
+// checkOrSayWhyNot is check for answers whose other parts are needed most when something is wrong.
+func (s *Service) checkOrSayWhyNot(
+	ctx context.Context, tx *state.Tx, cluster *inventory.Cluster, statuses ...*machinepb.Status,
+) *machinepb.CheckResponse {
+	result, err := s.check(ctx, tx, cluster, statuses...)
+	if err != nil {
+		return &machinepb.CheckResponse{Summary: fmt.Sprintf("The machines' check failed: %v.", err)}
+	}
+	return result
+}
+
+// check completes the description of a cluster, and passes it to check.Run with the statuses.
+func (s *Service) check(
+	ctx context.Context, tx *state.Tx, cluster *inventory.Cluster, statuses ...*machinepb.Status,
+) (*machinepb.CheckResponse, error) {
 	var err error
 	cluster.SwarmManagers, err = s.countManagers(tx)
 	if err != nil {
@@ -116,7 +144,7 @@ func (s *Service) check(ctx context.Context, tx *state.Tx) (*machinepb.CheckResp
 			return nil, err
 		}
 	}
-	result := check.Run(cluster)
+	result := check.Run(cluster, statuses...)
 	if result.GetSafe() && !call.From(ctx).Scope.All() {
 		result.Summary = "Any one machine can go off without harm to the projects that you can see."
 	}

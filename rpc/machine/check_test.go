@@ -258,21 +258,21 @@ func TestALimitedTokenLearnsNothingAboutOtherProjects(t *testing.T) {
 func TestTheSummaryIsSilentOnOneMachine(t *testing.T) {
 	s := survey(t)
 	ctx := call.With(t.Context(), &call.Info{Scope: access.Everything()})
-	summary, err := s.service.Summary(ctx, s.store.Read())
-	if err != nil || summary.GetSummary() != "Any one machine can go off." || !summary.GetSafe() {
-		t.Errorf("three machines: %v, %v", summary, err)
+	summary, causes := s.service.Summary(ctx, s.store.Read())
+	if causes != nil || summary.GetSummary() != "Any one machine can go off." || !summary.GetSafe() {
+		t.Errorf("three machines: %v, %v", summary, causes)
 	}
 	for i, name := range []string{"a", "b", "c"} {
 		putRow(s, &clusterpb.Node{Id: name, Name: name, Addr: fmt.Sprintf("127.0.0.%d:9701", i+1)})
 		putRow(s, &runnerpb.Runner{Id: name, Host: name, State: runnerpb.State_STATE_ATTACHED})
 	}
-	summary, err = s.service.Summary(ctx, s.store.Read())
-	if err != nil || summary != nil {
-		t.Errorf("three servers on one machine: %v, %v", summary, err)
+	summary, causes = s.service.Summary(ctx, s.store.Read())
+	if causes != nil || summary != nil {
+		t.Errorf("three servers on one machine: %v, %v", summary, causes)
 	}
 	putRow(s, &machinepb.Machine{Name: "a"})
-	summary, err = s.service.Summary(ctx, s.store.Read())
-	if err != nil || summary == nil {
-		t.Errorf("a registered machine: %v, %v", summary, err)
+	summary, causes = s.service.Summary(ctx, s.store.Read())
+	if causes != nil || summary == nil {
+		t.Errorf("a registered machine: %v, %v", summary, causes)
 	}
 }

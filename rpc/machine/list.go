@@ -6,18 +6,24 @@ import (
 	"waypoint/api/machinepb"
 	"waypoint/api/policypb"
 	"waypoint/rpc/call"
-	"waypoint/rpc/machine/inventory"
+	"waypoint/rpc/machine/cause"
 	"waypoint/rpc/machine/list"
 )
 
-// List lists the machines, with those of their workloads that the caller may see.
-func (s *Service) List(ctx context.Context, _ *machinepb.ListRequest) (*machinepb.ListResponse, error) {
+// List lists the machines, with their workloads and the causes, as far as the caller may see them.
+func (s *Service) List(ctx context.Context, req *machinepb.ListRequest) (*machinepb.ListResponse, error) {
 	tx, err := s.cfg.State.Read(ctx)
 	if err != nil {
 		return nil, err
 	}
-	cluster := inventory.Gather(tx, s.cfg.Roster.Members(), s.cfg.Now())
+	cluster := s.gather(tx)
 	answer := &machinepb.ListResponse{Machines: list.Machines(cluster), Settings: tx.MachineSettings()}
+	if !byHandOnOneMachine(tx) {
+		answer.Causes = cause.Find(cluster)
+	}
+	if req.GetCheck() {
+		answer.Check = s.checkOrSayWhyNot(ctx, tx, cluster, answer.GetMachines()...)
+	}
 	scope := call.From(ctx).Scope
 	isAdmin := scope.Holds(policypb.Right_RIGHT_ADMINISTER) == nil
 	for _, status := range answer.GetMachines() {

@@ -55,13 +55,13 @@ func (k *checker) checkBoundApp(app inventory.App) {
 	if app.TiedBy != "" {
 		why = "its volumes have copies, but " + app.TiedBy + " ties it to this machine"
 	}
-	k.add(app.Home, outage(BoundApp, app.Ref, title("app", app.Ref)+" stops: "+why, remedy))
+	k.add(app.Home, outage(BoundApp, app.Ref, inventory.Title("app", app.Ref)+" stops: "+why, remedy))
 }
 
 // checkUntrackedApp is for a service whose machines are not known.
 func (k *checker) checkUntrackedApp(app inventory.App) {
 	const remedy = `deploy it with the entrypoint, or look with "docker service ps"`
-	name := title("app", app.Ref)
+	name := inventory.Title("app", app.Ref)
 	f := note(NotChecked, app.Ref, "it is not known on which machines "+name+" runs", remedy)
 	if app.Platform == inventory.Pinned {
 		f = outage(BoundApp, app.Ref, name+" stops with the machine that has its directories, which is not known", remedy)
@@ -78,7 +78,7 @@ func (k *checker) checkPlacedService(app inventory.App, targets []*inventory.Mac
 	matches := func(m *inventory.Machine) bool { return inSwarm(m) && m.Matches(app.Placement) }
 	if matching := k.where(matches); len(matching) == 1 {
 		text := fmt.Sprintf("%s stops: no other machine matches its placement (%s)",
-			title("app", app.Ref), placement.Describe(app.Placement))
+			inventory.Title("app", app.Ref), placement.Describe(app.Placement))
 		remedy := `label another machine with "waypoint machine label", or change the app's placement`
 		k.add(matching[0].Name, outage(BoundApp, app.Ref, text, remedy))
 		return
@@ -99,7 +99,7 @@ func (k *checker) checkService(app inventory.App, targets []*inventory.Machine) 
 		}
 		only = instance.Machine
 	}
-	name := title("app", app.Ref)
+	name := inventory.Title("app", app.Ref)
 	if only == "" {
 		k.addAlreadyDown(app)
 		return
@@ -124,7 +124,7 @@ func (k *checker) checkService(app inventory.App, targets []*inventory.Machine) 
 // addAlreadyDown is for an app without a ready instance. Nothing shows that it survives a machine, but it must not keep
 // every machine from being patched.
 func (k *checker) addAlreadyDown(app inventory.App) {
-	down := outage(AlreadyDown, app.Ref, title("app", app.Ref)+" has no ready instance now", `see "waypoint status"`)
+	down := outage(AlreadyDown, app.Ref, inventory.Title("app", app.Ref)+" has no ready instance now", `see "waypoint status"`)
 	down.BlocksDrain = false
 	k.addGeneral(down)
 }

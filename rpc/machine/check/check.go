@@ -42,8 +42,8 @@ const (
 // maxFindings bounds each list of findings, so that the result of a large cluster fits into one answer.
 const maxFindings = 500
 
-// Run checks every machine.
-func Run(c *inventory.Cluster) *machinepb.CheckResponse {
+// Run checks every machine. In the statuses of machines that are up, it also sets what would become of each workload.
+func Run(c *inventory.Cluster, statuses ...*machinepb.Status) *machinepb.CheckResponse {
 	k := &checker{Cluster: c, result: &machinepb.CheckResponse{}, byName: map[string]*machinepb.Check{}}
 	for _, m := range c.Machines {
 		check := &machinepb.Check{Machine: m.Name}
@@ -67,6 +67,11 @@ func Run(c *inventory.Cluster) *machinepb.CheckResponse {
 		}
 	}
 	k.checkStores()
+	for _, status := range statuses {
+		if status.GetUp() {
+			k.predict(status)
+		}
+	}
 	Conclude(k.result)
 	return k.result
 }
@@ -172,15 +177,6 @@ func enumerate(names []string, conjunction string) string {
 		return strings.Join(names, "")
 	}
 	return strings.Join(names[:last], ", ") + " " + conjunction + " " + names[last]
-}
-
-// title names an app, a database or a volume, as in "app shop/web" or "volume shop/data in workspace staging".
-func title(kind string, ref *apppb.Ref) string {
-	text := kind + " " + ref.GetProject() + "/" + ref.GetApp()
-	if ref.GetWorkspace() != "default" {
-		text += " in workspace " + ref.GetWorkspace()
-	}
-	return text
 }
 
 func note(kind string, ref *apppb.Ref, text, remedy string) *machinepb.Finding {

@@ -14,7 +14,8 @@ const seeVolumes = `see "waypoint volume list"`
 // checkAppOnCopies is for a service that runs on the writer of its volumes, and goes where they go.
 func (k *checker) checkAppOnCopies(app inventory.App) {
 	if app.Obstacle != "" {
-		text := title("app", app.Ref) + " stops, because no other machine takes over its volumes: " + app.Obstacle
+		name := inventory.Title("app", app.Ref)
+		text := name + " stops, because no other machine takes over its volumes: " + app.Obstacle
 		f := outage(NoTakeover, app.Ref, text, seeVolumes)
 		f.BlocksDrain = app.Stuck
 		k.add(app.Home, f)
@@ -27,7 +28,7 @@ func (k *checker) checkAppOnCopies(app inventory.App) {
 
 // checkCopies is for a volume with copies.
 func (k *checker) checkCopies(volume inventory.Volume) {
-	name := title("volume", volume.Ref)
+	name := inventory.Title("volume", volume.Ref)
 	copies := volume.Copies
 	switch {
 	case len(copies.GetConfirmers()) == 0 && len(copies.GetHolders()) < 2:

@@ -18,7 +18,7 @@ const (
 )
 
 func (k *checker) checkDatabase(db inventory.Database) {
-	name := title("database", db.Ref)
+	name := inventory.Title("database", db.Ref)
 	k.checkBackup(name, db.Ref, db.Backup)
 	if len(db.Members) == 1 {
 		machine := db.Members[0].Machine
@@ -33,7 +33,7 @@ func (k *checker) checkDatabase(db inventory.Database) {
 
 // checkMember is for a member of a database that has several.
 func (k *checker) checkMember(db inventory.Database, member inventory.Member) {
-	name := title("database", db.Ref)
+	name := inventory.Title("database", db.Ref)
 	others := slices.DeleteFunc(slices.Clone(db.Members), func(m inventory.Member) bool {
 		return m.Machine == member.Machine || !m.Serves()
 	})
@@ -67,7 +67,7 @@ func (k *checker) databaseFallback(db inventory.Database) string {
 
 // checkVolume is for a plain volume.
 func (k *checker) checkVolume(volume inventory.Volume) {
-	name := title("volume", volume.Ref)
+	name := inventory.Title("volume", volume.Ref)
 	text := name + " has one copy" + k.volumeFallback(volume)
 	if backupPlace(volume) == "" {
 		k.add(volume.Machine, loss(Volume, volume.Ref, text, cmp.Or(volume.Backup.Problem, useBucket)))

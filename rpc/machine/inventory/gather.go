@@ -25,7 +25,13 @@ import (
 // Gather describes the cluster. It has only the apps, databases and volumes that tx shows. The servers are the
 // members as one node sees them. The caller fills in SwarmManagers and Memory.
 func Gather(tx *state.Tx, servers []*clusterpb.Member, now time.Time) *Cluster {
-	g := &gatherer{tx: tx, cluster: &Cluster{Now: now}, byName: map[string]*Machine{}}
+	g := &gatherer{
+		tx:        tx,
+		cluster:   &Cluster{Now: now},
+		byName:    map[string]*Machine{},
+		moving:    map[string][]*copiespb.Volume{},
+		obstacles: map[string]string{},
+	}
 	for _, row := range tx.Machines() {
 		g.add(row.GetName()).Row = row
 	}
@@ -57,6 +63,9 @@ type gatherer struct {
 	tx      *state.Tx
 	cluster *Cluster
 	byName  map[string]*Machine // by the name in lower case
+	// These two cache queries that are too slow to repeat for each app.
+	moving    map[string][]*copiespb.Volume // by writer
+	obstacles map[string]string             // by volume ID
 }
 
 func (g *gatherer) add(name string) *Machine {
@@ -120,6 +129,7 @@ func (g *gatherer) addRunner(row *runnerpb.Runner) {
 	runner := &Runner{
 		Release:   row.GetBuild().GetRelease(),
 		Connected: row.GetState() == runnerpb.State_STATE_ATTACHED,
+		ChangedAt: timeOf(row.GetChangedAt()),
 		SwarmRole: row.GetSwarmRole(),
 	}
 	inSwarm := runner.SwarmRole != runnerpb.SwarmRole_SWARM_ROLE_UNSPECIFIED
@@ -151,21 +161,8 @@ func (g *gatherer) addApp(project *projectpb.Project, ref *apppb.Ref) {
 	if d.GetStatus() == deploymentpb.Status_STATUS_SUCCEEDED {
 		app.Replicas = int(d.GetInstances())
 	}
-	for _, i := range g.tx.Instances(ref, "", false) {
-		if i.GetState() != deploymentpb.InstanceState_INSTANCE_STATE_ATTACHED {
-			continue
-		}
-		serving := i.GetDeploymentId() == d.GetId()
-		machine := g.nameOf(cmp.Or(g.tx.Deployment(i.GetDeploymentId()).GetHost(), i.GetMachine()))
-		if machine == "" {
-			app.Untracked = app.Untracked || serving
-			continue
-		}
-		if serving && platform == Pinned {
-			app.Home = machine
-		}
-		ready := i.GetPhase() == deploymentpb.Phase_PHASE_READY
-		app.Instances = append(app.Instances, Instance{ID: i.GetId(), Machine: machine, Serves: serving && ready})
+	for _, i := range g.tx.Instances(ref, "", true) {
+		g.addInstance(&app, i, i.GetDeploymentId() == d.GetId())
 	}
 	if platform == OnCopies {
 		g.addCopiesTo(&app, d.GetStorage().GetMountedCopies())
@@ -178,17 +175,67 @@ func (g *gatherer) addApp(project *projectpb.Project, ref *apppb.Ref) {
 	g.cluster.Apps = append(g.cluster.Apps, app)
 }
 
+// addInstance adds an instance to its app. Serving is true if it belongs to the serving deployment.
+func (g *gatherer) addInstance(app *App, i *deploymentpb.Instance, serving bool) {
+	connected := i.GetState() == deploymentpb.InstanceState_INSTANCE_STATE_ATTACHED
+	if !connected && !serving {
+		return
+	}
+	machine := g.nameOf(cmp.Or(g.tx.Deployment(i.GetDeploymentId()).GetHost(), i.GetMachine()))
+	if !connected {
+		crashed := i.GetState() == deploymentpb.InstanceState_INSTANCE_STATE_EXITED && !i.GetAskedToEnd()
+		app.Former = append(app.Former, FormerInstance{Machine: machine, Until: timeOf(i.GetChangedAt()), Crashed: crashed})
+		return
+	}
+	if machine == "" {
+		app.Untracked = app.Untracked || serving
+		return
+	}
+	if serving && app.Platform == Pinned {
+		app.Home = machine
+	}
+	phase := i.GetPhase()
+	app.Instances = append(app.Instances, Instance{
+		ID:      i.GetId(),
+		Machine: machine,
+		Serves:  serving && phase == deploymentpb.Phase_PHASE_READY,
+		Fails:   serving && (phase == deploymentpb.Phase_PHASE_UNREADY || phase == deploymentpb.Phase_PHASE_RESTARTING),
+	})
+}
+
+// drainMoves reports whether a drain of a volume's writer would move the volume.
+func (g *gatherer) drainMoves(v *copiespb.Volume) bool {
+	moving, known := g.moving[v.GetWriter()]
+	if !known {
+		moving, _ = g.tx.WritersToMove(v.GetWriter())
+		g.moving[v.GetWriter()] = moving
+	}
+	return slices.ContainsFunc(moving, func(other *copiespb.Volume) bool { return other.GetId() == v.GetId() })
+}
+
+// obstacle says why no copy would take over from a volume's writer, or returns "".
+func (g *gatherer) obstacle(v *copiespb.Volume) string {
+	text, known := g.obstacles[v.GetId()]
+	if !known {
+		text = g.tx.TakeoverObstacle(v)
+		g.obstacles[v.GetId()] = text
+	}
+	return text
+}
+
 // addCopiesTo says where an app runs that mounts the volumes with these IDs, and whether it could leave.
 func (g *gatherer) addCopiesTo(app *App, ids []string) {
+	app.Standbys = slices.Clone(g.tx.Copies(ids[0]).GetConfirmers())
 	for _, id := range ids {
 		v := g.tx.Copies(id)
 		if v == nil {
 			continue
 		}
 		app.Home = v.GetWriter()
-		app.Obstacle = cmp.Or(app.Obstacle, g.tx.TakeoverObstacle(v))
-		moving, _ := g.tx.WritersToMove(v.GetWriter())
-		if !slices.ContainsFunc(moving, func(other *copiespb.Volume) bool { return other.GetId() == id }) {
+		app.Obstacle = cmp.Or(app.Obstacle, g.obstacle(v))
+		lacksCopy := func(machine string) bool { return !slices.Contains(v.GetConfirmers(), machine) }
+		app.Standbys = slices.DeleteFunc(app.Standbys, lacksCopy)
+		if !g.drainMoves(v) {
 			app.Stuck = true
 			app.Obstacle = cmp.Or(app.Obstacle, "no machine that can take work has a current copy")
 		}
@@ -243,8 +290,29 @@ func (g *gatherer) addVolumes(project *projectpb.Project) {
 		if v.GetHasCopies() {
 			volume.Copies = g.tx.Copies(v.GetId())
 		}
+		if volume.Copies != nil {
+			volume.Obstacle = g.obstacle(volume.Copies)
+		}
+		if slices.ContainsFunc(volume.Copies.GetHolders(), g.isDown) {
+			volume.Troubles = g.tx.CopiesTroubles(volume.Copies, g.cluster.Now)
+			volume.Warning = VolumeWarning(g.tx, project, v, g.cluster.Now)
+		}
 		g.cluster.Volumes = append(g.cluster.Volumes, volume)
 	}
+}
+
+func (g *gatherer) isDown(holder *copiespb.Holder) bool {
+	m := g.find(holder.GetMachine())
+	return m != nil && !m.Up()
+}
+
+// VolumeWarning returns what the status of an app says about one of its volumes, or "" if nothing is wrong.
+func VolumeWarning(tx *state.Tx, project *projectpb.Project, v *deploymentpb.Volume, now time.Time) string {
+	problem := tx.VolumeProblem(project, v, now)
+	if problem == "" {
+		return ""
+	}
+	return "volume " + v.GetName() + ": " + problem
 }
 
 func (g *gatherer) addDatabase(row *databasepb.Database) {

@@ -78,7 +78,16 @@ type Server struct {
 type Runner struct {
 	Release   string
 	Connected bool
+	ChangedAt time.Time // when it has last connected or lost its connection
 	SwarmRole runnerpb.SwarmRole
+}
+
+// LostAt returns when the servers lost contact with a machine that is not up, or the zero time if that is not known.
+func (m *Machine) LostAt() time.Time {
+	if m.Runner != nil {
+		return m.Runner.ChangedAt
+	}
+	return timeOf(m.Row.GetDownSince())
 }
 
 // Up reports whether the machine's server responds or its runner is connected.
@@ -141,12 +150,21 @@ type App struct {
 	// if not even a drain would move them.
 	Obstacle string
 	Stuck    bool
+	// Standbys are the machines with a current copy of each volume of an app on the platform OnCopies.
+	Standbys []string
 	// TiedBy is the plain volume or the directory that keeps an app with volumes with copies on the platform Pinned.
 	TiedBy string
 	// Untracked is true if the instances do not say on which machines they are, such as without the entrypoint.
 	Untracked bool
 	// Instances are the connected instances on known hosts, also those of deployments that do not serve.
 	Instances []Instance
+	// Former are the instances of the serving deployment that have ended or lost their connection, until they are pruned.
+	Former []FormerInstance
+}
+
+// ServesOn reports whether an instance of the app serves on a machine.
+func (a App) ServesOn(machine string) bool {
+	return slices.ContainsFunc(a.Instances, func(i Instance) bool { return i.Serves && i.Machine == machine })
 }
 
 // Instance is a connected instance of an app.
@@ -154,6 +172,14 @@ type Instance struct {
 	ID      string
 	Machine string
 	Serves  bool // it is ready, and belongs to the serving deployment
+	Fails   bool // it is unready or restarting, and belongs to the serving deployment
+}
+
+// FormerInstance is an instance that is no longer connected.
+type FormerInstance struct {
+	Machine string
+	Until   time.Time
+	Crashed bool // it has exited without being asked to
 }
 
 // Database is a database with its members.
@@ -190,6 +216,12 @@ type Volume struct {
 	Machine string     // of a volume with copies: its writer
 	Backup  Backup
 	Copies  *copiespb.Volume // nil for a plain volume
+	// Obstacle says why no copy would take over from the writer.
+	Obstacle string
+	// Troubles are those of the copies, and Warning is what the status of an app says about the volume. Both are only
+	// gathered while a machine with a copy is not up.
+	Troubles []state.Trouble
+	Warning  string
 }
 
 // Backup describes the backups of a database or a volume.
@@ -198,4 +230,13 @@ type Backup struct {
 	Bucket  string    // "s3://acme/shop"; empty if the backups are on the cluster's machines
 	Keepers []string  // the machines that have the newest backup of a volume
 	Problem string    // why the backups need attention
+}
+
+// Title names an app, a database or a volume, as in "app shop/web" or "volume shop/data in workspace staging".
+func Title(kind string, ref *apppb.Ref) string {
+	text := kind + " " + ref.GetProject() + "/" + ref.GetApp()
+	if ref.GetWorkspace() != "default" {
+		text += " in workspace " + ref.GetWorkspace()
+	}
+	return text
 }
