@@ -13,6 +13,7 @@ import (
 	"waypoint/api/runnerpb"
 	"waypoint/fsm/state"
 	"waypoint/internal/diskspace"
+	"waypoint/rpc/machine"
 )
 
 // newNotifier makes the leader's task that sends notifications.
@@ -24,6 +25,7 @@ func (a *Agent) newNotifier(store *state.Store, dataDir string) notify.Notifier 
 		Open:    c.Secrets.Keyring.Open,
 		Send:    send.Sender{Server: c.Self.GetName()}.Send,
 		Members: c.Membership.Roster.Members,
+		Causes:  machine.Causes,
 		Answers: func(id string) bool { return c.Consensus.Replica.InContact(id, time.Now()) },
 		Status: func(ctx context.Context, id string) (*nodepb.StatusResponse, error) {
 			return a.askVitals(ctx, id, dataDir)

@@ -25,7 +25,8 @@ func statusCommand() *cli.Command {
 		Synopsis: "Show the status of the apps and databases",
 		Help: filterHelp + ` MACHINES are those that an app's connected instances run on. For a deployment
 that runs without the entrypoint, the status comes from its platform. For a cluster of several machines, the last
-line says whether any one of them can go off.`,
+line says whether any one of them can go off. A machine that is off or drained comes first, with what has moved,
+what waits for it and what to do.`,
 		Examples: `waypoint status
 			waypoint status -app=web -json`,
 		Flags: f,
@@ -49,10 +50,33 @@ line says whether any one of them can go off.`,
 					defer showMachineCheck(w, reply.GetMachineCheck())
 					defer showDatabaseLines(w, databases)
 					defer explainLocalhost(env, cc, urlsOf(reply.GetApps())...)
-					return showStatus(w, env, reply.GetApps(), copies)
+					showCauses(w, reply.GetCauses())
+					return showStatus(w, env, reply, copies)
 				})
 			})
 		},
+	}
+}
+
+// showCauses prints a paragraph for each cause.
+func showCauses(w io.Writer, causes []*deploymentpb.Cause) {
+	for _, cause := range causes {
+		fmt.Fprintf(w, "! %s\n", output.Escape(cause.GetTitle()))
+		showConsequences(w, "Moved:", cause.GetMoved())
+		showConsequences(w, "Waiting:", cause.GetWaiting())
+		fmt.Fprintf(w, "  Do:      %s\n\n", output.Escape(cause.GetRemedy()))
+	}
+}
+
+// showConsequences prints the first consequences, one on each line, and counts the rest.
+func showConsequences(w io.Writer, label string, all []*deploymentpb.Consequence) {
+	const limit = 8
+	for _, c := range all[:min(len(all), limit)] {
+		fmt.Fprintf(w, "  %-8s %s\n", label, output.Escape(c.GetText()))
+		label = ""
+	}
+	if len(all) > limit {
+		fmt.Fprintf(w, "  %-8s and %d more, which -json lists\n", label, len(all)-limit)
 	}
 }
 
@@ -67,7 +91,9 @@ func showMachineCheck(w io.Writer, check *deploymentpb.MachineCheck) {
 	}
 }
 
-func showStatus(w io.Writer, env *cli.Env, apps []*deploymentpb.AppStatus, copies []*copiespb.Volume) error {
+func showStatus(w io.Writer, env *cli.Env, status *deploymentpb.StatusResponse, copies []*copiespb.Volume) error {
+	apps := status.GetApps()
+	causes := deploymentpb.Causes(status.GetCauses())
 	table := output.NewTable("", "APP", "WORKSPACE", "DEPLOYMENT", "RELEASED", "INSTANCES", "CHANGED", "STATUS",
 		"MACHINES", "VOLUMES")
 	var warnings []string
@@ -75,7 +101,9 @@ func showStatus(w io.Writer, env *cli.Env, apps []*deploymentpb.AppStatus, copie
 		name := output.AppPath(a.GetApp())
 		workspace := a.GetApp().GetWorkspace()
 		for _, warning := range a.GetWarnings() {
-			warnings = append(warnings, inWorkspace(name, workspace)+": "+warning)
+			if !causes.ExplainWarning(a.GetApp(), warning) {
+				warnings = append(warnings, inWorkspace(name, workspace)+": "+warning)
+			}
 		}
 		mark := "!"
 		if a.GetHealthy() {

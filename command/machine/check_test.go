@@ -175,3 +175,28 @@ func TestStatusEndsWithTheResultOfTheCheck(t *testing.T) {
 	check.Summary = "Any one machine can go off."
 	w.Prints(noApps+"\nAny one machine can go off.\n", "status")
 }
+
+func TestStatusBeginsWithCausesAndLeavesOutTheirWarnings(t *testing.T) {
+	w := clitest.New(t, command.Main)
+	app := hostnameOfWeb("web", "").GetApp()
+	w.Cluster.Answer("waypoint.deployment.DeploymentService/Status", &deploymentpb.StatusResponse{
+		Apps: []*deploymentpb.AppStatus{{App: app, Warnings: []string{"a symptom", "another problem"}}},
+		Causes: []*deploymentpb.Cause{{
+			Title:   "Machine a is off.",
+			Moved:   []*deploymentpb.Consequence{{Text: "app shop/web"}, {Text: "app shop/api"}},
+			Waiting: []*deploymentpb.Consequence{{App: app, Text: "volume shop/data", Warnings: []string{"a symptom"}}},
+			Remedy:  "Switch it on.",
+		}},
+	})
+	const want = `! Machine a is off.
+  Moved:   app shop/web
+           app shop/api
+  Waiting: volume shop/data
+  Do:      Switch it on.
+
+`
+	stdout, _ := w.Exits(0, "status")
+	if !strings.HasPrefix(stdout, want) || strings.Contains(stdout, "symptom") || !strings.Contains(stdout, "another problem") {
+		t.Errorf("it printed\n%s", stdout)
+	}
+}

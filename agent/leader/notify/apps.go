@@ -120,7 +120,7 @@ func (s *scan) checkDown(d *deploymentpb.Deployment, instances []*deploymentpb.I
 	if newest.GetStatus() == deploymentpb.Status_STATUS_RUNNING {
 		hold = slowGrace // A deployment is in progress, and may have stopped the app for its successor.
 	}
-	s.reportProblem(hold, &notifypb.Event{
+	s.reportSymptom(awaitedBy("app", ref), hold, &notifypb.Event{
 		Key:    key,
 		App:    ref,
 		Title:  appName(ref) + " is down",

@@ -86,7 +86,7 @@ func (s *scan) checkServers() {
 		if len(lost) > 0 {
 			detail = "no contact with " + strings.Join(lost, ", ")
 		}
-		s.reportProblem(hold, &notifypb.Event{
+		s.reportSymptom(ofServers(lost...), hold, &notifypb.Event{
 			Key:    key,
 			Title:  "The cluster loses its quorum if one more server fails",
 			Detail: detail,
@@ -109,7 +109,7 @@ func (s *scan) checkServer(m *clusterpb.Member, impact string) {
 	if node.GetDrainedAt() != nil {
 		hold = slowGrace
 	}
-	s.reportProblem(hold, &notifypb.Event{
+	s.reportSymptom(ofServers(node.GetName()), hold, &notifypb.Event{
 		Key:    key,
 		Title:  what + " is lost",
 		Detail: "it does not answer the leader at " + node.GetAddr(),
@@ -211,7 +211,7 @@ func (s *scan) checkRunners() {
 		if r.GetState() == runnerpb.State_STATE_ATTACHED {
 			s.reportHealthy(key, "The runner on "+host+" is back", impact)
 		} else {
-			s.reportProblem(grace, &notifypb.Event{
+			s.reportSymptom(ofHost(host), grace, &notifypb.Event{
 				Key:    key,
 				Title:  "The runner on " + host + " is lost",
 				Detail: "its connection ended without a goodbye",

@@ -43,6 +43,7 @@ func (s *scan) checkVolumeWithCopies(v *copiespb.Volume) {
 	what := "Volume " + v.GetName() + " of " + appName(ref)
 	key := func(kind string) string { return keyOf(notifypb.TypeVolume, kind, v.GetId()) }
 	next := commandLine("volume list", ref)
+	volume := &apppb.Ref{Project: v.GetProject(), App: v.GetName(), Workspace: v.GetWorkspace()}
 	troubles := s.tx.CopiesTroubles(v, s.now)
 	for _, c := range []struct {
 		kind, title, impact, fine string
@@ -57,7 +58,7 @@ func (s *scan) checkVolumeWithCopies(v *copiespb.Volume) {
 		at := slices.IndexFunc(troubles, func(t state.Trouble) bool { return t.Kind == c.kind })
 		switch {
 		case at >= 0:
-			s.reportProblem(c.hold, &notifypb.Event{
+			s.reportSymptom(awaitedBy("volume", volume), c.hold, &notifypb.Event{
 				Key:    key(c.kind),
 				App:    ref,
 				Title:  what + c.title,
@@ -73,11 +74,15 @@ func (s *scan) checkVolumeWithCopies(v *copiespb.Volume) {
 	}
 	h := v.GetHandover()
 	isRecent := s.now.Sub(v.GetPhaseAt().AsTime()) < takeoverNews && v.GetPhase() != copiespb.Volume_PHASE_HANDOVER
+	if s.isOpen(key("takeover")) && slices.ContainsFunc(s.outages, ofHost(h.GetFrom())) {
+		s.reportUnknown(key("takeover")) // Its end is no news while the former writer is off.
+		return
+	}
 	if h.GetReason() != copiespb.Handover_REASON_TAKEOVER || !isRecent {
 		s.reportHealthy(key("takeover"), what+" has settled on "+v.GetWriter(), "")
 		return
 	}
-	s.reportProblem(0, &notifypb.Event{
+	s.reportSymptom(ofHost(h.GetFrom()), 0, &notifypb.Event{
 		Key:    key("takeover"),
 		App:    ref,
 		Title:  what + " was taken over by " + v.GetWriter(),

@@ -10,9 +10,18 @@ import (
 	"waypoint/rpc/rpctest"
 )
 
+// addCopies makes a volume with copies on three machines whose runners are connected, and returns its ID.
+func (w *world) addCopies() string {
+	id, _ := rpctest.Copies(w.Fixture)
+	for _, name := range []string{"a", "b", "c"} {
+		w.connectRunner(name)
+	}
+	return id
+}
+
 func TestTheTroubleOfAVolumeWithCopiesIsTold(t *testing.T) {
 	simulate(t, func(w *world) {
-		id, _ := rpctest.Copies(w.Fixture)
+		id := w.addCopies()
 		lose := func(names ...string) {
 			w.Lead(&commandpb.Command_CopiesAdvance{CopiesAdvance: &commandpb.CopiesAdvance{Down: names, Lost: names}})
 		}
@@ -31,7 +40,7 @@ func TestTheTroubleOfAVolumeWithCopiesIsTold(t *testing.T) {
 
 func TestAStoreThatFillsIsTold(t *testing.T) {
 	simulate(t, func(w *world) {
-		rpctest.Copies(w.Fixture)
+		w.addCopies()
 		w.addTarget("good")
 		w.Report("b", &machinepb.Facts{BootId: "boot1", Store: &copiespb.StoreFacts{UsedBytes: 90, LimitBytes: 100}})
 		w.says(w.hears(soon, "The store of volumes on b needs attention")[0], "nearly full")

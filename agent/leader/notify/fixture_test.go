@@ -24,6 +24,7 @@ import (
 	"waypoint/fsm/state"
 	"waypoint/internal/ids"
 	"waypoint/internal/task"
+	"waypoint/rpc/machine"
 	"waypoint/rpc/rpctest"
 	"waypoint/test/must"
 )
@@ -31,8 +32,9 @@ import (
 // world is a state machine with a leader's task in simulated time. Stand-ins are its three servers and the targets.
 type world struct {
 	*rpctest.Fixture
-	t    *testing.T
-	stop func()
+	t       *testing.T
+	stop    func()
+	machine string // on which instances run
 
 	mu       sync.Mutex
 	lost     string // name of a server
@@ -65,11 +67,19 @@ func (w *world) elect() {
 	w.stop()
 	n := Notifier{
 		Store: w.Store, Now: time.Now, Open: w.Keyring.Open, Send: w.send, Logger: hclog.NewNullLogger(),
+		Causes: machine.Causes,
 		Members: func() (list []*clusterpb.Member) {
 			for _, name := range []string{"n1", "n2", "n3"} {
 				list = append(list, &clusterpb.Member{Node: &clusterpb.Node{Id: name, Name: name}, Suffrage: "voter", Self: name == "n1"})
 			}
-			w.with(func() { w.asked++ })
+			w.with(func() {
+				w.asked++
+				for _, m := range list {
+					if m.GetNode().GetName() != w.lost {
+						m.Gossip = "alive"
+					}
+				}
+			})
 			return list
 		},
 		Answers: func(id string) (up bool) { w.with(func() { up = id != w.lost }); return up },
@@ -154,7 +164,7 @@ func (w *world) serve(app string, schedules ...*deploymentpb.ScheduleSpec) {
 	w.Do(&commandpb.Command_ProjectApply{ProjectApply: &commandpb.ProjectApply{Name: "shop", Apps: apps}})
 	w.Do(&commandpb.Command_DeploymentCreate{DeploymentCreate: &commandpb.DeploymentCreate{
 		Deployment: &deploymentpb.Deployment{
-			Id: app, App: shop(app), Entrypoint: true, Instances: 1, Schedules: schedules,
+			Id: app, App: shop(app), Plugin: "docker", Entrypoint: true, Instances: 1, Schedules: schedules,
 			Storage: &deploymentpb.Storage{Volumes: []*deploymentpb.Volume{{Name: app, Source: app, Host: "m1", Machine: "m1"}}},
 		},
 		Token: &authpb.Token{Id: ids.New(), SecretHash: make([]byte, 32)},
@@ -170,7 +180,7 @@ func (w *world) instance(app string, change func(*deploymentpb.Instance)) {
 	old := w.Store.Read().Instance(app)
 	i := &deploymentpb.Instance{
 		Id: app, DeploymentId: app, NodeId: w.NodeID, NodeBoot: w.BootID, Generation: old.GetGeneration() + 1,
-		Phase: deploymentpb.Phase_PHASE_READY, ChildStarts: old.GetChildStarts(),
+		Phase: deploymentpb.Phase_PHASE_READY, ChildStarts: old.GetChildStarts(), Machine: w.machine,
 	}
 	change(i)
 	w.Do(&commandpb.Command_InstanceAttach{InstanceAttach: &commandpb.InstanceAttach{Instance: i}})

@@ -15,6 +15,7 @@ import (
 	"waypoint/agent/leader/notify/send"
 	"waypoint/api/clusterpb"
 	"waypoint/api/commandpb"
+	"waypoint/api/deploymentpb"
 	"waypoint/api/nodepb"
 	"waypoint/api/notifypb"
 	"waypoint/fsm/state"
@@ -31,6 +32,8 @@ type Notifier struct {
 	Answers func(nodeID string) bool // reports whether another node is in contact with this leader
 	// Status asks a node, which may be this one, for its vitals.
 	Status func(ctx context.Context, nodeID string) (*nodepb.StatusResponse, error)
+	// Causes finds the machines that are off or drained, with their consequences.
+	Causes func(tx *state.Tx, servers []*clusterpb.Member, now time.Time) []*deploymentpb.Cause
 	Logger hclog.Logger
 }
 

@@ -132,7 +132,7 @@ func (s *scan) checkDatabase(status *databasepb.Status) {
 		e.Key = downKey
 		e.Title = what + " is down"
 		e.Impact = "Apps cannot use it. " + newestBackupSentence(db.GetBackups().GetStatus().GetBackedUpAt())
-		s.reportProblem(grace, e)
+		s.reportSymptom(awaitedBy("database", db.GetApp()), grace, e)
 		s.reportUnknown(degradedKey)
 		return
 	}
@@ -144,5 +144,5 @@ func (s *scan) checkDatabase(status *databasepb.Status) {
 	e.Key = degradedKey
 	e.Title = what + " lacks a member"
 	e.Impact = "It serves, but may not survive another failure."
-	s.reportProblem(slowGrace, e)
+	s.reportSymptom(awaitedBy("database", db.GetApp()), slowGrace, e)
 }

@@ -103,6 +103,7 @@ type scan struct {
 	unknownKeys []string                   // the prefixes that were passed to reportUnknown
 	changes     []*notifypb.Alert          // the alerts to record
 	outdated    []string                   // the keys of the alerts to forget
+	outages     []outage                   // the machines that are off
 	// lapsed is set if a target has ended and must be disabled. Any NotifyAlerts command disables such targets.
 	lapsed bool
 }
@@ -121,6 +122,7 @@ func (w *watcher) scan(ctx context.Context) *scan {
 		s.alerts[a.GetEvent().GetKey()] = a
 		s.counts[group(a.GetEvent())]++
 	}
+	s.checkMachines()
 	s.checkServers()
 	s.checkRunners()
 	s.checkURLCertificates()
@@ -181,8 +183,13 @@ func (s *scan) reportProblem(hold time.Duration, e *notifypb.Event) {
 	previous := s.alerts[e.GetKey()]
 	if previous != nil && since.Sub(previous.GetEvent().GetAt().AsTime()) < flapWindow {
 		flaps = previous.GetFlaps() + 1
-		e.Impact += fmt.Sprintf(" It keeps coming back, so you hear of it again only after %s without it.",
+		note := fmt.Sprintf(" It keeps coming back, so you hear of it again only after %s without it.",
 			amount.Span(quietPeriod(flaps)))
+		if strings.HasPrefix(e.GetKey(), notifypb.TypeMachine) {
+			e.Next += note // The impact of this type is a list.
+		} else {
+			e.Impact += note
+		}
 	}
 	e.At = timestamppb.New(s.now)
 	if e.GetSince() == nil {
@@ -197,7 +204,7 @@ func (s *scan) reportHealthy(key, title, impact string) {
 		return
 	}
 	since := s.streak(key, false)
-	if s.now.Sub(since) >= quietPeriod(s.alerts[key].GetFlaps()) {
+	if s.now.Sub(since) >= quietPeriod(s.alerts[key].GetFlaps()) && !s.awaitsCause(key) {
 		s.resolve(key, title, impact, since)
 	}
 }
@@ -211,6 +218,7 @@ func (s *scan) resolve(key, title, impact string, at time.Time) {
 	e := &notifypb.Event{
 		Key:      key,
 		App:      old.GetApp(),
+		Cause:    old.GetCause(),
 		Resolved: true,
 		Title:    title,
 		Detail:   old.GetDetail(),

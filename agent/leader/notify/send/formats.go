@@ -118,6 +118,7 @@ func (s Sender) webhookMessage(m *notifypb.Message) object {
 			"key":       e.GetKey(),
 			"type":      e.GetType(),
 			"resolved":  e.GetResolved(),
+			"cause":     e.GetCause(),
 			"repeats":   e.GetRepeats(),
 			"project":   e.GetApp().GetProject(),
 			"app":       e.GetApp().GetApp(),

@@ -35,6 +35,17 @@ func latest(m *notifypb.Message) []*notifypb.Event {
 	return list
 }
 
+// withoutSymptoms leaves out the events that begin or end together with their cause.
+func withoutSymptoms(events []*notifypb.Event) []*notifypb.Event {
+	return slices.DeleteFunc(slices.Clone(events), func(e *notifypb.Event) bool {
+		return e.GetCause() != "" && slices.ContainsFunc(events, func(cause *notifypb.Event) bool {
+			// A symptom that begins after its cause was described is not part of that description.
+			isCovered := e.GetResolved() || !e.GetAt().AsTime().After(cause.GetAt().AsTime())
+			return cause.GetKey() == e.GetCause() && cause.GetResolved() == e.GetResolved() && isCovered
+		})
+	})
+}
+
 // urgent reports whether a message has a problem that has not ended.
 func urgent(m *notifypb.Message) bool {
 	return slices.ContainsFunc(latest(m), func(e *notifypb.Event) bool { return !e.GetResolved() && !e.IsTest() })
@@ -43,7 +54,7 @@ func urgent(m *notifypb.Message) bool {
 // text returns the title of a message, and a body of at most limit bytes. If not all details fit, the later events
 // have only their titles, or are only counted.
 func (s Sender) text(m *notifypb.Message, limit int) (title, body string) {
-	events := latest(m)
+	events := withoutSymptoms(latest(m))
 	if len(events) == 0 {
 		return "", ""
 	}
@@ -99,17 +110,27 @@ func details(e *notifypb.Event) string {
 		detailLabel = "Before"
 		whenLabel = "Lasted"
 	}
-	lines := []struct{ label, text string }{
+	type line struct{ label, text string }
+	lines := []line{
 		{detailLabel, e.GetDetail()},
 		{whenLabel, when},
 		{"Happened", repeats},
 		{"Now", e.GetImpact()},
 		{"Next", e.GetNext()},
 	}
+	if e.GetType() == notifypb.TypeMachine && !e.GetResolved() {
+		lines = []line{
+			{whenLabel, when},
+			{"Happened", repeats},
+			{"Moved", e.GetImpact()},
+			{"Waiting", e.GetDetail()},
+			{"Do", e.GetNext()},
+		}
+	}
 	var b strings.Builder
-	for _, line := range lines {
-		if line.text != "" {
-			b.WriteString(line.label + ": " + line.text + "\n")
+	for _, l := range lines {
+		if l.text != "" {
+			b.WriteString(l.label + ": " + l.text + "\n")
 		}
 	}
 	return b.String()
