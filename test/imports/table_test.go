@@ -34,6 +34,7 @@ func libraries() []library {
 		{"github.com/letsencrypt/pebble/v2", "an ACME server, in tests"},
 		{"github.com/anishathalye/porcupine", "checks histories for linearizability"},
 		{"github.com/prometheus/client_golang", "metrics, and the format in which Prometheus reads them"},
+		{"github.com/prometheus/client_model", "the values of those metrics, for the history of requests"},
 		{"google.golang.org/protobuf", "everything that is sent or stored"},
 		{"github.com/pires/go-proxyproto", "what load balancers say about clients"},
 		{"github.com/hashicorp/raft-boltdb/v2", "the Raft log on disk"},
