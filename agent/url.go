@@ -102,11 +102,13 @@ func (a *Agent) confirmWrites(ctx context.Context, writer *machinepb.Machine, vo
 	return err
 }
 
-// serveURLs answers requests until the edge is shut down. Requests that are still running end with ctx.
+// serveURLs answers requests until the edge is shut down. It returns, and ends running requests, when ctx ends.
 func (a *Agent) serveURLs(ctx context.Context) error {
 	var ports []func(context.Context) error
 	if l := a.urls.listener; l != nil {
 		ports = append(ports, func(context.Context) error { return a.edge.Run(ctx, l) })
+		sampler := &edge.Sampler{Edge: a.edge, History: &a.instances.Usage.Traffic}
+		ports = append(ports, sampler.Run)
 	}
 	if l := a.urls.redirect.listener; l != nil {
 		ports = append(ports, func(context.Context) error { return a.edge.RunRedirect(ctx, l) })

@@ -6,11 +6,12 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"waypoint/api/apppb"
+	"waypoint/rpc/session/usage"
 )
 
 // maxMeasured bounds the apps with metrics of their own. All further apps share one set of metrics,
 // whose labels are empty.
-const maxMeasured = 500
+const maxMeasured = usage.MaxTrafficApps
 
 // Why the URL service could not pass on a request.
 const (
@@ -54,7 +55,7 @@ func newMetrics() *metrics {
 		latency: prometheus.NewHistogramVec(prometheus.HistogramOpts{
 			Name:    "waypoint_url_latency_seconds",
 			Help:    "Time from a request at an app's URLs until its answer began.",
-			Buckets: []float64{.005, .025, .1, .25, .5, 1, 2.5, 10},
+			Buckets: usage.LatencyBounds(),
 		}, []string{"project", "app", "workspace"}),
 		copyWait: prometheus.NewHistogramVec(prometheus.HistogramOpts{
 			Name:    "waypoint_url_copy_wait_seconds",

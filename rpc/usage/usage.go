@@ -1,5 +1,5 @@
-// Package usage serves the CPU and memory of instances. It asks the nodes that have the figures, all at the same time,
-// and keeps nothing.
+// Package usage serves the CPU and memory of instances, and the requests of apps. It asks the nodes that have the
+// figures, all at the same time, and keeps nothing.
 package usage
 
 import (
@@ -12,10 +12,12 @@ import (
 
 	"google.golang.org/grpc"
 
+	"waypoint/api/apppb"
 	"waypoint/api/deploymentpb"
 	"waypoint/api/entrypointpb"
 	"waypoint/api/usagepb"
 	"waypoint/errs"
+	"waypoint/fsm/state"
 	"waypoint/internal/task"
 	"waypoint/rpc/call"
 	"waypoint/rpc/names"
@@ -102,26 +104,12 @@ func (s *Service) ListLocal(_ context.Context, req *usagepb.ListRequest) (*usage
 
 // History returns the peaks of an app. Any node may have had some of its instances.
 func (s *Service) History(ctx context.Context, req *usagepb.HistoryRequest) (*usagepb.HistoryResponse, error) {
-	ref, err := names.Ref(req.GetApp())
+	ref, tx, err := s.openHistory(ctx, "CPU and memory", req)
 	if err != nil {
 		return nil, err
-	}
-	if span := req.GetSpan().AsDuration(); span <= 0 {
-		return nil, errs.New(errs.Invalid, "history of CPU and memory: the span is %s: ask for a positive one", span)
-	}
-	tx, err := s.cfg.State.Read(ctx)
-	if err != nil {
-		return nil, err
-	}
-	if tx.Project(ref.GetProject()) == nil { // The project is also nil if the caller may not see it.
-		return nil, errs.New(errs.NotFound, "history of CPU and memory: there is no project %q", ref.GetProject())
-	}
-	var nodes []string
-	for _, node := range tx.Nodes() {
-		nodes = append(nodes, node.GetId())
 	}
 	local := &usagepb.HistoryRequest{App: ref, Span: req.GetSpan()}
-	answers, _ := ask(ctx, s, nodes, local, s.HistoryLocal, usagepb.UsageServiceClient.HistoryLocal)
+	answers, _ := ask(ctx, s, nodeIDs(tx), local, s.HistoryLocal, usagepb.UsageServiceClient.HistoryLocal)
 	response := &usagepb.HistoryResponse{}
 	for _, answer := range answers {
 		response.Step = answer.GetStep()
@@ -135,6 +123,35 @@ func (s *Service) History(ctx context.Context, req *usagepb.HistoryRequest) (*us
 		})
 	}
 	return response, nil
+}
+
+// openHistory checks a request for the history of something, and returns its app and the state.
+func (s *Service) openHistory(
+	ctx context.Context, what string, req *usagepb.HistoryRequest,
+) (*apppb.Ref, *state.Tx, error) {
+	ref, err := names.Ref(req.GetApp())
+	if err != nil {
+		return nil, nil, err
+	}
+	if span := req.GetSpan().AsDuration(); span <= 0 {
+		return nil, nil, errs.New(errs.Invalid, "history of %s: the span is %s: ask for a positive one", what, span)
+	}
+	tx, err := s.cfg.State.Read(ctx)
+	if err != nil {
+		return nil, nil, err
+	}
+	if tx.Project(ref.GetProject()) == nil { // The project is also nil if the caller may not see it.
+		return nil, nil, errs.New(errs.NotFound, "history of %s: there is no project %q", what, ref.GetProject())
+	}
+	return ref, tx, nil
+}
+
+func nodeIDs(tx *state.Tx) []string {
+	var ids []string
+	for _, node := range tx.Nodes() {
+		ids = append(ids, node.GetId())
+	}
+	return ids
 }
 
 // HistoryLocal returns the peaks that this node has seen.

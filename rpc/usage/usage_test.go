@@ -15,6 +15,7 @@ import (
 	"waypoint/errs"
 	"waypoint/internal/wait"
 	"waypoint/rpc/rpctest"
+	store "waypoint/rpc/session/usage"
 	"waypoint/rpc/usage"
 	"waypoint/test/must"
 	"waypoint/test/sessiontest"
@@ -114,6 +115,7 @@ func TestFiguresAreOnlyForThoseWhoSeeTheProject(t *testing.T) {
 func TestNewProjectHasNoHistoryOfADestroyedOne(t *testing.T) {
 	c := newCluster(t)
 	c.attach(c.a, "m1", &entrypointpb.Usage{MemoryBytes: 10})
+	c.visit(c.b, 0, store.Counts{Requests: 1})
 	ref := sessiontest.Ref()
 	for _, d := range c.f.Store.Read().Deployments(ref, false, 0) {
 		c.f.Do(&commandpb.Command_DeploymentDestroy{DeploymentDestroy: &commandpb.DeploymentDestroy{Id: d.GetId()}})
@@ -123,5 +125,46 @@ func TestNewProjectHasNoHistoryOfADestroyedOne(t *testing.T) {
 	history, err := c.api.History(t.Context(), &usagepb.HistoryRequest{App: ref, Span: durationpb.New(time.Hour)})
 	if err != nil || len(history.GetPeaks()) > 0 {
 		t.Errorf("the history is %v, %v", history, err)
+	}
+	if apps := c.listTraffic(); len(apps) > 0 {
+		t.Errorf("the requests are %v", apps)
+	}
+}
+
+// visit records requests that a node has taken some time ago.
+func (c *cluster) visit(n *sessiontest.Node, ago time.Duration, counts store.Counts) {
+	n.Usage.Traffic.Add(n.Usage.Now().Add(-ago), store.AppOf(sessiontest.Ref()), counts)
+}
+
+func (c *cluster) listTraffic() []*usagepb.Traffic {
+	list, err := c.api.ListTraffic(c.t.Context(), &usagepb.ListTrafficRequest{})
+	must.NoError(c.t, err)
+	return list.GetApps()
+}
+
+func TestRequestsOfAllNodesAreAddedUp(t *testing.T) {
+	c := newCluster(t)
+	c.visit(c.a, time.Minute, store.Counts{Requests: 7})
+	c.visit(c.a, 0, store.Counts{Requests: 2, Errors: 1, Latency: [9]uint32{2}})
+	c.visit(c.b, 0, store.Counts{Requests: 3, Errors: 1, Latency: [9]uint32{1, 2}})
+	history, err := c.api.TrafficHistory(t.Context(), &usagepb.HistoryRequest{App: sessiontest.Ref(), Span: durationpb.New(90 * time.Second)})
+	must.NoError(t, err)
+	series := history.GetApps()[0]
+	got := slices.Concat(series.GetRequests(), series.GetErrors(), series.GetLatency()[0].GetAnswers())
+	old := c.f.Store.Read().Node(c.old.ID).GetName()
+	if !slices.Equal(got, []uint64{7, 0, 5, 0, 0, 2, 0, 0, 3}) || !slices.Contains(history.GetSilentNodes(), old) {
+		t.Errorf("the history is %v", history)
+	}
+}
+
+func TestRequestsAreListedOnlyForThoseWhoSeeTheProject(t *testing.T) {
+	c := newCluster(t)
+	c.visit(c.a, 0, store.Counts{Requests: 2})
+	if apps := c.listTraffic(); len(apps) != 1 || apps[0].GetRequests()[19] != 2 || apps[0].GetLatency() != nil {
+		t.Errorf("an admin gets %v", apps)
+	}
+	c.api = usagepb.NewUsageServiceClient(c.a.Server.Dial(c.f.UserWith(authpb.Role_ROLE_VIEWER, "blog")))
+	if apps := c.listTraffic(); len(apps) > 0 {
+		t.Errorf("a stranger gets %v", apps)
 	}
 }

@@ -26,6 +26,16 @@ func resolutions() [3]resolution {
 	}
 }
 
+// resolutionFor returns the index of the finest resolution that covers span, or else that of the coarsest.
+func resolutionFor(span time.Duration) int {
+	all := resolutions()
+	i := 0
+	for i < len(all)-1 && all[i].keep < span {
+		i++
+	}
+	return i
+}
+
 // history has the peaks of an app in each resolution, oldest first.
 type history [3][]peak
 
@@ -89,13 +99,10 @@ func (r resolution) since(peaks []peak, from time.Time) []peak {
 	return nil
 }
 
-// History returns the peaks of an app in the finest resolution that covers span, or else in the coarsest.
+// History returns the peaks of an app in the resolution that suits span.
 func (s *Store) History(app App, span time.Duration) *usagepb.HistoryResponse {
 	all := resolutions()
-	i := 0
-	for i < len(all)-1 && all[i].keep < span {
-		i++
-	}
+	i := resolutionFor(span)
 	response := &usagepb.HistoryResponse{Step: durationpb.New(all[i].step)}
 	from := s.now().Add(-span)
 	s.mu.Lock()

@@ -1,5 +1,6 @@
 // Package usage keeps the CPU and memory of the instances that are attached to this node: the newest figures of each
-// instance, and the peaks of each app for a week. All of it is in memory.
+// instance, and the peaks of each app for a week. It also keeps a week of the requests that this node has taken at the
+// URLs of apps. All of it is in memory.
 //
 // It must not know streams, the replicated state or other nodes.
 package usage
@@ -40,6 +41,8 @@ type Sample struct {
 
 // Store has the figures. It is safe for concurrent use.
 type Store struct {
+	Traffic Traffic
+
 	now func() time.Time
 
 	mu        sync.Mutex
@@ -51,6 +54,9 @@ type Store struct {
 func NewStore(now func() time.Time) *Store {
 	return &Store{now: now, newest: map[string]Sample{}, histories: map[App]*history{}}
 }
+
+// Now returns the time of the store's clock.
+func (s *Store) Now() time.Time { return s.now() }
 
 // Add adds the figures that an instance has just sent.
 func (s *Store) Add(instance string, app App, u *entrypointpb.Usage) {

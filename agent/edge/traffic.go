@@ -1,0 +1,85 @@
+package edge
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	dto "github.com/prometheus/client_model/go"
+
+	"waypoint/rpc/session/usage"
+)
+
+// trafficInterval divides the shortest step of the history, so that all steps have the same number of samples.
+const trafficInterval = 5 * time.Second
+
+// Sampler copies the growth of an edge's metrics to a history, so that requests do no work for that history.
+type Sampler struct {
+	Edge    *Edge
+	History *usage.Traffic
+
+	last map[*app]usage.Counts // An app that is removed and comes back is another key, with new counters.
+}
+
+// Run samples until ctx ends.
+func (s *Sampler) Run(ctx context.Context) error {
+	ticker := time.NewTicker(trafficInterval)
+	defer ticker.Stop()
+	for {
+		select {
+		case <-ticker.C:
+			s.sample()
+		case <-ctx.Done():
+			return nil
+		}
+	}
+}
+
+func (s *Sampler) sample() {
+	e := s.Edge
+	e.mu.RLock()
+	apps := slices.Collect(maps.Values(e.apps))
+	shared := e.metrics.others
+	e.mu.RUnlock()
+
+	now := e.cfg.Now()
+	current := make(map[*app]usage.Counts, len(apps))
+	for _, a := range apps {
+		if a.metrics == shared {
+			continue
+		}
+		current[a] = a.metrics.counts()
+		if current[a] != s.last[a] {
+			s.History.Add(now, usage.AppOf(a.ref), current[a].Since(s.last[a]))
+		}
+	}
+	s.last = current
+}
+
+// counts returns the low 32 bits of the app's counters.
+func (a *appMetrics) counts() usage.Counts {
+	var c usage.Counts
+	for digit, counter := range a.codes {
+		n := uint32(uint64(readMetric(counter).GetCounter().GetValue()))
+		c.Requests += n
+		if digit == 5 {
+			c.Errors = n
+		}
+	}
+	histogram := readMetric(a.latency.(prometheus.Metric)).GetHistogram()
+	var faster uint64
+	for i, bucket := range histogram.GetBucket() {
+		c.Latency[i] = uint32(bucket.GetCumulativeCount() - faster)
+		faster = bucket.GetCumulativeCount()
+	}
+	c.Latency[len(c.Latency)-1] = uint32(histogram.GetSampleCount() - faster)
+	return c
+}
+
+func readMetric(metric prometheus.Metric) *dto.Metric {
+	value := &dto.Metric{}
+	_ = metric.Write(value) // Counters and histograms never fail.
+	return value
+}
