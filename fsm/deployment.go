@@ -46,6 +46,7 @@ func deploymentCreate(o *op, c *commandpb.DeploymentCreate) (*commandpb.Result, 
 		row.Lifetime = deployment.GetLifetime()
 		row.Backends = locateBackends(o, deployment)
 		row.Demands = deployment.GetDemands()
+		row.Uses = deployment.GetUses()
 	}
 	if o.active(nodeVersion5) {
 		row.Ports = deployment.GetPorts()

@@ -86,6 +86,7 @@ func (s fetchStage) fetch(ctx context.Context, f *projectFolder) (string, error)
 	if f.unchanged {
 		return fmt.Sprintf("%s changes nothing in %s", message, source.GetPath()), nil
 	}
+	describeCommit(ctx, f.temp.Path, source)
 	if request.Ref != "" {
 		message = request.Ref + " at " + message
 	}

@@ -60,7 +60,7 @@ func TestJobIsBuiltFromARepository(t *testing.T) {
 	if text := b.watch(0, id, nil).text; !strings.Contains(text, "from git ***") || !strings.Contains(text, commit+"\nis v1.2\n") {
 		t.Errorf("the output is %s", text)
 	}
-	want := &deploymentpb.Source{Url: url, Ref: "main", Path: "web", Commit: commit}
+	want := &deploymentpb.Source{Url: url, Ref: "main", Path: "web", Commit: commit, Author: "test", Subject: "change"}
 	if got := b.Store.Read().Builds(webRef(), 1)[0].GetSource(); !proto.Equal(got, want) {
 		t.Errorf("the build's source is %v, want %v", got, want)
 	}

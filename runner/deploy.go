@@ -153,6 +153,7 @@ func (s *deployStage) deployArtifact(
 
 		Lifetime:    s.app.Lifetime(),
 		RestartWith: s.app.RestartWith,
+		Uses:        s.project.Uses(s.app),
 	}
 	if plan.HostBound {
 		create.Host = s.config.Host

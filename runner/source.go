@@ -9,10 +9,14 @@ import (
 	"waypoint/api/deploymentpb"
 	"waypoint/internal/git/lfs"
 	"waypoint/internal/git/remote"
+	"waypoint/internal/shorten"
 	"waypoint/internal/subprocess"
 )
 
 const gitTimeout = 10 * time.Second
+
+// maxCommitText bounds the bytes of the author and of the subject that a build records.
+const maxCommitText = 120
 
 // FindSource returns the Git commit that is checked out in a directory. It returns nil if there is no commit or git is
 // not installed, because a build does not depend on the commit. If the commit has tags, the result's ref is the tag
@@ -33,7 +37,19 @@ func FindSource(ctx context.Context, dir string) *deploymentpb.Source {
 	if err == nil && remote.CheckRef(highest) == nil {
 		source.Ref = highest
 	}
+	describeCommit(ctx, dir, source)
 	return source
+}
+
+// describeCommit adds the author and the subject of the commit that is checked out in a directory, if git tells them.
+func describeCommit(ctx context.Context, dir string, source *deploymentpb.Source) {
+	out, err := localGit(ctx)(dir, "log", "-1", "--no-show-signature", "--encoding=UTF-8", "--format=%an%n%s")
+	if err != nil {
+		return
+	}
+	author, subject, _ := strings.Cut(out, "\n")
+	source.Author = shorten.Line(author, maxCommitText)
+	source.Subject = shorten.Line(subject, maxCommitText)
 }
 
 // checkLFS refuses a user's own directory if it has pointers of Git LFS instead of files.

@@ -43,7 +43,7 @@ func TestBuildRecordsItsCommit(t *testing.T) {
 	git("add", ".")
 	git("-c", "user.name=a", "-c", "user.email=a@example.com", "commit", "-q", "-m", "first")
 	commit := git("rev-parse", "HEAD")
-	if source := build(); source.GetCommit() != commit || source.GetModified() {
+	if source := build(); source.GetCommit() != commit || source.GetModified() || source.GetAuthor() == "" || source.GetSubject() != "first" {
 		t.Errorf("source is %v, want %s", source, commit)
 	}
 	git("tag", "v1")

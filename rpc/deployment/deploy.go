@@ -94,6 +94,7 @@ func newDeployment(ctx context.Context, req *deploymentpb.CreateDeploymentReques
 		Schedules:  req.GetSchedules(),
 		Demands:    req.GetDemands(),
 		Ports:      req.GetPorts(),
+		Uses:       req.GetUses(),
 	}
 	if err := addLifecycle(deployment, req); err != nil {
 		return nil, err

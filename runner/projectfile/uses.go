@@ -1,0 +1,69 @@
+package projectfile
+
+import (
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+
+	"waypoint/runner/projectfile/eval"
+)
+
+// maxUses is how many names the record of a deployment takes.
+const maxUses = 64
+
+// Uses returns the sorted names of the other apps and the databases that an app depends on, or that are hosts in its
+// variables and files. It is a guess for display, because an app can also learn of a host in other ways.
+func (p *Project) Uses(app *App) []string {
+	named := app.hosts()
+	for _, d := range slices.Concat(app.Dependencies, app.backends()) {
+		named[d.App] = true
+	}
+	var uses []string
+	for _, other := range p.Apps {
+		uses = append(uses, other.Name)
+	}
+	for _, database := range p.Databases {
+		uses = append(uses, database.Name)
+	}
+	uses = slices.DeleteFunc(uses, func(name string) bool { return !named[name] || name == app.Name })
+	slices.Sort(uses)
+	return uses[:min(len(uses), maxUses)]
+}
+
+// hosts returns the canonical form of all that looks like the name of a host in the app's variables and files.
+func (a *App) hosts() map[string]bool {
+	values := a.staticEnvironment()
+	maps.Copy(values, a.Env)
+	for _, file := range a.Files {
+		values[file.Name] = file.Content
+	}
+	// An address is "//HOST", "//USER@HOST" or "HOST:PORT".
+	address := regexp.MustCompile(`//(?:[^\s/@]*@)?([\w.-]+)|([\w.-]+):\d+\b`)
+	forHost := regexp.MustCompile(`HOST|ADDR|SERVER`)
+	hosts := map[string]bool{}
+	for name, value := range values {
+		if forHost.MatchString(strings.ToUpper(name)) {
+			hosts[CanonicalName(value)] = true
+		}
+		for _, match := range address.FindAllStringSubmatch(value, -1) {
+			hosts[CanonicalName(match[1]+match[2])] = true
+		}
+	}
+	return hosts
+}
+
+// staticEnvironment returns the variables that the app's platform sets, as far as they are known. It is never nil.
+func (a *App) staticEnvironment() map[string]string {
+	var body struct {
+		Variables map[string]string `hcl:"static_environment,optional"`
+	}
+	if a.Deploy != nil && a.Deploy.Use != nil {
+		later := eval.Unknown{Objects: []string{"artifact", "entrypoint"}}
+		_, _ = a.Deploy.Use.DecodeKnown(&body, later) // The platform reports mistakes.
+	}
+	if body.Variables == nil {
+		return map[string]string{}
+	}
+	return body.Variables
+}

@@ -1,0 +1,24 @@
+package projectfile
+
+import (
+	"strings"
+	"testing"
+)
+
+func TestUsesFindsDependenciesAndHosts(t *testing.T) {
+	env := func(pairs string) string { return "config {\n env = {" + pairs + "}\n}" }
+	for body, want := range map[string]string{
+		`depends_on = { api = "ready" }`:                         "api",
+		`restart_with = ["cache"]`:                               "cache",
+		env(`A = "http://api/v1", B = "cache:6379"`):             "api cache",
+		env(`A = "redis://api:123@cache"`):                       "cache",
+		env(`REDIS_HOST = "cache", MODE = "api"`):                "cache",
+		env(`A = "https://api.example.com/cache", B = "web:80"`): "",
+		"deploy {\n use \"docker\" {\n static_environment = { A = \"api:80\", B = artifact.image }\n}\n}": "api",
+	} {
+		p := load(t, "project = \"shop\"\napp \"api\" {}\napp \"cache\" {}\napp \"web\" {\n"+body+"\n}\n", nil, "")
+		if got := strings.Join(p.Uses(p.App("web")), " "); got != want {
+			t.Errorf("%s: got %q, want %q", body, got, want)
+		}
+	}
+}
