@@ -8,6 +8,7 @@ import (
 	"waypoint/api/databasepb"
 	"waypoint/command/cli"
 	"waypoint/command/output"
+	"waypoint/database/primary"
 	"waypoint/errs"
 	"waypoint/internal/amount"
 )
@@ -69,7 +70,7 @@ func requestBackup(
 		what = "test the backups of "
 	}
 	what += db.Name()
-	if _, err := primaryOf(status); err != nil {
+	if _, err := primary.Of(status); err != nil {
 		return nil, fmt.Errorf("%s: %w", what, err)
 	}
 	request := &databasepb.RequestBackupRequest{Id: db.GetId(), Test: test}

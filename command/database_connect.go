@@ -19,6 +19,7 @@ import (
 	"waypoint/command/cli"
 	"waypoint/database"
 	"waypoint/database/engines"
+	"waypoint/database/primary"
 )
 
 func databaseConnectCommand() *cli.Command {
@@ -70,7 +71,7 @@ func connectDatabase(
 	if admin {
 		user = "admin"
 	}
-	open, err := onPrimary(status, database.ActionShell, append([]string{user}, args...)...)
+	open, err := primary.Session(status, database.ActionShell, append([]string{user}, args...)...)
 	if err != nil {
 		return err
 	}

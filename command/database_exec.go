@@ -2,51 +2,16 @@ package command
 
 import (
 	"context"
-	"fmt"
 	"strings"
-	"time"
 
 	"waypoint/api/databasepb"
-	"waypoint/api/execpb"
 	"waypoint/command/cli"
 	"waypoint/command/output"
 	"waypoint/database"
 	"waypoint/database/engines"
-	"waypoint/errs"
+	"waypoint/database/primary"
 	"waypoint/internal/amount"
-	"waypoint/internal/ids"
 )
-
-// switchoverLimit is how long a database may take to confirm writes again after its primary has handed over.
-const switchoverLimit = 2 * time.Minute
-
-// primaryOf returns a database's primary, if commands can run in it.
-func primaryOf(status *databasepb.Status) (*databasepb.MemberStatus, error) {
-	primary := status.With(databasepb.Role_ROLE_PRIMARY)
-	switch {
-	case primary == nil:
-		return nil, errs.New(errs.Unavailable, `%s; see "waypoint logs -app=%s"`,
-			status.GetSummary(), status.GetDatabase().Name())
-	case primary.GetInstanceId() == "":
-		return nil, errs.New(errs.Unavailable, "its primary, %s, is not connected to a server now",
-			primary.GetMember().GetName())
-	}
-	return primary, nil
-}
-
-// onPrimary returns the exec session that runs an action of the database's engine in its primary.
-func onPrimary(status *databasepb.Status, action string, args ...string) (*execpb.Open, error) {
-	primary, err := primaryOf(status)
-	if err != nil {
-		return nil, fmt.Errorf("database %s: %w", status.GetDatabase().Name(), err)
-	}
-	return &execpb.Open{
-		SessionId:  ids.New(),
-		App:        status.GetDatabase().GetApp(),
-		InstanceId: primary.GetInstanceId(),
-		Argv:       database.Command(action, args...),
-	}, nil
-}
 
 func databaseSwitchoverCommand() *cli.Command {
 	f := cli.NewFlags()
@@ -69,9 +34,9 @@ within seconds. Connections are cut, and new ones wait.
 				if err != nil {
 					return err
 				}
-				primary := after.With(databasepb.Role_ROLE_PRIMARY).GetMember()
+				member := after.With(databasepb.Role_ROLE_PRIMARY).GetMember()
 				message := output.Linef("%s on %s is the primary of %s.",
-					primary.GetName(), primary.GetHost(), after.GetDatabase().Name())
+					member.GetName(), member.GetHost(), after.GetDatabase().Name())
 				return conn.Show(env, after, message)
 			}
 			return withDatabase(ctx, env, conn, scope, args, run)
@@ -83,23 +48,19 @@ within seconds. Connections are cut, and new ones wait.
 func switchOver(ctx context.Context, env *cli.Env, cc cli.Conn, before *databasepb.Status) (*databasepb.Status, error) {
 	db := before.GetDatabase()
 	oldPrimary := before.With(databasepb.Role_ROLE_PRIMARY).GetMember().GetName()
-	open, err := onPrimary(before, database.ActionSwitchover)
+	open, err := primary.Switchover(before)
 	if err != nil {
 		return nil, err
 	}
 	standby := engines.TraitsOf(db).Standby()
-	if before.With(standby) == nil {
-		return nil, errs.New(errs.Conflict, "database %s has no replica that could take over: %s",
-			db.Name(), before.GetSummary())
-	}
 	if err := runExec(ctx, env, cc, open); err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, switchoverLimit)
+	ctx, cancel := context.WithTimeout(ctx, primary.SwitchoverLimit)
 	defer cancel()
 	return awaitDatabase(ctx, env, cc, db, "switch over "+db.Name(), func(s *databasepb.Status) bool {
-		primary := s.With(databasepb.Role_ROLE_PRIMARY)
-		return primary != nil && primary.GetMember().GetName() != oldPrimary && s.With(standby) != nil
+		member := s.With(databasepb.Role_ROLE_PRIMARY)
+		return member != nil && member.GetMember().GetName() != oldPrimary && s.With(standby) != nil
 	})
 }
 
@@ -158,7 +119,7 @@ by key.
 				actionArgs = append(actionArgs, "allow-empty")
 			}
 			run := func(ctx context.Context, cc cli.Conn, _ *cli.Selection, status *databasepb.Status) error {
-				open, err := onPrimary(status, database.ActionImport, actionArgs...)
+				open, err := primary.Session(status, database.ActionImport, actionArgs...)
 				if err != nil {
 					return err
 				}

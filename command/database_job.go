@@ -11,6 +11,7 @@ import (
 
 	"waypoint/api/databasepb"
 	"waypoint/api/jobpb"
+	"waypoint/client/prepare"
 	"waypoint/command/cli"
 	"waypoint/command/output"
 	"waypoint/runner/projectfile"
@@ -27,15 +28,6 @@ func newDatabaseJobFlags(f *cli.Flags) *jobFlags {
 	opts.log = cli.LogFlags(f, "error")
 	opts.conn = cli.CallFlags(f)
 	return opts
-}
-
-// hostOfRunning returns the host to which a running database is bound. It returns "" if the database is bound to no
-// host, or if it is not running, because its host may then be lost.
-func hostOfRunning(status *databasepb.Status) string {
-	if !status.Running() {
-		return ""
-	}
-	return status.GetDatabase().GetSpec().GetPlacement().GetRunnerHost()
 }
 
 // submitForDatabase runs a job about a database on this host, or on any host if host is empty.
@@ -108,7 +100,7 @@ Redis has only snapshots: -at goes to the newest backup before that time.
 			run := func(ctx context.Context, cc cli.Conn, sel *cli.Selection, status *databasepb.Status) error {
 				work.Name = status.GetDatabase().Name()
 				const operation = jobpb.Operation_OPERATION_DATABASE_RESTORE
-				err := opts.submitForDatabase(ctx, env, cc, sel, hostOfRunning(status), operation, work)
+				err := opts.submitForDatabase(ctx, env, cc, sel, prepare.HostOfRunning(status), operation, work)
 				if err != nil || opts.conn.JSON || opts.detach {
 					return err
 				}
@@ -147,7 +139,7 @@ fails. Then bring another machine back, restore a backup, or accept the loss wit
 			run := func(ctx context.Context, cc cli.Conn, sel *cli.Selection, status *databasepb.Status) error {
 				work := &jobpb.DatabaseWork{Name: status.GetDatabase().Name(), Force: force}
 				const operation = jobpb.Operation_OPERATION_DATABASE_REPAIR
-				return opts.submitForDatabase(ctx, env, cc, sel, hostOfRunning(status), operation, work)
+				return opts.submitForDatabase(ctx, env, cc, sel, prepare.HostOfRunning(status), operation, work)
 			}
 			return withDatabase(ctx, env, opts.conn, opts.scope, args, run)
 		},
@@ -183,7 +175,7 @@ project file has its block, "waypoint up" creates an empty one again. ` + databa
 				}
 				work := &jobpb.DatabaseWork{Name: db.Name(), Force: force}
 				const operation = jobpb.Operation_OPERATION_DATABASE_DESTROY
-				return opts.submitForDatabase(ctx, env, cc, sel, hostOfRunning(status), operation, work)
+				return opts.submitForDatabase(ctx, env, cc, sel, prepare.HostOfRunning(status), operation, work)
 			}
 			return withDatabase(ctx, env, opts.conn, opts.scope, args, run)
 		},

@@ -11,6 +11,7 @@ import (
 
 	"waypoint/api/apppb"
 	"waypoint/api/projectpb"
+	"waypoint/client/prepare"
 	"waypoint/command/cli"
 	"waypoint/command/output"
 	"waypoint/errs"
@@ -162,7 +163,7 @@ func getSecret(ctx context.Context, s workspaceSecrets, name string, previous bo
 	}
 	table := output.NewTable("SINCE", "KIND", "VALUE")
 	for _, value := range slices.Backward(secret.GetValues()) {
-		table.Row(localTime(value.GetCreatedAt().AsTime(), s.env.Now()), describeValue(value), value.GetText())
+		table.Row(prepare.LocalTime(value.GetCreatedAt().AsTime(), s.env.Now()), describeValue(value), value.GetText())
 	}
 	return s.conn.Show(s.env, secret, table.Write)
 }
@@ -274,14 +275,7 @@ func secretNames(ctx context.Context, cc cli.Conn, ref *apppb.Ref) (names []stri
 // warnOfChangedSecrets is called before data is restored. It names the secrets of the workspace that have got another
 // value since the data was saved.
 func warnOfChangedSecrets(ctx context.Context, env *cli.Env, cc cli.Conn, ref *apppb.Ref, savedAt time.Time) {
-	var changed []string
-	for _, secret := range secretsOf(ctx, cc, ref) {
-		if len(secret.GetValues()) > 1 && secret.Current().GetCreatedAt().AsTime().After(savedAt) {
-			changed = append(changed, secret.GetName())
-		}
-	}
-	if len(changed) > 0 {
-		fmt.Fprintf(env.Stderr, "Warning: the restored data may need an earlier value of %s: see %q.\n",
-			output.Escape(strings.Join(changed, ", ")), "waypoint secret get -previous")
+	if warning := prepare.SecretsWarning(ctx, cc, ref, savedAt); warning != "" {
+		fmt.Fprintf(env.Stderr, "Warning: %s.\n", output.Escape(warning))
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"waypoint/api/copiespb"
 	"waypoint/api/machinepb"
 	"waypoint/api/volumepb"
+	"waypoint/client/prepare"
 	"waypoint/command/cli"
 	"waypoint/command/output"
 	"waypoint/errs"
@@ -77,7 +78,7 @@ func (h *handovers) move(ctx context.Context, request *copiespb.MoveRequest, app
 		return err
 	}
 	if request.GetAcceptLoss() {
-		fmt.Fprint(output.Escaping(h.env.Stderr), describeLoss(h.before, v.GetWriter(), h.env.Now()))
+		fmt.Fprint(output.Escaping(h.env.Stderr), prepare.DescribeLoss(h.before, v.GetWriter(), h.env.Now()))
 		if err := approve.Confirm(h.env, "Go on with the newest copy that answers?"); err != nil {
 			return err
 		}
@@ -104,43 +105,6 @@ func (h *handovers) move(ctx context.Context, request *copiespb.MoveRequest, app
 		lines = append(lines, line)
 	}
 	return h.conn.Show(h.env, &copiespb.MoveResponse{Volumes: moved}, output.Linef("%s", strings.Join(lines, "\n")))
-}
-
-// describeLoss says what the copies lack of the volumes that a machine writes to.
-func describeLoss(volumes []*volumepb.Volume, writer string, now time.Time) string {
-	var text strings.Builder
-	for _, listed := range volumes {
-		v := listed.GetCopies()
-		if v.GetWriter() != writer {
-			continue
-		}
-		for _, holder := range v.GetHolders() {
-			if holder.GetMachine() != writer {
-				lack := describeLack(v, holder, now)
-				fmt.Fprintf(&text, "%s: the copy on %s %s.\n", v.GetName(), holder.GetMachine(), lack)
-			}
-		}
-	}
-	fmt.Fprintf(&text, "What the chosen copy lacks is lost, even if visitors saw it confirmed. "+
-		"If %s returns, its files are kept aside for a week.\n", writer)
-	return text.String()
-}
-
-func describeLack(v *copiespb.Volume, holder *copiespb.Holder, now time.Time) string {
-	when := func(t time.Time) string {
-		return fmt.Sprintf("%s (%s ago)", localTime(t, now), amount.Span(now.Sub(t)))
-	}
-	lag := v.Lag(holder.GetMachine())
-	round := holder.GetHolding().GetRound()
-	switch {
-	case lag != nil:
-		return "lacks the changes since " + when(lag.GetSince().AsTime())
-	case slices.Contains(v.GetConfirmers(), holder.GetMachine()):
-		return "was up to date, but may lack the last seconds"
-	case round != nil:
-		return "may lack the changes since " + when(round.Time())
-	}
-	return "has not reported any files"
 }
 
 func volumeRemoveCommand() *cli.Command {
@@ -231,11 +195,7 @@ func findCopies(all []*volumepb.Volume, name string, sel *cli.Selection) (*copie
 	if at < 0 {
 		return nil, noVolume(sel, name)
 	}
-	if all[at].GetCopies() == nil {
-		return nil, errs.New(errs.Conflict, `volume %s is a plain volume, which has no copies and no snapshots: `+
-			`add volume %[1]q { copies = 3 } to the project file, and run "waypoint up"`, name)
-	}
-	return all[at].GetCopies(), nil
+	return prepare.CopiesOf(all[at])
 }
 
 // copiesNames lists the names of volumes with copies. After an error there are none.

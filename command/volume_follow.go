@@ -12,6 +12,7 @@ import (
 	"waypoint/api/copiespb"
 	"waypoint/api/deploymentpb"
 	"waypoint/api/volumepb"
+	"waypoint/client/prepare"
 	"waypoint/command/cli"
 	"waypoint/command/output"
 	"waypoint/errs"
@@ -111,7 +112,7 @@ func (h *handovers) look(
 		if v.GetPhase() == copiespb.Volume_PHASE_ACTIVE {
 			continue
 		}
-		waits = append(waits, v.GetName()+": "+describeHandover(v))
+		waits = append(waits, v.GetName()+": "+prepare.DescribeHandover(v))
 		if problem := listed.GetProblem(); problem != "" && problem != firstVolume(h.before, isSame).GetProblem() {
 			waits = append(waits, v.GetName()+": "+problem)
 		}
@@ -129,23 +130,6 @@ func firstVolume(all []*volumepb.Volume, matches func(*volumepb.Volume) bool) *v
 		return nil
 	}
 	return all[at]
-}
-
-// describeHandover says what happens to a volume that is not active.
-func describeHandover(v *copiespb.Volume) string {
-	handover := v.GetHandover()
-	reason := handover.GetReason()
-	switch {
-	case v.GetPhase() == copiespb.Volume_PHASE_STARTING:
-		return "starting its apps on " + v.GetWriter()
-	case v.GetPhase() == copiespb.Volume_PHASE_OPENING:
-		return "opening its files on " + v.GetWriter()
-	case handover.GetRound() != nil:
-		return "copying the last changes to " + handover.GetTo()
-	case reason == copiespb.Handover_REASON_MOVE, reason == copiespb.Handover_REASON_RESTORE:
-		return "stopping its apps on " + v.GetWriter()
-	}
-	return "asking the copies what they have"
 }
 
 // appsMounting returns the apps that run with one of the volumes.

@@ -6,14 +6,13 @@ import (
 	"fmt"
 	"io"
 	"slices"
-	"strings"
-	"time"
 
 	"waypoint/api/apppb"
 	"waypoint/api/copiespb"
 	"waypoint/api/deploymentpb"
 	"waypoint/api/projectpb"
 	"waypoint/api/volumepb"
+	"waypoint/client/prepare"
 	"waypoint/command/cli"
 	"waypoint/command/output"
 	"waypoint/errs"
@@ -159,7 +158,7 @@ func showVolumes(w io.Writer, env *cli.Env, volumes []*volumepb.Volume) error {
 		backedUp := output.Ago(env.Now(), backups.GetStatus().GetBackedUpAt())
 		tested := output.Ago(env.Now(), backups.GetStatus().GetTestedAt())
 		table.Row(mark, name, workspace, host, copies, every, backedUp, tested, size, kept, location)
-		table.Below(volumeNotes(v, env.Now()))
+		table.Below(prepare.VolumeNotes(v, env.Now()))
 	}
 	const hint = `No volumes. Apps get them with "volumes" in their use "docker" block.`
 	if err := output.TableOrHint(table.Optional("COPIES"), hint)(w); err != nil {
@@ -167,25 +166,3 @@ func showVolumes(w io.Writer, env *cli.Env, volumes []*volumepb.Volume) error {
 	}
 	return showWarnings(w, warnings)
 }
-
-// volumeNotes returns a line for each fact about a volume with copies that has no column.
-func volumeNotes(v *volumepb.Volume, now time.Time) string {
-	var notes []string
-	if v.GetCopies().GetOptions().GetAsynchronous() {
-		notes = append(notes, "Answers do not wait for its copies.")
-	}
-	for _, holder := range v.GetCopies().GetHolders() {
-		for _, aside := range holder.GetHolding().GetAsides() {
-			notes = append(notes, fmt.Sprintf("Files from before a takeover are kept on %s until %s, in %s",
-				holder.GetMachine(), localTime(aside.GetKeptUntil().AsTime(), now), aside.GetPath()))
-		}
-	}
-	if plain := v.GetVolume().GetPlainSource(); plain != "" {
-		notes = append(notes, fmt.Sprintf(`Its plain volume stays on %s, until you run "docker volume rm %s" there.`,
-			v.GetVolume().GetPlainHost(), plain))
-	}
-	return strings.Join(notes, "\n")
-}
-
-// localTime formats a time in the time zone of now.
-func localTime(t, now time.Time) string { return t.In(now.Location()).Format(time.DateTime + " MST") }

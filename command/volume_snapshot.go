@@ -14,6 +14,7 @@ import (
 	"waypoint/api/apppb"
 	"waypoint/api/copiespb"
 	"waypoint/api/deploymentpb"
+	"waypoint/client/prepare"
 	"waypoint/command/cli"
 	"waypoint/command/output"
 	"waypoint/errs"
@@ -51,8 +52,8 @@ column BEFORE, or an ID.`,
 				}
 				return conn.Show(env, &copiespb.VolumeResponse{Volume: v}, func(w io.Writer) error {
 					table := output.NewTable("BEFORE", "TAKEN", "AGE", "ID")
-					for _, s := range restorable(v) {
-						taken := localTime(s.GetCreatedAt().AsTime(), env.Now())
+					for _, s := range prepare.Restorable(v) {
+						taken := prepare.LocalTime(s.GetCreatedAt().AsTime(), env.Now())
 						table.Row(snapshotName(s), taken, output.Ago(env.Now(), s.GetCreatedAt()), s.GetId())
 					}
 					return output.TableOrHint(table, "No snapshots. The next deployment takes one.")(w)
@@ -60,16 +61,6 @@ column BEFORE, or an ID.`,
 			})
 		},
 	}
-}
-
-// restorable returns the snapshots to which a volume can go back, newest first.
-func restorable(v *copiespb.Volume) (list []*copiespb.Snapshot) {
-	for _, s := range slices.Backward(v.GetSnapshots()) {
-		if s.GetKind() != copiespb.Snapshot_KIND_BACKUP && s.GetRound() != nil {
-			list = append(list, s)
-		}
-	}
-	return list
 }
 
 // snapshotName returns the value of -before for a snapshot: "web/v12", or "restore".
@@ -84,7 +75,7 @@ func snapshotName(s *copiespb.Snapshot) string {
 func snapshotNames(ctx context.Context, cc cli.Conn, ref *apppb.Ref) (names []string) {
 	volumes, _ := listVolumes(ctx, cc, ref)
 	for _, v := range volumes {
-		for _, s := range restorable(v.GetCopies()) {
+		for _, s := range prepare.Restorable(v.GetCopies()) {
 			names = append(names, snapshotName(s))
 		}
 	}
@@ -94,7 +85,7 @@ func snapshotNames(ctx context.Context, cc cli.Conn, ref *apppb.Ref) (names []st
 
 // findSnapshot returns the newest snapshot that a value of -before names.
 func findSnapshot(v *copiespb.Volume, before string) (*copiespb.Snapshot, error) {
-	matches := slices.DeleteFunc(restorable(v), func(s *copiespb.Snapshot) bool {
+	matches := slices.DeleteFunc(prepare.Restorable(v), func(s *copiespb.Snapshot) bool {
 		name := snapshotName(s)
 		return before != name && before != s.GetId() && !strings.HasSuffix(name, "/"+before)
 	})
@@ -196,7 +187,7 @@ func describeRestore(v *copiespb.Volume, s *copiespb.Snapshot, now time.Time) st
 		event = "a restore"
 	}
 	return fmt.Sprintf("Volume %s goes back to its files of %s (%s), from before %s. ",
-		v.GetName(), localTime(s.GetCreatedAt().AsTime(), now), output.Ago(now, s.GetCreatedAt()), event)
+		v.GetName(), prepare.LocalTime(s.GetCreatedAt().AsTime(), now), output.Ago(now, s.GetCreatedAt()), event)
 }
 
 func describeRestarts(apps []*deploymentpb.AppStatus) string {

@@ -3,12 +3,12 @@ package machine
 import (
 	"context"
 	"errors"
-	"strings"
 	"time"
 
 	"google.golang.org/grpc"
 
 	"waypoint/api/machinepb"
+	"waypoint/client/prepare"
 	"waypoint/command/cli"
 	"waypoint/errs"
 )
@@ -87,7 +87,7 @@ func (f *drainFollower) await(
 			if finished || err != nil {
 				return err
 			}
-			line := describeDrainProgress(m.GetDrain())
+			line := prepare.DescribeDrainProgress(m.GetDrain())
 			if line != "" && line != last {
 				last = line
 				f.progress(line)
@@ -116,24 +116,9 @@ func (f *drainFollower) machine(ctx context.Context, name string) (*machinepb.Ma
 	if err != nil {
 		return nil, explainOldServers("list the machines", err)
 	}
-	status := statusOfMachine(reply.GetMachines(), name)
+	status := prepare.StatusOfMachine(reply.GetMachines(), name)
 	if status == nil {
 		return nil, errs.New(errs.NotFound, `the cluster has no machine %s: see "waypoint machine list"`, name)
 	}
 	return status.GetMachine(), nil
-}
-
-// describeDrainProgress says what a drain waits for. It returns "" until the leader has reported about the phase.
-func describeDrainProgress(d *machinepb.Drain) string {
-	var parts []string
-	switch {
-	case d.GetPhase() == machinepb.Drain_PHASE_DRAINED && d.GetReason() == machinepb.Drain_REASON_REBOOT:
-		parts = append(parts, "waiting for the reboot")
-	case len(d.GetWaiting()) > 0:
-		parts = append(parts, "waiting for "+strings.Join(d.GetWaiting(), "; for "))
-	}
-	if d.GetError() != "" {
-		parts = append(parts, "trying again after: "+d.GetError())
-	}
-	return strings.Join(parts, "; ")
 }

@@ -12,6 +12,7 @@ import (
 
 	"waypoint/api/apppb"
 	"waypoint/api/machinepb"
+	"waypoint/client/prepare"
 	"waypoint/command/cli"
 	"waypoint/command/output"
 	"waypoint/errs"
@@ -181,7 +182,7 @@ func attentionLines(now time.Time, status *machinepb.Status) (lines []string) {
 	if drain := machine.GetDrain(); drain != nil {
 		text := fmt.Sprintf("! %s for %s (%s)", output.Enum(drain.GetPhase(), "PHASE_"),
 			amount.Span(now.Sub(drain.GetPhaseAt().AsTime())), output.Enum(drain.GetReason(), "REASON_"))
-		next := describeDrainProgress(drain)
+		next := prepare.DescribeDrainProgress(drain)
 		if drain.GetPhase() == machinepb.Drain_PHASE_DRAINED {
 			next = cmp.Or(next, fmt.Sprintf(`"waypoint machine resume %s" gives it its work back`, machine.GetName()))
 		}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"waypoint/api/machinepb"
+	"waypoint/client/prepare"
 	"waypoint/command/cli"
 	"waypoint/command/output"
 	"waypoint/errs"
@@ -103,15 +104,6 @@ func (r *reboots) list(ctx context.Context) ([]*machinepb.Status, error) {
 	return reply.GetMachines(), nil
 }
 
-func statusOfMachine(machines []*machinepb.Status, name string) *machinepb.Status {
-	for _, status := range machines {
-		if status.GetMachine().GetName() == name {
-			return status
-		}
-	}
-	return nil
-}
-
 // choose returns the names of the machines to reboot, or an error if one of them cannot be rebooted.
 func (o rebootOptions) choose(machines []*machinepb.Status) (chosen []string, err error) {
 	names := slices.Compact(slices.Sorted(slices.Values(o.names)))
@@ -122,26 +114,16 @@ func (o rebootOptions) choose(machines []*machinepb.Status) (chosen []string, er
 		}
 	}
 	for _, name := range names {
-		status := statusOfMachine(machines, name)
-		m := status.GetMachine()
-		switch {
-		case status == nil:
-			return nil, errs.New(errs.NotFound, `the cluster has no machine %s: see "waypoint machine list"`, name)
-		case !status.GetRegistered():
-			return nil, errs.New(errs.Conflict, "machine %s was set up by hand, so the cluster cannot reboot it: "+
-				`adopt it with "waypoint machine init"`, name)
-		case o.required && !m.GetFacts().GetRebootRequired():
-		case !status.GetUp() && !isRebooting(m):
-			return nil, errs.New(errs.Conflict, "machine %s is down: start it, or name only the other machines", name)
-		default:
-			chosen = append(chosen, name)
+		status := prepare.StatusOfMachine(machines, name)
+		if o.required && status.GetRegistered() && !status.GetMachine().GetFacts().GetRebootRequired() {
+			continue
 		}
+		if err := prepare.CheckReboot(name, status); err != nil {
+			return nil, err
+		}
+		chosen = append(chosen, name)
 	}
 	return chosen, nil
-}
-
-func isRebooting(m *machinepb.Machine) bool {
-	return m.GetDrain().GetReason() == machinepb.Drain_REASON_REBOOT
 }
 
 // continueEarlier waits for a machine that an interrupted command has left to the cluster.
@@ -149,7 +131,7 @@ func (r *reboots) continueEarlier(ctx context.Context, machines []*machinepb.Sta
 	for _, status := range machines {
 		m := status.GetMachine()
 		name := m.GetName()
-		if !isRebooting(m) {
+		if !prepare.IsRebooting(m) {
 			continue
 		}
 		isWanted := slices.Contains(r.pending, name)
@@ -284,7 +266,7 @@ func (r *reboots) awaitHealthy(ctx context.Context, name string) error {
 		if err != nil {
 			return err
 		}
-		problems := statusOfMachine(machines, name).GetProblems()
+		problems := prepare.StatusOfMachine(machines, name).GetProblems()
 		if len(problems) == 0 {
 			return nil
 		}
