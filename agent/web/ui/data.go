@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"waypoint/api/apppb"
 	"waypoint/api/databasepb"
 	"waypoint/api/volumepb"
 	"waypoint/errs"
@@ -36,6 +37,15 @@ type volumeRow struct {
 	CopiesOn string // the other machines that keep it
 	Backed   string // how often and where it is backed up
 	Size     string // of its files; for a plain volume, of those in the newest backup
+}
+
+// Path returns the path of the database's page.
+func (r databaseRow) Path() string { return storagePath("database", r.GetDatabase().GetApp()) }
+
+// Path returns the path of the volume's page.
+func (r volumeRow) Path() string {
+	ref := &apppb.Ref{Project: r.GetProject(), App: r.GetVolume().GetName(), Workspace: r.GetVolume().GetWorkspace()}
+	return storagePath("volume", ref)
 }
 
 func loadData(v *view) (any, error) {

@@ -44,6 +44,9 @@ func pages() []page {
 		{path: "/p/{project}/{app}/history", template: "history", load: loadHistory},
 		{path: "/p/{project}/{app}/schedules/{name}", template: "schedule", load: loadSchedule},
 		{path: "/data", template: "data", load: loadData},
+		{path: "/data/{project}/database/{name}", template: "storage", load: loadDatabase, every: gossipEvery},
+		{path: "/data/{project}/volume/{name}", template: "storage", load: loadVolume, every: gossipEvery},
+		{path: "/machines/{name}", template: "machine", load: loadMachine, every: gossipEvery},
 		{path: "/cluster", template: "cluster", load: loadCluster, every: gossipEvery},
 		{path: "/cluster/notifications", template: "notify", load: loadNotify},
 		{path: "/access", template: "access", load: loadAccess},
@@ -63,6 +66,10 @@ func actions() map[string]action {
 		"/cluster/notifications/{id}/test":         testTarget,
 		"/cluster/notifications/{id}/remove":       removeTarget,
 		"/access/{id}/revoke":                      revoke,
+		"/data/{project}/database/{name}/backup":   backUpDatabase,
+		"/data/{project}/database/{name}/measure":  measureDatabase,
+		"/data/{project}/volume/{name}/backup":     backUpVolume,
+		"/machines/{name}/resume":                  resumeMachine,
 	}
 }
 

@@ -1,0 +1,220 @@
+package ui
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"strings"
+	"sync"
+	"time"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"waypoint/api/databasepb"
+	"waypoint/api/execpb"
+	"waypoint/api/jobpb"
+	"waypoint/client/exec"
+	"waypoint/client/prepare"
+	"waypoint/database"
+	"waypoint/database/engines"
+	"waypoint/database/primary"
+	"waypoint/errs"
+	"waypoint/runner/projectfile"
+)
+
+const (
+	measureLimit = 20 * time.Second
+	// maxMemberOutput is how many bytes are kept of each output of a command in a member.
+	maxMemberOutput = 4 << 10
+)
+
+func backUpDatabase(v *view) (string, error) {
+	s, _, err := findDatabase(v)
+	if err != nil {
+		return "", err
+	}
+	if _, err := primary.Of(s); err != nil {
+		return "", err
+	}
+	request := &databasepb.RequestBackupRequest{Id: s.GetDatabase().GetId()}
+	_, err = databasepb.NewDatabaseServiceClient(v.changes()).RequestBackup(v.ctx, request)
+	return storagePath("database", v.storageRef()), err
+}
+
+// measureDatabase asks the primary for the size of its files, which the cluster does not record.
+func measureDatabase(v *view) (string, error) {
+	s, _, err := findDatabase(v)
+	if err != nil {
+		return "", err
+	}
+	member, err := primary.Of(s)
+	if err != nil {
+		return "", err
+	}
+	ctx, cancel := context.WithTimeout(v.ctx, measureLimit)
+	defer cancel()
+	out, err := runInMember(ctx, v, &execpb.Open{
+		App: v.storageRef(), InstanceId: member.GetInstanceId(), Argv: []string{"du", "-sk", database.DataDir},
+	})
+	// The sum counts also if du fails, as it does when a file is deleted meanwhile.
+	var kibibytes uint64
+	if _, unreadable := fmt.Sscan(out, &kibibytes); unreadable != nil {
+		return "", fmt.Errorf("measure the database: %w", cmp.Or(err, unreadable))
+	}
+	return withQuery(storagePath("database", v.storageRef()), "bytes", fmt.Sprint(kibibytes<<10)), nil
+}
+
+// memberOutput keeps the beginning of what is written to it.
+type memberOutput struct {
+	mu   sync.Mutex // A write can outlast a session that ends early.
+	data []byte
+}
+
+func (o *memberOutput) Write(p []byte) (int, error) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.data = append(o.data, p[:min(len(p), maxMemberOutput-len(o.data))]...)
+	return len(p), nil
+}
+
+func (o *memberOutput) String() string {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return string(o.data)
+}
+
+// runInMember runs a command, and returns its standard output, also if it has failed.
+func runInMember(ctx context.Context, v *view, open *execpb.Open) (string, error) {
+	var stdout, stderr memberOutput
+	cfg := exec.Config{Open: open, Stdout: &stdout, Stderr: &stderr}
+	code, err := exec.Run(ctx, execpb.NewExecClient(v.changes()), cfg)
+	if err == nil && code != 0 {
+		err = errs.New(errs.Conflict, "the command in the primary exited with code %d: %s", code, stderr.String())
+	}
+	return stdout.String(), err
+}
+
+func switchoverDialog(v *view) (*dialog, error) {
+	s, _, err := findDatabase(v)
+	if err != nil {
+		return nil, err
+	}
+	open, err := primary.Switchover(s)
+	if err != nil {
+		return nil, err
+	}
+	member := s.With(databasepb.Role_ROLE_PRIMARY).GetMember()
+	d := &dialog{
+		Title:  "Switch over " + s.GetDatabase().Name(),
+		Button: "Switch over",
+		Back:   storageLink("database", v.storageRef()),
+		// A form that is sent twice must not switch back.
+		Subject: s.GetDatabase().GetId() + " " + member.GetName(),
+		Effects: []string{
+			fmt.Sprintf("A replica that has all writes takes over from %s on %s.", member.GetName(), member.GetHost()),
+			"That takes some seconds. Connections are cut, and new ones wait.",
+		},
+	}
+	d.run = func() (string, error) {
+		// Closing the page must not kill the command halfway.
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(v.ctx), primary.SwitchoverLimit)
+		defer cancel()
+		_, err := runInMember(ctx, v, open)
+		return d.Back.Path, err
+	}
+	return d, nil
+}
+
+func restoreDatabaseDialog(v *view) (*dialog, error) {
+	s, all, err := findDatabase(v)
+	if err != nil {
+		return nil, err
+	}
+	db := s.GetDatabase()
+	at := restoreTimeField(v)
+	as := strings.TrimSpace(v.FormValue("as"))
+	d := &dialog{
+		Title:   "Restore " + db.Name(),
+		Button:  "Restore",
+		Back:    storageLink("database", db.GetApp()),
+		Subject: db.GetId(),
+		Effects: []string{fmt.Sprintf("The backups go into a new database, and %s stays as it is. "+
+			"For the apps to use the new one, choose \"Replace\" on its page afterward.", db.Name())},
+		Fields: []dialogField{at, {
+			Name: "as", Label: "Name of the new database", Value: cmp.Or(as, db.Name()+"-restored"),
+			Hint: "It " + projectfile.DatabaseNameRule + ".",
+		}},
+	}
+	if engines.TraitsOf(db).Snapshots {
+		d.Effects = append(d.Effects, "The new database gets the newest backup before the time that you give.")
+	}
+	d.run = func() (string, error) {
+		if !projectfile.ValidDatabaseName(as) {
+			return "", errs.New(errs.Invalid, "the name of the new database %s", projectfile.DatabaseNameRule)
+		}
+		if databaseNamed(all, as) != nil {
+			return "", errs.New(errs.AlreadyExists, "there is a database %s already: choose another name", as)
+		}
+		until, err := prepare.RestoreTime(at.Value, v.now.UTC())
+		if err != nil {
+			return "", err
+		}
+		work := &jobpb.DatabaseWork{Name: db.Name(), As: as}
+		if !until.IsZero() {
+			work.At = timestamppb.New(until)
+		}
+		return submitForDatabase(v, jobpb.Operation_OPERATION_DATABASE_RESTORE, prepare.HostOfRunning(s), work)
+	}
+	return d, nil
+}
+
+func replaceDatabaseDialog(v *view) (*dialog, error) {
+	s, all, err := findDatabase(v)
+	if err != nil {
+		return nil, err
+	}
+	db := s.GetDatabase()
+	with := databaseNamed(all, v.FormValue("with")).GetDatabase()
+	if with == nil || with == db {
+		return nil, errs.New(errs.NotFound, "there is no other database %q in this workspace", v.FormValue("with"))
+	}
+	d := &dialog{
+		Title:   replaceLink(db, with).Text,
+		Button:  "Replace",
+		Back:    storageLink("database", db.GetApp()),
+		Name:    db.Name(),
+		Subject: db.GetId() + " " + with.GetId(),
+		Effects: []string{
+			fmt.Sprintf("Database %s gets the name and the URL of %s, so the apps use it without a deployment. "+
+				"They have no database while its members restart.", with.Name(), db.Name()),
+			"The former database runs on under another name, with its data and backups, so you can go back.",
+		},
+	}
+	d.warn(fmt.Sprintf("The apps will no longer see what only %s has, such as their latest writes.", db.Name()))
+	d.run = func() (string, error) {
+		host := with.GetSpec().GetPlacement().GetRunnerHost() // That of the former database may be lost.
+		work := &jobpb.DatabaseWork{Name: db.Name(), With: with.Name()}
+		return submitForDatabase(v, jobpb.Operation_OPERATION_DATABASE_REPLACE, host, work)
+	}
+	return d, nil
+}
+
+// submitForDatabase starts a job on a host, or on any host if host is empty. It refuses if no runner is there, because
+// the job would then run at a time when nobody expects it.
+func submitForDatabase(v *view, operation jobpb.Operation, host string, work *jobpb.DatabaseWork) (string, error) {
+	hosts, err := jobHosts(v)
+	if err != nil {
+		return "", err
+	}
+	if err := hosts.Check(host); err != nil {
+		return "", err
+	}
+	ref := v.workspaceRef()
+	return submit(v, &jobpb.Spec{
+		Operation: operation,
+		Project:   ref.GetProject(),
+		Workspace: ref.GetWorkspace(),
+		Database:  work,
+		Target:    &jobpb.Target{Host: host},
+	})
+}

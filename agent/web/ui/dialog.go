@@ -1,0 +1,88 @@
+package ui
+
+import (
+	"strings"
+
+	"waypoint/errs"
+)
+
+// dialog is a form that says what an action does before the user starts it. The dialog is built again when the form
+// is sent, so all of its checks apply then too.
+type dialog struct {
+	Title, Button string
+	Back          pageLink
+	Effects       []string
+	Warnings      []string
+	Fields        []dialogField
+	// Name is what the user must type, if the action replaces data or may interrupt something.
+	Name string
+	// Subject identifies what the user has been told about. If it has changed when the form is sent, as for a
+	// database that was made again under its name, the user is asked again.
+	Subject string
+	Error   string
+	// run starts the action, and returns the address of the page to show next.
+	run func() (string, error)
+}
+
+// pageLink leads to a page.
+type pageLink struct{ Text, Path string }
+
+// dialogField is a text field, unless it has options or is a checkbox.
+type dialogField struct {
+	Name, Label, Hint, Value string
+	Options                  []dialogOption
+	Checkbox                 bool
+}
+
+type dialogOption struct{ Value, Text string }
+
+// dialogForm returns the form that shows and runs a dialog.
+func dialogForm(path string, build func(*view) (*dialog, error)) form {
+	open := func(v *view) (*dialog, error) {
+		if err := v.developersOnly(); err != nil {
+			return nil, err
+		}
+		return build(v)
+	}
+	load := func(v *view) (any, error) { return open(v) }
+	send := func(v *view) (string, any, error) {
+		d, err := open(v)
+		if err != nil {
+			return "", nil, err
+		}
+		next, err := d.submit(v)
+		if err != nil {
+			d.Error = message(err)
+			return "", d, err
+		}
+		return next, nil, nil
+	}
+	return form{path, "dialog", load, send}
+}
+
+func (d *dialog) submit(v *view) (string, error) {
+	if v.PostFormValue("subject") != d.Subject {
+		return "", errs.New(errs.Conflict,
+			"%s has changed since you opened this page, so nothing was done: read it again", d.Back.Text)
+	}
+	if d.Name != "" && strings.TrimSpace(v.PostFormValue("confirm")) != d.Name {
+		return "", errs.New(errs.Invalid, "the name does not match, so nothing was done: type %s to go on", d.Name)
+	}
+	return d.run()
+}
+
+// warn adds a warning, unless it is empty.
+func (d *dialog) warn(text string) {
+	if text != "" {
+		d.Warnings = append(d.Warnings, capital(text))
+	}
+}
+
+// restoreTimeField is the field for the time to which a restore goes back.
+func restoreTimeField(v *view) dialogField {
+	return dialogField{
+		Name: "at", Label: "Time", Value: strings.TrimSpace(v.FormValue("at")),
+		Hint: `Such as "15m ago", "10:30" or "2026-03-01 10:30:15". Times are in UTC, where it is now ` +
+			v.now.UTC().Format("15:04") + ". Leave it empty for the newest state.",
+	}
+}

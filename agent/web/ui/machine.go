@@ -1,0 +1,147 @@
+package ui
+
+import (
+	"cmp"
+	"fmt"
+	"net/url"
+	"strings"
+
+	"waypoint/api/deploymentpb"
+	"waypoint/api/machinepb"
+	"waypoint/client/prepare"
+	"waypoint/errs"
+	"waypoint/internal/amount"
+)
+
+// machinePage is the page of a machine.
+type machinePage struct {
+	*machinepb.Status
+	Name, Path string
+	State      state
+	Progress   string              // what its drain waits for
+	Cause      *deploymentpb.Cause // set while it is off or drained
+	Resources  []machineResource
+	Work       []machineWork
+	Findings   []*machinepb.Finding // what happens if it goes off
+
+	CanDrain, CanResume, CanReboot bool
+}
+
+// machineResource is how much of its CPU, memory or disk a machine uses.
+type machineResource struct {
+	Name, Used, Total string
+	Percent           uint64
+}
+
+// machineWork is an app, a database or a volume on a machine.
+type machineWork struct {
+	pageLink
+	Kind, Role string
+	IfOff      state
+}
+
+func loadMachine(v *view) (any, error) { return readMachine(v) }
+
+func readMachine(v *view) (*machinePage, error) {
+	name := v.PathValue("name")
+	answer, err := machinepb.NewMachineServiceClient(v.conn).List(v.ctx, &machinepb.ListRequest{Check: true})
+	if err != nil {
+		return nil, err
+	}
+	s := prepare.StatusOfMachine(answer.GetMachines(), name)
+	if s == nil {
+		return nil, errs.New(errs.NotFound, "the cluster has no server or runner on a machine %s", name)
+	}
+	drain := s.GetMachine().GetDrain()
+	isDrained := drain != nil && drain.GetPhase() != machinepb.Drain_PHASE_RESUMING
+	p := &machinePage{
+		Status:    s,
+		Name:      name,
+		Path:      "/machines/" + url.PathEscape(name),
+		State:     serviceState(s),
+		Progress:  prepare.DescribeDrainProgress(drain),
+		CanDrain:  s.GetRegistered() && !isDrained,
+		CanResume: isDrained,
+		CanReboot: prepare.CheckReboot(name, s) == nil && !prepare.IsRebooting(s.GetMachine()),
+	}
+	if s.GetUp() {
+		p.Resources = machineResources(s.GetMachine().GetFacts())
+	}
+	for _, w := range s.GetWorkloads() {
+		p.Work = append(p.Work, newMachineWork(w))
+	}
+	for _, cause := range answer.GetCauses() {
+		if cause.GetMachine() == name {
+			p.Cause = cause
+		}
+	}
+	for _, check := range answer.GetCheck().GetMachines() {
+		if check.GetMachine() == name {
+			p.Findings = check.GetFindings()
+		}
+	}
+	return p, nil
+}
+
+// serviceState says whether a machine is in service.
+func serviceState(s *machinepb.Status) state {
+	phase := s.GetMachine().GetDrain().GetPhase()
+	switch {
+	case prepare.IsRebooting(s.GetMachine()) && phase == machinepb.Drain_PHASE_DRAINED:
+		return busy("Rebooting")
+	case !s.GetUp():
+		return failure("Off")
+	case phase == machinepb.Drain_PHASE_DRAINING:
+		return busy("Draining")
+	case phase == machinepb.Drain_PHASE_DRAINED:
+		return warning("Drained")
+	case phase == machinepb.Drain_PHASE_RESUMING:
+		return busy("Resuming")
+	}
+	return usual("In service")
+}
+
+func machineResources(facts *machinepb.Facts) (list []machineResource) {
+	if facts != nil && facts.CpuPercent != nil {
+		percent := uint64(facts.GetCpuPercent())
+		cpus := amount.Count(facts.GetCpus(), "CPU")
+		list = append(list, machineResource{"CPU", fmt.Sprint(percent, "%"), cpus, percent})
+	}
+	add := func(name string, free, total uint64) {
+		if total > 0 {
+			used := total - min(free, total)
+			list = append(list, machineResource{name, amount.Bytes(used), amount.Bytes(total), used * 100 / total})
+		}
+	}
+	add("Memory", facts.GetMemoryAvailableBytes(), facts.GetMemoryBytes())
+	add("Disk", facts.GetDiskFreeBytes(), facts.GetDiskBytes())
+	return list
+}
+
+func newMachineWork(w *machinepb.Workload) machineWork {
+	row := machineWork{pageLink: storageLink(w.GetKind(), w.GetApp()), Kind: w.GetKind(), Role: w.GetRole()}
+	if w.GetKind() == "app" {
+		row.Path = appPath(w.GetApp())
+		row.Role = amount.Count(w.GetInstances(), "instance")
+	}
+	switch w.GetIfOff() {
+	case machinepb.Workload_OUTCOME_CONTINUES:
+		row.IfOff = usual("Goes on without it")
+	case machinepb.Workload_OUTCOME_MOVES:
+		row.IfOff = usual("Moves to " + cmp.Or(strings.Join(w.GetMovesTo(), " or "), "another machine"))
+	case machinepb.Workload_OUTCOME_STOPS:
+		row.IfOff = warning("Stops")
+	}
+	return row
+}
+
+// Effect says how bad a finding is.
+func (*machinePage) Effect(f *machinepb.Finding) state {
+	switch f.GetEffect() {
+	case machinepb.Finding_EFFECT_LOSES:
+		return failure("Data at risk")
+	case machinepb.Finding_EFFECT_STOPS:
+		return warning("Stops")
+	}
+	return usual("Note")
+}

@@ -1,0 +1,120 @@
+package ui
+
+import (
+	"cmp"
+	"math"
+	"net/url"
+	"slices"
+	"strings"
+	"time"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"waypoint/api/apppb"
+	"waypoint/api/backuppb"
+	"waypoint/client/prepare"
+)
+
+// storagePage is the page of a database or a volume.
+type storagePage struct {
+	Kind           string // "database" or "volume"
+	Ref            *apppb.Ref
+	State          state
+	Summary        string
+	Problems       []state
+	CanBackUp      bool
+	Actions        []pageLink
+	Size, SizeNote string
+	CanMeasure     bool
+	Backups        *backuppb.Status
+	Every, Kept    string // empty without a schedule
+	Location       string // a sentence that says where the backups are
+	Places         []storagePlace
+	Related        []relatedDatabase
+	Timeline       []backupEvent
+	Notes          string
+}
+
+// storagePlace is a machine with a member of a database, or with the files of a volume.
+type storagePlace struct {
+	Machine, Role, Detail string
+	Writes                bool
+	State                 state
+}
+
+// backupEvent is an entry of the timeline of a database or a volume.
+type backupEvent struct {
+	At      *timestamppb.Timestamp // nil for what goes on now
+	State   state
+	Detail  string
+	Newest  bool // it is the newest backup
+	JobID   string
+	Restore string // the path of the dialog that goes back to it, if there is one
+}
+
+// storageRef returns the database or volume in the page's address.
+func (v *view) storageRef() *apppb.Ref {
+	ref := v.workspaceRef()
+	ref.App = v.PathValue("name")
+	return ref
+}
+
+// workspaceRef returns the project and workspace in the page's address.
+func (v *view) workspaceRef() *apppb.Ref {
+	workspace := cmp.Or(v.URL.Query().Get("workspace"), defaultWorkspace)
+	return &apppb.Ref{Project: v.PathValue("project"), Workspace: workspace}
+}
+
+// storagePath returns the path of the page of a "database" or a "volume", or of a page below it.
+func storagePath(kind string, ref *apppb.Ref, below ...string) string {
+	parts := append([]string{"/data", url.PathEscape(ref.GetProject()), kind, url.PathEscape(ref.GetApp())}, below...)
+	path := strings.Join(parts, "/")
+	if w := ref.GetWorkspace(); w != "" && w != defaultWorkspace {
+		return withQuery(path, "workspace", w)
+	}
+	return path
+}
+
+func storageLink(kind string, ref *apppb.Ref) pageLink {
+	return pageLink{appName(ref), storagePath(kind, ref)}
+}
+
+// Path returns the path of a page below this one.
+func (p *storagePage) Path(below ...string) string { return storagePath(p.Kind, p.Ref, below...) }
+
+// addPast adds an event to the timeline, unless it has never happened.
+func (p *storagePage) addPast(e backupEvent) {
+	if e.At != nil {
+		p.Timeline = append(p.Timeline, e)
+	}
+}
+
+// finishTimeline adds the last restore test and the last failures, and puts the newest event first.
+func (p *storagePage) finishTimeline() {
+	p.addPast(backupEvent{At: p.Backups.GetTestedAt(), State: usual("Restore test passed")})
+	failed := p.Backups.GetBackupFailure()
+	p.addPast(backupEvent{At: failed.GetAt(), State: failure("Backup failed"), Detail: failed.GetError()})
+	failed = p.Backups.GetTestFailure()
+	p.addPast(backupEvent{At: failed.GetAt(), State: failure("Restore test failed"), Detail: failed.GetError()})
+	order := func(e backupEvent) int64 {
+		if e.At == nil {
+			return math.MaxInt64
+		}
+		return e.At.AsTime().UnixNano()
+	}
+	slices.SortStableFunc(p.Timeline, func(a, b backupEvent) int { return cmp.Compare(order(b), order(a)) })
+}
+
+// timeParameter formats a time for an address, without rounding it to before the backup that it names.
+func timeParameter(at *timestamppb.Timestamp) string {
+	if at == nil {
+		return ""
+	}
+	return at.AsTime().Format(time.RFC3339Nano)
+}
+
+// jobHosts returns where the UI's jobs can run. Unlike the command line, the UI has no runner of its own.
+func jobHosts(v *view) (prepare.Hosts, error) {
+	agents, err := prepare.AgentHosts(v.ctx, v.conn)
+	return prepare.Hosts{Agents: agents}, err
+}
