@@ -4,11 +4,14 @@ import (
 	"bytes"
 	"errors"
 	"net"
+	"net/url"
 	"os"
+	"slices"
 	"testing"
 	"time"
 
 	"waypoint/api/databasepb"
+	"waypoint/api/runnerpb"
 	"waypoint/test/dockerd"
 	"waypoint/test/harness"
 	"waypoint/test/must"
@@ -53,6 +56,8 @@ func TestRedis(t *testing.T) {
 	sees("red", "database", "connect", "old", "-admin", "--", "GET", "color")
 
 	sees("its backups stay", "database", "destroy", "old", "-confirm=old")
+	restoresRedisInTheWebUI(t, c, asApp)
+	sees("its backups stay", "database", "destroy", "cache-old", "-confirm=cache-old")
 	refuses("in use by client v1", "database", "destroy", "cache", "-confirm=cache")
 	sees("its backups stay", "database", "destroy", "cache", "-confirm=cache", "-force")
 	refuses("which would be created empty", "up")
@@ -60,6 +65,40 @@ func TestRedis(t *testing.T) {
 	if left := dockerd.Docker(t, "volume", "ls", "--quiet", "--filter=label=waypoint.database"); left != "" {
 		t.Errorf("volumes are left: %s", left)
 	}
+}
+
+// restoresRedisInTheWebUI backs up "cache" on its page, restores a copy, and lets the app use the copy.
+func restoresRedisInTheWebUI(t *testing.T, c *harness.Cluster, asApp func(want, command string)) {
+	runAgentUntilEnd(t, c)
+	w := newWebUser(t, c)
+	w.open("/data")
+	w.follow("cache")
+	w.press("Measure")
+	w.find(`Size</dt><dd>[\d.]+ [KM]iB`)
+	asApp("OK", "SET color blue")
+	w.backUp()
+	asApp("OK", "SET color gray")
+	must.NoError(t, harness.Until(t.Context(), time.Minute, func() error {
+		var list runnerpb.ListResponse
+		must.NoError(t, c.Query(t.Context(), &list, "runner", "list"))
+		if !slices.ContainsFunc(list.GetRunners(), func(r *runnerpb.Runner) bool { return !r.GetLocal() }) {
+			return errors.New("the runner has not connected")
+		}
+		return nil
+	}))
+	w.follow("Restore")
+	w.send(url.Values{"as": {"cache"}})
+	w.find("there is a database cache already")
+	w.send(url.Values{"as": {"copy"}})
+	w.awaitJob()
+	w.follow("Open copy")
+	w.follow("Replace cache with copy")
+	w.send(url.Values{"confirm": {"copy"}})
+	w.find("nothing was done")
+	asApp("gray", "GET color")
+	w.send(url.Values{"confirm": {"cache"}})
+	w.awaitJob()
+	asApp("blue", "GET color")
 }
 
 func restoreIsTested(t *testing.T, c *harness.Cluster) error {

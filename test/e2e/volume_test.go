@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net"
+	"net/url"
 	"regexp"
 	"strings"
 	"testing"
@@ -68,15 +69,17 @@ func (u *volumeUser) await(holds func(*volumepb.Volume) bool) *volumepb.Volume {
 	return v
 }
 
-// startAgent runs "waypoint runner agent" until the test ends.
-func (u *volumeUser) startAgent() {
+func (u *volumeUser) startAgent() { runAgentUntilEnd(u.T, u.cluster) }
+
+// runAgentUntilEnd runs "waypoint runner agent" until the test ends.
+func runAgentUntilEnd(t *testing.T, c *harness.Cluster) {
 	ctx, cancel := context.WithCancel(context.Background())
-	agent := u.cluster.Command(ctx, "runner", "agent")
-	must.NoError(u, agent.Start())
-	u.Cleanup(func() {
+	agent := c.Command(ctx, "runner", "agent")
+	must.NoError(t, agent.Start())
+	t.Cleanup(func() {
 		cancel()
 		if err := agent.Wait(); !errors.Is(err, context.Canceled) {
-			u.Logf("the runner: %v", err)
+			t.Logf("the runner: %v", err)
 		}
 	})
 }
@@ -116,5 +119,24 @@ func TestVolumeBackups(t *testing.T) {
 	}
 	if left := regexp.MustCompile(`[0-9a-f]{64}`).FindString(dockerd.Docker(t, "volume", "ls", "--quiet")); left != "" {
 		t.Errorf("a scratch volume is left: %s", left)
+	}
+	u.restoresInTheWebUI()
+}
+
+// restoresInTheWebUI makes a backup on the volume's page, and goes back to it from the timeline.
+func (u *volumeUser) restoresInTheWebUI() {
+	w := newWebUser(u.T, u.cluster)
+	w.open("/data")
+	w.follow("uploads")
+	u.shell(`echo saved >dir/file`)
+	w.backUp()
+	u.shell(`echo spoiled >dir/file`)
+	w.follow("Restore")
+	w.send(url.Values{"confirm": {"upload"}})
+	w.find("nothing was done")
+	w.send(url.Values{"confirm": {"uploads"}})
+	w.awaitJob()
+	if got := u.shell(`cat dir/file`); got != "saved" {
+		u.Errorf("the restored file has %q", got)
 	}
 }

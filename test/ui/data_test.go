@@ -26,4 +26,5 @@ func TestBackupsThatCannotRunNeedAttention(t *testing.T) {
 	mouse{}.click(b, warnings+`[@href="/data"]`)
 	b.shows("Restore tested")
 	inspect(b, "data-warning")
+	refusesARestore(b)
 }

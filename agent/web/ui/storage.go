@@ -12,6 +12,7 @@ import (
 
 	"waypoint/api/apppb"
 	"waypoint/api/backuppb"
+	"waypoint/api/jobpb"
 	"waypoint/client/prepare"
 )
 
@@ -117,4 +118,20 @@ func timeParameter(at *timestamppb.Timestamp) string {
 func jobHosts(v *view) (prepare.Hosts, error) {
 	agents, err := prepare.AgentHosts(v.ctx, v.conn)
 	return prepare.Hosts{Agents: agents}, err
+}
+
+// jobStorage returns the link to the volume or database that a job is about, or has made. Other jobs have nil.
+func jobStorage(j *jobpb.Job) *pageLink {
+	spec := j.GetSpec()
+	kind, name := "database", spec.GetDatabase().GetName()
+	succeeded := j.GetState() == jobpb.State_STATE_SUCCEEDED
+	switch {
+	case spec.AboutVolume():
+		kind, name = "volume", spec.GetVolume()
+	case !spec.AboutDatabase(), spec.GetOperation() == jobpb.Operation_OPERATION_DATABASE_DESTROY:
+		return nil
+	case spec.GetOperation() == jobpb.Operation_OPERATION_DATABASE_RESTORE && succeeded:
+		name = spec.GetDatabase().GetAs()
+	}
+	return &pageLink{name, storagePath(kind, appOf(j, name))}
 }

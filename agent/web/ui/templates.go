@@ -82,6 +82,7 @@ func functions(assets assetPaths) template.FuncMap {
 		"scheduleState": scheduleState,
 		"runState":      runState,
 		"jobState":      jobState,
+		"jobStorage":    jobStorage,
 		"jobTitle":      jobTitle,
 		"jobProgress":   jobProgress,
 		"stageState":    stageState,

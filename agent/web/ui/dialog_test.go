@@ -1,0 +1,185 @@
+package ui
+
+import (
+	"context"
+	"io"
+	"net/http"
+	"net/url"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"google.golang.org/grpc"
+
+	"waypoint/api/apppb"
+	"waypoint/api/authpb"
+	"waypoint/api/clusterpb"
+	"waypoint/api/commandpb"
+	"waypoint/api/copiespb"
+	"waypoint/api/databasepb"
+	"waypoint/api/deploymentpb"
+	"waypoint/api/execpb"
+	"waypoint/api/runnerpb"
+	"waypoint/api/usagepb"
+	"waypoint/errs"
+	"waypoint/internal/ids"
+	"waypoint/rpc/auth"
+	"waypoint/rpc/copies"
+	"waypoint/rpc/machine"
+	"waypoint/rpc/rpctest"
+	"waypoint/rpc/volume"
+	"waypoint/test/must"
+)
+
+const dataVolume = "/data/shop/volume/data"
+
+type noServers struct{}
+
+func (noServers) Members() []*clusterpb.Member { return nil }
+
+// startWithCopies serves machines a, b and c, and returns the ID of a volume that a writes to.
+func startWithCopies(t *testing.T) (*node, string) {
+	f := rpctest.New(t)
+	id, _ := rpctest.Copies(f)
+	for _, host := range []string{"a", "b", "c"} {
+		row, _ := f.Token(authpb.TokenKind_TOKEN_KIND_RUNNER, host)
+		f.Do(&commandpb.Command_RunnerAttach{RunnerAttach: &commandpb.RunnerAttach{Runner: &runnerpb.Runner{
+			Id: ids.New(), Name: host, Host: host, Slots: 1, NodeId: f.NodeID, NodeBoot: f.BootID, Generation: 1, TokenId: row.GetId(),
+		}}})
+	}
+	usage := func(context.Context, *usagepb.ListRequest) (*usagepb.ListResponse, error) {
+		return &usagepb.ListResponse{}, nil
+	}
+	server := f.Serve(
+		auth.New(auth.Config{State: f.State()}),
+		copies.New(copies.Config{State: f.State()}),
+		volume.New(volume.Config{State: f.State(), Now: time.Now}),
+		machine.New(machine.Config{State: f.State(), Roster: noServers{}, Keyring: f.Keyring, Usage: usage, Servers: f.Servers, Now: time.Now}),
+	)
+	return &node{Fixture: f, t: t, server: server}, id
+}
+
+// dialog opens a dialog, and returns its form with a typed name.
+func (b *visitor) dialog(path, name string) url.Values {
+	b.t.Helper()
+	subject := regexp.MustCompile(`name="subject" value="(.*?)"`).FindStringSubmatch(b.get(path, http.StatusOK))
+	return url.Values{"subject": {subject[1]}, "confirm": {name}}
+}
+
+func TestAVolumeMovesOnceAndOnlyForItsDevelopers(t *testing.T) {
+	n, id := startWithCopies(t)
+	b := n.open(n.UserWith(authpb.Role_ROLE_DEVELOPER, "shop"))
+	b.has(b.get("/data", http.StatusOK), true, dataVolume)
+	b.has(b.get(dataVolume, http.StatusOK), true, "written on a", "Up to date", "/move")
+	b.get(dataVolume+"?workspace=staging", http.StatusNotFound)
+	form := b.dialog(dataVolume+"/move", "")
+	form.Set("to", "c")
+
+	viewer := n.open(n.UserWith(authpb.Role_ROLE_VIEWER))
+	viewer.has(viewer.get(dataVolume, http.StatusOK), false, "/move")
+	viewer.post(dataVolume+"/move", form, http.StatusForbidden)
+
+	b.post(dataVolume+"/move", form, http.StatusSeeOther)
+	equal(t, n.Store.Read().Copies(id).DescribeWriter(), "a (moving to c)")
+	b.has(b.get(dataVolume, http.StatusOK), true, "stopping its apps on a")
+	b.has(b.post(dataVolume+"/move", form, http.StatusConflict), true, "has changed since")
+}
+
+func TestAMoveThatMayLoseWritesNeedsTheName(t *testing.T) {
+	n, id := startWithCopies(t)
+	b := n.open(n.User)
+	const path = dataVolume + "/move"
+	planned := b.dialog(path, "data")
+	n.Lead(&commandpb.Command_CopiesAdvance{CopiesAdvance: &commandpb.CopiesAdvance{Down: []string{"a"}}})
+	b.has(b.post(path, planned, http.StatusConflict), true, "What the chosen copy lacks is lost")
+	b.post(path, b.dialog(path, ""), http.StatusBadRequest)
+	equal(t, n.Store.Read().Copies(id).DescribeWriter(), "a")
+	b.post(path, b.dialog(path, "data"), http.StatusSeeOther)
+	equal(t, n.Store.Read().Copies(id).GetHandover().GetReason().String(), "REASON_FORCED")
+}
+
+func TestGoingBackToASnapshotNeedsTheName(t *testing.T) {
+	n, id := startWithCopies(t)
+	job := n.Store.Read().JobsOfProject("shop")[0].GetId()
+	snapshot := &copiespb.Snapshot{Id: ids.New(), Kind: copiespb.Snapshot_KIND_DEPLOYMENT, App: "web", Version: 2}
+	take := &copiespb.TakeSnapshotRequest{Fence: &deploymentpb.Fence{JobId: job, Attempt: 1}, Id: id, Snapshot: snapshot}
+	_, err := n.Apply(t.Context(), &commandpb.Command{
+		RequestId: ids.New(), TokenId: commandpb.JobTokenID(job, 1),
+		Kind: &commandpb.Command_CopiesSnapshot{CopiesSnapshot: &commandpb.CopiesSnapshot{Request: take}},
+	})
+	must.NoError(t, err)
+	snapshot.Round = &copiespb.Round{Generation: 1, Sequence: 1}
+	rpctest.Hold(n.Fixture, id, "a", &copiespb.Holding{Generation: 1, Writing: true, Taken: []*copiespb.Snapshot{snapshot}})
+
+	b := n.open(n.User)
+	path := dataVolume + "/snapshots/" + snapshot.GetId()
+	b.has(b.get(dataVolume, http.StatusOK), true, "Snapshot before web v2", path)
+	b.post(path, b.dialog(path, "date"), http.StatusBadRequest)
+	equal(t, n.Store.Read().Copies(id).DescribeWriter(), "a")
+	b.post(path, b.dialog(path, "data"), http.StatusSeeOther)
+	equal(t, n.Store.Read().Copies(id).GetHandover().GetSnapshotId(), snapshot.GetId())
+}
+
+func TestARebootNeedsAnAdminTheNameAndAnAcceptedInterruption(t *testing.T) {
+	n, _ := startWithCopies(t)
+	n.Lead(&commandpb.Command_CopiesAdvance{CopiesAdvance: &commandpb.CopiesAdvance{Down: []string{"b", "c"}}})
+	b := n.open(n.User)
+	const path = "/machines/a/reboot"
+	form := b.dialog(path, "a")
+	b.has(b.post(path, form, http.StatusConflict), true, "cannot carry the work", "Accept the interruption")
+	b.post(path, b.dialog(path, "b"), http.StatusBadRequest)
+	form.Set("force", "on")
+	developer := n.open(n.UserWith(authpb.Role_ROLE_DEVELOPER))
+	developer.post(path, form, http.StatusForbidden)
+	b.has(b.get("/machines/a", http.StatusOK), true, "In service", dataVolume)
+
+	b.post(path, form, http.StatusSeeOther)
+	equal(t, n.Store.Read().Machine("a").GetDrain().GetReason().String(), "REASON_REBOOT")
+	developer.post("/machines/a/resume", nil, http.StatusForbidden)
+	b.post("/machines/a/resume", nil, http.StatusSeeOther)
+	b.has(b.get("/machines/a", http.StatusOK), true, "Resuming")
+
+	n.Machine("d", "192.0.2.4")
+	b.has(b.get("/machines/d/reboot", http.StatusConflict), true, "machine d is down")
+}
+
+// replicated is a database whose primary refuses each command, and names it.
+type replicated struct {
+	databasepb.UnimplementedDatabaseServiceServer
+	execpb.UnimplementedExecServer
+}
+
+func (replicated) ListDatabases(context.Context, *databasepb.ListDatabasesRequest) (*databasepb.ListDatabasesResponse, error) {
+	return &databasepb.ListDatabasesResponse{Databases: []*databasepb.Status{{
+		Database: &databasepb.Database{Id: "D", App: &apppb.Ref{Project: "shop", App: "db"}, Spec: &databasepb.Spec{Engine: "postgres"}},
+		Members: []*databasepb.MemberStatus{
+			{Member: &databasepb.Member{Name: "db-1"}, Role: databasepb.Role_ROLE_SYNC_REPLICA, InstanceId: "I1"},
+			{Member: &databasepb.Member{Name: "db-2"}, Role: databasepb.Role_ROLE_PRIMARY, InstanceId: "I2"},
+		},
+	}}}, nil
+}
+
+func (replicated) Start(stream execpb.Exec_StartServer) error {
+	first, err := stream.Recv()
+	if err != nil {
+		return err
+	}
+	return errs.New(errs.Conflict, "%s in %s", strings.Join(first.GetOpen().GetArgv(), " "), first.GetOpen().GetInstanceId())
+}
+
+func TestASwitchoverRunsOnlyInThePrimaryThatTheUserSaw(t *testing.T) {
+	b := newBrowser(t, authpb.Role_ROLE_DEVELOPER, func(r grpc.ServiceRegistrar) {
+		databasepb.RegisterDatabaseServiceServer(r, &replicated{})
+		execpb.RegisterExecServer(r, &replicated{})
+	})
+	for subject, want := range map[string]string{"D db-1": "has changed since", "D db-2": "member switchover in I2"} {
+		answer, err := b.PostForm(b.address+"/data/shop/database/db/switchover", url.Values{"subject": {subject}})
+		must.NoError(t, err)
+		page, err := io.ReadAll(answer.Body)
+		answer.Body.Close()
+		if err != nil || !strings.Contains(string(page), want) {
+			t.Errorf("want %q, got %v\n%s", want, err, page)
+		}
+	}
+}
