@@ -80,6 +80,9 @@ func loadDatabase(v *view) (any, error) {
 	for _, m := range s.GetMembers() {
 		p.Places = append(p.Places, memberPlace(m))
 	}
+	if err := p.addMachines(v); err != nil {
+		return nil, err
+	}
 	p.addDatabaseEvents(db)
 	p.finishTimeline()
 	return p, nil

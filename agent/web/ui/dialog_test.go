@@ -34,9 +34,12 @@ import (
 
 const dataVolume = "/data/shop/volume/data"
 
-type noServers struct{}
+// serverOnA is a cluster whose only server is on machine a.
+type serverOnA struct{}
 
-func (noServers) Members() []*clusterpb.Member { return nil }
+func (serverOnA) Members() []*clusterpb.Member {
+	return []*clusterpb.Member{{Node: &clusterpb.Node{Name: "a"}, Gossip: "alive", Suffrage: "voter", Leader: true}}
+}
 
 // startWithCopies serves machines a, b and c, and returns the ID of a volume that a writes to.
 func startWithCopies(t *testing.T) (*node, string) {
@@ -55,7 +58,7 @@ func startWithCopies(t *testing.T) (*node, string) {
 		auth.New(auth.Config{State: f.State()}),
 		copies.New(copies.Config{State: f.State()}),
 		volume.New(volume.Config{State: f.State(), Now: time.Now}),
-		machine.New(machine.Config{State: f.State(), Roster: noServers{}, Keyring: f.Keyring, Usage: usage, Servers: f.Servers, Now: time.Now}),
+		machine.New(machine.Config{State: f.State(), Roster: serverOnA{}, Keyring: f.Keyring, Usage: usage, Servers: f.Servers, Now: time.Now}),
 	)
 	return &node{Fixture: f, t: t, server: server}, id
 }
@@ -123,7 +126,6 @@ func TestGoingBackToASnapshotNeedsTheName(t *testing.T) {
 
 func TestARebootNeedsAnAdminTheNameAndAnAcceptedInterruption(t *testing.T) {
 	n, _ := startWithCopies(t)
-	n.Lead(&commandpb.Command_CopiesAdvance{CopiesAdvance: &commandpb.CopiesAdvance{Down: []string{"b", "c"}}})
 	b := n.open(n.User)
 	const path = "/machines/a/reboot"
 	form := b.dialog(path, "a")
@@ -141,6 +143,7 @@ func TestARebootNeedsAnAdminTheNameAndAnAcceptedInterruption(t *testing.T) {
 	b.has(b.get("/machines/a", http.StatusOK), true, "Resuming")
 
 	n.Machine("d", "192.0.2.4")
+	b.has(b.get("/machines/d", http.StatusOK), false, "In service", "/reboot")
 	b.has(b.get("/machines/d/reboot", http.StatusConflict), true, "machine d is down")
 }
 

@@ -13,7 +13,9 @@ import (
 	"waypoint/api/apppb"
 	"waypoint/api/backuppb"
 	"waypoint/api/jobpb"
+	"waypoint/api/machinepb"
 	"waypoint/client/prepare"
+	"waypoint/errs"
 )
 
 // storagePage is the page of a database or a volume.
@@ -39,6 +41,7 @@ type storagePage struct {
 // storagePlace is a machine with a member of a database, or with the files of a volume.
 type storagePlace struct {
 	Machine, Role, Detail string
+	HasPage               bool // the cluster knows the machine
 	Writes                bool
 	State                 state
 }
@@ -90,13 +93,36 @@ func (p *storagePage) addPast(e backupEvent) {
 	}
 }
 
+// addMachines links the places to their machines, and marks those that are off, whose last reports may look well.
+func (p *storagePage) addMachines(v *view) error {
+	answer, err := machinepb.NewMachineServiceClient(v.conn).List(v.ctx, &machinepb.ListRequest{})
+	if err != nil && !errs.Is(err, errs.Unimplemented) { // Servers before release 0.3 lack this call.
+		return err
+	}
+	for i, place := range p.Places {
+		s := prepare.StatusOfMachine(answer.GetMachines(), place.Machine)
+		p.Places[i].HasPage = s != nil
+		if s.GetRegistered() && !s.GetUp() {
+			p.Places[i].State = failure("The machine is off")
+		}
+	}
+	return nil
+}
+
+// addFailure adds a failure, which needs no attention if a success has followed it.
+func (p *storagePage) addFailure(title string, f *backuppb.Failure, succeededAt *timestamppb.Timestamp) {
+	e := backupEvent{At: f.GetAt(), State: failure(title), Detail: f.GetError()}
+	if succeededAt.AsTime().After(e.At.AsTime()) {
+		e.State = usual(title)
+	}
+	p.addPast(e)
+}
+
 // finishTimeline adds the last restore test and the last failures, and puts the newest event first.
 func (p *storagePage) finishTimeline() {
 	p.addPast(backupEvent{At: p.Backups.GetTestedAt(), State: usual("Restore test passed")})
-	failed := p.Backups.GetBackupFailure()
-	p.addPast(backupEvent{At: failed.GetAt(), State: failure("Backup failed"), Detail: failed.GetError()})
-	failed = p.Backups.GetTestFailure()
-	p.addPast(backupEvent{At: failed.GetAt(), State: failure("Restore test failed"), Detail: failed.GetError()})
+	p.addFailure("Backup failed", p.Backups.GetBackupFailure(), p.Backups.GetBackedUpAt())
+	p.addFailure("Restore test failed", p.Backups.GetTestFailure(), p.Backups.GetTestedAt())
 	order := func(e backupEvent) int64 {
 		if e.At == nil {
 			return math.MaxInt64

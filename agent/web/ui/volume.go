@@ -11,7 +11,6 @@ import (
 	"waypoint/api/copiespb"
 	"waypoint/api/deploymentpb"
 	"waypoint/api/jobpb"
-	"waypoint/api/machinepb"
 	"waypoint/api/volumepb"
 	"waypoint/client/prepare"
 	"waypoint/errs"
@@ -64,7 +63,7 @@ func loadVolume(v *view) (any, error) {
 	} else {
 		p.addPlainVolume(volume.GetVolume())
 	}
-	if err := p.markMachinesOff(v); err != nil {
+	if err := p.addMachines(v); err != nil {
 		return nil, err
 	}
 	p.addPast(backupEvent{At: volume.GetVolume().GetCreatedAt(), State: usual("Created")})
@@ -137,21 +136,6 @@ func holderPlace(copies *copiespb.Volume, holder *copiespb.Holder, now time.Time
 		place.State = usual("Up to date")
 	}
 	return place
-}
-
-// markMachinesOff corrects the places on machines that are off, whose last reports may say that all is well.
-func (p *storagePage) markMachinesOff(v *view) error {
-	answer, err := machinepb.NewMachineServiceClient(v.conn).List(v.ctx, &machinepb.ListRequest{})
-	if err != nil && !errs.Is(err, errs.Unimplemented) { // Servers before release 0.3 lack this call.
-		return err
-	}
-	for i, place := range p.Places {
-		s := prepare.StatusOfMachine(answer.GetMachines(), place.Machine)
-		if s.GetRegistered() && !s.GetUp() {
-			p.Places[i].State = failure("The machine is off")
-		}
-	}
-	return nil
 }
 
 func (p *storagePage) addVolumeBackups(backups *volumepb.Backups) {
