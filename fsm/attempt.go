@@ -34,6 +34,9 @@ func jobFinish(o *op, c *commandpb.JobFinish) (*commandpb.Result, error) {
 	row := proto.CloneOf(job)
 	row.OutputBytes = c.GetOutputBytes()
 	row.OutputTruncated = c.GetOutputTruncated()
+	if o.active(nodeVersion5) {
+		row.Report = c.GetReport()
+	}
 	endJob(o, row, c.GetState(), c.GetError())
 	if len(c.GetOutputZstd()) > 0 {
 		output := &jobpb.Output{JobId: job.GetId(), Zstd: c.GetOutputZstd(), EndedAt: o.now}

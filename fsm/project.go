@@ -28,6 +28,9 @@ func projectApply(o *op, c *commandpb.ProjectApply) (*commandpb.Result, error) {
 		return nil, errs.New(errs.Invalid, "a project and its apps need names")
 	}
 	old := o.Project(c.GetName())
+	if err := checkProjectVersion(o, old, c); err != nil {
+		return nil, err
+	}
 	row := &projectpb.Project{Name: c.GetName(), CreatedAt: o.now}
 	if old != nil {
 		row = proto.CloneOf(old)
@@ -54,6 +57,9 @@ func projectApply(o *op, c *commandpb.ProjectApply) (*commandpb.Result, error) {
 	if err := applySource(row, c); err != nil {
 		return nil, err
 	}
+	if err := applyFiles(o, row, c); err != nil {
+		return nil, err
+	}
 	if old == nil {
 		recordCreated(o, c.GetName())
 	}
@@ -75,6 +81,17 @@ func projectApply(o *op, c *commandpb.ProjectApply) (*commandpb.Result, error) {
 	result := done(c.GetName())
 	result.Version = row.GetVersion()
 	return result, nil
+}
+
+// checkProjectVersion refuses a command that is meant for another version of the project, which may be nil.
+func checkProjectVersion(o *op, project *projectpb.Project, c *commandpb.ProjectApply) error {
+	switch {
+	case !o.active(nodeVersion5) || c.IfVersion == nil || c.GetIfVersion() == project.GetVersion():
+		return nil
+	case c.GetIfVersion() == 0:
+		return errs.New(errs.AlreadyExists, "project %q exists already: choose another name", c.GetName())
+	}
+	return errs.New(errs.Conflict, "project %q has changed in the meantime: look at it, and try again", c.GetName())
 }
 
 // applyVariables changes the variables of a project's row.

@@ -234,6 +234,8 @@ func (d drawer) administration() proto.Message {
 		return &commandpb.NodeRemove{Id: pick(d, "node", "n0", "n2", "n3", "n4"), Compromised: pick(d, "compromised", false, true)}
 	case 6:
 		return &commandpb.ProjectApply{Name: d.id("p"), Apps: []string{pick(d, "app", "web", "api"), d.id("a")},
+			Files: pick(d, "files", nil, &projectpb.StoredFiles{Sealed: []byte("f")}), DeleteFiles: pick(d, "delete", false, true),
+			IfVersion:     pick(d, "version", nil, nil, proto.Uint64(0), proto.Uint64(1)),
 			InheritTokens: pick(d, "tokens", false, false, true), InheritVolumes: pick(d, "volumes", false, false, true)}
 	case 15, 16:
 		return d.source()

@@ -51,6 +51,7 @@ func applySource(row *projectpb.Project, c *commandpb.ProjectApply) error {
 		if len(next.GetHostKeys()) == 0 {
 			next.HostKeys = old.GetHostKeys()
 		}
+		next.AutoInit = next.GetAutoInit() || old.GetAutoInit()
 		next.Branches = mergeBranches(old.GetBranches(), next.GetBranches())
 	}
 	if len(next.GetBranches()) > maxBranches {

@@ -54,7 +54,8 @@ func needOf(command *commandpb.Command) need {
 		}
 	case *commandpb.Command_JobSubmit:
 		switch c.JobSubmit.GetSpec().GetOperation() {
-		case jobpb.Operation_OPERATION_BUILD, jobpb.Operation_OPERATION_DEPLOY, jobpb.Operation_OPERATION_UP:
+		case jobpb.Operation_OPERATION_BUILD, jobpb.Operation_OPERATION_DEPLOY, jobpb.Operation_OPERATION_UP,
+			jobpb.Operation_OPERATION_INIT:
 			return needsRoom
 		case jobpb.Operation_OPERATION_VOLUME_PLACE: // Apps are down until this job has run.
 			return needsNothing

@@ -87,7 +87,11 @@ func endState(s jobpb.State) bool {
 // project in that workspace. Jobs about the swarm have no project, so they exclude each other. A job that
 // places volumes waits for no other job, because apps are down until it has run.
 func Exclusive(spec *jobpb.Spec) bool {
-	return spec.GetOperation() != jobpb.Operation_OPERATION_NOOP && !spec.PlacesVolumes()
+	switch spec.GetOperation() {
+	case jobpb.Operation_OPERATION_NOOP, jobpb.Operation_OPERATION_INIT:
+		return false
+	}
+	return !spec.PlacesVolumes()
 }
 
 func (k key) operation(spec *jobpb.Spec, state jobpb.State) key {

@@ -45,6 +45,9 @@ func ProjectVariableAAD(project, name string) []byte {
 // with.
 func SourceAAD(project string) []byte { return []byte("git-credentials/" + project) }
 
+// FilesAAD returns the associated data that the stored files of a project are sealed with.
+func FilesAAD(project string) []byte { return []byte("project-files/" + project) }
+
 // WebhookAAD returns the associated data that the secret of a project's webhook is sealed with.
 func WebhookAAD(project string) []byte { return []byte("git-webhook/" + project) }
 

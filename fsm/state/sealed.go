@@ -116,6 +116,9 @@ func eachSealed(row proto.Message, fn func(aad, sealed []byte) []byte) {
 			each(&v.Sealed, ProjectVariableAAD(row.GetName(), v.GetName()))
 		}
 		eachSealedOfBackups(row, each)
+		if files := row.GetFiles(); files != nil {
+			each(&files.Sealed, FilesAAD(row.GetName()))
+		}
 		if source := row.GetSource(); source != nil {
 			each(&source.Sealed, SourceAAD(row.GetName()))
 			each(&source.SealedWebhook, WebhookAAD(row.GetName()))

@@ -93,7 +93,7 @@ func checkOperation(ctx context.Context, spec *jobpb.Spec) error {
 	}
 	needsFolder := slices.Contains([]jobpb.Operation{
 		jobpb.Operation_OPERATION_BUILD, jobpb.Operation_OPERATION_DEPLOY,
-		jobpb.Operation_OPERATION_RELEASE, jobpb.Operation_OPERATION_UP,
+		jobpb.Operation_OPERATION_RELEASE, jobpb.Operation_OPERATION_UP, jobpb.Operation_OPERATION_INIT,
 	}, op)
 	return checkFolder(spec, needsFolder)
 }
@@ -103,6 +103,10 @@ func checkFolder(spec *jobpb.Spec, needed bool) error {
 	from := spec.GetSource()
 	hasOtherSource := spec.GetFolder() != "" || from.GetUrl() != ""
 	switch {
+	case spec.GetFilesVersion() != 0 && (hasOtherSource || spec.GetUploadId() != ""):
+		return errs.New(errs.Invalid, "the job has a folder or repository beside files_version: send one of them")
+	case spec.GetFilesVersion() != 0:
+		return nil
 	case spec.GetUploadId() != "" && (!upload.ValidID(spec.GetUploadId()) || hasOtherSource):
 		return errs.New(errs.Invalid,
 			"the job has a malformed upload_id, or a folder or repository beside it: send one of them")

@@ -92,6 +92,10 @@ func (s *Service) Submit(ctx context.Context, req *jobpb.SubmitRequest) (*jobpb.
 		return nil, errs.New(errs.Unimplemented,
 			"backups of volumes need release 0.2 on all servers: see \"waypoint operator upgrade check\"")
 	}
+	if spec.GetOperation() == jobpb.Operation_OPERATION_INIT && s.cfg.State.ReadLocal(ctx).Meta().NodeVersion < 5 {
+		return nil, errs.New(errs.Unimplemented,
+			`checks of projects need release 0.3 on all servers: see "waypoint operator upgrade check"`)
+	}
 	id := req.GetId()
 	if id == "" {
 		id = call.ID(ctx, 0)

@@ -41,7 +41,7 @@ func New(cfg Config) *Service { return &Service{cfg: cfg} }
 // Register adds the service to a server.
 func (s *Service) Register(r grpc.ServiceRegistrar) { projectpb.RegisterProjectServiceServer(r, s) }
 
-// ApplyProject makes a project, adds apps to it, and changes its repository and the values that it
+// ApplyProject makes a project, adds apps to it, and changes its repository, its stored files and the values that it
 // has for the variables of its file.
 func (s *Service) ApplyProject(
 	ctx context.Context, req *projectpb.ApplyProjectRequest,
@@ -53,6 +53,13 @@ func (s *Service) ApplyProject(
 		if err := names.Check("app", app); err != nil {
 			return nil, err
 		}
+	}
+	if err := s.checkSupported(ctx, req); err != nil {
+		return nil, err
+	}
+	files, err := s.sealFiles(ctx, req)
+	if err != nil {
+		return nil, err
 	}
 	variables, err := s.seal(ctx, req)
 	if err != nil {
@@ -81,6 +88,9 @@ func (s *Service) ApplyProject(
 			DeleteSource:    req.GetDeleteSource(),
 			InheritTokens:   req.GetInheritTokens(),
 			InheritVolumes:  req.GetInheritVolumes(),
+			Files:           files,
+			DeleteFiles:     req.GetDeleteFiles(),
+			IfVersion:       req.IfVersion,
 		},
 	})
 	if err != nil {

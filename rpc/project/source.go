@@ -96,6 +96,7 @@ func checkSource(s *gitpb.Source) (*gitpb.Source, error) {
 		HostKeys:   s.GetHostKeys(),
 		Poll:       s.GetPoll(),
 		Username:   s.GetUsername(),
+		AutoInit:   s.GetAutoInit(),
 	}
 	seen := map[string]bool{}
 	for _, b := range s.GetBranches() {

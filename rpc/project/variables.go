@@ -57,11 +57,15 @@ func (s *Service) seal(ctx context.Context, req *projectpb.ApplyProjectRequest) 
 
 // public returns a project without its secrets in any form.
 func public(project *projectpb.Project) *projectpb.Project {
-	if len(project.GetVariables()) == 0 && project.GetSource() == nil && len(project.GetBackups()) == 0 {
+	hasOrigin := project.GetSource() != nil || project.GetFiles() != nil
+	if len(project.GetVariables()) == 0 && !hasOrigin && len(project.GetBackups()) == 0 {
 		return project
 	}
 	project = proto.CloneOf(project)
 	project.Backups = nil
+	if project.Files != nil {
+		project.Files.Sealed = nil
+	}
 	if project.Source != nil {
 		project.Source.Sealed, project.Source.SealedWebhook = nil, nil
 	}

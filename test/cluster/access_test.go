@@ -44,6 +44,7 @@ var admitted = map[string]string{
 	"waypoint.project.ProjectService/DestroyApp":     "user",
 	"waypoint.project.ProjectService/Allow":          "user",
 	"waypoint.project.ProjectService/ListSecrets":    "user job",
+	"waypoint.project.ProjectService/GetFiles":       "user",
 	"waypoint.project.ProjectService/GetSecrets":     "user job",
 	"waypoint.project.ProjectService/UpdateSecrets":  "job",
 	"waypoint.project.ProjectService/ChangeSecrets":  "user",

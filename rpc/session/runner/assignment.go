@@ -9,6 +9,7 @@ import (
 	"waypoint/api/commandpb"
 	"waypoint/api/gitpb"
 	"waypoint/api/jobpb"
+	"waypoint/api/projectpb"
 	"waypoint/api/runnerpb"
 	"waypoint/fsm/state"
 	"waypoint/internal/token"
@@ -40,6 +41,9 @@ func (r *Registry) assignment(tx *state.Tx, job *jobpb.Job) (*runnerpb.Assign, e
 		assign.ProjectVariables[v.GetName()] = string(value)
 	}
 	if err := r.addRepository(assign, tx); err != nil {
+		return nil, err
+	}
+	if err := r.addFiles(assign, tx); err != nil {
 		return nil, err
 	}
 	if len(job.GetSpec().GetSealedVariables()) == 0 {
@@ -107,4 +111,20 @@ func (r *Registry) addRepository(assign *runnerpb.Assign, tx *state.Tx) error {
 		return fmt.Errorf("decrypt the credentials of the project's repository: %w", err)
 	}
 	return nil
+}
+
+// addFiles adds the project's stored files, if they have the version that the job names.
+func (r *Registry) addFiles(assign *runnerpb.Assign, tx *state.Tx) error {
+	spec := assign.GetJob().GetSpec()
+	stored := tx.Project(spec.GetProject()).GetFiles()
+	if stored == nil || stored.GetVersion() != spec.GetFilesVersion() {
+		return nil
+	}
+	plain, err := r.cfg.Open(stored.GetSealed(), state.FilesAAD(spec.GetProject()))
+	if err != nil {
+		return fmt.Errorf("decrypt the project's stored files: %w", err)
+	}
+	assign.IsTemplate = stored.GetIsTemplate()
+	assign.Files = &projectpb.Files{}
+	return proto.Unmarshal(plain, assign.Files)
 }

@@ -175,6 +175,9 @@ func (s *attachment) report(key workKey, up *runnerpb.Up) error {
 	return nil
 }
 
+// maxReport is the size in bytes of the largest report of an init job that is recorded. Runners stay below it.
+const maxReport = 192 << 10
+
 // recordKey is what the recorder orders the reports of an attempt by.
 func (s *attachment) recordKey(w *work) string {
 	return fmt.Sprintf("%s/%d/%d", w.jobID, w.attempt, s.row.GetGeneration())
@@ -199,6 +202,9 @@ func (s *attachment) record(w *work, up *runnerpb.Up) {
 		OutputZstd:      finish.GetOutputZstd(),
 		OutputBytes:     finish.GetOutputBytes(),
 		OutputTruncated: finish.GetOutputTruncated(),
+	}
+	if proto.Size(finish.GetReport()) <= maxReport {
+		jobFinish.Report = finish.GetReport()
 	}
 	err := s.registry.sealTokens(jobFinish)
 	if err != nil {

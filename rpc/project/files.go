@@ -1,0 +1,95 @@
+package project
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+
+	"google.golang.org/protobuf/proto"
+
+	"waypoint/api/policypb"
+	"waypoint/api/projectpb"
+	"waypoint/errs"
+	"waypoint/fsm/state"
+	"waypoint/rpc/call"
+	"waypoint/rpc/names"
+)
+
+// maxFiles is the largest total size of a project's stored files, in bytes. They are part of the project's row.
+const maxFiles = 256 << 10
+
+var fileName = regexp.MustCompile(`^\.?\w[\w.-]{0,99}$`)
+
+// checkSupported refuses a request with fields that some server would ignore.
+func (s *Service) checkSupported(ctx context.Context, req *projectpb.ApplyProjectRequest) error {
+	isNew := req.GetFiles() != nil || req.IfVersion != nil || req.GetSource().GetAutoInit()
+	if isNew && s.cfg.State.ReadLocal(ctx).Meta().NodeVersion < 5 {
+		return errs.New(errs.Unimplemented,
+			`this change of a project needs release 0.3 on all servers: see "waypoint operator upgrade check"`)
+	}
+	return nil
+}
+
+// sealFiles returns the files of a request as they go into the command, or nil if there are none. Servers never look
+// at what the files say.
+func (s *Service) sealFiles(ctx context.Context, req *projectpb.ApplyProjectRequest) (*projectpb.StoredFiles, error) {
+	changes := req.GetFiles() != nil || req.GetDeleteFiles()
+	if changes && call.From(ctx).Caller != policypb.Caller_CALLER_USER {
+		return nil, errs.New(errs.PermissionDenied, "only a user may change the stored files of a project")
+	}
+	if req.GetFiles() == nil {
+		return nil, nil
+	}
+	texts := req.GetFiles().GetTexts()
+	stored := &projectpb.StoredFiles{Names: slices.Sorted(maps.Keys(texts))}
+	size := 0
+	for _, name := range stored.GetNames() {
+		if !fileName.MatchString(name) || name == ".git" {
+			return nil, errs.New(errs.Invalid,
+				`file name %q is not allowed: use letters, digits, "_", "." and "-"`, names.Short(name))
+		}
+		size += len(texts[name])
+	}
+	if size == 0 {
+		return nil, errs.New(errs.Invalid, "the files are empty: give a Compose file or a waypoint.hcl")
+	}
+	if size > maxFiles {
+		return nil, errs.New(errs.Exhausted,
+			"the files have %d bytes and may have at most %d: put them into a Git repository", size, maxFiles)
+	}
+	plain, err := proto.MarshalOptions{Deterministic: true}.Marshal(&projectpb.Files{Texts: texts})
+	if err != nil {
+		return nil, err
+	}
+	call.From(ctx).Note("files", stored.GetNames())
+	stored.Sealed, err = s.cfg.Sealer.Seal(plain, state.FilesAAD(req.GetName()), call.From(ctx).RequestID)
+	return stored, err
+}
+
+// GetFiles returns the stored files of a project.
+func (s *Service) GetFiles(ctx context.Context, req *projectpb.GetProjectRequest) (*projectpb.GetFilesResponse, error) {
+	if err := names.Check("project", req.GetName()); err != nil {
+		return nil, err
+	}
+	call.From(ctx).Note("project", req.GetName())
+	tx, err := s.cfg.State.Read(ctx)
+	if err != nil {
+		return nil, err
+	}
+	project := tx.Project(req.GetName())
+	if project == nil {
+		return nil, missing(req.GetName())
+	}
+	if project.GetFiles() == nil {
+		return nil, errs.New(errs.NotFound,
+			`project %s has no stored files: store some with "waypoint project apply -file"`, req.GetName())
+	}
+	plain, err := s.cfg.Sealer.Open(project.GetFiles().GetSealed(), state.FilesAAD(req.GetName()))
+	if err != nil {
+		return nil, fmt.Errorf("decrypt the stored files: %w", err)
+	}
+	answer := &projectpb.GetFilesResponse{Project: public(project), Files: &projectpb.Files{}}
+	return answer, proto.Unmarshal(plain, answer.Files)
+}
