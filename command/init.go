@@ -215,11 +215,9 @@ func (opts *initFlags) write(env *cli.Env, path, text, about string) error {
 // projectTemplate returns the text of a project file for a directory, and the end of the sentence "Wrote PATH ..."
 // that describes the file.
 func projectTemplate(dir, name string) (text, about string) {
-	for _, dockerfile := range []string{"Dockerfile", "dockerfile", "Containerfile"} {
-		if info, err := os.Stat(filepath.Join(dir, dockerfile)); err == nil && !info.IsDir() {
-			about = "with an app that is built from the " + dockerfile + "."
-			return projectfile.DockerTemplate(name, name, dockerfile), about
-		}
+	if dockerfile := projectfile.FindDockerfile(dir); dockerfile != "" {
+		about = "with an app that is built from the " + dockerfile + "."
+		return projectfile.DockerTemplate(name, name, dockerfile), about
 	}
 	return projectfile.Template(name, name), "with a working example app. Edit it for your own."
 }

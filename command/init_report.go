@@ -8,8 +8,6 @@ import (
 
 	"waypoint/api/projectpb"
 	"waypoint/runner"
-	"waypoint/runner/plugin"
-	"waypoint/runner/projectfile"
 )
 
 // initReport is what "waypoint init" ends with. Its lists have whole sentences, unless they say otherwise.
@@ -44,21 +42,18 @@ func (f *findings) report(project *projectpb.Project, workspace string) *initRep
 		TranslatedFrom: []string{},
 		Registered:     project != nil,
 		Reach:          []string{},
-		Survives:       append([]string{}, f.data.survives...),
-		NoBackup:       append([]string{}, f.data.noBackup...),
+		Survives:       append([]string{}, f.Survives...),
+		NoBackup:       append([]string{}, f.NoBackup...),
 		Refused:        []string{},
 		registered:     project,
 		unset:          withoutValue(f.missing, project),
-		backups:        f.data.backups,
+		backups:        f.Backups,
 	}
 	if f.draft != nil {
 		r.TranslatedFrom = f.draft.Files
 		r.Reach = append(r.Reach, f.draft.Reach...)
-		if len(r.NoBackup) == 0 {
-			r.backups = append(r.backups, "What an image keeps in a VOLUME that the files do not name has no backup.")
-		}
 	}
-	for _, err := range slices.Concat(f.values, f.lacking) {
+	for _, err := range slices.Concat(f.Values, f.Lacking) {
 		r.Refused = append(r.Refused, err.Error())
 	}
 	r.Refused = append(r.Refused, r.unset...)
@@ -67,7 +62,7 @@ func (f *findings) report(project *projectpb.Project, workspace string) *initRep
 	if project != nil {
 		granted = project.GetAllowances().Granted()
 	}
-	if err := runner.CheckAllowances(f.file.Name, f.demands, granted); err != nil {
+	if err := runner.CheckAllowances(f.file.Name, f.Demands, granted); err != nil {
 		r.notAllowed = err.Error() + "."
 		r.Refused = append(r.Refused, r.notAllowed)
 		r.Next = "get the allowances, then " + r.Next
@@ -83,12 +78,10 @@ func (r *initReport) print(w io.Writer) error {
 	}
 	// For a file without data that the user has written, nothing of this would be news.
 	if len(r.TranslatedFrom) > 0 || len(r.backups) > 0 {
-		b.WriteString(section("How it is reached:", r.Reach))
-		b.WriteString(section("What it survives:", r.Survives))
-		b.WriteString(section("Backups:", r.backups))
+		b.WriteString(outlookSections(r.Reach, r.Survives, r.backups))
 	}
 	if r.notAllowed != "" {
-		b.WriteString(section(`What "waypoint up" refuses:`, []string{r.notAllowed}))
+		b.WriteString(section(refusedTitle, []string{r.notAllowed}))
 	}
 	if r.Registered {
 		fmt.Fprintf(&b, "Registered project %s with %s. Next: %s\n",
@@ -98,6 +91,12 @@ func (r *initReport) print(w io.Writer) error {
 	}
 	_, err := io.WriteString(w, b.String())
 	return err
+}
+
+const refusedTitle = `What "waypoint up" refuses:`
+
+func outlookSections(reach, survives, backups []string) string {
+	return section("How it is reached:", reach) + section("What it survives:", survives) + section("Backups:", backups)
 }
 
 // section returns a title with indented sentences below it, or nothing if there are no sentences.
@@ -111,89 +110,4 @@ func section(title string, sentences []string) string {
 		b.WriteString("  " + sentence + "\n") // It is not wrapped, so that its commands can be copied.
 	}
 	return b.String()
-}
-
-// outlook says what a project survives, as far as its file tells.
-type outlook struct {
-	survives, backups []string // sentences
-	noBackup          []string // as in initReport
-}
-
-// outlookOf returns the outlook of a project. The maps are by the names of apps, and databaseApps are the apps that
-// are known to run a database.
-func outlookOf(
-	project *projectfile.Project, durability map[string]plugin.Durability, demands map[string]plugin.Demands,
-	databaseApps []string,
-) outlook {
-	var o outlook
-	var stateless, withCopies, pinned, standalone, fragile []string
-	backedUp := map[string]bool{}
-	for _, app := range project.Apps {
-		for _, backup := range app.Backups {
-			backedUp[backup.Volume] = true
-		}
-	}
-	staysOnMachine := func(d plugin.Data) bool {
-		isPlain := func(v projectfile.Volume) bool { return v.Name == d.Volume && v.Copies == 1 }
-		return d.Volume == "" || slices.ContainsFunc(project.Volumes, isPlain)
-	}
-	for _, app := range project.Apps {
-		lasting, isKnown := durability[app.Name]
-		places := lasting.Data
-		switch {
-		case !isKnown || app.Task:
-		case !lasting.Restarts:
-			fragile = append(fragile, app.Name)
-		case demands[app.Name].Standalone:
-			standalone = append(standalone, app.Name)
-		case len(places) == 0 && !slices.Contains(databaseApps, app.Name): // A database's image has a VOLUME.
-			stateless = append(stateless, app.Name)
-		case slices.ContainsFunc(places, staysOnMachine):
-			pinned = append(pinned, app.Name)
-		default:
-			withCopies = append(withCopies, app.Name)
-		}
-		for _, place := range places {
-			if !backedUp[place.Volume] {
-				o.noBackup = append(o.noBackup, place.Name)
-			}
-		}
-	}
-	o.noBackup = slices.Compact(slices.Sorted(slices.Values(o.noBackup)))
-	var databases, withoutBucket []string
-	for _, db := range project.Databases {
-		databases = append(databases, db.Name)
-		if db.Backup.Store.GetBucket() == "" {
-			withoutBucket = append(withoutBucket, db.Name)
-		}
-	}
-	o.survives = slices.Concat(
-		about(stateless, "a crash, a reboot and, in a cluster of several machines, the loss of a machine."),
-		about(withCopies, `a crash, a reboot and, only in a cluster made with "waypoint machine init", `+
-			`the loss of a machine.`),
-		about(pinned, "a crash and a reboot, but not the loss of the one machine that has the data."),
-		about(standalone, "a crash and a reboot, but not the loss of the machine, because the app is standalone."),
-		about(fragile, `neither a crash nor a reboot, because of restart = "never".`),
-		about(databases, "a crash, a reboot and, with three members on three machines, the loss of a machine."),
-		about(databaseApps, `a database in a single container, without failover. For PostgreSQL and Redis, `+
-			`remove waypoint.hcl and run "waypoint init -databases".`),
-	)
-	o.backups = slices.Concat(
-		about(o.noBackup, "no backup. Add a backup block to the app for each volume (see docs/guides/volumes.md)."),
-		about(withoutBucket, `backups only on the machines of the database. Set "to" in its backup block.`),
-	)
-	return o
-}
-
-// about returns a sentence about some names, or none if there are no names.
-func about(names []string, text string) []string {
-	const maxNames = 12
-	if len(names) == 0 {
-		return nil
-	}
-	subject := strings.Join(names[:min(len(names), maxNames)], ", ")
-	if len(names) > maxNames {
-		subject += fmt.Sprintf(" and %d more", len(names)-maxNames)
-	}
-	return []string{subject + ": " + text}
 }

@@ -26,8 +26,8 @@ import (
 // node.
 const sendTries = 5
 
-// chooseSource decides where a remote job gets the project from. It uses the project's Git repository if the user
-// passes -ref or selects the project by name, and the project's directory otherwise.
+// chooseSource decides where a remote job gets the project from. It uses the project's Git repository or stored
+// files if the user passes -ref or selects the project by name, and the project's directory otherwise.
 func (opts *jobFlags) chooseSource(ctx context.Context, cc cli.Conn, sel *cli.Selection, spec *jobpb.Spec) error {
 	opts.sendsFolder = opts.remote && opts.folder == ""
 	wantsRepository := opts.ref != "" || sel.File == nil || opts.scope.ByName()
@@ -43,6 +43,11 @@ func (opts *jobFlags) chooseSource(ctx context.Context, cc cli.Conn, sel *cli.Se
 		return errs.New(errs.NotFound,
 			`project %s has no Git repository: name it with "waypoint project apply %s -git=URL"`,
 			sel.Project, sel.Project)
+	}
+	if files := reply.GetProject().GetFiles(); files != nil {
+		opts.sendsFolder = false
+		sel.File = nil
+		spec.FilesVersion = files.GetVersion()
 	}
 	if source == nil {
 		return nil

@@ -50,8 +50,8 @@ unless the command was started with nohup. While another job works on the same a
 
 With -remote the job runs on one of the cluster's runners ("waypoint runner agent"). The project's directory is
 sent to it, without .git and what .dockerignore and Git leave out; files that have not changed are not sent
-again. With -project=NAME or -ref, the runner takes the project from its Git repository instead (see "waypoint
-project apply"), and with -folder from a directory on its host. Ctrl-C leaves the job running.`
+again. With -project=NAME or -ref, the runner takes the project from its Git repository or stored files
+instead (see "waypoint project apply"), and with -folder from a directory on its host. Ctrl-C leaves the job running.`
 
 // newProjectJobFlags is like newJobFlags, for commands whose job reads the project's files. It also adds -supersede
 // and -ref.
@@ -129,7 +129,7 @@ func (opts *jobFlags) spec(env *cli.Env, op jobpb.Operation, sel *cli.Selection)
 func (opts *jobFlags) checkFile(
 	ctx context.Context, env *cli.Env, sel *cli.Selection, spec *jobpb.Spec,
 ) (missing []string, err error) {
-	if opts.folder != "" || spec.GetSource() != nil {
+	if opts.folder != "" || spec.GetSource() != nil || spec.GetFilesVersion() != 0 {
 		return nil, nil
 	}
 	if sel.File == nil {
@@ -261,6 +261,9 @@ func (opts *jobFlags) follow(ctx context.Context, env *cli.Env, view *jobView) e
 	job, err := view.run(ctx)
 	if err != nil {
 		return err
+	}
+	if job.GetReport() != nil {
+		return showReport(env, job.GetReport(), opts.conn.JSON)
 	}
 	if err := cmp.Or(jobError(job), checkOrphansRemoved(job)); err != nil || opts.conn.JSON {
 		return err

@@ -86,6 +86,9 @@ func showProject(w io.Writer, env *cli.Env, p *projectpb.Project, predecessor *p
 	}
 	fields.Add("Variables", strings.Join(variables, ", "))
 	fields.Add("Allowed", describeAllowances(p))
+	if files := p.GetFiles(); files != nil {
+		fields.Add("Files", strings.Join(files.GetNames(), ", "))
+	}
 	if s := p.GetSource(); s != nil {
 		fields.Add("Git", formatRepository(s))
 		fields.Add("Branches", formatBranches(s))

@@ -8,26 +8,40 @@ import (
 	"github.com/posener/complete"
 
 	"waypoint/api/gitpb"
+	"waypoint/api/machinepb"
 	"waypoint/api/projectpb"
 	"waypoint/command/cli"
 	"waypoint/command/output"
+	"waypoint/errs"
 	"waypoint/runner/projectfile"
 )
 
+// applyFlags are the flags of "waypoint project apply".
+type applyFlags struct {
+	apps, vars, varFiles, deleted, inherit, files []string
+
+	isNew  bool
+	source *sourceFlags
+	conn   *cli.Connection
+}
+
 func projectApplyCommand() *cli.Command {
 	f := cli.NewFlags()
-	var apps, vars, varFiles, deleted, inherit []string
-	f.List(&apps, "app", complete.PredictAnything, "`app` to register; may be repeated")
-	f.List(&vars, "var", complete.PredictAnything,
+	opts := &applyFlags{}
+	f.List(&opts.apps, "app", complete.PredictAnything, "`app` to register; may be repeated")
+	f.List(&opts.vars, "var", complete.PredictAnything,
 		"`name=value` for a variable of the project file, to store in the cluster; may be repeated")
-	f.List(&varFiles, "var-file", complete.PredictFiles("*"),
+	f.List(&opts.varFiles, "var-file", complete.PredictFiles("*"),
 		"`file` with name = value lines to store; may be repeated")
-	f.List(&deleted, "delete-var", complete.PredictAnything,
+	f.List(&opts.deleted, "delete-var", complete.PredictAnything,
 		"delete the stored value of the variable with this `name`; may be repeated")
-	f.List(&inherit, "inherit", complete.PredictSet("tokens", "volumes"),
+	f.List(&opts.inherit, "inherit", complete.PredictSet("tokens", "volumes"),
 		"`what` to take over from the destroyed project of this name: tokens, volumes, or both")
-	source := newSourceFlags(f)
-	conn := cli.CallFlags(f)
+	f.List(&opts.files, "file", complete.PredictFiles("*"),
+		"`file` of the project to store in the cluster, such as compose.yaml; may be repeated; \"off\": none")
+	f.Bool(&opts.isNew, "new", "fail if the project exists")
+	opts.source = newSourceFlags(f)
+	opts.conn = cli.CallFlags(f)
 	return &cli.Command{
 		Synopsis: "Register a project and store its variables",
 		Args:     "[NAME]",
@@ -39,57 +53,81 @@ func projectApplyCommand() *cli.Command {
 The cluster keeps the values of -var and -var-file encrypted. Only runners get them, with each job of the
 project, and hide them in its output. All other sources of a variable override them, except its default.
 
-` + inheritHelp + "\n\n" + sourceHelp,
+` + inheritHelp + "\n\n" + sourceHelp + "\n\n" + filesHelp,
 		Examples: `waypoint project apply
 			waypoint project apply shop -app=web -app=worker
 			waypoint project apply -var-file=secrets.wpvars
+			waypoint project apply blog -new -file=compose.yaml
 			waypoint project apply shop -inherit=tokens,volumes
 			waypoint project apply shop -git=https://git.example.com/acme/shop.git -poll=1m
 			waypoint project apply shop -workspace=staging -branch=develop
 			waypoint project apply shop -webhook-secret=new`,
 		Flags:    f,
 		Complete: cli.CompleteProjects(f),
-		Run: func(ctx context.Context, env *cli.Env, args []string) error {
-			request := &projectpb.ApplyProjectRequest{Apps: apps, DeleteVariables: deleted}
-			if err := askToInherit(request, inherit); err != nil {
-				return err
-			}
-			var file *projectfile.Outline
-			if len(args) > 0 {
-				name, err := cli.OneArg(args, "NAME")
-				if err != nil {
-					return err
-				}
-				request.Name = name
-			} else {
-				sel, err := (&cli.Scope{}).Select(env)
-				if err != nil {
-					return err
-				}
-				file = sel.File
-				request.Name = sel.Project
-				request.Apps = append(sel.File.Apps, apps...)
-			}
-			variables, err := (&cli.Scope{Vars: vars, VarFiles: varFiles}).Variables(env, "")
-			if err != nil {
-				return err
-			}
-			request.Variables = variables
-			return conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
-				if err := source.add(ctx, env, cc, request, file); err != nil {
-					return err
-				}
-				reply, err := projectpb.NewProjectServiceClient(cc).ApplyProject(ctx, request)
-				if err != nil {
-					return fmt.Errorf("register project %s: %w", request.GetName(), err)
-				}
-				if err := checkInherited(request, reply); err != nil {
-					return err
-				}
-				return showApplied(ctx, env, cc, conn, reply, request.GetSource().GetCredentials().GetWebhook())
-			})
-		},
+		Run:      opts.run,
 	}
+}
+
+func (opts *applyFlags) run(ctx context.Context, env *cli.Env, args []string) error {
+	request := &projectpb.ApplyProjectRequest{Apps: opts.apps, DeleteVariables: opts.deleted}
+	if err := askToInherit(request, opts.inherit); err != nil {
+		return err
+	}
+	if err := addFiles(env, request, opts.files); err != nil {
+		return err
+	}
+	if opts.isNew {
+		request.IfVersion = new(uint64)
+	}
+	var file *projectfile.Outline
+	if len(args) > 0 {
+		name, err := cli.OneArg(args, "NAME")
+		if err != nil {
+			return err
+		}
+		request.Name = name
+	} else {
+		sel, err := (&cli.Scope{}).Select(env)
+		if err != nil {
+			return err
+		}
+		file = sel.File
+		request.Name = sel.Project
+		request.Apps = append(sel.File.Apps, opts.apps...)
+	}
+	variables, err := (&cli.Scope{Vars: opts.vars, VarFiles: opts.varFiles}).Variables(env, "")
+	if err != nil {
+		return err
+	}
+	request.Variables = variables
+	return opts.conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
+		if err := opts.checkSupported(ctx, cc); err != nil {
+			return err
+		}
+		if err := opts.source.add(ctx, env, cc, request, file); err != nil {
+			return err
+		}
+		reply, err := projectpb.NewProjectServiceClient(cc).ApplyProject(ctx, request)
+		if err != nil {
+			return fmt.Errorf("register project %s: %w", request.GetName(), err)
+		}
+		if err := checkInherited(request, reply); err != nil {
+			return err
+		}
+		return showApplied(ctx, env, cc, opts.conn, reply, request.GetSource().GetCredentials().GetWebhook())
+	})
+}
+
+// checkSupported refuses flags that a server before release 0.3 would ignore. Such a server has no machine settings.
+func (opts *applyFlags) checkSupported(ctx context.Context, cc cli.Conn) error {
+	if !opts.isNew && len(opts.files) == 0 && !opts.source.autoInit {
+		return nil
+	}
+	_, err := machinepb.NewMachineServiceClient(cc).GetSettings(ctx, &machinepb.GetSettingsRequest{})
+	if errs.Is(err, errs.Unimplemented) {
+		return errs.New(errs.Unimplemented, "-new, -file and -auto-init need release 0.3 on all servers")
+	}
+	return err
 }
 
 // showApplied shows a project that has been registered. If secret is not empty, it is the new secret of the project's

@@ -32,6 +32,7 @@ type sourceFlags struct {
 	url, branch, workspace, path string
 	poll                         time.Duration
 	submodules, onlyPath         bool
+	autoInit                     bool
 	username, password           string
 	key, passphrase              string
 	hostKeys                     []string
@@ -63,6 +64,8 @@ func newSourceFlags(f *cli.Flags) *sourceFlags {
 		"deploy new commits, and look for them after each `interval`, like 1m; 0: do not look")
 	f.Bool(&s.submodules, "submodules", "get the submodules too")
 	f.Bool(&s.onlyPath, "only-path", "do not deploy commits that change nothing in -path")
+	f.Bool(&s.autoInit, "auto-init",
+		"from now on, need no waypoint.hcl: a Dockerfile alone is one app, and Compose files get the project's name")
 	f.String(&s.username, "git-username", "", complete.PredictAnything, "`user` for HTTPS")
 	f.String(&s.password, "git-password", "", complete.PredictAnything,
 		"`password` or token for HTTPS; @file reads it from a file")
@@ -177,6 +180,7 @@ func (s *sourceFlags) fromFlags(env *cli.Env, source *gitpb.Source) (err error) 
 		"path":         func() { source.Path = s.path },
 		"submodules":   func() { source.Submodules = s.submodules },
 		"only-path":    func() { source.OnlyPath = s.onlyPath },
+		"auto-init":    func() { source.AutoInit = s.autoInit },
 		"git-username": func() { source.Username = s.username },
 		"ssh-host-key": func() { source.HostKeys = s.hostKeys },
 		"poll": func() {

@@ -110,6 +110,8 @@ func recordCommands() cli.Table {
 		{Name: "project list", New: projectListCommand},
 		{Name: "project inspect", New: projectInspectCommand},
 		{Name: "project apply", New: projectApplyCommand},
+		{Name: "project check", New: projectCheckCommand},
+		{Name: "project file", New: projectFileCommand},
 		{Name: "project allow", New: projectAllowCommand},
 		{Name: "project deny", New: projectDenyCommand},
 		{Name: "project destroy", New: projectDestroyCommand},

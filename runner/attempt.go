@@ -9,7 +9,6 @@ import (
 	"github.com/klauspost/compress/zstd"
 
 	"waypoint/api/deploymentpb"
-	"waypoint/api/gitpb"
 	"waypoint/api/jobpb"
 	"waypoint/api/runnerpb"
 	"waypoint/client"
@@ -47,8 +46,8 @@ type attempt struct {
 	buf    *headtail.Buffer  // has the beginning and the end of the output
 	output *redact.Writer    // writes to buf, without the secrets of the job
 	stored map[string]string // the values that the cluster has for the variables of the project file
-	token  string            // the token for the calls of the job
-	git    *gitpb.Source     // the project's repository, if the job is built from it
+	assign *runnerpb.Assign  // has the token for the job's calls, and the project's repository or stored files
+	report *jobpb.Report     // the result of an init job
 	cancel context.CancelCauseFunc
 
 	// registration is what the cluster knew about the project at the assignment. A node of release 0.1 sends none.
@@ -91,8 +90,7 @@ func newAttempt(r *Runner, assign *runnerpb.Assign) *attempt {
 		buf:          buf,
 		output:       redact.New(buf),
 		stored:       assign.GetProjectVariables(),
-		token:        assign.GetToken(),
-		git:          assign.GetGit(),
+		assign:       assign,
 		registration: assign.GetRegistration(),
 		confirmed:    make(chan struct{}),
 		expires:      time.Now().Add(lease - margin),
@@ -134,7 +132,7 @@ func (a *attempt) run(ctx context.Context) {
 	var err error
 	select {
 	case <-a.confirmed:
-		err = task.Protect(func() error { return newOperation(a).run(client.WithToken(ctx, a.token)) })
+		err = task.Protect(func() error { return newOperation(a).run(client.WithToken(ctx, a.assign.GetToken())) })
 	case <-ctx.Done():
 		err = ctx.Err()
 	}
@@ -181,6 +179,7 @@ func (a *attempt) end(ctx context.Context, err error) {
 	switch {
 	case err == nil:
 		finish.State = jobpb.State_STATE_SUCCEEDED
+		finish.Report = a.report
 	case errors.Is(cause, errCanceled):
 		finish.State = jobpb.State_STATE_CANCELED
 		finish.Error = cause.Error()

@@ -27,6 +27,9 @@ func (s fetchStage) openCheckout(ctx context.Context) (*projectFolder, error) {
 	}
 	f := &projectFolder{temp: temp, source: source}
 	err = s.stage("fetch", "", func() (string, error) { return s.fetch(ctx, f) })
+	if err == nil && !f.unchanged && s.attempt.assign.GetGit().GetAutoInit() {
+		err = s.autoInit(f)
+	}
 	if err != nil {
 		s.remove(f)
 		return nil, err
@@ -42,7 +45,7 @@ func (s fetchStage) fetch(ctx context.Context, f *projectFolder) (string, error)
 	if err != nil {
 		return "", err
 	}
-	credentials := credentialsOf(s.attempt.git)
+	credentials := credentialsOf(s.attempt.assign.GetGit())
 	if source.GetCommit() == "" {
 		source.Commit, err = newestCommit(ctx, url, credentials, source.GetRef())
 		if err != nil {
@@ -55,7 +58,7 @@ func (s fetchStage) fetch(ctx context.Context, f *projectFolder) (string, error)
 		Commit:      source.GetCommit(),
 		Ref:         source.GetRef(),
 		Path:        source.GetPath(),
-		Submodules:  s.attempt.git.GetSubmodules(),
+		Submodules:  s.attempt.assign.GetGit().GetSubmodules(),
 		Output:      s.attempt,
 	}
 	queuedByPolling := s.attempt.job.GetCreatedBy() == ""
@@ -68,7 +71,7 @@ func (s fetchStage) fetch(ctx context.Context, f *projectFolder) (string, error)
 			f.unchanged = true
 			return shortCommit(serving) + " serves already", nil
 		}
-		if s.attempt.git.GetOnlyPath() {
+		if s.attempt.assign.GetGit().GetOnlyPath() {
 			request.Previous = serving
 		}
 	}

@@ -30,6 +30,9 @@ type projectFolder struct {
 	temp      *statedir.Temp       // the temporary directory that has the folder; nil for a user's own folder
 	checkout  *checkout.Checkout   // the Git checkout that has the folder, or nil
 	unchanged bool                 // the commit that polling has found need not be deployed
+
+	forcesName, isTemplate bool   // see projectfile.Options
+	dockerfile             string // the file for which the job has written a project file, if any
 }
 
 // localFolder returns the folder on this machine that a job names.
@@ -59,6 +62,16 @@ func localFolder(ctx context.Context, spec *jobpb.Spec) (*projectFolder, error) 
 func (f *projectFolder) load(
 	spec *jobpb.Spec, stored map[string]string, keepsDirectories bool, provider *valueProvider,
 ) (*projectfile.Project, error) {
+	options := f.options(spec, stored, keepsDirectories)
+	if provider != nil {
+		options.Provider = *provider
+		options.RunsWithoutURL = provider.runsWithoutURL
+	}
+	return projectfile.LoadProject(projectfile.In(f.path, options), options)
+}
+
+// options returns the options with which a job reads the folder, without a provider.
+func (f *projectFolder) options(spec *jobpb.Spec, stored map[string]string, keepsDirectories bool) projectfile.Options {
 	options := projectfile.Options{
 		Name:      spec.GetProject(),
 		Workspace: spec.GetWorkspace(),
@@ -68,10 +81,9 @@ func (f *projectFolder) load(
 		Temporary: f.temp != nil,
 
 		KeepsDirectories: keepsDirectories,
-	}
-	if provider != nil {
-		options.Provider = *provider
-		options.RunsWithoutURL = provider.runsWithoutURL
+		ForcesName:       f.forcesName,
+		IsTemplate:       f.isTemplate,
+		Confined:         spec.GetFilesVersion() != 0,
 	}
 	if s := f.source; s != nil {
 		options.Commit = &eval.Commit{Hash: s.GetCommit(), Tag: s.GetRef(), URL: s.GetUrl(), Modified: s.GetModified()}
@@ -79,16 +91,18 @@ func (f *projectFolder) load(
 			options.Commit.Tag = f.checkout.Tag // The ref of a checkout may be a branch.
 		}
 	}
-	return projectfile.LoadProject(projectfile.In(f.path, options), options)
+	return options
 }
 
 // fetchStage gets the folder of a job.
 type fetchStage struct{ *operation }
 
-// run returns the job's folder: an uploaded copy, a checkout, or a user's own folder on this machine. The caller passes
-// it to remove afterward.
+// run returns the job's folder: stored files, an uploaded copy, a checkout, or a user's own folder on this machine.
+// The caller passes it to remove afterward.
 func (s fetchStage) run(ctx context.Context) (*projectFolder, error) {
 	switch {
+	case s.spec.GetFilesVersion() != 0:
+		return s.openStored()
 	case s.spec.GetUploadId() != "":
 		return s.openUpload(ctx)
 	case s.spec.GetSource().GetUrl() != "":

@@ -60,7 +60,8 @@ func newOperation(a *attempt) *operation {
 		logs:        logspb.NewLogsClient(conn),
 		copiesAPI:   copiespb.NewCopiesServiceClient(conn),
 	}
-	o.hide(a.token, a.git.GetCredentials().GetPassword(), a.git.GetCredentials().GetSshKey())
+	credentials := a.assign.GetGit().GetCredentials()
+	o.hide(a.assign.GetToken(), credentials.GetPassword(), credentials.GetSshKey())
 	o.setSecrets(a.stored)
 	return o
 }
@@ -73,6 +74,8 @@ func (o *operation) run(ctx context.Context) error {
 	switch o.spec.GetOperation() {
 	case jobpb.Operation_OPERATION_NOOP:
 		return nil
+	case jobpb.Operation_OPERATION_INIT:
+		return initStage{&pipeline{operation: o}}.run(ctx)
 	case jobpb.Operation_OPERATION_DESTROY:
 		return destroyStage{o}.run(ctx)
 	case jobpb.Operation_OPERATION_ROLLBACK:

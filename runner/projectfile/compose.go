@@ -150,8 +150,14 @@ func (l *loader) readCompose() ([]byte, error) {
 		}
 		return original.RunsWithoutURL(CanonicalName(service))
 	}
+	values := withAutoValues(l.dir, original.Stored, original.Given)
+	if original.ForcesName {
+		values[compose.EnvName] = original.Name
+	}
 	t, err := translate(l.dir, compose.Options{
-		Values:       withAutoValues(l.dir, original.Stored, original.Given),
+		Values:       values,
+		IsTemplate:   original.IsTemplate,
+		Confined:     original.Confined,
 		Name:         original.Name,
 		Temporary:    original.Temporary,
 		Placeholders: original.Placeholders,

@@ -96,6 +96,9 @@ func (l *loader) load(src []byte) hcl.Diagnostics {
 		return diags
 	}
 	l.project.Name = name
+	l.project.Variables = slices.Sorted(maps.Keys(values))
+	l.project.Inputs = l.inputs(root.Variables)
+	l.project.Translation = l.translation
 	scope = l.projectScope(scope, name, values)
 	scope, diags = l.withLabels(root.Labels, scope)
 	for _, header := range root.Apps {

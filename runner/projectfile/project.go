@@ -14,6 +14,7 @@ import (
 	"waypoint/errs"
 	"waypoint/internal/hclfile"
 	"waypoint/internal/textfile"
+	"waypoint/runner/projectfile/compose"
 	"waypoint/runner/projectfile/eval"
 )
 
@@ -56,6 +57,11 @@ type Project struct {
 	// Needs are the absolute paths that must be uploaded to a runner even if ignore files exclude them: .env files,
 	// and the files that Compose files name.
 	Needs []string
+	// Variables are the names of the variable blocks, and Inputs are the variables that users may be asked for.
+	Variables []string
+	Inputs    []Input
+	// Translation is nil unless the project was read from Compose files.
+	Translation *compose.Translation
 
 	evaluator *eval.Evaluator
 }
@@ -215,6 +221,10 @@ type Options struct {
 
 	// Name is the name of the project if its Compose files set none. The default is the name of their directory.
 	Name string
+	// ForcesName makes Name the name of the project, whatever its Compose files say.
+	ForcesName bool
+	// IsTemplate and Confined are those of compose.Options.
+	IsTemplate, Confined bool
 	// Temporary says that the directory is removed after the job, so that Compose files cannot mount its files.
 	Temporary bool
 	// KeepsDirectories says that they can mount its directories all the same, because the platform keeps these.

@@ -1,6 +1,8 @@
 package projectfile
 
 import (
+	"os"
+	"path/filepath"
 	"strconv"
 	"strings"
 )
@@ -8,6 +10,16 @@ import (
 // Template returns the project file that "waypoint init" writes.
 func Template(project, app string) string {
 	return strings.NewReplacer("PROJECT", project, "APP", app).Replace(template)
+}
+
+// FindDockerfile returns the name of the Dockerfile in a directory, or "" if there is none.
+func FindDockerfile(dir string) string {
+	for _, name := range []string{"Dockerfile", "dockerfile", "Containerfile"} {
+		if info, err := os.Stat(filepath.Join(dir, name)); err == nil && !info.IsDir() {
+			return name
+		}
+	}
+	return ""
 }
 
 // DockerTemplate is like Template, for a directory that has a Dockerfile with the given name.

@@ -225,6 +225,7 @@ func manyMethods() map[string]string {
 
 		"runner/plugin/docker/engine.Engine": "one connection, with each call that adds something to that of Docker's client",
 		"runner.deployStage":                 "the longest stage, with what it embeds: its app, its project file and its job",
+		"runner/projectfile/compose.coolify": "most of them it embeds from the reader of Compose files",
 		"runner/projectfile/compose.service": "one for each group of a service's attributes, and its translator's",
 		"runner/projectfile/eval.Evaluator":  "most implement one function of expressions, and share its budget",
 

@@ -40,6 +40,8 @@ type Options struct {
 	// IsTemplate says that nothing has been deployed from the files, so that a template's values count even where the
 	// Compose file has defaults.
 	IsTemplate bool
+	// Confined refuses files that read anything outside of their directory. Their Values are not from a shell.
+	Confined bool
 	// CheckDatabase, if it is set, turns services of PostgreSQL and Redis into database blocks. It returns an error for
 	// a block that would be refused, whose service then stays an app.
 	CheckDatabase func(Database) error
@@ -83,6 +85,8 @@ type Translation struct {
 	Values map[string]string
 	// Used are the names of all variables that have an effect on the Compose files.
 	Used []string
+	// Inputs are those of them whose values come from the user.
+	Inputs map[string]Input
 	// Disabled are the services whose profiles are not selected.
 	Disabled []string
 	// Missing are the variables that have a placeholder instead of a value.
@@ -114,7 +118,13 @@ func Translate(dir string, options Options) (*Translation, error) {
 		return nil, err
 	}
 	t := &translator{input: r.input, project: project}
-	return t.translate(), nil
+	result := t.translate()
+	for _, path := range result.Needs {
+		if err := r.checkConfined(path); err != nil {
+			return nil, fileProblem(path, err)
+		}
+	}
+	return result, nil
 }
 
 // translator translates a project that has been loaded.
@@ -180,6 +190,7 @@ func (t *translator) translate() *Translation {
 	result.Text = w.format()
 	result.Origins = w.origins
 	result.Used = slices.Sorted(maps.Keys(t.vars.used))
+	result.Inputs = t.vars.inputs()
 	result.Needs = slices.Sorted(maps.Keys(t.needs))
 	for _, s := range t.suspects {
 		t.problems = append(t.problems, s.Problem)

@@ -48,7 +48,7 @@ type dokploy struct {
 
 // readDokploy fills in the dialect if the file at path belongs to a template of Dokploy.
 func (r *reader) readDokploy(path string, doc document, uses map[string]use) error {
-	text, err := readRegular(path)
+	text, err := r.readRegular(path)
 	if err != nil {
 		return fileProblem(path, err)
 	}
@@ -183,7 +183,8 @@ func (d *dokploy) defineVariables(uses map[string]use) {
 	var kept []string
 	for _, name := range slices.Sorted(maps.Keys(d.values.environment)) {
 		known := d.vars.byName[name]
-		if d.options.IsTemplate && known != nil && known.file == "" && name != EnvName {
+		seesShell := d.options.IsTemplate && !d.options.Confined
+		if seesShell && known != nil && known.file == "" && name != EnvName {
 			delete(d.vars.byName, name) // In the user's shell, a name such as LANG means something else.
 			known = nil
 		}

@@ -71,8 +71,20 @@ func Exists(dir string, values map[string]string) bool {
 	return len(r.composeFiles()) > 0
 }
 
+// checkConfined refuses an absolute path that Options.Confined keeps the files from reading.
+func (in *input) checkConfined(path string) error {
+	if in.options.Confined && !filepath.IsLocal(in.relative(path)) {
+		return errors.New("stored files may not read this, because it is on the runner's machine: " +
+			"put its content into the Compose file, or into variables")
+	}
+	return nil
+}
+
 // readRegular reads a regular file of at most maxFile bytes. It refuses devices and pipes, which may never end.
-func readRegular(path string) ([]byte, error) {
+func (in *input) readRegular(path string) ([]byte, error) {
+	if err := in.checkConfined(path); err != nil {
+		return nil, err
+	}
 	info, err := os.Stat(path)
 	if err != nil {
 		return nil, err
@@ -150,7 +162,7 @@ func (r *reader) readDotEnv(path string, required bool) error {
 
 // readEnvFile parses a .env file, whose references to outer variables are resolved by lookup.
 func (in *input) readEnvFile(path string, lookup func(string) (string, bool)) ([]envfile.Entry, error) {
-	raw, err := readRegular(path)
+	raw, err := in.readRegular(path)
 	if err != nil {
 		return nil, fileProblem(path, err)
 	}
@@ -265,7 +277,7 @@ func loadProject(details types.ConfigDetails, configure func(*loader.Options)) (
 
 // readCompose returns the text of a Compose file, and remembers where its attributes are.
 func (r *reader) readCompose(path string) ([]byte, error) {
-	text, err := readRegular(path)
+	text, err := r.readRegular(path)
 	if err == nil {
 		text, err = textfile.Decode(text)
 	}

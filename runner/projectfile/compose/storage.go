@@ -203,14 +203,14 @@ func (s *service) addBind(st *storage, v types.ServiceVolumeConfig, where []stri
 	// The source will be gone when instances run. They get a copy of a small text file from the cluster. The platform
 	// can keep a directory in a volume, and add what is only read to the image.
 	canBeKept := filepath.IsLocal(relative) && (v.ReadOnly || mayBeDirectory(v.Source))
-	if !isDeliverable(v.Source) && canBeKept && s.options.KeepsDirectories {
+	if !s.isDeliverable(v.Source) && canBeKept && s.options.KeepsDirectories {
 		st.binds = append(st.binds, mountText(source, v))
 		if _, err := os.Stat(v.Source); err == nil && v.ReadOnly {
 			s.needs[v.Source] = true
 		}
 		return
 	}
-	if !isDeliverable(v.Source) {
+	if !s.isDeliverable(v.Source) {
 		s.refuse(source+" is in the project's directory, which a runner has only during the job: "+
 			"use a volume or an absolute path, or copy it into the image", where...)
 		return
@@ -232,8 +232,8 @@ func (s *service) addBind(st *storage, v types.ServiceVolumeConfig, where []stri
 }
 
 // isDeliverable reports whether the cluster can give instances a file.
-func isDeliverable(path string) bool {
-	content, err := readRegular(path)
+func (s *service) isDeliverable(path string) bool {
+	content, err := s.readRegular(path)
 	return err == nil && len(content) <= maxDelivered && utf8.Valid(content)
 }
 
@@ -248,7 +248,7 @@ func (s *service) addFile(
 		return
 	}
 	// Outside the directory of secrets the app's user may be unable to write, so a file is mounted there if possible.
-	if from.File != "" && (path.Dir(target) != secretsDir || !isDeliverable(from.File)) {
+	if from.File != "" && (path.Dir(target) != secretsDir || !s.isDeliverable(from.File)) {
 		s.addBind(st, types.ServiceVolumeConfig{Source: from.File, Target: target, ReadOnly: true}, where)
 		return
 	}

@@ -45,6 +45,8 @@ type variable struct {
 	id string
 	// required says that the variable has a value, and that the project file uses it without a default.
 	required bool
+	// demanded says that the Compose files refuse to do without a value, as with ${NAME:?}.
+	demanded bool
 	// sensitive says that a secret or a config of the Compose files takes its content from the variable.
 	sensitive bool
 	// supply is nil unless a template defines the variable.
@@ -225,6 +227,9 @@ func (v *variables) marked(raw string, mapping template.Mapping, inEffect bool, 
 		}
 
 		r := reference{variable: v.find(name, mapping), operator: strings.Trim(operator, ":?")}
+		if inEffect && strings.HasSuffix(operator, "?") {
+			r.demanded = true
+		}
 		// After an operator with a colon, an empty value counts as no value.
 		present := r.set && (r.value != "" || !strings.HasPrefix(operator, ":"))
 		if r.operator != "" {
