@@ -2,7 +2,6 @@ package command
 
 import (
 	"context"
-	"fmt"
 	"io"
 
 	"waypoint/api/jobpb"
@@ -46,19 +45,17 @@ NAME is short for -remote -project=NAME.`,
 // showReport prints the report of an init job, unless the job has been printed as JSON. It returns an error if
 // "waypoint up" would refuse the project.
 func showReport(env *cli.Env, report *jobpb.Report, asJSON bool) error {
-	var missing, blank []string
+	var missing []string
 	for _, in := range report.GetInputs() {
 		if in.GetRequired() {
 			missing = append(missing, in.GetName())
-		} else if in.GetBlank() {
-			blank = append(blank, fmt.Sprintf("variable %s has no value, and is empty", in.GetName()))
 		}
 	}
 	refused := append(withoutValue(missing, nil), report.GetRefused()...)
 	if !asJSON {
 		text := section("Apps:", report.GetApps()) +
 			outlookSections(report.GetReach(), report.GetSurvives(), report.GetBackups()) +
-			section("Warnings:", append(blank, report.GetWarnings()...)) +
+			section("Warnings:", report.GetWarnings()) +
 			section(refusedTitle, refused)
 		if _, err := io.WriteString(env.Stdout, output.Escape(text)); err != nil {
 			return err

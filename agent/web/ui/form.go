@@ -2,6 +2,8 @@ package ui
 
 import (
 	"net/http"
+	"net/url"
+	"unicode/utf8"
 
 	"waypoint/errs"
 )
@@ -32,6 +34,10 @@ func forms() []form {
 		dialogForm("/machines/{name}/reboot", rebootDialog),
 		{"/access/new", "newtoken", loadNewToken, submitNewToken},
 		{"/cluster/notifications/new", "newtarget", loadNewTarget, submitNewTarget},
+		{"/new", "source", loadSource, submitSource},
+		{"/projects/{project}/source", "source", loadSource, submitSource},
+		{"/projects/{project}/deploy", "deploy", loadDeploy, submitDeploy},
+		{"/projects/{project}/domains", "domains", loadDomains, submitDomains},
 		{"/cluster/upgrade", "upgrade", loadUpgrade, submitUpgrade},
 	}
 }
@@ -76,4 +82,18 @@ func (v *view) developersOnly() error {
 	}
 	return errs.New(errs.PermissionDenied,
 		"your role, viewer, does not allow this: ask an administrator for a token with the role developer")
+}
+
+// postedForm returns the fields of a submitted form. Unlike PostFormValue, it does not take an unreadable form for an
+// empty one.
+func postedForm(v *view) (url.Values, error) {
+	if err := v.ParseForm(); err != nil {
+		return nil, errs.New(errs.Invalid, "the form cannot be read: %w", err)
+	}
+	for name := range v.PostForm {
+		if !utf8.ValidString(name + "=" + v.PostForm.Get(name)) {
+			return nil, errs.New(errs.Invalid, "the form has text that is not UTF-8")
+		}
+	}
+	return v.PostForm, nil
 }

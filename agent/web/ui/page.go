@@ -52,6 +52,7 @@ func pages() []page {
 		{path: "/access", template: "access", load: loadAccess},
 		{path: "/jobs", template: "jobs", load: loadJobs},
 		{path: "/jobs/{id}", template: "job", load: loadJob, stream: streamJob},
+		{path: "/projects/{project}/jobs/{id}", template: "progress", load: loadProgress, stream: streamJob},
 	}
 }
 

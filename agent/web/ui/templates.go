@@ -56,7 +56,7 @@ func newPageTemplates() (pageTemplates, error) {
 	for _, file := range found {
 		all[strings.TrimSuffix(path.Base(file), ".html")] = sync.OnceValues(func() (*template.Template, error) {
 			page := template.New("").Funcs(functions(assets))
-			return page.ParseFS(files, "templates/layout.html", "templates/parts.html", file)
+			return page.ParseFS(files, "templates/layout.html", "templates/parts.html", "templates/steps.html", file)
 		})
 	}
 	return all, nil
@@ -83,6 +83,7 @@ func functions(assets assetPaths) template.FuncMap {
 		"runState":      runState,
 		"jobState":      jobState,
 		"jobStorage":    jobStorage,
+		"inWorkspace":   inWorkspace,
 		"jobTitle":      jobTitle,
 		"jobProgress":   jobProgress,
 		"stageState":    stageState,

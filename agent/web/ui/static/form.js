@@ -24,7 +24,7 @@ document.addEventListener("submit", async (event) => {
 	try {
 		const answer = await fetch(location.href, {
 			method: "POST",
-			body: new URLSearchParams(new FormData(form)),
+			body: new URLSearchParams(new FormData(form, event.submitter)),
 			signal: AbortSignal.timeout(patience),
 		});
 		if (answer.redirected) return location.assign(answer.url);

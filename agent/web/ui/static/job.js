@@ -8,6 +8,8 @@ new Connection({
 	query: () => at,
 	message({ html, output: part }) {
 		if (html) Idiomorph.morph(live, html, { morphStyle: "innerHTML" });
+		const next = html && live.querySelector("a[data-next]"); // the page that follows the job
+		if (next) location.replace(next.href);
 		if (!part) return;
 		if (part.attempt !== at.attempt) output.textContent = "";
 		const follows = output.scrollHeight - output.scrollTop - output.clientHeight < 40;

@@ -1,0 +1,256 @@
+package ui
+
+import (
+	"cmp"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+
+	"waypoint/api/deploymentpb"
+	"waypoint/api/jobpb"
+	"waypoint/api/projectpb"
+	"waypoint/errs"
+	"waypoint/internal/git/remote"
+)
+
+// deployRetain is how many released deployments stay, as with "waypoint up".
+const deployRetain = 2
+
+// deployPage is the page that deploys a project from its repository or its stored files.
+type deployPage struct {
+	Project *projectpb.Project
+	Spec    *jobpb.Spec   // of the job that the page would start
+	Report  *jobpb.Report // nil unless the page follows a check
+	// Foreign is the last job that has deployed the project, if that job had other files or its own variables.
+	Foreign *jobpb.Job
+	// Needed are the variables without a value, and Optional are the others.
+	Needed, Optional []*variableField
+	Generated        []string
+	NoRunner         bool
+	Error            string
+}
+
+// variableField is the field for a variable of the project's files.
+type variableField struct {
+	*jobpb.Input
+	IsStored bool
+	Value    string // as it was entered; nobody can read stored values
+}
+
+// Workspace returns the workspace in the page's address.
+func (v *view) Workspace() string { return cmp.Or(v.URL.Query().Get("workspace"), defaultWorkspace) }
+
+// inWorkspace returns the address of a page for a workspace.
+func inWorkspace(workspace string, path ...string) string {
+	if workspace == defaultWorkspace {
+		return strings.Join(path, "/")
+	}
+	return strings.Join(path, "/") + "?workspace=" + url.QueryEscape(workspace)
+}
+
+// projectJob returns a job that reads a project from its repository or its stored files.
+func projectJob(project *projectpb.Project, workspace string, operation jobpb.Operation) *jobpb.Spec {
+	spec := &jobpb.Spec{
+		Operation:    operation,
+		Project:      project.GetName(),
+		Workspace:    workspace,
+		FilesVersion: project.GetFiles().GetVersion(),
+		PruneRetain:  deployRetain,
+	}
+	if s := project.GetSource(); s != nil {
+		spec.Source = &deploymentpb.Source{Url: s.GetUrl(), Path: s.GetPath(), Ref: followedRef(s, workspace)}
+	}
+	return spec
+}
+
+// startProjectJob is like submit, but leads to the page of loadProgress.
+func startProjectJob(v *view, spec *jobpb.Spec) (string, error) {
+	path, err := submit(v, spec)
+	if err != nil {
+		return "", err
+	}
+	return "/projects/" + spec.GetProject() + path, nil
+}
+
+func loadDeploy(v *view) (any, error) {
+	if err := v.developersOnly(); err != nil {
+		return nil, err
+	}
+	project, err := projectNamed(v, v.PathValue("project"))
+	if err != nil {
+		return nil, err
+	}
+	page := &deployPage{
+		Project:  project,
+		Spec:     projectJob(project, v.Workspace(), jobpb.Operation_OPERATION_UP),
+		NoRunner: lacksRunner(v),
+	}
+	succeeded, err := jobpb.NewJobServiceClient(v.conn).List(v.ctx, &jobpb.ListRequest{
+		Project:   project.GetName(),
+		Workspace: v.Workspace(),
+		States:    []jobpb.State{jobpb.State_STATE_SUCCEEDED},
+	})
+	if err != nil {
+		return nil, err
+	}
+	for _, job := range succeeded.GetJobs() {
+		if job.GetId() == v.URL.Query().Get("check") {
+			page.useCheck(job)
+		}
+	}
+	page.Foreign = foreignJob(succeeded.GetJobs(), page.Spec)
+	page.addFields()
+	return page, nil
+}
+
+// useCheck shows the report of an init job, unless the project has other files or another repository by now.
+func (p *deployPage) useCheck(job *jobpb.Job) {
+	checked, now := job.GetSpec().GetSource(), p.Spec.GetSource()
+	isSameSource := checked.GetUrl() == now.GetUrl() && checked.GetPath() == now.GetPath()
+	if !isSameSource || job.GetSpec().GetFilesVersion() != p.Spec.GetFilesVersion() {
+		return
+	}
+	p.Report = job.GetReport()
+	if now != nil {
+		now.Ref = checked.GetRef()
+		now.Commit = p.Report.GetCommit()
+	}
+}
+
+// foreignJob returns the newest job that has deployed, if the next one would undo what was special about it.
+func foreignJob(newestFirst []*jobpb.Job, next *jobpb.Spec) *jobpb.Job {
+	for _, job := range newestFirst {
+		spec := job.GetSpec()
+		if op := spec.GetOperation(); op != jobpb.Operation_OPERATION_UP && op != jobpb.Operation_OPERATION_DEPLOY {
+			continue
+		}
+		isFromFolder := spec.GetFolder() != "" || spec.GetUploadId() != ""
+		isOtherBranch := spec.GetSource().GetRef() != next.GetSource().GetRef()
+		if isFromFolder || isOtherBranch || len(spec.GetSealedVariables()) > 0 {
+			return job
+		}
+		break
+	}
+	return nil
+}
+
+// addFields adds a field for each variable that is stored or in the report.
+func (p *deployPage) addFields() {
+	stored := map[string]bool{}
+	for _, variable := range p.Project.GetVariables() {
+		stored[variable.GetName()] = true
+		input := &jobpb.Input{Name: variable.GetName(), Sensitive: true}
+		p.Optional = append(p.Optional, &variableField{Input: input, IsStored: true})
+	}
+	for _, input := range p.Report.GetInputs() {
+		switch {
+		case stored[input.GetName()]:
+		case input.GetGenerated():
+			p.Generated = append(p.Generated, input.GetName())
+		case input.GetRequired() || input.GetBlank():
+			p.Needed = append(p.Needed, &variableField{Input: input})
+		default:
+			p.Optional = append(p.Optional, &variableField{Input: input})
+		}
+	}
+}
+
+func submitDeploy(v *view) (string, any, error) {
+	loaded, err := loadDeploy(v)
+	if err != nil {
+		return "", nil, err
+	}
+	form, err := postedForm(v)
+	if err != nil {
+		return "", nil, err
+	}
+	page := loaded.(*deployPage)
+	do := page.start
+	if form.Has("discard") {
+		do = page.discard
+	}
+	next, err := do(v, form)
+	if err != nil {
+		page.Error = message(err)
+	}
+	return next, page, err
+}
+
+// start stores the variables, and starts a job that checks or deploys the project.
+func (p *deployPage) start(v *view, form url.Values) (string, error) {
+	for _, field := range slices.Concat(p.Needed, p.Optional) {
+		field.Value = form.Get("var:" + field.GetName())
+	}
+	isCheck := form.Has("check")
+	if source := p.Spec.GetSource(); source != nil {
+		ref := strings.TrimSpace(form.Get("ref"))
+		if isCheck || ref != source.GetRef() { // Otherwise the commit that was checked is deployed.
+			source.Ref = ref
+			source.Commit = ""
+		}
+		if err := remote.CheckRef(ref); err != nil {
+			return "", err
+		}
+	}
+	if isCheck {
+		p.Spec.Operation = jobpb.Operation_OPERATION_INIT
+	} else if err := p.checkReady(form); err != nil {
+		return "", err
+	}
+	if err := p.storeVariables(v, form); err != nil {
+		return "", err
+	}
+	return startProjectJob(v, p.Spec)
+}
+
+// checkReady refuses a deployment that would fail, or that is not the one that the user has seen.
+func (p *deployPage) checkReady(form url.Values) error {
+	if form.Get("files") != strconv.FormatUint(p.Spec.GetFilesVersion(), 10) {
+		return errs.New(errs.Conflict, "the project's files have changed since you opened this page: check them again")
+	}
+	if p.Foreign != nil && form.Get("replace") != p.Foreign.GetId() {
+		return errs.New(errs.Conflict, "the project was last deployed in another way: confirm that you replace that")
+	}
+	for _, field := range p.Needed {
+		if field.GetRequired() && field.Value == "" {
+			return errs.New(errs.Invalid, "variable %s needs a value", field.GetName())
+		}
+	}
+	return nil
+}
+
+func (p *deployPage) storeVariables(v *view, form url.Values) error {
+	request := &projectpb.ApplyProjectRequest{
+		Name:            p.Project.GetName(),
+		Variables:       map[string]string{},
+		DeleteVariables: form["delete"],
+	}
+	for field := range form {
+		name, isVariable := strings.CutPrefix(field, "var:")
+		if isVariable && form.Get(field) != "" {
+			request.Variables[name] = form.Get(field)
+		}
+	}
+	if len(request.Variables)+len(request.DeleteVariables) == 0 {
+		return nil
+	}
+	_, err := projectpb.NewProjectServiceClient(v.changes()).ApplyProject(v.ctx, request)
+	return err
+}
+
+// discard destroys a project that has never got as far as a build.
+func (p *deployPage) discard(v *view, form url.Values) (string, error) {
+	name := p.Project.GetName()
+	if len(p.Project.GetApps()) > 0 {
+		return "", errs.New(errs.Conflict, `project %s has apps by now: use "waypoint project destroy"`, name)
+	}
+	if strings.TrimSpace(form.Get("discard")) != name {
+		return "", errs.New(errs.Invalid, "type %q to discard the project", name)
+	}
+	request := &projectpb.DestroyProjectRequest{Name: name}
+	if _, err := projectpb.NewProjectServiceClient(v.changes()).DestroyProject(v.ctx, request); err != nil {
+		return "", err
+	}
+	return "/new", nil
+}

@@ -1,0 +1,42 @@
+package ui
+
+import (
+	"waypoint/api/deploymentpb"
+	"waypoint/api/jobpb"
+	"waypoint/errs"
+)
+
+// progressPage follows a job that checks or deploys a project, and leads to what comes next.
+type progressPage struct {
+	Job       *jobpb.Job
+	IsCheck   bool
+	Succeeded bool
+	NoRunner  bool
+	Apps      []*deploymentpb.AppStatus // once they are deployed
+}
+
+func loadProgress(v *view) (any, error) {
+	loaded, err := loadJob(v)
+	if err != nil {
+		return nil, err
+	}
+	job := loaded.(*jobpb.Job)
+	spec := job.GetSpec()
+	page := &progressPage{
+		Job:       job,
+		IsCheck:   spec.GetOperation() == jobpb.Operation_OPERATION_INIT,
+		Succeeded: job.GetState() == jobpb.State_STATE_SUCCEEDED,
+		NoRunner:  job.GetWaiting() != "" && lacksRunner(v),
+	}
+	isShown := page.IsCheck || spec.GetOperation() == jobpb.Operation_OPERATION_UP
+	if !isShown || spec.GetProject() != v.PathValue("project") {
+		return nil, errs.New(errs.NotFound, "job %s neither checks nor deploys this project", job.GetId())
+	}
+	if page.IsCheck || !page.Succeeded {
+		return page, nil
+	}
+	request := &deploymentpb.StatusRequest{App: appOf(job, spec.GetApp())}
+	status, err := deploymentpb.NewDeploymentServiceClient(v.conn).Status(v.ctx, request)
+	page.Apps = status.GetApps()
+	return page, err
+}

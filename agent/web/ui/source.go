@@ -1,0 +1,165 @@
+package ui
+
+import (
+	"cmp"
+	"maps"
+	"net/url"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	"waypoint/api/gitpb"
+	"waypoint/api/projectpb"
+	"waypoint/errs"
+	"waypoint/internal/git/remote"
+)
+
+const (
+	composeFile = "compose.yaml"
+	projectFile = "waypoint.hcl"
+	// pollEvery is how often the cluster looks for new commits if a user switches that on.
+	pollEvery = time.Minute
+)
+
+// projectAttribute matches a line that every project file has, and no Compose file.
+var projectAttribute = regexp.MustCompile(`(?m)^project[ \t]*=`)
+
+// pastedFiles are the fields of a form for a project's stored files.
+type pastedFiles struct {
+	Main   string            // a Compose file or a project file
+	Others map[string]string // by name; an empty text stands for no file
+}
+
+func pastedFilesOf(texts map[string]string) *pastedFiles {
+	f := &pastedFiles{Others: map[string]string{".env": "", "template.toml": ""}}
+	maps.Copy(f.Others, texts)
+	for _, name := range []string{projectFile, composeFile} {
+		if texts[name] != "" && mainFileName(texts[name]) == name {
+			f.Main = texts[name]
+			delete(f.Others, name)
+			break
+		}
+	}
+	return f
+}
+
+func mainFileName(text string) string {
+	if projectAttribute.MatchString(text) {
+		return projectFile
+	}
+	return composeFile
+}
+
+// HasOthers reports whether there are files besides the main one.
+func (f *pastedFiles) HasOthers() bool {
+	return slices.Max(slices.Collect(maps.Values(f.Others))) != ""
+}
+
+// read takes the fields from a form, and returns the files to store.
+func (f *pastedFiles) read(form url.Values) *projectpb.Files {
+	// Browsers send each line break as CR LF.
+	text := func(field string) string { return strings.ReplaceAll(form.Get(field), "\r\n", "\n") }
+	for name := range f.Others {
+		f.Others[name] = text("file:" + name)
+	}
+	f.Main = text("main")
+	texts := maps.Clone(f.Others)
+	if strings.TrimSpace(f.Main) != "" {
+		texts[mainFileName(f.Main)] = f.Main
+	}
+	maps.DeleteFunc(texts, func(_, text string) bool { return strings.TrimSpace(text) == "" })
+	return &projectpb.Files{Texts: texts}
+}
+
+// repositoryFields are the fields of a form for a project's repository.
+type repositoryFields struct {
+	URL, Branch, Path  string
+	Username, Password string
+	Key, HostKeys      string
+	Polls              bool
+}
+
+func repositoryFieldsOf(source *gitpb.Source) *repositoryFields {
+	return &repositoryFields{
+		URL:      source.GetUrl(),
+		Branch:   followedRef(source, defaultWorkspace),
+		Path:     source.GetPath(),
+		Username: source.GetUsername(),
+		HostKeys: strings.Join(source.GetHostKeys(), "\n"),
+		Polls:    source.GetPoll() != nil,
+	}
+}
+
+// followedRef returns the branch or tag that a workspace follows, or "" for the repository's default branch.
+func followedRef(source *gitpb.Source, workspace string) string {
+	for _, b := range source.GetBranches() {
+		if b.GetWorkspace() == workspace {
+			return b.GetRef()
+		}
+	}
+	return ""
+}
+
+// read takes the fields from a form, and returns the repository to store. It keeps those settings of the old
+// repository, which may be nil, for which the form has no field.
+func (f *repositoryFields) read(form url.Values, old *gitpb.Source) (*gitpb.Source, error) {
+	field := func(name string) string { return strings.TrimSpace(form.Get(name)) }
+	address, user, password := remote.SplitPassword(field("url"))
+	*f = repositoryFields{
+		URL:      address,
+		Branch:   field("branch"),
+		Path:     field("path"),
+		Username: cmp.Or(user, field("username")),
+		Password: cmp.Or(password, field("password")),
+		Key:      field("key"),
+		HostKeys: field("hostkeys"),
+		Polls:    form.Has("poll"),
+	}
+	parsed, err := remote.ParseURL(f.URL)
+	if err != nil {
+		return nil, err
+	}
+	source := proto.CloneOf(cmp.Or(old, &gitpb.Source{AutoInit: true}))
+	source.Url = f.URL
+	source.Path = f.Path
+	source.Username = f.Username
+	source.Credentials = &gitpb.Credentials{Password: f.Password}
+	if old == nil || f.Branch != followedRef(old, defaultWorkspace) {
+		isDefault := func(b *gitpb.Branch) bool { return b.GetWorkspace() == defaultWorkspace }
+		others := slices.DeleteFunc(source.Branches, isDefault)
+		source.Branches = append(others, &gitpb.Branch{Workspace: defaultWorkspace, Ref: f.Branch})
+	}
+	source.Poll = nil
+	if f.Polls {
+		source.Poll = cmp.Or(old.GetPoll(), durationpb.New(pollEvery))
+	}
+	source.HostKeys = hostKeysIn(f.HostKeys)
+	if parsed.Scheme == "ssh" && len(source.HostKeys) == 0 {
+		host, port := parsed.Address()
+		return nil, errs.New(errs.Invalid, `SSH needs the server's host key: under "Private repository", paste the `+
+			`key that its operators publish, or what "ssh-keyscan -p %s %s" prints`, port, host)
+	}
+	if f.Key != "" {
+		source.Credentials.SshKey, err = remote.PlainKey(f.Key, "")
+	}
+	return source, err
+}
+
+// hostKeysIn returns the keys in lines like those of ssh-keyscan, without the hosts in front of them.
+func hostKeysIn(text string) (keys []string) {
+	for line := range strings.Lines(text) {
+		words := strings.Fields(line)
+		if len(words) == 0 || strings.HasPrefix(words[0], "#") {
+			continue
+		}
+		if len(words) > 2 && strings.HasPrefix(words[2], "AAAA") {
+			words = words[1:]
+		}
+		keys = append(keys, strings.Join(words, " "))
+	}
+	return keys
+}
