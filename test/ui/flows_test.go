@@ -103,7 +103,7 @@ func TestReleaseAnotherVersion(t *testing.T) {
 		h.press(b, "web")
 		b.shows("Releases")
 		next := 3 - serving(t) // of two
-		h.press(b, fmt.Sprintf("Release v%d", next))
+		h.press(b, map[uint64]string{1: "Roll back to v1", 2: "Release v2"}[next])
 		b.shows("Release hello/web")
 		b.shows("Succeeded")
 		if got := serving(t); got != next {

@@ -26,6 +26,9 @@ var site struct {
 func TestMain(m *testing.M) { os.Exit(run(m)) }
 
 func run(m *testing.M) int {
+	if len(os.Args) > 1 && os.Args[1] == storeCommand {
+		return serveStore()
+	}
 	dir := os.Getenv(binDir)
 	if dir == "" {
 		return harness.Main(&dir, func() int { return enter(dir) })

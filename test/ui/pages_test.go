@@ -120,7 +120,7 @@ const brokenWords = `(() => {
 
 // TestLongTextLeavesOtherCellsReadable gives rows a long error or a second URL in the browser, and looks before the page is updated.
 func TestLongTextLeavesOtherCellsReadable(t *testing.T) {
-	const longError = `document.querySelector('tbody tr:has(button) td, td[data-label="State"]:has(> span > .state)').insertAdjacentHTML("beforeend",
+	const longError = `document.querySelector('tbody tr:has(button) td, .instances td[data-label="State"], td[data-label="State"]:has(> span > .state)').insertAdjacentHTML("beforeend",
 		'<span class="muted">' + "the build has failed: ".repeat(100) + "0".repeat(300) + "</span>");`
 	b := open(t)
 	b.login(site.Token, "/")

@@ -15,14 +15,13 @@ import (
 // recordsShown is how many of the newest deployments and releases a page lists.
 const recordsShown = 30
 
-// appPage is the page of an app in a workspace.
+// appPage has the records of an app in a workspace, for the pages about it.
 type appPage struct {
 	App         *apppb.Ref
 	Tab         string
 	Status      *deploymentpb.AppStatus
 	Workspaces  []*apppb.Ref // the workspaces in which the app was deployed
 	Instances   []*deploymentpb.Instance
-	Usage       map[string]*instanceUsage // by instance id
 	Deployments []*deploymentpb.Deployment
 	Serving     []string // the IDs of the deployments that serve
 	Releases    []*deploymentpb.Release
@@ -42,18 +41,6 @@ func (p *appPage) Current() uint64 {
 		}
 	}
 	return 0
-}
-
-// Previous returns the release before the current one, to which a rollback leads.
-func (p *appPage) Previous() *deploymentpb.Release {
-	current := p.Status.GetRelease()
-	for _, r := range p.Releases {
-		older := r.GetDeploymentSequence() < current.GetDeploymentSequence()
-		if older && r.GetStatus() == deploymentpb.Status_STATUS_SUCCEEDED {
-			return r
-		}
-	}
-	return nil
 }
 
 func loadApp(v *view) (any, error) {

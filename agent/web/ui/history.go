@@ -218,6 +218,9 @@ func chosenSpan(v *view, newestFirst []event) time.Duration {
 }
 
 func spanName(s time.Duration) string {
+	if s < time.Minute {
+		return fmt.Sprintf("%d s", s/time.Second)
+	}
 	if s < time.Hour {
 		return fmt.Sprintf("%d min", s/time.Minute)
 	}

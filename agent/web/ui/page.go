@@ -35,7 +35,8 @@ type page struct {
 func pages() []page {
 	return []page{
 		{path: "/{$}", template: "overview", load: loadOverview, every: gossipEvery},
-		{path: "/p/{project}/{app}", template: "app", load: loadAppWithUsage},
+		{path: "/p/{project}", template: "project", load: loadProject},
+		{path: "/p/{project}/{app}", template: "app", load: loadAppOverview},
 		{path: "/p/{project}/{app}/{version}", template: "deployment", load: loadDeployment},
 		{path: "/p/{project}/{app}/logs", template: "logs", load: loadLogs, stream: streamLogs},
 		{path: "/p/{project}/{app}/exec", template: "exec", load: loadExec, stream: streamExec, styles: true},

@@ -75,6 +75,8 @@ func functions(assets assetPaths) template.FuncMap {
 		"shortID":       shortID,
 		"appPath":       appPath,
 		"appName":       appName,
+		"projectPath":   projectPath,
+		"projectForm":   projectFormPath,
 		"appOf":         appOf,
 		"appState":      appState,
 		"recordState":   recordState,

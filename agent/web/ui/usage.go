@@ -75,24 +75,19 @@ func (r resource) state(u *entrypointpb.Usage) state {
 // instanceUsage is what an instance uses now.
 type instanceUsage struct{ CPU, Memory state }
 
-// loadAppWithUsage adds the CPU and memory of its instances to the page of an app.
-func loadAppWithUsage(v *view) (any, error) {
-	loaded, err := loadApp(v)
-	if err != nil {
-		return nil, err
-	}
-	page := loaded.(*appPage)
-	list, err := usagepb.NewUsageServiceClient(v.conn).List(v.ctx, &usagepb.ListRequest{App: page.App})
+// loadInstanceUsage returns the CPU and memory of the instances of the page's app, by instance id.
+func loadInstanceUsage(v *view) (map[string]*instanceUsage, error) {
+	list, err := usagepb.NewUsageServiceClient(v.conn).List(v.ctx, &usagepb.ListRequest{App: v.app()})
 	if err != nil && !errs.Is(err, errs.Unimplemented) { // Older servers lack this call.
 		return nil, err
 	}
-	page.Usage = map[string]*instanceUsage{}
+	byID := map[string]*instanceUsage{}
 	for _, i := range list.GetInstances() {
 		if u := i.GetUsage(); u != nil {
-			page.Usage[i.GetId()] = &instanceUsage{cpuResource().state(u), memoryResource().state(u)}
+			byID[i.GetId()] = &instanceUsage{cpuResource().state(u), memoryResource().state(u)}
 		}
 	}
-	return page, nil
+	return byID, nil
 }
 
 // addUsage adds the plots, if the servers have figures.

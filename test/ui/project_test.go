@@ -1,0 +1,105 @@
+package ui
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/chromedp/chromedp"
+
+	"waypoint/api/deploymentpb"
+	"waypoint/internal/git/gittest"
+	"waypoint/test/must"
+)
+
+// storeCommand is the argument with which this binary is an app of the project store.
+const storeCommand = "serve-store"
+
+// serveStore answers GET, and fails for other methods.
+func serveStore() int {
+	fmt.Println(http.ListenAndServe("127.0.0.1:"+os.Getenv("PORT"), http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		_, _ = io.Copy(io.Discard, r.Body)
+		if r.Method != http.MethodGet {
+			w.WriteHeader(http.StatusInternalServerError)
+		}
+	})))
+	return 1
+}
+
+const storeApp = `
+app %q {
+  %s
+  build {
+    use "noop" {}
+  }
+  deploy {
+    use "local" { command = [%q, %q] }
+  }
+}
+`
+
+// deployStore deploys two apps from a repository, a second version of one, and a preview.
+func deployStore(t *testing.T) {
+	self, err := filepath.Abs(os.Args[0])
+	must.NoError(t, err)
+	repo := gittest.New(t)
+	repo.Commit(map[string]string{"waypoint.hcl": `project = "store"` +
+		fmt.Sprintf(storeApp, "api", "", self, storeCommand) +
+		fmt.Sprintf(storeApp, "web", `config { env = { API = "http://api:3000" } }`, self, storeCommand)})
+	run := func(args ...string) {
+		cmd := site.Command(context.Background(), args...)
+		cmd.Dir = repo.Dir
+		if out, err := cmd.CombinedOutput(); err != nil {
+			t.Errorf("%v: %v\n%s", args, err, out)
+		}
+	}
+	t.Cleanup(func() {
+		run("destroy", "-auto-approve", "-workspace=pr-7")
+		run("destroy", "-auto-approve")
+		run("project", "destroy", "-auto-approve", "store")
+	})
+	run("up")
+	repo.Git("commit", "--allow-empty", "--author=Ann Lee <ann@example.com>", "-m", "Show prices with <tax>")
+	run("up", "-app=web", "-force")
+	run("up", "-app=web", "-workspace=pr-7")
+}
+
+func TestFromAProjectToTheRequestsOfItsApp(t *testing.T) {
+	deployStore(t)
+	var status deploymentpb.StatusResponse
+	must.NoError(t, site.Query(t.Context(), &status, "status", "-project=store", "-app=web", "-workspace=default"))
+	address, err := url.Parse(status.GetApps()[0].GetUrls()[0])
+	must.NoError(t, err)
+	for _, node := range site.Nodes {
+		_, err := node.Get(t.Context(), address.Host)
+		must.NoError(t, err)
+	}
+	if _, err := site.Nodes[0].Post(t.Context(), address.Host, ""); err == nil {
+		t.Fatal("the app has not failed")
+	}
+
+	b := open(t)
+	b.login(site.Token, "/p/store?workspace=staging")
+	b.shows("Nothing is deployed in the workspace staging")
+	inspect(b, "project-empty")
+	mouse{}.press(b, "default")
+	b.poll(`document.getElementById("app-web").innerText.includes("Uses api")`)
+	b.shows("Preview of #7")
+	inspect(b, "project")
+
+	keyboard{}.press(b, "web")
+	b.shows("Show prices with <tax>")
+	b.shows("Ann Lee")
+	b.shows("25.0% of requests")
+	inspect(b, "app-requests")
+	var height int
+	b.do("measure", chromedp.EmulateViewport(390, 900), chromedp.Evaluate("document.documentElement.scrollHeight", &height))
+	if height > 2000 {
+		t.Errorf("the page is %d pixels long on a phone", height)
+	}
+}
