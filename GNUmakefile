@@ -75,9 +75,10 @@ record: setup-hosts build ## as root: record "make demo-machines" for the README
 	mv bin/demo.svg docs/images/demo.svg
 
 .PHONY: picture
-picture: setup-test build ## take the picture of the web UI for the README
+picture: setup-test setup-hosts build ## as root: take the README's picture of the web UI, with a machine off
+	test/hosts/setup
 	go build -o bin/tools/demo ./scripts/demo
-	scripts/picture
+	bin/tools/demo picture
 
 .PHONY: check
 check: lint ## linters and unit tests: needs no root and installs nothing

@@ -27,8 +27,8 @@ type lab struct {
 	guests *hosts.Ledger
 }
 
-// runOnMachines runs the steps of "make demo-machines" in a new lab, and takes that down.
-func runOnMachines(ctx context.Context, out *screen) error {
+// runOnMachines runs the steps of "make demo-machines" or "make picture" in a new lab, and takes that down.
+func runOnMachines(ctx context.Context, out *screen, which string) error {
 	dir, err := os.MkdirTemp("", "waypoint-demo-")
 	if err != nil {
 		return err
@@ -47,16 +47,25 @@ func runOnMachines(ctx context.Context, out *screen) error {
 		return err
 	}
 
-	err = runSteps(ctx, out, []step{
+	steps := l.steps()
+	if which == "picture" {
+		steps = l.pictureSteps()
+	}
+	err = runSteps(ctx, out, steps)
+	out.say("")
+	out.say("Stopping everything that the demo has started ...")
+	return errors.Join(err, alive.Close(), guard.Wait())
+}
+
+// steps returns the steps of "make demo-machines".
+func (l *lab) steps() []step {
+	return []step{
 		{"Three machines with Debian", l.startMachines},
 		{"One command makes them a cluster", l.initCluster},
 		{"Deploy a web app with a database, and a volume for pictures", l.deployGuestbook},
 		{"Switch off the machine with the volume and the database's primary", l.cutPower},
 		{"Deploy the next version with the two others", l.deployWithout},
-	})
-	out.say("")
-	out.say("Stopping everything that the demo has started ...")
-	return errors.Join(err, alive.Close(), guard.Wait())
+	}
 }
 
 func (l *lab) command(ctx context.Context, args ...string) *exec.Cmd {

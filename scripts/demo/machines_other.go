@@ -7,4 +7,4 @@ import (
 	"errors"
 )
 
-func runOnMachines(context.Context, *screen) error { return errors.New("this demo needs Linux") }
+func runOnMachines(context.Context, *screen, string) error { return errors.New("this demo needs Linux") }

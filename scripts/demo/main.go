@@ -6,7 +6,7 @@
 // instead of killing the leader. "make demo-machines" uses the machines of test/hosts, and switches off the one with a
 // volume and the primary of a database. Nobody else could reach these machines, so that demo exits after the last step,
 // with code 0 if all steps succeeded. The other demos exit there only with DEMO=once. Otherwise they keep the cluster
-// running until Ctrl-C.
+// running until Ctrl-C. "make picture" uses the same machines for the README's picture of the web UI.
 package main
 
 import (
@@ -28,8 +28,8 @@ func main() {
 	defer stop()
 	out, which := newScreen(os.Stdout), strings.Join(os.Args[1:], " ")
 	var err error
-	if which == "machines" {
-		err = runOnMachines(ctx, out)
+	if which == "machines" || which == "picture" {
+		err = runOnMachines(ctx, out, which)
 	} else {
 		err = run(ctx, out, os.Getenv("DEMO") == "once", which)
 	}

@@ -109,7 +109,7 @@ function sendInput() {
 
 function end(text) {
 	session = null;
-	note.textContent = text;
+	note.textContent = plain(text);
 	terminal.options.disableStdin = true;
 	button.focus();
 }
