@@ -7,4 +7,6 @@ import (
 	"errors"
 )
 
-func runOnMachines(context.Context, *screen, string) error { return errors.New("this demo needs Linux") }
+func runOnMachines(context.Context, *screen, string) error {
+	return errors.New("this demo needs Linux")
+}

@@ -29,7 +29,7 @@ func TestPagesAreAccessible(t *testing.T) {
 	b.login(site.Token, "/")
 	b.expect("status of 404")
 	for name, path := range map[string]string{
-		"apps": "/", "deployment": "/p/hello/web/v2", "error": "/p/hello/web/v99", "data": "/data", "jobs": "/jobs", "job": "/jobs/" + lastJob(t),
+		"overview": "/", "deployment": "/p/hello/web/v2", "error": "/p/hello/web/v99", "data": "/data", "jobs": "/jobs", "job": "/jobs/" + lastJob(t),
 		"logs": "/p/hello/web/logs", "compare": "/p/hello/web/compare/v1/v2",
 		"config": "/p/hello/web/config", "variable": "/p/hello/web/config/variable", "scale": "/p/hello/web/scale",
 		"upgrade": "/cluster/upgrade", "access": "/access", "new-token": "/access/new", "new-runner-token": "/access/new?kind=runner",
@@ -105,7 +105,7 @@ func lastJob(t *testing.T) string {
 const brokenWords = `(() => {
 	const found = [], range = document.createRange(), texts = document.createTreeWalker(document.querySelector("main"), NodeFilter.SHOW_TEXT);
 	for (let text; text = texts.nextNode();) {
-		if (!text.parentElement.closest("tbody") || text.parentElement.closest(".url")) continue;
+		if (!text.parentElement.closest("tbody, .projects") || text.parentElement.closest(".url")) continue;
 		for (const word of text.data.matchAll(/\b[A-Za-z]{2,12}\b/g)) {
 			range.setStart(text, word.index);
 			range.setEnd(text, word.index + word[0].length);
@@ -125,13 +125,13 @@ func TestLongTextLeavesOtherCellsReadable(t *testing.T) {
 	b := open(t)
 	b.login(site.Token, "/")
 	for path, change := range map[string]string{
-		"/":            `document.querySelector(".url").innerHTML = "<a href='/'>a.test</a><a href='/'>b.test</a>";`,
+		"/":            `document.querySelector(".projects p").outerHTML = "<p class='url'><a href='/'>a.test</a><a href='/'>b.test</a></p>";`,
 		"/p/hello/web": longError,
 		"/jobs":        longError,
 	} {
 		var found string
 		b.do("open "+path, chromedp.EmulateViewport(1024, 900), chromedp.Navigate(b.base+path))
-		b.poll(`document.querySelector("tbody") !== null`)
+		b.poll(`document.querySelector("tbody, .projects") !== null`)
 		if b.do("check "+path, chromedp.Evaluate(change+brokenWords, &found)); found != "" {
 			t.Errorf("%s breaks or joins: %s", path, found)
 		}

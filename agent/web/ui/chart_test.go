@@ -68,12 +68,12 @@ func TestTheClusterPageHasEachServer(t *testing.T) {
 	templates, err := newPageTemplates()
 	must.NoError(t, err)
 	silent := &clusterpb.Member{Node: &clusterpb.Node{Name: "n1"}, Gossip: "dead", Suffrage: "voter"}
-	behind := &clusterpb.Member{Node: &clusterpb.Node{Name: "n2"}, Gossip: "alive", Suffrage: "voter", AppliedIndex: 10, Instances: 42, Archives: &clusterpb.ArchiveStatus{Error: "disk full"}}
-	page := &clusterPage{Servers: []server{{silent, 5000}, {behind, 5000}}, Runners: []runner{{&runnerpb.Runner{Name: "build", Labels: map[string]string{"zone": "a"}}, "n2"}}}
+	behind := &clusterpb.Member{Node: &clusterpb.Node{Name: "n2"}, Gossip: "alive", Suffrage: "voter", AppliedIndex: 10, Archives: &clusterpb.ArchiveStatus{Error: "disk full"}}
+	page := &clusterPage{Servers: []server{{silent, 5000}, {behind, 5000}}, Runners: []runner{{&runnerpb.Runner{Name: "build", Labels: map[string]string{"zone": "a"}}}}}
 	v := &view{conn: &calls{}, User: &authpb.WhoAmIResponse{Role: authpb.Role_ROLE_VIEWER}}
 	var out strings.Builder
 	must.NoError(t, templates.execute(&out, "cluster", "live", content{v, page}))
-	for _, text := range []string{"Does not respond", "Not known", "4990 entries behind", "42", "Failed: disk full", "zone=a", "With the role admin"} {
+	for _, text := range []string{"Does not respond", "Not known", "4990 entries behind", "Failed: disk full", "zone=a", "With the role admin"} {
 		if !strings.Contains(out.String(), text) {
 			t.Errorf("%q is missing:\n%s", text, out.String())
 		}

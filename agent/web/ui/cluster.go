@@ -7,63 +7,26 @@ import (
 	"time"
 
 	"waypoint/api/clusterpb"
+	"waypoint/api/machinepb"
 	"waypoint/api/runnerpb"
 	"waypoint/errs"
 	"waypoint/protocol/upgrade"
 	running "waypoint/version"
 )
 
-// clusterPage is the page of the servers and runners.
+// clusterPage is the page of the machines, servers and runners.
 type clusterPage struct {
-	Quorum  state // whether the cluster survives the loss of a server
-	Servers []server
-	Runners []runner
+	Quorum   state // whether the cluster survives the loss of a server
+	Machines []machineCard
+	Servers  []server
+	Runners  []runner
 }
-
-// Leader returns the server that leads, or nil.
-func (p *clusterPage) Leader() *server {
-	for i := range p.Servers {
-		if p.Servers[i].Member.GetLeader() {
-			return &p.Servers[i]
-		}
-	}
-	return nil
-}
-
-// Followers returns the other servers.
-func (p *clusterPage) Followers() []server {
-	return slices.DeleteFunc(slices.Clone(p.Servers), func(s server) bool { return s.Member.GetLeader() })
-}
-
-// Links returns the connections of the map, from the leader to the followers.
-func (p *clusterPage) Links() []link {
-	var list []link
-	followers := p.Followers()
-	for i, s := range followers {
-		x := (float64(i) + 0.5) * 100 / float64(len(followers))
-		l := link{X: fmt.Sprintf("%.2f%%", x), Kind: memberState(s.Member).Kind}
-		if l.Kind == "ok" {
-			l.Kind = s.Log().Kind
-		}
-		list = append(list, l)
-	}
-	return list
-}
-
-// link is a line of the map. It ends at X, a share of the width.
-type link struct{ X, Kind string }
 
 // server is a server of the cluster.
 type server struct {
 	Member *clusterpb.Member
 	newest uint64 // the highest index that any server has applied
 }
-
-// maxDots is how many instances of a server the map shows one by one.
-const maxDots = 60
-
-// Dots has an element for each instance that is connected to the server.
-func (s server) Dots() []struct{} { return make([]struct{}, min(s.Member.GetInstances(), maxDots)) }
 
 // maxLag is how many log entries a server may lack and still count as up to date. The check before a server is
 // drained allows the other servers the same lag.
@@ -99,10 +62,7 @@ func (s server) Snapshot(v *view) state {
 }
 
 // runner is a row of the page.
-type runner struct {
-	Runner *runnerpb.Runner
-	Server string // the name of the server that the runner is connected to
-}
+type runner struct{ Runner *runnerpb.Runner }
 
 // Connected returns the state of the runner.
 func (r runner) Connected() state {
@@ -127,12 +87,14 @@ func loadCluster(v *view) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	page := &clusterPage{Quorum: quorum(members.GetMembers())}
-	names := map[string]string{}
+	machines, err := surveyMachines(v, &machinepb.ListRequest{})
+	if err != nil {
+		return nil, err
+	}
+	page := &clusterPage{Quorum: quorum(members.GetMembers()), Machines: machineCards(machines)}
 	newest := uint64(0)
 	for _, m := range members.GetMembers() {
 		newest = max(newest, m.GetAppliedIndex())
-		names[m.GetNode().GetId()] = m.GetNode().GetName()
 	}
 	for _, m := range members.GetMembers() {
 		page.Servers = append(page.Servers, server{m, newest})
@@ -143,7 +105,7 @@ func loadCluster(v *view) (any, error) {
 	}
 	for _, r := range runners.GetRunners() {
 		if !r.GetLocal() {
-			page.Runners = append(page.Runners, runner{r, names[r.GetNodeId()]})
+			page.Runners = append(page.Runners, runner{r})
 		}
 	}
 	return page, nil

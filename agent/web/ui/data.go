@@ -126,15 +126,3 @@ func databaseBackups(s *databasepb.Status) state {
 	spec := s.GetDatabase().GetSpec()
 	return usual("Every " + amount.Span(spec.GetBackupEvery().AsDuration()) + ", " + spec.Whereabouts())
 }
-
-// addDatabases adds the databases and their backups that need attention.
-func (o *overview) addDatabases(list []*databasepb.Status) {
-	for _, status := range list {
-		for _, s := range []state{databaseState(status), databaseBackups(status)} {
-			if s.needsAttention() {
-				what := "Database " + appName(status.GetDatabase().GetApp())
-				o.Attention = append(o.Attention, notice{state: s, What: what, Why: s.Word, Path: "/data"})
-			}
-		}
-	}
-}

@@ -40,10 +40,7 @@ type deployments struct {
 	deploymentpb.UnimplementedDeploymentServiceServer
 }
 
-func (deployments) Status(_ context.Context, req *deploymentpb.StatusRequest) (*deploymentpb.StatusResponse, error) {
-	if req.GetCheckMachines() {
-		return &deploymentpb.StatusResponse{MachineCheck: &deploymentpb.MachineCheck{Summary: "Data is lost with <b>."}}, nil
-	}
+func (deployments) Status(context.Context, *deploymentpb.StatusRequest) (*deploymentpb.StatusResponse, error) {
 	return &deploymentpb.StatusResponse{}, nil
 }
 

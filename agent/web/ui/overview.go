@@ -1,107 +1,169 @@
 package ui
 
 import (
-	"fmt"
+	"cmp"
+	"context"
 	"net/url"
+	"slices"
 	"strings"
-	"time"
 
 	"waypoint/api/clusterpb"
+	"waypoint/api/databasepb"
 	"waypoint/api/deploymentpb"
 	"waypoint/api/jobpb"
+	"waypoint/api/machinepb"
+	"waypoint/api/projectpb"
+	"waypoint/api/usagepb"
+	"waypoint/api/volumepb"
+	"waypoint/errs"
+	"waypoint/internal/task"
 )
 
-// overview is the page of all apps.
+// overview is the start page. It says whether everything is all right, and whether it would stay so.
 type overview struct {
-	Attention []notice
+	Headline  state
+	Check     state // whether any one machine can go off; empty if the servers cannot say
+	Attention *attention
 	Running   []*jobpb.Job
-	Projects  []project
-	// MachineCheck says whether any one machine can go off. It is nil if the servers have not checked that.
-	MachineCheck *deploymentpb.MachineCheck
+	Machines  []machineCard
+	Projects  []*projectCard
+	Others    []*projectCard // the projects that are only named
 }
 
-// notice is something that somebody should look at.
-type notice struct {
-	state
-	What, Why, Path string
+// overviewFacts are the answers from which the start page is made.
+type overviewFacts struct {
+	machines   *machinepb.ListResponse
+	oneMachine bool // the servers were set up by hand, and share one machine
+	apps       []*deploymentpb.AppStatus
+	projects   []*projectpb.Project
+	databases  []*databasepb.Status
+	volumes    []*volumepb.Volume
+	servers    []*clusterpb.Member
+	jobs       []*jobpb.Job
+	traffic    []*usagepb.Traffic
 }
-
-// project is the apps of a project.
-type project struct {
-	Name string
-	Apps []*deploymentpb.AppStatus
-}
-
-// failedFor is how long a failed job stays on the first page, unless a newer job of its app follows.
-const failedFor = 24 * time.Hour
 
 func loadOverview(v *view) (any, error) {
-	request := &deploymentpb.StatusRequest{CheckMachines: true}
-	status, err := deploymentpb.NewDeploymentServiceClient(v.conn).Status(v.ctx, request)
-	if err != nil {
+	f := &overviewFacts{}
+	if err := readTogether(v, f.readStatus, f.readProjects, f.readData, f.readActivity, f.readTraffic); err != nil {
 		return nil, err
 	}
-	members, err := clusterpb.NewClusterClient(v.conn).Members(v.ctx, &clusterpb.MembersRequest{})
-	if err != nil {
-		return nil, err
+	page := &overview{Check: checkState(f.machines), Attention: &attention{Causes: f.machines.GetCauses()}}
+	if f.oneMachine {
+		page.Check = usual("The cluster is on one machine, and stops if that goes off.")
+		f.machines.Check = nil
 	}
-	jobs, err := jobpb.NewJobServiceClient(v.conn).List(v.ctx, &jobpb.ListRequest{PageSize: jobsShown})
-	if err != nil {
-		return nil, err
-	}
-	databases, err := listDatabases(v)
-	if err != nil {
-		return nil, err
-	}
-	page := &overview{MachineCheck: status.GetMachineCheck()}
-	for _, m := range members.GetMembers() {
-		if s := memberState(m); s.Kind != "ok" {
-			page.Attention = append(page.Attention, notice{s, "Server " + m.GetNode().GetName(), s.Word, "/cluster"})
+	page.Machines = machineCards(f.machines)
+	page.Attention.addMachines(f.machines.GetMachines(), f.servers)
+	page.addProjects(f)
+	page.Attention.addJobs(v, f.jobs)
+	for _, job := range f.jobs {
+		if job.GetState() == jobpb.State_STATE_QUEUED || job.GetState() == jobpb.State_STATE_RUNNING {
+			page.Running = append(page.Running, job)
 		}
 	}
-	for _, app := range status.GetApps() {
-		ref := app.GetApp()
-		// The apps are sorted by project.
-		if n := len(page.Projects); n == 0 || page.Projects[n-1].Name != ref.GetProject() {
-			page.Projects = append(page.Projects, project{Name: ref.GetProject()})
-		}
-		last := &page.Projects[len(page.Projects)-1]
-		last.Apps = append(last.Apps, app)
-		if s := appState(app); s.needsAttention() {
-			page.Attention = append(page.Attention, notice{s, appName(ref), s.Word, appPath(ref)})
-		}
-		for _, why := range app.GetWarnings() {
-			page.Attention = append(page.Attention, notice{warning(""), appName(ref), why, warningPath(ref, why)})
-		}
+	page.Headline = page.Attention.headline()
+	if v.Stale() {
+		page.Headline = failure("The cluster has no leader")
 	}
-	page.addDatabases(databases)
-	page.addJobs(v, jobs.GetJobs())
 	return page, nil
 }
 
-// addJobs adds the jobs that are queued or running, and the failed jobs that were the last jobs of their apps.
-func (o *overview) addJobs(v *view, newestFirst []*jobpb.Job) {
-	seen := map[string]bool{}
-	for _, job := range newestFirst {
-		spec := job.GetSpec()
-		app := fmt.Sprintf("%s/%s/%s", spec.GetProject(), spec.GetApp(), spec.GetWorkspace())
-		if spec.BesideApps() && job.GetEndedAt() != nil {
-			continue // The status of the job's volume says whether its result matters.
-		}
-		failedRecently := job.GetState() == jobpb.State_STATE_FAILED && v.now.Sub(job.GetEndedAt().AsTime()) < failedFor
-		switch {
-		case job.GetState() == jobpb.State_STATE_QUEUED, job.GetState() == jobpb.State_STATE_RUNNING:
-			o.Running = append(o.Running, job)
-		case failedRecently && !seen[app]:
-			o.Attention = append(o.Attention, notice{
-				state: failure(""),
-				What:  jobTitle(job),
-				Why:   "failed " + ago(v, job.GetEndedAt()) + ": " + firstLine(job.GetError()),
-				Path:  "/jobs/" + job.GetId(),
-			})
-		}
-		seen[app] = true
+// readTogether runs reads at the same time. Each gets its own copy of the view, because calls change a view.
+func readTogether(v *view, reads ...func(*view) error) error {
+	conns := slices.Repeat([]calls{*v.conn}, len(reads))
+	group := task.NewGroup(v.ctx)
+	for i, read := range reads {
+		group.Go("", func(ctx context.Context) error {
+			own := *v
+			own.ctx = ctx
+			own.conn = &conns[i]
+			return read(&own)
+		})
 	}
+	err := group.Wait()
+	v.conn.stale = slices.ContainsFunc(conns, func(c calls) bool { return c.stale })
+	return cmp.Or(err, v.ctx.Err())
+}
+
+func (f *overviewFacts) readStatus(v *view) (err error) {
+	f.machines, err = surveyMachines(v, &machinepb.ListRequest{Check: true})
+	if err != nil {
+		return err
+	}
+	// Servers that were set up by hand may share one machine. Status tells that by leaving its check out.
+	byHand := f.machines != nil && !slices.ContainsFunc(f.machines.GetMachines(), (*machinepb.Status).GetRegistered)
+	request := &deploymentpb.StatusRequest{CheckMachines: byHand}
+	status, err := deploymentpb.NewDeploymentServiceClient(v.conn).Status(v.ctx, request)
+	f.apps = status.GetApps()
+	f.oneMachine = byHand && status.GetMachineCheck() == nil
+	return err
+}
+
+func (f *overviewFacts) readProjects(v *view) error {
+	answer, err := projectpb.NewProjectServiceClient(v.conn).ListProjects(v.ctx, &projectpb.ListProjectsRequest{})
+	f.projects = answer.GetProjects()
+	return err
+}
+
+func (f *overviewFacts) readData(v *view) error {
+	answer, err := volumepb.NewVolumeServiceClient(v.conn).List(v.ctx, &volumepb.ListRequest{})
+	if err != nil && !errs.Is(err, errs.Unimplemented) { // Servers of release 0.1 lack this call.
+		return err
+	}
+	f.volumes = answer.GetVolumes()
+	f.databases, err = listDatabases(v)
+	return err
+}
+
+func (f *overviewFacts) readActivity(v *view) error {
+	members, err := clusterpb.NewClusterClient(v.conn).Members(v.ctx, &clusterpb.MembersRequest{})
+	if err != nil {
+		return err
+	}
+	f.servers = members.GetMembers()
+	jobs, err := jobpb.NewJobServiceClient(v.conn).List(v.ctx, &jobpb.ListRequest{PageSize: jobsShown})
+	f.jobs = jobs.GetJobs()
+	return err
+}
+
+// readTraffic never fails. The page is needed most when something is wrong, and can do without its charts.
+func (f *overviewFacts) readTraffic(v *view) error {
+	answer, _ := usagepb.NewUsageServiceClient(v.conn).ListTraffic(v.ctx, &usagepb.ListTrafficRequest{})
+	f.traffic = answer.GetApps()
+	return nil
+}
+
+// checkState is the result of the machines' check. It is no warning where users expect nothing better: with a single
+// machine, and while a machine is missing.
+func checkState(machines *machinepb.ListResponse) state {
+	check := machines.GetCheck()
+	if check.GetSafe() || len(machines.GetMachines()) <= 1 || len(machines.GetCauses()) > 0 {
+		return usual(check.GetSummary())
+	}
+	return warning(check.GetSummary())
+}
+
+// addProjects adds the projects with their apps, databases and volumes, and what needs attention among these.
+func (o *overview) addProjects(f *overviewFacts) {
+	cards := projectCards{}
+	for _, project := range f.projects {
+		cards.card(project.GetName()) // A project has no apps before its first job.
+	}
+	for _, app := range f.apps {
+		cards.addApp(app)
+		o.Attention.addApp(app)
+	}
+	for _, database := range f.databases {
+		cards.addDatabase(database)
+		o.Attention.addDatabase(database)
+	}
+	for _, volume := range f.volumes {
+		cards.addVolume(volume)
+		o.Attention.addVolume(volume)
+	}
+	o.Projects, o.Others = cards.split()
+	addSparklines(o.Projects, f.traffic)
 }
 
 // memberState is the state of a server.

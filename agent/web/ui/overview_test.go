@@ -2,24 +2,69 @@ package ui
 
 import (
 	"context"
-	"io"
+	"fmt"
+	"net/http"
+	"regexp"
 	"strings"
+	"sync/atomic"
 	"testing"
+	"time"
 
 	"google.golang.org/grpc"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"waypoint/api/apppb"
 	"waypoint/api/authpb"
 	"waypoint/api/clusterpb"
+	"waypoint/api/commandpb"
+	"waypoint/api/deploymentpb"
 	"waypoint/api/jobpb"
-	"waypoint/test/must"
+	"waypoint/api/machinepb"
+	"waypoint/api/projectpb"
+	"waypoint/api/runnerpb"
+	"waypoint/api/usagepb"
+	tables "waypoint/fsm/state"
+	"waypoint/internal/ids"
+	"waypoint/rpc/auth"
+	"waypoint/rpc/call"
+	"waypoint/rpc/deployment"
+	rpcmachine "waypoint/rpc/machine"
+	rpcproject "waypoint/rpc/project"
+	"waypoint/rpc/rpctest"
 )
 
-type noMembers struct {
-	clusterpb.UnimplementedClusterServer
+// fleet is a cluster of the machines a, b and c, whose state the test writes row by row.
+type fleet struct {
+	*node
+	store *tables.Store
+	off   atomic.Value // the name of the machine that is off
 }
 
-func (noMembers) Members(context.Context, *clusterpb.MembersRequest) (*clusterpb.MembersResponse, error) {
-	return &clusterpb.MembersResponse{}, nil
+func (f *fleet) Members() (members []*clusterpb.Member) {
+	for i, name := range []string{"a", "b", "c"} {
+		node := &clusterpb.Node{Id: name, Name: name, Addr: fmt.Sprintf("192.0.2.%d:9701", i+1)}
+		member := &clusterpb.Member{Node: node, Gossip: "alive", Suffrage: "voter", Leader: i == 0}
+		if f.off.Load() == name {
+			member.Gossip = "dead"
+		}
+		members = append(members, member)
+	}
+	return members
+}
+
+func (f *fleet) Register(r grpc.ServiceRegistrar) {
+	clusterpb.RegisterClusterServer(r, fleetMembers{fleet: f})
+	jobpb.RegisterJobServiceServer(r, noJobs{})
+}
+
+type fleetMembers struct {
+	clusterpb.UnimplementedClusterServer
+	fleet *fleet
+}
+
+func (m fleetMembers) Members(context.Context, *clusterpb.MembersRequest) (*clusterpb.MembersResponse, error) {
+	return &clusterpb.MembersResponse{Members: m.fleet.Members()}, nil
 }
 
 type noJobs struct {
@@ -30,14 +75,120 @@ func (noJobs) List(context.Context, *jobpb.ListRequest) (*jobpb.ListResponse, er
 	return &jobpb.ListResponse{}, nil
 }
 
-func TestTheStartPageShowsTheCheckOfMachines(t *testing.T) {
-	b := newBrowser(t, authpb.Role_ROLE_VIEWER, func(server grpc.ServiceRegistrar) {
-		clusterpb.RegisterClusterServer(server, noMembers{})
-		jobpb.RegisterJobServiceServer(server, noJobs{})
-	})
-	page, err := io.ReadAll(b.get("/").Body)
-	must.NoError(t, err)
-	if !strings.Contains(string(page), "Data is lost with &lt;b&gt;. Run <code>waypoint machine check</code>") {
-		t.Errorf("the page is\n%s", page)
+func startFleet(t *testing.T) *fleet {
+	f := &fleet{node: &node{Fixture: rpctest.New(t), t: t}, store: tables.New()}
+	rows := call.NewState(f.store, f.Fixture)
+	noUsage := func(context.Context, *usagepb.ListRequest) (*usagepb.ListResponse, error) { return nil, nil }
+	f.server = f.Serve(f,
+		auth.New(auth.Config{State: f.State()}),
+		deployment.New(deployment.Config{State: rows, Servers: f.Servers, URL: f.URL}),
+		rpcmachine.New(rpcmachine.Config{State: rows, Roster: f, Now: time.Now, Usage: noUsage}),
+		rpcproject.New(rpcproject.Config{State: rows}),
+	)
+	facts := &machinepb.Facts{Cpus: 4, CpuPercent: proto.Uint32(12), MemoryBytes: 8 << 30, MemoryAvailableBytes: 6 << 30}
+	for _, member := range f.Members() {
+		name := member.GetNode().GetName()
+		writeRow(f, member.GetNode())
+		writeRow(f, &machinepb.Machine{Name: name, Server: name, Facts: facts, ReportedAt: timestamppb.Now()})
+		f.setRunner(name, runnerpb.State_STATE_ATTACHED)
+	}
+	return f
+}
+
+func writeRow[M tables.Row](f *fleet, row M) {
+	entry := f.store.Begin()
+	w := entry.Command()
+	tables.Put(w, row)
+	w.Commit()
+	entry.Commit(f.store.Meta().Index+1, time.Now())
+}
+
+func (f *fleet) setRunner(machine string, s runnerpb.State) {
+	const role = runnerpb.SwarmRole_SWARM_ROLE_MANAGER
+	writeRow(f, &runnerpb.Runner{Id: machine, Host: machine, State: s, SwarmRole: role, ChangedAt: timestamppb.Now()})
+}
+
+// run deploys the app web of a project, with an instance on each machine. Without machines, its instance is missing.
+func (f *fleet) run(project string, machines ...string) {
+	ref := &apppb.Ref{Project: project, App: "web", Workspace: "default"}
+	d := &deploymentpb.Deployment{
+		Id: ids.New(), App: ref, Sequence: 1, Plugin: "docker", Status: deploymentpb.Status_STATUS_SUCCEEDED,
+		Instances: uint32(max(1, len(machines))), Entrypoint: true,
+	}
+	writeRow(f, &projectpb.Project{Name: project, Apps: []*projectpb.App{{Name: "web"}}})
+	writeRow(f, &commandpb.Counters{App: ref})
+	writeRow(f, d)
+	for _, name := range machines {
+		instance := &deploymentpb.Instance{
+			Id: ids.New(), App: ref, DeploymentId: d.GetId(), Machine: name, ChangedAt: timestamppb.Now(),
+			State: deploymentpb.InstanceState_INSTANCE_STATE_ATTACHED, Phase: deploymentpb.Phase_PHASE_READY,
+		}
+		if f.off.Load() == name {
+			instance.State = deploymentpb.InstanceState_INSTANCE_STATE_LOST
+		}
+		writeRow(f, instance)
+	}
+}
+
+// startPage returns the words of the start page, without its markup.
+func (b *visitor) startPage() string {
+	text := regexp.MustCompile(`<[^>]*>`).ReplaceAllString(b.get("/", http.StatusOK), " ")
+	return strings.Join(strings.Fields(text), " ")
+}
+
+func TestTheStartPageSaysWhatWouldMove(t *testing.T) {
+	f := startFleet(t)
+	f.run("shop", "a", "b")
+	b := f.open(f.User)
+	b.has(b.startPage(), true, "Everything is all right Any one machine can go off.",
+		"a Leader In service CPU 12% of 4 CPUs Memory 25% of 8 GiB shop/web 1 instance → moves to",
+		"If a goes off: nothing stops, 1 would move", "No apps or data are here. If c goes off: nothing stops")
+	f.run("blog", "c")
+	b.has(b.startPage(), true, "▲ Not every machine can go off", "If c goes off: ▲ something stops")
+}
+
+func TestTheStartPageShowsACauseInsteadOfItsSymptoms(t *testing.T) {
+	f := startFleet(t)
+	f.off.Store("c")
+	f.setRunner("c", runnerpb.State_STATE_DETACHED)
+	f.run("shop", "a", "b", "c")
+	b := f.open(f.User)
+	b.has(b.startPage(), true, "Everything runs, without machine c", "Machine c ", "app shop/web", "c ✕ Off")
+	b.has(b.startPage(), false, "Needs attention", "If c goes off")
+	f.run("wiki")
+	b.has(b.startPage(), true, "2 things need attention", "Needs attention ✕ wiki/web")
+	f.run("blog", "c")
+	b.has(b.startPage(), true, "Something is down", "Down app blog/web")
+}
+
+func TestAnEmptyClusterLeadsDevelopersToANewProject(t *testing.T) {
+	f := startFleet(t)
+	b := f.open(f.User)
+	b.has(b.get("/", http.StatusOK), true, "Deploy your first project", `href="/new"`)
+	viewer := f.open(f.UserWith(authpb.Role_ROLE_VIEWER))
+	viewer.has(viewer.get("/", http.StatusOK), false, `href="/new"`)
+	writeRow(f, &projectpb.Project{Name: "shop"})
+	b.has(b.startPage(), true, "shop Nothing is deployed yet.")
+}
+
+func TestTheStartPageOfManyProjectsIsSmall(t *testing.T) {
+	f := startFleet(t)
+	for i := range 199 {
+		f.run(fmt.Sprintf("shop-%03d", i), "a", "b", "c")
+	}
+	f.run("wiki")
+	b := f.open(f.User)
+	page := b.get("/", http.StatusOK)
+	b.has(page, true, `id="project-wiki"`, `href="/p/shop-198"`, "and 191 more")
+	if len(page) > 60_000 {
+		t.Errorf("the page has %d bytes", len(page))
+	}
+}
+
+func TestASparklineShowsRequestsAndErrors(t *testing.T) {
+	line := newSparkline(&usagepb.Traffic{Requests: []uint64{40, 10, 0}, Errors: []uint64{0, 4, 0}})
+	equal(t, fmt.Sprint(*line), "{2 M0,100 0,0 1,75 2,75V100 M1,100v-10 50 requests 4 errors}")
+	if line := newSparkline(&usagepb.Traffic{Requests: []uint64{0, 0}}); line != nil {
+		t.Errorf("an app without requests has the chart %v", line)
 	}
 }

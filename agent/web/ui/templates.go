@@ -12,6 +12,7 @@ import (
 	"net/http"
 	"net/url"
 	"path"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -65,6 +66,7 @@ func newPageTemplates() (pageTemplates, error) {
 func functions(assets assetPaths) template.FuncMap {
 	return template.FuncMap{
 		"asset":         assets.path,
+		"pathOfKind":    pathOfKind,
 		"tab":           newTab,
 		"version":       version,
 		"ago":           ago,
@@ -103,13 +105,11 @@ type tab struct {
 	Current    bool
 }
 
-func newTab(v *view, to, name string) tab {
-	at := v.URL.Path
-	below := to + "/"
-	if to == "/" {
-		below = "/p/" // The pages of apps belong to the first tab.
-	}
-	return tab{Path: to, Name: name, Current: at == to || strings.HasPrefix(at, below)}
+// newTab returns the link to a page. It is current there, on the pages below, and on those with one of the prefixes.
+func newTab(v *view, to, name string, prefixes ...string) tab {
+	matches := func(prefix string) bool { return strings.HasPrefix(v.URL.Path, prefix) }
+	current := v.URL.Path == to || matches(to+"/") || slices.ContainsFunc(prefixes, matches)
+	return tab{Path: to, Name: name, Current: current}
 }
 
 // assetPaths has the paths of the files in static, by name. A path changes when its file changes, so that
