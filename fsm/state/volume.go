@@ -43,13 +43,13 @@ func eachSealedOfBackups(p *projectpb.Project, each func(sealed *[]byte, aad []b
 	}
 }
 
-// Understands reports whether a runner's release knows the operation of a job.
+// Understands reports whether a runner's release can run a job.
 func Understands(runner *runnerpb.Runner, spec *jobpb.Spec) bool {
-	return spec.GetOperation() <= jobpb.Operation_OPERATION_SWARM ||
-		protocol.CompareReleases(runner.GetBuild().GetRelease(), FirstRelease(spec)+".0") >= 0
+	first := FirstRelease(spec)
+	return first == "0.1" || protocol.CompareReleases(runner.GetBuild().GetRelease(), first+".0") >= 0
 }
 
-// FirstRelease returns the first release whose runners know the operation of a job, such as "0.2".
+// FirstRelease returns the first release whose runners can run a job, such as "0.2".
 func FirstRelease(spec *jobpb.Spec) string {
 	switch {
 	case spec.GetFilesVersion() != 0:

@@ -115,3 +115,20 @@ func TestAJobThatPlacesVolumesWaitsForNothing(t *testing.T) {
 		t.Errorf("the job is not on the manager that is up: %v", job)
 	}
 }
+
+func TestJobWithStoredFilesWaitsForANewRunner(t *testing.T) {
+	b := newShop(t)
+	b.attachInSwarm("old", "0.2.0", runnerpb.SwarmRole_SWARM_ROLE_MANAGER)
+	spec := &jobpb.Spec{Operation: jobpb.Operation_OPERATION_UP, Project: "shop", Workspace: "default", FilesVersion: 1}
+	id := ids.New()
+	b.Do(&commandpb.Command_JobSubmit{JobSubmit: &commandpb.JobSubmit{Id: id, Spec: spec}})
+	tx := b.Store.Read()
+	if got := jobs.Waiting(tx, tx.Job(id)); !strings.Contains(got, "release 0.3 or newer") {
+		t.Errorf("the job is %q", got)
+	}
+	upgraded := b.attachInSwarm("new", "0.3.0", runnerpb.SwarmRole_SWARM_ROLE_MANAGER)
+	b.term(new(atomic.Int64))
+	if got := b.running(id).GetRunnerId(); got != upgraded {
+		t.Errorf("runner %s has the job", got)
+	}
+}
