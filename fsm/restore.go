@@ -107,6 +107,8 @@ func restoredProject(saved, current *projectpb.Project) *projectpb.Project {
 	row.Volumes = current.GetVolumes()
 	// The settings of backups come with deployments, and the store may have a newer password by now.
 	row.Backups = current.GetBackups()
+	// As with tokens, nobody regains what an admin has taken away.
+	row.Allowances = current.GetAllowances()
 	for _, app := range current.GetApps() {
 		at := slices.IndexFunc(row.GetApps(), func(a *projectpb.App) bool { return a.GetName() == app.GetName() })
 		if at < 0 {

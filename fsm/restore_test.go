@@ -245,3 +245,21 @@ func TestLargeRestoresTakeSeveralCommands(t *testing.T) {
 	}
 	m.restoreFrom(then)
 }
+
+func TestRestoreNamesStoredFilesAndKeepsAllowances(t *testing.T) {
+	m := newShop(t)
+	store := func(text string) {
+		m.ok(m.do(&commandpb.ProjectApply{Name: "shop", Files: &projectpb.StoredFiles{Sealed: []byte(text)}}))
+	}
+	store("old")
+	then := m.saved()
+	store("new")
+	m.ok(m.do(allowShop(nil, []string{"docker-socket"})))
+	if got := m.restoreFrom(then); got != "change project shop (stored files)\n" {
+		t.Errorf("the changes are:\n%s", got)
+	}
+	if got := m.store.Read().Project("shop").GetFiles().GetSealed(); string(got) != "old" {
+		t.Errorf("the files are %q", got)
+	}
+	m.shopIsAllowed("capabilities")
+}
