@@ -64,7 +64,41 @@ func (s *service) buildPaths() (context, dockerfile string) {
 	return context, s.relative(dockerfile)
 }
 
+// checkConfinedBuild refuses the settings with which a build of stored files would use the runner's keys or files.
+func (s *service) checkConfinedBuild() {
+	const refusal = "stored files may not use "
+	build := s.config.Build
+	if len(build.SSH) > 0 {
+		s.refuse(refusal+"the runner's SSH keys: remove ssh, and pass a key as a secret of the build", "build", "ssh")
+	}
+	// For such a URL, Docker forwards the SSH agent by itself.
+	if !filepath.IsAbs(build.Context) && !strings.HasPrefix(build.Context, "https://") &&
+		!strings.HasPrefix(build.Context, "http://") {
+		s.refuse(refusal+"the runner's SSH keys: give the context as a URL with https://", "build", "context")
+	}
+	const caches = refusal + "caches that need the runner's files or environment: use type=registry or type=inline"
+	if slices.ContainsFunc(build.CacheFrom, isRunnersCache) {
+		s.refuse(caches, "build", "cache_from")
+	}
+	if slices.ContainsFunc(build.CacheTo, isRunnersCache) {
+		s.refuse(caches, "build", "cache_to")
+	}
+}
+
+// isRunnersCache reports whether a cache is kept anywhere but in an image. Docker reads the text as a line of CSV.
+func isRunnersCache(cache string) bool {
+	for field := range strings.SplitSeq(strings.ToLower(cache), ",") {
+		if strings.Contains(field, "type=") && field != "type=registry" && field != "type=inline" {
+			return true
+		}
+	}
+	return false
+}
+
 func (s *service) writeDockerBuild(w *writer) {
+	if s.options.Confined {
+		s.checkConfinedBuild()
+	}
 	build := s.config.Build
 	context, dockerfile := s.buildPaths()
 	w.text("context", context)

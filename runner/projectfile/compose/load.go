@@ -346,6 +346,10 @@ func (r *reader) configure(o *loader.Options, workingDir string) {
 	casts["include.*.env_file"] = r.noteEnvFile
 	casts["include.*.env_file.*"] = r.noteEnvFile
 	casts["include.*.project_directory"] = func(dir string) (any, error) {
+		// The library looks for further includes in this directory, and candidates does not.
+		if err := r.checkConfined(absolute(r.dir, dir)); err != nil {
+			return dir, fileProblem(absolute(r.dir, dir), err)
+		}
 		_, err := r.noteEnvFile(filepath.Join(dir, dotEnv))
 		return dir, err
 	}
