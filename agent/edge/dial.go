@@ -6,6 +6,7 @@ import (
 	"net"
 	"time"
 
+	"waypoint/internal/sockopt"
 	"waypoint/internal/task"
 )
 
@@ -92,7 +93,12 @@ func (d *dialer) dial(ctx context.Context, b *backend, needless <-chan struct{})
 	if err != nil {
 		return nil, &dialError{err}
 	}
-	b.nearby.Store(isDirect(conn))
-	tuneConn(conn)
+	direct := isDirect(conn)
+	b.nearby.Store(direct)
+	if direct {
+		sockopt.LimitUnsent(conn, maxUnsent) // Package loopback says why such a connection must not be probed.
+	} else {
+		tuneConn(conn)
+	}
 	return conn, nil
 }

@@ -21,7 +21,6 @@ type socket interface {
 	net.Conn
 	syscall.Conn
 	CloseWrite() error
-	SetKeepAliveConfig(net.KeepAliveConfig) error
 }
 
 // conn is a connection that another process may have too. That process can clear O_NONBLOCK and set SO_LINGER for

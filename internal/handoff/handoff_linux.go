@@ -108,8 +108,10 @@ func newConn(fd int) (*conn, error) {
 		opened.Close()
 		return nil, fmt.Errorf("the connection is a %T", opened)
 	}
+	// FileConn has switched on probes. Package loopback says why a connection to an app must have none.
+	probeErr := tcp.SetKeepAlive(false)
 	raw, err := tcp.SyscallConn()
-	if err != nil {
+	if err := errors.Join(probeErr, err); err != nil {
 		tcp.Close()
 		return nil, err
 	}

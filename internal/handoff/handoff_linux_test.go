@@ -86,6 +86,20 @@ func fill(t *testing.T, conn net.Conn) {
 	}
 }
 
+func TestAReceivedConnectionIsNotProbed(t *testing.T) {
+	client, _ := tcpPair(t)
+	got, sendErr, receiveErr := hand(t, client, "ticket", true)
+	must.NoError(t, errors.Join(sendErr, receiveErr))
+	defer got.Close()
+	control(t, client, func(fd int) error {
+		probed, err := unix.GetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_KEEPALIVE)
+		if probed != 0 {
+			t.Error("the socket sends probes")
+		}
+		return err
+	})
+}
+
 func TestAConnectionWorksWithoutItsSender(t *testing.T) {
 	client, app := tcpPair(t)
 	conn, sendErr, receiveErr := hand(t, client, "ticket", true)

@@ -12,9 +12,14 @@ import (
 
 const timeout = 3 * time.Second // for each of the two addresses
 
+// noProbes switches off TCP keepalive, because there is no other machine that could be lost. Probes also do harm: Apache
+// and others accept a connection only with its first data (TCP_DEFER_ACCEPT), and recent versions of Linux drop that
+// data for half a minute if they have answered a probe before it.
+const noProbes = -1
+
 // Dial connects to a port by IPv4 or IPv6. It needs no resolver, which minimal images lack.
 func Dial(ctx context.Context, port uint32) (*net.TCPConn, error) {
-	dialer := net.Dialer{Timeout: timeout}
+	dialer := net.Dialer{Timeout: timeout, KeepAlive: noProbes}
 	var first error
 	for _, host := range []string{"127.0.0.1", "::1"} {
 		conn, err := dialer.DialContext(ctx, "tcp", net.JoinHostPort(host, strconv.Itoa(int(port))))
@@ -44,7 +49,7 @@ func DialAsStranger(ctx context.Context, port uint32) (*net.TCPConn, error) {
 			break
 		}
 	}
-	dialer := net.Dialer{Timeout: timeout, LocalAddr: &net.TCPAddr{IP: source}}
+	dialer := net.Dialer{Timeout: timeout, KeepAlive: noProbes, LocalAddr: &net.TCPAddr{IP: source}}
 	conn, err := dialer.DialContext(ctx, "tcp", net.JoinHostPort("127.0.0.1", strconv.Itoa(int(port))))
 	if err != nil {
 		return nil, fmt.Errorf("connect to port %d: %w", port, cause(err))
