@@ -8,6 +8,7 @@ import (
 	"net"
 	"net/http"
 	"os"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -245,7 +246,7 @@ func (r *stallReader) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// stallWriter is the answer to an HTTP/2 request. Each Write must end within limit.
+// stallWriter is the answer to an HTTP/2 request. The client must take each bufferSize bytes within limit.
 type stallWriter struct {
 	http.ResponseWriter
 	control *http.ResponseController
@@ -255,12 +256,18 @@ type stallWriter struct {
 // Unwrap is for http.ResponseController.
 func (w *stallWriter) Unwrap() http.ResponseWriter { return w.ResponseWriter }
 
-// Write implements io.Writer.
+// Write implements io.Writer. It writes in parts, because a slow client may need longer than the limit for all of p.
 func (w *stallWriter) Write(p []byte) (n int, err error) {
-	err = w.within(func() error {
-		n, err = w.ResponseWriter.Write(p)
-		return err
-	})
+	for part := range slices.Chunk(p, bufferSize) {
+		err = w.within(func() error {
+			written, err := w.ResponseWriter.Write(part)
+			n += written
+			return err
+		})
+		if err != nil {
+			break
+		}
+	}
 	return n, err
 }
 

@@ -54,11 +54,7 @@ func (x *exchange) RoundTrip(out *http.Request) (*http.Response, error) {
 		}
 		response, err := x.send(out, body)
 		if err == nil {
-			// An HTTP/2 client gets a small buffer: HTTP/2 sends small frames anyway, and stallWriter sees no
-			// progress within one large Write.
-			if out.ProtoMajor == 1 {
-				x.length = response.ContentLength
-			}
+			x.length = response.ContentLength
 			if awaitsCopies(out.Method) {
 				return x.hold(out, response)
 			}
