@@ -2,6 +2,7 @@ package edge
 
 import (
 	"net"
+	"runtime"
 	"sync"
 	"time"
 
@@ -68,6 +69,8 @@ func (b *batcher) newBuffer() []byte {
 
 // flush sends until nothing is pending.
 func (b *batcher) flush() {
+	// A new goroutine runs before all others that are ready, and would find only the frame that has started it.
+	runtime.Gosched()
 	for batch := b.take(); batch != nil; batch = b.take() {
 		_, err := b.send(batch)
 		b.buffers.Put((*[batchSize]byte)(batch[:batchSize]))

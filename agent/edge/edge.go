@@ -158,6 +158,9 @@ func (e *Edge) newServer(handler http.HandlerFunc) *http.Server {
 func (e *Edge) dispatch(w http.ResponseWriter, r *http.Request, handler http.HandlerFunc) {
 	client := r.Context().Value(clientKey{}).(*clientConn)
 	client.idle.Leave()
+	if r.ProtoMajor == 2 {
+		growStack(0)
+	}
 	if r.ProtoMajor == 2 && client.batcher.Load() == nil {
 		client.batcher.CompareAndSwap(nil, newBatcher(client, &e.buffers.batches))
 	}
