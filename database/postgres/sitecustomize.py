@@ -36,24 +36,22 @@ def follow_without_delay():
     """Wakes a replica as soon as another one has taken the lock in a switchover.
 
     Patroni sleeps for 2 s to leave time for that, and the new primary confirms no write until a replica follows it.
-    A version of Patroni that sleeps elsewhere is left as it is.
+    A version of Patroni that sleeps elsewhere is left as it is. Nothing of Patroni is imported here, because its modules
+    import each other, and only load in the order that Patroni itself uses.
     """
-    import patroni.ha
+    sleep = time.sleep
 
-    class Time:
-        def __getattr__(self, name):
-            return getattr(time, name)
-
-        def sleep(self, seconds):
-            caller = sys._getframe(1)
+    def sleep_until_lock_changes(seconds):
+        caller = sys._getframe(1)
+        dcs = None
+        if caller.f_code.co_name == "process_unhealthy_cluster":
             dcs = getattr(caller.f_locals.get("self"), "dcs", None)
-            if caller.f_code.co_name == "process_unhealthy_cluster" and hasattr(dcs, "event"):
-                dcs.event.wait(seconds)
-            else:
-                time.sleep(seconds)
+        if hasattr(dcs, "event"):
+            dcs.event.wait(seconds)
+        else:
+            sleep(seconds)
 
-    if getattr(patroni.ha, "time", None) is time:
-        patroni.ha.time = Time()
+    time.sleep = sleep_until_lock_changes
 
 
 # Other programs inherit PYTHONPATH too, such as PostgreSQL with PL/Python.
