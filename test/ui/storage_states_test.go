@@ -82,7 +82,7 @@ func TestPagesOfReplicatedDataAreAccessible(t *testing.T) {
 		"/data":                     "700 MiB",
 		"/data/shop/database/db":    "Replace db with db-restored",
 		"/data/shop/volume/uploads": "Snapshot before web v12",
-		"/machines/n1":              "Moves to n2",
+		"/machines/n1":              "moves to n2",
 		"/machines/n1/reboot":       "Accept the interruption",
 	} {
 		look(b, "replicated-"+path.Base(to), to, fmt.Sprintf("document.body.innerText.includes(%q)", text))

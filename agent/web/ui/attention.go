@@ -2,7 +2,6 @@ package ui
 
 import (
 	"fmt"
-	"net/url"
 	"slices"
 	"strings"
 	"time"
@@ -88,7 +87,7 @@ func (a *attention) addMachines(machines []*machinepb.Status, servers []*cluster
 		name := status.GetMachine().GetName()
 		problems := status.GetProblems()
 		if len(problems) > 0 && !hasCause(a.Causes, name) && !isOnlyLocalServer(status) {
-			a.add(warning(strings.Join(problems, "; ")), "Machine "+name, "/machines/"+url.PathEscape(name))
+			a.add(warning(strings.Join(problems, "; ")), "Machine "+name, machinePath(name))
 			covered[status.GetMachine().GetServer()] = true
 		}
 	}
@@ -116,10 +115,10 @@ func (a *attention) addApp(app *deploymentpb.AppStatus) {
 func (a *attention) addDatabase(status *databasepb.Status) {
 	ref := status.GetDatabase().GetApp()
 	if s := databaseState(status); s.needsAttention() && !a.Causes.Explain("database", ref) {
-		a.add(s, "Database "+appName(ref), pathOfKind("database", ref))
+		a.add(s, "Database "+appName(ref), partPath("database", ref))
 	}
 	if alarm := status.GetBackupAlarm(); alarm != "" {
-		a.add(warning(alarm), "Database "+appName(ref), pathOfKind("database", ref))
+		a.add(warning(alarm), "Database "+appName(ref), partPath("database", ref))
 	}
 }
 
@@ -127,7 +126,7 @@ func (a *attention) addVolume(v *volumepb.Volume) {
 	ref := refOfVolume(v)
 	why := "volume " + ref.GetApp() + ": " + v.GetProblem()
 	if v.GetProblem() != "" && !a.Causes.ExplainWarning(ref, why) {
-		a.add(warning(v.GetProblem()), "Volume "+appName(ref), pathOfKind("volume", ref))
+		a.add(warning(v.GetProblem()), "Volume "+appName(ref), partPath("volume", ref))
 	}
 }
 

@@ -87,7 +87,7 @@ func loadCluster(v *view) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	machines, err := surveyMachines(v, &machinepb.ListRequest{})
+	machines, err := listMachines(v, &machinepb.ListRequest{})
 	if err != nil {
 		return nil, err
 	}

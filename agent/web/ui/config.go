@@ -3,7 +3,6 @@ package ui
 import (
 	"cmp"
 	"fmt"
-	"net/url"
 	"slices"
 	"strconv"
 	"strings"
@@ -134,18 +133,6 @@ func scopeOf(ref *apppb.Ref, key string) (*configpb.Scope, error) {
 
 func variablePath(ref *apppb.Ref, row *configpb.Variable) string {
 	return withQuery(appPath(ref, "config", "variable"), "name", row.GetName(), "for", scopeKey(row.GetScope()))
-}
-
-// withQuery adds names and values to the query of an address.
-func withQuery(path string, pairs ...string) string {
-	query := url.Values{}
-	for i := 0; i+1 < len(pairs); i += 2 {
-		query.Set(pairs[i], pairs[i+1])
-	}
-	if strings.Contains(path, "?") {
-		return path + "&" + query.Encode()
-	}
-	return path + "?" + query.Encode()
 }
 
 // variablePage is the page of an existing or a new variable. It is the only page that has a variable's value.

@@ -6,10 +6,8 @@ import (
 	"strings"
 	"time"
 
-	"waypoint/api/apppb"
 	"waypoint/api/databasepb"
 	"waypoint/api/volumepb"
-	"waypoint/errs"
 	"waypoint/internal/amount"
 )
 
@@ -40,20 +38,17 @@ type volumeRow struct {
 }
 
 // Path returns the path of the database's page.
-func (r databaseRow) Path() string { return storagePath("database", r.GetDatabase().GetApp()) }
+func (r databaseRow) Path() string { return partPath("database", r.GetDatabase().GetApp()) }
 
 // Path returns the path of the volume's page.
-func (r volumeRow) Path() string {
-	ref := &apppb.Ref{Project: r.GetProject(), App: r.GetVolume().GetName(), Workspace: r.GetVolume().GetWorkspace()}
-	return storagePath("volume", ref)
-}
+func (r volumeRow) Path() string { return partPath("volume", refOfVolume(r.Volume)) }
 
 func loadData(v *view) (any, error) {
-	answer, err := volumepb.NewVolumeServiceClient(v.conn).List(v.ctx, &volumepb.ListRequest{})
-	if err != nil && !errs.Is(err, errs.Unimplemented) { // Servers of release 0.1 lack this call.
+	volumes, err := listVolumes(v, nil)
+	if err != nil {
 		return nil, err
 	}
-	databases, err := listDatabases(v)
+	databases, err := listDatabases(v, nil)
 	if err != nil {
 		return nil, err
 	}
@@ -62,7 +57,7 @@ func loadData(v *view) (any, error) {
 		p := page.project(status.GetDatabase().GetApp().GetProject())
 		p.Databases = append(p.Databases, databaseRow{status, databaseState(status), databaseBackups(status)})
 	}
-	for _, volume := range answer.GetVolumes() {
+	for _, volume := range volumes {
 		p := page.project(volume.GetProject())
 		p.Volumes = append(p.Volumes, newVolumeRow(volume, v.now))
 	}
@@ -97,14 +92,6 @@ func newVolumeRow(v *volumepb.Volume, now time.Time) volumeRow {
 		row.State = warning(v.GetProblem())
 	}
 	return row
-}
-
-func listDatabases(v *view) ([]*databasepb.Status, error) {
-	answer, err := databasepb.NewDatabaseServiceClient(v.conn).ListDatabases(v.ctx, &databasepb.ListDatabasesRequest{})
-	if errs.Is(err, errs.Unimplemented) { // Servers of release 0.1 lack this call.
-		err = nil
-	}
-	return answer.GetDatabases(), err
 }
 
 func databaseState(s *databasepb.Status) state {

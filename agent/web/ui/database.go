@@ -20,16 +20,15 @@ type relatedDatabase struct {
 
 // findDatabase returns the database in the page's address, and all databases of its workspace.
 func findDatabase(v *view) (*databasepb.Status, []*databasepb.Status, error) {
-	request := &databasepb.ListDatabasesRequest{App: v.workspaceRef()}
-	answer, err := databasepb.NewDatabaseServiceClient(v.conn).ListDatabases(v.ctx, request)
+	all, err := listDatabases(v, v.workspaceRef())
 	if err != nil {
 		return nil, nil, err
 	}
-	found := databaseNamed(answer.GetDatabases(), v.PathValue("name"))
+	found := databaseNamed(all, v.PathValue("name"))
 	if found == nil {
 		return nil, nil, errs.New(errs.NotFound, "there is no database %s", appName(v.storageRef()))
 	}
-	return found, answer.GetDatabases(), nil
+	return found, all, nil
 }
 
 // databaseNamed returns the database with a name, or nil.
@@ -140,7 +139,7 @@ func (p *storagePage) addDatabaseEvents(db *databasepb.Database) {
 func relatedDatabases(db *databasepb.Database, all []*databasepb.Status) (related []relatedDatabase) {
 	for _, s := range all {
 		other := s.GetDatabase()
-		row := relatedDatabase{pageLink: pageLink{other.Name(), storagePath("database", other.GetApp())}}
+		row := relatedDatabase{pageLink: pageLink{other.Name(), partPath("database", other.GetApp())}}
 		switch {
 		case isRestoredFrom(other, db):
 			row.Relation, row.Replace = "A restored copy of this database", replaceLink(db, other)
@@ -162,6 +161,6 @@ func isRestoredFrom(restored, origin *databasepb.Database) bool {
 }
 
 func replaceLink(db, with *databasepb.Database) pageLink {
-	path := withQuery(storagePath("database", db.GetApp(), "replace"), "with", with.Name())
+	path := withQuery(partPath("database", db.GetApp(), "replace"), "with", with.Name())
 	return pageLink{"Replace " + db.Name() + " with " + with.Name(), path}
 }

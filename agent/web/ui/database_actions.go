@@ -38,7 +38,7 @@ func backUpDatabase(v *view) (string, error) {
 	}
 	request := &databasepb.RequestBackupRequest{Id: s.GetDatabase().GetId()}
 	_, err = databasepb.NewDatabaseServiceClient(v.changes()).RequestBackup(v.ctx, request)
-	return storagePath("database", v.storageRef()), err
+	return partPath("database", v.storageRef()), err
 }
 
 // measureDatabase asks the primary for the size of its files, which the cluster does not record.
@@ -61,7 +61,7 @@ func measureDatabase(v *view) (string, error) {
 	if _, unreadable := fmt.Sscan(out, &kibibytes); unreadable != nil {
 		return "", fmt.Errorf("measure the database: %w", cmp.Or(err, unreadable))
 	}
-	return withQuery(storagePath("database", v.storageRef()), "bytes", fmt.Sprint(kibibytes<<10)), nil
+	return withQuery(partPath("database", v.storageRef()), "bytes", fmt.Sprint(kibibytes<<10)), nil
 }
 
 // memberOutput keeps the beginning of what is written to it.

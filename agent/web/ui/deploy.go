@@ -1,7 +1,6 @@
 package ui
 
 import (
-	"cmp"
 	"net/url"
 	"slices"
 	"strconv"
@@ -36,17 +35,6 @@ type variableField struct {
 	*jobpb.Input
 	IsStored bool
 	Value    string // as it was entered; nobody can read stored values
-}
-
-// Workspace returns the workspace in the page's address.
-func (v *view) Workspace() string { return cmp.Or(v.URL.Query().Get("workspace"), defaultWorkspace) }
-
-// inWorkspace returns the address of a page for a workspace.
-func inWorkspace(workspace string, path ...string) string {
-	if workspace == defaultWorkspace {
-		return strings.Join(path, "/")
-	}
-	return strings.Join(path, "/") + "?workspace=" + url.QueryEscape(workspace)
 }
 
 // projectJob returns a job that reads a project from its repository or its stored files.

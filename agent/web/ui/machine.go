@@ -1,10 +1,7 @@
 package ui
 
 import (
-	"cmp"
 	"fmt"
-	"net/url"
-	"strings"
 
 	"waypoint/api/deploymentpb"
 	"waypoint/api/machinepb"
@@ -21,7 +18,7 @@ type machinePage struct {
 	Progress   string              // what its drain waits for
 	Cause      *deploymentpb.Cause // set while it is off or drained
 	Resources  []machineResource
-	Work       []machineWork
+	Work       []workloadRow
 	Findings   []*machinepb.Finding // what happens if it goes off
 
 	CanDrain, CanResume, CanReboot bool
@@ -31,13 +28,6 @@ type machinePage struct {
 type machineResource struct {
 	Name, Used, Total string
 	Percent           uint64
-}
-
-// machineWork is an app, a database or a volume on a machine.
-type machineWork struct {
-	pageLink
-	Kind, Role string
-	IfOff      state
 }
 
 func loadMachine(v *view) (any, error) { return readMachine(v) }
@@ -57,7 +47,7 @@ func readMachine(v *view) (*machinePage, error) {
 	p := &machinePage{
 		Status:    s,
 		Name:      name,
-		Path:      "/machines/" + url.PathEscape(name),
+		Path:      machinePath(name),
 		State:     serviceState(s),
 		Progress:  prepare.DescribeDrainProgress(drain),
 		CanDrain:  s.GetRegistered() && !isDrained,
@@ -68,7 +58,7 @@ func readMachine(v *view) (*machinePage, error) {
 		p.Resources = machineResources(s.GetMachine().GetFacts())
 	}
 	for _, w := range s.GetWorkloads() {
-		p.Work = append(p.Work, newMachineWork(w))
+		p.Work = append(p.Work, newWorkloadRow(w, s.GetUp()))
 	}
 	for _, cause := range answer.GetCauses() {
 		if cause.GetMachine() == name {
@@ -116,23 +106,6 @@ func machineResources(facts *machinepb.Facts) (list []machineResource) {
 	add("Memory", facts.GetMemoryAvailableBytes(), facts.GetMemoryBytes())
 	add("Disk", facts.GetDiskFreeBytes(), facts.GetDiskBytes())
 	return list
-}
-
-func newMachineWork(w *machinepb.Workload) machineWork {
-	row := machineWork{pageLink: storageLink(w.GetKind(), w.GetApp()), Kind: w.GetKind(), Role: w.GetRole()}
-	if w.GetKind() == "app" {
-		row.Path = appPath(w.GetApp())
-		row.Role = amount.Count(w.GetInstances(), "instance")
-	}
-	switch w.GetIfOff() {
-	case machinepb.Workload_OUTCOME_CONTINUES:
-		row.IfOff = usual("Goes on without it")
-	case machinepb.Workload_OUTCOME_MOVES:
-		row.IfOff = usual("Moves to " + cmp.Or(strings.Join(w.GetMovesTo(), " or "), "another machine"))
-	case machinepb.Workload_OUTCOME_STOPS:
-		row.IfOff = warning("Stops")
-	}
-	return row
 }
 
 // Effect says how bad a finding is.

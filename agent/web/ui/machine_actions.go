@@ -1,8 +1,6 @@
 package ui
 
 import (
-	"net/url"
-
 	"waypoint/api/machinepb"
 	"waypoint/client/prepare"
 	"waypoint/errs"
@@ -72,5 +70,5 @@ func (p *machinePage) dialog(v *view, verb string, reason machinepb.Drain_Reason
 func resumeMachine(v *view) (string, error) {
 	name := v.PathValue("name")
 	_, err := machinepb.NewMachineServiceClient(v.changes()).Resume(v.ctx, &machinepb.ResumeRequest{Name: name})
-	return "/machines/" + url.PathEscape(name), err
+	return machinePath(name), err
 }

@@ -9,7 +9,6 @@ import (
 
 	"waypoint/api/deploymentpb"
 	"waypoint/api/machinepb"
-	"waypoint/errs"
 	"waypoint/internal/amount"
 )
 
@@ -25,13 +24,13 @@ type machineCard struct {
 	Up, Leader bool
 	State      state
 	Meters     []machineResource
-	Workloads  []cardWorkload
+	Workloads  []workloadRow
 	More       int      // how many workloads are left out
 	IfOff      *outlook // nil if the machine is off, or was not checked
 }
 
-// cardWorkload is an app, a member of a database, or a volume on a machine.
-type cardWorkload struct {
+// workloadRow is an app, a member of a database, or a volume on a machine.
+type workloadRow struct {
 	Kind, Name, Path, Role string
 	Writes                 bool  // it is the primary of a database, or the writer of a volume
 	IfOff                  state // what happens to it if the machine goes off
@@ -40,17 +39,7 @@ type cardWorkload struct {
 // outlook says what happens if a machine goes off.
 type outlook struct {
 	Summary  state
-	Findings []*machinepb.Finding
-	More     int // how many findings are left out
-}
-
-// surveyMachines lists the machines. The answer is nil for servers before release 0.3, which lack this call.
-func surveyMachines(v *view, request *machinepb.ListRequest) (*machinepb.ListResponse, error) {
-	list, err := machinepb.NewMachineServiceClient(v.conn).List(v.ctx, request)
-	if errs.Is(err, errs.Unimplemented) {
-		return nil, nil
-	}
-	return list, err
+	Findings shortList[*machinepb.Finding]
 }
 
 // machineCards returns a card for each machine. The cards have outlooks if the list has a check.
@@ -117,19 +106,23 @@ func (c *machineCard) addWorkloads(all []*machinepb.Workload) {
 		all = all[:workloadsOnCard]
 	}
 	for _, w := range all {
-		shown := cardWorkload{
-			Kind:   w.GetKind(),
-			Name:   appName(w.GetApp()),
-			Path:   pathOfKind(w.GetKind(), w.GetApp()),
-			Role:   w.GetRole(),
-			Writes: c.Up && takesWrites(w),
-			IfOff:  outcomeState(w),
-		}
-		if w.GetKind() == "app" {
-			shown.Role = amount.Count(w.GetInstances(), "instance")
-		}
-		c.Workloads = append(c.Workloads, shown)
+		c.Workloads = append(c.Workloads, newWorkloadRow(w, c.Up))
 	}
+}
+
+func newWorkloadRow(w *machinepb.Workload, isUp bool) workloadRow {
+	row := workloadRow{
+		Kind:   w.GetKind(),
+		Name:   appName(w.GetApp()),
+		Path:   partPath(w.GetKind(), w.GetApp()),
+		Role:   w.GetRole(),
+		Writes: isUp && takesWrites(w),
+		IfOff:  outcomeState(w),
+	}
+	if w.GetKind() == "app" {
+		row.Role = amount.Count(w.GetInstances(), "instance")
+	}
+	return row
 }
 
 func takesWrites(w *machinepb.Workload) bool {
@@ -165,8 +158,7 @@ func outcomeState(w *machinepb.Workload) state {
 }
 
 func newOutlook(workloads []*machinepb.Workload, findings []*machinepb.Finding) *outlook {
-	shown := min(len(findings), findingsOnCard)
-	o := &outlook{Findings: findings[:shown], More: len(findings) - shown}
+	o := &outlook{Findings: newShortList(findings, findingsOnCard)}
 	outcomes := map[machinepb.Workload_Outcome]int{}
 	for _, w := range workloads {
 		outcomes[w.GetIfOff()]++

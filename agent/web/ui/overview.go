@@ -15,7 +15,6 @@ import (
 	"waypoint/api/projectpb"
 	"waypoint/api/usagepb"
 	"waypoint/api/volumepb"
-	"waypoint/errs"
 	"waypoint/internal/task"
 )
 
@@ -87,7 +86,7 @@ func readTogether(v *view, reads ...func(*view) error) error {
 }
 
 func (f *overviewFacts) readStatus(v *view) (err error) {
-	f.machines, err = surveyMachines(v, &machinepb.ListRequest{Check: true})
+	f.machines, err = listMachines(v, &machinepb.ListRequest{Check: true})
 	if err != nil {
 		return err
 	}
@@ -106,13 +105,12 @@ func (f *overviewFacts) readProjects(v *view) error {
 	return err
 }
 
-func (f *overviewFacts) readData(v *view) error {
-	answer, err := volumepb.NewVolumeServiceClient(v.conn).List(v.ctx, &volumepb.ListRequest{})
-	if err != nil && !errs.Is(err, errs.Unimplemented) { // Servers of release 0.1 lack this call.
+func (f *overviewFacts) readData(v *view) (err error) {
+	f.volumes, err = listVolumes(v, nil)
+	if err != nil {
 		return err
 	}
-	f.volumes = answer.GetVolumes()
-	f.databases, err = listDatabases(v)
+	f.databases, err = listDatabases(v, nil)
 	return err
 }
 

@@ -2,6 +2,7 @@ package ui
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/rand"
 	"net/http"
@@ -114,6 +115,14 @@ func (v *view) app() *apppb.Ref {
 		ref.Workspace = defaultWorkspace
 	}
 	return ref
+}
+
+// Workspace returns the workspace in the page's address.
+func (v *view) Workspace() string { return cmp.Or(v.URL.Query().Get("workspace"), defaultWorkspace) }
+
+// workspaceRef returns the project and workspace in the page's address.
+func (v *view) workspaceRef() *apppb.Ref {
+	return &apppb.Ref{Project: v.PathValue("project"), Workspace: v.Workspace()}
 }
 
 const defaultWorkspace = "default"

@@ -3,7 +3,6 @@ package ui
 import (
 	"cmp"
 	"maps"
-	"net/url"
 	"slices"
 	"strconv"
 	"strings"
@@ -14,7 +13,6 @@ import (
 	"waypoint/api/deploymentpb"
 	"waypoint/api/projectpb"
 	"waypoint/api/volumepb"
-	"waypoint/errs"
 )
 
 // projectPage shows the parts of a project in one workspace, and lists its workspaces.
@@ -38,24 +36,13 @@ type workspaceParts struct {
 	volumes   []*volumepb.Volume
 }
 
-// projectPath returns the path of a project's page for the workspace of ref.
-func projectPath(ref *apppb.Ref) string {
-	return withQuery("/p/"+url.PathEscape(ref.GetProject()), "workspace", ref.GetWorkspace())
-}
-
-// projectFormPath returns the path of a project's form, such as "deploy", for the workspace of ref.
-func projectFormPath(ref *apppb.Ref, form string) string {
-	return withQuery("/projects/"+url.PathEscape(ref.GetProject())+"/"+form, "workspace", ref.GetWorkspace())
-}
-
 func loadProject(v *view) (any, error) {
 	ref := v.app()
-	api := projectpb.NewProjectServiceClient(v.conn)
-	found, err := api.GetProject(v.ctx, &projectpb.GetProjectRequest{Name: ref.GetProject()})
+	project, err := projectNamed(v, ref.GetProject())
 	if err != nil {
 		return nil, err
 	}
-	page := &projectPage{Project: found.GetProject(), Ref: ref}
+	page := &projectPage{Project: project, Ref: ref}
 	if page.Workspaces, err = loadWorkspaceParts(v, ref.GetProject()); err != nil {
 		return nil, err
 	}
@@ -83,13 +70,12 @@ func loadWorkspaceParts(v *view, project string) ([]*workspaceParts, error) {
 	if err != nil {
 		return nil, err
 	}
-	databaseAPI := databasepb.NewDatabaseServiceClient(v.conn)
-	databases, err := databaseAPI.ListDatabases(v.ctx, &databasepb.ListDatabasesRequest{App: filter})
-	if err != nil && !errs.Is(err, errs.Unimplemented) { // Servers of release 0.1 lack this call and the next.
+	databases, err := listDatabases(v, filter)
+	if err != nil {
 		return nil, err
 	}
-	volumes, err := volumepb.NewVolumeServiceClient(v.conn).List(v.ctx, &volumepb.ListRequest{App: filter})
-	if err != nil && !errs.Is(err, errs.Unimplemented) {
+	volumes, err := listVolumes(v, filter)
+	if err != nil {
 		return nil, err
 	}
 	byName := map[string]*workspaceParts{}
@@ -106,11 +92,11 @@ func loadWorkspaceParts(v *view, project string) ([]*workspaceParts, error) {
 			w.apps = append(w.apps, app)
 		}
 	}
-	for _, database := range databases.GetDatabases() {
+	for _, database := range databases {
 		w := named(database.GetDatabase().GetApp().GetWorkspace())
 		w.databases = append(w.databases, database)
 	}
-	for _, volume := range volumes.GetVolumes() {
+	for _, volume := range volumes {
 		w := named(volume.GetVolume().GetWorkspace())
 		w.volumes = append(w.volumes, volume)
 	}
@@ -176,7 +162,7 @@ func (w *workspaceParts) boxes(now time.Time) []*box {
 	}
 	for _, s := range w.databases {
 		ref := s.GetDatabase().GetApp()
-		b := &box{Kind: "database", Name: ref.GetApp(), Path: storagePath("database", ref), State: databaseState(s)}
+		b := &box{Kind: "database", Name: ref.GetApp(), Path: partPath("database", ref), State: databaseState(s)}
 		b.Badge = s.GetDatabase().GetSpec().GetEngine()
 		// Every app gets the URL of a database, so any may use one that no app names.
 		b.Implied = !slices.ContainsFunc(w.apps, func(app *deploymentpb.AppStatus) bool { return namesPart(app, b) })

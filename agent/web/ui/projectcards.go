@@ -35,25 +35,13 @@ type cardRow struct {
 }
 
 // Path returns the path of the row's own page.
-func (r *cardRow) Path() string { return pathOfKind(r.Kind, r.Ref) }
+func (r *cardRow) Path() string { return partPath(r.Kind, r.Ref) }
 
 func (r *cardRow) needsAttention() bool { return r.State.needsAttention() }
 
 // NeedsAttention reports whether somebody should look at a part of the project.
 func (c *projectCard) NeedsAttention() bool {
 	return slices.ContainsFunc(c.Rows, (*cardRow).needsAttention)
-}
-
-// pathOfKind returns the path of the page of an "app", a "database" or a "volume". Anything else is on the page of
-// the cluster.
-func pathOfKind(kind string, ref *apppb.Ref) string {
-	switch kind {
-	case "app":
-		return appPath(ref)
-	case "database", "volume":
-		return storagePath(kind, ref)
-	}
-	return "/cluster"
 }
 
 // projectCards collects the cards of projects, by name.

@@ -3,9 +3,7 @@ package ui
 import (
 	"cmp"
 	"math"
-	"net/url"
 	"slices"
-	"strings"
 	"time"
 
 	"google.golang.org/protobuf/types/known/timestamppb"
@@ -15,7 +13,6 @@ import (
 	"waypoint/api/jobpb"
 	"waypoint/api/machinepb"
 	"waypoint/client/prepare"
-	"waypoint/errs"
 )
 
 // storagePage is the page of a database or a volume.
@@ -63,28 +60,12 @@ func (v *view) storageRef() *apppb.Ref {
 	return ref
 }
 
-// workspaceRef returns the project and workspace in the page's address.
-func (v *view) workspaceRef() *apppb.Ref {
-	workspace := cmp.Or(v.URL.Query().Get("workspace"), defaultWorkspace)
-	return &apppb.Ref{Project: v.PathValue("project"), Workspace: workspace}
-}
-
-// storagePath returns the path of the page of a "database" or a "volume", or of a page below it.
-func storagePath(kind string, ref *apppb.Ref, below ...string) string {
-	parts := append([]string{"/data", url.PathEscape(ref.GetProject()), kind, url.PathEscape(ref.GetApp())}, below...)
-	path := strings.Join(parts, "/")
-	if w := ref.GetWorkspace(); w != "" && w != defaultWorkspace {
-		return withQuery(path, "workspace", w)
-	}
-	return path
-}
-
 func storageLink(kind string, ref *apppb.Ref) pageLink {
-	return pageLink{appName(ref), storagePath(kind, ref)}
+	return pageLink{appName(ref), partPath(kind, ref)}
 }
 
 // Path returns the path of a page below this one.
-func (p *storagePage) Path(below ...string) string { return storagePath(p.Kind, p.Ref, below...) }
+func (p *storagePage) Path(below ...string) string { return partPath(p.Kind, p.Ref, below...) }
 
 // addPast adds an event to the timeline, unless it has never happened.
 func (p *storagePage) addPast(e backupEvent) {
@@ -95,8 +76,8 @@ func (p *storagePage) addPast(e backupEvent) {
 
 // addMachines links the places to their machines, and marks those that are off, whose last reports may look well.
 func (p *storagePage) addMachines(v *view) error {
-	answer, err := machinepb.NewMachineServiceClient(v.conn).List(v.ctx, &machinepb.ListRequest{})
-	if err != nil && !errs.Is(err, errs.Unimplemented) { // Servers before release 0.3 lack this call.
+	answer, err := listMachines(v, &machinepb.ListRequest{})
+	if err != nil {
 		return err
 	}
 	for i, place := range p.Places {
@@ -159,5 +140,5 @@ func jobStorage(j *jobpb.Job) *pageLink {
 	case spec.GetOperation() == jobpb.Operation_OPERATION_DATABASE_RESTORE && succeeded:
 		name = spec.GetDatabase().GetAs()
 	}
-	return &pageLink{name, storagePath(kind, appOf(j, name))}
+	return &pageLink{name, partPath(kind, appOf(j, name))}
 }

@@ -10,7 +10,6 @@ import (
 	"io"
 	"io/fs"
 	"net/http"
-	"net/url"
 	"path"
 	"slices"
 	"strings"
@@ -19,7 +18,6 @@ import (
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"waypoint/api/apppb"
 	"waypoint/internal/amount"
 )
 
@@ -66,7 +64,7 @@ func newPageTemplates() (pageTemplates, error) {
 func functions(assets assetPaths) template.FuncMap {
 	return template.FuncMap{
 		"asset":         assets.path,
-		"pathOfKind":    pathOfKind,
+		"partPath":      partPath,
 		"tab":           newTab,
 		"version":       version,
 		"ago":           ago,
@@ -156,16 +154,6 @@ func version(sequence uint64) string {
 		return ""
 	}
 	return fmt.Sprintf("v%d", sequence)
-}
-
-// appPath returns the path of an app's page, or of a page below it.
-func appPath(ref *apppb.Ref, below ...string) string {
-	parts := append([]string{"/p", url.PathEscape(ref.GetProject()), url.PathEscape(ref.GetApp())}, below...)
-	to := strings.Join(parts, "/")
-	if w := ref.GetWorkspace(); w != "" && w != defaultWorkspace {
-		to += "?workspace=" + url.QueryEscape(w)
-	}
-	return to
 }
 
 // ago returns how long ago a time was, in one unit.

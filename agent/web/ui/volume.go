@@ -22,13 +22,13 @@ const volumeJobsShown = 12
 
 // findVolume returns the volume in the page's address, and all volumes of its workspace.
 func findVolume(v *view) (*volumepb.Volume, []*volumepb.Volume, error) {
-	answer, err := volumepb.NewVolumeServiceClient(v.conn).List(v.ctx, &volumepb.ListRequest{App: v.workspaceRef()})
+	all, err := listVolumes(v, v.workspaceRef())
 	if err != nil {
 		return nil, nil, err
 	}
-	for _, volume := range answer.GetVolumes() {
+	for _, volume := range all {
 		if volume.GetVolume().GetName() == v.PathValue("name") {
-			return volume, answer.GetVolumes(), nil
+			return volume, all, nil
 		}
 	}
 	return nil, nil, errs.New(errs.NotFound, "there is no volume %s", appName(v.storageRef()))

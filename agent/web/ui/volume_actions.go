@@ -49,7 +49,7 @@ func backUpVolume(v *view) (string, error) {
 		return "", err
 	}
 	_, err = submit(v, spec)
-	return storagePath("volume", v.storageRef()), err
+	return partPath("volume", v.storageRef()), err
 }
 
 // chooseBackupDialog asks for a time and a machine, and leads to restoreVolumeDialog with a time that no longer moves.
@@ -78,7 +78,7 @@ func chooseBackupDialog(v *view) (*dialog, error) {
 	}
 	d.run = func() (string, error) {
 		spec, err := volumeRestoreJob(v, volume, hosts)
-		path := storagePath("volume", v.storageRef(), "restore", "confirm")
+		path := partPath("volume", v.storageRef(), "restore", "confirm")
 		return withQuery(path, "at", timeParameter(spec.GetBackupAt()), "host", host.Value), err
 	}
 	return d, nil
