@@ -12,6 +12,7 @@ package database
 import (
 	"net/url"
 	"strings"
+	"time"
 
 	"waypoint/api/databasepb"
 	"waypoint/database/supervisor"
@@ -149,9 +150,16 @@ type Key struct {
 
 // Observed is what a member says about itself.
 type Observed struct {
-	Status *databasepb.MemberStatus // without the fields Member and InstanceId
-	Task   string                   // the variable TASK of the member's container
-	Lease  int64                    // the lease of the member's keys, and of the lock if the member is the primary
+	Status    *databasepb.MemberStatus // without the fields Member and InstanceId
+	Task      string                   // the variable TASK of the member's container
+	Lease     int64                    // the lease of the member's keys, and of the lock if the member is the primary
+	Promotion Promotion                // of the primary; zero if it has always been that, or if the engine keeps no record
+}
+
+// Promotion says when a member has become the primary, and in whose place.
+type Promotion struct {
+	At   time.Time
+	From string // the name of a member; empty for the member with which the database began
 }
 
 // Quote returns a text as one word for a shell.

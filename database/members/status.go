@@ -1,7 +1,9 @@
 package members
 
 import (
+	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -43,6 +45,23 @@ func Status(tx *state.Tx, db *databasepb.Database, now time.Time) *databasepb.St
 	}
 	status.Summary, status.Healthy = summarize(status)
 	return status
+}
+
+// FormerPrimary returns the index of the member from which the primary has taken over, and when. The index is -1 if
+// no such member is known.
+func FormerPrimary(tx *state.Tx, status *databasepb.Status) (int, time.Time) {
+	primary := status.With(databasepb.Role_ROLE_PRIMARY)
+	if primary.GetTimeline() <= 1 {
+		return -1, time.Time{}
+	}
+	observed, _ := Observe(tx, status.GetDatabase())
+	promotion := observed[primary.GetMember().GetName()].Promotion
+	name := cmp.Or(promotion.From, status.GetMembers()[0].GetMember().GetName())
+	if promotion.At.IsZero() || name == primary.GetMember().GetName() {
+		return -1, time.Time{}
+	}
+	isFormer := func(m *databasepb.MemberStatus) bool { return m.GetMember().GetName() == name }
+	return slices.IndexFunc(status.GetMembers(), isFormer), promotion.At
 }
 
 // Alarm says what is wrong with a database's backups. Changes are archived all the time, so unlike with a volume,

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"slices"
 	"strings"
+	"time"
 
 	"waypoint/api/databasepb"
 	"waypoint/database"
@@ -24,6 +25,7 @@ type published struct {
 // Observe implements database.Engine. It ignores keys that it cannot read.
 func (Engine) Observe(keys []database.Key) (map[string]database.Observed, bool) {
 	var leader string
+	var history []byte
 	var settings struct {
 		Synchronous bool `json:"synchronous_mode_strict"`
 	}
@@ -39,6 +41,8 @@ func (Engine) Observe(keys []database.Key) (map[string]database.Observed, bool) 
 		switch {
 		case name == "leader":
 			leader = string(key.Value)
+		case name == "history":
+			history = key.Value
 		case name == "config":
 			_ = json.Unmarshal(key.Value, &settings)
 		case name == "sync":
@@ -78,7 +82,36 @@ func (Engine) Observe(keys []database.Key) (map[string]database.Observed, bool) 
 		if p.Position > 0 && primary.Position > p.Position {
 			s.LagBytes = primary.Position - p.Position
 		}
-		all[name] = database.Observed{Status: s, Task: p.Tags.Task, Lease: p.lease}
+		observed := database.Observed{Status: s, Task: p.Tags.Task, Lease: p.lease}
+		if name == leader {
+			observed.Promotion = promotionOf(leader, history)
+		}
+		all[name] = observed
 	}
 	return all, settings.Synchronous
+}
+
+// promotionOf reads the key "history", see update_cluster_history in Patroni's ha.py. Each line has a timeline that has
+// ended, a position, a reason and, if Patroni has seen the promotion, its time and the new primary.
+func promotionOf(primary string, history []byte) database.Promotion {
+	const timeColumn, memberColumn = 3, 4
+	var lines [][memberColumn + 1]any
+	if json.Unmarshal(history, &lines) != nil {
+		return database.Promotion{}
+	}
+	var promotion database.Promotion
+	// A primary that restarts is promoted again, so the oldest of its last lines counts.
+	for _, line := range slices.Backward(lines) {
+		member, _ := line[memberColumn].(string)
+		if member != primary {
+			promotion.From = member
+			break
+		}
+		at, _ := line[timeColumn].(string)
+		promotion.At, _ = time.Parse(time.RFC3339, at)
+	}
+	if promotion.At.IsZero() {
+		return database.Promotion{}
+	}
+	return promotion
 }

@@ -54,6 +54,7 @@ func Find(c *inventory.Cluster) (causes []*deploymentpb.Cause) {
 	}
 	all.addServers(c.Machines)
 	for _, db := range c.Databases {
+		all.addPrimary(db)
 		all.addDatabase(db)
 	}
 	for _, app := range c.Apps {

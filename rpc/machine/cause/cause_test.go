@@ -53,6 +53,12 @@ func TestWhatIsSaidAboutAMachine(t *testing.T) {
 			c.Now = c.Now.Add(later)
 		}
 	}
+	failover := func(ago time.Duration) change {
+		return func(c *inventory.Cluster, _ *inventory.Machine) {
+			members := []inventory.Member{{Machine: "a", ReplacedAt: c.Now.Add(-ago)}, {Machine: "b", Primary: true}}
+			c.Databases = []inventory.Database{{Ref: ref("db"), Members: members}}
+		}
+	}
 	const nothing = "^$"
 	for name, tt := range map[string]struct {
 		change change
@@ -77,6 +83,8 @@ func TestWhatIsSaidAboutAMachine(t *testing.T) {
 		"an app needs it": {func(c *inventory.Cluster, _ *inventory.Machine) {
 			c.Apps = []inventory.App{{Ref: ref("web"), Replicas: 1, Platform: inventory.Pinned, Home: "a"}}
 		}, `Waiting: app shop/web \(down\), the servers`},
+		"a primary was taken over":      {failover(time.Minute), `Moved: database shop/db \(primary to b\)`},
+		"a primary left it long before": {failover(time.Hour), `Moved: \.`},
 		"a volume was taken over": {func(c *inventory.Cluster, _ *inventory.Machine) {
 			handover := &copiespb.Handover{From: "a", StartedAt: timestamppb.New(c.Now)}
 			c.Volumes = []inventory.Volume{{Ref: ref("data"), Machine: "b", Copies: &copiespb.Volume{Handover: handover}}}

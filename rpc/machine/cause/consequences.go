@@ -69,6 +69,19 @@ func (all absences) addServers(machines []*inventory.Machine) {
 	all.addWaiting(&deploymentpb.Consequence{Kind: "cluster", Text: text, Down: up < quorum}, missing...)
 }
 
+// addPrimary adds a database whose primary has left a machine during its absence.
+func (all absences) addPrimary(db inventory.Database) {
+	primary := slices.IndexFunc(db.Members, func(m inventory.Member) bool { return m.Primary })
+	if primary < 0 {
+		return
+	}
+	for _, m := range db.Members {
+		if from := all[m.Machine]; from != nil && m.ReplacedAt.After(from.earliest) {
+			all.addMoved(consequence("database", db.Ref, "primary to "+db.Members[primary].Machine), m.Machine)
+		}
+	}
+}
+
 func (all absences) addDatabase(db inventory.Database) {
 	var missing []string
 	primary := ""

@@ -340,6 +340,9 @@ func (g *gatherer) addDatabase(row *databasepb.Database) {
 			Standby:   m.GetRole() == traits.Standby(),
 		})
 	}
+	if former, at := members.FormerPrimary(g.tx, status); former >= 0 {
+		db.Members[former].ReplacedAt = at
+	}
 	g.cluster.Databases = append(g.cluster.Databases, db)
 }
 

@@ -200,6 +200,8 @@ type Member struct {
 	Connected bool
 	Primary   bool
 	Standby   bool // it can take over from the primary
+	// ReplacedAt is when the present primary has taken over from this member. It is zero if that is not known.
+	ReplacedAt time.Time
 }
 
 // Serves reports whether the member is the primary or a working replica.
