@@ -9,6 +9,7 @@ import (
 // appOverview is the first page of an app.
 type appOverview struct {
 	*appPage
+	Causes       deploymentpb.Causes
 	Source       *deploymentpb.Source // of the deployment in Status; nil if it is not known
 	Metrics      *appMetrics
 	Timeline     folded[*versionEntry]
@@ -52,7 +53,8 @@ func loadAppOverview(v *view) (any, error) {
 	page.Metrics.addMarks(entries)
 	page.Timeline = foldEntries(entries)
 	page.InstanceRows = page.foldInstances()
-	return page, nil
+	page.Causes, err = loadCauses(v, page.App)
+	return page, err
 }
 
 // deployedSource returns the commit of the deployment in a status, or nil. The newest build may be of another commit.

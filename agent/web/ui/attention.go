@@ -19,8 +19,6 @@ const (
 	failedFor = 24 * time.Hour
 	// noticesUnfolded is how many notices the start page shows without a click.
 	noticesUnfolded = 6
-	// consequencesShown is how many things a cause lists as moved, and how many as waiting.
-	consequencesShown = 6
 )
 
 // attention is what somebody should look at: the causes, and the symptoms that no cause explains.
@@ -49,11 +47,6 @@ func (a *attention) Notices() shortList[notice] {
 }
 
 func (n notice) isFailure() bool { return n.Kind == "failure" }
-
-// Consequences shortens one of the lists of a cause.
-func (*attention) Consequences(all []*deploymentpb.Consequence) shortList[*deploymentpb.Consequence] {
-	return newShortList(all, consequencesShown)
-}
 
 // headline answers whether everything is all right.
 func (a *attention) headline() state {
@@ -138,6 +131,9 @@ func (a *attention) addJobs(v *view, newestFirst []*jobpb.Job) {
 		app := fmt.Sprintf("%s/%s/%s", spec.GetProject(), spec.GetApp(), spec.GetWorkspace())
 		if spec.BesideApps() && job.GetEndedAt() != nil {
 			continue // The status of the job's volume says whether its result matters.
+		}
+		if spec.GetOperation() == jobpb.Operation_OPERATION_INIT {
+			continue // A check changes nothing, so it neither breaks an app nor mends one.
 		}
 		failedRecently := job.GetState() == jobpb.State_STATE_FAILED && v.now.Sub(job.GetEndedAt().AsTime()) < failedFor
 		if failedRecently && !seen[app] {

@@ -16,7 +16,7 @@ type machinePage struct {
 	Name, Path string
 	State      state
 	Progress   string              // what its drain waits for
-	Cause      *deploymentpb.Cause // set while it is off or drained
+	Causes     deploymentpb.Causes // its own, while it is off or drained
 	Resources  []machineResource
 	Work       []workloadRow
 	Findings   []*machinepb.Finding // what happens if it goes off
@@ -48,7 +48,7 @@ func readMachine(v *view) (*machinePage, error) {
 		Status:    s,
 		Name:      name,
 		Path:      machinePath(name),
-		State:     serviceState(s),
+		State:     machineState(s, answer.GetCauses()),
 		Progress:  prepare.DescribeDrainProgress(drain),
 		CanDrain:  s.GetRegistered() && !isDrained,
 		CanResume: isDrained,
@@ -62,7 +62,7 @@ func readMachine(v *view) (*machinePage, error) {
 	}
 	for _, cause := range answer.GetCauses() {
 		if cause.GetMachine() == name {
-			p.Cause = cause
+			p.Causes = append(p.Causes, cause)
 		}
 	}
 	for _, check := range answer.GetCheck().GetMachines() {

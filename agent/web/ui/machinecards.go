@@ -58,7 +58,7 @@ func machineCards(list *machinepb.ListResponse) []machineCard {
 			Name:   machine.GetName(),
 			Addr:   machine.GetAddr(),
 			Up:     status.GetUp(),
-			State:  cardState(status, list.GetCauses()),
+			State:  machineState(status, list.GetCauses()),
 			Leader: slices.Contains(status.GetRoles(), "leader"),
 		}
 		card.addWorkloads(status.GetWorkloads())
@@ -79,10 +79,10 @@ func isOnlyLocalServer(status *machinepb.Status) bool {
 	return isLocal && !status.GetRegistered() && len(status.GetWorkloads()) == 0
 }
 
-// cardState says "Off" only if a cause does, because a machine can outlive its server and its runner.
-func cardState(status *machinepb.Status, causes []*deploymentpb.Cause) state {
+// machineState says "Off" only if a cause does, because a machine can outlive its server and its runner.
+func machineState(status *machinepb.Status, causes []*deploymentpb.Cause) state {
 	switch {
-	case hasCause(causes, status.GetMachine().GetName()):
+	case hasCause(causes, status.GetMachine().GetName()), status.GetMachine().GetDrain() != nil:
 		return serviceState(status)
 	case !status.GetUp():
 		return failure("Does not respond")
@@ -90,10 +90,6 @@ func cardState(status *machinepb.Status, causes []*deploymentpb.Cause) state {
 		return warning("Needs attention")
 	}
 	return usual("In service")
-}
-
-func hasCause(causes []*deploymentpb.Cause, machine string) bool {
-	return slices.ContainsFunc(causes, func(c *deploymentpb.Cause) bool { return c.GetMachine() == machine })
 }
 
 // addWorkloads adds the machine's workloads. Of too many, it takes those that depend most on the machine.

@@ -24,6 +24,7 @@ import (
 	"waypoint/api/projectpb"
 	"waypoint/api/runnerpb"
 	"waypoint/api/usagepb"
+	"waypoint/api/volumepb"
 	tables "waypoint/fsm/state"
 	"waypoint/internal/ids"
 	"waypoint/rpc/auth"
@@ -159,6 +160,46 @@ func TestTheStartPageShowsACauseInsteadOfItsSymptoms(t *testing.T) {
 	b.has(b.startPage(), true, "2 things need attention", "Needs attention ✕ wiki/web")
 	f.run("blog", "c")
 	b.has(b.startPage(), true, "Something is down", "Down app blog/web")
+}
+
+func TestAProjectShowsOnlyTheCausesThatConcernIt(t *testing.T) {
+	f := startFleet(t)
+	f.off.Store("c")
+	f.setRunner("c", runnerpb.State_STATE_DETACHED)
+	f.run("shop", "a", "c")
+	f.run("blog", "c")
+	f.run("wiki", "a")
+	b := f.open(f.User)
+	for _, path := range []string{"/p/shop", "/p/shop/web"} {
+		page := b.get(path, http.StatusOK)
+		b.has(page, true, "Machine c ", "app shop/web (1 of 2")
+		b.has(page, false, "blog/web", "the servers (")
+	}
+	b.has(b.get("/p/wiki", http.StatusOK), false, "Machine c ")
+	b.has(b.get("/p/shop?workspace=staging", http.StatusOK), false, "Machine c ")
+}
+
+func TestACheckNeitherRaisesNorHidesAFailure(t *testing.T) {
+	job := func(id string, operation jobpb.Operation) *jobpb.Job {
+		spec := &jobpb.Spec{Project: "shop", Operation: operation}
+		return &jobpb.Job{Id: id, Spec: spec, State: jobpb.State_STATE_FAILED, EndedAt: timestamppb.Now()}
+	}
+	var a attention
+	a.addJobs(&view{now: time.Now()}, []*jobpb.Job{job("init", jobpb.Operation_OPERATION_INIT), job("up", jobpb.Operation_OPERATION_UP)})
+	if len(a.notices) != 1 || a.notices[0].Path != "/jobs/up" {
+		t.Errorf("the notices are %v", a.notices)
+	}
+}
+
+func TestTheRowOfAVolumeSaysWhatIsWrong(t *testing.T) {
+	for problem, want := range map[string]string{
+		"the copy on a does not answer: bring that machine back": "on b; the copy on a does not answer",
+		"the copy on a is 5s behind (write: disk full): see":     "on b; the copy on a is 5s behind",
+	} {
+		cards := projectCards{}
+		cards.addVolume(&volumepb.Volume{Project: "shop", Volume: &deploymentpb.Volume{Host: "b"}, Problem: problem})
+		equal(t, cards["shop"].Rows[0].State.Word, want)
+	}
 }
 
 func TestAnEmptyClusterLeadsDevelopersToANewProject(t *testing.T) {

@@ -21,6 +21,7 @@ type projectPage struct {
 	Ref        *apppb.Ref // the project and the chosen workspace
 	Diagram    *diagram   // nil if the workspace has nothing
 	Workspaces []*workspaceParts
+	Causes     deploymentpb.Causes
 }
 
 // workspaceParts is what a project has in a workspace.
@@ -60,7 +61,8 @@ func loadProject(v *view) (any, error) {
 			page.Diagram = parts
 		}
 	}
-	return page, nil
+	page.Causes, err = loadCauses(v, ref)
+	return page, err
 }
 
 // loadWorkspaceParts returns the default workspace first, and previews last. It leaves out destroyed previews.

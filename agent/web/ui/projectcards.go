@@ -80,9 +80,18 @@ func (p projectCards) addVolume(v *volumepb.Volume) {
 	}
 	row := &cardRow{Kind: "volume", Ref: refOfVolume(v), State: usual(where)}
 	if v.GetProblem() != "" {
-		row.State = warning(where) // The top of the page names the problem or its cause.
+		row.State = warning(where + "; " + briefProblem(v))
 	}
 	p.add(row)
+}
+
+// briefProblem returns what is wrong with a volume, without the details and the remedy that follow a colon.
+func briefProblem(v *volumepb.Volume) string {
+	brief, _, _ := strings.Cut(v.GetProblem(), ": ")
+	if strings.Count(brief, "(") > strings.Count(brief, ")") {
+		brief, _, _ = strings.Cut(brief, " (")
+	}
+	return brief
 }
 
 func refOfVolume(v *volumepb.Volume) *apppb.Ref {

@@ -65,6 +65,7 @@ func functions(assets assetPaths) template.FuncMap {
 	return template.FuncMap{
 		"asset":         assets.path,
 		"partPath":      partPath,
+		"consequences":  shortConsequences,
 		"tab":           newTab,
 		"version":       version,
 		"ago":           ago,
