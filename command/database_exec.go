@@ -8,7 +8,6 @@ import (
 	"waypoint/command/cli"
 	"waypoint/command/output"
 	"waypoint/database"
-	"waypoint/database/engines"
 	"waypoint/database/primary"
 	"waypoint/internal/amount"
 )
@@ -47,20 +46,17 @@ within seconds. Connections are cut, and new ones wait.
 // switchOver lets a replica take over, and waits until the database has a new primary and a standby again.
 func switchOver(ctx context.Context, env *cli.Env, cc cli.Conn, before *databasepb.Status) (*databasepb.Status, error) {
 	db := before.GetDatabase()
-	oldPrimary := before.With(databasepb.Role_ROLE_PRIMARY).GetMember().GetName()
 	open, err := primary.Switchover(before)
 	if err != nil {
 		return nil, err
 	}
-	standby := engines.TraitsOf(db).Standby()
 	if err := runExec(ctx, env, cc, open); err != nil {
 		return nil, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, primary.SwitchoverLimit)
 	defer cancel()
 	return awaitDatabase(ctx, env, cc, db, "switch over "+db.Name(), func(s *databasepb.Status) bool {
-		member := s.With(databasepb.Role_ROLE_PRIMARY)
-		return member != nil && member.GetMember().GetName() != oldPrimary && s.With(standby) != nil
+		return primary.HasSwitched(before, s)
 	})
 }
 

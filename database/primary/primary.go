@@ -58,3 +58,11 @@ func Switchover(status *databasepb.Status) (*execpb.Open, error) {
 	}
 	return open, nil
 }
+
+// HasSwitched reports whether another member than before is the primary, and has a replica that could take over.
+func HasSwitched(before, now *databasepb.Status) bool {
+	former := before.With(databasepb.Role_ROLE_PRIMARY).GetMember()
+	present := now.With(databasepb.Role_ROLE_PRIMARY).GetMember()
+	standby := now.With(engines.TraitsOf(before.GetDatabase()).Standby())
+	return present != nil && present.GetName() != former.GetName() && standby != nil
+}

@@ -23,7 +23,8 @@ import (
 )
 
 const (
-	measureLimit = 20 * time.Second
+	measureLimit   = 20 * time.Second
+	switchoverPoll = 250 * time.Millisecond
 	// maxMemberOutput is how many bytes are kept of each output of a command in a member.
 	maxMemberOutput = 4 << 10
 )
@@ -105,9 +106,10 @@ func switchoverDialog(v *view) (*dialog, error) {
 	}
 	member := s.With(databasepb.Role_ROLE_PRIMARY).GetMember()
 	d := &dialog{
-		Title:  "Switch over " + s.GetDatabase().Name(),
-		Button: "Switch over",
-		Back:   storageLink("database", v.storageRef()),
+		Title:    "Switch over " + s.GetDatabase().Name(),
+		Button:   "Switch over",
+		Progress: "Waiting for the new primary …",
+		Back:     storageLink("database", v.storageRef()),
 		// A form that is sent twice must not switch back.
 		Subject: s.GetDatabase().GetId() + " " + member.GetName(),
 		Effects: []string{
@@ -119,10 +121,28 @@ func switchoverDialog(v *view) (*dialog, error) {
 		// Closing the page must not kill the command halfway.
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(v.ctx), primary.SwitchoverLimit)
 		defer cancel()
-		_, err := runInMember(ctx, v, open)
-		return d.Back.Path, err
+		if _, err := runInMember(ctx, v, open); err != nil {
+			return "", err
+		}
+		return d.Back.Path, awaitSwitchover(ctx, v, s)
 	}
 	return d, nil
+}
+
+// awaitSwitchover waits for the new primary. Until then, the database's page would look like that of an outage.
+func awaitSwitchover(ctx context.Context, v *view, before *databasepb.Status) error {
+	ticks := time.Tick(switchoverPoll)
+	for {
+		now, _, err := findDatabase(v)
+		if err != nil || primary.HasSwitched(before, now) {
+			return err
+		}
+		select {
+		case <-ticks:
+		case <-ctx.Done():
+			return errs.New(errs.Conflict, "the switchover has not finished (%s): watch the database's page", now.GetSummary())
+		}
+	}
 }
 
 func restoreDatabaseDialog(v *view) (*dialog, error) {

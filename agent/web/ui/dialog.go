@@ -20,6 +20,8 @@ type dialog struct {
 	// database that was made again under its name, the user is asked again.
 	Subject string
 	Error   string
+	// Progress is shown while run works, if that takes long. The browser then waits for up to formLimit.
+	Progress string
 	// run starts the action, and returns the address of the page to show next.
 	run func() (string, error)
 }
@@ -70,6 +72,9 @@ func (d *dialog) submit(v *view) (string, error) {
 	}
 	return d.run()
 }
+
+// Patience returns formLimit in milliseconds, for form.js.
+func (*dialog) Patience() int64 { return formLimit.Milliseconds() }
 
 // warn adds a warning, unless it is empty.
 func (d *dialog) warn(text string) {

@@ -7,6 +7,7 @@ import (
 	"net/url"
 	"regexp"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -184,5 +185,51 @@ func TestASwitchoverRunsOnlyInThePrimaryThatTheUserSaw(t *testing.T) {
 		if err != nil || !strings.Contains(string(page), want) {
 			t.Errorf("want %q, got %v\n%s", want, err, page)
 		}
+	}
+}
+
+// switching is a database that has no primary at the first read after a command, and then another one.
+type switching struct {
+	replicated
+	started atomic.Bool
+	reads   atomic.Int32 // since the command
+}
+
+func (s *switching) ListDatabases(ctx context.Context, req *databasepb.ListDatabasesRequest) (*databasepb.ListDatabasesResponse, error) {
+	answer, err := s.replicated.ListDatabases(ctx, req)
+	members := answer.GetDatabases()[0].GetMembers()
+	switch {
+	case !s.started.Load(), req.GetApp() == nil: // The start page, to which the login leads, reads all databases.
+	case s.reads.Add(1) == 1:
+		members[1].Role = databasepb.Role_ROLE_UNSPECIFIED
+	default:
+		members[0].Role, members[1].Role = members[1].Role, members[0].Role
+	}
+	return answer, err
+}
+
+func (s *switching) Start(stream execpb.Exec_StartServer) error {
+	s.started.Store(true)
+	if _, err := stream.Recv(); err != nil {
+		return err
+	}
+	if err := stream.Send(&execpb.Output{Kind: &execpb.Output_Opened{Opened: &execpb.Opened{}}}); err != nil {
+		return err
+	}
+	return stream.Send(&execpb.Output{Kind: &execpb.Output_Exit{Exit: &execpb.Exit{}}})
+}
+
+func TestASwitchoverIsAnsweredOnceThereIsANewPrimary(t *testing.T) {
+	db := &switching{}
+	b := newBrowser(t, authpb.Role_ROLE_DEVELOPER, func(r grpc.ServiceRegistrar) {
+		databasepb.RegisterDatabaseServiceServer(r, db)
+		execpb.RegisterExecServer(r, db)
+	})
+	b.CheckRedirect = func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
+	answer, err := b.PostForm(b.address+"/data/shop/database/db/switchover", url.Values{"subject": {"D db-2"}})
+	must.NoError(t, err)
+	answer.Body.Close()
+	if answer.StatusCode != http.StatusSeeOther || db.reads.Load() != 2 {
+		t.Errorf("got %s after %d reads", answer.Status, db.reads.Load())
 	}
 }

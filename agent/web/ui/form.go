@@ -3,10 +3,15 @@ package ui
 import (
 	"net/http"
 	"net/url"
+	"time"
 	"unicode/utf8"
 
+	"waypoint/database/primary"
 	"waypoint/errs"
 )
+
+// formLimit is how long the answer to a form may take. The slowest one is that of a switchover.
+const formLimit = primary.SwitchoverLimit + 15*time.Second
 
 // form is a page with a form. The page is not updated while somebody fills the form in. If the input is
 // refused, the form is shown again with what was entered.
@@ -60,6 +65,8 @@ func (s *Server) handleForm(f form) http.HandlerFunc {
 			s.fail(w, r, nil, err)
 			return
 		}
+		// If this fails, the shorter limit of the HTTP server stays.
+		_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(formLimit))
 		next, data, err := f.submit(v)
 		switch {
 		case err != nil && (data == nil || errs.Is(err, errs.Unauthenticated)):

@@ -1,7 +1,7 @@
 // Sends forms without leaving their page, so that what was entered stays if no server answers.
 "use strict";
 
-const patience = 15000; // ms after which the page gives a silent server up
+const patience = 15000; // ms after which the page gives a silent server up, unless the form has data-patience
 const main = document.getElementById("main");
 
 // refuse says why a form was not sent. Its fields stay as they are.
@@ -25,7 +25,7 @@ document.addEventListener("submit", async (event) => {
 		const answer = await fetch(location.href, {
 			method: "POST",
 			body: new URLSearchParams(new FormData(form, event.submitter)),
-			signal: AbortSignal.timeout(patience),
+			signal: AbortSignal.timeout(Number(form.dataset.patience) || patience),
 		});
 		if (answer.redirected) return location.assign(answer.url);
 		if (answer.status === 401) {
