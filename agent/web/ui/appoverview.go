@@ -3,6 +3,7 @@ package ui
 import (
 	"slices"
 
+	"waypoint/api/apppb"
 	"waypoint/api/deploymentpb"
 )
 
@@ -15,6 +16,11 @@ type appOverview struct {
 	Timeline     folded[*versionEntry]
 	InstanceRows folded[*deploymentpb.Instance]
 	Usage        map[string]*instanceUsage // by instance id
+}
+
+// VolumePath returns the path of the page of one of the app's volumes.
+func (p *appOverview) VolumePath(v *deploymentpb.Volume) string {
+	return partPath("volume", &apppb.Ref{Project: p.App.GetProject(), App: v.GetName(), Workspace: p.App.GetWorkspace()})
 }
 
 // folded is a list in two parts. A page shows the first part, and the second one only on request.

@@ -74,7 +74,14 @@ func streamJob(s *Server, v *view, conn *socket, p page) error {
 func jobTitle(j *jobpb.Job) string {
 	spec := j.GetSpec()
 	title := capital(spec.Verb())
-	if spec.GetProject() == "" {
+	switch {
+	case spec.GetMachine() != nil:
+		return "Move instances for machine " + spec.GetMachine().GetHost()
+	case spec.GetOperation() == jobpb.Operation_OPERATION_SWARM && spec.GetLostMachine() != "":
+		return "Remove " + spec.GetLostMachine() + " from the swarm"
+	case spec.GetOperation() == jobpb.Operation_OPERATION_SWARM:
+		return "Set up the Docker swarm"
+	case spec.GetProject() == "":
 		return title
 	}
 	return title + " " + appName(appOf(j, spec.GetApp()))

@@ -172,9 +172,8 @@ func (w *workspaceParts) boxes(now time.Time) []*box {
 	}
 	for _, volume := range w.volumes {
 		row := newVolumeRow(volume, now)
-		b := &box{Kind: "volume", Name: volume.GetVolume().GetName(), Path: row.Path(), State: row.State}
+		b := &box{Kind: "volume", Name: volume.GetVolume().GetName(), Path: row.Path(), State: volumeState(volume)}
 		b.Badge = row.Size
-		b.Detail = "On " + row.Host
 		data = append(data, b)
 	}
 	all := slices.Concat(apps, data)

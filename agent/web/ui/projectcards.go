@@ -71,6 +71,11 @@ func (p projectCards) addDatabase(status *databasepb.Status) {
 }
 
 func (p projectCards) addVolume(v *volumepb.Volume) {
+	p.add(&cardRow{Kind: "volume", Ref: refOfVolume(v), State: volumeState(v)})
+}
+
+// volumeState says in a few words where a volume is, and what is wrong with it.
+func volumeState(v *volumepb.Volume) state {
 	where := "on " + v.GetVolume().GetHost()
 	if copies := v.GetCopies(); copies != nil {
 		where = "on " + copies.DescribeWriter()
@@ -78,11 +83,10 @@ func (p projectCards) addVolume(v *volumepb.Volume) {
 			where += ", copied to " + strings.Join(current, ", ")
 		}
 	}
-	row := &cardRow{Kind: "volume", Ref: refOfVolume(v), State: usual(where)}
 	if v.GetProblem() != "" {
-		row.State = warning(where + "; " + briefProblem(v))
+		return warning(where + "; " + briefProblem(v))
 	}
-	p.add(row)
+	return usual(where)
 }
 
 // briefProblem returns what is wrong with a volume, without the details and the remedy that follow a colon.

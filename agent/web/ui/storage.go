@@ -38,7 +38,8 @@ type storagePage struct {
 // storagePlace is a machine with a member of a database, or with the files of a volume.
 type storagePlace struct {
 	Machine, Role, Detail string
-	HasPage               bool // the cluster knows the machine
+	Problem               string // the error that the place or its writer has reported
+	HasPage               bool   // the cluster knows the machine
 	Writes                bool
 	State                 state
 }
@@ -85,6 +86,7 @@ func (p *storagePage) addMachines(v *view) error {
 		p.Places[i].HasPage = s != nil
 		if s.GetRegistered() && !s.GetUp() {
 			p.Places[i].State = failure("The machine is off")
+			p.Places[i].Problem = ""
 		}
 	}
 	return nil

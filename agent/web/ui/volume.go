@@ -89,7 +89,7 @@ func (p *storagePage) addCopies(copies *copiespb.Volume, now time.Time) {
 	p.Summary = "Volume on " + amount.Count(len(copies.GetHolders()), "machine")
 	p.State = usual("written on " + copies.GetWriter())
 	if copies.GetPhase() != copiespb.Volume_PHASE_ACTIVE {
-		p.State = busy(copies.DescribeWriter() + ": " + prepare.DescribeHandover(copies))
+		p.State = busy(prepare.DescribeHandover(copies))
 	}
 	p.Actions = append(p.Actions, pageLink{"Move", p.Path("move")})
 	for _, holder := range copies.GetHolders() {
@@ -112,7 +112,7 @@ func snapshotOccasion(s *copiespb.Snapshot) string {
 }
 
 func holderPlace(copies *copiespb.Volume, holder *copiespb.Holder, now time.Time) storagePlace {
-	place := storagePlace{Machine: holder.GetMachine(), Role: "copy", Detail: holder.GetHolding().GetProblem()}
+	place := storagePlace{Machine: holder.GetMachine(), Role: "copy", Problem: holder.GetHolding().GetProblem()}
 	if place.Machine == copies.GetWriter() {
 		place.Role = "writer"
 		place.Writes = true
@@ -129,7 +129,7 @@ func holderPlace(copies *copiespb.Volume, holder *copiespb.Holder, now time.Time
 		place.State = inactive("Leaving")
 	case lag != nil:
 		place.State = warning(amount.Span(max(now.Sub(lag.GetSince().AsTime()), time.Second)) + " behind")
-		place.Detail = cmp.Or(place.Detail, lag.GetProblem())
+		place.Problem = cmp.Or(place.Problem, lag.GetProblem())
 	case !slices.Contains(copies.GetConfirmers(), place.Machine):
 		place.State = warning("Behind")
 	default:

@@ -160,7 +160,7 @@ func moveVolumeDialog(v *view) (*dialog, error) {
 	to := dialogField{
 		Name: "to", Label: "Machine", Value: v.FormValue("to"),
 		Options: []dialogOption{{"", "Let the cluster choose"}},
-		Hint:    "All volumes of the workspace that are written on " + writer + " move together.",
+		Hint:    "The workspace's other volumes that machine " + writer + " writes move with it.",
 	}
 	for _, s := range machines.GetMachines() {
 		if name := s.GetMachine().GetName(); s.GetRegistered() && s.GetUp() && name != writer {
