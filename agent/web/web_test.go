@@ -96,7 +96,7 @@ func TestServerWithoutFilesPresentsItsOwnCertificate(t *testing.T) {
 
 func TestClientThatDoesNotReadIsDisconnected(t *testing.T) {
 	s := newServer(t, Files{})
-	s.http.WriteTimeout = 100 * time.Millisecond
+	s.http.WriteTimeout = headerTimeout // The shortest timeout also limits the TLS handshake.
 	failed := make(chan error, 1)
 	addr := serve(t, s, func(w http.ResponseWriter, _ *http.Request) {
 		for {
