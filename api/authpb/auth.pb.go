@@ -172,8 +172,11 @@ type Token struct {
 	// destroyed_projects has those of projects that were destroyed, each with its generation (see
 	// waypoint.project.Predecessor). The token is not good for a new project of such a name.
 	DestroyedProjects map[string]uint32 `protobuf:"bytes,19,rep,name=destroyed_projects,json=destroyedProjects,proto3" json:"destroyed_projects,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
-	unknownFields     protoimpl.UnknownFields
-	sizeCache         protoimpl.SizeCache
+	// workspaces limits a user token to workspaces, since node version 5. Each entry is a name, or the beginning of
+	// names followed by "*". They are sorted; empty: all.
+	Workspaces    []string `protobuf:"bytes,20,rep,name=workspaces,proto3" json:"workspaces,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Token) Reset() {
@@ -339,6 +342,13 @@ func (x *Token) GetDestroyedProjects() map[string]uint32 {
 	return nil
 }
 
+func (x *Token) GetWorkspaces() []string {
+	if x != nil {
+		return x.Workspaces
+	}
+	return nil
+}
+
 type CreateTokenRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Kind          TokenKind              `protobuf:"varint,1,opt,name=kind,proto3,enum=waypoint.auth.TokenKind" json:"kind,omitempty"` // user or runner
@@ -351,6 +361,7 @@ type CreateTokenRequest struct {
 	Role          Role                   `protobuf:"varint,8,opt,name=role,proto3,enum=waypoint.auth.Role" json:"role,omitempty"` // of a user; unset: developer
 	Projects      []string               `protobuf:"bytes,9,rep,name=projects,proto3" json:"projects,omitempty"`                  // of a user; empty: those of the caller's own token
 	Session       bool                   `protobuf:"varint,10,opt,name=session,proto3" json:"session,omitempty"`                  // of a user; see Token
+	Workspaces    []string               `protobuf:"bytes,11,rep,name=workspaces,proto3" json:"workspaces,omitempty"`             // of a user; empty: those of the caller's own token
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -453,6 +464,13 @@ func (x *CreateTokenRequest) GetSession() bool {
 		return x.Session
 	}
 	return false
+}
+
+func (x *CreateTokenRequest) GetWorkspaces() []string {
+	if x != nil {
+		return x.Workspaces
+	}
+	return nil
 }
 
 type CreateTokenResponse struct {
@@ -751,6 +769,7 @@ type WhoAmIResponse struct {
 	Role              Role                   `protobuf:"varint,4,opt,name=role,proto3,enum=waypoint.auth.Role" json:"role,omitempty"`                           // of a user
 	Projects          []string               `protobuf:"bytes,5,rep,name=projects,proto3" json:"projects,omitempty"`                                            // empty: all
 	DestroyedProjects []string               `protobuf:"bytes,6,rep,name=destroyed_projects,json=destroyedProjects,proto3" json:"destroyed_projects,omitempty"` // those of projects for which the token is no longer good
+	Workspaces        []string               `protobuf:"bytes,7,rep,name=workspaces,proto3" json:"workspaces,omitempty"`                                        // empty: all
 	unknownFields     protoimpl.UnknownFields
 	sizeCache         protoimpl.SizeCache
 }
@@ -827,11 +846,18 @@ func (x *WhoAmIResponse) GetDestroyedProjects() []string {
 	return nil
 }
 
+func (x *WhoAmIResponse) GetWorkspaces() []string {
+	if x != nil {
+		return x.Workspaces
+	}
+	return nil
+}
+
 var File_api_authpb_auth_proto protoreflect.FileDescriptor
 
 const file_api_authpb_auth_proto_rawDesc = "" +
 	"\n" +
-	"\x15api/authpb/auth.proto\x12\rwaypoint.auth\x1a\x19api/policypb/policy.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xa8\a\n" +
+	"\x15api/authpb/auth.proto\x12\rwaypoint.auth\x1a\x19api/policypb/policy.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xc8\a\n" +
 	"\x05Token\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12,\n" +
 	"\x04kind\x18\x02 \x01(\x0e2\x18.waypoint.auth.TokenKindR\x04kind\x12\x18\n" +
@@ -860,13 +886,16 @@ const file_api_authpb_auth_proto_rawDesc = "" +
 	"\x04host\x18\x10 \x01(\tR\x04host\x128\n" +
 	"\x06labels\x18\x11 \x03(\v2 .waypoint.auth.Token.LabelsEntryR\x06labels\x12\x18\n" +
 	"\asession\x18\x12 \x01(\bR\asession\x12Z\n" +
-	"\x12destroyed_projects\x18\x13 \x03(\v2+.waypoint.auth.Token.DestroyedProjectsEntryR\x11destroyedProjects\x1a9\n" +
+	"\x12destroyed_projects\x18\x13 \x03(\v2+.waypoint.auth.Token.DestroyedProjectsEntryR\x11destroyedProjects\x12\x1e\n" +
+	"\n" +
+	"workspaces\x18\x14 \x03(\tR\n" +
+	"workspaces\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1aD\n" +
 	"\x16DestroyedProjectsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\rR\x05value:\x028\x01\"\xeb\x03\n" +
+	"\x05value\x18\x02 \x01(\rR\x05value:\x028\x01\"\x91\x04\n" +
 	"\x12CreateTokenRequest\x12,\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x18.waypoint.auth.TokenKindR\x04kind\x12\x1f\n" +
 	"\asubject\x18\x02 \x01(\tB\x05\xf8\xe0\x18\x80\x01R\asubject\x12'\n" +
@@ -879,7 +908,10 @@ const file_api_authpb_auth_proto_rawDesc = "" +
 	"\x04role\x18\b \x01(\x0e2\x13.waypoint.auth.RoleR\x04role\x12 \n" +
 	"\bprojects\x18\t \x03(\tB\x04\x80\xe1\x18dR\bprojects\x12\x18\n" +
 	"\asession\x18\n" +
-	" \x01(\bR\asession\x1a9\n" +
+	" \x01(\bR\asession\x12$\n" +
+	"\n" +
+	"workspaces\x18\v \x03(\tB\x04\x80\xe1\x18dR\n" +
+	"workspaces\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"U\n" +
@@ -898,14 +930,17 @@ const file_api_authpb_auth_proto_rawDesc = "" +
 	"\x02id\x18\x01 \x01(\tR\x02id\"A\n" +
 	"\x13RevokeTokenResponse\x12*\n" +
 	"\x05token\x18\x01 \x01(\v2\x14.waypoint.auth.TokenR\x05token\"\x0f\n" +
-	"\rWhoAmIRequest\"\xcd\x01\n" +
+	"\rWhoAmIRequest\"\xed\x01\n" +
 	"\x0eWhoAmIResponse\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x18\n" +
 	"\asubject\x18\x02 \x01(\tR\asubject\x12\x19\n" +
 	"\btoken_id\x18\x03 \x01(\tR\atokenId\x12'\n" +
 	"\x04role\x18\x04 \x01(\x0e2\x13.waypoint.auth.RoleR\x04role\x12\x1a\n" +
 	"\bprojects\x18\x05 \x03(\tR\bprojects\x12-\n" +
-	"\x12destroyed_projects\x18\x06 \x03(\tR\x11destroyedProjects*\xcf\x01\n" +
+	"\x12destroyed_projects\x18\x06 \x03(\tR\x11destroyedProjects\x12\x1e\n" +
+	"\n" +
+	"workspaces\x18\a \x03(\tR\n" +
+	"workspaces*\xcf\x01\n" +
 	"\tTokenKind\x12\x1a\n" +
 	"\x16TOKEN_KIND_UNSPECIFIED\x10\x00\x12\x13\n" +
 	"\x0fTOKEN_KIND_USER\x10\x01\x12\x15\n" +

@@ -30,27 +30,29 @@ const (
 type Operation int32
 
 const (
-	Operation_OPERATION_UNSPECIFIED      Operation = 0
-	Operation_OPERATION_NOOP             Operation = 1  // runs through the queue and does nothing
-	Operation_OPERATION_BUILD            Operation = 2  // build and push
-	Operation_OPERATION_DEPLOY           Operation = 3  // deploy the newest artifact, or the one named
-	Operation_OPERATION_RELEASE          Operation = 4  // release the newest deployment, or the one named
-	Operation_OPERATION_UP               Operation = 5  // build, push, deploy, release, prune
-	Operation_OPERATION_DESTROY          Operation = 6  // destroy the deployments named, or all of the app in the workspace
-	Operation_OPERATION_ROLLBACK         Operation = 7  // release the deployment named, or the one that was released before the serving one; needs no project file
-	Operation_OPERATION_RESTORE          Operation = 8  // start the instances of the deployments named that their host has lost
-	Operation_OPERATION_SCALE            Operation = 9  // change the number of instances of the deployment named
-	Operation_OPERATION_SWARM            Operation = 10 // put the Docker engine of the runner named into the cluster's swarm; without a project
-	Operation_OPERATION_VOLUME_BACKUP    Operation = 11 // back up the volume named, on its machine
-	Operation_OPERATION_VOLUME_TEST      Operation = 12 // restore its newest backup into a scratch volume and check that
-	Operation_OPERATION_VOLUME_RESTORE   Operation = 13 // replace its files by those of a backup, on the runner's machine; without an app
-	Operation_OPERATION_DATABASE_RESTORE Operation = 15 // create a database from the backups of another one
-	Operation_OPERATION_DATABASE_DESTROY Operation = 16
-	Operation_OPERATION_DATABASE_REPLACE Operation = 230 // put another database in the place of one
-	Operation_OPERATION_DATABASE_REPAIR  Operation = 260 // give a database a member on each machine that should have one; needs no project file
-	Operation_OPERATION_MACHINE          Operation = 261 // move the swarm's instances off a machine or onto it; without a project, made by the cluster
-	Operation_OPERATION_VOLUME_PLACE     Operation = 270 // send the apps of a workspace to the writers of their volumes; without an app, made by the cluster
-	Operation_OPERATION_INIT             Operation = 290 // check the project's files as "waypoint init" does, and end with a report; changes nothing
+	Operation_OPERATION_UNSPECIFIED       Operation = 0
+	Operation_OPERATION_NOOP              Operation = 1  // runs through the queue and does nothing
+	Operation_OPERATION_BUILD             Operation = 2  // build and push
+	Operation_OPERATION_DEPLOY            Operation = 3  // deploy the newest artifact, or the one named
+	Operation_OPERATION_RELEASE           Operation = 4  // release the newest deployment, or the one named
+	Operation_OPERATION_UP                Operation = 5  // build, push, deploy, release, prune
+	Operation_OPERATION_DESTROY           Operation = 6  // destroy the deployments named, or all of the app in the workspace
+	Operation_OPERATION_ROLLBACK          Operation = 7  // release the deployment named, or the one that was released before the serving one; needs no project file
+	Operation_OPERATION_RESTORE           Operation = 8  // start the instances of the deployments named that their host has lost
+	Operation_OPERATION_SCALE             Operation = 9  // change the number of instances of the deployment named
+	Operation_OPERATION_SWARM             Operation = 10 // put the Docker engine of the runner named into the cluster's swarm; without a project
+	Operation_OPERATION_VOLUME_BACKUP     Operation = 11 // back up the volume named, on its machine
+	Operation_OPERATION_VOLUME_TEST       Operation = 12 // restore its newest backup into a scratch volume and check that
+	Operation_OPERATION_VOLUME_RESTORE    Operation = 13 // replace its files by those of a backup, on the runner's machine; without an app
+	Operation_OPERATION_DATABASE_RESTORE  Operation = 15 // create a database from the backups of another one
+	Operation_OPERATION_DATABASE_DESTROY  Operation = 16
+	Operation_OPERATION_DATABASE_REPLACE  Operation = 230 // put another database in the place of one
+	Operation_OPERATION_DATABASE_REPAIR   Operation = 260 // give a database a member on each machine that should have one; needs no project file
+	Operation_OPERATION_MACHINE           Operation = 261 // move the swarm's instances off a machine or onto it; without a project, made by the cluster
+	Operation_OPERATION_VOLUME_PLACE      Operation = 270 // send the apps of a workspace to the writers of their volumes; without an app, made by the cluster
+	Operation_OPERATION_INIT              Operation = 290 // check the project's files as "waypoint init" does, and end with a report; changes nothing
+	Operation_OPERATION_WORKSPACE_FORK    Operation = 300 // give a new workspace copies of the data and configuration of another one; needs no project file
+	Operation_OPERATION_WORKSPACE_DESTROY Operation = 301 // remove all that a workspace has, data too; needs no project file
 )
 
 // Enum value maps for Operation.
@@ -77,29 +79,33 @@ var (
 		261: "OPERATION_MACHINE",
 		270: "OPERATION_VOLUME_PLACE",
 		290: "OPERATION_INIT",
+		300: "OPERATION_WORKSPACE_FORK",
+		301: "OPERATION_WORKSPACE_DESTROY",
 	}
 	Operation_value = map[string]int32{
-		"OPERATION_UNSPECIFIED":      0,
-		"OPERATION_NOOP":             1,
-		"OPERATION_BUILD":            2,
-		"OPERATION_DEPLOY":           3,
-		"OPERATION_RELEASE":          4,
-		"OPERATION_UP":               5,
-		"OPERATION_DESTROY":          6,
-		"OPERATION_ROLLBACK":         7,
-		"OPERATION_RESTORE":          8,
-		"OPERATION_SCALE":            9,
-		"OPERATION_SWARM":            10,
-		"OPERATION_VOLUME_BACKUP":    11,
-		"OPERATION_VOLUME_TEST":      12,
-		"OPERATION_VOLUME_RESTORE":   13,
-		"OPERATION_DATABASE_RESTORE": 15,
-		"OPERATION_DATABASE_DESTROY": 16,
-		"OPERATION_DATABASE_REPLACE": 230,
-		"OPERATION_DATABASE_REPAIR":  260,
-		"OPERATION_MACHINE":          261,
-		"OPERATION_VOLUME_PLACE":     270,
-		"OPERATION_INIT":             290,
+		"OPERATION_UNSPECIFIED":       0,
+		"OPERATION_NOOP":              1,
+		"OPERATION_BUILD":             2,
+		"OPERATION_DEPLOY":            3,
+		"OPERATION_RELEASE":           4,
+		"OPERATION_UP":                5,
+		"OPERATION_DESTROY":           6,
+		"OPERATION_ROLLBACK":          7,
+		"OPERATION_RESTORE":           8,
+		"OPERATION_SCALE":             9,
+		"OPERATION_SWARM":             10,
+		"OPERATION_VOLUME_BACKUP":     11,
+		"OPERATION_VOLUME_TEST":       12,
+		"OPERATION_VOLUME_RESTORE":    13,
+		"OPERATION_DATABASE_RESTORE":  15,
+		"OPERATION_DATABASE_DESTROY":  16,
+		"OPERATION_DATABASE_REPLACE":  230,
+		"OPERATION_DATABASE_REPAIR":   260,
+		"OPERATION_MACHINE":           261,
+		"OPERATION_VOLUME_PLACE":      270,
+		"OPERATION_INIT":              290,
+		"OPERATION_WORKSPACE_FORK":    300,
+		"OPERATION_WORKSPACE_DESTROY": 301,
 	}
 )
 
@@ -295,7 +301,7 @@ func (x MachineWork_Action) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use MachineWork_Action.Descriptor instead.
 func (MachineWork_Action) EnumDescriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{2, 0}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{3, 0}
 }
 
 // Target selects the runners that may run a job. Unset fields match all.
@@ -397,6 +403,7 @@ type Spec struct {
 	SwitchDatabase  bool                   `protobuf:"varint,230,opt,name=switch_database,json=switchDatabase,proto3" json:"switch_database,omitempty"` // apps may move to an empty database, or with an older deployment to another one
 	Machine         *MachineWork           `protobuf:"bytes,260,opt,name=machine,proto3" json:"machine,omitempty"`
 	FilesVersion    uint64                 `protobuf:"varint,290,opt,name=files_version,json=filesVersion,proto3" json:"files_version,omitempty"` // use the project's stored files instead of folder; the job fails unless they have this version
+	Fork            *ForkWork              `protobuf:"bytes,300,opt,name=fork,proto3" json:"fork,omitempty"`
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
 }
@@ -648,6 +655,66 @@ func (x *Spec) GetFilesVersion() uint64 {
 	return 0
 }
 
+func (x *Spec) GetFork() *ForkWork {
+	if x != nil {
+		return x.Fork
+	}
+	return nil
+}
+
+// ForkWork says what a job copies into its workspace.
+type ForkWork struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	From          string                 `protobuf:"bytes,1,opt,name=from,proto3" json:"from,omitempty"` // a workspace of the same project
+	At            *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=at,proto3" json:"at,omitempty"`     // unset: now
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ForkWork) Reset() {
+	*x = ForkWork{}
+	mi := &file_api_jobpb_job_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ForkWork) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ForkWork) ProtoMessage() {}
+
+func (x *ForkWork) ProtoReflect() protoreflect.Message {
+	mi := &file_api_jobpb_job_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ForkWork.ProtoReflect.Descriptor instead.
+func (*ForkWork) Descriptor() ([]byte, []int) {
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *ForkWork) GetFrom() string {
+	if x != nil {
+		return x.From
+	}
+	return ""
+}
+
+func (x *ForkWork) GetAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.At
+	}
+	return nil
+}
+
 // MachineWork is what a job does about the swarm's instances on one machine.
 type MachineWork struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
@@ -663,7 +730,7 @@ type MachineWork struct {
 
 func (x *MachineWork) Reset() {
 	*x = MachineWork{}
-	mi := &file_api_jobpb_job_proto_msgTypes[2]
+	mi := &file_api_jobpb_job_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -675,7 +742,7 @@ func (x *MachineWork) String() string {
 func (*MachineWork) ProtoMessage() {}
 
 func (x *MachineWork) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[2]
+	mi := &file_api_jobpb_job_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -688,7 +755,7 @@ func (x *MachineWork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineWork.ProtoReflect.Descriptor instead.
 func (*MachineWork) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{2}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *MachineWork) GetHost() string {
@@ -735,7 +802,7 @@ type DatabaseWork struct {
 
 func (x *DatabaseWork) Reset() {
 	*x = DatabaseWork{}
-	mi := &file_api_jobpb_job_proto_msgTypes[3]
+	mi := &file_api_jobpb_job_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -747,7 +814,7 @@ func (x *DatabaseWork) String() string {
 func (*DatabaseWork) ProtoMessage() {}
 
 func (x *DatabaseWork) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[3]
+	mi := &file_api_jobpb_job_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -760,7 +827,7 @@ func (x *DatabaseWork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DatabaseWork.ProtoReflect.Descriptor instead.
 func (*DatabaseWork) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{3}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *DatabaseWork) GetName() string {
@@ -825,7 +892,7 @@ type Lost struct {
 
 func (x *Lost) Reset() {
 	*x = Lost{}
-	mi := &file_api_jobpb_job_proto_msgTypes[4]
+	mi := &file_api_jobpb_job_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -837,7 +904,7 @@ func (x *Lost) String() string {
 func (*Lost) ProtoMessage() {}
 
 func (x *Lost) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[4]
+	mi := &file_api_jobpb_job_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -850,7 +917,7 @@ func (x *Lost) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Lost.ProtoReflect.Descriptor instead.
 func (*Lost) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{4}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Lost) GetJobId() string {
@@ -889,7 +956,7 @@ type Stage struct {
 
 func (x *Stage) Reset() {
 	*x = Stage{}
-	mi := &file_api_jobpb_job_proto_msgTypes[5]
+	mi := &file_api_jobpb_job_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -901,7 +968,7 @@ func (x *Stage) String() string {
 func (*Stage) ProtoMessage() {}
 
 func (x *Stage) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[5]
+	mi := &file_api_jobpb_job_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -914,7 +981,7 @@ func (x *Stage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Stage.ProtoReflect.Descriptor instead.
 func (*Stage) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{5}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Stage) GetName() string {
@@ -986,7 +1053,7 @@ type Job struct {
 
 func (x *Job) Reset() {
 	*x = Job{}
-	mi := &file_api_jobpb_job_proto_msgTypes[6]
+	mi := &file_api_jobpb_job_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -998,7 +1065,7 @@ func (x *Job) String() string {
 func (*Job) ProtoMessage() {}
 
 func (x *Job) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[6]
+	mi := &file_api_jobpb_job_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1011,7 +1078,7 @@ func (x *Job) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Job.ProtoReflect.Descriptor instead.
 func (*Job) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{6}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Job) GetId() string {
@@ -1165,7 +1232,7 @@ type Report struct {
 
 func (x *Report) Reset() {
 	*x = Report{}
-	mi := &file_api_jobpb_job_proto_msgTypes[7]
+	mi := &file_api_jobpb_job_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1177,7 +1244,7 @@ func (x *Report) String() string {
 func (*Report) ProtoMessage() {}
 
 func (x *Report) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[7]
+	mi := &file_api_jobpb_job_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1190,7 +1257,7 @@ func (x *Report) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Report.ProtoReflect.Descriptor instead.
 func (*Report) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{7}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Report) GetFiles() []string {
@@ -1271,7 +1338,7 @@ type Input struct {
 
 func (x *Input) Reset() {
 	*x = Input{}
-	mi := &file_api_jobpb_job_proto_msgTypes[8]
+	mi := &file_api_jobpb_job_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1283,7 +1350,7 @@ func (x *Input) String() string {
 func (*Input) ProtoMessage() {}
 
 func (x *Input) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[8]
+	mi := &file_api_jobpb_job_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1296,7 +1363,7 @@ func (x *Input) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Input.ProtoReflect.Descriptor instead.
 func (*Input) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{8}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Input) GetName() string {
@@ -1353,7 +1420,7 @@ type Credential struct {
 
 func (x *Credential) Reset() {
 	*x = Credential{}
-	mi := &file_api_jobpb_job_proto_msgTypes[9]
+	mi := &file_api_jobpb_job_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1365,7 +1432,7 @@ func (x *Credential) String() string {
 func (*Credential) ProtoMessage() {}
 
 func (x *Credential) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[9]
+	mi := &file_api_jobpb_job_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1378,7 +1445,7 @@ func (x *Credential) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Credential.ProtoReflect.Descriptor instead.
 func (*Credential) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{9}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Credential) GetSecretHash() []byte {
@@ -1408,7 +1475,7 @@ type Output struct {
 
 func (x *Output) Reset() {
 	*x = Output{}
-	mi := &file_api_jobpb_job_proto_msgTypes[10]
+	mi := &file_api_jobpb_job_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1420,7 +1487,7 @@ func (x *Output) String() string {
 func (*Output) ProtoMessage() {}
 
 func (x *Output) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[10]
+	mi := &file_api_jobpb_job_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1433,7 +1500,7 @@ func (x *Output) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Output.ProtoReflect.Descriptor instead.
 func (*Output) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{10}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Output) GetJobId() string {
@@ -1475,7 +1542,7 @@ type SubmitRequest struct {
 
 func (x *SubmitRequest) Reset() {
 	*x = SubmitRequest{}
-	mi := &file_api_jobpb_job_proto_msgTypes[11]
+	mi := &file_api_jobpb_job_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1487,7 +1554,7 @@ func (x *SubmitRequest) String() string {
 func (*SubmitRequest) ProtoMessage() {}
 
 func (x *SubmitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[11]
+	mi := &file_api_jobpb_job_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1500,7 +1567,7 @@ func (x *SubmitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubmitRequest.ProtoReflect.Descriptor instead.
 func (*SubmitRequest) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{11}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *SubmitRequest) GetSpec() *Spec {
@@ -1533,7 +1600,7 @@ type SubmitResponse struct {
 
 func (x *SubmitResponse) Reset() {
 	*x = SubmitResponse{}
-	mi := &file_api_jobpb_job_proto_msgTypes[12]
+	mi := &file_api_jobpb_job_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1545,7 +1612,7 @@ func (x *SubmitResponse) String() string {
 func (*SubmitResponse) ProtoMessage() {}
 
 func (x *SubmitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[12]
+	mi := &file_api_jobpb_job_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1558,7 +1625,7 @@ func (x *SubmitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubmitResponse.ProtoReflect.Descriptor instead.
 func (*SubmitResponse) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{12}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *SubmitResponse) GetJob() *Job {
@@ -1577,7 +1644,7 @@ type GetRequest struct {
 
 func (x *GetRequest) Reset() {
 	*x = GetRequest{}
-	mi := &file_api_jobpb_job_proto_msgTypes[13]
+	mi := &file_api_jobpb_job_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1589,7 +1656,7 @@ func (x *GetRequest) String() string {
 func (*GetRequest) ProtoMessage() {}
 
 func (x *GetRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[13]
+	mi := &file_api_jobpb_job_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1602,7 +1669,7 @@ func (x *GetRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRequest.ProtoReflect.Descriptor instead.
 func (*GetRequest) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{13}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *GetRequest) GetId() string {
@@ -1621,7 +1688,7 @@ type GetResponse struct {
 
 func (x *GetResponse) Reset() {
 	*x = GetResponse{}
-	mi := &file_api_jobpb_job_proto_msgTypes[14]
+	mi := &file_api_jobpb_job_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1633,7 +1700,7 @@ func (x *GetResponse) String() string {
 func (*GetResponse) ProtoMessage() {}
 
 func (x *GetResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[14]
+	mi := &file_api_jobpb_job_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1646,7 +1713,7 @@ func (x *GetResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetResponse.ProtoReflect.Descriptor instead.
 func (*GetResponse) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{14}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *GetResponse) GetJob() *Job {
@@ -1670,7 +1737,7 @@ type ListRequest struct {
 
 func (x *ListRequest) Reset() {
 	*x = ListRequest{}
-	mi := &file_api_jobpb_job_proto_msgTypes[15]
+	mi := &file_api_jobpb_job_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1682,7 +1749,7 @@ func (x *ListRequest) String() string {
 func (*ListRequest) ProtoMessage() {}
 
 func (x *ListRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[15]
+	mi := &file_api_jobpb_job_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1695,7 +1762,7 @@ func (x *ListRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRequest.ProtoReflect.Descriptor instead.
 func (*ListRequest) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{15}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *ListRequest) GetProject() string {
@@ -1750,7 +1817,7 @@ type ListResponse struct {
 
 func (x *ListResponse) Reset() {
 	*x = ListResponse{}
-	mi := &file_api_jobpb_job_proto_msgTypes[16]
+	mi := &file_api_jobpb_job_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1762,7 +1829,7 @@ func (x *ListResponse) String() string {
 func (*ListResponse) ProtoMessage() {}
 
 func (x *ListResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[16]
+	mi := &file_api_jobpb_job_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1775,7 +1842,7 @@ func (x *ListResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListResponse.ProtoReflect.Descriptor instead.
 func (*ListResponse) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{16}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *ListResponse) GetJobs() []*Job {
@@ -1803,7 +1870,7 @@ type WatchRequest struct {
 
 func (x *WatchRequest) Reset() {
 	*x = WatchRequest{}
-	mi := &file_api_jobpb_job_proto_msgTypes[17]
+	mi := &file_api_jobpb_job_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1815,7 +1882,7 @@ func (x *WatchRequest) String() string {
 func (*WatchRequest) ProtoMessage() {}
 
 func (x *WatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[17]
+	mi := &file_api_jobpb_job_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1828,7 +1895,7 @@ func (x *WatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRequest.ProtoReflect.Descriptor instead.
 func (*WatchRequest) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{17}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *WatchRequest) GetId() string {
@@ -1867,7 +1934,7 @@ type WatchResponse struct {
 
 func (x *WatchResponse) Reset() {
 	*x = WatchResponse{}
-	mi := &file_api_jobpb_job_proto_msgTypes[18]
+	mi := &file_api_jobpb_job_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1879,7 +1946,7 @@ func (x *WatchResponse) String() string {
 func (*WatchResponse) ProtoMessage() {}
 
 func (x *WatchResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[18]
+	mi := &file_api_jobpb_job_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1892,7 +1959,7 @@ func (x *WatchResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchResponse.ProtoReflect.Descriptor instead.
 func (*WatchResponse) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{18}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *WatchResponse) GetJob() *Job {
@@ -1939,7 +2006,7 @@ type CancelRequest struct {
 
 func (x *CancelRequest) Reset() {
 	*x = CancelRequest{}
-	mi := &file_api_jobpb_job_proto_msgTypes[19]
+	mi := &file_api_jobpb_job_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1951,7 +2018,7 @@ func (x *CancelRequest) String() string {
 func (*CancelRequest) ProtoMessage() {}
 
 func (x *CancelRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[19]
+	mi := &file_api_jobpb_job_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1964,7 +2031,7 @@ func (x *CancelRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelRequest.ProtoReflect.Descriptor instead.
 func (*CancelRequest) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{19}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *CancelRequest) GetId() string {
@@ -1983,7 +2050,7 @@ type CancelResponse struct {
 
 func (x *CancelResponse) Reset() {
 	*x = CancelResponse{}
-	mi := &file_api_jobpb_job_proto_msgTypes[20]
+	mi := &file_api_jobpb_job_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1995,7 +2062,7 @@ func (x *CancelResponse) String() string {
 func (*CancelResponse) ProtoMessage() {}
 
 func (x *CancelResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[20]
+	mi := &file_api_jobpb_job_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2008,7 +2075,7 @@ func (x *CancelResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelResponse.ProtoReflect.Descriptor instead.
 func (*CancelResponse) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{20}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *CancelResponse) GetJob() *Job {
@@ -2029,8 +2096,7 @@ const file_api_jobpb_job_proto_rawDesc = "" +
 	"\x06labels\x18\x03 \x03(\v2 .waypoint.job.Target.LabelsEntryB\x04\x80\xe1\x18@R\x06labels\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xee\n" +
-	"\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x9b\v\n" +
 	"\x04Spec\x125\n" +
 	"\toperation\x18\x01 \x01(\x0e2\x17.waypoint.job.OperationR\toperation\x12\x18\n" +
 	"\aproject\x18\x02 \x01(\tR\aproject\x12\x10\n" +
@@ -2066,13 +2132,17 @@ const file_api_jobpb_job_proto_rawDesc = "" +
 	"\x0eremove_orphans\x18\xfa\x01 \x01(\bR\rremoveOrphans\x12(\n" +
 	"\x0fswitch_database\x18\xe6\x01 \x01(\bR\x0eswitchDatabase\x124\n" +
 	"\amachine\x18\x84\x02 \x01(\v2\x19.waypoint.job.MachineWorkR\amachine\x12$\n" +
-	"\rfiles_version\x18\xa2\x02 \x01(\x04R\ffilesVersion\x1a<\n" +
+	"\rfiles_version\x18\xa2\x02 \x01(\x04R\ffilesVersion\x12+\n" +
+	"\x04fork\x18\xac\x02 \x01(\v2\x16.waypoint.job.ForkWorkR\x04fork\x1a<\n" +
 	"\x0eVariablesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1aB\n" +
 	"\x14SealedVariablesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\fR\x05value:\x028\x01\"\xfa\x01\n" +
+	"\x05value\x18\x02 \x01(\fR\x05value:\x028\x01\"J\n" +
+	"\bForkWork\x12\x12\n" +
+	"\x04from\x18\x01 \x01(\tR\x04from\x12*\n" +
+	"\x02at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x02at\"\xfa\x01\n" +
 	"\vMachineWork\x12\x12\n" +
 	"\x04host\x18\x01 \x01(\tR\x04host\x128\n" +
 	"\x06action\x18\x02 \x01(\x0e2 .waypoint.job.MachineWork.ActionR\x06action\x12\x17\n" +
@@ -2199,7 +2269,7 @@ const file_api_jobpb_job_proto_rawDesc = "" +
 	"\rCancelRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\"5\n" +
 	"\x0eCancelResponse\x12#\n" +
-	"\x03job\x18\x01 \x01(\v2\x11.waypoint.job.JobR\x03job*\x9f\x04\n" +
+	"\x03job\x18\x01 \x01(\v2\x11.waypoint.job.JobR\x03job*\xe0\x04\n" +
 	"\tOperation\x12\x19\n" +
 	"\x15OPERATION_UNSPECIFIED\x10\x00\x12\x12\n" +
 	"\x0eOPERATION_NOOP\x10\x01\x12\x13\n" +
@@ -2222,7 +2292,9 @@ const file_api_jobpb_job_proto_rawDesc = "" +
 	"\x19OPERATION_DATABASE_REPAIR\x10\x84\x02\x12\x16\n" +
 	"\x11OPERATION_MACHINE\x10\x85\x02\x12\x1b\n" +
 	"\x16OPERATION_VOLUME_PLACE\x10\x8e\x02\x12\x13\n" +
-	"\x0eOPERATION_INIT\x10\xa2\x02*~\n" +
+	"\x0eOPERATION_INIT\x10\xa2\x02\x12\x1d\n" +
+	"\x18OPERATION_WORKSPACE_FORK\x10\xac\x02\x12 \n" +
+	"\x1bOPERATION_WORKSPACE_DESTROY\x10\xad\x02*~\n" +
 	"\x05State\x12\x15\n" +
 	"\x11STATE_UNSPECIFIED\x10\x00\x12\x10\n" +
 	"\fSTATE_QUEUED\x10\x01\x12\x11\n" +
@@ -2264,7 +2336,7 @@ func file_api_jobpb_job_proto_rawDescGZIP() []byte {
 }
 
 var file_api_jobpb_job_proto_enumTypes = make([]protoimpl.EnumInfo, 4)
-var file_api_jobpb_job_proto_msgTypes = make([]protoimpl.MessageInfo, 24)
+var file_api_jobpb_job_proto_msgTypes = make([]protoimpl.MessageInfo, 25)
 var file_api_jobpb_job_proto_goTypes = []any{
 	(Operation)(0),                // 0: waypoint.job.Operation
 	(State)(0),                    // 1: waypoint.job.State
@@ -2272,81 +2344,84 @@ var file_api_jobpb_job_proto_goTypes = []any{
 	(MachineWork_Action)(0),       // 3: waypoint.job.MachineWork.Action
 	(*Target)(nil),                // 4: waypoint.job.Target
 	(*Spec)(nil),                  // 5: waypoint.job.Spec
-	(*MachineWork)(nil),           // 6: waypoint.job.MachineWork
-	(*DatabaseWork)(nil),          // 7: waypoint.job.DatabaseWork
-	(*Lost)(nil),                  // 8: waypoint.job.Lost
-	(*Stage)(nil),                 // 9: waypoint.job.Stage
-	(*Job)(nil),                   // 10: waypoint.job.Job
-	(*Report)(nil),                // 11: waypoint.job.Report
-	(*Input)(nil),                 // 12: waypoint.job.Input
-	(*Credential)(nil),            // 13: waypoint.job.Credential
-	(*Output)(nil),                // 14: waypoint.job.Output
-	(*SubmitRequest)(nil),         // 15: waypoint.job.SubmitRequest
-	(*SubmitResponse)(nil),        // 16: waypoint.job.SubmitResponse
-	(*GetRequest)(nil),            // 17: waypoint.job.GetRequest
-	(*GetResponse)(nil),           // 18: waypoint.job.GetResponse
-	(*ListRequest)(nil),           // 19: waypoint.job.ListRequest
-	(*ListResponse)(nil),          // 20: waypoint.job.ListResponse
-	(*WatchRequest)(nil),          // 21: waypoint.job.WatchRequest
-	(*WatchResponse)(nil),         // 22: waypoint.job.WatchResponse
-	(*CancelRequest)(nil),         // 23: waypoint.job.CancelRequest
-	(*CancelResponse)(nil),        // 24: waypoint.job.CancelResponse
-	nil,                           // 25: waypoint.job.Target.LabelsEntry
-	nil,                           // 26: waypoint.job.Spec.VariablesEntry
-	nil,                           // 27: waypoint.job.Spec.SealedVariablesEntry
-	(*deploymentpb.Source)(nil),   // 28: waypoint.deployment.Source
-	(*timestamppb.Timestamp)(nil), // 29: google.protobuf.Timestamp
-	(*actorpb.Actor)(nil),         // 30: waypoint.actor.Actor
+	(*ForkWork)(nil),              // 6: waypoint.job.ForkWork
+	(*MachineWork)(nil),           // 7: waypoint.job.MachineWork
+	(*DatabaseWork)(nil),          // 8: waypoint.job.DatabaseWork
+	(*Lost)(nil),                  // 9: waypoint.job.Lost
+	(*Stage)(nil),                 // 10: waypoint.job.Stage
+	(*Job)(nil),                   // 11: waypoint.job.Job
+	(*Report)(nil),                // 12: waypoint.job.Report
+	(*Input)(nil),                 // 13: waypoint.job.Input
+	(*Credential)(nil),            // 14: waypoint.job.Credential
+	(*Output)(nil),                // 15: waypoint.job.Output
+	(*SubmitRequest)(nil),         // 16: waypoint.job.SubmitRequest
+	(*SubmitResponse)(nil),        // 17: waypoint.job.SubmitResponse
+	(*GetRequest)(nil),            // 18: waypoint.job.GetRequest
+	(*GetResponse)(nil),           // 19: waypoint.job.GetResponse
+	(*ListRequest)(nil),           // 20: waypoint.job.ListRequest
+	(*ListResponse)(nil),          // 21: waypoint.job.ListResponse
+	(*WatchRequest)(nil),          // 22: waypoint.job.WatchRequest
+	(*WatchResponse)(nil),         // 23: waypoint.job.WatchResponse
+	(*CancelRequest)(nil),         // 24: waypoint.job.CancelRequest
+	(*CancelResponse)(nil),        // 25: waypoint.job.CancelResponse
+	nil,                           // 26: waypoint.job.Target.LabelsEntry
+	nil,                           // 27: waypoint.job.Spec.VariablesEntry
+	nil,                           // 28: waypoint.job.Spec.SealedVariablesEntry
+	(*deploymentpb.Source)(nil),   // 29: waypoint.deployment.Source
+	(*timestamppb.Timestamp)(nil), // 30: google.protobuf.Timestamp
+	(*actorpb.Actor)(nil),         // 31: waypoint.actor.Actor
 }
 var file_api_jobpb_job_proto_depIdxs = []int32{
-	25, // 0: waypoint.job.Target.labels:type_name -> waypoint.job.Target.LabelsEntry
+	26, // 0: waypoint.job.Target.labels:type_name -> waypoint.job.Target.LabelsEntry
 	0,  // 1: waypoint.job.Spec.operation:type_name -> waypoint.job.Operation
 	4,  // 2: waypoint.job.Spec.target:type_name -> waypoint.job.Target
-	26, // 3: waypoint.job.Spec.variables:type_name -> waypoint.job.Spec.VariablesEntry
-	28, // 4: waypoint.job.Spec.source:type_name -> waypoint.deployment.Source
-	27, // 5: waypoint.job.Spec.sealed_variables:type_name -> waypoint.job.Spec.SealedVariablesEntry
-	8,  // 6: waypoint.job.Spec.lost:type_name -> waypoint.job.Lost
-	29, // 7: waypoint.job.Spec.backup_at:type_name -> google.protobuf.Timestamp
-	7,  // 8: waypoint.job.Spec.database:type_name -> waypoint.job.DatabaseWork
-	6,  // 9: waypoint.job.Spec.machine:type_name -> waypoint.job.MachineWork
-	3,  // 10: waypoint.job.MachineWork.action:type_name -> waypoint.job.MachineWork.Action
-	29, // 11: waypoint.job.DatabaseWork.at:type_name -> google.protobuf.Timestamp
-	2,  // 12: waypoint.job.Stage.state:type_name -> waypoint.job.StageState
-	29, // 13: waypoint.job.Stage.started_at:type_name -> google.protobuf.Timestamp
-	29, // 14: waypoint.job.Stage.ended_at:type_name -> google.protobuf.Timestamp
-	5,  // 15: waypoint.job.Job.spec:type_name -> waypoint.job.Spec
-	1,  // 16: waypoint.job.Job.state:type_name -> waypoint.job.State
-	9,  // 17: waypoint.job.Job.stages:type_name -> waypoint.job.Stage
-	29, // 18: waypoint.job.Job.created_at:type_name -> google.protobuf.Timestamp
-	29, // 19: waypoint.job.Job.assigned_at:type_name -> google.protobuf.Timestamp
-	29, // 20: waypoint.job.Job.ended_at:type_name -> google.protobuf.Timestamp
-	13, // 21: waypoint.job.Job.credential:type_name -> waypoint.job.Credential
-	30, // 22: waypoint.job.Job.actor:type_name -> waypoint.actor.Actor
-	11, // 23: waypoint.job.Job.report:type_name -> waypoint.job.Report
-	12, // 24: waypoint.job.Report.inputs:type_name -> waypoint.job.Input
-	29, // 25: waypoint.job.Output.ended_at:type_name -> google.protobuf.Timestamp
-	5,  // 26: waypoint.job.SubmitRequest.spec:type_name -> waypoint.job.Spec
-	10, // 27: waypoint.job.SubmitResponse.job:type_name -> waypoint.job.Job
-	10, // 28: waypoint.job.GetResponse.job:type_name -> waypoint.job.Job
-	1,  // 29: waypoint.job.ListRequest.states:type_name -> waypoint.job.State
-	10, // 30: waypoint.job.ListResponse.jobs:type_name -> waypoint.job.Job
-	10, // 31: waypoint.job.WatchResponse.job:type_name -> waypoint.job.Job
-	10, // 32: waypoint.job.CancelResponse.job:type_name -> waypoint.job.Job
-	15, // 33: waypoint.job.JobService.Submit:input_type -> waypoint.job.SubmitRequest
-	17, // 34: waypoint.job.JobService.Get:input_type -> waypoint.job.GetRequest
-	19, // 35: waypoint.job.JobService.List:input_type -> waypoint.job.ListRequest
-	21, // 36: waypoint.job.JobService.Watch:input_type -> waypoint.job.WatchRequest
-	23, // 37: waypoint.job.JobService.Cancel:input_type -> waypoint.job.CancelRequest
-	16, // 38: waypoint.job.JobService.Submit:output_type -> waypoint.job.SubmitResponse
-	18, // 39: waypoint.job.JobService.Get:output_type -> waypoint.job.GetResponse
-	20, // 40: waypoint.job.JobService.List:output_type -> waypoint.job.ListResponse
-	22, // 41: waypoint.job.JobService.Watch:output_type -> waypoint.job.WatchResponse
-	24, // 42: waypoint.job.JobService.Cancel:output_type -> waypoint.job.CancelResponse
-	38, // [38:43] is the sub-list for method output_type
-	33, // [33:38] is the sub-list for method input_type
-	33, // [33:33] is the sub-list for extension type_name
-	33, // [33:33] is the sub-list for extension extendee
-	0,  // [0:33] is the sub-list for field type_name
+	27, // 3: waypoint.job.Spec.variables:type_name -> waypoint.job.Spec.VariablesEntry
+	29, // 4: waypoint.job.Spec.source:type_name -> waypoint.deployment.Source
+	28, // 5: waypoint.job.Spec.sealed_variables:type_name -> waypoint.job.Spec.SealedVariablesEntry
+	9,  // 6: waypoint.job.Spec.lost:type_name -> waypoint.job.Lost
+	30, // 7: waypoint.job.Spec.backup_at:type_name -> google.protobuf.Timestamp
+	8,  // 8: waypoint.job.Spec.database:type_name -> waypoint.job.DatabaseWork
+	7,  // 9: waypoint.job.Spec.machine:type_name -> waypoint.job.MachineWork
+	6,  // 10: waypoint.job.Spec.fork:type_name -> waypoint.job.ForkWork
+	30, // 11: waypoint.job.ForkWork.at:type_name -> google.protobuf.Timestamp
+	3,  // 12: waypoint.job.MachineWork.action:type_name -> waypoint.job.MachineWork.Action
+	30, // 13: waypoint.job.DatabaseWork.at:type_name -> google.protobuf.Timestamp
+	2,  // 14: waypoint.job.Stage.state:type_name -> waypoint.job.StageState
+	30, // 15: waypoint.job.Stage.started_at:type_name -> google.protobuf.Timestamp
+	30, // 16: waypoint.job.Stage.ended_at:type_name -> google.protobuf.Timestamp
+	5,  // 17: waypoint.job.Job.spec:type_name -> waypoint.job.Spec
+	1,  // 18: waypoint.job.Job.state:type_name -> waypoint.job.State
+	10, // 19: waypoint.job.Job.stages:type_name -> waypoint.job.Stage
+	30, // 20: waypoint.job.Job.created_at:type_name -> google.protobuf.Timestamp
+	30, // 21: waypoint.job.Job.assigned_at:type_name -> google.protobuf.Timestamp
+	30, // 22: waypoint.job.Job.ended_at:type_name -> google.protobuf.Timestamp
+	14, // 23: waypoint.job.Job.credential:type_name -> waypoint.job.Credential
+	31, // 24: waypoint.job.Job.actor:type_name -> waypoint.actor.Actor
+	12, // 25: waypoint.job.Job.report:type_name -> waypoint.job.Report
+	13, // 26: waypoint.job.Report.inputs:type_name -> waypoint.job.Input
+	30, // 27: waypoint.job.Output.ended_at:type_name -> google.protobuf.Timestamp
+	5,  // 28: waypoint.job.SubmitRequest.spec:type_name -> waypoint.job.Spec
+	11, // 29: waypoint.job.SubmitResponse.job:type_name -> waypoint.job.Job
+	11, // 30: waypoint.job.GetResponse.job:type_name -> waypoint.job.Job
+	1,  // 31: waypoint.job.ListRequest.states:type_name -> waypoint.job.State
+	11, // 32: waypoint.job.ListResponse.jobs:type_name -> waypoint.job.Job
+	11, // 33: waypoint.job.WatchResponse.job:type_name -> waypoint.job.Job
+	11, // 34: waypoint.job.CancelResponse.job:type_name -> waypoint.job.Job
+	16, // 35: waypoint.job.JobService.Submit:input_type -> waypoint.job.SubmitRequest
+	18, // 36: waypoint.job.JobService.Get:input_type -> waypoint.job.GetRequest
+	20, // 37: waypoint.job.JobService.List:input_type -> waypoint.job.ListRequest
+	22, // 38: waypoint.job.JobService.Watch:input_type -> waypoint.job.WatchRequest
+	24, // 39: waypoint.job.JobService.Cancel:input_type -> waypoint.job.CancelRequest
+	17, // 40: waypoint.job.JobService.Submit:output_type -> waypoint.job.SubmitResponse
+	19, // 41: waypoint.job.JobService.Get:output_type -> waypoint.job.GetResponse
+	21, // 42: waypoint.job.JobService.List:output_type -> waypoint.job.ListResponse
+	23, // 43: waypoint.job.JobService.Watch:output_type -> waypoint.job.WatchResponse
+	25, // 44: waypoint.job.JobService.Cancel:output_type -> waypoint.job.CancelResponse
+	40, // [40:45] is the sub-list for method output_type
+	35, // [35:40] is the sub-list for method input_type
+	35, // [35:35] is the sub-list for extension type_name
+	35, // [35:35] is the sub-list for extension extendee
+	0,  // [0:35] is the sub-list for field type_name
 }
 
 func init() { file_api_jobpb_job_proto_init() }
@@ -2360,7 +2435,7 @@ func file_api_jobpb_job_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_jobpb_job_proto_rawDesc), len(file_api_jobpb_job_proto_rawDesc)),
 			NumEnums:      4,
-			NumMessages:   24,
+			NumMessages:   25,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

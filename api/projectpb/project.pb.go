@@ -21,6 +21,7 @@ import (
 	deploymentpb "waypoint/api/deploymentpb"
 	gitpb "waypoint/api/gitpb"
 	_ "waypoint/api/policypb"
+	previewpb "waypoint/api/previewpb"
 	volumepb "waypoint/api/volumepb"
 )
 
@@ -45,6 +46,7 @@ type Project struct {
 	Backups       []*volumepb.Backups    `protobuf:"bytes,20,rep,name=backups,proto3" json:"backups,omitempty"`        // of the volumes, only in the state
 	Allowances    *Allowances            `protobuf:"bytes,280,opt,name=allowances,proto3" json:"allowances,omitempty"` // unset: the project is older than node version 5, and no admin has changed them
 	Files         *StoredFiles           `protobuf:"bytes,290,opt,name=files,proto3" json:"files,omitempty"`           // never together with source; since node version 5
+	Previews      *previewpb.Settings    `protobuf:"bytes,300,opt,name=previews,proto3" json:"previews,omitempty"`     // unset: they are off; since node version 5
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -152,6 +154,13 @@ func (x *Project) GetAllowances() *Allowances {
 func (x *Project) GetFiles() *StoredFiles {
 	if x != nil {
 		return x.Files
+	}
+	return nil
+}
+
+func (x *Project) GetPreviews() *previewpb.Settings {
+	if x != nil {
+		return x.Previews
 	}
 	return nil
 }
@@ -329,6 +338,7 @@ type Variable struct {
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	Sealed        []byte                 `protobuf:"bytes,2,opt,name=sealed,proto3" json:"sealed,omitempty"` // empty in answers
 	UpdatedAt     *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=updated_at,json=updatedAt,proto3" json:"updated_at,omitempty"`
+	Previews      bool                   `protobuf:"varint,4,opt,name=previews,proto3" json:"previews,omitempty"` // previews get it too; since node version 5
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -382,6 +392,13 @@ func (x *Variable) GetUpdatedAt() *timestamppb.Timestamp {
 		return x.UpdatedAt
 	}
 	return nil
+}
+
+func (x *Variable) GetPreviews() bool {
+	if x != nil {
+		return x.Previews
+	}
+	return false
 }
 
 // App is one application of a project.
@@ -986,6 +1003,91 @@ func (x *Workspace) GetActiveAt() *timestamppb.Timestamp {
 	return nil
 }
 
+// Fork says that a workspace began as a copy of another one. Since node version 5.
+type Fork struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Project       string                 `protobuf:"bytes,1,opt,name=project,proto3" json:"project,omitempty"`
+	Workspace     string                 `protobuf:"bytes,2,opt,name=workspace,proto3" json:"workspace,omitempty"`
+	From          string                 `protobuf:"bytes,3,opt,name=from,proto3" json:"from,omitempty"`
+	At            *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=at,proto3" json:"at,omitempty"`              // the time that the user has asked for; unset: when it was made
+	Complete      bool                   `protobuf:"varint,5,opt,name=complete,proto3" json:"complete,omitempty"` // all data is copied; until then, nothing is deployed
+	CreatedAt     *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=created_at,json=createdAt,proto3" json:"created_at,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Fork) Reset() {
+	*x = Fork{}
+	mi := &file_api_projectpb_project_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Fork) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Fork) ProtoMessage() {}
+
+func (x *Fork) ProtoReflect() protoreflect.Message {
+	mi := &file_api_projectpb_project_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Fork.ProtoReflect.Descriptor instead.
+func (*Fork) Descriptor() ([]byte, []int) {
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{13}
+}
+
+func (x *Fork) GetProject() string {
+	if x != nil {
+		return x.Project
+	}
+	return ""
+}
+
+func (x *Fork) GetWorkspace() string {
+	if x != nil {
+		return x.Workspace
+	}
+	return ""
+}
+
+func (x *Fork) GetFrom() string {
+	if x != nil {
+		return x.From
+	}
+	return ""
+}
+
+func (x *Fork) GetAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.At
+	}
+	return nil
+}
+
+func (x *Fork) GetComplete() bool {
+	if x != nil {
+		return x.Complete
+	}
+	return false
+}
+
+func (x *Fork) GetCreatedAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.CreatedAt
+	}
+	return nil
+}
+
 type ApplyProjectRequest struct {
 	state           protoimpl.MessageState `protogen:"open.v1"`
 	Name            string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
@@ -1010,7 +1112,7 @@ type ApplyProjectRequest struct {
 
 func (x *ApplyProjectRequest) Reset() {
 	*x = ApplyProjectRequest{}
-	mi := &file_api_projectpb_project_proto_msgTypes[13]
+	mi := &file_api_projectpb_project_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1022,7 +1124,7 @@ func (x *ApplyProjectRequest) String() string {
 func (*ApplyProjectRequest) ProtoMessage() {}
 
 func (x *ApplyProjectRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[13]
+	mi := &file_api_projectpb_project_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1035,7 +1137,7 @@ func (x *ApplyProjectRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ApplyProjectRequest.ProtoReflect.Descriptor instead.
 func (*ApplyProjectRequest) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{13}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *ApplyProjectRequest) GetName() string {
@@ -1126,7 +1228,7 @@ type ApplyProjectResponse struct {
 
 func (x *ApplyProjectResponse) Reset() {
 	*x = ApplyProjectResponse{}
-	mi := &file_api_projectpb_project_proto_msgTypes[14]
+	mi := &file_api_projectpb_project_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1138,7 +1240,7 @@ func (x *ApplyProjectResponse) String() string {
 func (*ApplyProjectResponse) ProtoMessage() {}
 
 func (x *ApplyProjectResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[14]
+	mi := &file_api_projectpb_project_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1151,7 +1253,7 @@ func (x *ApplyProjectResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ApplyProjectResponse.ProtoReflect.Descriptor instead.
 func (*ApplyProjectResponse) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{14}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *ApplyProjectResponse) GetProject() *Project {
@@ -1184,7 +1286,7 @@ type GetProjectRequest struct {
 
 func (x *GetProjectRequest) Reset() {
 	*x = GetProjectRequest{}
-	mi := &file_api_projectpb_project_proto_msgTypes[15]
+	mi := &file_api_projectpb_project_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1196,7 +1298,7 @@ func (x *GetProjectRequest) String() string {
 func (*GetProjectRequest) ProtoMessage() {}
 
 func (x *GetProjectRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[15]
+	mi := &file_api_projectpb_project_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1209,7 +1311,7 @@ func (x *GetProjectRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetProjectRequest.ProtoReflect.Descriptor instead.
 func (*GetProjectRequest) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{15}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *GetProjectRequest) GetName() string {
@@ -1229,7 +1331,7 @@ type GetProjectResponse struct {
 
 func (x *GetProjectResponse) Reset() {
 	*x = GetProjectResponse{}
-	mi := &file_api_projectpb_project_proto_msgTypes[16]
+	mi := &file_api_projectpb_project_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1241,7 +1343,7 @@ func (x *GetProjectResponse) String() string {
 func (*GetProjectResponse) ProtoMessage() {}
 
 func (x *GetProjectResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[16]
+	mi := &file_api_projectpb_project_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1254,7 +1356,7 @@ func (x *GetProjectResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetProjectResponse.ProtoReflect.Descriptor instead.
 func (*GetProjectResponse) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{16}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *GetProjectResponse) GetProject() *Project {
@@ -1281,7 +1383,7 @@ type GetFilesResponse struct {
 
 func (x *GetFilesResponse) Reset() {
 	*x = GetFilesResponse{}
-	mi := &file_api_projectpb_project_proto_msgTypes[17]
+	mi := &file_api_projectpb_project_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1293,7 +1395,7 @@ func (x *GetFilesResponse) String() string {
 func (*GetFilesResponse) ProtoMessage() {}
 
 func (x *GetFilesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[17]
+	mi := &file_api_projectpb_project_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1306,7 +1408,7 @@ func (x *GetFilesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetFilesResponse.ProtoReflect.Descriptor instead.
 func (*GetFilesResponse) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{17}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *GetFilesResponse) GetFiles() *Files {
@@ -1333,7 +1435,7 @@ type ListProjectsRequest struct {
 
 func (x *ListProjectsRequest) Reset() {
 	*x = ListProjectsRequest{}
-	mi := &file_api_projectpb_project_proto_msgTypes[18]
+	mi := &file_api_projectpb_project_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1345,7 +1447,7 @@ func (x *ListProjectsRequest) String() string {
 func (*ListProjectsRequest) ProtoMessage() {}
 
 func (x *ListProjectsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[18]
+	mi := &file_api_projectpb_project_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1358,7 +1460,7 @@ func (x *ListProjectsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListProjectsRequest.ProtoReflect.Descriptor instead.
 func (*ListProjectsRequest) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{18}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *ListProjectsRequest) GetPageSize() uint32 {
@@ -1385,7 +1487,7 @@ type ListProjectsResponse struct {
 
 func (x *ListProjectsResponse) Reset() {
 	*x = ListProjectsResponse{}
-	mi := &file_api_projectpb_project_proto_msgTypes[19]
+	mi := &file_api_projectpb_project_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1397,7 +1499,7 @@ func (x *ListProjectsResponse) String() string {
 func (*ListProjectsResponse) ProtoMessage() {}
 
 func (x *ListProjectsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[19]
+	mi := &file_api_projectpb_project_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1410,7 +1512,7 @@ func (x *ListProjectsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListProjectsResponse.ProtoReflect.Descriptor instead.
 func (*ListProjectsResponse) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{19}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *ListProjectsResponse) GetProjects() []*Project {
@@ -1436,7 +1538,7 @@ type DestroyProjectRequest struct {
 
 func (x *DestroyProjectRequest) Reset() {
 	*x = DestroyProjectRequest{}
-	mi := &file_api_projectpb_project_proto_msgTypes[20]
+	mi := &file_api_projectpb_project_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1448,7 +1550,7 @@ func (x *DestroyProjectRequest) String() string {
 func (*DestroyProjectRequest) ProtoMessage() {}
 
 func (x *DestroyProjectRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[20]
+	mi := &file_api_projectpb_project_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1461,7 +1563,7 @@ func (x *DestroyProjectRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DestroyProjectRequest.ProtoReflect.Descriptor instead.
 func (*DestroyProjectRequest) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{20}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *DestroyProjectRequest) GetName() string {
@@ -1480,7 +1582,7 @@ type DestroyProjectResponse struct {
 
 func (x *DestroyProjectResponse) Reset() {
 	*x = DestroyProjectResponse{}
-	mi := &file_api_projectpb_project_proto_msgTypes[21]
+	mi := &file_api_projectpb_project_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1492,7 +1594,7 @@ func (x *DestroyProjectResponse) String() string {
 func (*DestroyProjectResponse) ProtoMessage() {}
 
 func (x *DestroyProjectResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[21]
+	mi := &file_api_projectpb_project_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1505,7 +1607,7 @@ func (x *DestroyProjectResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DestroyProjectResponse.ProtoReflect.Descriptor instead.
 func (*DestroyProjectResponse) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{21}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *DestroyProjectResponse) GetPredecessor() *Predecessor {
@@ -1526,7 +1628,7 @@ type AllowRequest struct {
 
 func (x *AllowRequest) Reset() {
 	*x = AllowRequest{}
-	mi := &file_api_projectpb_project_proto_msgTypes[22]
+	mi := &file_api_projectpb_project_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1538,7 +1640,7 @@ func (x *AllowRequest) String() string {
 func (*AllowRequest) ProtoMessage() {}
 
 func (x *AllowRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[22]
+	mi := &file_api_projectpb_project_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1551,7 +1653,7 @@ func (x *AllowRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AllowRequest.ProtoReflect.Descriptor instead.
 func (*AllowRequest) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{22}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *AllowRequest) GetProject() string {
@@ -1586,7 +1688,7 @@ type AllowResponse struct {
 
 func (x *AllowResponse) Reset() {
 	*x = AllowResponse{}
-	mi := &file_api_projectpb_project_proto_msgTypes[23]
+	mi := &file_api_projectpb_project_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1598,7 +1700,7 @@ func (x *AllowResponse) String() string {
 func (*AllowResponse) ProtoMessage() {}
 
 func (x *AllowResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[23]
+	mi := &file_api_projectpb_project_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1611,7 +1713,7 @@ func (x *AllowResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AllowResponse.ProtoReflect.Descriptor instead.
 func (*AllowResponse) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{23}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *AllowResponse) GetProject() *Project {
@@ -1638,7 +1740,7 @@ type DestroyAppRequest struct {
 
 func (x *DestroyAppRequest) Reset() {
 	*x = DestroyAppRequest{}
-	mi := &file_api_projectpb_project_proto_msgTypes[24]
+	mi := &file_api_projectpb_project_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1650,7 +1752,7 @@ func (x *DestroyAppRequest) String() string {
 func (*DestroyAppRequest) ProtoMessage() {}
 
 func (x *DestroyAppRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[24]
+	mi := &file_api_projectpb_project_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1663,7 +1765,7 @@ func (x *DestroyAppRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DestroyAppRequest.ProtoReflect.Descriptor instead.
 func (*DestroyAppRequest) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{24}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *DestroyAppRequest) GetProject() string {
@@ -1688,7 +1790,7 @@ type DestroyAppResponse struct {
 
 func (x *DestroyAppResponse) Reset() {
 	*x = DestroyAppResponse{}
-	mi := &file_api_projectpb_project_proto_msgTypes[25]
+	mi := &file_api_projectpb_project_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1700,7 +1802,7 @@ func (x *DestroyAppResponse) String() string {
 func (*DestroyAppResponse) ProtoMessage() {}
 
 func (x *DestroyAppResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[25]
+	mi := &file_api_projectpb_project_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1713,7 +1815,7 @@ func (x *DestroyAppResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DestroyAppResponse.ProtoReflect.Descriptor instead.
 func (*DestroyAppResponse) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{25}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{26}
 }
 
 type ListWorkspacesRequest struct {
@@ -1727,7 +1829,7 @@ type ListWorkspacesRequest struct {
 
 func (x *ListWorkspacesRequest) Reset() {
 	*x = ListWorkspacesRequest{}
-	mi := &file_api_projectpb_project_proto_msgTypes[26]
+	mi := &file_api_projectpb_project_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1739,7 +1841,7 @@ func (x *ListWorkspacesRequest) String() string {
 func (*ListWorkspacesRequest) ProtoMessage() {}
 
 func (x *ListWorkspacesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[26]
+	mi := &file_api_projectpb_project_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1752,7 +1854,7 @@ func (x *ListWorkspacesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListWorkspacesRequest.ProtoReflect.Descriptor instead.
 func (*ListWorkspacesRequest) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{26}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *ListWorkspacesRequest) GetProject() string {
@@ -1786,7 +1888,7 @@ type ListWorkspacesResponse struct {
 
 func (x *ListWorkspacesResponse) Reset() {
 	*x = ListWorkspacesResponse{}
-	mi := &file_api_projectpb_project_proto_msgTypes[27]
+	mi := &file_api_projectpb_project_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1798,7 +1900,7 @@ func (x *ListWorkspacesResponse) String() string {
 func (*ListWorkspacesResponse) ProtoMessage() {}
 
 func (x *ListWorkspacesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[27]
+	mi := &file_api_projectpb_project_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1811,7 +1913,7 @@ func (x *ListWorkspacesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListWorkspacesResponse.ProtoReflect.Descriptor instead.
 func (*ListWorkspacesResponse) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{27}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *ListWorkspacesResponse) GetWorkspaces() []*Workspace {
@@ -1839,7 +1941,7 @@ type GetSecretsRequest struct {
 
 func (x *GetSecretsRequest) Reset() {
 	*x = GetSecretsRequest{}
-	mi := &file_api_projectpb_project_proto_msgTypes[28]
+	mi := &file_api_projectpb_project_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1851,7 +1953,7 @@ func (x *GetSecretsRequest) String() string {
 func (*GetSecretsRequest) ProtoMessage() {}
 
 func (x *GetSecretsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[28]
+	mi := &file_api_projectpb_project_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1864,7 +1966,7 @@ func (x *GetSecretsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSecretsRequest.ProtoReflect.Descriptor instead.
 func (*GetSecretsRequest) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{28}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *GetSecretsRequest) GetProject() string {
@@ -1899,7 +2001,7 @@ type GetSecretsResponse struct {
 
 func (x *GetSecretsResponse) Reset() {
 	*x = GetSecretsResponse{}
-	mi := &file_api_projectpb_project_proto_msgTypes[29]
+	mi := &file_api_projectpb_project_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1911,7 +2013,7 @@ func (x *GetSecretsResponse) String() string {
 func (*GetSecretsResponse) ProtoMessage() {}
 
 func (x *GetSecretsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[29]
+	mi := &file_api_projectpb_project_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1924,7 +2026,7 @@ func (x *GetSecretsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSecretsResponse.ProtoReflect.Descriptor instead.
 func (*GetSecretsResponse) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{29}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *GetSecretsResponse) GetSecrets() []*GeneratedSecret {
@@ -1959,7 +2061,7 @@ type UpdateSecretsRequest struct {
 
 func (x *UpdateSecretsRequest) Reset() {
 	*x = UpdateSecretsRequest{}
-	mi := &file_api_projectpb_project_proto_msgTypes[30]
+	mi := &file_api_projectpb_project_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1971,7 +2073,7 @@ func (x *UpdateSecretsRequest) String() string {
 func (*UpdateSecretsRequest) ProtoMessage() {}
 
 func (x *UpdateSecretsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[30]
+	mi := &file_api_projectpb_project_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1984,7 +2086,7 @@ func (x *UpdateSecretsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateSecretsRequest.ProtoReflect.Descriptor instead.
 func (*UpdateSecretsRequest) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{30}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *UpdateSecretsRequest) GetProject() string {
@@ -2016,7 +2118,7 @@ type UpdateSecretsResponse struct {
 
 func (x *UpdateSecretsResponse) Reset() {
 	*x = UpdateSecretsResponse{}
-	mi := &file_api_projectpb_project_proto_msgTypes[31]
+	mi := &file_api_projectpb_project_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2028,7 +2130,7 @@ func (x *UpdateSecretsResponse) String() string {
 func (*UpdateSecretsResponse) ProtoMessage() {}
 
 func (x *UpdateSecretsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[31]
+	mi := &file_api_projectpb_project_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2041,7 +2143,7 @@ func (x *UpdateSecretsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateSecretsResponse.ProtoReflect.Descriptor instead.
 func (*UpdateSecretsResponse) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{31}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{32}
 }
 
 // ChangeSecretsRequest has exactly one of renew, delete and rename_to.
@@ -2059,7 +2161,7 @@ type ChangeSecretsRequest struct {
 
 func (x *ChangeSecretsRequest) Reset() {
 	*x = ChangeSecretsRequest{}
-	mi := &file_api_projectpb_project_proto_msgTypes[32]
+	mi := &file_api_projectpb_project_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2071,7 +2173,7 @@ func (x *ChangeSecretsRequest) String() string {
 func (*ChangeSecretsRequest) ProtoMessage() {}
 
 func (x *ChangeSecretsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[32]
+	mi := &file_api_projectpb_project_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2084,7 +2186,7 @@ func (x *ChangeSecretsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeSecretsRequest.ProtoReflect.Descriptor instead.
 func (*ChangeSecretsRequest) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{32}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *ChangeSecretsRequest) GetProject() string {
@@ -2137,7 +2239,7 @@ type ChangeSecretsResponse struct {
 
 func (x *ChangeSecretsResponse) Reset() {
 	*x = ChangeSecretsResponse{}
-	mi := &file_api_projectpb_project_proto_msgTypes[33]
+	mi := &file_api_projectpb_project_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2149,7 +2251,7 @@ func (x *ChangeSecretsResponse) String() string {
 func (*ChangeSecretsResponse) ProtoMessage() {}
 
 func (x *ChangeSecretsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[33]
+	mi := &file_api_projectpb_project_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2162,14 +2264,14 @@ func (x *ChangeSecretsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeSecretsResponse.ProtoReflect.Descriptor instead.
 func (*ChangeSecretsResponse) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{33}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{34}
 }
 
 var File_api_projectpb_project_proto protoreflect.FileDescriptor
 
 const file_api_projectpb_project_proto_rawDesc = "" +
 	"\n" +
-	"\x1bapi/projectpb/project.proto\x12\x10waypoint.project\x1a\x17api/actorpb/actor.proto\x1a\x19api/configpb/config.proto\x1a!api/deploymentpb/deployment.proto\x1a\x13api/gitpb/git.proto\x1a\x19api/policypb/policy.proto\x1a\x19api/volumepb/volume.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xa0\x04\n" +
+	"\x1bapi/projectpb/project.proto\x12\x10waypoint.project\x1a\x17api/actorpb/actor.proto\x1a\x19api/configpb/config.proto\x1a!api/deploymentpb/deployment.proto\x1a\x13api/gitpb/git.proto\x1a\x19api/policypb/policy.proto\x1a\x1bapi/previewpb/preview.proto\x1a\x19api/volumepb/volume.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xd9\x04\n" +
 	"\aProject\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\x04R\aversion\x129\n" +
@@ -2185,7 +2287,8 @@ const file_api_projectpb_project_proto_rawDesc = "" +
 	"\n" +
 	"allowances\x18\x98\x02 \x01(\v2\x1c.waypoint.project.AllowancesR\n" +
 	"allowances\x124\n" +
-	"\x05files\x18\xa2\x02 \x01(\v2\x1d.waypoint.project.StoredFilesR\x05files\"\xb1\x01\n" +
+	"\x05files\x18\xa2\x02 \x01(\v2\x1d.waypoint.project.StoredFilesR\x05files\x127\n" +
+	"\bpreviews\x18\xac\x02 \x01(\v2\x1a.waypoint.preview.SettingsR\bpreviews\"\xb1\x01\n" +
 	"\vStoredFiles\x12\x14\n" +
 	"\x05names\x18\x01 \x03(\tR\x05names\x12\x16\n" +
 	"\x06sealed\x18\x02 \x01(\fR\x06sealed\x12\x18\n" +
@@ -2203,12 +2306,13 @@ const file_api_projectpb_project_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\"\n" +
 	"\n" +
 	"Allowances\x12\x14\n" +
-	"\x05names\x18\x01 \x03(\tR\x05names\"q\n" +
+	"\x05names\x18\x01 \x03(\tR\x05names\"\x8d\x01\n" +
 	"\bVariable\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06sealed\x18\x02 \x01(\fR\x06sealed\x129\n" +
 	"\n" +
-	"updated_at\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\tupdatedAt\"\x92\x01\n" +
+	"updated_at\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\tupdatedAt\x12\x1a\n" +
+	"\bpreviews\x18\x04 \x01(\bR\bpreviews\"\x92\x01\n" +
 	"\x03App\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x129\n" +
 	"\n" +
@@ -2267,7 +2371,15 @@ const file_api_projectpb_project_proto_rawDesc = "" +
 	"\tWorkspace\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1a\n" +
 	"\bprojects\x18\x02 \x03(\tR\bprojects\x127\n" +
-	"\tactive_at\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\bactiveAt\"\xbd\x04\n" +
+	"\tactive_at\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\bactiveAt\"\xd5\x01\n" +
+	"\x04Fork\x12\x18\n" +
+	"\aproject\x18\x01 \x01(\tR\aproject\x12\x1c\n" +
+	"\tworkspace\x18\x02 \x01(\tR\tworkspace\x12\x12\n" +
+	"\x04from\x18\x03 \x01(\tR\x04from\x12*\n" +
+	"\x02at\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\x02at\x12\x1a\n" +
+	"\bcomplete\x18\x05 \x01(\bR\bcomplete\x129\n" +
+	"\n" +
+	"created_at\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\tcreatedAt\"\xbd\x04\n" +
 	"\x13ApplyProjectRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x19\n" +
 	"\x04apps\x18\x02 \x03(\tB\x05\x80\xe1\x18\x80\x02R\x04apps\x12_\n" +
@@ -2397,7 +2509,7 @@ func file_api_projectpb_project_proto_rawDescGZIP() []byte {
 	return file_api_projectpb_project_proto_rawDescData
 }
 
-var file_api_projectpb_project_proto_msgTypes = make([]protoimpl.MessageInfo, 36)
+var file_api_projectpb_project_proto_msgTypes = make([]protoimpl.MessageInfo, 37)
 var file_api_projectpb_project_proto_goTypes = []any{
 	(*Project)(nil),                 // 0: waypoint.project.Project
 	(*StoredFiles)(nil),             // 1: waypoint.project.StoredFiles
@@ -2412,107 +2524,112 @@ var file_api_projectpb_project_proto_goTypes = []any{
 	(*SecretValue)(nil),             // 10: waypoint.project.SecretValue
 	(*SecretUpdate)(nil),            // 11: waypoint.project.SecretUpdate
 	(*Workspace)(nil),               // 12: waypoint.project.Workspace
-	(*ApplyProjectRequest)(nil),     // 13: waypoint.project.ApplyProjectRequest
-	(*ApplyProjectResponse)(nil),    // 14: waypoint.project.ApplyProjectResponse
-	(*GetProjectRequest)(nil),       // 15: waypoint.project.GetProjectRequest
-	(*GetProjectResponse)(nil),      // 16: waypoint.project.GetProjectResponse
-	(*GetFilesResponse)(nil),        // 17: waypoint.project.GetFilesResponse
-	(*ListProjectsRequest)(nil),     // 18: waypoint.project.ListProjectsRequest
-	(*ListProjectsResponse)(nil),    // 19: waypoint.project.ListProjectsResponse
-	(*DestroyProjectRequest)(nil),   // 20: waypoint.project.DestroyProjectRequest
-	(*DestroyProjectResponse)(nil),  // 21: waypoint.project.DestroyProjectResponse
-	(*AllowRequest)(nil),            // 22: waypoint.project.AllowRequest
-	(*AllowResponse)(nil),           // 23: waypoint.project.AllowResponse
-	(*DestroyAppRequest)(nil),       // 24: waypoint.project.DestroyAppRequest
-	(*DestroyAppResponse)(nil),      // 25: waypoint.project.DestroyAppResponse
-	(*ListWorkspacesRequest)(nil),   // 26: waypoint.project.ListWorkspacesRequest
-	(*ListWorkspacesResponse)(nil),  // 27: waypoint.project.ListWorkspacesResponse
-	(*GetSecretsRequest)(nil),       // 28: waypoint.project.GetSecretsRequest
-	(*GetSecretsResponse)(nil),      // 29: waypoint.project.GetSecretsResponse
-	(*UpdateSecretsRequest)(nil),    // 30: waypoint.project.UpdateSecretsRequest
-	(*UpdateSecretsResponse)(nil),   // 31: waypoint.project.UpdateSecretsResponse
-	(*ChangeSecretsRequest)(nil),    // 32: waypoint.project.ChangeSecretsRequest
-	(*ChangeSecretsResponse)(nil),   // 33: waypoint.project.ChangeSecretsResponse
-	nil,                             // 34: waypoint.project.Files.TextsEntry
-	nil,                             // 35: waypoint.project.ApplyProjectRequest.VariablesEntry
-	(*timestamppb.Timestamp)(nil),   // 36: google.protobuf.Timestamp
-	(*gitpb.Source)(nil),            // 37: waypoint.git.Source
-	(*deploymentpb.Volume)(nil),     // 38: waypoint.deployment.Volume
-	(*volumepb.Backups)(nil),        // 39: waypoint.volume.Backups
-	(*configpb.Policy)(nil),         // 40: waypoint.config.Policy
-	(*actorpb.Actor)(nil),           // 41: waypoint.actor.Actor
-	(*deploymentpb.Deployment)(nil), // 42: waypoint.deployment.Deployment
+	(*Fork)(nil),                    // 13: waypoint.project.Fork
+	(*ApplyProjectRequest)(nil),     // 14: waypoint.project.ApplyProjectRequest
+	(*ApplyProjectResponse)(nil),    // 15: waypoint.project.ApplyProjectResponse
+	(*GetProjectRequest)(nil),       // 16: waypoint.project.GetProjectRequest
+	(*GetProjectResponse)(nil),      // 17: waypoint.project.GetProjectResponse
+	(*GetFilesResponse)(nil),        // 18: waypoint.project.GetFilesResponse
+	(*ListProjectsRequest)(nil),     // 19: waypoint.project.ListProjectsRequest
+	(*ListProjectsResponse)(nil),    // 20: waypoint.project.ListProjectsResponse
+	(*DestroyProjectRequest)(nil),   // 21: waypoint.project.DestroyProjectRequest
+	(*DestroyProjectResponse)(nil),  // 22: waypoint.project.DestroyProjectResponse
+	(*AllowRequest)(nil),            // 23: waypoint.project.AllowRequest
+	(*AllowResponse)(nil),           // 24: waypoint.project.AllowResponse
+	(*DestroyAppRequest)(nil),       // 25: waypoint.project.DestroyAppRequest
+	(*DestroyAppResponse)(nil),      // 26: waypoint.project.DestroyAppResponse
+	(*ListWorkspacesRequest)(nil),   // 27: waypoint.project.ListWorkspacesRequest
+	(*ListWorkspacesResponse)(nil),  // 28: waypoint.project.ListWorkspacesResponse
+	(*GetSecretsRequest)(nil),       // 29: waypoint.project.GetSecretsRequest
+	(*GetSecretsResponse)(nil),      // 30: waypoint.project.GetSecretsResponse
+	(*UpdateSecretsRequest)(nil),    // 31: waypoint.project.UpdateSecretsRequest
+	(*UpdateSecretsResponse)(nil),   // 32: waypoint.project.UpdateSecretsResponse
+	(*ChangeSecretsRequest)(nil),    // 33: waypoint.project.ChangeSecretsRequest
+	(*ChangeSecretsResponse)(nil),   // 34: waypoint.project.ChangeSecretsResponse
+	nil,                             // 35: waypoint.project.Files.TextsEntry
+	nil,                             // 36: waypoint.project.ApplyProjectRequest.VariablesEntry
+	(*timestamppb.Timestamp)(nil),   // 37: google.protobuf.Timestamp
+	(*gitpb.Source)(nil),            // 38: waypoint.git.Source
+	(*deploymentpb.Volume)(nil),     // 39: waypoint.deployment.Volume
+	(*volumepb.Backups)(nil),        // 40: waypoint.volume.Backups
+	(*previewpb.Settings)(nil),      // 41: waypoint.preview.Settings
+	(*configpb.Policy)(nil),         // 42: waypoint.config.Policy
+	(*actorpb.Actor)(nil),           // 43: waypoint.actor.Actor
+	(*deploymentpb.Deployment)(nil), // 44: waypoint.deployment.Deployment
 }
 var file_api_projectpb_project_proto_depIdxs = []int32{
-	36, // 0: waypoint.project.Project.created_at:type_name -> google.protobuf.Timestamp
-	36, // 1: waypoint.project.Project.updated_at:type_name -> google.protobuf.Timestamp
+	37, // 0: waypoint.project.Project.created_at:type_name -> google.protobuf.Timestamp
+	37, // 1: waypoint.project.Project.updated_at:type_name -> google.protobuf.Timestamp
 	5,  // 2: waypoint.project.Project.apps:type_name -> waypoint.project.App
 	4,  // 3: waypoint.project.Project.variables:type_name -> waypoint.project.Variable
-	37, // 4: waypoint.project.Project.source:type_name -> waypoint.git.Source
-	38, // 5: waypoint.project.Project.volumes:type_name -> waypoint.deployment.Volume
-	39, // 6: waypoint.project.Project.backups:type_name -> waypoint.volume.Backups
+	38, // 4: waypoint.project.Project.source:type_name -> waypoint.git.Source
+	39, // 5: waypoint.project.Project.volumes:type_name -> waypoint.deployment.Volume
+	40, // 6: waypoint.project.Project.backups:type_name -> waypoint.volume.Backups
 	3,  // 7: waypoint.project.Project.allowances:type_name -> waypoint.project.Allowances
 	1,  // 8: waypoint.project.Project.files:type_name -> waypoint.project.StoredFiles
-	36, // 9: waypoint.project.StoredFiles.updated_at:type_name -> google.protobuf.Timestamp
-	34, // 10: waypoint.project.Files.texts:type_name -> waypoint.project.Files.TextsEntry
-	36, // 11: waypoint.project.Variable.updated_at:type_name -> google.protobuf.Timestamp
-	36, // 12: waypoint.project.App.created_at:type_name -> google.protobuf.Timestamp
-	40, // 13: waypoint.project.App.config_policy:type_name -> waypoint.config.Policy
-	36, // 14: waypoint.project.Predecessor.created_at:type_name -> google.protobuf.Timestamp
-	36, // 15: waypoint.project.Predecessor.destroyed_at:type_name -> google.protobuf.Timestamp
-	41, // 16: waypoint.project.Predecessor.destroyed_by:type_name -> waypoint.actor.Actor
-	7,  // 17: waypoint.project.Predecessor.inheritance:type_name -> waypoint.project.Inheritance
-	7,  // 18: waypoint.project.Predecessor.former_inheritance:type_name -> waypoint.project.Inheritance
-	8,  // 19: waypoint.project.Predecessor.volumes:type_name -> waypoint.project.LeftVolume
-	38, // 20: waypoint.project.LeftVolume.volume:type_name -> waypoint.deployment.Volume
-	10, // 21: waypoint.project.GeneratedSecret.values:type_name -> waypoint.project.SecretValue
-	36, // 22: waypoint.project.SecretValue.created_at:type_name -> google.protobuf.Timestamp
-	36, // 23: waypoint.project.Workspace.active_at:type_name -> google.protobuf.Timestamp
-	35, // 24: waypoint.project.ApplyProjectRequest.variables:type_name -> waypoint.project.ApplyProjectRequest.VariablesEntry
-	37, // 25: waypoint.project.ApplyProjectRequest.source:type_name -> waypoint.git.Source
-	2,  // 26: waypoint.project.ApplyProjectRequest.files:type_name -> waypoint.project.Files
-	0,  // 27: waypoint.project.ApplyProjectResponse.project:type_name -> waypoint.project.Project
-	6,  // 28: waypoint.project.ApplyProjectResponse.predecessor:type_name -> waypoint.project.Predecessor
-	0,  // 29: waypoint.project.GetProjectResponse.project:type_name -> waypoint.project.Project
-	6,  // 30: waypoint.project.GetProjectResponse.predecessor:type_name -> waypoint.project.Predecessor
-	2,  // 31: waypoint.project.GetFilesResponse.files:type_name -> waypoint.project.Files
-	0,  // 32: waypoint.project.GetFilesResponse.project:type_name -> waypoint.project.Project
-	0,  // 33: waypoint.project.ListProjectsResponse.projects:type_name -> waypoint.project.Project
-	6,  // 34: waypoint.project.DestroyProjectResponse.predecessor:type_name -> waypoint.project.Predecessor
-	0,  // 35: waypoint.project.AllowResponse.project:type_name -> waypoint.project.Project
-	42, // 36: waypoint.project.AllowResponse.exceeding:type_name -> waypoint.deployment.Deployment
-	12, // 37: waypoint.project.ListWorkspacesResponse.workspaces:type_name -> waypoint.project.Workspace
-	9,  // 38: waypoint.project.GetSecretsResponse.secrets:type_name -> waypoint.project.GeneratedSecret
-	11, // 39: waypoint.project.UpdateSecretsRequest.updates:type_name -> waypoint.project.SecretUpdate
-	13, // 40: waypoint.project.ProjectService.ApplyProject:input_type -> waypoint.project.ApplyProjectRequest
-	15, // 41: waypoint.project.ProjectService.GetProject:input_type -> waypoint.project.GetProjectRequest
-	15, // 42: waypoint.project.ProjectService.GetFiles:input_type -> waypoint.project.GetProjectRequest
-	18, // 43: waypoint.project.ProjectService.ListProjects:input_type -> waypoint.project.ListProjectsRequest
-	20, // 44: waypoint.project.ProjectService.DestroyProject:input_type -> waypoint.project.DestroyProjectRequest
-	24, // 45: waypoint.project.ProjectService.DestroyApp:input_type -> waypoint.project.DestroyAppRequest
-	22, // 46: waypoint.project.ProjectService.Allow:input_type -> waypoint.project.AllowRequest
-	26, // 47: waypoint.project.ProjectService.ListWorkspaces:input_type -> waypoint.project.ListWorkspacesRequest
-	28, // 48: waypoint.project.ProjectService.ListSecrets:input_type -> waypoint.project.GetSecretsRequest
-	28, // 49: waypoint.project.ProjectService.GetSecrets:input_type -> waypoint.project.GetSecretsRequest
-	30, // 50: waypoint.project.ProjectService.UpdateSecrets:input_type -> waypoint.project.UpdateSecretsRequest
-	32, // 51: waypoint.project.ProjectService.ChangeSecrets:input_type -> waypoint.project.ChangeSecretsRequest
-	14, // 52: waypoint.project.ProjectService.ApplyProject:output_type -> waypoint.project.ApplyProjectResponse
-	16, // 53: waypoint.project.ProjectService.GetProject:output_type -> waypoint.project.GetProjectResponse
-	17, // 54: waypoint.project.ProjectService.GetFiles:output_type -> waypoint.project.GetFilesResponse
-	19, // 55: waypoint.project.ProjectService.ListProjects:output_type -> waypoint.project.ListProjectsResponse
-	21, // 56: waypoint.project.ProjectService.DestroyProject:output_type -> waypoint.project.DestroyProjectResponse
-	25, // 57: waypoint.project.ProjectService.DestroyApp:output_type -> waypoint.project.DestroyAppResponse
-	23, // 58: waypoint.project.ProjectService.Allow:output_type -> waypoint.project.AllowResponse
-	27, // 59: waypoint.project.ProjectService.ListWorkspaces:output_type -> waypoint.project.ListWorkspacesResponse
-	29, // 60: waypoint.project.ProjectService.ListSecrets:output_type -> waypoint.project.GetSecretsResponse
-	29, // 61: waypoint.project.ProjectService.GetSecrets:output_type -> waypoint.project.GetSecretsResponse
-	31, // 62: waypoint.project.ProjectService.UpdateSecrets:output_type -> waypoint.project.UpdateSecretsResponse
-	33, // 63: waypoint.project.ProjectService.ChangeSecrets:output_type -> waypoint.project.ChangeSecretsResponse
-	52, // [52:64] is the sub-list for method output_type
-	40, // [40:52] is the sub-list for method input_type
-	40, // [40:40] is the sub-list for extension type_name
-	40, // [40:40] is the sub-list for extension extendee
-	0,  // [0:40] is the sub-list for field type_name
+	41, // 9: waypoint.project.Project.previews:type_name -> waypoint.preview.Settings
+	37, // 10: waypoint.project.StoredFiles.updated_at:type_name -> google.protobuf.Timestamp
+	35, // 11: waypoint.project.Files.texts:type_name -> waypoint.project.Files.TextsEntry
+	37, // 12: waypoint.project.Variable.updated_at:type_name -> google.protobuf.Timestamp
+	37, // 13: waypoint.project.App.created_at:type_name -> google.protobuf.Timestamp
+	42, // 14: waypoint.project.App.config_policy:type_name -> waypoint.config.Policy
+	37, // 15: waypoint.project.Predecessor.created_at:type_name -> google.protobuf.Timestamp
+	37, // 16: waypoint.project.Predecessor.destroyed_at:type_name -> google.protobuf.Timestamp
+	43, // 17: waypoint.project.Predecessor.destroyed_by:type_name -> waypoint.actor.Actor
+	7,  // 18: waypoint.project.Predecessor.inheritance:type_name -> waypoint.project.Inheritance
+	7,  // 19: waypoint.project.Predecessor.former_inheritance:type_name -> waypoint.project.Inheritance
+	8,  // 20: waypoint.project.Predecessor.volumes:type_name -> waypoint.project.LeftVolume
+	39, // 21: waypoint.project.LeftVolume.volume:type_name -> waypoint.deployment.Volume
+	10, // 22: waypoint.project.GeneratedSecret.values:type_name -> waypoint.project.SecretValue
+	37, // 23: waypoint.project.SecretValue.created_at:type_name -> google.protobuf.Timestamp
+	37, // 24: waypoint.project.Workspace.active_at:type_name -> google.protobuf.Timestamp
+	37, // 25: waypoint.project.Fork.at:type_name -> google.protobuf.Timestamp
+	37, // 26: waypoint.project.Fork.created_at:type_name -> google.protobuf.Timestamp
+	36, // 27: waypoint.project.ApplyProjectRequest.variables:type_name -> waypoint.project.ApplyProjectRequest.VariablesEntry
+	38, // 28: waypoint.project.ApplyProjectRequest.source:type_name -> waypoint.git.Source
+	2,  // 29: waypoint.project.ApplyProjectRequest.files:type_name -> waypoint.project.Files
+	0,  // 30: waypoint.project.ApplyProjectResponse.project:type_name -> waypoint.project.Project
+	6,  // 31: waypoint.project.ApplyProjectResponse.predecessor:type_name -> waypoint.project.Predecessor
+	0,  // 32: waypoint.project.GetProjectResponse.project:type_name -> waypoint.project.Project
+	6,  // 33: waypoint.project.GetProjectResponse.predecessor:type_name -> waypoint.project.Predecessor
+	2,  // 34: waypoint.project.GetFilesResponse.files:type_name -> waypoint.project.Files
+	0,  // 35: waypoint.project.GetFilesResponse.project:type_name -> waypoint.project.Project
+	0,  // 36: waypoint.project.ListProjectsResponse.projects:type_name -> waypoint.project.Project
+	6,  // 37: waypoint.project.DestroyProjectResponse.predecessor:type_name -> waypoint.project.Predecessor
+	0,  // 38: waypoint.project.AllowResponse.project:type_name -> waypoint.project.Project
+	44, // 39: waypoint.project.AllowResponse.exceeding:type_name -> waypoint.deployment.Deployment
+	12, // 40: waypoint.project.ListWorkspacesResponse.workspaces:type_name -> waypoint.project.Workspace
+	9,  // 41: waypoint.project.GetSecretsResponse.secrets:type_name -> waypoint.project.GeneratedSecret
+	11, // 42: waypoint.project.UpdateSecretsRequest.updates:type_name -> waypoint.project.SecretUpdate
+	14, // 43: waypoint.project.ProjectService.ApplyProject:input_type -> waypoint.project.ApplyProjectRequest
+	16, // 44: waypoint.project.ProjectService.GetProject:input_type -> waypoint.project.GetProjectRequest
+	16, // 45: waypoint.project.ProjectService.GetFiles:input_type -> waypoint.project.GetProjectRequest
+	19, // 46: waypoint.project.ProjectService.ListProjects:input_type -> waypoint.project.ListProjectsRequest
+	21, // 47: waypoint.project.ProjectService.DestroyProject:input_type -> waypoint.project.DestroyProjectRequest
+	25, // 48: waypoint.project.ProjectService.DestroyApp:input_type -> waypoint.project.DestroyAppRequest
+	23, // 49: waypoint.project.ProjectService.Allow:input_type -> waypoint.project.AllowRequest
+	27, // 50: waypoint.project.ProjectService.ListWorkspaces:input_type -> waypoint.project.ListWorkspacesRequest
+	29, // 51: waypoint.project.ProjectService.ListSecrets:input_type -> waypoint.project.GetSecretsRequest
+	29, // 52: waypoint.project.ProjectService.GetSecrets:input_type -> waypoint.project.GetSecretsRequest
+	31, // 53: waypoint.project.ProjectService.UpdateSecrets:input_type -> waypoint.project.UpdateSecretsRequest
+	33, // 54: waypoint.project.ProjectService.ChangeSecrets:input_type -> waypoint.project.ChangeSecretsRequest
+	15, // 55: waypoint.project.ProjectService.ApplyProject:output_type -> waypoint.project.ApplyProjectResponse
+	17, // 56: waypoint.project.ProjectService.GetProject:output_type -> waypoint.project.GetProjectResponse
+	18, // 57: waypoint.project.ProjectService.GetFiles:output_type -> waypoint.project.GetFilesResponse
+	20, // 58: waypoint.project.ProjectService.ListProjects:output_type -> waypoint.project.ListProjectsResponse
+	22, // 59: waypoint.project.ProjectService.DestroyProject:output_type -> waypoint.project.DestroyProjectResponse
+	26, // 60: waypoint.project.ProjectService.DestroyApp:output_type -> waypoint.project.DestroyAppResponse
+	24, // 61: waypoint.project.ProjectService.Allow:output_type -> waypoint.project.AllowResponse
+	28, // 62: waypoint.project.ProjectService.ListWorkspaces:output_type -> waypoint.project.ListWorkspacesResponse
+	30, // 63: waypoint.project.ProjectService.ListSecrets:output_type -> waypoint.project.GetSecretsResponse
+	30, // 64: waypoint.project.ProjectService.GetSecrets:output_type -> waypoint.project.GetSecretsResponse
+	32, // 65: waypoint.project.ProjectService.UpdateSecrets:output_type -> waypoint.project.UpdateSecretsResponse
+	34, // 66: waypoint.project.ProjectService.ChangeSecrets:output_type -> waypoint.project.ChangeSecretsResponse
+	55, // [55:67] is the sub-list for method output_type
+	43, // [43:55] is the sub-list for method input_type
+	43, // [43:43] is the sub-list for extension type_name
+	43, // [43:43] is the sub-list for extension extendee
+	0,  // [0:43] is the sub-list for field type_name
 }
 
 func init() { file_api_projectpb_project_proto_init() }
@@ -2520,14 +2637,14 @@ func file_api_projectpb_project_proto_init() {
 	if File_api_projectpb_project_proto != nil {
 		return
 	}
-	file_api_projectpb_project_proto_msgTypes[13].OneofWrappers = []any{}
+	file_api_projectpb_project_proto_msgTypes[14].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_projectpb_project_proto_rawDesc), len(file_api_projectpb_project_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   36,
+			NumMessages:   37,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -22,6 +22,7 @@ import (
 	jobpb "waypoint/api/jobpb"
 	machinepb "waypoint/api/machinepb"
 	_ "waypoint/api/policypb"
+	previewpb "waypoint/api/previewpb"
 	projectpb "waypoint/api/projectpb"
 	versionpb "waypoint/api/versionpb"
 )
@@ -1851,6 +1852,8 @@ type Registration struct {
 	Deployed         *Deployed              `protobuf:"bytes,251,opt,name=deployed,proto3" json:"deployed,omitempty"`                                            // nodes before release 0.3 send none
 	VolumeCopies     uint32                 `protobuf:"varint,270,opt,name=volume_copies,json=volumeCopies,proto3" json:"volume_copies,omitempty"`               // of the machines' settings: how many machines keep a new volume whose block does not say
 	Allowances       *projectpb.Allowances  `protobuf:"bytes,280,opt,name=allowances,proto3" json:"allowances,omitempty"`                                        // of the project
+	Preview          *previewpb.Preview     `protobuf:"bytes,300,opt,name=preview,proto3" json:"preview,omitempty"`                                              // unset: the job's workspace is no preview
+	Fork             *projectpb.Fork        `protobuf:"bytes,301,opt,name=fork,proto3" json:"fork,omitempty"`                                                    // unset: the job's workspace is no fork
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
 }
@@ -1944,6 +1947,20 @@ func (x *Registration) GetVolumeCopies() uint32 {
 func (x *Registration) GetAllowances() *projectpb.Allowances {
 	if x != nil {
 		return x.Allowances
+	}
+	return nil
+}
+
+func (x *Registration) GetPreview() *previewpb.Preview {
+	if x != nil {
+		return x.Preview
+	}
+	return nil
+}
+
+func (x *Registration) GetFork() *projectpb.Fork {
+	if x != nil {
+		return x.Fork
 	}
 	return nil
 }
@@ -2282,7 +2299,7 @@ var File_api_runnerpb_runner_proto protoreflect.FileDescriptor
 
 const file_api_runnerpb_runner_proto_rawDesc = "" +
 	"\n" +
-	"\x19api/runnerpb/runner.proto\x12\x0fwaypoint.runner\x1a\x13api/apppb/app.proto\x1a!api/deploymentpb/deployment.proto\x1a\x13api/gitpb/git.proto\x1a\x13api/jobpb/job.proto\x1a\x1bapi/machinepb/machine.proto\x1a\x19api/policypb/policy.proto\x1a\x1bapi/projectpb/project.proto\x1a\x1bapi/versionpb/version.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xfb\x04\n" +
+	"\x19api/runnerpb/runner.proto\x12\x0fwaypoint.runner\x1a\x13api/apppb/app.proto\x1a!api/deploymentpb/deployment.proto\x1a\x13api/gitpb/git.proto\x1a\x13api/jobpb/job.proto\x1a\x1bapi/machinepb/machine.proto\x1a\x19api/policypb/policy.proto\x1a\x1bapi/previewpb/preview.proto\x1a\x1bapi/projectpb/project.proto\x1a\x1bapi/versionpb/version.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xfb\x04\n" +
 	"\x06Runner\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
@@ -2412,7 +2429,7 @@ const file_api_runnerpb_runner_proto_rawDesc = "" +
 	"isTemplate\x1aC\n" +
 	"\x15ProjectVariablesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xc0\x03\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xa3\x04\n" +
 	"\fRegistration\x12\x12\n" +
 	"\x04apps\x18\x01 \x03(\tR\x04apps\x125\n" +
 	"\avolumes\x18\x02 \x03(\v2\x1b.waypoint.deployment.VolumeR\avolumes\x12'\n" +
@@ -2425,7 +2442,9 @@ const file_api_runnerpb_runner_proto_rawDesc = "" +
 	"\rvolume_copies\x18\x8e\x02 \x01(\rR\fvolumeCopies\x12=\n" +
 	"\n" +
 	"allowances\x18\x98\x02 \x01(\v2\x1c.waypoint.project.AllowancesR\n" +
-	"allowances\"Z\n" +
+	"allowances\x124\n" +
+	"\apreview\x18\xac\x02 \x01(\v2\x19.waypoint.preview.PreviewR\apreview\x12+\n" +
+	"\x04fork\x18\xad\x02 \x01(\v2\x16.waypoint.project.ForkR\x04fork\"Z\n" +
 	"\bDeployed\x120\n" +
 	"\x04apps\x18\x01 \x03(\v2\x1c.waypoint.runner.DeployedAppR\x04apps\x12\x1c\n" +
 	"\tdatabases\x18\x02 \x03(\tR\tdatabases\"Y\n" +
@@ -2532,6 +2551,8 @@ var file_api_runnerpb_runner_proto_goTypes = []any{
 	(*apppb.Ref)(nil),             // 46: waypoint.app.Ref
 	(*projectpb.Predecessor)(nil), // 47: waypoint.project.Predecessor
 	(*projectpb.Allowances)(nil),  // 48: waypoint.project.Allowances
+	(*previewpb.Preview)(nil),     // 49: waypoint.preview.Preview
+	(*projectpb.Fork)(nil),        // 50: waypoint.project.Fork
 }
 var file_api_runnerpb_runner_proto_depIdxs = []int32{
 	32, // 0: waypoint.runner.Runner.labels:type_name -> waypoint.runner.Runner.LabelsEntry
@@ -2584,24 +2605,26 @@ var file_api_runnerpb_runner_proto_depIdxs = []int32{
 	47, // 47: waypoint.runner.Registration.predecessor:type_name -> waypoint.project.Predecessor
 	26, // 48: waypoint.runner.Registration.deployed:type_name -> waypoint.runner.Deployed
 	48, // 49: waypoint.runner.Registration.allowances:type_name -> waypoint.project.Allowances
-	27, // 50: waypoint.runner.Deployed.apps:type_name -> waypoint.runner.DeployedApp
-	36, // 51: waypoint.runner.Cancel.fence:type_name -> waypoint.deployment.Fence
-	36, // 52: waypoint.runner.Renewed.fences:type_name -> waypoint.deployment.Fence
-	36, // 53: waypoint.runner.Renewed.refused:type_name -> waypoint.deployment.Fence
-	36, // 54: waypoint.runner.Finished.fence:type_name -> waypoint.deployment.Fence
-	8,  // 55: waypoint.runner.RunnerService.List:input_type -> waypoint.runner.ListRequest
-	4,  // 56: waypoint.runner.RunnerService.GetSwarm:input_type -> waypoint.runner.GetSwarmRequest
-	6,  // 57: waypoint.runner.RunnerService.SetSwarm:input_type -> waypoint.runner.SetSwarmRequest
-	10, // 58: waypoint.runner.RunnerService.Session:input_type -> waypoint.runner.Up
-	9,  // 59: waypoint.runner.RunnerService.List:output_type -> waypoint.runner.ListResponse
-	5,  // 60: waypoint.runner.RunnerService.GetSwarm:output_type -> waypoint.runner.GetSwarmResponse
-	7,  // 61: waypoint.runner.RunnerService.SetSwarm:output_type -> waypoint.runner.SetSwarmResponse
-	20, // 62: waypoint.runner.RunnerService.Session:output_type -> waypoint.runner.Down
-	59, // [59:63] is the sub-list for method output_type
-	55, // [55:59] is the sub-list for method input_type
-	55, // [55:55] is the sub-list for extension type_name
-	55, // [55:55] is the sub-list for extension extendee
-	0,  // [0:55] is the sub-list for field type_name
+	49, // 50: waypoint.runner.Registration.preview:type_name -> waypoint.preview.Preview
+	50, // 51: waypoint.runner.Registration.fork:type_name -> waypoint.project.Fork
+	27, // 52: waypoint.runner.Deployed.apps:type_name -> waypoint.runner.DeployedApp
+	36, // 53: waypoint.runner.Cancel.fence:type_name -> waypoint.deployment.Fence
+	36, // 54: waypoint.runner.Renewed.fences:type_name -> waypoint.deployment.Fence
+	36, // 55: waypoint.runner.Renewed.refused:type_name -> waypoint.deployment.Fence
+	36, // 56: waypoint.runner.Finished.fence:type_name -> waypoint.deployment.Fence
+	8,  // 57: waypoint.runner.RunnerService.List:input_type -> waypoint.runner.ListRequest
+	4,  // 58: waypoint.runner.RunnerService.GetSwarm:input_type -> waypoint.runner.GetSwarmRequest
+	6,  // 59: waypoint.runner.RunnerService.SetSwarm:input_type -> waypoint.runner.SetSwarmRequest
+	10, // 60: waypoint.runner.RunnerService.Session:input_type -> waypoint.runner.Up
+	9,  // 61: waypoint.runner.RunnerService.List:output_type -> waypoint.runner.ListResponse
+	5,  // 62: waypoint.runner.RunnerService.GetSwarm:output_type -> waypoint.runner.GetSwarmResponse
+	7,  // 63: waypoint.runner.RunnerService.SetSwarm:output_type -> waypoint.runner.SetSwarmResponse
+	20, // 64: waypoint.runner.RunnerService.Session:output_type -> waypoint.runner.Down
+	61, // [61:65] is the sub-list for method output_type
+	57, // [57:61] is the sub-list for method input_type
+	57, // [57:57] is the sub-list for extension type_name
+	57, // [57:57] is the sub-list for extension extendee
+	0,  // [0:57] is the sub-list for field type_name
 }
 
 func init() { file_api_runnerpb_runner_proto_init() }

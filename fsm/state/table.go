@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"waypoint/internal/radix"
 )
@@ -48,6 +49,11 @@ type rows interface {
 }
 
 func (t *table[M]) tableName() string { return t.name }
+
+func (t *table[M]) rowName() protoreflect.FullName {
+	var none M
+	return none.ProtoReflect().Descriptor().FullName()
+}
 
 // place assigns the table its positions in contents.trees, beginning at first, and returns the next free position.
 func (t *table[M]) place(first int) (next int) {

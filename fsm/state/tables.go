@@ -20,6 +20,7 @@ import (
 	"waypoint/api/machinepb"
 	"waypoint/api/notifypb"
 	"waypoint/api/portpb"
+	"waypoint/api/previewpb"
 	"waypoint/api/projectpb"
 	"waypoint/api/runnerpb"
 	"waypoint/api/schedulepb"
@@ -35,6 +36,7 @@ type Row interface {
 		*lockpb.Key | *lockpb.Lease | *lockpb.Change | *databasepb.Database |
 		*schedulepb.Schedule | *schedulepb.Run | *projectpb.Predecessor | *projectpb.GeneratedSecret |
 		*machinepb.Machine | *machinepb.Settings | *copiespb.Volume | *portpb.Claim |
+		*previewpb.Preview | *projectpb.Fork |
 		*hostnamepb.Hostname | *hostnamepb.Settings | *hostnamepb.Certificate | *hostnamepb.Challenge | *hostnamepb.Site
 	proto.Message
 }
@@ -51,6 +53,8 @@ type tables struct {
 	projects     *table[*projectpb.Project]
 	predecessors *table[*projectpb.Predecessor]
 	generated    *table[*projectpb.GeneratedSecret]
+	previews     *table[*previewpb.Preview]
+	forks        *table[*projectpb.Fork]
 	counters     *table[*commandpb.Counters]
 	config       *table[*configpb.Variable]
 
@@ -100,6 +104,8 @@ func newTables() *tables {
 		projects:     projectTable(),
 		predecessors: predecessorTable(),
 		generated:    generatedSecretTable(),
+		previews:     previewTable(),
+		forks:        forkTable(),
 		counters:     countersTable(),
 		config:       configTable(),
 		builds:       buildTable(),
@@ -129,48 +135,15 @@ func newTables() *tables {
 		machines:        machineTable(),
 		machineSettings: machineSettingsTable(),
 		copies:          copiesTable(),
-	}
-	t.byRow = map[protoreflect.FullName]rows{
-		rowName[*commandpb.Meta]():            t.meta,
-		rowName[*commandpb.Secret]():          t.secrets,
-		rowName[*commandpb.Authority]():       t.authority,
-		rowName[*clusterpb.Node]():            t.nodes,
-		rowName[*authpb.Token]():              t.tokens,
-		rowName[*projectpb.Project]():         t.projects,
-		rowName[*commandpb.Counters]():        t.counters,
-		rowName[*configpb.Variable]():         t.config,
-		rowName[*deploymentpb.Build]():        t.builds,
-		rowName[*deploymentpb.Artifact]():     t.artifacts,
-		rowName[*deploymentpb.Deployment]():   t.deployments,
-		rowName[*deploymentpb.Release]():      t.releases,
-		rowName[*deploymentpb.Instance]():     t.instances,
-		rowName[*runnerpb.Runner]():           t.runners,
-		rowName[*jobpb.Job]():                 t.jobs,
-		rowName[*jobpb.Output]():              t.outputs,
-		rowName[*lockpb.Key]():                t.lockKeys,
-		rowName[*lockpb.Lease]():              t.lockLeases,
-		rowName[*lockpb.Change]():             t.lockChanges,
-		rowName[*databasepb.Database]():       t.databases,
-		rowName[*execpb.Session]():            t.execSessions,
-		rowName[*hostnamepb.Hostname]():       t.hostnames,
-		rowName[*hostnamepb.Settings]():       t.urlSettings,
-		rowName[*hostnamepb.Certificate]():    t.certificates,
-		rowName[*hostnamepb.Challenge]():      t.challenges,
-		rowName[*hostnamepb.Site]():           t.sites,
-		rowName[*portpb.Claim]():              t.portClaims,
-		rowName[*schedulepb.Schedule]():       t.schedules,
-		rowName[*schedulepb.Run]():            t.runs,
-		rowName[*notifypb.Target]():           t.targets,
-		rowName[*notifypb.Alert]():            t.alerts,
-		rowName[*projectpb.Predecessor]():     t.predecessors,
-		rowName[*projectpb.GeneratedSecret](): t.generated,
-		rowName[*machinepb.Machine]():         t.machines,
-		rowName[*machinepb.Settings]():        t.machineSettings,
-		rowName[*copiespb.Volume]():           t.copies,
+
+		byRow: map[protoreflect.FullName]rows{},
 	}
 	next := 0
 	for _, table := range t.inOrder() {
 		next = table.place(next)
+		if typed, ok := table.(interface{ rowName() protoreflect.FullName }); ok {
+			t.byRow[typed.rowName()] = table
+		}
 	}
 	return t
 }
@@ -196,6 +169,7 @@ func (t *tables) inOrder() []rows {
 		t.hostnames, t.urlSettings, t.certificates, t.challenges, t.authority,
 		t.lockKeys, t.lockLeases, t.lockChanges, t.databases, t.sites, t.schedules, t.runs,
 		t.targets, t.alerts, t.predecessors, t.machines, t.machineSettings, t.copies, t.generated, t.portClaims,
+		t.previews, t.forks,
 	}
 }
 
@@ -206,9 +180,4 @@ func (t *tables) of(row proto.Message) rows {
 		panic(fmt.Sprintf("state: no table holds %T", row))
 	}
 	return found
-}
-
-func rowName[M Row]() protoreflect.FullName {
-	var none M
-	return none.ProtoReflect().Descriptor().FullName()
 }

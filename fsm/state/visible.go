@@ -5,7 +5,6 @@ import (
 
 	"waypoint/api/apppb"
 	"waypoint/api/configpb"
-	"waypoint/api/copiespb"
 	"waypoint/api/databasepb"
 	"waypoint/api/deploymentpb"
 	"waypoint/api/jobpb"
@@ -45,8 +44,6 @@ func ObjectOf(row proto.Message) access.Object {
 		return access.Object{Project: row.GetName()}
 	case *projectpb.Predecessor:
 		return access.Object{Project: row.GetName()}
-	case *projectpb.GeneratedSecret:
-		return access.Object{Project: row.GetProject(), Workspace: row.GetWorkspace()}
 	case *configpb.Variable:
 		return ObjectOfScope(row.GetScope())
 	case *jobpb.Job:
@@ -56,7 +53,10 @@ func ObjectOf(row proto.Message) access.Object {
 		return access.Object{Project: row.GetProject()}
 	case *databasepb.Database: // A database concerns all apps in its workspace.
 		return access.Object{Project: row.GetApp().GetProject(), Workspace: row.GetApp().GetWorkspace()}
-	case *copiespb.Volume:
+	case interface { // generated secrets, volumes with copies, previews, forks
+		GetProject() string
+		GetWorkspace() string
+	}:
 		return access.Object{Project: row.GetProject(), Workspace: row.GetWorkspace()}
 	case *deploymentpb.Deployment:
 		return objectOfApp(row.GetApp(), row.GetId())

@@ -14,6 +14,7 @@ import (
 	"waypoint/api/deploymentpb"
 	"waypoint/api/jobpb"
 	"waypoint/api/notifypb"
+	"waypoint/api/previewpb"
 	"waypoint/api/projectpb"
 	"waypoint/internal/access"
 )
@@ -30,7 +31,8 @@ func TestRowsOfOtherProjectsAreHidden(t *testing.T) {
 		"alerts",  // read by the leader only
 		"outputs"} // read with their job only
 	ofProjects := []string{"projects", "counters", "config", "builds", "artifacts", "deployments", "releases", "instances", "jobs", "exec_sessions", "hostnames", "databases", "sites",
-		"port_claims", "schedules", "schedule_runs", "notify_targets", "predecessors", "generated_secrets", "copies"}
+		"port_claims", "schedules", "schedule_runs", "notify_targets", "predecessors", "generated_secrets", "copies",
+		"previews", "forks"}
 	shop := &Tx{scope: new(scopeFor("shop"))}
 	for name, table := range newTables().byRow {
 		if slices.Contains(ofCluster, table.tableName()) {
@@ -45,6 +47,8 @@ func TestRowsOfOtherProjectsAreHidden(t *testing.T) {
 	}
 }
 
+func rowName[M Row]() protoreflect.FullName { return new(table[M]).rowName() }
+
 // rowOf returns a row of that type that belongs to the project.
 func rowOf(t *testing.T, name protoreflect.FullName, project string) proto.Message {
 	switch name {
@@ -54,6 +58,10 @@ func rowOf(t *testing.T, name protoreflect.FullName, project string) proto.Messa
 		return &projectpb.Predecessor{Name: project}
 	case rowName[*projectpb.GeneratedSecret]():
 		return &projectpb.GeneratedSecret{Project: project}
+	case rowName[*previewpb.Preview]():
+		return &previewpb.Preview{Project: project}
+	case rowName[*projectpb.Fork]():
+		return &projectpb.Fork{Project: project}
 	case rowName[*copiespb.Volume]():
 		return &copiespb.Volume{Project: project}
 	case rowName[*configpb.Variable]():

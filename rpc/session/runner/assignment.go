@@ -24,7 +24,7 @@ func (r *Registry) assignment(tx *state.Tx, job *jobpb.Job) (*runnerpb.Assign, e
 		ProjectVariables: map[string]string{},
 	}
 	assign.Job.Credential = nil
-	assign.Registration = registration(tx, job.GetSpec().GetProject())
+	assign.Registration = registration(tx, job.GetSpec().GetProject(), job.GetSpec().GetWorkspace())
 	assign.Registration.Deployed = deployed(tx, job.GetSpec())
 	if sealed := job.GetCredential().GetSealedSecret(); sealed != nil {
 		plain, err := r.cfg.Open(sealed, state.JobCredentialAAD(job.GetId()))
@@ -64,7 +64,7 @@ func (r *Registry) assignment(tx *state.Tx, job *jobpb.Job) (*runnerpb.Assign, e
 
 // registration tells the runner what the cluster knows of a project, so that the runner need not apply
 // the project again.
-func registration(tx *state.Tx, name string) *runnerpb.Registration {
+func registration(tx *state.Tx, name, workspace string) *runnerpb.Registration {
 	project := tx.Project(name)
 	nodeVersion := tx.Meta().NodeVersion
 	known := &runnerpb.Registration{
@@ -74,6 +74,8 @@ func registration(tx *state.Tx, name string) *runnerpb.Registration {
 		VolumeCopies:     tx.MachineSettings().GetVolumeCopies(),
 		Predecessor:      tx.Predecessor(name),
 		Allowances:       project.GetAllowances(),
+		Preview:          tx.Preview(name, workspace),
+		Fork:             tx.Fork(name, workspace),
 	}
 	for _, app := range project.GetApps() {
 		known.Apps = append(known.Apps, app.GetName())
