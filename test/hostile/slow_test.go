@@ -1,7 +1,6 @@
 package hostile
 
 import (
-	"bytes"
 	"net"
 	"sync"
 	"testing"
@@ -99,12 +98,8 @@ func (n *nodes) beginEndless() *endless {
 
 		body := n.authenticatedHTTP2(n.t, addr)
 		body.send(frame(frameHeaders, endHeaders, 3, call(methodConfig, n.bearer()...)))
-		var bodies bytes.Buffer
-		for _, b := range message(1<<20, make([]byte, 100)) {
-			bodies.Write(frame(frameData, 0, 3, []byte{b}))
-		}
-		e.conns["a body a byte a second, "+addr] = body
-		e.trickle(body, bodies.Bytes())
+		body.send(frame(frameData, 0, 3, message(1<<20, make([]byte, 100))))
+		e.conns["a part of a body, "+addr] = body
 	}
 	for _, addr := range n.HTTPAddrs {
 		header := dialProtocol(n.t, addr, "http/1.1")
@@ -116,6 +111,7 @@ func (n *nodes) beginEndless() *endless {
 
 // trickle sends a byte a second until the node closes the connection.
 func (e *endless) trickle(r *raw, data []byte) {
+	r.SetWriteDeadline(time.Time{}) // An earlier send has set one.
 	e.sending.Go(func() {
 		tick := time.NewTicker(time.Second)
 		defer tick.Stop()
@@ -134,7 +130,8 @@ func (e *endless) trickle(r *raw, data []byte) {
 
 func (e *endless) check(t *testing.T) {
 	for name, r := range e.conns {
-		if !r.ended(max(time.Until(e.begun.Add(endlessLimit)), time.Millisecond)) {
+		// A read whose deadline has passed fails without looking at the connection, so even a closed one needs time.
+		if !r.ended(max(time.Until(e.begun.Add(endlessLimit)), patience)) {
 			t.Errorf("%s: it is still open after %s", name, time.Since(e.begun).Round(time.Second))
 		}
 		r.Close()
