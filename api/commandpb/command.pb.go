@@ -4275,20 +4275,22 @@ func (x *JoinTokenUse) GetNode() *clusterpb.Node {
 }
 
 type ProjectApply struct {
-	state           protoimpl.MessageState `protogen:"open.v1"`
-	Name            string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	Apps            []string               `protobuf:"bytes,2,rep,name=apps,proto3" json:"apps,omitempty"`
-	Variables       []*projectpb.Variable  `protobuf:"bytes,3,rep,name=variables,proto3" json:"variables,omitempty"` // to set, without updated_at
-	DeleteVariables []string               `protobuf:"bytes,4,rep,name=delete_variables,json=deleteVariables,proto3" json:"delete_variables,omitempty"`
-	Source          *gitpb.Source          `protobuf:"bytes,5,opt,name=source,proto3" json:"source,omitempty"` // see ApplyProjectRequest
-	DeleteSource    bool                   `protobuf:"varint,6,opt,name=delete_source,json=deleteSource,proto3" json:"delete_source,omitempty"`
-	InheritTokens   bool                   `protobuf:"varint,250,opt,name=inherit_tokens,json=inheritTokens,proto3" json:"inherit_tokens,omitempty"`    // since version 5
-	InheritVolumes  bool                   `protobuf:"varint,251,opt,name=inherit_volumes,json=inheritVolumes,proto3" json:"inherit_volumes,omitempty"` // since version 5
-	Files           *projectpb.StoredFiles `protobuf:"bytes,290,opt,name=files,proto3" json:"files,omitempty"`                                          // names and sealed; since version 5
-	DeleteFiles     bool                   `protobuf:"varint,291,opt,name=delete_files,json=deleteFiles,proto3" json:"delete_files,omitempty"`          // since version 5
-	IfVersion       *uint64                `protobuf:"varint,292,opt,name=if_version,json=ifVersion,proto3,oneof" json:"if_version,omitempty"`          // since version 5
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	state                  protoimpl.MessageState `protogen:"open.v1"`
+	Name                   string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Apps                   []string               `protobuf:"bytes,2,rep,name=apps,proto3" json:"apps,omitempty"`
+	Variables              []*projectpb.Variable  `protobuf:"bytes,3,rep,name=variables,proto3" json:"variables,omitempty"` // to set, without updated_at
+	DeleteVariables        []string               `protobuf:"bytes,4,rep,name=delete_variables,json=deleteVariables,proto3" json:"delete_variables,omitempty"`
+	PreviewVariables       []*projectpb.Variable  `protobuf:"bytes,450,rep,name=preview_variables,json=previewVariables,proto3" json:"preview_variables,omitempty"`                     // since version 5
+	DeletePreviewVariables []string               `protobuf:"bytes,451,rep,name=delete_preview_variables,json=deletePreviewVariables,proto3" json:"delete_preview_variables,omitempty"` // since version 5
+	Source                 *gitpb.Source          `protobuf:"bytes,5,opt,name=source,proto3" json:"source,omitempty"`                                                                   // see ApplyProjectRequest
+	DeleteSource           bool                   `protobuf:"varint,6,opt,name=delete_source,json=deleteSource,proto3" json:"delete_source,omitempty"`
+	InheritTokens          bool                   `protobuf:"varint,250,opt,name=inherit_tokens,json=inheritTokens,proto3" json:"inherit_tokens,omitempty"`    // since version 5
+	InheritVolumes         bool                   `protobuf:"varint,251,opt,name=inherit_volumes,json=inheritVolumes,proto3" json:"inherit_volumes,omitempty"` // since version 5
+	Files                  *projectpb.StoredFiles `protobuf:"bytes,290,opt,name=files,proto3" json:"files,omitempty"`                                          // names and sealed; since version 5
+	DeleteFiles            bool                   `protobuf:"varint,291,opt,name=delete_files,json=deleteFiles,proto3" json:"delete_files,omitempty"`          // since version 5
+	IfVersion              *uint64                `protobuf:"varint,292,opt,name=if_version,json=ifVersion,proto3,oneof" json:"if_version,omitempty"`          // since version 5
+	unknownFields          protoimpl.UnknownFields
+	sizeCache              protoimpl.SizeCache
 }
 
 func (x *ProjectApply) Reset() {
@@ -4345,6 +4347,20 @@ func (x *ProjectApply) GetVariables() []*projectpb.Variable {
 func (x *ProjectApply) GetDeleteVariables() []string {
 	if x != nil {
 		return x.DeleteVariables
+	}
+	return nil
+}
+
+func (x *ProjectApply) GetPreviewVariables() []*projectpb.Variable {
+	if x != nil {
+		return x.PreviewVariables
+	}
+	return nil
+}
+
+func (x *ProjectApply) GetDeletePreviewVariables() []string {
+	if x != nil {
+		return x.DeletePreviewVariables
 	}
 	return nil
 }
@@ -9632,12 +9648,14 @@ const file_api_commandpb_command_proto_rawDesc = "" +
 	"\fcsr_key_hash\x18\x03 \x01(\fR\n" +
 	"csrKeyHash\x12\x16\n" +
 	"\x06serial\x18\x04 \x01(\tR\x06serial\x12*\n" +
-	"\x04node\x18\x05 \x01(\v2\x16.waypoint.cluster.NodeR\x04node\"\xce\x03\n" +
+	"\x04node\x18\x05 \x01(\v2\x16.waypoint.cluster.NodeR\x04node\"\xd3\x04\n" +
 	"\fProjectApply\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04apps\x18\x02 \x03(\tR\x04apps\x128\n" +
 	"\tvariables\x18\x03 \x03(\v2\x1a.waypoint.project.VariableR\tvariables\x12)\n" +
-	"\x10delete_variables\x18\x04 \x03(\tR\x0fdeleteVariables\x12,\n" +
+	"\x10delete_variables\x18\x04 \x03(\tR\x0fdeleteVariables\x12H\n" +
+	"\x11preview_variables\x18\xc2\x03 \x03(\v2\x1a.waypoint.project.VariableR\x10previewVariables\x129\n" +
+	"\x18delete_preview_variables\x18\xc3\x03 \x03(\tR\x16deletePreviewVariables\x12,\n" +
 	"\x06source\x18\x05 \x01(\v2\x14.waypoint.git.SourceR\x06source\x12#\n" +
 	"\rdelete_source\x18\x06 \x01(\bR\fdeleteSource\x12&\n" +
 	"\x0einherit_tokens\x18\xfa\x01 \x01(\bR\rinheritTokens\x12(\n" +
@@ -10368,98 +10386,99 @@ var file_api_commandpb_command_proto_depIdxs = []int32{
 	125, // 167: waypoint.command.SSOLogin.generations:type_name -> waypoint.command.SSOLogin.GenerationsEntry
 	153, // 168: waypoint.command.JoinTokenUse.node:type_name -> waypoint.cluster.Node
 	158, // 169: waypoint.command.ProjectApply.variables:type_name -> waypoint.project.Variable
-	159, // 170: waypoint.command.ProjectApply.source:type_name -> waypoint.git.Source
-	160, // 171: waypoint.command.ProjectApply.files:type_name -> waypoint.project.StoredFiles
-	161, // 172: waypoint.command.SecretsUpdate.updates:type_name -> waypoint.project.SecretUpdate
-	162, // 173: waypoint.command.SecretsChange.request:type_name -> waypoint.project.ChangeSecretsRequest
-	163, // 174: waypoint.command.ProjectAllow.request:type_name -> waypoint.project.AllowRequest
-	164, // 175: waypoint.command.SourceReport.report:type_name -> waypoint.git.Report
-	155, // 176: waypoint.command.ConfigSet.changes:type_name -> waypoint.config.Change
-	132, // 177: waypoint.command.ConfigPolicySet.policy:type_name -> waypoint.config.Policy
-	133, // 178: waypoint.command.BuildCreate.build:type_name -> waypoint.deployment.Build
-	147, // 179: waypoint.command.BuildFinish.fence:type_name -> waypoint.deployment.Fence
-	134, // 180: waypoint.command.BuildFinish.artifact:type_name -> waypoint.deployment.Artifact
-	135, // 181: waypoint.command.DeploymentCreate.deployment:type_name -> waypoint.deployment.Deployment
-	129, // 182: waypoint.command.DeploymentCreate.token:type_name -> waypoint.auth.Token
-	147, // 183: waypoint.command.DeploymentFinish.fence:type_name -> waypoint.deployment.Fence
-	147, // 184: waypoint.command.DeploymentDestroy.fence:type_name -> waypoint.deployment.Fence
-	147, // 185: waypoint.command.DeploymentScale.fence:type_name -> waypoint.deployment.Fence
-	136, // 186: waypoint.command.ReleaseCreate.release:type_name -> waypoint.deployment.Release
-	147, // 187: waypoint.command.ReleaseFinish.fence:type_name -> waypoint.deployment.Fence
-	165, // 188: waypoint.command.InstanceAttach.instance:type_name -> waypoint.deployment.Instance
-	166, // 189: waypoint.command.InstanceUpdate.state:type_name -> waypoint.deployment.InstanceState
-	167, // 190: waypoint.command.InstanceUpdate.phase:type_name -> waypoint.deployment.Phase
-	126, // 191: waypoint.command.RestartGrant.instances:type_name -> waypoint.command.RestartGrant.Instance
-	168, // 192: waypoint.command.ExecStart.session:type_name -> waypoint.exec.Session
-	154, // 193: waypoint.command.ExecEnd.ended_at:type_name -> google.protobuf.Timestamp
-	169, // 194: waypoint.command.ExecEnd.exit:type_name -> waypoint.exec.Exit
-	170, // 195: waypoint.command.RunnerAttach.runner:type_name -> waypoint.runner.Runner
-	147, // 196: waypoint.command.SwarmSet.fence:type_name -> waypoint.deployment.Fence
-	171, // 197: waypoint.command.JobSubmit.spec:type_name -> waypoint.job.Spec
-	172, // 198: waypoint.command.JobAssign.credential:type_name -> waypoint.job.Credential
-	147, // 199: waypoint.command.JobStage.fence:type_name -> waypoint.deployment.Fence
-	173, // 200: waypoint.command.JobStage.stage:type_name -> waypoint.job.Stage
-	147, // 201: waypoint.command.JobFinish.fence:type_name -> waypoint.deployment.Fence
-	174, // 202: waypoint.command.JobFinish.state:type_name -> waypoint.job.State
-	175, // 203: waypoint.command.JobFinish.report:type_name -> waypoint.job.Report
-	147, // 204: waypoint.command.JobExpire.fence:type_name -> waypoint.deployment.Fence
-	176, // 205: waypoint.command.Prune.instance_age:type_name -> google.protobuf.Duration
-	149, // 206: waypoint.command.Prune.apps:type_name -> waypoint.app.Ref
-	138, // 207: waypoint.command.HostnameAdd.hostname:type_name -> waypoint.hostname.Hostname
-	149, // 208: waypoint.command.LabelsReserve.app:type_name -> waypoint.app.Ref
-	147, // 209: waypoint.command.LabelsReserve.fence:type_name -> waypoint.deployment.Fence
-	138, // 210: waypoint.command.HostnameRedirect.hostname:type_name -> waypoint.hostname.Hostname
-	149, // 211: waypoint.command.PathAdd.app:type_name -> waypoint.app.Ref
-	149, // 212: waypoint.command.RulesSet.app:type_name -> waypoint.app.Ref
-	147, // 213: waypoint.command.RulesSet.fence:type_name -> waypoint.deployment.Fence
-	177, // 214: waypoint.command.RulesSet.rules:type_name -> waypoint.hostname.Rules
-	149, // 215: waypoint.command.MaintenanceSet.app:type_name -> waypoint.app.Ref
-	176, // 216: waypoint.command.MaintenanceSet.retry_after:type_name -> google.protobuf.Duration
-	178, // 217: waypoint.command.PortRangesChange.change:type_name -> waypoint.port.ChangeRangesRequest
-	83,  // 218: waypoint.command.PortsReport.ports:type_name -> waypoint.command.PortResult
-	149, // 219: waypoint.command.ScheduleDue.app:type_name -> waypoint.app.Ref
-	154, // 220: waypoint.command.ScheduleDue.due_at:type_name -> google.protobuf.Timestamp
-	154, // 221: waypoint.command.ScheduleDue.until:type_name -> google.protobuf.Timestamp
-	149, // 222: waypoint.command.ScheduleStart.app:type_name -> waypoint.app.Ref
-	149, // 223: waypoint.command.ScheduleStop.app:type_name -> waypoint.app.Ref
-	179, // 224: waypoint.command.ScheduleReport.state:type_name -> waypoint.schedule.State
-	180, // 225: waypoint.command.ScheduleReport.output:type_name -> waypoint.schedule.Output
-	139, // 226: waypoint.command.URLSettingsSet.settings:type_name -> waypoint.hostname.Settings
-	156, // 227: waypoint.command.CertificatePut.certificate:type_name -> waypoint.hostname.Certificate
-	181, // 228: waypoint.command.ChallengeSet.challenge:type_name -> waypoint.hostname.Challenge
-	142, // 229: waypoint.command.NotifyAdd.target:type_name -> waypoint.notify.Target
-	182, // 230: waypoint.command.NotifyTest.event:type_name -> waypoint.notify.Event
-	183, // 231: waypoint.command.NotifyAlerts.alerts:type_name -> waypoint.notify.Alert
-	154, // 232: waypoint.command.NotifyAttempt.retry_at:type_name -> google.protobuf.Timestamp
-	154, // 233: waypoint.command.NotifyAttempt.paced_until:type_name -> google.protobuf.Timestamp
-	154, // 234: waypoint.command.NotifyReport.retry_at:type_name -> google.protobuf.Timestamp
-	184, // 235: waypoint.command.LockTxn.txn:type_name -> waypoint.lock.TxnRequest
-	185, // 236: waypoint.command.LockExpire.leases:type_name -> waypoint.lock.Lease
-	3,   // 237: waypoint.command.Request.result:type_name -> waypoint.command.Result
-	154, // 238: waypoint.command.Request.at:type_name -> google.protobuf.Timestamp
-	149, // 239: waypoint.command.Counters.app:type_name -> waypoint.app.Ref
-	154, // 240: waypoint.command.Counters.active_at:type_name -> google.protobuf.Timestamp
-	107, // 241: waypoint.command.SnapshotEnd.tables:type_name -> waypoint.command.TableRows
-	186, // 242: waypoint.command.MachineSettingsSet.change:type_name -> waypoint.machine.SetSettingsRequest
-	144, // 243: waypoint.command.MachineRegister.machine:type_name -> waypoint.machine.Machine
-	129, // 244: waypoint.command.MachineRegister.token:type_name -> waypoint.auth.Token
-	187, // 245: waypoint.command.MachineLabel.request:type_name -> waypoint.machine.LabelRequest
-	188, // 246: waypoint.command.MachineReport.facts:type_name -> waypoint.machine.Facts
-	189, // 247: waypoint.command.MachineDrain.reason:type_name -> waypoint.machine.Drain.Reason
-	190, // 248: waypoint.command.MachineProgress.phase:type_name -> waypoint.machine.Drain.Phase
-	191, // 249: waypoint.command.CopiesProvide.request:type_name -> waypoint.copies.ProvideRequest
-	192, // 250: waypoint.command.CopiesReport.request:type_name -> waypoint.copies.ReportRequest
-	193, // 251: waypoint.command.CopiesConfirmers.request:type_name -> waypoint.copies.SetConfirmersRequest
-	194, // 252: waypoint.command.CopiesSnapshot.request:type_name -> waypoint.copies.TakeSnapshotRequest
-	195, // 253: waypoint.command.CopiesPlaced.request:type_name -> waypoint.copies.PlacedRequest
-	196, // 254: waypoint.command.CopiesMove.request:type_name -> waypoint.copies.MoveRequest
-	197, // 255: waypoint.command.CopiesRestore.request:type_name -> waypoint.copies.RestoreRequest
-	198, // 256: waypoint.command.CopiesRemove.request:type_name -> waypoint.copies.RemoveRequest
-	257, // [257:257] is the sub-list for method output_type
-	257, // [257:257] is the sub-list for method input_type
-	257, // [257:257] is the sub-list for extension type_name
-	257, // [257:257] is the sub-list for extension extendee
-	0,   // [0:257] is the sub-list for field type_name
+	158, // 170: waypoint.command.ProjectApply.preview_variables:type_name -> waypoint.project.Variable
+	159, // 171: waypoint.command.ProjectApply.source:type_name -> waypoint.git.Source
+	160, // 172: waypoint.command.ProjectApply.files:type_name -> waypoint.project.StoredFiles
+	161, // 173: waypoint.command.SecretsUpdate.updates:type_name -> waypoint.project.SecretUpdate
+	162, // 174: waypoint.command.SecretsChange.request:type_name -> waypoint.project.ChangeSecretsRequest
+	163, // 175: waypoint.command.ProjectAllow.request:type_name -> waypoint.project.AllowRequest
+	164, // 176: waypoint.command.SourceReport.report:type_name -> waypoint.git.Report
+	155, // 177: waypoint.command.ConfigSet.changes:type_name -> waypoint.config.Change
+	132, // 178: waypoint.command.ConfigPolicySet.policy:type_name -> waypoint.config.Policy
+	133, // 179: waypoint.command.BuildCreate.build:type_name -> waypoint.deployment.Build
+	147, // 180: waypoint.command.BuildFinish.fence:type_name -> waypoint.deployment.Fence
+	134, // 181: waypoint.command.BuildFinish.artifact:type_name -> waypoint.deployment.Artifact
+	135, // 182: waypoint.command.DeploymentCreate.deployment:type_name -> waypoint.deployment.Deployment
+	129, // 183: waypoint.command.DeploymentCreate.token:type_name -> waypoint.auth.Token
+	147, // 184: waypoint.command.DeploymentFinish.fence:type_name -> waypoint.deployment.Fence
+	147, // 185: waypoint.command.DeploymentDestroy.fence:type_name -> waypoint.deployment.Fence
+	147, // 186: waypoint.command.DeploymentScale.fence:type_name -> waypoint.deployment.Fence
+	136, // 187: waypoint.command.ReleaseCreate.release:type_name -> waypoint.deployment.Release
+	147, // 188: waypoint.command.ReleaseFinish.fence:type_name -> waypoint.deployment.Fence
+	165, // 189: waypoint.command.InstanceAttach.instance:type_name -> waypoint.deployment.Instance
+	166, // 190: waypoint.command.InstanceUpdate.state:type_name -> waypoint.deployment.InstanceState
+	167, // 191: waypoint.command.InstanceUpdate.phase:type_name -> waypoint.deployment.Phase
+	126, // 192: waypoint.command.RestartGrant.instances:type_name -> waypoint.command.RestartGrant.Instance
+	168, // 193: waypoint.command.ExecStart.session:type_name -> waypoint.exec.Session
+	154, // 194: waypoint.command.ExecEnd.ended_at:type_name -> google.protobuf.Timestamp
+	169, // 195: waypoint.command.ExecEnd.exit:type_name -> waypoint.exec.Exit
+	170, // 196: waypoint.command.RunnerAttach.runner:type_name -> waypoint.runner.Runner
+	147, // 197: waypoint.command.SwarmSet.fence:type_name -> waypoint.deployment.Fence
+	171, // 198: waypoint.command.JobSubmit.spec:type_name -> waypoint.job.Spec
+	172, // 199: waypoint.command.JobAssign.credential:type_name -> waypoint.job.Credential
+	147, // 200: waypoint.command.JobStage.fence:type_name -> waypoint.deployment.Fence
+	173, // 201: waypoint.command.JobStage.stage:type_name -> waypoint.job.Stage
+	147, // 202: waypoint.command.JobFinish.fence:type_name -> waypoint.deployment.Fence
+	174, // 203: waypoint.command.JobFinish.state:type_name -> waypoint.job.State
+	175, // 204: waypoint.command.JobFinish.report:type_name -> waypoint.job.Report
+	147, // 205: waypoint.command.JobExpire.fence:type_name -> waypoint.deployment.Fence
+	176, // 206: waypoint.command.Prune.instance_age:type_name -> google.protobuf.Duration
+	149, // 207: waypoint.command.Prune.apps:type_name -> waypoint.app.Ref
+	138, // 208: waypoint.command.HostnameAdd.hostname:type_name -> waypoint.hostname.Hostname
+	149, // 209: waypoint.command.LabelsReserve.app:type_name -> waypoint.app.Ref
+	147, // 210: waypoint.command.LabelsReserve.fence:type_name -> waypoint.deployment.Fence
+	138, // 211: waypoint.command.HostnameRedirect.hostname:type_name -> waypoint.hostname.Hostname
+	149, // 212: waypoint.command.PathAdd.app:type_name -> waypoint.app.Ref
+	149, // 213: waypoint.command.RulesSet.app:type_name -> waypoint.app.Ref
+	147, // 214: waypoint.command.RulesSet.fence:type_name -> waypoint.deployment.Fence
+	177, // 215: waypoint.command.RulesSet.rules:type_name -> waypoint.hostname.Rules
+	149, // 216: waypoint.command.MaintenanceSet.app:type_name -> waypoint.app.Ref
+	176, // 217: waypoint.command.MaintenanceSet.retry_after:type_name -> google.protobuf.Duration
+	178, // 218: waypoint.command.PortRangesChange.change:type_name -> waypoint.port.ChangeRangesRequest
+	83,  // 219: waypoint.command.PortsReport.ports:type_name -> waypoint.command.PortResult
+	149, // 220: waypoint.command.ScheduleDue.app:type_name -> waypoint.app.Ref
+	154, // 221: waypoint.command.ScheduleDue.due_at:type_name -> google.protobuf.Timestamp
+	154, // 222: waypoint.command.ScheduleDue.until:type_name -> google.protobuf.Timestamp
+	149, // 223: waypoint.command.ScheduleStart.app:type_name -> waypoint.app.Ref
+	149, // 224: waypoint.command.ScheduleStop.app:type_name -> waypoint.app.Ref
+	179, // 225: waypoint.command.ScheduleReport.state:type_name -> waypoint.schedule.State
+	180, // 226: waypoint.command.ScheduleReport.output:type_name -> waypoint.schedule.Output
+	139, // 227: waypoint.command.URLSettingsSet.settings:type_name -> waypoint.hostname.Settings
+	156, // 228: waypoint.command.CertificatePut.certificate:type_name -> waypoint.hostname.Certificate
+	181, // 229: waypoint.command.ChallengeSet.challenge:type_name -> waypoint.hostname.Challenge
+	142, // 230: waypoint.command.NotifyAdd.target:type_name -> waypoint.notify.Target
+	182, // 231: waypoint.command.NotifyTest.event:type_name -> waypoint.notify.Event
+	183, // 232: waypoint.command.NotifyAlerts.alerts:type_name -> waypoint.notify.Alert
+	154, // 233: waypoint.command.NotifyAttempt.retry_at:type_name -> google.protobuf.Timestamp
+	154, // 234: waypoint.command.NotifyAttempt.paced_until:type_name -> google.protobuf.Timestamp
+	154, // 235: waypoint.command.NotifyReport.retry_at:type_name -> google.protobuf.Timestamp
+	184, // 236: waypoint.command.LockTxn.txn:type_name -> waypoint.lock.TxnRequest
+	185, // 237: waypoint.command.LockExpire.leases:type_name -> waypoint.lock.Lease
+	3,   // 238: waypoint.command.Request.result:type_name -> waypoint.command.Result
+	154, // 239: waypoint.command.Request.at:type_name -> google.protobuf.Timestamp
+	149, // 240: waypoint.command.Counters.app:type_name -> waypoint.app.Ref
+	154, // 241: waypoint.command.Counters.active_at:type_name -> google.protobuf.Timestamp
+	107, // 242: waypoint.command.SnapshotEnd.tables:type_name -> waypoint.command.TableRows
+	186, // 243: waypoint.command.MachineSettingsSet.change:type_name -> waypoint.machine.SetSettingsRequest
+	144, // 244: waypoint.command.MachineRegister.machine:type_name -> waypoint.machine.Machine
+	129, // 245: waypoint.command.MachineRegister.token:type_name -> waypoint.auth.Token
+	187, // 246: waypoint.command.MachineLabel.request:type_name -> waypoint.machine.LabelRequest
+	188, // 247: waypoint.command.MachineReport.facts:type_name -> waypoint.machine.Facts
+	189, // 248: waypoint.command.MachineDrain.reason:type_name -> waypoint.machine.Drain.Reason
+	190, // 249: waypoint.command.MachineProgress.phase:type_name -> waypoint.machine.Drain.Phase
+	191, // 250: waypoint.command.CopiesProvide.request:type_name -> waypoint.copies.ProvideRequest
+	192, // 251: waypoint.command.CopiesReport.request:type_name -> waypoint.copies.ReportRequest
+	193, // 252: waypoint.command.CopiesConfirmers.request:type_name -> waypoint.copies.SetConfirmersRequest
+	194, // 253: waypoint.command.CopiesSnapshot.request:type_name -> waypoint.copies.TakeSnapshotRequest
+	195, // 254: waypoint.command.CopiesPlaced.request:type_name -> waypoint.copies.PlacedRequest
+	196, // 255: waypoint.command.CopiesMove.request:type_name -> waypoint.copies.MoveRequest
+	197, // 256: waypoint.command.CopiesRestore.request:type_name -> waypoint.copies.RestoreRequest
+	198, // 257: waypoint.command.CopiesRemove.request:type_name -> waypoint.copies.RemoveRequest
+	258, // [258:258] is the sub-list for method output_type
+	258, // [258:258] is the sub-list for method input_type
+	258, // [258:258] is the sub-list for extension type_name
+	258, // [258:258] is the sub-list for extension extendee
+	0,   // [0:258] is the sub-list for field type_name
 }
 
 func init() { file_api_commandpb_command_proto_init() }

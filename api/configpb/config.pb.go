@@ -82,7 +82,7 @@ func (Reload) EnumDescriptor() ([]byte, []int) {
 
 // Scope selects the apps that get a variable. Everything empty: every app.
 // Project alone: the project's apps. Project and app: that app. Workspace
-// narrows any of them to one workspace.
+// narrows any of them to one workspace or, as "pr-*", to all previews (since node version 5).
 type Scope struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Project   string                 `protobuf:"bytes,1,opt,name=project,proto3" json:"project,omitempty"`
@@ -286,8 +286,9 @@ type Variable struct {
 	Sealed        []byte                 `protobuf:"bytes,4,opt,name=sealed,proto3" json:"sealed,omitempty"`
 	Version       uint64                 `protobuf:"varint,5,opt,name=version,proto3" json:"version,omitempty"` // rises with each change, and never repeats after a deletion
 	UpdatedAt     *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=updated_at,json=updatedAt,proto3" json:"updated_at,omitempty"`
-	File          *File                  `protobuf:"bytes,7,opt,name=file,proto3" json:"file,omitempty"`    // unset: an environment variable
-	Actor         *actorpb.Actor         `protobuf:"bytes,40,opt,name=actor,proto3" json:"actor,omitempty"` // of the last change
+	File          *File                  `protobuf:"bytes,7,opt,name=file,proto3" json:"file,omitempty"`            // unset: an environment variable
+	Actor         *actorpb.Actor         `protobuf:"bytes,40,opt,name=actor,proto3" json:"actor,omitempty"`         // of the last change
+	Previews      bool                   `protobuf:"varint,450,opt,name=previews,proto3" json:"previews,omitempty"` // previews get it too, although its scope has no workspace; since node version 5
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -378,6 +379,13 @@ func (x *Variable) GetActor() *actorpb.Actor {
 	return nil
 }
 
+func (x *Variable) GetPreviews() bool {
+	if x != nil {
+		return x.Previews
+	}
+	return false
+}
+
 // Change sets or deletes one variable.
 type Change struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
@@ -389,8 +397,9 @@ type Change struct {
 	// variable must not exist, n that it must be at version n. If any change
 	// of a request does not hold, none is made.
 	IfVersion     *uint64 `protobuf:"varint,5,opt,name=if_version,json=ifVersion,proto3,oneof" json:"if_version,omitempty"`
-	Sealed        []byte  `protobuf:"bytes,6,opt,name=sealed,proto3" json:"sealed,omitempty"` // inside commands in place of value; never accepted from a caller
-	File          *File   `protobuf:"bytes,7,opt,name=file,proto3" json:"file,omitempty"`     // unset: an environment variable
+	Sealed        []byte  `protobuf:"bytes,6,opt,name=sealed,proto3" json:"sealed,omitempty"`        // inside commands in place of value; never accepted from a caller
+	File          *File   `protobuf:"bytes,7,opt,name=file,proto3" json:"file,omitempty"`            // unset: an environment variable
+	Previews      bool    `protobuf:"varint,450,opt,name=previews,proto3" json:"previews,omitempty"` // see Variable; a change without it takes the mark away
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -472,6 +481,13 @@ func (x *Change) GetFile() *File {
 		return x.File
 	}
 	return nil
+}
+
+func (x *Change) GetPreviews() bool {
+	if x != nil {
+		return x.Previews
+	}
+	return false
 }
 
 type SetRequest struct {
@@ -935,7 +951,7 @@ const file_api_configpb_config_proto_rawDesc = "" +
 	"\x06Policy\x12/\n" +
 	"\x06reload\x18\x01 \x01(\x0e2\x17.waypoint.config.ReloadR\x06reload\x12\x16\n" +
 	"\x06signal\x18\x02 \x01(\tR\x06signal\x12'\n" +
-	"\x0fmax_unavailable\x18\x03 \x01(\tR\x0emaxUnavailable\"\xa7\x02\n" +
+	"\x0fmax_unavailable\x18\x03 \x01(\tR\x0emaxUnavailable\"\xc4\x02\n" +
 	"\bVariable\x12,\n" +
 	"\x05scope\x18\x01 \x01(\v2\x16.waypoint.config.ScopeR\x05scope\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
@@ -945,7 +961,8 @@ const file_api_configpb_config_proto_rawDesc = "" +
 	"\n" +
 	"updated_at\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\tupdatedAt\x12)\n" +
 	"\x04file\x18\a \x01(\v2\x15.waypoint.config.FileR\x04file\x12+\n" +
-	"\x05actor\x18( \x01(\v2\x15.waypoint.actor.ActorR\x05actor\"\xfe\x01\n" +
+	"\x05actor\x18( \x01(\v2\x15.waypoint.actor.ActorR\x05actor\x12\x1b\n" +
+	"\bpreviews\x18\xc2\x03 \x01(\bR\bpreviews\"\x9b\x02\n" +
 	"\x06Change\x12,\n" +
 	"\x05scope\x18\x01 \x01(\v2\x16.waypoint.config.ScopeR\x05scope\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x1c\n" +
@@ -954,7 +971,8 @@ const file_api_configpb_config_proto_rawDesc = "" +
 	"\n" +
 	"if_version\x18\x05 \x01(\x04H\x00R\tifVersion\x88\x01\x01\x12\x1e\n" +
 	"\x06sealed\x18\x06 \x01(\fB\x06\xf8\xe0\x18\x80\x80\x04R\x06sealed\x12)\n" +
-	"\x04file\x18\a \x01(\v2\x15.waypoint.config.FileR\x04fileB\r\n" +
+	"\x04file\x18\a \x01(\v2\x15.waypoint.config.FileR\x04file\x12\x1b\n" +
+	"\bpreviews\x18\xc2\x03 \x01(\bR\bpreviewsB\r\n" +
 	"\v_if_version\"F\n" +
 	"\n" +
 	"SetRequest\x128\n" +

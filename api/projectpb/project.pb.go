@@ -34,21 +34,22 @@ const (
 
 // Project is a named set of apps.
 type Project struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	Version       uint64                 `protobuf:"varint,2,opt,name=version,proto3" json:"version,omitempty"` // counts changes of this object from 1 up
-	CreatedAt     *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=created_at,json=createdAt,proto3" json:"created_at,omitempty"`
-	UpdatedAt     *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=updated_at,json=updatedAt,proto3" json:"updated_at,omitempty"`
-	Apps          []*App                 `protobuf:"bytes,5,rep,name=apps,proto3" json:"apps,omitempty"`               // sorted by name
-	Variables     []*Variable            `protobuf:"bytes,6,rep,name=variables,proto3" json:"variables,omitempty"`     // sorted by name
-	Source        *gitpb.Source          `protobuf:"bytes,7,opt,name=source,proto3" json:"source,omitempty"`           // unset: users send the project's folder
-	Volumes       []*deploymentpb.Volume `protobuf:"bytes,8,rep,name=volumes,proto3" json:"volumes,omitempty"`         // sorted by workspace and name
-	Backups       []*volumepb.Backups    `protobuf:"bytes,20,rep,name=backups,proto3" json:"backups,omitempty"`        // of the volumes, only in the state
-	Allowances    *Allowances            `protobuf:"bytes,280,opt,name=allowances,proto3" json:"allowances,omitempty"` // unset: the project is older than node version 5, and no admin has changed them
-	Files         *StoredFiles           `protobuf:"bytes,290,opt,name=files,proto3" json:"files,omitempty"`           // never together with source; since node version 5
-	Previews      *previewpb.Settings    `protobuf:"bytes,300,opt,name=previews,proto3" json:"previews,omitempty"`     // unset: they are off; since node version 5
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state            protoimpl.MessageState `protogen:"open.v1"`
+	Name             string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Version          uint64                 `protobuf:"varint,2,opt,name=version,proto3" json:"version,omitempty"` // counts changes of this object from 1 up
+	CreatedAt        *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=created_at,json=createdAt,proto3" json:"created_at,omitempty"`
+	UpdatedAt        *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=updated_at,json=updatedAt,proto3" json:"updated_at,omitempty"`
+	Apps             []*App                 `protobuf:"bytes,5,rep,name=apps,proto3" json:"apps,omitempty"`                                                   // sorted by name
+	Variables        []*Variable            `protobuf:"bytes,6,rep,name=variables,proto3" json:"variables,omitempty"`                                         // sorted by name
+	PreviewVariables []*Variable            `protobuf:"bytes,450,rep,name=preview_variables,json=previewVariables,proto3" json:"preview_variables,omitempty"` // values that only previews get, sorted by name; since node version 5
+	Source           *gitpb.Source          `protobuf:"bytes,7,opt,name=source,proto3" json:"source,omitempty"`                                               // unset: users send the project's folder
+	Volumes          []*deploymentpb.Volume `protobuf:"bytes,8,rep,name=volumes,proto3" json:"volumes,omitempty"`                                             // sorted by workspace and name
+	Backups          []*volumepb.Backups    `protobuf:"bytes,20,rep,name=backups,proto3" json:"backups,omitempty"`                                            // of the volumes, only in the state
+	Allowances       *Allowances            `protobuf:"bytes,280,opt,name=allowances,proto3" json:"allowances,omitempty"`                                     // unset: the project is older than node version 5, and no admin has changed them
+	Files            *StoredFiles           `protobuf:"bytes,290,opt,name=files,proto3" json:"files,omitempty"`                                               // never together with source; since node version 5
+	Previews         *previewpb.Settings    `protobuf:"bytes,300,opt,name=previews,proto3" json:"previews,omitempty"`                                         // unset: they are off; since node version 5
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *Project) Reset() {
@@ -119,6 +120,13 @@ func (x *Project) GetApps() []*App {
 func (x *Project) GetVariables() []*Variable {
 	if x != nil {
 		return x.Variables
+	}
+	return nil
+}
+
+func (x *Project) GetPreviewVariables() []*Variable {
+	if x != nil {
+		return x.PreviewVariables
 	}
 	return nil
 }
@@ -407,6 +415,7 @@ type App struct {
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	CreatedAt     *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=created_at,json=createdAt,proto3" json:"created_at,omitempty"`
 	ConfigPolicy  *configpb.Policy       `protobuf:"bytes,3,opt,name=config_policy,json=configPolicy,proto3" json:"config_policy,omitempty"` // unset: the default
+	Previews      []string               `protobuf:"bytes,450,rep,name=previews,proto3" json:"previews,omitempty"`                           // if only previews have the app, their workspaces, sorted; since node version 5
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -458,6 +467,13 @@ func (x *App) GetCreatedAt() *timestamppb.Timestamp {
 func (x *App) GetConfigPolicy() *configpb.Policy {
 	if x != nil {
 		return x.ConfigPolicy
+	}
+	return nil
+}
+
+func (x *App) GetPreviews() []string {
+	if x != nil {
+		return x.Previews
 	}
 	return nil
 }
@@ -1094,6 +1110,10 @@ type ApplyProjectRequest struct {
 	Apps            []string               `protobuf:"bytes,2,rep,name=apps,proto3" json:"apps,omitempty"`                                                                                     // added if missing; apps that are not named stay
 	Variables       map[string]string      `protobuf:"bytes,3,rep,name=variables,proto3" json:"variables,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // values of the project file's variables to set; others stay. Users only
 	DeleteVariables []string               `protobuf:"bytes,4,rep,name=delete_variables,json=deleteVariables,proto3" json:"delete_variables,omitempty"`
+	// The next three need node version 5. Servers before release 0.3 ignore them.
+	MarkForPreviews        bool              `protobuf:"varint,450,opt,name=mark_for_previews,json=markForPreviews,proto3" json:"mark_for_previews,omitempty"`                                                                           // previews get the values in variables too
+	PreviewVariables       map[string]string `protobuf:"bytes,451,rep,name=preview_variables,json=previewVariables,proto3" json:"preview_variables,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // values that only previews get
+	DeletePreviewVariables []string          `protobuf:"bytes,452,rep,name=delete_preview_variables,json=deletePreviewVariables,proto3" json:"delete_preview_variables,omitempty"`
 	// source replaces the project's repository. Credentials that are not set stay if the URL
 	// does, and so do branches of other workspaces. Users only.
 	Source       *gitpb.Source `protobuf:"bytes,5,opt,name=source,proto3" json:"source,omitempty"`
@@ -1164,6 +1184,27 @@ func (x *ApplyProjectRequest) GetVariables() map[string]string {
 func (x *ApplyProjectRequest) GetDeleteVariables() []string {
 	if x != nil {
 		return x.DeleteVariables
+	}
+	return nil
+}
+
+func (x *ApplyProjectRequest) GetMarkForPreviews() bool {
+	if x != nil {
+		return x.MarkForPreviews
+	}
+	return false
+}
+
+func (x *ApplyProjectRequest) GetPreviewVariables() map[string]string {
+	if x != nil {
+		return x.PreviewVariables
+	}
+	return nil
+}
+
+func (x *ApplyProjectRequest) GetDeletePreviewVariables() []string {
+	if x != nil {
+		return x.DeletePreviewVariables
 	}
 	return nil
 }
@@ -2271,7 +2312,7 @@ var File_api_projectpb_project_proto protoreflect.FileDescriptor
 
 const file_api_projectpb_project_proto_rawDesc = "" +
 	"\n" +
-	"\x1bapi/projectpb/project.proto\x12\x10waypoint.project\x1a\x17api/actorpb/actor.proto\x1a\x19api/configpb/config.proto\x1a!api/deploymentpb/deployment.proto\x1a\x13api/gitpb/git.proto\x1a\x19api/policypb/policy.proto\x1a\x1bapi/previewpb/preview.proto\x1a\x19api/volumepb/volume.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xd9\x04\n" +
+	"\x1bapi/projectpb/project.proto\x12\x10waypoint.project\x1a\x17api/actorpb/actor.proto\x1a\x19api/configpb/config.proto\x1a!api/deploymentpb/deployment.proto\x1a\x13api/gitpb/git.proto\x1a\x19api/policypb/policy.proto\x1a\x1bapi/previewpb/preview.proto\x1a\x19api/volumepb/volume.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xa3\x05\n" +
 	"\aProject\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\x04R\aversion\x129\n" +
@@ -2280,7 +2321,8 @@ const file_api_projectpb_project_proto_rawDesc = "" +
 	"\n" +
 	"updated_at\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\tupdatedAt\x12)\n" +
 	"\x04apps\x18\x05 \x03(\v2\x15.waypoint.project.AppR\x04apps\x128\n" +
-	"\tvariables\x18\x06 \x03(\v2\x1a.waypoint.project.VariableR\tvariables\x12,\n" +
+	"\tvariables\x18\x06 \x03(\v2\x1a.waypoint.project.VariableR\tvariables\x12H\n" +
+	"\x11preview_variables\x18\xc2\x03 \x03(\v2\x1a.waypoint.project.VariableR\x10previewVariables\x12,\n" +
 	"\x06source\x18\a \x01(\v2\x14.waypoint.git.SourceR\x06source\x125\n" +
 	"\avolumes\x18\b \x03(\v2\x1b.waypoint.deployment.VolumeR\avolumes\x122\n" +
 	"\abackups\x18\x14 \x03(\v2\x18.waypoint.volume.BackupsR\abackups\x12=\n" +
@@ -2312,12 +2354,13 @@ const file_api_projectpb_project_proto_rawDesc = "" +
 	"\x06sealed\x18\x02 \x01(\fR\x06sealed\x129\n" +
 	"\n" +
 	"updated_at\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\tupdatedAt\x12\x1a\n" +
-	"\bpreviews\x18\x04 \x01(\bR\bpreviews\"\x92\x01\n" +
+	"\bpreviews\x18\x04 \x01(\bR\bpreviews\"\xaf\x01\n" +
 	"\x03App\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x129\n" +
 	"\n" +
 	"created_at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\tcreatedAt\x12<\n" +
-	"\rconfig_policy\x18\x03 \x01(\v2\x17.waypoint.config.PolicyR\fconfigPolicy\"\xb0\x04\n" +
+	"\rconfig_policy\x18\x03 \x01(\v2\x17.waypoint.config.PolicyR\fconfigPolicy\x12\x1b\n" +
+	"\bpreviews\x18\xc2\x03 \x03(\tR\bpreviews\"\xb0\x04\n" +
 	"\vPredecessor\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1e\n" +
 	"\n" +
@@ -2379,12 +2422,15 @@ const file_api_projectpb_project_proto_rawDesc = "" +
 	"\x02at\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\x02at\x12\x1a\n" +
 	"\bcomplete\x18\x05 \x01(\bR\bcomplete\x129\n" +
 	"\n" +
-	"created_at\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\tcreatedAt\"\xbd\x04\n" +
+	"created_at\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\tcreatedAt\"\xe9\x06\n" +
 	"\x13ApplyProjectRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x19\n" +
 	"\x04apps\x18\x02 \x03(\tB\x05\x80\xe1\x18\x80\x02R\x04apps\x12_\n" +
 	"\tvariables\x18\x03 \x03(\v24.waypoint.project.ApplyProjectRequest.VariablesEntryB\v\xf8\xe0\x18\x80\x80\x04\x80\xe1\x18\x80\x02R\tvariables\x120\n" +
-	"\x10delete_variables\x18\x04 \x03(\tB\x05\x80\xe1\x18\x80\x02R\x0fdeleteVariables\x12,\n" +
+	"\x10delete_variables\x18\x04 \x03(\tB\x05\x80\xe1\x18\x80\x02R\x0fdeleteVariables\x12+\n" +
+	"\x11mark_for_previews\x18\xc2\x03 \x01(\bR\x0fmarkForPreviews\x12v\n" +
+	"\x11preview_variables\x18\xc3\x03 \x03(\v2;.waypoint.project.ApplyProjectRequest.PreviewVariablesEntryB\v\xf8\xe0\x18\x80\x80\x04\x80\xe1\x18\x80\x02R\x10previewVariables\x12@\n" +
+	"\x18delete_preview_variables\x18\xc4\x03 \x03(\tB\x05\x80\xe1\x18\x80\x02R\x16deletePreviewVariables\x12,\n" +
 	"\x06source\x18\x05 \x01(\v2\x14.waypoint.git.SourceR\x06source\x12#\n" +
 	"\rdelete_source\x18\x06 \x01(\bR\fdeleteSource\x12%\n" +
 	"\x0einherit_tokens\x18\a \x01(\bR\rinheritTokens\x12'\n" +
@@ -2395,6 +2441,9 @@ const file_api_projectpb_project_proto_rawDesc = "" +
 	"\n" +
 	"if_version\x18\v \x01(\x04H\x00R\tifVersion\x88\x01\x01\x1a<\n" +
 	"\x0eVariablesEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1aC\n" +
+	"\x15PreviewVariablesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\r\n" +
 	"\v_if_version\"\xb5\x01\n" +
@@ -2509,7 +2558,7 @@ func file_api_projectpb_project_proto_rawDescGZIP() []byte {
 	return file_api_projectpb_project_proto_rawDescData
 }
 
-var file_api_projectpb_project_proto_msgTypes = make([]protoimpl.MessageInfo, 37)
+var file_api_projectpb_project_proto_msgTypes = make([]protoimpl.MessageInfo, 38)
 var file_api_projectpb_project_proto_goTypes = []any{
 	(*Project)(nil),                 // 0: waypoint.project.Project
 	(*StoredFiles)(nil),             // 1: waypoint.project.StoredFiles
@@ -2548,88 +2597,91 @@ var file_api_projectpb_project_proto_goTypes = []any{
 	(*ChangeSecretsResponse)(nil),   // 34: waypoint.project.ChangeSecretsResponse
 	nil,                             // 35: waypoint.project.Files.TextsEntry
 	nil,                             // 36: waypoint.project.ApplyProjectRequest.VariablesEntry
-	(*timestamppb.Timestamp)(nil),   // 37: google.protobuf.Timestamp
-	(*gitpb.Source)(nil),            // 38: waypoint.git.Source
-	(*deploymentpb.Volume)(nil),     // 39: waypoint.deployment.Volume
-	(*volumepb.Backups)(nil),        // 40: waypoint.volume.Backups
-	(*previewpb.Settings)(nil),      // 41: waypoint.preview.Settings
-	(*configpb.Policy)(nil),         // 42: waypoint.config.Policy
-	(*actorpb.Actor)(nil),           // 43: waypoint.actor.Actor
-	(*deploymentpb.Deployment)(nil), // 44: waypoint.deployment.Deployment
+	nil,                             // 37: waypoint.project.ApplyProjectRequest.PreviewVariablesEntry
+	(*timestamppb.Timestamp)(nil),   // 38: google.protobuf.Timestamp
+	(*gitpb.Source)(nil),            // 39: waypoint.git.Source
+	(*deploymentpb.Volume)(nil),     // 40: waypoint.deployment.Volume
+	(*volumepb.Backups)(nil),        // 41: waypoint.volume.Backups
+	(*previewpb.Settings)(nil),      // 42: waypoint.preview.Settings
+	(*configpb.Policy)(nil),         // 43: waypoint.config.Policy
+	(*actorpb.Actor)(nil),           // 44: waypoint.actor.Actor
+	(*deploymentpb.Deployment)(nil), // 45: waypoint.deployment.Deployment
 }
 var file_api_projectpb_project_proto_depIdxs = []int32{
-	37, // 0: waypoint.project.Project.created_at:type_name -> google.protobuf.Timestamp
-	37, // 1: waypoint.project.Project.updated_at:type_name -> google.protobuf.Timestamp
+	38, // 0: waypoint.project.Project.created_at:type_name -> google.protobuf.Timestamp
+	38, // 1: waypoint.project.Project.updated_at:type_name -> google.protobuf.Timestamp
 	5,  // 2: waypoint.project.Project.apps:type_name -> waypoint.project.App
 	4,  // 3: waypoint.project.Project.variables:type_name -> waypoint.project.Variable
-	38, // 4: waypoint.project.Project.source:type_name -> waypoint.git.Source
-	39, // 5: waypoint.project.Project.volumes:type_name -> waypoint.deployment.Volume
-	40, // 6: waypoint.project.Project.backups:type_name -> waypoint.volume.Backups
-	3,  // 7: waypoint.project.Project.allowances:type_name -> waypoint.project.Allowances
-	1,  // 8: waypoint.project.Project.files:type_name -> waypoint.project.StoredFiles
-	41, // 9: waypoint.project.Project.previews:type_name -> waypoint.preview.Settings
-	37, // 10: waypoint.project.StoredFiles.updated_at:type_name -> google.protobuf.Timestamp
-	35, // 11: waypoint.project.Files.texts:type_name -> waypoint.project.Files.TextsEntry
-	37, // 12: waypoint.project.Variable.updated_at:type_name -> google.protobuf.Timestamp
-	37, // 13: waypoint.project.App.created_at:type_name -> google.protobuf.Timestamp
-	42, // 14: waypoint.project.App.config_policy:type_name -> waypoint.config.Policy
-	37, // 15: waypoint.project.Predecessor.created_at:type_name -> google.protobuf.Timestamp
-	37, // 16: waypoint.project.Predecessor.destroyed_at:type_name -> google.protobuf.Timestamp
-	43, // 17: waypoint.project.Predecessor.destroyed_by:type_name -> waypoint.actor.Actor
-	7,  // 18: waypoint.project.Predecessor.inheritance:type_name -> waypoint.project.Inheritance
-	7,  // 19: waypoint.project.Predecessor.former_inheritance:type_name -> waypoint.project.Inheritance
-	8,  // 20: waypoint.project.Predecessor.volumes:type_name -> waypoint.project.LeftVolume
-	39, // 21: waypoint.project.LeftVolume.volume:type_name -> waypoint.deployment.Volume
-	10, // 22: waypoint.project.GeneratedSecret.values:type_name -> waypoint.project.SecretValue
-	37, // 23: waypoint.project.SecretValue.created_at:type_name -> google.protobuf.Timestamp
-	37, // 24: waypoint.project.Workspace.active_at:type_name -> google.protobuf.Timestamp
-	37, // 25: waypoint.project.Fork.at:type_name -> google.protobuf.Timestamp
-	37, // 26: waypoint.project.Fork.created_at:type_name -> google.protobuf.Timestamp
-	36, // 27: waypoint.project.ApplyProjectRequest.variables:type_name -> waypoint.project.ApplyProjectRequest.VariablesEntry
-	38, // 28: waypoint.project.ApplyProjectRequest.source:type_name -> waypoint.git.Source
-	2,  // 29: waypoint.project.ApplyProjectRequest.files:type_name -> waypoint.project.Files
-	0,  // 30: waypoint.project.ApplyProjectResponse.project:type_name -> waypoint.project.Project
-	6,  // 31: waypoint.project.ApplyProjectResponse.predecessor:type_name -> waypoint.project.Predecessor
-	0,  // 32: waypoint.project.GetProjectResponse.project:type_name -> waypoint.project.Project
-	6,  // 33: waypoint.project.GetProjectResponse.predecessor:type_name -> waypoint.project.Predecessor
-	2,  // 34: waypoint.project.GetFilesResponse.files:type_name -> waypoint.project.Files
-	0,  // 35: waypoint.project.GetFilesResponse.project:type_name -> waypoint.project.Project
-	0,  // 36: waypoint.project.ListProjectsResponse.projects:type_name -> waypoint.project.Project
-	6,  // 37: waypoint.project.DestroyProjectResponse.predecessor:type_name -> waypoint.project.Predecessor
-	0,  // 38: waypoint.project.AllowResponse.project:type_name -> waypoint.project.Project
-	44, // 39: waypoint.project.AllowResponse.exceeding:type_name -> waypoint.deployment.Deployment
-	12, // 40: waypoint.project.ListWorkspacesResponse.workspaces:type_name -> waypoint.project.Workspace
-	9,  // 41: waypoint.project.GetSecretsResponse.secrets:type_name -> waypoint.project.GeneratedSecret
-	11, // 42: waypoint.project.UpdateSecretsRequest.updates:type_name -> waypoint.project.SecretUpdate
-	14, // 43: waypoint.project.ProjectService.ApplyProject:input_type -> waypoint.project.ApplyProjectRequest
-	16, // 44: waypoint.project.ProjectService.GetProject:input_type -> waypoint.project.GetProjectRequest
-	16, // 45: waypoint.project.ProjectService.GetFiles:input_type -> waypoint.project.GetProjectRequest
-	19, // 46: waypoint.project.ProjectService.ListProjects:input_type -> waypoint.project.ListProjectsRequest
-	21, // 47: waypoint.project.ProjectService.DestroyProject:input_type -> waypoint.project.DestroyProjectRequest
-	25, // 48: waypoint.project.ProjectService.DestroyApp:input_type -> waypoint.project.DestroyAppRequest
-	23, // 49: waypoint.project.ProjectService.Allow:input_type -> waypoint.project.AllowRequest
-	27, // 50: waypoint.project.ProjectService.ListWorkspaces:input_type -> waypoint.project.ListWorkspacesRequest
-	29, // 51: waypoint.project.ProjectService.ListSecrets:input_type -> waypoint.project.GetSecretsRequest
-	29, // 52: waypoint.project.ProjectService.GetSecrets:input_type -> waypoint.project.GetSecretsRequest
-	31, // 53: waypoint.project.ProjectService.UpdateSecrets:input_type -> waypoint.project.UpdateSecretsRequest
-	33, // 54: waypoint.project.ProjectService.ChangeSecrets:input_type -> waypoint.project.ChangeSecretsRequest
-	15, // 55: waypoint.project.ProjectService.ApplyProject:output_type -> waypoint.project.ApplyProjectResponse
-	17, // 56: waypoint.project.ProjectService.GetProject:output_type -> waypoint.project.GetProjectResponse
-	18, // 57: waypoint.project.ProjectService.GetFiles:output_type -> waypoint.project.GetFilesResponse
-	20, // 58: waypoint.project.ProjectService.ListProjects:output_type -> waypoint.project.ListProjectsResponse
-	22, // 59: waypoint.project.ProjectService.DestroyProject:output_type -> waypoint.project.DestroyProjectResponse
-	26, // 60: waypoint.project.ProjectService.DestroyApp:output_type -> waypoint.project.DestroyAppResponse
-	24, // 61: waypoint.project.ProjectService.Allow:output_type -> waypoint.project.AllowResponse
-	28, // 62: waypoint.project.ProjectService.ListWorkspaces:output_type -> waypoint.project.ListWorkspacesResponse
-	30, // 63: waypoint.project.ProjectService.ListSecrets:output_type -> waypoint.project.GetSecretsResponse
-	30, // 64: waypoint.project.ProjectService.GetSecrets:output_type -> waypoint.project.GetSecretsResponse
-	32, // 65: waypoint.project.ProjectService.UpdateSecrets:output_type -> waypoint.project.UpdateSecretsResponse
-	34, // 66: waypoint.project.ProjectService.ChangeSecrets:output_type -> waypoint.project.ChangeSecretsResponse
-	55, // [55:67] is the sub-list for method output_type
-	43, // [43:55] is the sub-list for method input_type
-	43, // [43:43] is the sub-list for extension type_name
-	43, // [43:43] is the sub-list for extension extendee
-	0,  // [0:43] is the sub-list for field type_name
+	4,  // 4: waypoint.project.Project.preview_variables:type_name -> waypoint.project.Variable
+	39, // 5: waypoint.project.Project.source:type_name -> waypoint.git.Source
+	40, // 6: waypoint.project.Project.volumes:type_name -> waypoint.deployment.Volume
+	41, // 7: waypoint.project.Project.backups:type_name -> waypoint.volume.Backups
+	3,  // 8: waypoint.project.Project.allowances:type_name -> waypoint.project.Allowances
+	1,  // 9: waypoint.project.Project.files:type_name -> waypoint.project.StoredFiles
+	42, // 10: waypoint.project.Project.previews:type_name -> waypoint.preview.Settings
+	38, // 11: waypoint.project.StoredFiles.updated_at:type_name -> google.protobuf.Timestamp
+	35, // 12: waypoint.project.Files.texts:type_name -> waypoint.project.Files.TextsEntry
+	38, // 13: waypoint.project.Variable.updated_at:type_name -> google.protobuf.Timestamp
+	38, // 14: waypoint.project.App.created_at:type_name -> google.protobuf.Timestamp
+	43, // 15: waypoint.project.App.config_policy:type_name -> waypoint.config.Policy
+	38, // 16: waypoint.project.Predecessor.created_at:type_name -> google.protobuf.Timestamp
+	38, // 17: waypoint.project.Predecessor.destroyed_at:type_name -> google.protobuf.Timestamp
+	44, // 18: waypoint.project.Predecessor.destroyed_by:type_name -> waypoint.actor.Actor
+	7,  // 19: waypoint.project.Predecessor.inheritance:type_name -> waypoint.project.Inheritance
+	7,  // 20: waypoint.project.Predecessor.former_inheritance:type_name -> waypoint.project.Inheritance
+	8,  // 21: waypoint.project.Predecessor.volumes:type_name -> waypoint.project.LeftVolume
+	40, // 22: waypoint.project.LeftVolume.volume:type_name -> waypoint.deployment.Volume
+	10, // 23: waypoint.project.GeneratedSecret.values:type_name -> waypoint.project.SecretValue
+	38, // 24: waypoint.project.SecretValue.created_at:type_name -> google.protobuf.Timestamp
+	38, // 25: waypoint.project.Workspace.active_at:type_name -> google.protobuf.Timestamp
+	38, // 26: waypoint.project.Fork.at:type_name -> google.protobuf.Timestamp
+	38, // 27: waypoint.project.Fork.created_at:type_name -> google.protobuf.Timestamp
+	36, // 28: waypoint.project.ApplyProjectRequest.variables:type_name -> waypoint.project.ApplyProjectRequest.VariablesEntry
+	37, // 29: waypoint.project.ApplyProjectRequest.preview_variables:type_name -> waypoint.project.ApplyProjectRequest.PreviewVariablesEntry
+	39, // 30: waypoint.project.ApplyProjectRequest.source:type_name -> waypoint.git.Source
+	2,  // 31: waypoint.project.ApplyProjectRequest.files:type_name -> waypoint.project.Files
+	0,  // 32: waypoint.project.ApplyProjectResponse.project:type_name -> waypoint.project.Project
+	6,  // 33: waypoint.project.ApplyProjectResponse.predecessor:type_name -> waypoint.project.Predecessor
+	0,  // 34: waypoint.project.GetProjectResponse.project:type_name -> waypoint.project.Project
+	6,  // 35: waypoint.project.GetProjectResponse.predecessor:type_name -> waypoint.project.Predecessor
+	2,  // 36: waypoint.project.GetFilesResponse.files:type_name -> waypoint.project.Files
+	0,  // 37: waypoint.project.GetFilesResponse.project:type_name -> waypoint.project.Project
+	0,  // 38: waypoint.project.ListProjectsResponse.projects:type_name -> waypoint.project.Project
+	6,  // 39: waypoint.project.DestroyProjectResponse.predecessor:type_name -> waypoint.project.Predecessor
+	0,  // 40: waypoint.project.AllowResponse.project:type_name -> waypoint.project.Project
+	45, // 41: waypoint.project.AllowResponse.exceeding:type_name -> waypoint.deployment.Deployment
+	12, // 42: waypoint.project.ListWorkspacesResponse.workspaces:type_name -> waypoint.project.Workspace
+	9,  // 43: waypoint.project.GetSecretsResponse.secrets:type_name -> waypoint.project.GeneratedSecret
+	11, // 44: waypoint.project.UpdateSecretsRequest.updates:type_name -> waypoint.project.SecretUpdate
+	14, // 45: waypoint.project.ProjectService.ApplyProject:input_type -> waypoint.project.ApplyProjectRequest
+	16, // 46: waypoint.project.ProjectService.GetProject:input_type -> waypoint.project.GetProjectRequest
+	16, // 47: waypoint.project.ProjectService.GetFiles:input_type -> waypoint.project.GetProjectRequest
+	19, // 48: waypoint.project.ProjectService.ListProjects:input_type -> waypoint.project.ListProjectsRequest
+	21, // 49: waypoint.project.ProjectService.DestroyProject:input_type -> waypoint.project.DestroyProjectRequest
+	25, // 50: waypoint.project.ProjectService.DestroyApp:input_type -> waypoint.project.DestroyAppRequest
+	23, // 51: waypoint.project.ProjectService.Allow:input_type -> waypoint.project.AllowRequest
+	27, // 52: waypoint.project.ProjectService.ListWorkspaces:input_type -> waypoint.project.ListWorkspacesRequest
+	29, // 53: waypoint.project.ProjectService.ListSecrets:input_type -> waypoint.project.GetSecretsRequest
+	29, // 54: waypoint.project.ProjectService.GetSecrets:input_type -> waypoint.project.GetSecretsRequest
+	31, // 55: waypoint.project.ProjectService.UpdateSecrets:input_type -> waypoint.project.UpdateSecretsRequest
+	33, // 56: waypoint.project.ProjectService.ChangeSecrets:input_type -> waypoint.project.ChangeSecretsRequest
+	15, // 57: waypoint.project.ProjectService.ApplyProject:output_type -> waypoint.project.ApplyProjectResponse
+	17, // 58: waypoint.project.ProjectService.GetProject:output_type -> waypoint.project.GetProjectResponse
+	18, // 59: waypoint.project.ProjectService.GetFiles:output_type -> waypoint.project.GetFilesResponse
+	20, // 60: waypoint.project.ProjectService.ListProjects:output_type -> waypoint.project.ListProjectsResponse
+	22, // 61: waypoint.project.ProjectService.DestroyProject:output_type -> waypoint.project.DestroyProjectResponse
+	26, // 62: waypoint.project.ProjectService.DestroyApp:output_type -> waypoint.project.DestroyAppResponse
+	24, // 63: waypoint.project.ProjectService.Allow:output_type -> waypoint.project.AllowResponse
+	28, // 64: waypoint.project.ProjectService.ListWorkspaces:output_type -> waypoint.project.ListWorkspacesResponse
+	30, // 65: waypoint.project.ProjectService.ListSecrets:output_type -> waypoint.project.GetSecretsResponse
+	30, // 66: waypoint.project.ProjectService.GetSecrets:output_type -> waypoint.project.GetSecretsResponse
+	32, // 67: waypoint.project.ProjectService.UpdateSecrets:output_type -> waypoint.project.UpdateSecretsResponse
+	34, // 68: waypoint.project.ProjectService.ChangeSecrets:output_type -> waypoint.project.ChangeSecretsResponse
+	57, // [57:69] is the sub-list for method output_type
+	45, // [45:57] is the sub-list for method input_type
+	45, // [45:45] is the sub-list for extension type_name
+	45, // [45:45] is the sub-list for extension extendee
+	0,  // [0:45] is the sub-list for field type_name
 }
 
 func init() { file_api_projectpb_project_proto_init() }
@@ -2644,7 +2696,7 @@ func file_api_projectpb_project_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_projectpb_project_proto_rawDesc), len(file_api_projectpb_project_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   37,
+			NumMessages:   38,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -1842,20 +1842,22 @@ func (x *Assign) GetIsTemplate() bool {
 
 // Registration is what the cluster knows of a job's project when it assigns the job.
 type Registration struct {
-	state            protoimpl.MessageState `protogen:"open.v1"`
-	Apps             []string               `protobuf:"bytes,1,rep,name=apps,proto3" json:"apps,omitempty"`
-	Volumes          []*deploymentpb.Volume `protobuf:"bytes,2,rep,name=volumes,proto3" json:"volumes,omitempty"`
-	RecordsVolumes   bool                   `protobuf:"varint,3,opt,name=records_volumes,json=recordsVolumes,proto3" json:"records_volumes,omitempty"`           // false: some server has release 0.1, which would forget them
-	RecordsVolumeIds bool                   `protobuf:"varint,240,opt,name=records_volume_ids,json=recordsVolumeIds,proto3" json:"records_volume_ids,omitempty"` // false: some server has a release before 0.3, which would not keep them up to date
-	BackedUp         []*apppb.Ref           `protobuf:"bytes,10,rep,name=backed_up,json=backedUp,proto3" json:"backed_up,omitempty"`                             // apps whose volumes have schedules
-	Predecessor      *projectpb.Predecessor `protobuf:"bytes,250,opt,name=predecessor,proto3" json:"predecessor,omitempty"`                                      // unset: no project of this name was destroyed
-	Deployed         *Deployed              `protobuf:"bytes,251,opt,name=deployed,proto3" json:"deployed,omitempty"`                                            // nodes before release 0.3 send none
-	VolumeCopies     uint32                 `protobuf:"varint,270,opt,name=volume_copies,json=volumeCopies,proto3" json:"volume_copies,omitempty"`               // of the machines' settings: how many machines keep a new volume whose block does not say
-	Allowances       *projectpb.Allowances  `protobuf:"bytes,280,opt,name=allowances,proto3" json:"allowances,omitempty"`                                        // of the project
-	Preview          *previewpb.Preview     `protobuf:"bytes,300,opt,name=preview,proto3" json:"preview,omitempty"`                                              // unset: the job's workspace is no preview
-	Fork             *projectpb.Fork        `protobuf:"bytes,301,opt,name=fork,proto3" json:"fork,omitempty"`                                                    // unset: the job's workspace is no fork
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	state             protoimpl.MessageState `protogen:"open.v1"`
+	Apps              []string               `protobuf:"bytes,1,rep,name=apps,proto3" json:"apps,omitempty"`
+	Volumes           []*deploymentpb.Volume `protobuf:"bytes,2,rep,name=volumes,proto3" json:"volumes,omitempty"`
+	RecordsVolumes    bool                   `protobuf:"varint,3,opt,name=records_volumes,json=recordsVolumes,proto3" json:"records_volumes,omitempty"`           // false: some server has release 0.1, which would forget them
+	RecordsVolumeIds  bool                   `protobuf:"varint,240,opt,name=records_volume_ids,json=recordsVolumeIds,proto3" json:"records_volume_ids,omitempty"` // false: some server has a release before 0.3, which would not keep them up to date
+	BackedUp          []*apppb.Ref           `protobuf:"bytes,10,rep,name=backed_up,json=backedUp,proto3" json:"backed_up,omitempty"`                             // apps whose volumes have schedules
+	Predecessor       *projectpb.Predecessor `protobuf:"bytes,250,opt,name=predecessor,proto3" json:"predecessor,omitempty"`                                      // unset: no project of this name was destroyed
+	Deployed          *Deployed              `protobuf:"bytes,251,opt,name=deployed,proto3" json:"deployed,omitempty"`                                            // nodes before release 0.3 send none
+	VolumeCopies      uint32                 `protobuf:"varint,270,opt,name=volume_copies,json=volumeCopies,proto3" json:"volume_copies,omitempty"`               // of the machines' settings: how many machines keep a new volume whose block does not say
+	Allowances        *projectpb.Allowances  `protobuf:"bytes,280,opt,name=allowances,proto3" json:"allowances,omitempty"`                                        // of the project
+	WithheldVariables []string               `protobuf:"bytes,450,rep,name=withheld_variables,json=withheldVariables,proto3" json:"withheld_variables,omitempty"` // names of the project's variables that a preview does not get
+	WithheldConfig    []string               `protobuf:"bytes,451,rep,name=withheld_config,json=withheldConfig,proto3" json:"withheld_config,omitempty"`          // names of configuration variables that a preview does not get
+	Preview           *previewpb.Preview     `protobuf:"bytes,300,opt,name=preview,proto3" json:"preview,omitempty"`                                              // unset: the job's workspace is no preview
+	Fork              *projectpb.Fork        `protobuf:"bytes,301,opt,name=fork,proto3" json:"fork,omitempty"`                                                    // unset: the job's workspace is no fork
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *Registration) Reset() {
@@ -1947,6 +1949,20 @@ func (x *Registration) GetVolumeCopies() uint32 {
 func (x *Registration) GetAllowances() *projectpb.Allowances {
 	if x != nil {
 		return x.Allowances
+	}
+	return nil
+}
+
+func (x *Registration) GetWithheldVariables() []string {
+	if x != nil {
+		return x.WithheldVariables
+	}
+	return nil
+}
+
+func (x *Registration) GetWithheldConfig() []string {
+	if x != nil {
+		return x.WithheldConfig
 	}
 	return nil
 }
@@ -2429,7 +2445,7 @@ const file_api_runnerpb_runner_proto_rawDesc = "" +
 	"isTemplate\x1aC\n" +
 	"\x15ProjectVariablesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xa3\x04\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xfd\x04\n" +
 	"\fRegistration\x12\x12\n" +
 	"\x04apps\x18\x01 \x03(\tR\x04apps\x125\n" +
 	"\avolumes\x18\x02 \x03(\v2\x1b.waypoint.deployment.VolumeR\avolumes\x12'\n" +
@@ -2442,7 +2458,9 @@ const file_api_runnerpb_runner_proto_rawDesc = "" +
 	"\rvolume_copies\x18\x8e\x02 \x01(\rR\fvolumeCopies\x12=\n" +
 	"\n" +
 	"allowances\x18\x98\x02 \x01(\v2\x1c.waypoint.project.AllowancesR\n" +
-	"allowances\x124\n" +
+	"allowances\x12.\n" +
+	"\x12withheld_variables\x18\xc2\x03 \x03(\tR\x11withheldVariables\x12(\n" +
+	"\x0fwithheld_config\x18\xc3\x03 \x03(\tR\x0ewithheldConfig\x124\n" +
 	"\apreview\x18\xac\x02 \x01(\v2\x19.waypoint.preview.PreviewR\apreview\x12+\n" +
 	"\x04fork\x18\xad\x02 \x01(\v2\x16.waypoint.project.ForkR\x04fork\"Z\n" +
 	"\bDeployed\x120\n" +
