@@ -762,16 +762,17 @@ func (*WhoAmIRequest) Descriptor() ([]byte, []int) {
 }
 
 type WhoAmIResponse struct {
-	state             protoimpl.MessageState `protogen:"open.v1"`
-	Kind              string                 `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`
-	Subject           string                 `protobuf:"bytes,2,opt,name=subject,proto3" json:"subject,omitempty"`
-	TokenId           string                 `protobuf:"bytes,3,opt,name=token_id,json=tokenId,proto3" json:"token_id,omitempty"`
-	Role              Role                   `protobuf:"varint,4,opt,name=role,proto3,enum=waypoint.auth.Role" json:"role,omitempty"`                           // of a user
-	Projects          []string               `protobuf:"bytes,5,rep,name=projects,proto3" json:"projects,omitempty"`                                            // empty: all
-	DestroyedProjects []string               `protobuf:"bytes,6,rep,name=destroyed_projects,json=destroyedProjects,proto3" json:"destroyed_projects,omitempty"` // those of projects for which the token is no longer good
-	Workspaces        []string               `protobuf:"bytes,7,rep,name=workspaces,proto3" json:"workspaces,omitempty"`                                        // empty: all
-	unknownFields     protoimpl.UnknownFields
-	sizeCache         protoimpl.SizeCache
+	state              protoimpl.MessageState `protogen:"open.v1"`
+	Kind               string                 `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`
+	Subject            string                 `protobuf:"bytes,2,opt,name=subject,proto3" json:"subject,omitempty"`
+	TokenId            string                 `protobuf:"bytes,3,opt,name=token_id,json=tokenId,proto3" json:"token_id,omitempty"`
+	Role               Role                   `protobuf:"varint,4,opt,name=role,proto3,enum=waypoint.auth.Role" json:"role,omitempty"`                                   // of a user
+	Projects           []string               `protobuf:"bytes,5,rep,name=projects,proto3" json:"projects,omitempty"`                                                    // empty: all
+	DestroyedProjects  []string               `protobuf:"bytes,6,rep,name=destroyed_projects,json=destroyedProjects,proto3" json:"destroyed_projects,omitempty"`         // those of projects for which the token is no longer good
+	Workspaces         []string               `protobuf:"bytes,7,rep,name=workspaces,proto3" json:"workspaces,omitempty"`                                                // empty: all
+	CanLimitWorkspaces bool                   `protobuf:"varint,400,opt,name=can_limit_workspaces,json=canLimitWorkspaces,proto3" json:"can_limit_workspaces,omitempty"` // all servers enforce the workspaces of a token
+	unknownFields      protoimpl.UnknownFields
+	sizeCache          protoimpl.SizeCache
 }
 
 func (x *WhoAmIResponse) Reset() {
@@ -853,6 +854,13 @@ func (x *WhoAmIResponse) GetWorkspaces() []string {
 	return nil
 }
 
+func (x *WhoAmIResponse) GetCanLimitWorkspaces() bool {
+	if x != nil {
+		return x.CanLimitWorkspaces
+	}
+	return false
+}
+
 var File_api_authpb_auth_proto protoreflect.FileDescriptor
 
 const file_api_authpb_auth_proto_rawDesc = "" +
@@ -930,7 +938,7 @@ const file_api_authpb_auth_proto_rawDesc = "" +
 	"\x02id\x18\x01 \x01(\tR\x02id\"A\n" +
 	"\x13RevokeTokenResponse\x12*\n" +
 	"\x05token\x18\x01 \x01(\v2\x14.waypoint.auth.TokenR\x05token\"\x0f\n" +
-	"\rWhoAmIRequest\"\xed\x01\n" +
+	"\rWhoAmIRequest\"\xa0\x02\n" +
 	"\x0eWhoAmIResponse\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x18\n" +
 	"\asubject\x18\x02 \x01(\tR\asubject\x12\x19\n" +
@@ -940,7 +948,8 @@ const file_api_authpb_auth_proto_rawDesc = "" +
 	"\x12destroyed_projects\x18\x06 \x03(\tR\x11destroyedProjects\x12\x1e\n" +
 	"\n" +
 	"workspaces\x18\a \x03(\tR\n" +
-	"workspaces*\xcf\x01\n" +
+	"workspaces\x121\n" +
+	"\x14can_limit_workspaces\x18\x90\x03 \x01(\bR\x12canLimitWorkspaces*\xcf\x01\n" +
 	"\tTokenKind\x12\x1a\n" +
 	"\x16TOKEN_KIND_UNSPECIFIED\x10\x00\x12\x13\n" +
 	"\x0fTOKEN_KIND_USER\x10\x01\x12\x15\n" +

@@ -288,6 +288,7 @@ type Variable struct {
 	UpdatedAt     *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=updated_at,json=updatedAt,proto3" json:"updated_at,omitempty"`
 	File          *File                  `protobuf:"bytes,7,opt,name=file,proto3" json:"file,omitempty"`            // unset: an environment variable
 	Actor         *actorpb.Actor         `protobuf:"bytes,40,opt,name=actor,proto3" json:"actor,omitempty"`         // of the last change
+	Withheld      bool                   `protobuf:"varint,400,opt,name=withheld,proto3" json:"withheld,omitempty"` // only in answers: the value is left out, because the caller is limited to workspaces
 	Previews      bool                   `protobuf:"varint,450,opt,name=previews,proto3" json:"previews,omitempty"` // previews get it too, although its scope has no workspace; since node version 5
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -377,6 +378,13 @@ func (x *Variable) GetActor() *actorpb.Actor {
 		return x.Actor
 	}
 	return nil
+}
+
+func (x *Variable) GetWithheld() bool {
+	if x != nil {
+		return x.Withheld
+	}
+	return false
 }
 
 func (x *Variable) GetPreviews() bool {
@@ -951,7 +959,7 @@ const file_api_configpb_config_proto_rawDesc = "" +
 	"\x06Policy\x12/\n" +
 	"\x06reload\x18\x01 \x01(\x0e2\x17.waypoint.config.ReloadR\x06reload\x12\x16\n" +
 	"\x06signal\x18\x02 \x01(\tR\x06signal\x12'\n" +
-	"\x0fmax_unavailable\x18\x03 \x01(\tR\x0emaxUnavailable\"\xc4\x02\n" +
+	"\x0fmax_unavailable\x18\x03 \x01(\tR\x0emaxUnavailable\"\xe1\x02\n" +
 	"\bVariable\x12,\n" +
 	"\x05scope\x18\x01 \x01(\v2\x16.waypoint.config.ScopeR\x05scope\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
@@ -962,6 +970,7 @@ const file_api_configpb_config_proto_rawDesc = "" +
 	"updated_at\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\tupdatedAt\x12)\n" +
 	"\x04file\x18\a \x01(\v2\x15.waypoint.config.FileR\x04file\x12+\n" +
 	"\x05actor\x18( \x01(\v2\x15.waypoint.actor.ActorR\x05actor\x12\x1b\n" +
+	"\bwithheld\x18\x90\x03 \x01(\bR\bwithheld\x12\x1b\n" +
 	"\bpreviews\x18\xc2\x03 \x01(\bR\bpreviews\"\x9b\x02\n" +
 	"\x06Change\x12,\n" +
 	"\x05scope\x18\x01 \x01(\v2\x16.waypoint.config.ScopeR\x05scope\x12\x12\n" +

@@ -1046,7 +1046,8 @@ type Job struct {
 	Credential        *Credential            `protobuf:"bytes,16,opt,name=credential,proto3" json:"credential,omitempty"`                                         // of the running attempt; not in answers
 	UnstartedAttempts uint32                 `protobuf:"varint,20,opt,name=unstarted_attempts,json=unstartedAttempts,proto3" json:"unstarted_attempts,omitempty"` // that their runners never started; they do not count against max_attempts
 	Actor             *actorpb.Actor         `protobuf:"bytes,40,opt,name=actor,proto3" json:"actor,omitempty"`
-	Report            *Report                `protobuf:"bytes,290,opt,name=report,proto3" json:"report,omitempty"` // of an init job that has succeeded
+	Report            *Report                `protobuf:"bytes,290,opt,name=report,proto3" json:"report,omitempty"`    // of an init job that has succeeded
+	Limited           bool                   `protobuf:"varint,400,opt,name=limited,proto3" json:"limited,omitempty"` // the token that has submitted it is limited to workspaces; since node version 5
 	unknownFields     protoimpl.UnknownFields
 	sizeCache         protoimpl.SizeCache
 }
@@ -1212,6 +1213,13 @@ func (x *Job) GetReport() *Report {
 		return x.Report
 	}
 	return nil
+}
+
+func (x *Job) GetLimited() bool {
+	if x != nil {
+		return x.Limited
+	}
+	return false
 }
 
 // Report is what an init job has found out about a project. Its lists have sentences, unless they say otherwise.
@@ -2173,7 +2181,7 @@ const file_api_jobpb_job_proto_rawDesc = "" +
 	"\amessage\x18\x04 \x01(\tB\x06\xf8\xe0\x18\x80\x80\x01R\amessage\x129\n" +
 	"\n" +
 	"started_at\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\tstartedAt\x125\n" +
-	"\bended_at\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\aendedAt\"\x88\x06\n" +
+	"\bended_at\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\aendedAt\"\xa3\x06\n" +
 	"\x03Job\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12&\n" +
 	"\x04spec\x18\x02 \x01(\v2\x12.waypoint.job.SpecR\x04spec\x12)\n" +
@@ -2199,7 +2207,8 @@ const file_api_jobpb_job_proto_rawDesc = "" +
 	"credential\x12-\n" +
 	"\x12unstarted_attempts\x18\x14 \x01(\rR\x11unstartedAttempts\x12+\n" +
 	"\x05actor\x18( \x01(\v2\x15.waypoint.actor.ActorR\x05actor\x12-\n" +
-	"\x06report\x18\xa2\x02 \x01(\v2\x14.waypoint.job.ReportR\x06report\"\xd4\x02\n" +
+	"\x06report\x18\xa2\x02 \x01(\v2\x14.waypoint.job.ReportR\x06report\x12\x19\n" +
+	"\alimited\x18\x90\x03 \x01(\bR\alimited\"\xd4\x02\n" +
 	"\x06Report\x12 \n" +
 	"\x05files\x18\x01 \x03(\tB\n" +
 	"\xf8\xe0\x18\x80 \x80\xe1\x18\x80\x02R\x05files\x12\x1e\n" +

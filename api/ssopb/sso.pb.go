@@ -211,6 +211,7 @@ type Rule struct {
 	// generations has, for each of projects whose name was used before, the generation for which the rule was written (see
 	// waypoint.project.Predecessor). Servers set it.
 	Generations   map[string]uint32 `protobuf:"bytes,250,rep,name=generations,proto3" json:"generations,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
+	Workspaces    []string          `protobuf:"bytes,400,rep,name=workspaces,proto3" json:"workspaces,omitempty"` // as in a token; empty: all; since node version 5
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -296,6 +297,13 @@ func (x *Rule) GetProjects() []string {
 func (x *Rule) GetGenerations() map[string]uint32 {
 	if x != nil {
 		return x.Generations
+	}
+	return nil
+}
+
+func (x *Rule) GetWorkspaces() []string {
+	if x != nil {
+		return x.Workspaces
 	}
 	return nil
 }
@@ -1071,14 +1079,17 @@ const file_api_ssopb_sso_proto_rawDesc = "" +
 	"\fgroups_claim\x18\b \x01(\tR\vgroupsClaim\x12\x1c\n" +
 	"\x06scopes\x18\t \x03(\tB\x04\x80\xe1\x18\x14R\x06scopes\x125\n" +
 	"\blifetime\x18\n" +
-	" \x01(\v2\x19.google.protobuf.DurationR\blifetime\"\xb0\x02\n" +
+	" \x01(\v2\x19.google.protobuf.DurationR\blifetime\"\xd7\x02\n" +
 	"\x04Rule\x12\x16\n" +
 	"\x05group\x18\x01 \x01(\tH\x00R\x05group\x12\x16\n" +
 	"\x05email\x18\x02 \x01(\tH\x00R\x05email\x12\x18\n" +
 	"\x06domain\x18\x03 \x01(\tH\x00R\x06domain\x12'\n" +
 	"\x04role\x18\x04 \x01(\x0e2\x13.waypoint.auth.RoleR\x04role\x12 \n" +
 	"\bprojects\x18\x05 \x03(\tB\x04\x80\xe1\x18dR\bprojects\x12L\n" +
-	"\vgenerations\x18\xfa\x01 \x03(\v2#.waypoint.sso.Rule.GenerationsEntryB\x04\x80\xe1\x18dR\vgenerations\x1a>\n" +
+	"\vgenerations\x18\xfa\x01 \x03(\v2#.waypoint.sso.Rule.GenerationsEntryB\x04\x80\xe1\x18dR\vgenerations\x12%\n" +
+	"\n" +
+	"workspaces\x18\x90\x03 \x03(\tB\x04\x80\xe1\x18dR\n" +
+	"workspaces\x1a>\n" +
 	"\x10GenerationsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\rR\x05value:\x028\x01B\x05\n" +
