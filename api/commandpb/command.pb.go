@@ -250,6 +250,8 @@ type Command struct {
 	//	*Command_NotifyAlerts
 	//	*Command_NotifyAttempt
 	//	*Command_NotifyReport
+	//	*Command_PostAttempt
+	//	*Command_PostReport
 	//	*Command_MachineSettingsSet
 	//	*Command_MachineRegister
 	//	*Command_MachineRemove
@@ -1134,6 +1136,24 @@ func (x *Command) GetNotifyReport() *NotifyReport {
 	return nil
 }
 
+func (x *Command) GetPostAttempt() *PostAttempt {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_PostAttempt); ok {
+			return x.PostAttempt
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetPostReport() *PostReport {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_PostReport); ok {
+			return x.PostReport
+		}
+	}
+	return nil
+}
+
 func (x *Command) GetMachineSettingsSet() *MachineSettingsSet {
 	if x != nil {
 		if x, ok := x.Kind.(*Command_MachineSettingsSet); ok {
@@ -1674,6 +1694,14 @@ type Command_NotifyReport struct {
 	NotifyReport *NotifyReport `protobuf:"bytes,195,opt,name=notify_report,json=notifyReport,proto3,oneof"` // 4
 }
 
+type Command_PostAttempt struct {
+	PostAttempt *PostAttempt `protobuf:"bytes,410,opt,name=post_attempt,json=postAttempt,proto3,oneof"` // 5
+}
+
+type Command_PostReport struct {
+	PostReport *PostReport `protobuf:"bytes,411,opt,name=post_report,json=postReport,proto3,oneof"` // 5
+}
+
 type Command_MachineSettingsSet struct {
 	MachineSettingsSet *MachineSettingsSet `protobuf:"bytes,260,opt,name=machine_settings_set,json=machineSettingsSet,proto3,oneof"` // 5
 }
@@ -1931,6 +1959,10 @@ func (*Command_NotifyAlerts) isCommand_Kind() {}
 func (*Command_NotifyAttempt) isCommand_Kind() {}
 
 func (*Command_NotifyReport) isCommand_Kind() {}
+
+func (*Command_PostAttempt) isCommand_Kind() {}
+
+func (*Command_PostReport) isCommand_Kind() {}
 
 func (*Command_MachineSettingsSet) isCommand_Kind() {}
 
@@ -7846,6 +7878,152 @@ func (x *NotifyReport) GetGiveUp() bool {
 	return false
 }
 
+// PostAttempt precedes each attempt to send a post to a Git host. For leader tasks only.
+type PostAttempt struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Project       string                 `protobuf:"bytes,1,opt,name=project,proto3" json:"project,omitempty"`
+	RetryAt       *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=retry_at,json=retryAt,proto3" json:"retry_at,omitempty"` // if no result follows
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PostAttempt) Reset() {
+	*x = PostAttempt{}
+	mi := &file_api_commandpb_command_proto_msgTypes[98]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PostAttempt) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PostAttempt) ProtoMessage() {}
+
+func (x *PostAttempt) ProtoReflect() protoreflect.Message {
+	mi := &file_api_commandpb_command_proto_msgTypes[98]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PostAttempt.ProtoReflect.Descriptor instead.
+func (*PostAttempt) Descriptor() ([]byte, []int) {
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{98}
+}
+
+func (x *PostAttempt) GetProject() string {
+	if x != nil {
+		return x.Project
+	}
+	return ""
+}
+
+func (x *PostAttempt) GetRetryAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.RetryAt
+	}
+	return nil
+}
+
+// PostReport records the result of an attempt. For leader tasks only.
+type PostReport struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Project       string                 `protobuf:"bytes,1,opt,name=project,proto3" json:"project,omitempty"`
+	Sequence      uint64                 `protobuf:"varint,2,opt,name=sequence,proto3" json:"sequence,omitempty"`                           // of the post
+	Error         string                 `protobuf:"bytes,3,opt,name=error,proto3" json:"error,omitempty"`                                  // empty: it has arrived
+	RetryAt       *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=retry_at,json=retryAt,proto3" json:"retry_at,omitempty"`               // of all posts
+	PostRetryAt   *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=post_retry_at,json=postRetryAt,proto3" json:"post_retry_at,omitempty"` // set if the host works, and has refused this post
+	GiveUp        bool                   `protobuf:"varint,6,opt,name=give_up,json=giveUp,proto3" json:"give_up,omitempty"`
+	Harmless      bool                   `protobuf:"varint,7,opt,name=harmless,proto3" json:"harmless,omitempty"` // the error is no reason for an alert
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PostReport) Reset() {
+	*x = PostReport{}
+	mi := &file_api_commandpb_command_proto_msgTypes[99]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PostReport) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PostReport) ProtoMessage() {}
+
+func (x *PostReport) ProtoReflect() protoreflect.Message {
+	mi := &file_api_commandpb_command_proto_msgTypes[99]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PostReport.ProtoReflect.Descriptor instead.
+func (*PostReport) Descriptor() ([]byte, []int) {
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{99}
+}
+
+func (x *PostReport) GetProject() string {
+	if x != nil {
+		return x.Project
+	}
+	return ""
+}
+
+func (x *PostReport) GetSequence() uint64 {
+	if x != nil {
+		return x.Sequence
+	}
+	return 0
+}
+
+func (x *PostReport) GetError() string {
+	if x != nil {
+		return x.Error
+	}
+	return ""
+}
+
+func (x *PostReport) GetRetryAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.RetryAt
+	}
+	return nil
+}
+
+func (x *PostReport) GetPostRetryAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.PostRetryAt
+	}
+	return nil
+}
+
+func (x *PostReport) GetGiveUp() bool {
+	if x != nil {
+		return x.GiveUp
+	}
+	return false
+}
+
+func (x *PostReport) GetHarmless() bool {
+	if x != nil {
+		return x.Harmless
+	}
+	return false
+}
+
 // LockTxn changes keys in the namespace of the caller, which has a database token.
 type LockTxn struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -7856,7 +8034,7 @@ type LockTxn struct {
 
 func (x *LockTxn) Reset() {
 	*x = LockTxn{}
-	mi := &file_api_commandpb_command_proto_msgTypes[98]
+	mi := &file_api_commandpb_command_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7868,7 +8046,7 @@ func (x *LockTxn) String() string {
 func (*LockTxn) ProtoMessage() {}
 
 func (x *LockTxn) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[98]
+	mi := &file_api_commandpb_command_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7881,7 +8059,7 @@ func (x *LockTxn) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockTxn.ProtoReflect.Descriptor instead.
 func (*LockTxn) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{98}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *LockTxn) GetTxn() *lockpb.TxnRequest {
@@ -7902,7 +8080,7 @@ type LockGrant struct {
 
 func (x *LockGrant) Reset() {
 	*x = LockGrant{}
-	mi := &file_api_commandpb_command_proto_msgTypes[99]
+	mi := &file_api_commandpb_command_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7914,7 +8092,7 @@ func (x *LockGrant) String() string {
 func (*LockGrant) ProtoMessage() {}
 
 func (x *LockGrant) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[99]
+	mi := &file_api_commandpb_command_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7927,7 +8105,7 @@ func (x *LockGrant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockGrant.ProtoReflect.Descriptor instead.
 func (*LockGrant) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{99}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *LockGrant) GetId() int64 {
@@ -7954,7 +8132,7 @@ type LockRevoke struct {
 
 func (x *LockRevoke) Reset() {
 	*x = LockRevoke{}
-	mi := &file_api_commandpb_command_proto_msgTypes[100]
+	mi := &file_api_commandpb_command_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7966,7 +8144,7 @@ func (x *LockRevoke) String() string {
 func (*LockRevoke) ProtoMessage() {}
 
 func (x *LockRevoke) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[100]
+	mi := &file_api_commandpb_command_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7979,7 +8157,7 @@ func (x *LockRevoke) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockRevoke.ProtoReflect.Descriptor instead.
 func (*LockRevoke) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{100}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *LockRevoke) GetId() int64 {
@@ -7999,7 +8177,7 @@ type LockExpire struct {
 
 func (x *LockExpire) Reset() {
 	*x = LockExpire{}
-	mi := &file_api_commandpb_command_proto_msgTypes[101]
+	mi := &file_api_commandpb_command_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8011,7 +8189,7 @@ func (x *LockExpire) String() string {
 func (*LockExpire) ProtoMessage() {}
 
 func (x *LockExpire) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[101]
+	mi := &file_api_commandpb_command_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8024,7 +8202,7 @@ func (x *LockExpire) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockExpire.ProtoReflect.Descriptor instead.
 func (*LockExpire) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{101}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *LockExpire) GetLeases() []*lockpb.Lease {
@@ -8048,7 +8226,7 @@ type Request struct {
 
 func (x *Request) Reset() {
 	*x = Request{}
-	mi := &file_api_commandpb_command_proto_msgTypes[102]
+	mi := &file_api_commandpb_command_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8060,7 +8238,7 @@ func (x *Request) String() string {
 func (*Request) ProtoMessage() {}
 
 func (x *Request) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[102]
+	mi := &file_api_commandpb_command_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8073,7 +8251,7 @@ func (x *Request) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Request.ProtoReflect.Descriptor instead.
 func (*Request) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{102}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *Request) GetTokenId() string {
@@ -8126,7 +8304,7 @@ type Meta struct {
 
 func (x *Meta) Reset() {
 	*x = Meta{}
-	mi := &file_api_commandpb_command_proto_msgTypes[103]
+	mi := &file_api_commandpb_command_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8138,7 +8316,7 @@ func (x *Meta) String() string {
 func (*Meta) ProtoMessage() {}
 
 func (x *Meta) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[103]
+	mi := &file_api_commandpb_command_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8151,7 +8329,7 @@ func (x *Meta) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Meta.ProtoReflect.Descriptor instead.
 func (*Meta) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{103}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *Meta) GetClusterId() string {
@@ -8210,7 +8388,7 @@ type Counters struct {
 
 func (x *Counters) Reset() {
 	*x = Counters{}
-	mi := &file_api_commandpb_command_proto_msgTypes[104]
+	mi := &file_api_commandpb_command_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8222,7 +8400,7 @@ func (x *Counters) String() string {
 func (*Counters) ProtoMessage() {}
 
 func (x *Counters) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[104]
+	mi := &file_api_commandpb_command_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8235,7 +8413,7 @@ func (x *Counters) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Counters.ProtoReflect.Descriptor instead.
 func (*Counters) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{104}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *Counters) GetApp() *apppb.Ref {
@@ -8283,7 +8461,7 @@ type SnapshotEnd struct {
 
 func (x *SnapshotEnd) Reset() {
 	*x = SnapshotEnd{}
-	mi := &file_api_commandpb_command_proto_msgTypes[105]
+	mi := &file_api_commandpb_command_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8295,7 +8473,7 @@ func (x *SnapshotEnd) String() string {
 func (*SnapshotEnd) ProtoMessage() {}
 
 func (x *SnapshotEnd) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[105]
+	mi := &file_api_commandpb_command_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8308,7 +8486,7 @@ func (x *SnapshotEnd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotEnd.ProtoReflect.Descriptor instead.
 func (*SnapshotEnd) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{105}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *SnapshotEnd) GetTables() []*TableRows {
@@ -8328,7 +8506,7 @@ type TableRows struct {
 
 func (x *TableRows) Reset() {
 	*x = TableRows{}
-	mi := &file_api_commandpb_command_proto_msgTypes[106]
+	mi := &file_api_commandpb_command_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8340,7 +8518,7 @@ func (x *TableRows) String() string {
 func (*TableRows) ProtoMessage() {}
 
 func (x *TableRows) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[106]
+	mi := &file_api_commandpb_command_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8353,7 +8531,7 @@ func (x *TableRows) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TableRows.ProtoReflect.Descriptor instead.
 func (*TableRows) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{106}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *TableRows) GetTable() string {
@@ -8380,7 +8558,7 @@ type MachineSettingsSet struct {
 
 func (x *MachineSettingsSet) Reset() {
 	*x = MachineSettingsSet{}
-	mi := &file_api_commandpb_command_proto_msgTypes[107]
+	mi := &file_api_commandpb_command_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8392,7 +8570,7 @@ func (x *MachineSettingsSet) String() string {
 func (*MachineSettingsSet) ProtoMessage() {}
 
 func (x *MachineSettingsSet) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[107]
+	mi := &file_api_commandpb_command_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8405,7 +8583,7 @@ func (x *MachineSettingsSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineSettingsSet.ProtoReflect.Descriptor instead.
 func (*MachineSettingsSet) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{107}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *MachineSettingsSet) GetChange() *machinepb.SetSettingsRequest {
@@ -8427,7 +8605,7 @@ type MachineRegister struct {
 
 func (x *MachineRegister) Reset() {
 	*x = MachineRegister{}
-	mi := &file_api_commandpb_command_proto_msgTypes[108]
+	mi := &file_api_commandpb_command_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8439,7 +8617,7 @@ func (x *MachineRegister) String() string {
 func (*MachineRegister) ProtoMessage() {}
 
 func (x *MachineRegister) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[108]
+	mi := &file_api_commandpb_command_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8452,7 +8630,7 @@ func (x *MachineRegister) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineRegister.ProtoReflect.Descriptor instead.
 func (*MachineRegister) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{108}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *MachineRegister) GetMachine() *machinepb.Machine {
@@ -8479,7 +8657,7 @@ type MachineRemove struct {
 
 func (x *MachineRemove) Reset() {
 	*x = MachineRemove{}
-	mi := &file_api_commandpb_command_proto_msgTypes[109]
+	mi := &file_api_commandpb_command_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8491,7 +8669,7 @@ func (x *MachineRemove) String() string {
 func (*MachineRemove) ProtoMessage() {}
 
 func (x *MachineRemove) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[109]
+	mi := &file_api_commandpb_command_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8504,7 +8682,7 @@ func (x *MachineRemove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineRemove.ProtoReflect.Descriptor instead.
 func (*MachineRemove) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{109}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *MachineRemove) GetName() string {
@@ -8524,7 +8702,7 @@ type MachineLabel struct {
 
 func (x *MachineLabel) Reset() {
 	*x = MachineLabel{}
-	mi := &file_api_commandpb_command_proto_msgTypes[110]
+	mi := &file_api_commandpb_command_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8536,7 +8714,7 @@ func (x *MachineLabel) String() string {
 func (*MachineLabel) ProtoMessage() {}
 
 func (x *MachineLabel) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[110]
+	mi := &file_api_commandpb_command_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8549,7 +8727,7 @@ func (x *MachineLabel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineLabel.ProtoReflect.Descriptor instead.
 func (*MachineLabel) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{110}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *MachineLabel) GetRequest() *machinepb.LabelRequest {
@@ -8569,7 +8747,7 @@ type MachineReport struct {
 
 func (x *MachineReport) Reset() {
 	*x = MachineReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[111]
+	mi := &file_api_commandpb_command_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8581,7 +8759,7 @@ func (x *MachineReport) String() string {
 func (*MachineReport) ProtoMessage() {}
 
 func (x *MachineReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[111]
+	mi := &file_api_commandpb_command_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8594,7 +8772,7 @@ func (x *MachineReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineReport.ProtoReflect.Descriptor instead.
 func (*MachineReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{111}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *MachineReport) GetFacts() *machinepb.Facts {
@@ -8618,7 +8796,7 @@ type MachineDrain struct {
 
 func (x *MachineDrain) Reset() {
 	*x = MachineDrain{}
-	mi := &file_api_commandpb_command_proto_msgTypes[112]
+	mi := &file_api_commandpb_command_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8630,7 +8808,7 @@ func (x *MachineDrain) String() string {
 func (*MachineDrain) ProtoMessage() {}
 
 func (x *MachineDrain) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[112]
+	mi := &file_api_commandpb_command_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8643,7 +8821,7 @@ func (x *MachineDrain) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineDrain.ProtoReflect.Descriptor instead.
 func (*MachineDrain) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{112}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *MachineDrain) GetName() string {
@@ -8684,7 +8862,7 @@ type MachineResume struct {
 
 func (x *MachineResume) Reset() {
 	*x = MachineResume{}
-	mi := &file_api_commandpb_command_proto_msgTypes[113]
+	mi := &file_api_commandpb_command_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8696,7 +8874,7 @@ func (x *MachineResume) String() string {
 func (*MachineResume) ProtoMessage() {}
 
 func (x *MachineResume) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[113]
+	mi := &file_api_commandpb_command_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8709,7 +8887,7 @@ func (x *MachineResume) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineResume.ProtoReflect.Descriptor instead.
 func (*MachineResume) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{113}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *MachineResume) GetName() string {
@@ -8739,7 +8917,7 @@ type MachineProgress struct {
 
 func (x *MachineProgress) Reset() {
 	*x = MachineProgress{}
-	mi := &file_api_commandpb_command_proto_msgTypes[114]
+	mi := &file_api_commandpb_command_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8751,7 +8929,7 @@ func (x *MachineProgress) String() string {
 func (*MachineProgress) ProtoMessage() {}
 
 func (x *MachineProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[114]
+	mi := &file_api_commandpb_command_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8764,7 +8942,7 @@ func (x *MachineProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineProgress.ProtoReflect.Descriptor instead.
 func (*MachineProgress) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{114}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *MachineProgress) GetName() string {
@@ -8828,7 +9006,7 @@ type CopiesProvide struct {
 
 func (x *CopiesProvide) Reset() {
 	*x = CopiesProvide{}
-	mi := &file_api_commandpb_command_proto_msgTypes[115]
+	mi := &file_api_commandpb_command_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8840,7 +9018,7 @@ func (x *CopiesProvide) String() string {
 func (*CopiesProvide) ProtoMessage() {}
 
 func (x *CopiesProvide) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[115]
+	mi := &file_api_commandpb_command_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8853,7 +9031,7 @@ func (x *CopiesProvide) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesProvide.ProtoReflect.Descriptor instead.
 func (*CopiesProvide) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{115}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *CopiesProvide) GetRequest() *copiespb.ProvideRequest {
@@ -8880,7 +9058,7 @@ type CopiesReport struct {
 
 func (x *CopiesReport) Reset() {
 	*x = CopiesReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[116]
+	mi := &file_api_commandpb_command_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8892,7 +9070,7 @@ func (x *CopiesReport) String() string {
 func (*CopiesReport) ProtoMessage() {}
 
 func (x *CopiesReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[116]
+	mi := &file_api_commandpb_command_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8905,7 +9083,7 @@ func (x *CopiesReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesReport.ProtoReflect.Descriptor instead.
 func (*CopiesReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{116}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *CopiesReport) GetRequest() *copiespb.ReportRequest {
@@ -8925,7 +9103,7 @@ type CopiesConfirmers struct {
 
 func (x *CopiesConfirmers) Reset() {
 	*x = CopiesConfirmers{}
-	mi := &file_api_commandpb_command_proto_msgTypes[117]
+	mi := &file_api_commandpb_command_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8937,7 +9115,7 @@ func (x *CopiesConfirmers) String() string {
 func (*CopiesConfirmers) ProtoMessage() {}
 
 func (x *CopiesConfirmers) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[117]
+	mi := &file_api_commandpb_command_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8950,7 +9128,7 @@ func (x *CopiesConfirmers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesConfirmers.ProtoReflect.Descriptor instead.
 func (*CopiesConfirmers) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{117}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{119}
 }
 
 func (x *CopiesConfirmers) GetRequest() *copiespb.SetConfirmersRequest {
@@ -8970,7 +9148,7 @@ type CopiesSnapshot struct {
 
 func (x *CopiesSnapshot) Reset() {
 	*x = CopiesSnapshot{}
-	mi := &file_api_commandpb_command_proto_msgTypes[118]
+	mi := &file_api_commandpb_command_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8982,7 +9160,7 @@ func (x *CopiesSnapshot) String() string {
 func (*CopiesSnapshot) ProtoMessage() {}
 
 func (x *CopiesSnapshot) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[118]
+	mi := &file_api_commandpb_command_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8995,7 +9173,7 @@ func (x *CopiesSnapshot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesSnapshot.ProtoReflect.Descriptor instead.
 func (*CopiesSnapshot) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{118}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *CopiesSnapshot) GetRequest() *copiespb.TakeSnapshotRequest {
@@ -9015,7 +9193,7 @@ type CopiesPlaced struct {
 
 func (x *CopiesPlaced) Reset() {
 	*x = CopiesPlaced{}
-	mi := &file_api_commandpb_command_proto_msgTypes[119]
+	mi := &file_api_commandpb_command_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9027,7 +9205,7 @@ func (x *CopiesPlaced) String() string {
 func (*CopiesPlaced) ProtoMessage() {}
 
 func (x *CopiesPlaced) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[119]
+	mi := &file_api_commandpb_command_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9040,7 +9218,7 @@ func (x *CopiesPlaced) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesPlaced.ProtoReflect.Descriptor instead.
 func (*CopiesPlaced) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{119}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *CopiesPlaced) GetRequest() *copiespb.PlacedRequest {
@@ -9060,7 +9238,7 @@ type CopiesMove struct {
 
 func (x *CopiesMove) Reset() {
 	*x = CopiesMove{}
-	mi := &file_api_commandpb_command_proto_msgTypes[120]
+	mi := &file_api_commandpb_command_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9072,7 +9250,7 @@ func (x *CopiesMove) String() string {
 func (*CopiesMove) ProtoMessage() {}
 
 func (x *CopiesMove) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[120]
+	mi := &file_api_commandpb_command_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9085,7 +9263,7 @@ func (x *CopiesMove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesMove.ProtoReflect.Descriptor instead.
 func (*CopiesMove) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{120}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{122}
 }
 
 func (x *CopiesMove) GetRequest() *copiespb.MoveRequest {
@@ -9107,7 +9285,7 @@ type CopiesRestore struct {
 
 func (x *CopiesRestore) Reset() {
 	*x = CopiesRestore{}
-	mi := &file_api_commandpb_command_proto_msgTypes[121]
+	mi := &file_api_commandpb_command_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9119,7 +9297,7 @@ func (x *CopiesRestore) String() string {
 func (*CopiesRestore) ProtoMessage() {}
 
 func (x *CopiesRestore) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[121]
+	mi := &file_api_commandpb_command_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9132,7 +9310,7 @@ func (x *CopiesRestore) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesRestore.ProtoReflect.Descriptor instead.
 func (*CopiesRestore) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{121}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{123}
 }
 
 func (x *CopiesRestore) GetRequest() *copiespb.RestoreRequest {
@@ -9159,7 +9337,7 @@ type CopiesRemove struct {
 
 func (x *CopiesRemove) Reset() {
 	*x = CopiesRemove{}
-	mi := &file_api_commandpb_command_proto_msgTypes[122]
+	mi := &file_api_commandpb_command_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9171,7 +9349,7 @@ func (x *CopiesRemove) String() string {
 func (*CopiesRemove) ProtoMessage() {}
 
 func (x *CopiesRemove) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[122]
+	mi := &file_api_commandpb_command_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9184,7 +9362,7 @@ func (x *CopiesRemove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesRemove.ProtoReflect.Descriptor instead.
 func (*CopiesRemove) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{122}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{124}
 }
 
 func (x *CopiesRemove) GetRequest() *copiespb.RemoveRequest {
@@ -9210,7 +9388,7 @@ type CopiesAdvance struct {
 
 func (x *CopiesAdvance) Reset() {
 	*x = CopiesAdvance{}
-	mi := &file_api_commandpb_command_proto_msgTypes[123]
+	mi := &file_api_commandpb_command_proto_msgTypes[125]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9222,7 +9400,7 @@ func (x *CopiesAdvance) String() string {
 func (*CopiesAdvance) ProtoMessage() {}
 
 func (x *CopiesAdvance) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[123]
+	mi := &file_api_commandpb_command_proto_msgTypes[125]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9235,7 +9413,7 @@ func (x *CopiesAdvance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesAdvance.ProtoReflect.Descriptor instead.
 func (*CopiesAdvance) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{123}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{125}
 }
 
 func (x *CopiesAdvance) GetProject() string {
@@ -9277,7 +9455,7 @@ type RestartGrant_Instance struct {
 
 func (x *RestartGrant_Instance) Reset() {
 	*x = RestartGrant_Instance{}
-	mi := &file_api_commandpb_command_proto_msgTypes[125]
+	mi := &file_api_commandpb_command_proto_msgTypes[127]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9289,7 +9467,7 @@ func (x *RestartGrant_Instance) String() string {
 func (*RestartGrant_Instance) ProtoMessage() {}
 
 func (x *RestartGrant_Instance) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[125]
+	mi := &file_api_commandpb_command_proto_msgTypes[127]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9333,7 +9511,7 @@ const file_api_commandpb_command_proto_rawDesc = "" +
 	"\x1bapi/commandpb/command.proto\x12\x10waypoint.command\x1a\x13api/apppb/app.proto\x1a\x15api/authpb/auth.proto\x1a\x1bapi/clusterpb/cluster.proto\x1a\x19api/configpb/config.proto\x1a\x19api/copiespb/copies.proto\x1a\x1dapi/databasepb/database.proto\x1a!api/deploymentpb/deployment.proto\x1a\x13api/errpb/err.proto\x1a\x15api/execpb/exec.proto\x1a\x13api/gitpb/git.proto\x1a\x1dapi/hostnamepb/hostname.proto\x1a\x19api/hostnamepb/site.proto\x1a\x13api/jobpb/job.proto\x1a\x15api/lockpb/lock.proto\x1a\x1bapi/machinepb/machine.proto\x1a\x19api/notifypb/notify.proto\x1a\x15api/portpb/port.proto\x1a\x1bapi/projectpb/project.proto\x1a\x19api/runnerpb/runner.proto\x1a\x1dapi/schedulepb/schedule.proto\x1a\x19api/volumepb/volume.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"R\n" +
 	"\x05Entry\x12\x12\n" +
 	"\x04time\x18\x01 \x01(\x03R\x04time\x125\n" +
-	"\bcommands\x18\x02 \x03(\v2\x19.waypoint.command.CommandR\bcommands\"\x9e=\n" +
+	"\bcommands\x18\x02 \x03(\v2\x19.waypoint.command.CommandR\bcommands\"\xa5>\n" +
 	"\aCommand\x12\x1d\n" +
 	"\n" +
 	"request_id\x18\x01 \x01(\tR\trequestId\x12\x19\n" +
@@ -9446,7 +9624,10 @@ const file_api_commandpb_command_proto_rawDesc = "" +
 	"notifyTest\x12F\n" +
 	"\rnotify_alerts\x18\xc1\x01 \x01(\v2\x1e.waypoint.command.NotifyAlertsH\x00R\fnotifyAlerts\x12I\n" +
 	"\x0enotify_attempt\x18\xc2\x01 \x01(\v2\x1f.waypoint.command.NotifyAttemptH\x00R\rnotifyAttempt\x12F\n" +
-	"\rnotify_report\x18\xc3\x01 \x01(\v2\x1e.waypoint.command.NotifyReportH\x00R\fnotifyReport\x12Y\n" +
+	"\rnotify_report\x18\xc3\x01 \x01(\v2\x1e.waypoint.command.NotifyReportH\x00R\fnotifyReport\x12C\n" +
+	"\fpost_attempt\x18\x9a\x03 \x01(\v2\x1d.waypoint.command.PostAttemptH\x00R\vpostAttempt\x12@\n" +
+	"\vpost_report\x18\x9b\x03 \x01(\v2\x1c.waypoint.command.PostReportH\x00R\n" +
+	"postReport\x12Y\n" +
 	"\x14machine_settings_set\x18\x84\x02 \x01(\v2$.waypoint.command.MachineSettingsSetH\x00R\x12machineSettingsSet\x12O\n" +
 	"\x10machine_register\x18\x85\x02 \x01(\v2!.waypoint.command.MachineRegisterH\x00R\x0fmachineRegister\x12I\n" +
 	"\x0emachine_remove\x18\x86\x02 \x01(\v2\x1f.waypoint.command.MachineRemoveH\x00R\rmachineRemove\x12I\n" +
@@ -9910,7 +10091,19 @@ const file_api_commandpb_command_proto_rawDesc = "" +
 	"message_id\x18\x02 \x01(\tR\tmessageId\x12\x14\n" +
 	"\x05error\x18\x03 \x01(\tR\x05error\x125\n" +
 	"\bretry_at\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\aretryAt\x12\x17\n" +
-	"\agive_up\x18\x05 \x01(\bR\x06giveUp\"6\n" +
+	"\agive_up\x18\x05 \x01(\bR\x06giveUp\"^\n" +
+	"\vPostAttempt\x12\x18\n" +
+	"\aproject\x18\x01 \x01(\tR\aproject\x125\n" +
+	"\bretry_at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\aretryAt\"\x84\x02\n" +
+	"\n" +
+	"PostReport\x12\x18\n" +
+	"\aproject\x18\x01 \x01(\tR\aproject\x12\x1a\n" +
+	"\bsequence\x18\x02 \x01(\x04R\bsequence\x12\x14\n" +
+	"\x05error\x18\x03 \x01(\tR\x05error\x125\n" +
+	"\bretry_at\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\aretryAt\x12>\n" +
+	"\rpost_retry_at\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\vpostRetryAt\x12\x17\n" +
+	"\agive_up\x18\x06 \x01(\bR\x06giveUp\x12\x1a\n" +
+	"\bharmless\x18\a \x01(\bR\bharmless\"6\n" +
 	"\aLockTxn\x12+\n" +
 	"\x03txn\x18\x01 \x01(\v2\x19.waypoint.lock.TxnRequestR\x03txn\"-\n" +
 	"\tLockGrant\x12\x0e\n" +
@@ -10013,7 +10206,7 @@ func file_api_commandpb_command_proto_rawDescGZIP() []byte {
 }
 
 var file_api_commandpb_command_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_api_commandpb_command_proto_msgTypes = make([]protoimpl.MessageInfo, 126)
+var file_api_commandpb_command_proto_msgTypes = make([]protoimpl.MessageInfo, 128)
 var file_api_commandpb_command_proto_goTypes = []any{
 	(AuthorityStep_Step)(0),                // 0: waypoint.command.AuthorityStep.Step
 	(*Entry)(nil),                          // 1: waypoint.command.Entry
@@ -10114,106 +10307,108 @@ var file_api_commandpb_command_proto_goTypes = []any{
 	(*NotifyAlerts)(nil),                   // 96: waypoint.command.NotifyAlerts
 	(*NotifyAttempt)(nil),                  // 97: waypoint.command.NotifyAttempt
 	(*NotifyReport)(nil),                   // 98: waypoint.command.NotifyReport
-	(*LockTxn)(nil),                        // 99: waypoint.command.LockTxn
-	(*LockGrant)(nil),                      // 100: waypoint.command.LockGrant
-	(*LockRevoke)(nil),                     // 101: waypoint.command.LockRevoke
-	(*LockExpire)(nil),                     // 102: waypoint.command.LockExpire
-	(*Request)(nil),                        // 103: waypoint.command.Request
-	(*Meta)(nil),                           // 104: waypoint.command.Meta
-	(*Counters)(nil),                       // 105: waypoint.command.Counters
-	(*SnapshotEnd)(nil),                    // 106: waypoint.command.SnapshotEnd
-	(*TableRows)(nil),                      // 107: waypoint.command.TableRows
-	(*MachineSettingsSet)(nil),             // 108: waypoint.command.MachineSettingsSet
-	(*MachineRegister)(nil),                // 109: waypoint.command.MachineRegister
-	(*MachineRemove)(nil),                  // 110: waypoint.command.MachineRemove
-	(*MachineLabel)(nil),                   // 111: waypoint.command.MachineLabel
-	(*MachineReport)(nil),                  // 112: waypoint.command.MachineReport
-	(*MachineDrain)(nil),                   // 113: waypoint.command.MachineDrain
-	(*MachineResume)(nil),                  // 114: waypoint.command.MachineResume
-	(*MachineProgress)(nil),                // 115: waypoint.command.MachineProgress
-	(*CopiesProvide)(nil),                  // 116: waypoint.command.CopiesProvide
-	(*CopiesReport)(nil),                   // 117: waypoint.command.CopiesReport
-	(*CopiesConfirmers)(nil),               // 118: waypoint.command.CopiesConfirmers
-	(*CopiesSnapshot)(nil),                 // 119: waypoint.command.CopiesSnapshot
-	(*CopiesPlaced)(nil),                   // 120: waypoint.command.CopiesPlaced
-	(*CopiesMove)(nil),                     // 121: waypoint.command.CopiesMove
-	(*CopiesRestore)(nil),                  // 122: waypoint.command.CopiesRestore
-	(*CopiesRemove)(nil),                   // 123: waypoint.command.CopiesRemove
-	(*CopiesAdvance)(nil),                  // 124: waypoint.command.CopiesAdvance
-	nil,                                    // 125: waypoint.command.SSOLogin.GenerationsEntry
-	(*RestartGrant_Instance)(nil),          // 126: waypoint.command.RestartGrant.Instance
-	(*errpb.Error)(nil),                    // 127: waypoint.err.Error
-	(*lockpb.TxnResponse)(nil),             // 128: waypoint.lock.TxnResponse
-	(*authpb.Token)(nil),                   // 129: waypoint.auth.Token
-	(*projectpb.Project)(nil),              // 130: waypoint.project.Project
-	(*configpb.Variable)(nil),              // 131: waypoint.config.Variable
-	(*configpb.Policy)(nil),                // 132: waypoint.config.Policy
-	(*deploymentpb.Build)(nil),             // 133: waypoint.deployment.Build
-	(*deploymentpb.Artifact)(nil),          // 134: waypoint.deployment.Artifact
-	(*deploymentpb.Deployment)(nil),        // 135: waypoint.deployment.Deployment
-	(*deploymentpb.Release)(nil),           // 136: waypoint.deployment.Release
-	(*jobpb.Job)(nil),                      // 137: waypoint.job.Job
-	(*hostnamepb.Hostname)(nil),            // 138: waypoint.hostname.Hostname
-	(*hostnamepb.Settings)(nil),            // 139: waypoint.hostname.Settings
-	(*databasepb.Backups)(nil),             // 140: waypoint.database.Backups
-	(*schedulepb.Run)(nil),                 // 141: waypoint.schedule.Run
-	(*notifypb.Target)(nil),                // 142: waypoint.notify.Target
-	(*projectpb.Predecessor)(nil),          // 143: waypoint.project.Predecessor
-	(*machinepb.Machine)(nil),              // 144: waypoint.machine.Machine
-	(*machinepb.Settings)(nil),             // 145: waypoint.machine.Settings
-	(*copiespb.Volume)(nil),                // 146: waypoint.copies.Volume
-	(*deploymentpb.Fence)(nil),             // 147: waypoint.deployment.Fence
-	(*databasepb.Database)(nil),            // 148: waypoint.database.Database
-	(*apppb.Ref)(nil),                      // 149: waypoint.app.Ref
-	(*volumepb.Schedule)(nil),              // 150: waypoint.volume.Schedule
-	(*volumepb.ReportRequest)(nil),         // 151: waypoint.volume.ReportRequest
-	(*volumepb.ObserveRequest)(nil),        // 152: waypoint.volume.ObserveRequest
-	(*clusterpb.Node)(nil),                 // 153: waypoint.cluster.Node
-	(*timestamppb.Timestamp)(nil),          // 154: google.protobuf.Timestamp
-	(*configpb.Change)(nil),                // 155: waypoint.config.Change
-	(*hostnamepb.Certificate)(nil),         // 156: waypoint.hostname.Certificate
-	(*projectpb.GeneratedSecret)(nil),      // 157: waypoint.project.GeneratedSecret
-	(*projectpb.Variable)(nil),             // 158: waypoint.project.Variable
-	(*gitpb.Source)(nil),                   // 159: waypoint.git.Source
-	(*projectpb.StoredFiles)(nil),          // 160: waypoint.project.StoredFiles
-	(*projectpb.SecretUpdate)(nil),         // 161: waypoint.project.SecretUpdate
-	(*projectpb.ChangeSecretsRequest)(nil), // 162: waypoint.project.ChangeSecretsRequest
-	(*projectpb.AllowRequest)(nil),         // 163: waypoint.project.AllowRequest
-	(*gitpb.Report)(nil),                   // 164: waypoint.git.Report
-	(*deploymentpb.Instance)(nil),          // 165: waypoint.deployment.Instance
-	(deploymentpb.InstanceState)(0),        // 166: waypoint.deployment.InstanceState
-	(deploymentpb.Phase)(0),                // 167: waypoint.deployment.Phase
-	(*execpb.Session)(nil),                 // 168: waypoint.exec.Session
-	(*execpb.Exit)(nil),                    // 169: waypoint.exec.Exit
-	(*runnerpb.Runner)(nil),                // 170: waypoint.runner.Runner
-	(*jobpb.Spec)(nil),                     // 171: waypoint.job.Spec
-	(*jobpb.Credential)(nil),               // 172: waypoint.job.Credential
-	(*jobpb.Stage)(nil),                    // 173: waypoint.job.Stage
-	(jobpb.State)(0),                       // 174: waypoint.job.State
-	(*jobpb.Report)(nil),                   // 175: waypoint.job.Report
-	(*durationpb.Duration)(nil),            // 176: google.protobuf.Duration
-	(*hostnamepb.Rules)(nil),               // 177: waypoint.hostname.Rules
-	(*portpb.ChangeRangesRequest)(nil),     // 178: waypoint.port.ChangeRangesRequest
-	(schedulepb.State)(0),                  // 179: waypoint.schedule.State
-	(*schedulepb.Output)(nil),              // 180: waypoint.schedule.Output
-	(*hostnamepb.Challenge)(nil),           // 181: waypoint.hostname.Challenge
-	(*notifypb.Event)(nil),                 // 182: waypoint.notify.Event
-	(*notifypb.Alert)(nil),                 // 183: waypoint.notify.Alert
-	(*lockpb.TxnRequest)(nil),              // 184: waypoint.lock.TxnRequest
-	(*lockpb.Lease)(nil),                   // 185: waypoint.lock.Lease
-	(*machinepb.SetSettingsRequest)(nil),   // 186: waypoint.machine.SetSettingsRequest
-	(*machinepb.LabelRequest)(nil),         // 187: waypoint.machine.LabelRequest
-	(*machinepb.Facts)(nil),                // 188: waypoint.machine.Facts
-	(machinepb.Drain_Reason)(0),            // 189: waypoint.machine.Drain.Reason
-	(machinepb.Drain_Phase)(0),             // 190: waypoint.machine.Drain.Phase
-	(*copiespb.ProvideRequest)(nil),        // 191: waypoint.copies.ProvideRequest
-	(*copiespb.ReportRequest)(nil),         // 192: waypoint.copies.ReportRequest
-	(*copiespb.SetConfirmersRequest)(nil),  // 193: waypoint.copies.SetConfirmersRequest
-	(*copiespb.TakeSnapshotRequest)(nil),   // 194: waypoint.copies.TakeSnapshotRequest
-	(*copiespb.PlacedRequest)(nil),         // 195: waypoint.copies.PlacedRequest
-	(*copiespb.MoveRequest)(nil),           // 196: waypoint.copies.MoveRequest
-	(*copiespb.RestoreRequest)(nil),        // 197: waypoint.copies.RestoreRequest
-	(*copiespb.RemoveRequest)(nil),         // 198: waypoint.copies.RemoveRequest
+	(*PostAttempt)(nil),                    // 99: waypoint.command.PostAttempt
+	(*PostReport)(nil),                     // 100: waypoint.command.PostReport
+	(*LockTxn)(nil),                        // 101: waypoint.command.LockTxn
+	(*LockGrant)(nil),                      // 102: waypoint.command.LockGrant
+	(*LockRevoke)(nil),                     // 103: waypoint.command.LockRevoke
+	(*LockExpire)(nil),                     // 104: waypoint.command.LockExpire
+	(*Request)(nil),                        // 105: waypoint.command.Request
+	(*Meta)(nil),                           // 106: waypoint.command.Meta
+	(*Counters)(nil),                       // 107: waypoint.command.Counters
+	(*SnapshotEnd)(nil),                    // 108: waypoint.command.SnapshotEnd
+	(*TableRows)(nil),                      // 109: waypoint.command.TableRows
+	(*MachineSettingsSet)(nil),             // 110: waypoint.command.MachineSettingsSet
+	(*MachineRegister)(nil),                // 111: waypoint.command.MachineRegister
+	(*MachineRemove)(nil),                  // 112: waypoint.command.MachineRemove
+	(*MachineLabel)(nil),                   // 113: waypoint.command.MachineLabel
+	(*MachineReport)(nil),                  // 114: waypoint.command.MachineReport
+	(*MachineDrain)(nil),                   // 115: waypoint.command.MachineDrain
+	(*MachineResume)(nil),                  // 116: waypoint.command.MachineResume
+	(*MachineProgress)(nil),                // 117: waypoint.command.MachineProgress
+	(*CopiesProvide)(nil),                  // 118: waypoint.command.CopiesProvide
+	(*CopiesReport)(nil),                   // 119: waypoint.command.CopiesReport
+	(*CopiesConfirmers)(nil),               // 120: waypoint.command.CopiesConfirmers
+	(*CopiesSnapshot)(nil),                 // 121: waypoint.command.CopiesSnapshot
+	(*CopiesPlaced)(nil),                   // 122: waypoint.command.CopiesPlaced
+	(*CopiesMove)(nil),                     // 123: waypoint.command.CopiesMove
+	(*CopiesRestore)(nil),                  // 124: waypoint.command.CopiesRestore
+	(*CopiesRemove)(nil),                   // 125: waypoint.command.CopiesRemove
+	(*CopiesAdvance)(nil),                  // 126: waypoint.command.CopiesAdvance
+	nil,                                    // 127: waypoint.command.SSOLogin.GenerationsEntry
+	(*RestartGrant_Instance)(nil),          // 128: waypoint.command.RestartGrant.Instance
+	(*errpb.Error)(nil),                    // 129: waypoint.err.Error
+	(*lockpb.TxnResponse)(nil),             // 130: waypoint.lock.TxnResponse
+	(*authpb.Token)(nil),                   // 131: waypoint.auth.Token
+	(*projectpb.Project)(nil),              // 132: waypoint.project.Project
+	(*configpb.Variable)(nil),              // 133: waypoint.config.Variable
+	(*configpb.Policy)(nil),                // 134: waypoint.config.Policy
+	(*deploymentpb.Build)(nil),             // 135: waypoint.deployment.Build
+	(*deploymentpb.Artifact)(nil),          // 136: waypoint.deployment.Artifact
+	(*deploymentpb.Deployment)(nil),        // 137: waypoint.deployment.Deployment
+	(*deploymentpb.Release)(nil),           // 138: waypoint.deployment.Release
+	(*jobpb.Job)(nil),                      // 139: waypoint.job.Job
+	(*hostnamepb.Hostname)(nil),            // 140: waypoint.hostname.Hostname
+	(*hostnamepb.Settings)(nil),            // 141: waypoint.hostname.Settings
+	(*databasepb.Backups)(nil),             // 142: waypoint.database.Backups
+	(*schedulepb.Run)(nil),                 // 143: waypoint.schedule.Run
+	(*notifypb.Target)(nil),                // 144: waypoint.notify.Target
+	(*projectpb.Predecessor)(nil),          // 145: waypoint.project.Predecessor
+	(*machinepb.Machine)(nil),              // 146: waypoint.machine.Machine
+	(*machinepb.Settings)(nil),             // 147: waypoint.machine.Settings
+	(*copiespb.Volume)(nil),                // 148: waypoint.copies.Volume
+	(*deploymentpb.Fence)(nil),             // 149: waypoint.deployment.Fence
+	(*databasepb.Database)(nil),            // 150: waypoint.database.Database
+	(*apppb.Ref)(nil),                      // 151: waypoint.app.Ref
+	(*volumepb.Schedule)(nil),              // 152: waypoint.volume.Schedule
+	(*volumepb.ReportRequest)(nil),         // 153: waypoint.volume.ReportRequest
+	(*volumepb.ObserveRequest)(nil),        // 154: waypoint.volume.ObserveRequest
+	(*clusterpb.Node)(nil),                 // 155: waypoint.cluster.Node
+	(*timestamppb.Timestamp)(nil),          // 156: google.protobuf.Timestamp
+	(*configpb.Change)(nil),                // 157: waypoint.config.Change
+	(*hostnamepb.Certificate)(nil),         // 158: waypoint.hostname.Certificate
+	(*projectpb.GeneratedSecret)(nil),      // 159: waypoint.project.GeneratedSecret
+	(*projectpb.Variable)(nil),             // 160: waypoint.project.Variable
+	(*gitpb.Source)(nil),                   // 161: waypoint.git.Source
+	(*projectpb.StoredFiles)(nil),          // 162: waypoint.project.StoredFiles
+	(*projectpb.SecretUpdate)(nil),         // 163: waypoint.project.SecretUpdate
+	(*projectpb.ChangeSecretsRequest)(nil), // 164: waypoint.project.ChangeSecretsRequest
+	(*projectpb.AllowRequest)(nil),         // 165: waypoint.project.AllowRequest
+	(*gitpb.Report)(nil),                   // 166: waypoint.git.Report
+	(*deploymentpb.Instance)(nil),          // 167: waypoint.deployment.Instance
+	(deploymentpb.InstanceState)(0),        // 168: waypoint.deployment.InstanceState
+	(deploymentpb.Phase)(0),                // 169: waypoint.deployment.Phase
+	(*execpb.Session)(nil),                 // 170: waypoint.exec.Session
+	(*execpb.Exit)(nil),                    // 171: waypoint.exec.Exit
+	(*runnerpb.Runner)(nil),                // 172: waypoint.runner.Runner
+	(*jobpb.Spec)(nil),                     // 173: waypoint.job.Spec
+	(*jobpb.Credential)(nil),               // 174: waypoint.job.Credential
+	(*jobpb.Stage)(nil),                    // 175: waypoint.job.Stage
+	(jobpb.State)(0),                       // 176: waypoint.job.State
+	(*jobpb.Report)(nil),                   // 177: waypoint.job.Report
+	(*durationpb.Duration)(nil),            // 178: google.protobuf.Duration
+	(*hostnamepb.Rules)(nil),               // 179: waypoint.hostname.Rules
+	(*portpb.ChangeRangesRequest)(nil),     // 180: waypoint.port.ChangeRangesRequest
+	(schedulepb.State)(0),                  // 181: waypoint.schedule.State
+	(*schedulepb.Output)(nil),              // 182: waypoint.schedule.Output
+	(*hostnamepb.Challenge)(nil),           // 183: waypoint.hostname.Challenge
+	(*notifypb.Event)(nil),                 // 184: waypoint.notify.Event
+	(*notifypb.Alert)(nil),                 // 185: waypoint.notify.Alert
+	(*lockpb.TxnRequest)(nil),              // 186: waypoint.lock.TxnRequest
+	(*lockpb.Lease)(nil),                   // 187: waypoint.lock.Lease
+	(*machinepb.SetSettingsRequest)(nil),   // 188: waypoint.machine.SetSettingsRequest
+	(*machinepb.LabelRequest)(nil),         // 189: waypoint.machine.LabelRequest
+	(*machinepb.Facts)(nil),                // 190: waypoint.machine.Facts
+	(machinepb.Drain_Reason)(0),            // 191: waypoint.machine.Drain.Reason
+	(machinepb.Drain_Phase)(0),             // 192: waypoint.machine.Drain.Phase
+	(*copiespb.ProvideRequest)(nil),        // 193: waypoint.copies.ProvideRequest
+	(*copiespb.ReportRequest)(nil),         // 194: waypoint.copies.ReportRequest
+	(*copiespb.SetConfirmersRequest)(nil),  // 195: waypoint.copies.SetConfirmersRequest
+	(*copiespb.TakeSnapshotRequest)(nil),   // 196: waypoint.copies.TakeSnapshotRequest
+	(*copiespb.PlacedRequest)(nil),         // 197: waypoint.copies.PlacedRequest
+	(*copiespb.MoveRequest)(nil),           // 198: waypoint.copies.MoveRequest
+	(*copiespb.RestoreRequest)(nil),        // 199: waypoint.copies.RestoreRequest
+	(*copiespb.RemoveRequest)(nil),         // 200: waypoint.copies.RemoveRequest
 }
 var file_api_commandpb_command_proto_depIdxs = []int32{
 	2,   // 0: waypoint.command.Entry.commands:type_name -> waypoint.command.Command
@@ -10279,10 +10474,10 @@ var file_api_commandpb_command_proto_depIdxs = []int32{
 	11,  // 60: waypoint.command.Command.volume_configure:type_name -> waypoint.command.VolumeConfigure
 	13,  // 61: waypoint.command.Command.volume_report:type_name -> waypoint.command.VolumeReport
 	14,  // 62: waypoint.command.Command.volume_observe:type_name -> waypoint.command.VolumeObserve
-	99,  // 63: waypoint.command.Command.lock_txn:type_name -> waypoint.command.LockTxn
-	100, // 64: waypoint.command.Command.lock_grant:type_name -> waypoint.command.LockGrant
-	101, // 65: waypoint.command.Command.lock_revoke:type_name -> waypoint.command.LockRevoke
-	102, // 66: waypoint.command.Command.lock_expire:type_name -> waypoint.command.LockExpire
+	101, // 63: waypoint.command.Command.lock_txn:type_name -> waypoint.command.LockTxn
+	102, // 64: waypoint.command.Command.lock_grant:type_name -> waypoint.command.LockGrant
+	103, // 65: waypoint.command.Command.lock_revoke:type_name -> waypoint.command.LockRevoke
+	104, // 66: waypoint.command.Command.lock_expire:type_name -> waypoint.command.LockExpire
 	5,   // 67: waypoint.command.Command.database_apply:type_name -> waypoint.command.DatabaseApply
 	6,   // 68: waypoint.command.Command.database_delete:type_name -> waypoint.command.DatabaseDelete
 	8,   // 69: waypoint.command.Command.database_request:type_name -> waypoint.command.DatabaseRequest
@@ -10306,179 +10501,184 @@ var file_api_commandpb_command_proto_depIdxs = []int32{
 	96,  // 87: waypoint.command.Command.notify_alerts:type_name -> waypoint.command.NotifyAlerts
 	97,  // 88: waypoint.command.Command.notify_attempt:type_name -> waypoint.command.NotifyAttempt
 	98,  // 89: waypoint.command.Command.notify_report:type_name -> waypoint.command.NotifyReport
-	108, // 90: waypoint.command.Command.machine_settings_set:type_name -> waypoint.command.MachineSettingsSet
-	109, // 91: waypoint.command.Command.machine_register:type_name -> waypoint.command.MachineRegister
-	110, // 92: waypoint.command.Command.machine_remove:type_name -> waypoint.command.MachineRemove
-	112, // 93: waypoint.command.Command.machine_report:type_name -> waypoint.command.MachineReport
-	113, // 94: waypoint.command.Command.machine_drain:type_name -> waypoint.command.MachineDrain
-	114, // 95: waypoint.command.Command.machine_resume:type_name -> waypoint.command.MachineResume
-	115, // 96: waypoint.command.Command.machine_progress:type_name -> waypoint.command.MachineProgress
-	116, // 97: waypoint.command.Command.copies_provide:type_name -> waypoint.command.CopiesProvide
-	117, // 98: waypoint.command.Command.copies_report:type_name -> waypoint.command.CopiesReport
-	118, // 99: waypoint.command.Command.copies_confirmers:type_name -> waypoint.command.CopiesConfirmers
-	119, // 100: waypoint.command.Command.copies_snapshot:type_name -> waypoint.command.CopiesSnapshot
-	120, // 101: waypoint.command.Command.copies_placed:type_name -> waypoint.command.CopiesPlaced
-	121, // 102: waypoint.command.Command.copies_move:type_name -> waypoint.command.CopiesMove
-	122, // 103: waypoint.command.Command.copies_restore:type_name -> waypoint.command.CopiesRestore
-	123, // 104: waypoint.command.Command.copies_remove:type_name -> waypoint.command.CopiesRemove
-	124, // 105: waypoint.command.Command.copies_advance:type_name -> waypoint.command.CopiesAdvance
-	42,  // 106: waypoint.command.Command.project_allow:type_name -> waypoint.command.ProjectAllow
-	111, // 107: waypoint.command.Command.machine_label:type_name -> waypoint.command.MachineLabel
-	81,  // 108: waypoint.command.Command.port_ranges_change:type_name -> waypoint.command.PortRangesChange
-	82,  // 109: waypoint.command.Command.ports_report:type_name -> waypoint.command.PortsReport
-	127, // 110: waypoint.command.Result.error:type_name -> waypoint.err.Error
-	4,   // 111: waypoint.command.Result.rows:type_name -> waypoint.command.Rows
-	128, // 112: waypoint.command.Result.lock:type_name -> waypoint.lock.TxnResponse
-	129, // 113: waypoint.command.Rows.token:type_name -> waypoint.auth.Token
-	130, // 114: waypoint.command.Rows.project:type_name -> waypoint.project.Project
-	131, // 115: waypoint.command.Rows.variables:type_name -> waypoint.config.Variable
-	132, // 116: waypoint.command.Rows.policy:type_name -> waypoint.config.Policy
-	133, // 117: waypoint.command.Rows.build:type_name -> waypoint.deployment.Build
-	134, // 118: waypoint.command.Rows.artifact:type_name -> waypoint.deployment.Artifact
-	135, // 119: waypoint.command.Rows.deployment:type_name -> waypoint.deployment.Deployment
-	136, // 120: waypoint.command.Rows.release:type_name -> waypoint.deployment.Release
-	137, // 121: waypoint.command.Rows.job:type_name -> waypoint.job.Job
-	138, // 122: waypoint.command.Rows.hostname:type_name -> waypoint.hostname.Hostname
-	139, // 123: waypoint.command.Rows.url_settings:type_name -> waypoint.hostname.Settings
-	140, // 124: waypoint.command.Rows.database_backups:type_name -> waypoint.database.Backups
-	141, // 125: waypoint.command.Rows.schedule_run:type_name -> waypoint.schedule.Run
-	142, // 126: waypoint.command.Rows.notify_target:type_name -> waypoint.notify.Target
-	143, // 127: waypoint.command.Rows.predecessor:type_name -> waypoint.project.Predecessor
-	144, // 128: waypoint.command.Rows.machine:type_name -> waypoint.machine.Machine
-	145, // 129: waypoint.command.Rows.machine_settings:type_name -> waypoint.machine.Settings
-	146, // 130: waypoint.command.Rows.copies:type_name -> waypoint.copies.Volume
-	147, // 131: waypoint.command.DatabaseApply.fence:type_name -> waypoint.deployment.Fence
-	148, // 132: waypoint.command.DatabaseApply.database:type_name -> waypoint.database.Database
-	129, // 133: waypoint.command.DatabaseApply.entrypoint_token:type_name -> waypoint.auth.Token
-	129, // 134: waypoint.command.DatabaseApply.lock_token:type_name -> waypoint.auth.Token
-	147, // 135: waypoint.command.DatabaseDelete.fence:type_name -> waypoint.deployment.Fence
-	147, // 136: waypoint.command.DatabaseReplace.fence:type_name -> waypoint.deployment.Fence
-	149, // 137: waypoint.command.VolumeConfigure.app:type_name -> waypoint.app.Ref
-	147, // 138: waypoint.command.VolumeConfigure.fence:type_name -> waypoint.deployment.Fence
-	12,  // 139: waypoint.command.VolumeConfigure.schedules:type_name -> waypoint.command.VolumeSchedule
-	150, // 140: waypoint.command.VolumeSchedule.schedule:type_name -> waypoint.volume.Schedule
-	151, // 141: waypoint.command.VolumeReport.report:type_name -> waypoint.volume.ReportRequest
-	152, // 142: waypoint.command.VolumeObserve.observation:type_name -> waypoint.volume.ObserveRequest
-	153, // 143: waypoint.command.Bootstrap.node:type_name -> waypoint.cluster.Node
-	20,  // 144: waypoint.command.Bootstrap.secrets:type_name -> waypoint.command.Secret
-	129, // 145: waypoint.command.Bootstrap.token:type_name -> waypoint.auth.Token
-	17,  // 146: waypoint.command.Bootstrap.authority:type_name -> waypoint.command.CA
-	17,  // 147: waypoint.command.Authority.current:type_name -> waypoint.command.CA
-	17,  // 148: waypoint.command.Authority.next:type_name -> waypoint.command.CA
-	17,  // 149: waypoint.command.Authority.older:type_name -> waypoint.command.CA
-	154, // 150: waypoint.command.CA.since:type_name -> google.protobuf.Timestamp
-	0,   // 151: waypoint.command.AuthorityStep.step:type_name -> waypoint.command.AuthorityStep.Step
-	17,  // 152: waypoint.command.AuthorityStep.next:type_name -> waypoint.command.CA
-	23,  // 153: waypoint.command.Reseal.values:type_name -> waypoint.command.Resealed
-	153, // 154: waypoint.command.Recover.node:type_name -> waypoint.cluster.Node
-	130, // 155: waypoint.command.Restore.projects:type_name -> waypoint.project.Project
-	139, // 156: waypoint.command.Restore.url_settings:type_name -> waypoint.hostname.Settings
-	138, // 157: waypoint.command.Restore.hostnames:type_name -> waypoint.hostname.Hostname
-	155, // 158: waypoint.command.Restore.variables:type_name -> waypoint.config.Change
-	156, // 159: waypoint.command.Restore.certificates:type_name -> waypoint.hostname.Certificate
-	105, // 160: waypoint.command.Restore.counters:type_name -> waypoint.command.Counters
-	133, // 161: waypoint.command.Restore.builds:type_name -> waypoint.deployment.Build
-	134, // 162: waypoint.command.Restore.artifacts:type_name -> waypoint.deployment.Artifact
-	157, // 163: waypoint.command.Restore.generated_secrets:type_name -> waypoint.project.GeneratedSecret
-	153, // 164: waypoint.command.NodeUpsert.node:type_name -> waypoint.cluster.Node
-	129, // 165: waypoint.command.TokenCreate.token:type_name -> waypoint.auth.Token
-	129, // 166: waypoint.command.SSOLogin.token:type_name -> waypoint.auth.Token
-	125, // 167: waypoint.command.SSOLogin.generations:type_name -> waypoint.command.SSOLogin.GenerationsEntry
-	153, // 168: waypoint.command.JoinTokenUse.node:type_name -> waypoint.cluster.Node
-	158, // 169: waypoint.command.ProjectApply.variables:type_name -> waypoint.project.Variable
-	158, // 170: waypoint.command.ProjectApply.preview_variables:type_name -> waypoint.project.Variable
-	159, // 171: waypoint.command.ProjectApply.source:type_name -> waypoint.git.Source
-	160, // 172: waypoint.command.ProjectApply.files:type_name -> waypoint.project.StoredFiles
-	161, // 173: waypoint.command.SecretsUpdate.updates:type_name -> waypoint.project.SecretUpdate
-	162, // 174: waypoint.command.SecretsChange.request:type_name -> waypoint.project.ChangeSecretsRequest
-	163, // 175: waypoint.command.ProjectAllow.request:type_name -> waypoint.project.AllowRequest
-	164, // 176: waypoint.command.SourceReport.report:type_name -> waypoint.git.Report
-	155, // 177: waypoint.command.ConfigSet.changes:type_name -> waypoint.config.Change
-	132, // 178: waypoint.command.ConfigPolicySet.policy:type_name -> waypoint.config.Policy
-	133, // 179: waypoint.command.BuildCreate.build:type_name -> waypoint.deployment.Build
-	147, // 180: waypoint.command.BuildFinish.fence:type_name -> waypoint.deployment.Fence
-	134, // 181: waypoint.command.BuildFinish.artifact:type_name -> waypoint.deployment.Artifact
-	135, // 182: waypoint.command.DeploymentCreate.deployment:type_name -> waypoint.deployment.Deployment
-	129, // 183: waypoint.command.DeploymentCreate.token:type_name -> waypoint.auth.Token
-	147, // 184: waypoint.command.DeploymentFinish.fence:type_name -> waypoint.deployment.Fence
-	147, // 185: waypoint.command.DeploymentDestroy.fence:type_name -> waypoint.deployment.Fence
-	147, // 186: waypoint.command.DeploymentScale.fence:type_name -> waypoint.deployment.Fence
-	136, // 187: waypoint.command.ReleaseCreate.release:type_name -> waypoint.deployment.Release
-	147, // 188: waypoint.command.ReleaseFinish.fence:type_name -> waypoint.deployment.Fence
-	165, // 189: waypoint.command.InstanceAttach.instance:type_name -> waypoint.deployment.Instance
-	166, // 190: waypoint.command.InstanceUpdate.state:type_name -> waypoint.deployment.InstanceState
-	167, // 191: waypoint.command.InstanceUpdate.phase:type_name -> waypoint.deployment.Phase
-	126, // 192: waypoint.command.RestartGrant.instances:type_name -> waypoint.command.RestartGrant.Instance
-	168, // 193: waypoint.command.ExecStart.session:type_name -> waypoint.exec.Session
-	154, // 194: waypoint.command.ExecEnd.ended_at:type_name -> google.protobuf.Timestamp
-	169, // 195: waypoint.command.ExecEnd.exit:type_name -> waypoint.exec.Exit
-	170, // 196: waypoint.command.RunnerAttach.runner:type_name -> waypoint.runner.Runner
-	147, // 197: waypoint.command.SwarmSet.fence:type_name -> waypoint.deployment.Fence
-	171, // 198: waypoint.command.JobSubmit.spec:type_name -> waypoint.job.Spec
-	172, // 199: waypoint.command.JobAssign.credential:type_name -> waypoint.job.Credential
-	147, // 200: waypoint.command.JobStage.fence:type_name -> waypoint.deployment.Fence
-	173, // 201: waypoint.command.JobStage.stage:type_name -> waypoint.job.Stage
-	147, // 202: waypoint.command.JobFinish.fence:type_name -> waypoint.deployment.Fence
-	174, // 203: waypoint.command.JobFinish.state:type_name -> waypoint.job.State
-	175, // 204: waypoint.command.JobFinish.report:type_name -> waypoint.job.Report
-	147, // 205: waypoint.command.JobExpire.fence:type_name -> waypoint.deployment.Fence
-	176, // 206: waypoint.command.Prune.instance_age:type_name -> google.protobuf.Duration
-	149, // 207: waypoint.command.Prune.apps:type_name -> waypoint.app.Ref
-	138, // 208: waypoint.command.HostnameAdd.hostname:type_name -> waypoint.hostname.Hostname
-	149, // 209: waypoint.command.LabelsReserve.app:type_name -> waypoint.app.Ref
-	147, // 210: waypoint.command.LabelsReserve.fence:type_name -> waypoint.deployment.Fence
-	138, // 211: waypoint.command.HostnameRedirect.hostname:type_name -> waypoint.hostname.Hostname
-	149, // 212: waypoint.command.PathAdd.app:type_name -> waypoint.app.Ref
-	149, // 213: waypoint.command.RulesSet.app:type_name -> waypoint.app.Ref
-	147, // 214: waypoint.command.RulesSet.fence:type_name -> waypoint.deployment.Fence
-	177, // 215: waypoint.command.RulesSet.rules:type_name -> waypoint.hostname.Rules
-	149, // 216: waypoint.command.MaintenanceSet.app:type_name -> waypoint.app.Ref
-	176, // 217: waypoint.command.MaintenanceSet.retry_after:type_name -> google.protobuf.Duration
-	178, // 218: waypoint.command.PortRangesChange.change:type_name -> waypoint.port.ChangeRangesRequest
-	83,  // 219: waypoint.command.PortsReport.ports:type_name -> waypoint.command.PortResult
-	149, // 220: waypoint.command.ScheduleDue.app:type_name -> waypoint.app.Ref
-	154, // 221: waypoint.command.ScheduleDue.due_at:type_name -> google.protobuf.Timestamp
-	154, // 222: waypoint.command.ScheduleDue.until:type_name -> google.protobuf.Timestamp
-	149, // 223: waypoint.command.ScheduleStart.app:type_name -> waypoint.app.Ref
-	149, // 224: waypoint.command.ScheduleStop.app:type_name -> waypoint.app.Ref
-	179, // 225: waypoint.command.ScheduleReport.state:type_name -> waypoint.schedule.State
-	180, // 226: waypoint.command.ScheduleReport.output:type_name -> waypoint.schedule.Output
-	139, // 227: waypoint.command.URLSettingsSet.settings:type_name -> waypoint.hostname.Settings
-	156, // 228: waypoint.command.CertificatePut.certificate:type_name -> waypoint.hostname.Certificate
-	181, // 229: waypoint.command.ChallengeSet.challenge:type_name -> waypoint.hostname.Challenge
-	142, // 230: waypoint.command.NotifyAdd.target:type_name -> waypoint.notify.Target
-	182, // 231: waypoint.command.NotifyTest.event:type_name -> waypoint.notify.Event
-	183, // 232: waypoint.command.NotifyAlerts.alerts:type_name -> waypoint.notify.Alert
-	154, // 233: waypoint.command.NotifyAttempt.retry_at:type_name -> google.protobuf.Timestamp
-	154, // 234: waypoint.command.NotifyAttempt.paced_until:type_name -> google.protobuf.Timestamp
-	154, // 235: waypoint.command.NotifyReport.retry_at:type_name -> google.protobuf.Timestamp
-	184, // 236: waypoint.command.LockTxn.txn:type_name -> waypoint.lock.TxnRequest
-	185, // 237: waypoint.command.LockExpire.leases:type_name -> waypoint.lock.Lease
-	3,   // 238: waypoint.command.Request.result:type_name -> waypoint.command.Result
-	154, // 239: waypoint.command.Request.at:type_name -> google.protobuf.Timestamp
-	149, // 240: waypoint.command.Counters.app:type_name -> waypoint.app.Ref
-	154, // 241: waypoint.command.Counters.active_at:type_name -> google.protobuf.Timestamp
-	107, // 242: waypoint.command.SnapshotEnd.tables:type_name -> waypoint.command.TableRows
-	186, // 243: waypoint.command.MachineSettingsSet.change:type_name -> waypoint.machine.SetSettingsRequest
-	144, // 244: waypoint.command.MachineRegister.machine:type_name -> waypoint.machine.Machine
-	129, // 245: waypoint.command.MachineRegister.token:type_name -> waypoint.auth.Token
-	187, // 246: waypoint.command.MachineLabel.request:type_name -> waypoint.machine.LabelRequest
-	188, // 247: waypoint.command.MachineReport.facts:type_name -> waypoint.machine.Facts
-	189, // 248: waypoint.command.MachineDrain.reason:type_name -> waypoint.machine.Drain.Reason
-	190, // 249: waypoint.command.MachineProgress.phase:type_name -> waypoint.machine.Drain.Phase
-	191, // 250: waypoint.command.CopiesProvide.request:type_name -> waypoint.copies.ProvideRequest
-	192, // 251: waypoint.command.CopiesReport.request:type_name -> waypoint.copies.ReportRequest
-	193, // 252: waypoint.command.CopiesConfirmers.request:type_name -> waypoint.copies.SetConfirmersRequest
-	194, // 253: waypoint.command.CopiesSnapshot.request:type_name -> waypoint.copies.TakeSnapshotRequest
-	195, // 254: waypoint.command.CopiesPlaced.request:type_name -> waypoint.copies.PlacedRequest
-	196, // 255: waypoint.command.CopiesMove.request:type_name -> waypoint.copies.MoveRequest
-	197, // 256: waypoint.command.CopiesRestore.request:type_name -> waypoint.copies.RestoreRequest
-	198, // 257: waypoint.command.CopiesRemove.request:type_name -> waypoint.copies.RemoveRequest
-	258, // [258:258] is the sub-list for method output_type
-	258, // [258:258] is the sub-list for method input_type
-	258, // [258:258] is the sub-list for extension type_name
-	258, // [258:258] is the sub-list for extension extendee
-	0,   // [0:258] is the sub-list for field type_name
+	99,  // 90: waypoint.command.Command.post_attempt:type_name -> waypoint.command.PostAttempt
+	100, // 91: waypoint.command.Command.post_report:type_name -> waypoint.command.PostReport
+	110, // 92: waypoint.command.Command.machine_settings_set:type_name -> waypoint.command.MachineSettingsSet
+	111, // 93: waypoint.command.Command.machine_register:type_name -> waypoint.command.MachineRegister
+	112, // 94: waypoint.command.Command.machine_remove:type_name -> waypoint.command.MachineRemove
+	114, // 95: waypoint.command.Command.machine_report:type_name -> waypoint.command.MachineReport
+	115, // 96: waypoint.command.Command.machine_drain:type_name -> waypoint.command.MachineDrain
+	116, // 97: waypoint.command.Command.machine_resume:type_name -> waypoint.command.MachineResume
+	117, // 98: waypoint.command.Command.machine_progress:type_name -> waypoint.command.MachineProgress
+	118, // 99: waypoint.command.Command.copies_provide:type_name -> waypoint.command.CopiesProvide
+	119, // 100: waypoint.command.Command.copies_report:type_name -> waypoint.command.CopiesReport
+	120, // 101: waypoint.command.Command.copies_confirmers:type_name -> waypoint.command.CopiesConfirmers
+	121, // 102: waypoint.command.Command.copies_snapshot:type_name -> waypoint.command.CopiesSnapshot
+	122, // 103: waypoint.command.Command.copies_placed:type_name -> waypoint.command.CopiesPlaced
+	123, // 104: waypoint.command.Command.copies_move:type_name -> waypoint.command.CopiesMove
+	124, // 105: waypoint.command.Command.copies_restore:type_name -> waypoint.command.CopiesRestore
+	125, // 106: waypoint.command.Command.copies_remove:type_name -> waypoint.command.CopiesRemove
+	126, // 107: waypoint.command.Command.copies_advance:type_name -> waypoint.command.CopiesAdvance
+	42,  // 108: waypoint.command.Command.project_allow:type_name -> waypoint.command.ProjectAllow
+	113, // 109: waypoint.command.Command.machine_label:type_name -> waypoint.command.MachineLabel
+	81,  // 110: waypoint.command.Command.port_ranges_change:type_name -> waypoint.command.PortRangesChange
+	82,  // 111: waypoint.command.Command.ports_report:type_name -> waypoint.command.PortsReport
+	129, // 112: waypoint.command.Result.error:type_name -> waypoint.err.Error
+	4,   // 113: waypoint.command.Result.rows:type_name -> waypoint.command.Rows
+	130, // 114: waypoint.command.Result.lock:type_name -> waypoint.lock.TxnResponse
+	131, // 115: waypoint.command.Rows.token:type_name -> waypoint.auth.Token
+	132, // 116: waypoint.command.Rows.project:type_name -> waypoint.project.Project
+	133, // 117: waypoint.command.Rows.variables:type_name -> waypoint.config.Variable
+	134, // 118: waypoint.command.Rows.policy:type_name -> waypoint.config.Policy
+	135, // 119: waypoint.command.Rows.build:type_name -> waypoint.deployment.Build
+	136, // 120: waypoint.command.Rows.artifact:type_name -> waypoint.deployment.Artifact
+	137, // 121: waypoint.command.Rows.deployment:type_name -> waypoint.deployment.Deployment
+	138, // 122: waypoint.command.Rows.release:type_name -> waypoint.deployment.Release
+	139, // 123: waypoint.command.Rows.job:type_name -> waypoint.job.Job
+	140, // 124: waypoint.command.Rows.hostname:type_name -> waypoint.hostname.Hostname
+	141, // 125: waypoint.command.Rows.url_settings:type_name -> waypoint.hostname.Settings
+	142, // 126: waypoint.command.Rows.database_backups:type_name -> waypoint.database.Backups
+	143, // 127: waypoint.command.Rows.schedule_run:type_name -> waypoint.schedule.Run
+	144, // 128: waypoint.command.Rows.notify_target:type_name -> waypoint.notify.Target
+	145, // 129: waypoint.command.Rows.predecessor:type_name -> waypoint.project.Predecessor
+	146, // 130: waypoint.command.Rows.machine:type_name -> waypoint.machine.Machine
+	147, // 131: waypoint.command.Rows.machine_settings:type_name -> waypoint.machine.Settings
+	148, // 132: waypoint.command.Rows.copies:type_name -> waypoint.copies.Volume
+	149, // 133: waypoint.command.DatabaseApply.fence:type_name -> waypoint.deployment.Fence
+	150, // 134: waypoint.command.DatabaseApply.database:type_name -> waypoint.database.Database
+	131, // 135: waypoint.command.DatabaseApply.entrypoint_token:type_name -> waypoint.auth.Token
+	131, // 136: waypoint.command.DatabaseApply.lock_token:type_name -> waypoint.auth.Token
+	149, // 137: waypoint.command.DatabaseDelete.fence:type_name -> waypoint.deployment.Fence
+	149, // 138: waypoint.command.DatabaseReplace.fence:type_name -> waypoint.deployment.Fence
+	151, // 139: waypoint.command.VolumeConfigure.app:type_name -> waypoint.app.Ref
+	149, // 140: waypoint.command.VolumeConfigure.fence:type_name -> waypoint.deployment.Fence
+	12,  // 141: waypoint.command.VolumeConfigure.schedules:type_name -> waypoint.command.VolumeSchedule
+	152, // 142: waypoint.command.VolumeSchedule.schedule:type_name -> waypoint.volume.Schedule
+	153, // 143: waypoint.command.VolumeReport.report:type_name -> waypoint.volume.ReportRequest
+	154, // 144: waypoint.command.VolumeObserve.observation:type_name -> waypoint.volume.ObserveRequest
+	155, // 145: waypoint.command.Bootstrap.node:type_name -> waypoint.cluster.Node
+	20,  // 146: waypoint.command.Bootstrap.secrets:type_name -> waypoint.command.Secret
+	131, // 147: waypoint.command.Bootstrap.token:type_name -> waypoint.auth.Token
+	17,  // 148: waypoint.command.Bootstrap.authority:type_name -> waypoint.command.CA
+	17,  // 149: waypoint.command.Authority.current:type_name -> waypoint.command.CA
+	17,  // 150: waypoint.command.Authority.next:type_name -> waypoint.command.CA
+	17,  // 151: waypoint.command.Authority.older:type_name -> waypoint.command.CA
+	156, // 152: waypoint.command.CA.since:type_name -> google.protobuf.Timestamp
+	0,   // 153: waypoint.command.AuthorityStep.step:type_name -> waypoint.command.AuthorityStep.Step
+	17,  // 154: waypoint.command.AuthorityStep.next:type_name -> waypoint.command.CA
+	23,  // 155: waypoint.command.Reseal.values:type_name -> waypoint.command.Resealed
+	155, // 156: waypoint.command.Recover.node:type_name -> waypoint.cluster.Node
+	132, // 157: waypoint.command.Restore.projects:type_name -> waypoint.project.Project
+	141, // 158: waypoint.command.Restore.url_settings:type_name -> waypoint.hostname.Settings
+	140, // 159: waypoint.command.Restore.hostnames:type_name -> waypoint.hostname.Hostname
+	157, // 160: waypoint.command.Restore.variables:type_name -> waypoint.config.Change
+	158, // 161: waypoint.command.Restore.certificates:type_name -> waypoint.hostname.Certificate
+	107, // 162: waypoint.command.Restore.counters:type_name -> waypoint.command.Counters
+	135, // 163: waypoint.command.Restore.builds:type_name -> waypoint.deployment.Build
+	136, // 164: waypoint.command.Restore.artifacts:type_name -> waypoint.deployment.Artifact
+	159, // 165: waypoint.command.Restore.generated_secrets:type_name -> waypoint.project.GeneratedSecret
+	155, // 166: waypoint.command.NodeUpsert.node:type_name -> waypoint.cluster.Node
+	131, // 167: waypoint.command.TokenCreate.token:type_name -> waypoint.auth.Token
+	131, // 168: waypoint.command.SSOLogin.token:type_name -> waypoint.auth.Token
+	127, // 169: waypoint.command.SSOLogin.generations:type_name -> waypoint.command.SSOLogin.GenerationsEntry
+	155, // 170: waypoint.command.JoinTokenUse.node:type_name -> waypoint.cluster.Node
+	160, // 171: waypoint.command.ProjectApply.variables:type_name -> waypoint.project.Variable
+	160, // 172: waypoint.command.ProjectApply.preview_variables:type_name -> waypoint.project.Variable
+	161, // 173: waypoint.command.ProjectApply.source:type_name -> waypoint.git.Source
+	162, // 174: waypoint.command.ProjectApply.files:type_name -> waypoint.project.StoredFiles
+	163, // 175: waypoint.command.SecretsUpdate.updates:type_name -> waypoint.project.SecretUpdate
+	164, // 176: waypoint.command.SecretsChange.request:type_name -> waypoint.project.ChangeSecretsRequest
+	165, // 177: waypoint.command.ProjectAllow.request:type_name -> waypoint.project.AllowRequest
+	166, // 178: waypoint.command.SourceReport.report:type_name -> waypoint.git.Report
+	157, // 179: waypoint.command.ConfigSet.changes:type_name -> waypoint.config.Change
+	134, // 180: waypoint.command.ConfigPolicySet.policy:type_name -> waypoint.config.Policy
+	135, // 181: waypoint.command.BuildCreate.build:type_name -> waypoint.deployment.Build
+	149, // 182: waypoint.command.BuildFinish.fence:type_name -> waypoint.deployment.Fence
+	136, // 183: waypoint.command.BuildFinish.artifact:type_name -> waypoint.deployment.Artifact
+	137, // 184: waypoint.command.DeploymentCreate.deployment:type_name -> waypoint.deployment.Deployment
+	131, // 185: waypoint.command.DeploymentCreate.token:type_name -> waypoint.auth.Token
+	149, // 186: waypoint.command.DeploymentFinish.fence:type_name -> waypoint.deployment.Fence
+	149, // 187: waypoint.command.DeploymentDestroy.fence:type_name -> waypoint.deployment.Fence
+	149, // 188: waypoint.command.DeploymentScale.fence:type_name -> waypoint.deployment.Fence
+	138, // 189: waypoint.command.ReleaseCreate.release:type_name -> waypoint.deployment.Release
+	149, // 190: waypoint.command.ReleaseFinish.fence:type_name -> waypoint.deployment.Fence
+	167, // 191: waypoint.command.InstanceAttach.instance:type_name -> waypoint.deployment.Instance
+	168, // 192: waypoint.command.InstanceUpdate.state:type_name -> waypoint.deployment.InstanceState
+	169, // 193: waypoint.command.InstanceUpdate.phase:type_name -> waypoint.deployment.Phase
+	128, // 194: waypoint.command.RestartGrant.instances:type_name -> waypoint.command.RestartGrant.Instance
+	170, // 195: waypoint.command.ExecStart.session:type_name -> waypoint.exec.Session
+	156, // 196: waypoint.command.ExecEnd.ended_at:type_name -> google.protobuf.Timestamp
+	171, // 197: waypoint.command.ExecEnd.exit:type_name -> waypoint.exec.Exit
+	172, // 198: waypoint.command.RunnerAttach.runner:type_name -> waypoint.runner.Runner
+	149, // 199: waypoint.command.SwarmSet.fence:type_name -> waypoint.deployment.Fence
+	173, // 200: waypoint.command.JobSubmit.spec:type_name -> waypoint.job.Spec
+	174, // 201: waypoint.command.JobAssign.credential:type_name -> waypoint.job.Credential
+	149, // 202: waypoint.command.JobStage.fence:type_name -> waypoint.deployment.Fence
+	175, // 203: waypoint.command.JobStage.stage:type_name -> waypoint.job.Stage
+	149, // 204: waypoint.command.JobFinish.fence:type_name -> waypoint.deployment.Fence
+	176, // 205: waypoint.command.JobFinish.state:type_name -> waypoint.job.State
+	177, // 206: waypoint.command.JobFinish.report:type_name -> waypoint.job.Report
+	149, // 207: waypoint.command.JobExpire.fence:type_name -> waypoint.deployment.Fence
+	178, // 208: waypoint.command.Prune.instance_age:type_name -> google.protobuf.Duration
+	151, // 209: waypoint.command.Prune.apps:type_name -> waypoint.app.Ref
+	140, // 210: waypoint.command.HostnameAdd.hostname:type_name -> waypoint.hostname.Hostname
+	151, // 211: waypoint.command.LabelsReserve.app:type_name -> waypoint.app.Ref
+	149, // 212: waypoint.command.LabelsReserve.fence:type_name -> waypoint.deployment.Fence
+	140, // 213: waypoint.command.HostnameRedirect.hostname:type_name -> waypoint.hostname.Hostname
+	151, // 214: waypoint.command.PathAdd.app:type_name -> waypoint.app.Ref
+	151, // 215: waypoint.command.RulesSet.app:type_name -> waypoint.app.Ref
+	149, // 216: waypoint.command.RulesSet.fence:type_name -> waypoint.deployment.Fence
+	179, // 217: waypoint.command.RulesSet.rules:type_name -> waypoint.hostname.Rules
+	151, // 218: waypoint.command.MaintenanceSet.app:type_name -> waypoint.app.Ref
+	178, // 219: waypoint.command.MaintenanceSet.retry_after:type_name -> google.protobuf.Duration
+	180, // 220: waypoint.command.PortRangesChange.change:type_name -> waypoint.port.ChangeRangesRequest
+	83,  // 221: waypoint.command.PortsReport.ports:type_name -> waypoint.command.PortResult
+	151, // 222: waypoint.command.ScheduleDue.app:type_name -> waypoint.app.Ref
+	156, // 223: waypoint.command.ScheduleDue.due_at:type_name -> google.protobuf.Timestamp
+	156, // 224: waypoint.command.ScheduleDue.until:type_name -> google.protobuf.Timestamp
+	151, // 225: waypoint.command.ScheduleStart.app:type_name -> waypoint.app.Ref
+	151, // 226: waypoint.command.ScheduleStop.app:type_name -> waypoint.app.Ref
+	181, // 227: waypoint.command.ScheduleReport.state:type_name -> waypoint.schedule.State
+	182, // 228: waypoint.command.ScheduleReport.output:type_name -> waypoint.schedule.Output
+	141, // 229: waypoint.command.URLSettingsSet.settings:type_name -> waypoint.hostname.Settings
+	158, // 230: waypoint.command.CertificatePut.certificate:type_name -> waypoint.hostname.Certificate
+	183, // 231: waypoint.command.ChallengeSet.challenge:type_name -> waypoint.hostname.Challenge
+	144, // 232: waypoint.command.NotifyAdd.target:type_name -> waypoint.notify.Target
+	184, // 233: waypoint.command.NotifyTest.event:type_name -> waypoint.notify.Event
+	185, // 234: waypoint.command.NotifyAlerts.alerts:type_name -> waypoint.notify.Alert
+	156, // 235: waypoint.command.NotifyAttempt.retry_at:type_name -> google.protobuf.Timestamp
+	156, // 236: waypoint.command.NotifyAttempt.paced_until:type_name -> google.protobuf.Timestamp
+	156, // 237: waypoint.command.NotifyReport.retry_at:type_name -> google.protobuf.Timestamp
+	156, // 238: waypoint.command.PostAttempt.retry_at:type_name -> google.protobuf.Timestamp
+	156, // 239: waypoint.command.PostReport.retry_at:type_name -> google.protobuf.Timestamp
+	156, // 240: waypoint.command.PostReport.post_retry_at:type_name -> google.protobuf.Timestamp
+	186, // 241: waypoint.command.LockTxn.txn:type_name -> waypoint.lock.TxnRequest
+	187, // 242: waypoint.command.LockExpire.leases:type_name -> waypoint.lock.Lease
+	3,   // 243: waypoint.command.Request.result:type_name -> waypoint.command.Result
+	156, // 244: waypoint.command.Request.at:type_name -> google.protobuf.Timestamp
+	151, // 245: waypoint.command.Counters.app:type_name -> waypoint.app.Ref
+	156, // 246: waypoint.command.Counters.active_at:type_name -> google.protobuf.Timestamp
+	109, // 247: waypoint.command.SnapshotEnd.tables:type_name -> waypoint.command.TableRows
+	188, // 248: waypoint.command.MachineSettingsSet.change:type_name -> waypoint.machine.SetSettingsRequest
+	146, // 249: waypoint.command.MachineRegister.machine:type_name -> waypoint.machine.Machine
+	131, // 250: waypoint.command.MachineRegister.token:type_name -> waypoint.auth.Token
+	189, // 251: waypoint.command.MachineLabel.request:type_name -> waypoint.machine.LabelRequest
+	190, // 252: waypoint.command.MachineReport.facts:type_name -> waypoint.machine.Facts
+	191, // 253: waypoint.command.MachineDrain.reason:type_name -> waypoint.machine.Drain.Reason
+	192, // 254: waypoint.command.MachineProgress.phase:type_name -> waypoint.machine.Drain.Phase
+	193, // 255: waypoint.command.CopiesProvide.request:type_name -> waypoint.copies.ProvideRequest
+	194, // 256: waypoint.command.CopiesReport.request:type_name -> waypoint.copies.ReportRequest
+	195, // 257: waypoint.command.CopiesConfirmers.request:type_name -> waypoint.copies.SetConfirmersRequest
+	196, // 258: waypoint.command.CopiesSnapshot.request:type_name -> waypoint.copies.TakeSnapshotRequest
+	197, // 259: waypoint.command.CopiesPlaced.request:type_name -> waypoint.copies.PlacedRequest
+	198, // 260: waypoint.command.CopiesMove.request:type_name -> waypoint.copies.MoveRequest
+	199, // 261: waypoint.command.CopiesRestore.request:type_name -> waypoint.copies.RestoreRequest
+	200, // 262: waypoint.command.CopiesRemove.request:type_name -> waypoint.copies.RemoveRequest
+	263, // [263:263] is the sub-list for method output_type
+	263, // [263:263] is the sub-list for method input_type
+	263, // [263:263] is the sub-list for extension type_name
+	263, // [263:263] is the sub-list for extension extendee
+	0,   // [0:263] is the sub-list for field type_name
 }
 
 func init() { file_api_commandpb_command_proto_init() }
@@ -10576,6 +10776,8 @@ func file_api_commandpb_command_proto_init() {
 		(*Command_NotifyAlerts)(nil),
 		(*Command_NotifyAttempt)(nil),
 		(*Command_NotifyReport)(nil),
+		(*Command_PostAttempt)(nil),
+		(*Command_PostReport)(nil),
 		(*Command_MachineSettingsSet)(nil),
 		(*Command_MachineRegister)(nil),
 		(*Command_MachineRemove)(nil),
@@ -10605,7 +10807,7 @@ func file_api_commandpb_command_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_commandpb_command_proto_rawDesc), len(file_api_commandpb_command_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   126,
+			NumMessages:   128,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -46,7 +46,9 @@ type Source struct {
 	Answered      uint64                 `protobuf:"varint,14,opt,name=answered,proto3" json:"answered,omitempty"` // how many of these have been made
 	// auto_init lets jobs do without a waypoint.hcl: a Dockerfile alone is one app, and Compose files get the project's
 	// name, whatever they say. It stays set while the URL stays.
-	AutoInit      bool `protobuf:"varint,16,opt,name=auto_init,json=autoInit,proto3" json:"auto_init,omitempty"`
+	AutoInit      bool     `protobuf:"varint,16,opt,name=auto_init,json=autoInit,proto3" json:"auto_init,omitempty"`
+	Host          *Host    `protobuf:"bytes,410,opt,name=host,proto3" json:"host,omitempty"`       // unset in a request: it stays while the URL does; since node version 5
+	Posting       *Posting `protobuf:"bytes,411,opt,name=posting,proto3" json:"posting,omitempty"` // only in answers of GetProject
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -193,6 +195,158 @@ func (x *Source) GetAutoInit() bool {
 	return false
 }
 
+func (x *Source) GetHost() *Host {
+	if x != nil {
+		return x.Host
+	}
+	return nil
+}
+
+func (x *Source) GetPosting() *Posting {
+	if x != nil {
+		return x.Posting
+	}
+	return nil
+}
+
+// Host has the settings for the API of the service that keeps a repository.
+type Host struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Kind          string                 `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`                                  // "github", "gitlab", "gitea", "forgejo" or "none"; empty: a well-known host is detected
+	Api           string                 `protobuf:"bytes,2,opt,name=api,proto3" json:"api,omitempty"`                                    // URL; empty: it is derived from that of the repository
+	Ui            string                 `protobuf:"bytes,3,opt,name=ui,proto3" json:"ui,omitempty"`                                      // URL of Waypoint's web UI, for links to jobs; empty: the leader chooses one
+	SealedToken   []byte                 `protobuf:"bytes,4,opt,name=sealed_token,json=sealedToken,proto3" json:"sealed_token,omitempty"` // only in the state; empty: the password is the token
+	Restricted    bool                   `protobuf:"varint,5,opt,name=restricted,proto3" json:"restricted,omitempty"`                     // api was set by somebody who is no admin; ignored in requests
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Host) Reset() {
+	*x = Host{}
+	mi := &file_api_gitpb_git_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Host) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Host) ProtoMessage() {}
+
+func (x *Host) ProtoReflect() protoreflect.Message {
+	mi := &file_api_gitpb_git_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Host.ProtoReflect.Descriptor instead.
+func (*Host) Descriptor() ([]byte, []int) {
+	return file_api_gitpb_git_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *Host) GetKind() string {
+	if x != nil {
+		return x.Kind
+	}
+	return ""
+}
+
+func (x *Host) GetApi() string {
+	if x != nil {
+		return x.Api
+	}
+	return ""
+}
+
+func (x *Host) GetUi() string {
+	if x != nil {
+		return x.Ui
+	}
+	return ""
+}
+
+func (x *Host) GetSealedToken() []byte {
+	if x != nil {
+		return x.SealedToken
+	}
+	return nil
+}
+
+func (x *Host) GetRestricted() bool {
+	if x != nil {
+		return x.Restricted
+	}
+	return false
+}
+
+// Posting says how the commit statuses and comments of a project are going.
+type Posting struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Problems      []string               `protobuf:"bytes,1,rep,name=problems,proto3" json:"problems,omitempty"`                          // for display
+	Waiting       uint32                 `protobuf:"varint,2,opt,name=waiting,proto3" json:"waiting,omitempty"`                           // statuses and comments
+	DeliveredAt   *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=delivered_at,json=deliveredAt,proto3" json:"delivered_at,omitempty"` // of the last status
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Posting) Reset() {
+	*x = Posting{}
+	mi := &file_api_gitpb_git_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Posting) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Posting) ProtoMessage() {}
+
+func (x *Posting) ProtoReflect() protoreflect.Message {
+	mi := &file_api_gitpb_git_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Posting.ProtoReflect.Descriptor instead.
+func (*Posting) Descriptor() ([]byte, []int) {
+	return file_api_gitpb_git_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *Posting) GetProblems() []string {
+	if x != nil {
+		return x.Problems
+	}
+	return nil
+}
+
+func (x *Posting) GetWaiting() uint32 {
+	if x != nil {
+		return x.Waiting
+	}
+	return 0
+}
+
+func (x *Posting) GetDeliveredAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.DeliveredAt
+	}
+	return nil
+}
+
 // Branch is the branch or tag that a workspace follows.
 type Branch struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -205,7 +359,7 @@ type Branch struct {
 
 func (x *Branch) Reset() {
 	*x = Branch{}
-	mi := &file_api_gitpb_git_proto_msgTypes[1]
+	mi := &file_api_gitpb_git_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -217,7 +371,7 @@ func (x *Branch) String() string {
 func (*Branch) ProtoMessage() {}
 
 func (x *Branch) ProtoReflect() protoreflect.Message {
-	mi := &file_api_gitpb_git_proto_msgTypes[1]
+	mi := &file_api_gitpb_git_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -230,7 +384,7 @@ func (x *Branch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Branch.ProtoReflect.Descriptor instead.
 func (*Branch) Descriptor() ([]byte, []int) {
-	return file_api_gitpb_git_proto_rawDescGZIP(), []int{1}
+	return file_api_gitpb_git_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *Branch) GetWorkspace() string {
@@ -257,16 +411,17 @@ func (x *Branch) GetCommit() string {
 // Credentials are those for one repository.
 type Credentials struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Password      string                 `protobuf:"bytes,1,opt,name=password,proto3" json:"password,omitempty"`           // or a token, for HTTPS
-	SshKey        string                 `protobuf:"bytes,2,opt,name=ssh_key,json=sshKey,proto3" json:"ssh_key,omitempty"` // PEM, without a passphrase
-	Webhook       string                 `protobuf:"bytes,3,opt,name=webhook,proto3" json:"webhook,omitempty"`             // secret of webhooks; runners do not get it
+	Password      string                 `protobuf:"bytes,1,opt,name=password,proto3" json:"password,omitempty"`                   // or a token, for HTTPS
+	SshKey        string                 `protobuf:"bytes,2,opt,name=ssh_key,json=sshKey,proto3" json:"ssh_key,omitempty"`         // PEM, without a passphrase
+	Webhook       string                 `protobuf:"bytes,3,opt,name=webhook,proto3" json:"webhook,omitempty"`                     // secret of webhooks; runners do not get it
+	ApiToken      string                 `protobuf:"bytes,410,opt,name=api_token,json=apiToken,proto3" json:"api_token,omitempty"` // for the API of the host; runners do not get it
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Credentials) Reset() {
 	*x = Credentials{}
-	mi := &file_api_gitpb_git_proto_msgTypes[2]
+	mi := &file_api_gitpb_git_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -278,7 +433,7 @@ func (x *Credentials) String() string {
 func (*Credentials) ProtoMessage() {}
 
 func (x *Credentials) ProtoReflect() protoreflect.Message {
-	mi := &file_api_gitpb_git_proto_msgTypes[2]
+	mi := &file_api_gitpb_git_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -291,7 +446,7 @@ func (x *Credentials) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Credentials.ProtoReflect.Descriptor instead.
 func (*Credentials) Descriptor() ([]byte, []int) {
-	return file_api_gitpb_git_proto_rawDescGZIP(), []int{2}
+	return file_api_gitpb_git_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *Credentials) GetPassword() string {
@@ -315,6 +470,13 @@ func (x *Credentials) GetWebhook() string {
 	return ""
 }
 
+func (x *Credentials) GetApiToken() string {
+	if x != nil {
+		return x.ApiToken
+	}
+	return ""
+}
+
 // Report is what a poll has found.
 type Report struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -329,7 +491,7 @@ type Report struct {
 
 func (x *Report) Reset() {
 	*x = Report{}
-	mi := &file_api_gitpb_git_proto_msgTypes[3]
+	mi := &file_api_gitpb_git_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -341,7 +503,7 @@ func (x *Report) String() string {
 func (*Report) ProtoMessage() {}
 
 func (x *Report) ProtoReflect() protoreflect.Message {
-	mi := &file_api_gitpb_git_proto_msgTypes[3]
+	mi := &file_api_gitpb_git_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -354,7 +516,7 @@ func (x *Report) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Report.ProtoReflect.Descriptor instead.
 func (*Report) Descriptor() ([]byte, []int) {
-	return file_api_gitpb_git_proto_rawDescGZIP(), []int{3}
+	return file_api_gitpb_git_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Report) GetProject() string {
@@ -403,7 +565,7 @@ type Move struct {
 
 func (x *Move) Reset() {
 	*x = Move{}
-	mi := &file_api_gitpb_git_proto_msgTypes[4]
+	mi := &file_api_gitpb_git_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -415,7 +577,7 @@ func (x *Move) String() string {
 func (*Move) ProtoMessage() {}
 
 func (x *Move) ProtoReflect() protoreflect.Message {
-	mi := &file_api_gitpb_git_proto_msgTypes[4]
+	mi := &file_api_gitpb_git_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -428,7 +590,7 @@ func (x *Move) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Move.ProtoReflect.Descriptor instead.
 func (*Move) Descriptor() ([]byte, []int) {
-	return file_api_gitpb_git_proto_rawDescGZIP(), []int{4}
+	return file_api_gitpb_git_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Move) GetBranch() *Branch {
@@ -449,7 +611,7 @@ var File_api_gitpb_git_proto protoreflect.FileDescriptor
 
 const file_api_gitpb_git_proto_rawDesc = "" +
 	"\n" +
-	"\x13api/gitpb/git.proto\x12\fwaypoint.git\x1a\x19api/policypb/policy.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xdb\x04\n" +
+	"\x13api/gitpb/git.proto\x12\fwaypoint.git\x1a\x19api/policypb/policy.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xb6\x05\n" +
 	"\x06Source\x12\x17\n" +
 	"\x03url\x18\x01 \x01(\tB\x05\xf8\xe0\x18\x80\x10R\x03url\x12\x19\n" +
 	"\x04path\x18\x02 \x01(\tB\x05\xf8\xe0\x18\x80 R\x04path\x12\x1e\n" +
@@ -469,15 +631,30 @@ const file_api_gitpb_git_proto_rawDesc = "" +
 	"\rproblem_since\x18\f \x01(\v2\x1a.google.protobuf.TimestampR\fproblemSince\x12\x14\n" +
 	"\x05asked\x18\r \x01(\x04R\x05asked\x12\x1a\n" +
 	"\banswered\x18\x0e \x01(\x04R\banswered\x12\x1b\n" +
-	"\tauto_init\x18\x10 \x01(\bR\bautoInit\"P\n" +
+	"\tauto_init\x18\x10 \x01(\bR\bautoInit\x12'\n" +
+	"\x04host\x18\x9a\x03 \x01(\v2\x12.waypoint.git.HostR\x04host\x120\n" +
+	"\aposting\x18\x9b\x03 \x01(\v2\x15.waypoint.git.PostingR\aposting\"\x8e\x01\n" +
+	"\x04Host\x12\x12\n" +
+	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x17\n" +
+	"\x03api\x18\x02 \x01(\tB\x05\xf8\xe0\x18\x80\bR\x03api\x12\x0e\n" +
+	"\x02ui\x18\x03 \x01(\tR\x02ui\x12)\n" +
+	"\fsealed_token\x18\x04 \x01(\fB\x06\xf8\xe0\x18\x80\x80\x04R\vsealedToken\x12\x1e\n" +
+	"\n" +
+	"restricted\x18\x05 \x01(\bR\n" +
+	"restricted\"\x89\x01\n" +
+	"\aPosting\x12%\n" +
+	"\bproblems\x18\x01 \x03(\tB\t\xf8\xe0\x18\x80 \x80\xe1\x18\x10R\bproblems\x12\x18\n" +
+	"\awaiting\x18\x02 \x01(\rR\awaiting\x12=\n" +
+	"\fdelivered_at\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\vdeliveredAt\"P\n" +
 	"\x06Branch\x12\x1c\n" +
 	"\tworkspace\x18\x01 \x01(\tR\tworkspace\x12\x10\n" +
 	"\x03ref\x18\x02 \x01(\tR\x03ref\x12\x16\n" +
-	"\x06commit\x18\x03 \x01(\tR\x06commit\"k\n" +
+	"\x06commit\x18\x03 \x01(\tR\x06commit\"\x90\x01\n" +
 	"\vCredentials\x12!\n" +
 	"\bpassword\x18\x01 \x01(\tB\x05\xf8\xe0\x18\x80@R\bpassword\x12\x1f\n" +
 	"\assh_key\x18\x02 \x01(\tB\x06\xf8\xe0\x18\x80\x80\x01R\x06sshKey\x12\x18\n" +
-	"\awebhook\x18\x03 \x01(\tR\awebhook\"\x94\x01\n" +
+	"\awebhook\x18\x03 \x01(\tR\awebhook\x12#\n" +
+	"\tapi_token\x18\x9a\x03 \x01(\tB\x05\xf8\xe0\x18\x80@R\bapiToken\"\x94\x01\n" +
 	"\x06Report\x12\x18\n" +
 	"\aproject\x18\x01 \x01(\tR\aproject\x12\x10\n" +
 	"\x03url\x18\x02 \x01(\tR\x03url\x12\x18\n" +
@@ -500,28 +677,33 @@ func file_api_gitpb_git_proto_rawDescGZIP() []byte {
 	return file_api_gitpb_git_proto_rawDescData
 }
 
-var file_api_gitpb_git_proto_msgTypes = make([]protoimpl.MessageInfo, 5)
+var file_api_gitpb_git_proto_msgTypes = make([]protoimpl.MessageInfo, 7)
 var file_api_gitpb_git_proto_goTypes = []any{
 	(*Source)(nil),                // 0: waypoint.git.Source
-	(*Branch)(nil),                // 1: waypoint.git.Branch
-	(*Credentials)(nil),           // 2: waypoint.git.Credentials
-	(*Report)(nil),                // 3: waypoint.git.Report
-	(*Move)(nil),                  // 4: waypoint.git.Move
-	(*durationpb.Duration)(nil),   // 5: google.protobuf.Duration
-	(*timestamppb.Timestamp)(nil), // 6: google.protobuf.Timestamp
+	(*Host)(nil),                  // 1: waypoint.git.Host
+	(*Posting)(nil),               // 2: waypoint.git.Posting
+	(*Branch)(nil),                // 3: waypoint.git.Branch
+	(*Credentials)(nil),           // 4: waypoint.git.Credentials
+	(*Report)(nil),                // 5: waypoint.git.Report
+	(*Move)(nil),                  // 6: waypoint.git.Move
+	(*durationpb.Duration)(nil),   // 7: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil), // 8: google.protobuf.Timestamp
 }
 var file_api_gitpb_git_proto_depIdxs = []int32{
-	5, // 0: waypoint.git.Source.poll:type_name -> google.protobuf.Duration
-	1, // 1: waypoint.git.Source.branches:type_name -> waypoint.git.Branch
-	2, // 2: waypoint.git.Source.credentials:type_name -> waypoint.git.Credentials
-	6, // 3: waypoint.git.Source.problem_since:type_name -> google.protobuf.Timestamp
-	4, // 4: waypoint.git.Report.moves:type_name -> waypoint.git.Move
-	1, // 5: waypoint.git.Move.branch:type_name -> waypoint.git.Branch
-	6, // [6:6] is the sub-list for method output_type
-	6, // [6:6] is the sub-list for method input_type
-	6, // [6:6] is the sub-list for extension type_name
-	6, // [6:6] is the sub-list for extension extendee
-	0, // [0:6] is the sub-list for field type_name
+	7, // 0: waypoint.git.Source.poll:type_name -> google.protobuf.Duration
+	3, // 1: waypoint.git.Source.branches:type_name -> waypoint.git.Branch
+	4, // 2: waypoint.git.Source.credentials:type_name -> waypoint.git.Credentials
+	8, // 3: waypoint.git.Source.problem_since:type_name -> google.protobuf.Timestamp
+	1, // 4: waypoint.git.Source.host:type_name -> waypoint.git.Host
+	2, // 5: waypoint.git.Source.posting:type_name -> waypoint.git.Posting
+	8, // 6: waypoint.git.Posting.delivered_at:type_name -> google.protobuf.Timestamp
+	6, // 7: waypoint.git.Report.moves:type_name -> waypoint.git.Move
+	3, // 8: waypoint.git.Move.branch:type_name -> waypoint.git.Branch
+	9, // [9:9] is the sub-list for method output_type
+	9, // [9:9] is the sub-list for method input_type
+	9, // [9:9] is the sub-list for extension type_name
+	9, // [9:9] is the sub-list for extension extendee
+	0, // [0:9] is the sub-list for field type_name
 }
 
 func init() { file_api_gitpb_git_proto_init() }
@@ -535,7 +717,7 @@ func file_api_gitpb_git_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_gitpb_git_proto_rawDesc), len(file_api_gitpb_git_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   5,
+			NumMessages:   7,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

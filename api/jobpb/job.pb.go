@@ -950,6 +950,7 @@ type Stage struct {
 	Message       string                 `protobuf:"bytes,4,opt,name=message,proto3" json:"message,omitempty"` // for display: "v3 on host a: 2 instances"
 	StartedAt     *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=started_at,json=startedAt,proto3" json:"started_at,omitempty"`
 	EndedAt       *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=ended_at,json=endedAt,proto3" json:"ended_at,omitempty"`
+	Commit        string                 `protobuf:"bytes,410,opt,name=commit,proto3" json:"commit,omitempty"` // that the stage has found for the job's branch or tag; only in the reports of runners
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1026,6 +1027,13 @@ func (x *Stage) GetEndedAt() *timestamppb.Timestamp {
 	return nil
 }
 
+func (x *Stage) GetCommit() string {
+	if x != nil {
+		return x.Commit
+	}
+	return ""
+}
+
 type Job struct {
 	state             protoimpl.MessageState `protogen:"open.v1"`
 	Id                string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"` // ULID
@@ -1046,6 +1054,7 @@ type Job struct {
 	Credential        *Credential            `protobuf:"bytes,16,opt,name=credential,proto3" json:"credential,omitempty"`                                         // of the running attempt; not in answers
 	UnstartedAttempts uint32                 `protobuf:"varint,20,opt,name=unstarted_attempts,json=unstartedAttempts,proto3" json:"unstarted_attempts,omitempty"` // that their runners never started; they do not count against max_attempts
 	Actor             *actorpb.Actor         `protobuf:"bytes,40,opt,name=actor,proto3" json:"actor,omitempty"`
+	Commit            string                 `protobuf:"bytes,410,opt,name=commit,proto3" json:"commit,omitempty"`    // that its runner has found, if the spec names only a branch or tag; since node version 5
 	Report            *Report                `protobuf:"bytes,290,opt,name=report,proto3" json:"report,omitempty"`    // of an init job that has succeeded
 	Limited           bool                   `protobuf:"varint,400,opt,name=limited,proto3" json:"limited,omitempty"` // the token that has submitted it is limited to workspaces; since node version 5
 	unknownFields     protoimpl.UnknownFields
@@ -1206,6 +1215,13 @@ func (x *Job) GetActor() *actorpb.Actor {
 		return x.Actor
 	}
 	return nil
+}
+
+func (x *Job) GetCommit() string {
+	if x != nil {
+		return x.Commit
+	}
+	return ""
 }
 
 func (x *Job) GetReport() *Report {
@@ -2173,7 +2189,7 @@ const file_api_jobpb_job_proto_rawDesc = "" +
 	"\x04Lost\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x12\n" +
 	"\x04host\x18\x02 \x01(\tR\x04host\x12+\n" +
-	"\x0edeployment_ids\x18\x03 \x03(\tB\x04\x80\xe1\x18\x01R\rdeploymentIds\"\xf1\x01\n" +
+	"\x0edeployment_ids\x18\x03 \x03(\tB\x04\x80\xe1\x18\x01R\rdeploymentIds\"\x8a\x02\n" +
 	"\x05Stage\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x10\n" +
 	"\x03app\x18\x02 \x01(\tR\x03app\x12.\n" +
@@ -2181,7 +2197,8 @@ const file_api_jobpb_job_proto_rawDesc = "" +
 	"\amessage\x18\x04 \x01(\tB\x06\xf8\xe0\x18\x80\x80\x01R\amessage\x129\n" +
 	"\n" +
 	"started_at\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\tstartedAt\x125\n" +
-	"\bended_at\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\aendedAt\"\xa3\x06\n" +
+	"\bended_at\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\aendedAt\x12\x17\n" +
+	"\x06commit\x18\x9a\x03 \x01(\tR\x06commit\"\xbc\x06\n" +
 	"\x03Job\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12&\n" +
 	"\x04spec\x18\x02 \x01(\v2\x12.waypoint.job.SpecR\x04spec\x12)\n" +
@@ -2206,7 +2223,8 @@ const file_api_jobpb_job_proto_rawDesc = "" +
 	"credential\x18\x10 \x01(\v2\x18.waypoint.job.CredentialR\n" +
 	"credential\x12-\n" +
 	"\x12unstarted_attempts\x18\x14 \x01(\rR\x11unstartedAttempts\x12+\n" +
-	"\x05actor\x18( \x01(\v2\x15.waypoint.actor.ActorR\x05actor\x12-\n" +
+	"\x05actor\x18( \x01(\v2\x15.waypoint.actor.ActorR\x05actor\x12\x17\n" +
+	"\x06commit\x18\x9a\x03 \x01(\tR\x06commit\x12-\n" +
 	"\x06report\x18\xa2\x02 \x01(\v2\x14.waypoint.job.ReportR\x06report\x12\x19\n" +
 	"\alimited\x18\x90\x03 \x01(\bR\alimited\"\xd4\x02\n" +
 	"\x06Report\x12 \n" +

@@ -27,6 +27,77 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+// Phase is what the status says.
+type CommitStatus_Phase int32
+
+const (
+	CommitStatus_PHASE_UNSPECIFIED CommitStatus_Phase = 0
+	CommitStatus_PHASE_WAITING     CommitStatus_Phase = 1 // for room among the previews
+	CommitStatus_PHASE_COPYING     CommitStatus_Phase = 2
+	CommitStatus_PHASE_QUEUED      CommitStatus_Phase = 3
+	CommitStatus_PHASE_DEPLOYING   CommitStatus_Phase = 4
+	CommitStatus_PHASE_DEPLOYED    CommitStatus_Phase = 5
+	CommitStatus_PHASE_UNCHANGED   CommitStatus_Phase = 6
+	CommitStatus_PHASE_FAILED      CommitStatus_Phase = 7
+	CommitStatus_PHASE_CANCELED    CommitStatus_Phase = 8
+	CommitStatus_PHASE_SUPERSEDED  CommitStatus_Phase = 9
+)
+
+// Enum value maps for CommitStatus_Phase.
+var (
+	CommitStatus_Phase_name = map[int32]string{
+		0: "PHASE_UNSPECIFIED",
+		1: "PHASE_WAITING",
+		2: "PHASE_COPYING",
+		3: "PHASE_QUEUED",
+		4: "PHASE_DEPLOYING",
+		5: "PHASE_DEPLOYED",
+		6: "PHASE_UNCHANGED",
+		7: "PHASE_FAILED",
+		8: "PHASE_CANCELED",
+		9: "PHASE_SUPERSEDED",
+	}
+	CommitStatus_Phase_value = map[string]int32{
+		"PHASE_UNSPECIFIED": 0,
+		"PHASE_WAITING":     1,
+		"PHASE_COPYING":     2,
+		"PHASE_QUEUED":      3,
+		"PHASE_DEPLOYING":   4,
+		"PHASE_DEPLOYED":    5,
+		"PHASE_UNCHANGED":   6,
+		"PHASE_FAILED":      7,
+		"PHASE_CANCELED":    8,
+		"PHASE_SUPERSEDED":  9,
+	}
+)
+
+func (x CommitStatus_Phase) Enum() *CommitStatus_Phase {
+	p := new(CommitStatus_Phase)
+	*p = x
+	return p
+}
+
+func (x CommitStatus_Phase) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (CommitStatus_Phase) Descriptor() protoreflect.EnumDescriptor {
+	return file_api_notifypb_notify_proto_enumTypes[0].Descriptor()
+}
+
+func (CommitStatus_Phase) Type() protoreflect.EnumType {
+	return &file_api_notifypb_notify_proto_enumTypes[0]
+}
+
+func (x CommitStatus_Phase) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use CommitStatus_Phase.Descriptor instead.
+func (CommitStatus_Phase) EnumDescriptor() ([]byte, []int) {
+	return file_api_notifypb_notify_proto_rawDescGZIP(), []int{8, 0}
+}
+
 // Target is where messages are sent.
 type Target struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -601,6 +672,322 @@ func (x *Alert) GetFlaps() uint32 {
 	return 0
 }
 
+// HostOutbox has what the Git host of a project has not got yet. Since node version 5.
+type HostOutbox struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Project       string                 `protobuf:"bytes,1,opt,name=project,proto3" json:"project,omitempty"`
+	Queue         []*Post                `protobuf:"bytes,2,rep,name=queue,proto3" json:"queue,omitempty"`                    // oldest first
+	Sequence      uint64                 `protobuf:"varint,3,opt,name=sequence,proto3" json:"sequence,omitempty"`             // of the newest post
+	RetryAt       *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=retry_at,json=retryAt,proto3" json:"retry_at,omitempty"` // nothing is sent before
+	Failures      uint32                 `protobuf:"varint,5,opt,name=failures,proto3" json:"failures,omitempty"`             // attempts in a row in which the whole host has failed
+	Statuses      *Status                `protobuf:"bytes,6,opt,name=statuses,proto3" json:"statuses,omitempty"`
+	Comments      *Status                `protobuf:"bytes,7,opt,name=comments,proto3" json:"comments,omitempty"`
+	Dropped       uint32                 `protobuf:"varint,8,opt,name=dropped,proto3" json:"dropped,omitempty"`  // posts that have found no room since the queue was last empty
+	Previews      []*CommitStatus        `protobuf:"bytes,9,rep,name=previews,proto3" json:"previews,omitempty"` // the last status of each preview for which no job speaks
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *HostOutbox) Reset() {
+	*x = HostOutbox{}
+	mi := &file_api_notifypb_notify_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *HostOutbox) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*HostOutbox) ProtoMessage() {}
+
+func (x *HostOutbox) ProtoReflect() protoreflect.Message {
+	mi := &file_api_notifypb_notify_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use HostOutbox.ProtoReflect.Descriptor instead.
+func (*HostOutbox) Descriptor() ([]byte, []int) {
+	return file_api_notifypb_notify_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *HostOutbox) GetProject() string {
+	if x != nil {
+		return x.Project
+	}
+	return ""
+}
+
+func (x *HostOutbox) GetQueue() []*Post {
+	if x != nil {
+		return x.Queue
+	}
+	return nil
+}
+
+func (x *HostOutbox) GetSequence() uint64 {
+	if x != nil {
+		return x.Sequence
+	}
+	return 0
+}
+
+func (x *HostOutbox) GetRetryAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.RetryAt
+	}
+	return nil
+}
+
+func (x *HostOutbox) GetFailures() uint32 {
+	if x != nil {
+		return x.Failures
+	}
+	return 0
+}
+
+func (x *HostOutbox) GetStatuses() *Status {
+	if x != nil {
+		return x.Statuses
+	}
+	return nil
+}
+
+func (x *HostOutbox) GetComments() *Status {
+	if x != nil {
+		return x.Comments
+	}
+	return nil
+}
+
+func (x *HostOutbox) GetDropped() uint32 {
+	if x != nil {
+		return x.Dropped
+	}
+	return 0
+}
+
+func (x *HostOutbox) GetPreviews() []*CommitStatus {
+	if x != nil {
+		return x.Previews
+	}
+	return nil
+}
+
+// Post is a commit status or a comment. It replaces an earlier post about the same thing.
+type Post struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Sequence      uint64                 `protobuf:"varint,1,opt,name=sequence,proto3" json:"sequence,omitempty"`
+	Status        *CommitStatus          `protobuf:"bytes,2,opt,name=status,proto3" json:"status,omitempty"`
+	Comment       *Comment               `protobuf:"bytes,3,opt,name=comment,proto3" json:"comment,omitempty"`    // instead of status
+	Refusals      uint32                 `protobuf:"varint,4,opt,name=refusals,proto3" json:"refusals,omitempty"` // attempts that have failed while the host worked
+	RetryAt       *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=retry_at,json=retryAt,proto3" json:"retry_at,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Post) Reset() {
+	*x = Post{}
+	mi := &file_api_notifypb_notify_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Post) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Post) ProtoMessage() {}
+
+func (x *Post) ProtoReflect() protoreflect.Message {
+	mi := &file_api_notifypb_notify_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Post.ProtoReflect.Descriptor instead.
+func (*Post) Descriptor() ([]byte, []int) {
+	return file_api_notifypb_notify_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *Post) GetSequence() uint64 {
+	if x != nil {
+		return x.Sequence
+	}
+	return 0
+}
+
+func (x *Post) GetStatus() *CommitStatus {
+	if x != nil {
+		return x.Status
+	}
+	return nil
+}
+
+func (x *Post) GetComment() *Comment {
+	if x != nil {
+		return x.Comment
+	}
+	return nil
+}
+
+func (x *Post) GetRefusals() uint32 {
+	if x != nil {
+		return x.Refusals
+	}
+	return 0
+}
+
+func (x *Post) GetRetryAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.RetryAt
+	}
+	return nil
+}
+
+// CommitStatus says how far the deployment of a commit has come. It may become public, so it has no texts of users.
+type CommitStatus struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Commit        string                 `protobuf:"bytes,1,opt,name=commit,proto3" json:"commit,omitempty"`
+	Context       string                 `protobuf:"bytes,2,opt,name=context,proto3" json:"context,omitempty"` // tells the statuses of a commit apart: "waypoint/shop/staging"
+	Workspace     string                 `protobuf:"bytes,3,opt,name=workspace,proto3" json:"workspace,omitempty"`
+	Phase         CommitStatus_Phase     `protobuf:"varint,4,opt,name=phase,proto3,enum=waypoint.notify.CommitStatus_Phase" json:"phase,omitempty"`
+	JobId         string                 `protobuf:"bytes,5,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"` // may be empty
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CommitStatus) Reset() {
+	*x = CommitStatus{}
+	mi := &file_api_notifypb_notify_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CommitStatus) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CommitStatus) ProtoMessage() {}
+
+func (x *CommitStatus) ProtoReflect() protoreflect.Message {
+	mi := &file_api_notifypb_notify_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CommitStatus.ProtoReflect.Descriptor instead.
+func (*CommitStatus) Descriptor() ([]byte, []int) {
+	return file_api_notifypb_notify_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *CommitStatus) GetCommit() string {
+	if x != nil {
+		return x.Commit
+	}
+	return ""
+}
+
+func (x *CommitStatus) GetContext() string {
+	if x != nil {
+		return x.Context
+	}
+	return ""
+}
+
+func (x *CommitStatus) GetWorkspace() string {
+	if x != nil {
+		return x.Workspace
+	}
+	return ""
+}
+
+func (x *CommitStatus) GetPhase() CommitStatus_Phase {
+	if x != nil {
+		return x.Phase
+	}
+	return CommitStatus_PHASE_UNSPECIFIED
+}
+
+func (x *CommitStatus) GetJobId() string {
+	if x != nil {
+		return x.JobId
+	}
+	return ""
+}
+
+// Comment asks for the comment on a pull request to show what the state has about its preview.
+type Comment struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Number        uint64                 `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"`
+	Workspace     string                 `protobuf:"bytes,2,opt,name=workspace,proto3" json:"workspace,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Comment) Reset() {
+	*x = Comment{}
+	mi := &file_api_notifypb_notify_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Comment) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Comment) ProtoMessage() {}
+
+func (x *Comment) ProtoReflect() protoreflect.Message {
+	mi := &file_api_notifypb_notify_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Comment.ProtoReflect.Descriptor instead.
+func (*Comment) Descriptor() ([]byte, []int) {
+	return file_api_notifypb_notify_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *Comment) GetNumber() uint64 {
+	if x != nil {
+		return x.Number
+	}
+	return 0
+}
+
+func (x *Comment) GetWorkspace() string {
+	if x != nil {
+		return x.Workspace
+	}
+	return ""
+}
+
 type AddTargetRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Url           string                 `protobuf:"bytes,1,opt,name=url,proto3" json:"url,omitempty"`
@@ -613,7 +1000,7 @@ type AddTargetRequest struct {
 
 func (x *AddTargetRequest) Reset() {
 	*x = AddTargetRequest{}
-	mi := &file_api_notifypb_notify_proto_msgTypes[6]
+	mi := &file_api_notifypb_notify_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -625,7 +1012,7 @@ func (x *AddTargetRequest) String() string {
 func (*AddTargetRequest) ProtoMessage() {}
 
 func (x *AddTargetRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_notifypb_notify_proto_msgTypes[6]
+	mi := &file_api_notifypb_notify_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -638,7 +1025,7 @@ func (x *AddTargetRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddTargetRequest.ProtoReflect.Descriptor instead.
 func (*AddTargetRequest) Descriptor() ([]byte, []int) {
-	return file_api_notifypb_notify_proto_rawDescGZIP(), []int{6}
+	return file_api_notifypb_notify_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *AddTargetRequest) GetUrl() string {
@@ -678,7 +1065,7 @@ type AddTargetResponse struct {
 
 func (x *AddTargetResponse) Reset() {
 	*x = AddTargetResponse{}
-	mi := &file_api_notifypb_notify_proto_msgTypes[7]
+	mi := &file_api_notifypb_notify_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -690,7 +1077,7 @@ func (x *AddTargetResponse) String() string {
 func (*AddTargetResponse) ProtoMessage() {}
 
 func (x *AddTargetResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_notifypb_notify_proto_msgTypes[7]
+	mi := &file_api_notifypb_notify_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -703,7 +1090,7 @@ func (x *AddTargetResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddTargetResponse.ProtoReflect.Descriptor instead.
 func (*AddTargetResponse) Descriptor() ([]byte, []int) {
-	return file_api_notifypb_notify_proto_rawDescGZIP(), []int{7}
+	return file_api_notifypb_notify_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *AddTargetResponse) GetTarget() *Target {
@@ -722,7 +1109,7 @@ type ListTargetsRequest struct {
 
 func (x *ListTargetsRequest) Reset() {
 	*x = ListTargetsRequest{}
-	mi := &file_api_notifypb_notify_proto_msgTypes[8]
+	mi := &file_api_notifypb_notify_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -734,7 +1121,7 @@ func (x *ListTargetsRequest) String() string {
 func (*ListTargetsRequest) ProtoMessage() {}
 
 func (x *ListTargetsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_notifypb_notify_proto_msgTypes[8]
+	mi := &file_api_notifypb_notify_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -747,7 +1134,7 @@ func (x *ListTargetsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTargetsRequest.ProtoReflect.Descriptor instead.
 func (*ListTargetsRequest) Descriptor() ([]byte, []int) {
-	return file_api_notifypb_notify_proto_rawDescGZIP(), []int{8}
+	return file_api_notifypb_notify_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *ListTargetsRequest) GetProject() string {
@@ -766,7 +1153,7 @@ type ListTargetsResponse struct {
 
 func (x *ListTargetsResponse) Reset() {
 	*x = ListTargetsResponse{}
-	mi := &file_api_notifypb_notify_proto_msgTypes[9]
+	mi := &file_api_notifypb_notify_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -778,7 +1165,7 @@ func (x *ListTargetsResponse) String() string {
 func (*ListTargetsResponse) ProtoMessage() {}
 
 func (x *ListTargetsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_notifypb_notify_proto_msgTypes[9]
+	mi := &file_api_notifypb_notify_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -791,7 +1178,7 @@ func (x *ListTargetsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTargetsResponse.ProtoReflect.Descriptor instead.
 func (*ListTargetsResponse) Descriptor() ([]byte, []int) {
-	return file_api_notifypb_notify_proto_rawDescGZIP(), []int{9}
+	return file_api_notifypb_notify_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *ListTargetsResponse) GetTargets() []*Target {
@@ -810,7 +1197,7 @@ type RemoveTargetRequest struct {
 
 func (x *RemoveTargetRequest) Reset() {
 	*x = RemoveTargetRequest{}
-	mi := &file_api_notifypb_notify_proto_msgTypes[10]
+	mi := &file_api_notifypb_notify_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -822,7 +1209,7 @@ func (x *RemoveTargetRequest) String() string {
 func (*RemoveTargetRequest) ProtoMessage() {}
 
 func (x *RemoveTargetRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_notifypb_notify_proto_msgTypes[10]
+	mi := &file_api_notifypb_notify_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -835,7 +1222,7 @@ func (x *RemoveTargetRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveTargetRequest.ProtoReflect.Descriptor instead.
 func (*RemoveTargetRequest) Descriptor() ([]byte, []int) {
-	return file_api_notifypb_notify_proto_rawDescGZIP(), []int{10}
+	return file_api_notifypb_notify_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *RemoveTargetRequest) GetId() string {
@@ -853,7 +1240,7 @@ type RemoveTargetResponse struct {
 
 func (x *RemoveTargetResponse) Reset() {
 	*x = RemoveTargetResponse{}
-	mi := &file_api_notifypb_notify_proto_msgTypes[11]
+	mi := &file_api_notifypb_notify_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -865,7 +1252,7 @@ func (x *RemoveTargetResponse) String() string {
 func (*RemoveTargetResponse) ProtoMessage() {}
 
 func (x *RemoveTargetResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_notifypb_notify_proto_msgTypes[11]
+	mi := &file_api_notifypb_notify_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -878,7 +1265,7 @@ func (x *RemoveTargetResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveTargetResponse.ProtoReflect.Descriptor instead.
 func (*RemoveTargetResponse) Descriptor() ([]byte, []int) {
-	return file_api_notifypb_notify_proto_rawDescGZIP(), []int{11}
+	return file_api_notifypb_notify_proto_rawDescGZIP(), []int{15}
 }
 
 type TestTargetRequest struct {
@@ -890,7 +1277,7 @@ type TestTargetRequest struct {
 
 func (x *TestTargetRequest) Reset() {
 	*x = TestTargetRequest{}
-	mi := &file_api_notifypb_notify_proto_msgTypes[12]
+	mi := &file_api_notifypb_notify_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -902,7 +1289,7 @@ func (x *TestTargetRequest) String() string {
 func (*TestTargetRequest) ProtoMessage() {}
 
 func (x *TestTargetRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_notifypb_notify_proto_msgTypes[12]
+	mi := &file_api_notifypb_notify_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -915,7 +1302,7 @@ func (x *TestTargetRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TestTargetRequest.ProtoReflect.Descriptor instead.
 func (*TestTargetRequest) Descriptor() ([]byte, []int) {
-	return file_api_notifypb_notify_proto_rawDescGZIP(), []int{12}
+	return file_api_notifypb_notify_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *TestTargetRequest) GetId() string {
@@ -934,7 +1321,7 @@ type TestTargetResponse struct {
 
 func (x *TestTargetResponse) Reset() {
 	*x = TestTargetResponse{}
-	mi := &file_api_notifypb_notify_proto_msgTypes[13]
+	mi := &file_api_notifypb_notify_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -946,7 +1333,7 @@ func (x *TestTargetResponse) String() string {
 func (*TestTargetResponse) ProtoMessage() {}
 
 func (x *TestTargetResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_notifypb_notify_proto_msgTypes[13]
+	mi := &file_api_notifypb_notify_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -959,7 +1346,7 @@ func (x *TestTargetResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TestTargetResponse.ProtoReflect.Descriptor instead.
 func (*TestTargetResponse) Descriptor() ([]byte, []int) {
-	return file_api_notifypb_notify_proto_rawDescGZIP(), []int{13}
+	return file_api_notifypb_notify_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *TestTargetResponse) GetTarget() *Target {
@@ -1030,7 +1417,44 @@ const file_api_notifypb_notify_proto_rawDesc = "" +
 	"\x05Alert\x12,\n" +
 	"\x05event\x18\x01 \x01(\v2\x16.waypoint.notify.EventR\x05event\x12\x1a\n" +
 	"\brevision\x18\x02 \x01(\x04R\brevision\x12\x14\n" +
-	"\x05flaps\x18\x03 \x01(\rR\x05flaps\"w\n" +
+	"\x05flaps\x18\x03 \x01(\rR\x05flaps\"\x81\x03\n" +
+	"\n" +
+	"HostOutbox\x12\x18\n" +
+	"\aproject\x18\x01 \x01(\tR\aproject\x12+\n" +
+	"\x05queue\x18\x02 \x03(\v2\x15.waypoint.notify.PostR\x05queue\x12\x1a\n" +
+	"\bsequence\x18\x03 \x01(\x04R\bsequence\x125\n" +
+	"\bretry_at\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\aretryAt\x12\x1a\n" +
+	"\bfailures\x18\x05 \x01(\rR\bfailures\x123\n" +
+	"\bstatuses\x18\x06 \x01(\v2\x17.waypoint.notify.StatusR\bstatuses\x123\n" +
+	"\bcomments\x18\a \x01(\v2\x17.waypoint.notify.StatusR\bcomments\x12\x18\n" +
+	"\adropped\x18\b \x01(\rR\adropped\x129\n" +
+	"\bpreviews\x18\t \x03(\v2\x1d.waypoint.notify.CommitStatusR\bpreviews\"\xe0\x01\n" +
+	"\x04Post\x12\x1a\n" +
+	"\bsequence\x18\x01 \x01(\x04R\bsequence\x125\n" +
+	"\x06status\x18\x02 \x01(\v2\x1d.waypoint.notify.CommitStatusR\x06status\x122\n" +
+	"\acomment\x18\x03 \x01(\v2\x18.waypoint.notify.CommentR\acomment\x12\x1a\n" +
+	"\brefusals\x18\x04 \x01(\rR\brefusals\x125\n" +
+	"\bretry_at\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\aretryAt\"\x83\x03\n" +
+	"\fCommitStatus\x12\x16\n" +
+	"\x06commit\x18\x01 \x01(\tR\x06commit\x12\x18\n" +
+	"\acontext\x18\x02 \x01(\tR\acontext\x12\x1c\n" +
+	"\tworkspace\x18\x03 \x01(\tR\tworkspace\x129\n" +
+	"\x05phase\x18\x04 \x01(\x0e2#.waypoint.notify.CommitStatus.PhaseR\x05phase\x12\x15\n" +
+	"\x06job_id\x18\x05 \x01(\tR\x05jobId\"\xd0\x01\n" +
+	"\x05Phase\x12\x15\n" +
+	"\x11PHASE_UNSPECIFIED\x10\x00\x12\x11\n" +
+	"\rPHASE_WAITING\x10\x01\x12\x11\n" +
+	"\rPHASE_COPYING\x10\x02\x12\x10\n" +
+	"\fPHASE_QUEUED\x10\x03\x12\x13\n" +
+	"\x0fPHASE_DEPLOYING\x10\x04\x12\x12\n" +
+	"\x0ePHASE_DEPLOYED\x10\x05\x12\x13\n" +
+	"\x0fPHASE_UNCHANGED\x10\x06\x12\x10\n" +
+	"\fPHASE_FAILED\x10\a\x12\x12\n" +
+	"\x0ePHASE_CANCELED\x10\b\x12\x14\n" +
+	"\x10PHASE_SUPERSEDED\x10\t\"?\n" +
+	"\aComment\x12\x16\n" +
+	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x1c\n" +
+	"\tworkspace\x18\x02 \x01(\tR\tworkspace\"w\n" +
 	"\x10AddTargetRequest\x12\x17\n" +
 	"\x03url\x18\x01 \x01(\tB\x05\xf8\xe0\x18\x80 R\x03url\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x18\n" +
@@ -1072,60 +1496,75 @@ func file_api_notifypb_notify_proto_rawDescGZIP() []byte {
 	return file_api_notifypb_notify_proto_rawDescData
 }
 
-var file_api_notifypb_notify_proto_msgTypes = make([]protoimpl.MessageInfo, 14)
+var file_api_notifypb_notify_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
+var file_api_notifypb_notify_proto_msgTypes = make([]protoimpl.MessageInfo, 18)
 var file_api_notifypb_notify_proto_goTypes = []any{
-	(*Target)(nil),                // 0: waypoint.notify.Target
-	(*Status)(nil),                // 1: waypoint.notify.Status
-	(*Outbox)(nil),                // 2: waypoint.notify.Outbox
-	(*Message)(nil),               // 3: waypoint.notify.Message
-	(*Event)(nil),                 // 4: waypoint.notify.Event
-	(*Alert)(nil),                 // 5: waypoint.notify.Alert
-	(*AddTargetRequest)(nil),      // 6: waypoint.notify.AddTargetRequest
-	(*AddTargetResponse)(nil),     // 7: waypoint.notify.AddTargetResponse
-	(*ListTargetsRequest)(nil),    // 8: waypoint.notify.ListTargetsRequest
-	(*ListTargetsResponse)(nil),   // 9: waypoint.notify.ListTargetsResponse
-	(*RemoveTargetRequest)(nil),   // 10: waypoint.notify.RemoveTargetRequest
-	(*RemoveTargetResponse)(nil),  // 11: waypoint.notify.RemoveTargetResponse
-	(*TestTargetRequest)(nil),     // 12: waypoint.notify.TestTargetRequest
-	(*TestTargetResponse)(nil),    // 13: waypoint.notify.TestTargetResponse
-	(*actorpb.Actor)(nil),         // 14: waypoint.actor.Actor
-	(*timestamppb.Timestamp)(nil), // 15: google.protobuf.Timestamp
-	(*apppb.Ref)(nil),             // 16: waypoint.app.Ref
+	(CommitStatus_Phase)(0),       // 0: waypoint.notify.CommitStatus.Phase
+	(*Target)(nil),                // 1: waypoint.notify.Target
+	(*Status)(nil),                // 2: waypoint.notify.Status
+	(*Outbox)(nil),                // 3: waypoint.notify.Outbox
+	(*Message)(nil),               // 4: waypoint.notify.Message
+	(*Event)(nil),                 // 5: waypoint.notify.Event
+	(*Alert)(nil),                 // 6: waypoint.notify.Alert
+	(*HostOutbox)(nil),            // 7: waypoint.notify.HostOutbox
+	(*Post)(nil),                  // 8: waypoint.notify.Post
+	(*CommitStatus)(nil),          // 9: waypoint.notify.CommitStatus
+	(*Comment)(nil),               // 10: waypoint.notify.Comment
+	(*AddTargetRequest)(nil),      // 11: waypoint.notify.AddTargetRequest
+	(*AddTargetResponse)(nil),     // 12: waypoint.notify.AddTargetResponse
+	(*ListTargetsRequest)(nil),    // 13: waypoint.notify.ListTargetsRequest
+	(*ListTargetsResponse)(nil),   // 14: waypoint.notify.ListTargetsResponse
+	(*RemoveTargetRequest)(nil),   // 15: waypoint.notify.RemoveTargetRequest
+	(*RemoveTargetResponse)(nil),  // 16: waypoint.notify.RemoveTargetResponse
+	(*TestTargetRequest)(nil),     // 17: waypoint.notify.TestTargetRequest
+	(*TestTargetResponse)(nil),    // 18: waypoint.notify.TestTargetResponse
+	(*actorpb.Actor)(nil),         // 19: waypoint.actor.Actor
+	(*timestamppb.Timestamp)(nil), // 20: google.protobuf.Timestamp
+	(*apppb.Ref)(nil),             // 21: waypoint.app.Ref
 }
 var file_api_notifypb_notify_proto_depIdxs = []int32{
-	14, // 0: waypoint.notify.Target.actor:type_name -> waypoint.actor.Actor
-	15, // 1: waypoint.notify.Target.created_at:type_name -> google.protobuf.Timestamp
-	1,  // 2: waypoint.notify.Target.status:type_name -> waypoint.notify.Status
-	2,  // 3: waypoint.notify.Target.outbox:type_name -> waypoint.notify.Outbox
-	15, // 4: waypoint.notify.Status.delivered_at:type_name -> google.protobuf.Timestamp
-	15, // 5: waypoint.notify.Status.failing_since:type_name -> google.protobuf.Timestamp
-	4,  // 6: waypoint.notify.Outbox.queue:type_name -> waypoint.notify.Event
-	15, // 7: waypoint.notify.Outbox.queued_at:type_name -> google.protobuf.Timestamp
-	3,  // 8: waypoint.notify.Outbox.message:type_name -> waypoint.notify.Message
-	15, // 9: waypoint.notify.Outbox.attempted_at:type_name -> google.protobuf.Timestamp
-	15, // 10: waypoint.notify.Outbox.retry_at:type_name -> google.protobuf.Timestamp
-	15, // 11: waypoint.notify.Outbox.paced_until:type_name -> google.protobuf.Timestamp
-	4,  // 12: waypoint.notify.Message.events:type_name -> waypoint.notify.Event
-	16, // 13: waypoint.notify.Event.app:type_name -> waypoint.app.Ref
-	15, // 14: waypoint.notify.Event.since:type_name -> google.protobuf.Timestamp
-	15, // 15: waypoint.notify.Event.at:type_name -> google.protobuf.Timestamp
-	4,  // 16: waypoint.notify.Alert.event:type_name -> waypoint.notify.Event
-	0,  // 17: waypoint.notify.AddTargetResponse.target:type_name -> waypoint.notify.Target
-	0,  // 18: waypoint.notify.ListTargetsResponse.targets:type_name -> waypoint.notify.Target
-	0,  // 19: waypoint.notify.TestTargetResponse.target:type_name -> waypoint.notify.Target
-	6,  // 20: waypoint.notify.NotifyService.AddTarget:input_type -> waypoint.notify.AddTargetRequest
-	8,  // 21: waypoint.notify.NotifyService.ListTargets:input_type -> waypoint.notify.ListTargetsRequest
-	10, // 22: waypoint.notify.NotifyService.RemoveTarget:input_type -> waypoint.notify.RemoveTargetRequest
-	12, // 23: waypoint.notify.NotifyService.TestTarget:input_type -> waypoint.notify.TestTargetRequest
-	7,  // 24: waypoint.notify.NotifyService.AddTarget:output_type -> waypoint.notify.AddTargetResponse
-	9,  // 25: waypoint.notify.NotifyService.ListTargets:output_type -> waypoint.notify.ListTargetsResponse
-	11, // 26: waypoint.notify.NotifyService.RemoveTarget:output_type -> waypoint.notify.RemoveTargetResponse
-	13, // 27: waypoint.notify.NotifyService.TestTarget:output_type -> waypoint.notify.TestTargetResponse
-	24, // [24:28] is the sub-list for method output_type
-	20, // [20:24] is the sub-list for method input_type
-	20, // [20:20] is the sub-list for extension type_name
-	20, // [20:20] is the sub-list for extension extendee
-	0,  // [0:20] is the sub-list for field type_name
+	19, // 0: waypoint.notify.Target.actor:type_name -> waypoint.actor.Actor
+	20, // 1: waypoint.notify.Target.created_at:type_name -> google.protobuf.Timestamp
+	2,  // 2: waypoint.notify.Target.status:type_name -> waypoint.notify.Status
+	3,  // 3: waypoint.notify.Target.outbox:type_name -> waypoint.notify.Outbox
+	20, // 4: waypoint.notify.Status.delivered_at:type_name -> google.protobuf.Timestamp
+	20, // 5: waypoint.notify.Status.failing_since:type_name -> google.protobuf.Timestamp
+	5,  // 6: waypoint.notify.Outbox.queue:type_name -> waypoint.notify.Event
+	20, // 7: waypoint.notify.Outbox.queued_at:type_name -> google.protobuf.Timestamp
+	4,  // 8: waypoint.notify.Outbox.message:type_name -> waypoint.notify.Message
+	20, // 9: waypoint.notify.Outbox.attempted_at:type_name -> google.protobuf.Timestamp
+	20, // 10: waypoint.notify.Outbox.retry_at:type_name -> google.protobuf.Timestamp
+	20, // 11: waypoint.notify.Outbox.paced_until:type_name -> google.protobuf.Timestamp
+	5,  // 12: waypoint.notify.Message.events:type_name -> waypoint.notify.Event
+	21, // 13: waypoint.notify.Event.app:type_name -> waypoint.app.Ref
+	20, // 14: waypoint.notify.Event.since:type_name -> google.protobuf.Timestamp
+	20, // 15: waypoint.notify.Event.at:type_name -> google.protobuf.Timestamp
+	5,  // 16: waypoint.notify.Alert.event:type_name -> waypoint.notify.Event
+	8,  // 17: waypoint.notify.HostOutbox.queue:type_name -> waypoint.notify.Post
+	20, // 18: waypoint.notify.HostOutbox.retry_at:type_name -> google.protobuf.Timestamp
+	2,  // 19: waypoint.notify.HostOutbox.statuses:type_name -> waypoint.notify.Status
+	2,  // 20: waypoint.notify.HostOutbox.comments:type_name -> waypoint.notify.Status
+	9,  // 21: waypoint.notify.HostOutbox.previews:type_name -> waypoint.notify.CommitStatus
+	9,  // 22: waypoint.notify.Post.status:type_name -> waypoint.notify.CommitStatus
+	10, // 23: waypoint.notify.Post.comment:type_name -> waypoint.notify.Comment
+	20, // 24: waypoint.notify.Post.retry_at:type_name -> google.protobuf.Timestamp
+	0,  // 25: waypoint.notify.CommitStatus.phase:type_name -> waypoint.notify.CommitStatus.Phase
+	1,  // 26: waypoint.notify.AddTargetResponse.target:type_name -> waypoint.notify.Target
+	1,  // 27: waypoint.notify.ListTargetsResponse.targets:type_name -> waypoint.notify.Target
+	1,  // 28: waypoint.notify.TestTargetResponse.target:type_name -> waypoint.notify.Target
+	11, // 29: waypoint.notify.NotifyService.AddTarget:input_type -> waypoint.notify.AddTargetRequest
+	13, // 30: waypoint.notify.NotifyService.ListTargets:input_type -> waypoint.notify.ListTargetsRequest
+	15, // 31: waypoint.notify.NotifyService.RemoveTarget:input_type -> waypoint.notify.RemoveTargetRequest
+	17, // 32: waypoint.notify.NotifyService.TestTarget:input_type -> waypoint.notify.TestTargetRequest
+	12, // 33: waypoint.notify.NotifyService.AddTarget:output_type -> waypoint.notify.AddTargetResponse
+	14, // 34: waypoint.notify.NotifyService.ListTargets:output_type -> waypoint.notify.ListTargetsResponse
+	16, // 35: waypoint.notify.NotifyService.RemoveTarget:output_type -> waypoint.notify.RemoveTargetResponse
+	18, // 36: waypoint.notify.NotifyService.TestTarget:output_type -> waypoint.notify.TestTargetResponse
+	33, // [33:37] is the sub-list for method output_type
+	29, // [29:33] is the sub-list for method input_type
+	29, // [29:29] is the sub-list for extension type_name
+	29, // [29:29] is the sub-list for extension extendee
+	0,  // [0:29] is the sub-list for field type_name
 }
 
 func init() { file_api_notifypb_notify_proto_init() }
@@ -1138,13 +1577,14 @@ func file_api_notifypb_notify_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_notifypb_notify_proto_rawDesc), len(file_api_notifypb_notify_proto_rawDesc)),
-			NumEnums:      0,
-			NumMessages:   14,
+			NumEnums:      1,
+			NumMessages:   18,
 			NumExtensions: 0,
 			NumServices:   1,
 		},
 		GoTypes:           file_api_notifypb_notify_proto_goTypes,
 		DependencyIndexes: file_api_notifypb_notify_proto_depIdxs,
+		EnumInfos:         file_api_notifypb_notify_proto_enumTypes,
 		MessageInfos:      file_api_notifypb_notify_proto_msgTypes,
 	}.Build()
 	File_api_notifypb_notify_proto = out.File
