@@ -199,6 +199,8 @@ type Command struct {
 	//	*Command_ReleaseFinish
 	//	*Command_DeploymentRestart
 	//	*Command_DeploymentScale
+	//	*Command_DeploymentsSleep
+	//	*Command_DeploymentsWake
 	//	*Command_InstanceAttach
 	//	*Command_InstanceUpdate
 	//	*Command_RestartGrant
@@ -672,6 +674,24 @@ func (x *Command) GetDeploymentScale() *DeploymentScale {
 	if x != nil {
 		if x, ok := x.Kind.(*Command_DeploymentScale); ok {
 			return x.DeploymentScale
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetDeploymentsSleep() *DeploymentsSleep {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_DeploymentsSleep); ok {
+			return x.DeploymentsSleep
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetDeploymentsWake() *DeploymentsWake {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_DeploymentsWake); ok {
+			return x.DeploymentsWake
 		}
 	}
 	return nil
@@ -1490,6 +1510,14 @@ type Command_DeploymentScale struct {
 	DeploymentScale *DeploymentScale `protobuf:"bytes,58,opt,name=deployment_scale,json=deploymentScale,proto3,oneof"` // 1
 }
 
+type Command_DeploymentsSleep struct {
+	DeploymentsSleep *DeploymentsSleep `protobuf:"bytes,460,opt,name=deployments_sleep,json=deploymentsSleep,proto3,oneof"` // 5
+}
+
+type Command_DeploymentsWake struct {
+	DeploymentsWake *DeploymentsWake `protobuf:"bytes,461,opt,name=deployments_wake,json=deploymentsWake,proto3,oneof"` // 5
+}
+
 type Command_InstanceAttach struct {
 	InstanceAttach *InstanceAttach `protobuf:"bytes,60,opt,name=instance_attach,json=instanceAttach,proto3,oneof"` // 1
 }
@@ -1857,6 +1885,10 @@ func (*Command_ReleaseFinish) isCommand_Kind() {}
 func (*Command_DeploymentRestart) isCommand_Kind() {}
 
 func (*Command_DeploymentScale) isCommand_Kind() {}
+
+func (*Command_DeploymentsSleep) isCommand_Kind() {}
+
+func (*Command_DeploymentsWake) isCommand_Kind() {}
 
 func (*Command_InstanceAttach) isCommand_Kind() {}
 
@@ -5464,6 +5496,8 @@ type InstanceUpdate struct {
 	PhaseReason   string                     `protobuf:"bytes,13,opt,name=phase_reason,json=phaseReason,proto3" json:"phase_reason,omitempty"`
 	Port          uint32                     `protobuf:"varint,14,opt,name=port,proto3" json:"port,omitempty"`
 	LastExitCode  int32                      `protobuf:"varint,15,opt,name=last_exit_code,json=lastExitCode,proto3" json:"last_exit_code,omitempty"`
+	EndedNap      int64                      `protobuf:"varint,460,opt,name=ended_nap,json=endedNap,proto3" json:"ended_nap,omitempty"` // since node version 5, as is the next
+	Sleeps        uint32                     `protobuf:"varint,461,opt,name=sleeps,proto3" json:"sleeps,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5603,6 +5637,111 @@ func (x *InstanceUpdate) GetLastExitCode() int32 {
 	return 0
 }
 
+func (x *InstanceUpdate) GetEndedNap() int64 {
+	if x != nil {
+		return x.EndedNap
+	}
+	return 0
+}
+
+func (x *InstanceUpdate) GetSleeps() uint32 {
+	if x != nil {
+		return x.Sleeps
+	}
+	return 0
+}
+
+// DeploymentsSleep makes deployments that are awake idle, and puts those that are idle to sleep. It does nothing if
+// one of them has another version by now. For leader tasks only.
+type DeploymentsSleep struct {
+	state         protoimpl.MessageState         `protogen:"open.v1"`
+	Deployments   []*DeploymentsSleep_Deployment `protobuf:"bytes,1,rep,name=deployments,proto3" json:"deployments,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DeploymentsSleep) Reset() {
+	*x = DeploymentsSleep{}
+	mi := &file_api_commandpb_command_proto_msgTypes[59]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DeploymentsSleep) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DeploymentsSleep) ProtoMessage() {}
+
+func (x *DeploymentsSleep) ProtoReflect() protoreflect.Message {
+	mi := &file_api_commandpb_command_proto_msgTypes[59]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DeploymentsSleep.ProtoReflect.Descriptor instead.
+func (*DeploymentsSleep) Descriptor() ([]byte, []int) {
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{59}
+}
+
+func (x *DeploymentsSleep) GetDeployments() []*DeploymentsSleep_Deployment {
+	if x != nil {
+		return x.Deployments
+	}
+	return nil
+}
+
+// DeploymentsWake wakes deployments, and those that they may call. It skips those that are gone.
+type DeploymentsWake struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Ids           []string               `protobuf:"bytes,1,rep,name=ids,proto3" json:"ids,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DeploymentsWake) Reset() {
+	*x = DeploymentsWake{}
+	mi := &file_api_commandpb_command_proto_msgTypes[60]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DeploymentsWake) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DeploymentsWake) ProtoMessage() {}
+
+func (x *DeploymentsWake) ProtoReflect() protoreflect.Message {
+	mi := &file_api_commandpb_command_proto_msgTypes[60]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DeploymentsWake.ProtoReflect.Descriptor instead.
+func (*DeploymentsWake) Descriptor() ([]byte, []int) {
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{60}
+}
+
+func (x *DeploymentsWake) GetIds() []string {
+	if x != nil {
+		return x.Ids
+	}
+	return nil
+}
+
 // RestartGrant allows instances of a deployment to restart. It skips those that no
 // longer wait for it or have restarted since. For leader tasks only.
 type RestartGrant struct {
@@ -5615,7 +5754,7 @@ type RestartGrant struct {
 
 func (x *RestartGrant) Reset() {
 	*x = RestartGrant{}
-	mi := &file_api_commandpb_command_proto_msgTypes[59]
+	mi := &file_api_commandpb_command_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5627,7 +5766,7 @@ func (x *RestartGrant) String() string {
 func (*RestartGrant) ProtoMessage() {}
 
 func (x *RestartGrant) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[59]
+	mi := &file_api_commandpb_command_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5640,7 +5779,7 @@ func (x *RestartGrant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestartGrant.ProtoReflect.Descriptor instead.
 func (*RestartGrant) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{59}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *RestartGrant) GetDeploymentId() string {
@@ -5670,7 +5809,7 @@ type ExecStart struct {
 
 func (x *ExecStart) Reset() {
 	*x = ExecStart{}
-	mi := &file_api_commandpb_command_proto_msgTypes[60]
+	mi := &file_api_commandpb_command_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5682,7 +5821,7 @@ func (x *ExecStart) String() string {
 func (*ExecStart) ProtoMessage() {}
 
 func (x *ExecStart) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[60]
+	mi := &file_api_commandpb_command_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5695,7 +5834,7 @@ func (x *ExecStart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecStart.ProtoReflect.Descriptor instead.
 func (*ExecStart) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{60}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *ExecStart) GetSession() *execpb.Session {
@@ -5726,7 +5865,7 @@ type ExecEnd struct {
 
 func (x *ExecEnd) Reset() {
 	*x = ExecEnd{}
-	mi := &file_api_commandpb_command_proto_msgTypes[61]
+	mi := &file_api_commandpb_command_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5738,7 +5877,7 @@ func (x *ExecEnd) String() string {
 func (*ExecEnd) ProtoMessage() {}
 
 func (x *ExecEnd) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[61]
+	mi := &file_api_commandpb_command_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5751,7 +5890,7 @@ func (x *ExecEnd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecEnd.ProtoReflect.Descriptor instead.
 func (*ExecEnd) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{61}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *ExecEnd) GetId() string {
@@ -5791,7 +5930,7 @@ type RunnerAttach struct {
 
 func (x *RunnerAttach) Reset() {
 	*x = RunnerAttach{}
-	mi := &file_api_commandpb_command_proto_msgTypes[62]
+	mi := &file_api_commandpb_command_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5803,7 +5942,7 @@ func (x *RunnerAttach) String() string {
 func (*RunnerAttach) ProtoMessage() {}
 
 func (x *RunnerAttach) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[62]
+	mi := &file_api_commandpb_command_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5816,7 +5955,7 @@ func (x *RunnerAttach) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunnerAttach.ProtoReflect.Descriptor instead.
 func (*RunnerAttach) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{62}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *RunnerAttach) GetRunner() *runnerpb.Runner {
@@ -5839,7 +5978,7 @@ type RunnerDetach struct {
 
 func (x *RunnerDetach) Reset() {
 	*x = RunnerDetach{}
-	mi := &file_api_commandpb_command_proto_msgTypes[63]
+	mi := &file_api_commandpb_command_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5851,7 +5990,7 @@ func (x *RunnerDetach) String() string {
 func (*RunnerDetach) ProtoMessage() {}
 
 func (x *RunnerDetach) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[63]
+	mi := &file_api_commandpb_command_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5864,7 +6003,7 @@ func (x *RunnerDetach) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunnerDetach.ProtoReflect.Descriptor instead.
 func (*RunnerDetach) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{63}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *RunnerDetach) GetId() string {
@@ -5914,7 +6053,7 @@ type SwarmSet struct {
 
 func (x *SwarmSet) Reset() {
 	*x = SwarmSet{}
-	mi := &file_api_commandpb_command_proto_msgTypes[64]
+	mi := &file_api_commandpb_command_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5926,7 +6065,7 @@ func (x *SwarmSet) String() string {
 func (*SwarmSet) ProtoMessage() {}
 
 func (x *SwarmSet) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[64]
+	mi := &file_api_commandpb_command_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5939,7 +6078,7 @@ func (x *SwarmSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SwarmSet.ProtoReflect.Descriptor instead.
 func (*SwarmSet) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{64}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *SwarmSet) GetFence() *deploymentpb.Fence {
@@ -5967,7 +6106,7 @@ type JobSubmit struct {
 
 func (x *JobSubmit) Reset() {
 	*x = JobSubmit{}
-	mi := &file_api_commandpb_command_proto_msgTypes[65]
+	mi := &file_api_commandpb_command_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5979,7 +6118,7 @@ func (x *JobSubmit) String() string {
 func (*JobSubmit) ProtoMessage() {}
 
 func (x *JobSubmit) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[65]
+	mi := &file_api_commandpb_command_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5992,7 +6131,7 @@ func (x *JobSubmit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobSubmit.ProtoReflect.Descriptor instead.
 func (*JobSubmit) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{65}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *JobSubmit) GetId() string {
@@ -6029,7 +6168,7 @@ type JobAssign struct {
 
 func (x *JobAssign) Reset() {
 	*x = JobAssign{}
-	mi := &file_api_commandpb_command_proto_msgTypes[66]
+	mi := &file_api_commandpb_command_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6041,7 +6180,7 @@ func (x *JobAssign) String() string {
 func (*JobAssign) ProtoMessage() {}
 
 func (x *JobAssign) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[66]
+	mi := &file_api_commandpb_command_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6054,7 +6193,7 @@ func (x *JobAssign) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobAssign.ProtoReflect.Descriptor instead.
 func (*JobAssign) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{66}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *JobAssign) GetId() string {
@@ -6088,7 +6227,7 @@ type JobStage struct {
 
 func (x *JobStage) Reset() {
 	*x = JobStage{}
-	mi := &file_api_commandpb_command_proto_msgTypes[67]
+	mi := &file_api_commandpb_command_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6100,7 +6239,7 @@ func (x *JobStage) String() string {
 func (*JobStage) ProtoMessage() {}
 
 func (x *JobStage) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[67]
+	mi := &file_api_commandpb_command_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6113,7 +6252,7 @@ func (x *JobStage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobStage.ProtoReflect.Descriptor instead.
 func (*JobStage) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{67}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *JobStage) GetFence() *deploymentpb.Fence {
@@ -6146,7 +6285,7 @@ type JobFinish struct {
 
 func (x *JobFinish) Reset() {
 	*x = JobFinish{}
-	mi := &file_api_commandpb_command_proto_msgTypes[68]
+	mi := &file_api_commandpb_command_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6158,7 +6297,7 @@ func (x *JobFinish) String() string {
 func (*JobFinish) ProtoMessage() {}
 
 func (x *JobFinish) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[68]
+	mi := &file_api_commandpb_command_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6171,7 +6310,7 @@ func (x *JobFinish) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobFinish.ProtoReflect.Descriptor instead.
 func (*JobFinish) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{68}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *JobFinish) GetFence() *deploymentpb.Fence {
@@ -6240,7 +6379,7 @@ type JobCancel struct {
 
 func (x *JobCancel) Reset() {
 	*x = JobCancel{}
-	mi := &file_api_commandpb_command_proto_msgTypes[69]
+	mi := &file_api_commandpb_command_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6252,7 +6391,7 @@ func (x *JobCancel) String() string {
 func (*JobCancel) ProtoMessage() {}
 
 func (x *JobCancel) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[69]
+	mi := &file_api_commandpb_command_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6265,7 +6404,7 @@ func (x *JobCancel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobCancel.ProtoReflect.Descriptor instead.
 func (*JobCancel) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{69}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *JobCancel) GetId() string {
@@ -6289,7 +6428,7 @@ type JobExpire struct {
 
 func (x *JobExpire) Reset() {
 	*x = JobExpire{}
-	mi := &file_api_commandpb_command_proto_msgTypes[70]
+	mi := &file_api_commandpb_command_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6301,7 +6440,7 @@ func (x *JobExpire) String() string {
 func (*JobExpire) ProtoMessage() {}
 
 func (x *JobExpire) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[70]
+	mi := &file_api_commandpb_command_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6314,7 +6453,7 @@ func (x *JobExpire) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobExpire.ProtoReflect.Descriptor instead.
 func (*JobExpire) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{70}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *JobExpire) GetFence() *deploymentpb.Fence {
@@ -6362,7 +6501,7 @@ type Prune struct {
 
 func (x *Prune) Reset() {
 	*x = Prune{}
-	mi := &file_api_commandpb_command_proto_msgTypes[71]
+	mi := &file_api_commandpb_command_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6374,7 +6513,7 @@ func (x *Prune) String() string {
 func (*Prune) ProtoMessage() {}
 
 func (x *Prune) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[71]
+	mi := &file_api_commandpb_command_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6387,7 +6526,7 @@ func (x *Prune) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Prune.ProtoReflect.Descriptor instead.
 func (*Prune) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{71}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *Prune) GetMax() uint32 {
@@ -6443,7 +6582,7 @@ type HostnameAdd struct {
 
 func (x *HostnameAdd) Reset() {
 	*x = HostnameAdd{}
-	mi := &file_api_commandpb_command_proto_msgTypes[72]
+	mi := &file_api_commandpb_command_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6455,7 +6594,7 @@ func (x *HostnameAdd) String() string {
 func (*HostnameAdd) ProtoMessage() {}
 
 func (x *HostnameAdd) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[72]
+	mi := &file_api_commandpb_command_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6468,7 +6607,7 @@ func (x *HostnameAdd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HostnameAdd.ProtoReflect.Descriptor instead.
 func (*HostnameAdd) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{72}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *HostnameAdd) GetHostname() *hostnamepb.Hostname {
@@ -6487,7 +6626,7 @@ type HostnameDelete struct {
 
 func (x *HostnameDelete) Reset() {
 	*x = HostnameDelete{}
-	mi := &file_api_commandpb_command_proto_msgTypes[73]
+	mi := &file_api_commandpb_command_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6499,7 +6638,7 @@ func (x *HostnameDelete) String() string {
 func (*HostnameDelete) ProtoMessage() {}
 
 func (x *HostnameDelete) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[73]
+	mi := &file_api_commandpb_command_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6512,7 +6651,7 @@ func (x *HostnameDelete) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HostnameDelete.ProtoReflect.Descriptor instead.
 func (*HostnameDelete) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{73}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *HostnameDelete) GetName() string {
@@ -6534,7 +6673,7 @@ type LabelsReserve struct {
 
 func (x *LabelsReserve) Reset() {
 	*x = LabelsReserve{}
-	mi := &file_api_commandpb_command_proto_msgTypes[74]
+	mi := &file_api_commandpb_command_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6546,7 +6685,7 @@ func (x *LabelsReserve) String() string {
 func (*LabelsReserve) ProtoMessage() {}
 
 func (x *LabelsReserve) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[74]
+	mi := &file_api_commandpb_command_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6559,7 +6698,7 @@ func (x *LabelsReserve) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LabelsReserve.ProtoReflect.Descriptor instead.
 func (*LabelsReserve) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{74}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *LabelsReserve) GetApp() *apppb.Ref {
@@ -6593,7 +6732,7 @@ type HostnameRedirect struct {
 
 func (x *HostnameRedirect) Reset() {
 	*x = HostnameRedirect{}
-	mi := &file_api_commandpb_command_proto_msgTypes[75]
+	mi := &file_api_commandpb_command_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6605,7 +6744,7 @@ func (x *HostnameRedirect) String() string {
 func (*HostnameRedirect) ProtoMessage() {}
 
 func (x *HostnameRedirect) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[75]
+	mi := &file_api_commandpb_command_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6618,7 +6757,7 @@ func (x *HostnameRedirect) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HostnameRedirect.ProtoReflect.Descriptor instead.
 func (*HostnameRedirect) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{75}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *HostnameRedirect) GetHostname() *hostnamepb.Hostname {
@@ -6640,7 +6779,7 @@ type PathAdd struct {
 
 func (x *PathAdd) Reset() {
 	*x = PathAdd{}
-	mi := &file_api_commandpb_command_proto_msgTypes[76]
+	mi := &file_api_commandpb_command_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6652,7 +6791,7 @@ func (x *PathAdd) String() string {
 func (*PathAdd) ProtoMessage() {}
 
 func (x *PathAdd) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[76]
+	mi := &file_api_commandpb_command_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6665,7 +6804,7 @@ func (x *PathAdd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PathAdd.ProtoReflect.Descriptor instead.
 func (*PathAdd) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{76}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *PathAdd) GetHost() string {
@@ -6699,7 +6838,7 @@ type PathDelete struct {
 
 func (x *PathDelete) Reset() {
 	*x = PathDelete{}
-	mi := &file_api_commandpb_command_proto_msgTypes[77]
+	mi := &file_api_commandpb_command_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6711,7 +6850,7 @@ func (x *PathDelete) String() string {
 func (*PathDelete) ProtoMessage() {}
 
 func (x *PathDelete) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[77]
+	mi := &file_api_commandpb_command_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6724,7 +6863,7 @@ func (x *PathDelete) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PathDelete.ProtoReflect.Descriptor instead.
 func (*PathDelete) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{77}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *PathDelete) GetHost() string {
@@ -6754,7 +6893,7 @@ type RulesSet struct {
 
 func (x *RulesSet) Reset() {
 	*x = RulesSet{}
-	mi := &file_api_commandpb_command_proto_msgTypes[78]
+	mi := &file_api_commandpb_command_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6766,7 +6905,7 @@ func (x *RulesSet) String() string {
 func (*RulesSet) ProtoMessage() {}
 
 func (x *RulesSet) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[78]
+	mi := &file_api_commandpb_command_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6779,7 +6918,7 @@ func (x *RulesSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RulesSet.ProtoReflect.Descriptor instead.
 func (*RulesSet) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{78}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *RulesSet) GetApp() *apppb.Ref {
@@ -6821,7 +6960,7 @@ type MaintenanceSet struct {
 
 func (x *MaintenanceSet) Reset() {
 	*x = MaintenanceSet{}
-	mi := &file_api_commandpb_command_proto_msgTypes[79]
+	mi := &file_api_commandpb_command_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6833,7 +6972,7 @@ func (x *MaintenanceSet) String() string {
 func (*MaintenanceSet) ProtoMessage() {}
 
 func (x *MaintenanceSet) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[79]
+	mi := &file_api_commandpb_command_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6846,7 +6985,7 @@ func (x *MaintenanceSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MaintenanceSet.ProtoReflect.Descriptor instead.
 func (*MaintenanceSet) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{79}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *MaintenanceSet) GetApp() *apppb.Ref {
@@ -6873,7 +7012,7 @@ type PortRangesChange struct {
 
 func (x *PortRangesChange) Reset() {
 	*x = PortRangesChange{}
-	mi := &file_api_commandpb_command_proto_msgTypes[80]
+	mi := &file_api_commandpb_command_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6885,7 +7024,7 @@ func (x *PortRangesChange) String() string {
 func (*PortRangesChange) ProtoMessage() {}
 
 func (x *PortRangesChange) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[80]
+	mi := &file_api_commandpb_command_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6898,7 +7037,7 @@ func (x *PortRangesChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PortRangesChange.ProtoReflect.Descriptor instead.
 func (*PortRangesChange) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{80}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *PortRangesChange) GetChange() *portpb.ChangeRangesRequest {
@@ -6919,7 +7058,7 @@ type PortsReport struct {
 
 func (x *PortsReport) Reset() {
 	*x = PortsReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[81]
+	mi := &file_api_commandpb_command_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6931,7 +7070,7 @@ func (x *PortsReport) String() string {
 func (*PortsReport) ProtoMessage() {}
 
 func (x *PortsReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[81]
+	mi := &file_api_commandpb_command_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6944,7 +7083,7 @@ func (x *PortsReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PortsReport.ProtoReflect.Descriptor instead.
 func (*PortsReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{81}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *PortsReport) GetNodeId() string {
@@ -6971,7 +7110,7 @@ type PortResult struct {
 
 func (x *PortResult) Reset() {
 	*x = PortResult{}
-	mi := &file_api_commandpb_command_proto_msgTypes[82]
+	mi := &file_api_commandpb_command_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6983,7 +7122,7 @@ func (x *PortResult) String() string {
 func (*PortResult) ProtoMessage() {}
 
 func (x *PortResult) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[82]
+	mi := &file_api_commandpb_command_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6996,7 +7135,7 @@ func (x *PortResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PortResult.ProtoReflect.Descriptor instead.
 func (*PortResult) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{82}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *PortResult) GetNumber() uint32 {
@@ -7028,7 +7167,7 @@ type ScheduleDue struct {
 
 func (x *ScheduleDue) Reset() {
 	*x = ScheduleDue{}
-	mi := &file_api_commandpb_command_proto_msgTypes[83]
+	mi := &file_api_commandpb_command_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7040,7 +7179,7 @@ func (x *ScheduleDue) String() string {
 func (*ScheduleDue) ProtoMessage() {}
 
 func (x *ScheduleDue) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[83]
+	mi := &file_api_commandpb_command_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7053,7 +7192,7 @@ func (x *ScheduleDue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleDue.ProtoReflect.Descriptor instead.
 func (*ScheduleDue) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{83}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *ScheduleDue) GetApp() *apppb.Ref {
@@ -7110,7 +7249,7 @@ type ScheduleStart struct {
 
 func (x *ScheduleStart) Reset() {
 	*x = ScheduleStart{}
-	mi := &file_api_commandpb_command_proto_msgTypes[84]
+	mi := &file_api_commandpb_command_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7122,7 +7261,7 @@ func (x *ScheduleStart) String() string {
 func (*ScheduleStart) ProtoMessage() {}
 
 func (x *ScheduleStart) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[84]
+	mi := &file_api_commandpb_command_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7135,7 +7274,7 @@ func (x *ScheduleStart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleStart.ProtoReflect.Descriptor instead.
 func (*ScheduleStart) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{84}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *ScheduleStart) GetApp() *apppb.Ref {
@@ -7170,7 +7309,7 @@ type ScheduleStop struct {
 
 func (x *ScheduleStop) Reset() {
 	*x = ScheduleStop{}
-	mi := &file_api_commandpb_command_proto_msgTypes[85]
+	mi := &file_api_commandpb_command_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7182,7 +7321,7 @@ func (x *ScheduleStop) String() string {
 func (*ScheduleStop) ProtoMessage() {}
 
 func (x *ScheduleStop) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[85]
+	mi := &file_api_commandpb_command_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7195,7 +7334,7 @@ func (x *ScheduleStop) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleStop.ProtoReflect.Descriptor instead.
 func (*ScheduleStop) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{85}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *ScheduleStop) GetApp() *apppb.Ref {
@@ -7224,7 +7363,7 @@ type ScheduleClaim struct {
 
 func (x *ScheduleClaim) Reset() {
 	*x = ScheduleClaim{}
-	mi := &file_api_commandpb_command_proto_msgTypes[86]
+	mi := &file_api_commandpb_command_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7236,7 +7375,7 @@ func (x *ScheduleClaim) String() string {
 func (*ScheduleClaim) ProtoMessage() {}
 
 func (x *ScheduleClaim) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[86]
+	mi := &file_api_commandpb_command_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7249,7 +7388,7 @@ func (x *ScheduleClaim) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleClaim.ProtoReflect.Descriptor instead.
 func (*ScheduleClaim) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{86}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *ScheduleClaim) GetId() string {
@@ -7289,7 +7428,7 @@ type ScheduleReport struct {
 
 func (x *ScheduleReport) Reset() {
 	*x = ScheduleReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[87]
+	mi := &file_api_commandpb_command_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7301,7 +7440,7 @@ func (x *ScheduleReport) String() string {
 func (*ScheduleReport) ProtoMessage() {}
 
 func (x *ScheduleReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[87]
+	mi := &file_api_commandpb_command_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7314,7 +7453,7 @@ func (x *ScheduleReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleReport.ProtoReflect.Descriptor instead.
 func (*ScheduleReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{87}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *ScheduleReport) GetId() string {
@@ -7368,7 +7507,7 @@ type URLSettingsSet struct {
 
 func (x *URLSettingsSet) Reset() {
 	*x = URLSettingsSet{}
-	mi := &file_api_commandpb_command_proto_msgTypes[88]
+	mi := &file_api_commandpb_command_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7380,7 +7519,7 @@ func (x *URLSettingsSet) String() string {
 func (*URLSettingsSet) ProtoMessage() {}
 
 func (x *URLSettingsSet) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[88]
+	mi := &file_api_commandpb_command_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7393,7 +7532,7 @@ func (x *URLSettingsSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use URLSettingsSet.ProtoReflect.Descriptor instead.
 func (*URLSettingsSet) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{88}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *URLSettingsSet) GetSettings() *hostnamepb.Settings {
@@ -7412,7 +7551,7 @@ type CertificatePut struct {
 
 func (x *CertificatePut) Reset() {
 	*x = CertificatePut{}
-	mi := &file_api_commandpb_command_proto_msgTypes[89]
+	mi := &file_api_commandpb_command_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7424,7 +7563,7 @@ func (x *CertificatePut) String() string {
 func (*CertificatePut) ProtoMessage() {}
 
 func (x *CertificatePut) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[89]
+	mi := &file_api_commandpb_command_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7437,7 +7576,7 @@ func (x *CertificatePut) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificatePut.ProtoReflect.Descriptor instead.
 func (*CertificatePut) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{89}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *CertificatePut) GetCertificate() *hostnamepb.Certificate {
@@ -7456,7 +7595,7 @@ type CertificateDelete struct {
 
 func (x *CertificateDelete) Reset() {
 	*x = CertificateDelete{}
-	mi := &file_api_commandpb_command_proto_msgTypes[90]
+	mi := &file_api_commandpb_command_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7468,7 +7607,7 @@ func (x *CertificateDelete) String() string {
 func (*CertificateDelete) ProtoMessage() {}
 
 func (x *CertificateDelete) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[90]
+	mi := &file_api_commandpb_command_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7481,7 +7620,7 @@ func (x *CertificateDelete) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificateDelete.ProtoReflect.Descriptor instead.
 func (*CertificateDelete) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{90}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *CertificateDelete) GetName() string {
@@ -7501,7 +7640,7 @@ type ChallengeSet struct {
 
 func (x *ChallengeSet) Reset() {
 	*x = ChallengeSet{}
-	mi := &file_api_commandpb_command_proto_msgTypes[91]
+	mi := &file_api_commandpb_command_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7513,7 +7652,7 @@ func (x *ChallengeSet) String() string {
 func (*ChallengeSet) ProtoMessage() {}
 
 func (x *ChallengeSet) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[91]
+	mi := &file_api_commandpb_command_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7526,7 +7665,7 @@ func (x *ChallengeSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChallengeSet.ProtoReflect.Descriptor instead.
 func (*ChallengeSet) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{91}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *ChallengeSet) GetChallenge() *hostnamepb.Challenge {
@@ -7546,7 +7685,7 @@ type NotifyAdd struct {
 
 func (x *NotifyAdd) Reset() {
 	*x = NotifyAdd{}
-	mi := &file_api_commandpb_command_proto_msgTypes[92]
+	mi := &file_api_commandpb_command_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7558,7 +7697,7 @@ func (x *NotifyAdd) String() string {
 func (*NotifyAdd) ProtoMessage() {}
 
 func (x *NotifyAdd) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[92]
+	mi := &file_api_commandpb_command_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7571,7 +7710,7 @@ func (x *NotifyAdd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotifyAdd.ProtoReflect.Descriptor instead.
 func (*NotifyAdd) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{92}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *NotifyAdd) GetTarget() *notifypb.Target {
@@ -7590,7 +7729,7 @@ type NotifyRemove struct {
 
 func (x *NotifyRemove) Reset() {
 	*x = NotifyRemove{}
-	mi := &file_api_commandpb_command_proto_msgTypes[93]
+	mi := &file_api_commandpb_command_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7602,7 +7741,7 @@ func (x *NotifyRemove) String() string {
 func (*NotifyRemove) ProtoMessage() {}
 
 func (x *NotifyRemove) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[93]
+	mi := &file_api_commandpb_command_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7615,7 +7754,7 @@ func (x *NotifyRemove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotifyRemove.ProtoReflect.Descriptor instead.
 func (*NotifyRemove) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{93}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *NotifyRemove) GetId() string {
@@ -7636,7 +7775,7 @@ type NotifyTest struct {
 
 func (x *NotifyTest) Reset() {
 	*x = NotifyTest{}
-	mi := &file_api_commandpb_command_proto_msgTypes[94]
+	mi := &file_api_commandpb_command_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7648,7 +7787,7 @@ func (x *NotifyTest) String() string {
 func (*NotifyTest) ProtoMessage() {}
 
 func (x *NotifyTest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[94]
+	mi := &file_api_commandpb_command_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7661,7 +7800,7 @@ func (x *NotifyTest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotifyTest.ProtoReflect.Descriptor instead.
 func (*NotifyTest) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{94}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *NotifyTest) GetId() string {
@@ -7689,7 +7828,7 @@ type NotifyAlerts struct {
 
 func (x *NotifyAlerts) Reset() {
 	*x = NotifyAlerts{}
-	mi := &file_api_commandpb_command_proto_msgTypes[95]
+	mi := &file_api_commandpb_command_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7701,7 +7840,7 @@ func (x *NotifyAlerts) String() string {
 func (*NotifyAlerts) ProtoMessage() {}
 
 func (x *NotifyAlerts) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[95]
+	mi := &file_api_commandpb_command_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7714,7 +7853,7 @@ func (x *NotifyAlerts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotifyAlerts.ProtoReflect.Descriptor instead.
 func (*NotifyAlerts) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{95}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *NotifyAlerts) GetAlerts() []*notifypb.Alert {
@@ -7745,7 +7884,7 @@ type NotifyAttempt struct {
 
 func (x *NotifyAttempt) Reset() {
 	*x = NotifyAttempt{}
-	mi := &file_api_commandpb_command_proto_msgTypes[96]
+	mi := &file_api_commandpb_command_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7757,7 +7896,7 @@ func (x *NotifyAttempt) String() string {
 func (*NotifyAttempt) ProtoMessage() {}
 
 func (x *NotifyAttempt) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[96]
+	mi := &file_api_commandpb_command_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7770,7 +7909,7 @@ func (x *NotifyAttempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotifyAttempt.ProtoReflect.Descriptor instead.
 func (*NotifyAttempt) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{96}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *NotifyAttempt) GetId() string {
@@ -7815,7 +7954,7 @@ type NotifyReport struct {
 
 func (x *NotifyReport) Reset() {
 	*x = NotifyReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[97]
+	mi := &file_api_commandpb_command_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7827,7 +7966,7 @@ func (x *NotifyReport) String() string {
 func (*NotifyReport) ProtoMessage() {}
 
 func (x *NotifyReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[97]
+	mi := &file_api_commandpb_command_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7840,7 +7979,7 @@ func (x *NotifyReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotifyReport.ProtoReflect.Descriptor instead.
 func (*NotifyReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{97}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *NotifyReport) GetId() string {
@@ -7889,7 +8028,7 @@ type PostAttempt struct {
 
 func (x *PostAttempt) Reset() {
 	*x = PostAttempt{}
-	mi := &file_api_commandpb_command_proto_msgTypes[98]
+	mi := &file_api_commandpb_command_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7901,7 +8040,7 @@ func (x *PostAttempt) String() string {
 func (*PostAttempt) ProtoMessage() {}
 
 func (x *PostAttempt) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[98]
+	mi := &file_api_commandpb_command_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7914,7 +8053,7 @@ func (x *PostAttempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PostAttempt.ProtoReflect.Descriptor instead.
 func (*PostAttempt) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{98}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *PostAttempt) GetProject() string {
@@ -7947,7 +8086,7 @@ type PostReport struct {
 
 func (x *PostReport) Reset() {
 	*x = PostReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[99]
+	mi := &file_api_commandpb_command_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7959,7 +8098,7 @@ func (x *PostReport) String() string {
 func (*PostReport) ProtoMessage() {}
 
 func (x *PostReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[99]
+	mi := &file_api_commandpb_command_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7972,7 +8111,7 @@ func (x *PostReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PostReport.ProtoReflect.Descriptor instead.
 func (*PostReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{99}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *PostReport) GetProject() string {
@@ -8034,7 +8173,7 @@ type LockTxn struct {
 
 func (x *LockTxn) Reset() {
 	*x = LockTxn{}
-	mi := &file_api_commandpb_command_proto_msgTypes[100]
+	mi := &file_api_commandpb_command_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8046,7 +8185,7 @@ func (x *LockTxn) String() string {
 func (*LockTxn) ProtoMessage() {}
 
 func (x *LockTxn) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[100]
+	mi := &file_api_commandpb_command_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8059,7 +8198,7 @@ func (x *LockTxn) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockTxn.ProtoReflect.Descriptor instead.
 func (*LockTxn) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{100}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *LockTxn) GetTxn() *lockpb.TxnRequest {
@@ -8080,7 +8219,7 @@ type LockGrant struct {
 
 func (x *LockGrant) Reset() {
 	*x = LockGrant{}
-	mi := &file_api_commandpb_command_proto_msgTypes[101]
+	mi := &file_api_commandpb_command_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8092,7 +8231,7 @@ func (x *LockGrant) String() string {
 func (*LockGrant) ProtoMessage() {}
 
 func (x *LockGrant) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[101]
+	mi := &file_api_commandpb_command_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8105,7 +8244,7 @@ func (x *LockGrant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockGrant.ProtoReflect.Descriptor instead.
 func (*LockGrant) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{101}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *LockGrant) GetId() int64 {
@@ -8132,7 +8271,7 @@ type LockRevoke struct {
 
 func (x *LockRevoke) Reset() {
 	*x = LockRevoke{}
-	mi := &file_api_commandpb_command_proto_msgTypes[102]
+	mi := &file_api_commandpb_command_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8144,7 +8283,7 @@ func (x *LockRevoke) String() string {
 func (*LockRevoke) ProtoMessage() {}
 
 func (x *LockRevoke) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[102]
+	mi := &file_api_commandpb_command_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8157,7 +8296,7 @@ func (x *LockRevoke) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockRevoke.ProtoReflect.Descriptor instead.
 func (*LockRevoke) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{102}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *LockRevoke) GetId() int64 {
@@ -8177,7 +8316,7 @@ type LockExpire struct {
 
 func (x *LockExpire) Reset() {
 	*x = LockExpire{}
-	mi := &file_api_commandpb_command_proto_msgTypes[103]
+	mi := &file_api_commandpb_command_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8189,7 +8328,7 @@ func (x *LockExpire) String() string {
 func (*LockExpire) ProtoMessage() {}
 
 func (x *LockExpire) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[103]
+	mi := &file_api_commandpb_command_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8202,7 +8341,7 @@ func (x *LockExpire) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockExpire.ProtoReflect.Descriptor instead.
 func (*LockExpire) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{103}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *LockExpire) GetLeases() []*lockpb.Lease {
@@ -8226,7 +8365,7 @@ type Request struct {
 
 func (x *Request) Reset() {
 	*x = Request{}
-	mi := &file_api_commandpb_command_proto_msgTypes[104]
+	mi := &file_api_commandpb_command_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8238,7 +8377,7 @@ func (x *Request) String() string {
 func (*Request) ProtoMessage() {}
 
 func (x *Request) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[104]
+	mi := &file_api_commandpb_command_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8251,7 +8390,7 @@ func (x *Request) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Request.ProtoReflect.Descriptor instead.
 func (*Request) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{104}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *Request) GetTokenId() string {
@@ -8304,7 +8443,7 @@ type Meta struct {
 
 func (x *Meta) Reset() {
 	*x = Meta{}
-	mi := &file_api_commandpb_command_proto_msgTypes[105]
+	mi := &file_api_commandpb_command_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8316,7 +8455,7 @@ func (x *Meta) String() string {
 func (*Meta) ProtoMessage() {}
 
 func (x *Meta) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[105]
+	mi := &file_api_commandpb_command_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8329,7 +8468,7 @@ func (x *Meta) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Meta.ProtoReflect.Descriptor instead.
 func (*Meta) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{105}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *Meta) GetClusterId() string {
@@ -8388,7 +8527,7 @@ type Counters struct {
 
 func (x *Counters) Reset() {
 	*x = Counters{}
-	mi := &file_api_commandpb_command_proto_msgTypes[106]
+	mi := &file_api_commandpb_command_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8400,7 +8539,7 @@ func (x *Counters) String() string {
 func (*Counters) ProtoMessage() {}
 
 func (x *Counters) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[106]
+	mi := &file_api_commandpb_command_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8413,7 +8552,7 @@ func (x *Counters) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Counters.ProtoReflect.Descriptor instead.
 func (*Counters) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{106}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *Counters) GetApp() *apppb.Ref {
@@ -8461,7 +8600,7 @@ type SnapshotEnd struct {
 
 func (x *SnapshotEnd) Reset() {
 	*x = SnapshotEnd{}
-	mi := &file_api_commandpb_command_proto_msgTypes[107]
+	mi := &file_api_commandpb_command_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8473,7 +8612,7 @@ func (x *SnapshotEnd) String() string {
 func (*SnapshotEnd) ProtoMessage() {}
 
 func (x *SnapshotEnd) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[107]
+	mi := &file_api_commandpb_command_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8486,7 +8625,7 @@ func (x *SnapshotEnd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotEnd.ProtoReflect.Descriptor instead.
 func (*SnapshotEnd) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{107}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *SnapshotEnd) GetTables() []*TableRows {
@@ -8506,7 +8645,7 @@ type TableRows struct {
 
 func (x *TableRows) Reset() {
 	*x = TableRows{}
-	mi := &file_api_commandpb_command_proto_msgTypes[108]
+	mi := &file_api_commandpb_command_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8518,7 +8657,7 @@ func (x *TableRows) String() string {
 func (*TableRows) ProtoMessage() {}
 
 func (x *TableRows) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[108]
+	mi := &file_api_commandpb_command_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8531,7 +8670,7 @@ func (x *TableRows) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TableRows.ProtoReflect.Descriptor instead.
 func (*TableRows) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{108}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *TableRows) GetTable() string {
@@ -8558,7 +8697,7 @@ type MachineSettingsSet struct {
 
 func (x *MachineSettingsSet) Reset() {
 	*x = MachineSettingsSet{}
-	mi := &file_api_commandpb_command_proto_msgTypes[109]
+	mi := &file_api_commandpb_command_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8570,7 +8709,7 @@ func (x *MachineSettingsSet) String() string {
 func (*MachineSettingsSet) ProtoMessage() {}
 
 func (x *MachineSettingsSet) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[109]
+	mi := &file_api_commandpb_command_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8583,7 +8722,7 @@ func (x *MachineSettingsSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineSettingsSet.ProtoReflect.Descriptor instead.
 func (*MachineSettingsSet) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{109}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *MachineSettingsSet) GetChange() *machinepb.SetSettingsRequest {
@@ -8605,7 +8744,7 @@ type MachineRegister struct {
 
 func (x *MachineRegister) Reset() {
 	*x = MachineRegister{}
-	mi := &file_api_commandpb_command_proto_msgTypes[110]
+	mi := &file_api_commandpb_command_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8617,7 +8756,7 @@ func (x *MachineRegister) String() string {
 func (*MachineRegister) ProtoMessage() {}
 
 func (x *MachineRegister) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[110]
+	mi := &file_api_commandpb_command_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8630,7 +8769,7 @@ func (x *MachineRegister) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineRegister.ProtoReflect.Descriptor instead.
 func (*MachineRegister) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{110}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *MachineRegister) GetMachine() *machinepb.Machine {
@@ -8657,7 +8796,7 @@ type MachineRemove struct {
 
 func (x *MachineRemove) Reset() {
 	*x = MachineRemove{}
-	mi := &file_api_commandpb_command_proto_msgTypes[111]
+	mi := &file_api_commandpb_command_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8669,7 +8808,7 @@ func (x *MachineRemove) String() string {
 func (*MachineRemove) ProtoMessage() {}
 
 func (x *MachineRemove) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[111]
+	mi := &file_api_commandpb_command_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8682,7 +8821,7 @@ func (x *MachineRemove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineRemove.ProtoReflect.Descriptor instead.
 func (*MachineRemove) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{111}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *MachineRemove) GetName() string {
@@ -8702,7 +8841,7 @@ type MachineLabel struct {
 
 func (x *MachineLabel) Reset() {
 	*x = MachineLabel{}
-	mi := &file_api_commandpb_command_proto_msgTypes[112]
+	mi := &file_api_commandpb_command_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8714,7 +8853,7 @@ func (x *MachineLabel) String() string {
 func (*MachineLabel) ProtoMessage() {}
 
 func (x *MachineLabel) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[112]
+	mi := &file_api_commandpb_command_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8727,7 +8866,7 @@ func (x *MachineLabel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineLabel.ProtoReflect.Descriptor instead.
 func (*MachineLabel) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{112}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *MachineLabel) GetRequest() *machinepb.LabelRequest {
@@ -8747,7 +8886,7 @@ type MachineReport struct {
 
 func (x *MachineReport) Reset() {
 	*x = MachineReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[113]
+	mi := &file_api_commandpb_command_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8759,7 +8898,7 @@ func (x *MachineReport) String() string {
 func (*MachineReport) ProtoMessage() {}
 
 func (x *MachineReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[113]
+	mi := &file_api_commandpb_command_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8772,7 +8911,7 @@ func (x *MachineReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineReport.ProtoReflect.Descriptor instead.
 func (*MachineReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{113}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *MachineReport) GetFacts() *machinepb.Facts {
@@ -8796,7 +8935,7 @@ type MachineDrain struct {
 
 func (x *MachineDrain) Reset() {
 	*x = MachineDrain{}
-	mi := &file_api_commandpb_command_proto_msgTypes[114]
+	mi := &file_api_commandpb_command_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8808,7 +8947,7 @@ func (x *MachineDrain) String() string {
 func (*MachineDrain) ProtoMessage() {}
 
 func (x *MachineDrain) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[114]
+	mi := &file_api_commandpb_command_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8821,7 +8960,7 @@ func (x *MachineDrain) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineDrain.ProtoReflect.Descriptor instead.
 func (*MachineDrain) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{114}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *MachineDrain) GetName() string {
@@ -8862,7 +9001,7 @@ type MachineResume struct {
 
 func (x *MachineResume) Reset() {
 	*x = MachineResume{}
-	mi := &file_api_commandpb_command_proto_msgTypes[115]
+	mi := &file_api_commandpb_command_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8874,7 +9013,7 @@ func (x *MachineResume) String() string {
 func (*MachineResume) ProtoMessage() {}
 
 func (x *MachineResume) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[115]
+	mi := &file_api_commandpb_command_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8887,7 +9026,7 @@ func (x *MachineResume) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineResume.ProtoReflect.Descriptor instead.
 func (*MachineResume) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{115}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *MachineResume) GetName() string {
@@ -8917,7 +9056,7 @@ type MachineProgress struct {
 
 func (x *MachineProgress) Reset() {
 	*x = MachineProgress{}
-	mi := &file_api_commandpb_command_proto_msgTypes[116]
+	mi := &file_api_commandpb_command_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8929,7 +9068,7 @@ func (x *MachineProgress) String() string {
 func (*MachineProgress) ProtoMessage() {}
 
 func (x *MachineProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[116]
+	mi := &file_api_commandpb_command_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8942,7 +9081,7 @@ func (x *MachineProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineProgress.ProtoReflect.Descriptor instead.
 func (*MachineProgress) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{116}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *MachineProgress) GetName() string {
@@ -9006,7 +9145,7 @@ type CopiesProvide struct {
 
 func (x *CopiesProvide) Reset() {
 	*x = CopiesProvide{}
-	mi := &file_api_commandpb_command_proto_msgTypes[117]
+	mi := &file_api_commandpb_command_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9018,7 +9157,7 @@ func (x *CopiesProvide) String() string {
 func (*CopiesProvide) ProtoMessage() {}
 
 func (x *CopiesProvide) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[117]
+	mi := &file_api_commandpb_command_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9031,7 +9170,7 @@ func (x *CopiesProvide) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesProvide.ProtoReflect.Descriptor instead.
 func (*CopiesProvide) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{117}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{119}
 }
 
 func (x *CopiesProvide) GetRequest() *copiespb.ProvideRequest {
@@ -9058,7 +9197,7 @@ type CopiesReport struct {
 
 func (x *CopiesReport) Reset() {
 	*x = CopiesReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[118]
+	mi := &file_api_commandpb_command_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9070,7 +9209,7 @@ func (x *CopiesReport) String() string {
 func (*CopiesReport) ProtoMessage() {}
 
 func (x *CopiesReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[118]
+	mi := &file_api_commandpb_command_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9083,7 +9222,7 @@ func (x *CopiesReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesReport.ProtoReflect.Descriptor instead.
 func (*CopiesReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{118}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *CopiesReport) GetRequest() *copiespb.ReportRequest {
@@ -9103,7 +9242,7 @@ type CopiesConfirmers struct {
 
 func (x *CopiesConfirmers) Reset() {
 	*x = CopiesConfirmers{}
-	mi := &file_api_commandpb_command_proto_msgTypes[119]
+	mi := &file_api_commandpb_command_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9115,7 +9254,7 @@ func (x *CopiesConfirmers) String() string {
 func (*CopiesConfirmers) ProtoMessage() {}
 
 func (x *CopiesConfirmers) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[119]
+	mi := &file_api_commandpb_command_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9128,7 +9267,7 @@ func (x *CopiesConfirmers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesConfirmers.ProtoReflect.Descriptor instead.
 func (*CopiesConfirmers) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{119}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *CopiesConfirmers) GetRequest() *copiespb.SetConfirmersRequest {
@@ -9148,7 +9287,7 @@ type CopiesSnapshot struct {
 
 func (x *CopiesSnapshot) Reset() {
 	*x = CopiesSnapshot{}
-	mi := &file_api_commandpb_command_proto_msgTypes[120]
+	mi := &file_api_commandpb_command_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9160,7 +9299,7 @@ func (x *CopiesSnapshot) String() string {
 func (*CopiesSnapshot) ProtoMessage() {}
 
 func (x *CopiesSnapshot) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[120]
+	mi := &file_api_commandpb_command_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9173,7 +9312,7 @@ func (x *CopiesSnapshot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesSnapshot.ProtoReflect.Descriptor instead.
 func (*CopiesSnapshot) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{120}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{122}
 }
 
 func (x *CopiesSnapshot) GetRequest() *copiespb.TakeSnapshotRequest {
@@ -9193,7 +9332,7 @@ type CopiesPlaced struct {
 
 func (x *CopiesPlaced) Reset() {
 	*x = CopiesPlaced{}
-	mi := &file_api_commandpb_command_proto_msgTypes[121]
+	mi := &file_api_commandpb_command_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9205,7 +9344,7 @@ func (x *CopiesPlaced) String() string {
 func (*CopiesPlaced) ProtoMessage() {}
 
 func (x *CopiesPlaced) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[121]
+	mi := &file_api_commandpb_command_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9218,7 +9357,7 @@ func (x *CopiesPlaced) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesPlaced.ProtoReflect.Descriptor instead.
 func (*CopiesPlaced) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{121}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{123}
 }
 
 func (x *CopiesPlaced) GetRequest() *copiespb.PlacedRequest {
@@ -9238,7 +9377,7 @@ type CopiesMove struct {
 
 func (x *CopiesMove) Reset() {
 	*x = CopiesMove{}
-	mi := &file_api_commandpb_command_proto_msgTypes[122]
+	mi := &file_api_commandpb_command_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9250,7 +9389,7 @@ func (x *CopiesMove) String() string {
 func (*CopiesMove) ProtoMessage() {}
 
 func (x *CopiesMove) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[122]
+	mi := &file_api_commandpb_command_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9263,7 +9402,7 @@ func (x *CopiesMove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesMove.ProtoReflect.Descriptor instead.
 func (*CopiesMove) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{122}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{124}
 }
 
 func (x *CopiesMove) GetRequest() *copiespb.MoveRequest {
@@ -9285,7 +9424,7 @@ type CopiesRestore struct {
 
 func (x *CopiesRestore) Reset() {
 	*x = CopiesRestore{}
-	mi := &file_api_commandpb_command_proto_msgTypes[123]
+	mi := &file_api_commandpb_command_proto_msgTypes[125]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9297,7 +9436,7 @@ func (x *CopiesRestore) String() string {
 func (*CopiesRestore) ProtoMessage() {}
 
 func (x *CopiesRestore) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[123]
+	mi := &file_api_commandpb_command_proto_msgTypes[125]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9310,7 +9449,7 @@ func (x *CopiesRestore) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesRestore.ProtoReflect.Descriptor instead.
 func (*CopiesRestore) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{123}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{125}
 }
 
 func (x *CopiesRestore) GetRequest() *copiespb.RestoreRequest {
@@ -9337,7 +9476,7 @@ type CopiesRemove struct {
 
 func (x *CopiesRemove) Reset() {
 	*x = CopiesRemove{}
-	mi := &file_api_commandpb_command_proto_msgTypes[124]
+	mi := &file_api_commandpb_command_proto_msgTypes[126]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9349,7 +9488,7 @@ func (x *CopiesRemove) String() string {
 func (*CopiesRemove) ProtoMessage() {}
 
 func (x *CopiesRemove) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[124]
+	mi := &file_api_commandpb_command_proto_msgTypes[126]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9362,7 +9501,7 @@ func (x *CopiesRemove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesRemove.ProtoReflect.Descriptor instead.
 func (*CopiesRemove) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{124}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{126}
 }
 
 func (x *CopiesRemove) GetRequest() *copiespb.RemoveRequest {
@@ -9388,7 +9527,7 @@ type CopiesAdvance struct {
 
 func (x *CopiesAdvance) Reset() {
 	*x = CopiesAdvance{}
-	mi := &file_api_commandpb_command_proto_msgTypes[125]
+	mi := &file_api_commandpb_command_proto_msgTypes[127]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9400,7 +9539,7 @@ func (x *CopiesAdvance) String() string {
 func (*CopiesAdvance) ProtoMessage() {}
 
 func (x *CopiesAdvance) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[125]
+	mi := &file_api_commandpb_command_proto_msgTypes[127]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9413,7 +9552,7 @@ func (x *CopiesAdvance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesAdvance.ProtoReflect.Descriptor instead.
 func (*CopiesAdvance) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{125}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{127}
 }
 
 func (x *CopiesAdvance) GetProject() string {
@@ -9444,6 +9583,58 @@ func (x *CopiesAdvance) GetLost() []string {
 	return nil
 }
 
+type DeploymentsSleep_Deployment struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	Version       uint64                 `protobuf:"varint,2,opt,name=version,proto3" json:"version,omitempty"` // see waypoint.deployment.Sleep
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DeploymentsSleep_Deployment) Reset() {
+	*x = DeploymentsSleep_Deployment{}
+	mi := &file_api_commandpb_command_proto_msgTypes[129]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DeploymentsSleep_Deployment) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DeploymentsSleep_Deployment) ProtoMessage() {}
+
+func (x *DeploymentsSleep_Deployment) ProtoReflect() protoreflect.Message {
+	mi := &file_api_commandpb_command_proto_msgTypes[129]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DeploymentsSleep_Deployment.ProtoReflect.Descriptor instead.
+func (*DeploymentsSleep_Deployment) Descriptor() ([]byte, []int) {
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{59, 0}
+}
+
+func (x *DeploymentsSleep_Deployment) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *DeploymentsSleep_Deployment) GetVersion() uint64 {
+	if x != nil {
+		return x.Version
+	}
+	return 0
+}
+
 type RestartGrant_Instance struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	InstanceId    string                 `protobuf:"bytes,1,opt,name=instance_id,json=instanceId,proto3" json:"instance_id,omitempty"`
@@ -9455,7 +9646,7 @@ type RestartGrant_Instance struct {
 
 func (x *RestartGrant_Instance) Reset() {
 	*x = RestartGrant_Instance{}
-	mi := &file_api_commandpb_command_proto_msgTypes[127]
+	mi := &file_api_commandpb_command_proto_msgTypes[130]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9467,7 +9658,7 @@ func (x *RestartGrant_Instance) String() string {
 func (*RestartGrant_Instance) ProtoMessage() {}
 
 func (x *RestartGrant_Instance) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[127]
+	mi := &file_api_commandpb_command_proto_msgTypes[130]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9480,7 +9671,7 @@ func (x *RestartGrant_Instance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestartGrant_Instance.ProtoReflect.Descriptor instead.
 func (*RestartGrant_Instance) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{59, 0}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{61, 0}
 }
 
 func (x *RestartGrant_Instance) GetInstanceId() string {
@@ -9511,7 +9702,7 @@ const file_api_commandpb_command_proto_rawDesc = "" +
 	"\x1bapi/commandpb/command.proto\x12\x10waypoint.command\x1a\x13api/apppb/app.proto\x1a\x15api/authpb/auth.proto\x1a\x1bapi/clusterpb/cluster.proto\x1a\x19api/configpb/config.proto\x1a\x19api/copiespb/copies.proto\x1a\x1dapi/databasepb/database.proto\x1a!api/deploymentpb/deployment.proto\x1a\x13api/errpb/err.proto\x1a\x15api/execpb/exec.proto\x1a\x13api/gitpb/git.proto\x1a\x1dapi/hostnamepb/hostname.proto\x1a\x19api/hostnamepb/site.proto\x1a\x13api/jobpb/job.proto\x1a\x15api/lockpb/lock.proto\x1a\x1bapi/machinepb/machine.proto\x1a\x19api/notifypb/notify.proto\x1a\x15api/portpb/port.proto\x1a\x1bapi/projectpb/project.proto\x1a\x19api/runnerpb/runner.proto\x1a\x1dapi/schedulepb/schedule.proto\x1a\x19api/volumepb/volume.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"R\n" +
 	"\x05Entry\x12\x12\n" +
 	"\x04time\x18\x01 \x01(\x03R\x04time\x125\n" +
-	"\bcommands\x18\x02 \x03(\v2\x19.waypoint.command.CommandR\bcommands\"\xa5>\n" +
+	"\bcommands\x18\x02 \x03(\v2\x19.waypoint.command.CommandR\bcommands\"\xca?\n" +
 	"\aCommand\x12\x1d\n" +
 	"\n" +
 	"request_id\x18\x01 \x01(\tR\trequestId\x12\x19\n" +
@@ -9561,7 +9752,9 @@ const file_api_commandpb_command_proto_rawDesc = "" +
 	"\x0erelease_create\x187 \x01(\v2\x1f.waypoint.command.ReleaseCreateH\x00R\rreleaseCreate\x12H\n" +
 	"\x0erelease_finish\x188 \x01(\v2\x1f.waypoint.command.ReleaseFinishH\x00R\rreleaseFinish\x12T\n" +
 	"\x12deployment_restart\x189 \x01(\v2#.waypoint.command.DeploymentRestartH\x00R\x11deploymentRestart\x12N\n" +
-	"\x10deployment_scale\x18: \x01(\v2!.waypoint.command.DeploymentScaleH\x00R\x0fdeploymentScale\x12K\n" +
+	"\x10deployment_scale\x18: \x01(\v2!.waypoint.command.DeploymentScaleH\x00R\x0fdeploymentScale\x12R\n" +
+	"\x11deployments_sleep\x18\xcc\x03 \x01(\v2\".waypoint.command.DeploymentsSleepH\x00R\x10deploymentsSleep\x12O\n" +
+	"\x10deployments_wake\x18\xcd\x03 \x01(\v2!.waypoint.command.DeploymentsWakeH\x00R\x0fdeploymentsWake\x12K\n" +
 	"\x0finstance_attach\x18< \x01(\v2 .waypoint.command.InstanceAttachH\x00R\x0einstanceAttach\x12K\n" +
 	"\x0finstance_update\x18= \x01(\v2 .waypoint.command.InstanceUpdateH\x00R\x0einstanceUpdate\x12E\n" +
 	"\rrestart_grant\x18> \x01(\v2\x1e.waypoint.command.RestartGrantH\x00R\frestartGrant\x12<\n" +
@@ -9905,7 +10098,7 @@ const file_api_commandpb_command_proto_rawDesc = "" +
 	"\x03url\x18\x04 \x01(\tR\x03url\x12\x12\n" +
 	"\x04data\x18\x05 \x01(\fR\x04data\"K\n" +
 	"\x0eInstanceAttach\x129\n" +
-	"\binstance\x18\x01 \x01(\v2\x1d.waypoint.deployment.InstanceR\binstance\"\x88\x04\n" +
+	"\binstance\x18\x01 \x01(\v2\x1d.waypoint.deployment.InstanceR\binstance\"\xbf\x04\n" +
 	"\x0eInstanceUpdate\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x17\n" +
 	"\anode_id\x18\x02 \x01(\tR\x06nodeId\x12\x1b\n" +
@@ -9925,7 +10118,17 @@ const file_api_commandpb_command_proto_rawDesc = "" +
 	"\x05phase\x18\f \x01(\x0e2\x1a.waypoint.deployment.PhaseR\x05phase\x12!\n" +
 	"\fphase_reason\x18\r \x01(\tR\vphaseReason\x12\x12\n" +
 	"\x04port\x18\x0e \x01(\rR\x04port\x12$\n" +
-	"\x0elast_exit_code\x18\x0f \x01(\x05R\flastExitCode\"\xd7\x01\n" +
+	"\x0elast_exit_code\x18\x0f \x01(\x05R\flastExitCode\x12\x1c\n" +
+	"\tended_nap\x18\xcc\x03 \x01(\x03R\bendedNap\x12\x17\n" +
+	"\x06sleeps\x18\xcd\x03 \x01(\rR\x06sleeps\"\x9b\x01\n" +
+	"\x10DeploymentsSleep\x12O\n" +
+	"\vdeployments\x18\x01 \x03(\v2-.waypoint.command.DeploymentsSleep.DeploymentR\vdeployments\x1a6\n" +
+	"\n" +
+	"Deployment\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
+	"\aversion\x18\x02 \x01(\x04R\aversion\"#\n" +
+	"\x0fDeploymentsWake\x12\x10\n" +
+	"\x03ids\x18\x01 \x03(\tR\x03ids\"\xd7\x01\n" +
 	"\fRestartGrant\x12#\n" +
 	"\rdeployment_id\x18\x01 \x01(\tR\fdeploymentId\x12E\n" +
 	"\tinstances\x18\x02 \x03(\v2'.waypoint.command.RestartGrant.InstanceR\tinstances\x1a[\n" +
@@ -10206,7 +10409,7 @@ func file_api_commandpb_command_proto_rawDescGZIP() []byte {
 }
 
 var file_api_commandpb_command_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_api_commandpb_command_proto_msgTypes = make([]protoimpl.MessageInfo, 128)
+var file_api_commandpb_command_proto_msgTypes = make([]protoimpl.MessageInfo, 131)
 var file_api_commandpb_command_proto_goTypes = []any{
 	(AuthorityStep_Step)(0),                // 0: waypoint.command.AuthorityStep.Step
 	(*Entry)(nil),                          // 1: waypoint.command.Entry
@@ -10268,147 +10471,150 @@ var file_api_commandpb_command_proto_goTypes = []any{
 	(*ReleaseFinish)(nil),                  // 57: waypoint.command.ReleaseFinish
 	(*InstanceAttach)(nil),                 // 58: waypoint.command.InstanceAttach
 	(*InstanceUpdate)(nil),                 // 59: waypoint.command.InstanceUpdate
-	(*RestartGrant)(nil),                   // 60: waypoint.command.RestartGrant
-	(*ExecStart)(nil),                      // 61: waypoint.command.ExecStart
-	(*ExecEnd)(nil),                        // 62: waypoint.command.ExecEnd
-	(*RunnerAttach)(nil),                   // 63: waypoint.command.RunnerAttach
-	(*RunnerDetach)(nil),                   // 64: waypoint.command.RunnerDetach
-	(*SwarmSet)(nil),                       // 65: waypoint.command.SwarmSet
-	(*JobSubmit)(nil),                      // 66: waypoint.command.JobSubmit
-	(*JobAssign)(nil),                      // 67: waypoint.command.JobAssign
-	(*JobStage)(nil),                       // 68: waypoint.command.JobStage
-	(*JobFinish)(nil),                      // 69: waypoint.command.JobFinish
-	(*JobCancel)(nil),                      // 70: waypoint.command.JobCancel
-	(*JobExpire)(nil),                      // 71: waypoint.command.JobExpire
-	(*Prune)(nil),                          // 72: waypoint.command.Prune
-	(*HostnameAdd)(nil),                    // 73: waypoint.command.HostnameAdd
-	(*HostnameDelete)(nil),                 // 74: waypoint.command.HostnameDelete
-	(*LabelsReserve)(nil),                  // 75: waypoint.command.LabelsReserve
-	(*HostnameRedirect)(nil),               // 76: waypoint.command.HostnameRedirect
-	(*PathAdd)(nil),                        // 77: waypoint.command.PathAdd
-	(*PathDelete)(nil),                     // 78: waypoint.command.PathDelete
-	(*RulesSet)(nil),                       // 79: waypoint.command.RulesSet
-	(*MaintenanceSet)(nil),                 // 80: waypoint.command.MaintenanceSet
-	(*PortRangesChange)(nil),               // 81: waypoint.command.PortRangesChange
-	(*PortsReport)(nil),                    // 82: waypoint.command.PortsReport
-	(*PortResult)(nil),                     // 83: waypoint.command.PortResult
-	(*ScheduleDue)(nil),                    // 84: waypoint.command.ScheduleDue
-	(*ScheduleStart)(nil),                  // 85: waypoint.command.ScheduleStart
-	(*ScheduleStop)(nil),                   // 86: waypoint.command.ScheduleStop
-	(*ScheduleClaim)(nil),                  // 87: waypoint.command.ScheduleClaim
-	(*ScheduleReport)(nil),                 // 88: waypoint.command.ScheduleReport
-	(*URLSettingsSet)(nil),                 // 89: waypoint.command.URLSettingsSet
-	(*CertificatePut)(nil),                 // 90: waypoint.command.CertificatePut
-	(*CertificateDelete)(nil),              // 91: waypoint.command.CertificateDelete
-	(*ChallengeSet)(nil),                   // 92: waypoint.command.ChallengeSet
-	(*NotifyAdd)(nil),                      // 93: waypoint.command.NotifyAdd
-	(*NotifyRemove)(nil),                   // 94: waypoint.command.NotifyRemove
-	(*NotifyTest)(nil),                     // 95: waypoint.command.NotifyTest
-	(*NotifyAlerts)(nil),                   // 96: waypoint.command.NotifyAlerts
-	(*NotifyAttempt)(nil),                  // 97: waypoint.command.NotifyAttempt
-	(*NotifyReport)(nil),                   // 98: waypoint.command.NotifyReport
-	(*PostAttempt)(nil),                    // 99: waypoint.command.PostAttempt
-	(*PostReport)(nil),                     // 100: waypoint.command.PostReport
-	(*LockTxn)(nil),                        // 101: waypoint.command.LockTxn
-	(*LockGrant)(nil),                      // 102: waypoint.command.LockGrant
-	(*LockRevoke)(nil),                     // 103: waypoint.command.LockRevoke
-	(*LockExpire)(nil),                     // 104: waypoint.command.LockExpire
-	(*Request)(nil),                        // 105: waypoint.command.Request
-	(*Meta)(nil),                           // 106: waypoint.command.Meta
-	(*Counters)(nil),                       // 107: waypoint.command.Counters
-	(*SnapshotEnd)(nil),                    // 108: waypoint.command.SnapshotEnd
-	(*TableRows)(nil),                      // 109: waypoint.command.TableRows
-	(*MachineSettingsSet)(nil),             // 110: waypoint.command.MachineSettingsSet
-	(*MachineRegister)(nil),                // 111: waypoint.command.MachineRegister
-	(*MachineRemove)(nil),                  // 112: waypoint.command.MachineRemove
-	(*MachineLabel)(nil),                   // 113: waypoint.command.MachineLabel
-	(*MachineReport)(nil),                  // 114: waypoint.command.MachineReport
-	(*MachineDrain)(nil),                   // 115: waypoint.command.MachineDrain
-	(*MachineResume)(nil),                  // 116: waypoint.command.MachineResume
-	(*MachineProgress)(nil),                // 117: waypoint.command.MachineProgress
-	(*CopiesProvide)(nil),                  // 118: waypoint.command.CopiesProvide
-	(*CopiesReport)(nil),                   // 119: waypoint.command.CopiesReport
-	(*CopiesConfirmers)(nil),               // 120: waypoint.command.CopiesConfirmers
-	(*CopiesSnapshot)(nil),                 // 121: waypoint.command.CopiesSnapshot
-	(*CopiesPlaced)(nil),                   // 122: waypoint.command.CopiesPlaced
-	(*CopiesMove)(nil),                     // 123: waypoint.command.CopiesMove
-	(*CopiesRestore)(nil),                  // 124: waypoint.command.CopiesRestore
-	(*CopiesRemove)(nil),                   // 125: waypoint.command.CopiesRemove
-	(*CopiesAdvance)(nil),                  // 126: waypoint.command.CopiesAdvance
-	nil,                                    // 127: waypoint.command.SSOLogin.GenerationsEntry
-	(*RestartGrant_Instance)(nil),          // 128: waypoint.command.RestartGrant.Instance
-	(*errpb.Error)(nil),                    // 129: waypoint.err.Error
-	(*lockpb.TxnResponse)(nil),             // 130: waypoint.lock.TxnResponse
-	(*authpb.Token)(nil),                   // 131: waypoint.auth.Token
-	(*projectpb.Project)(nil),              // 132: waypoint.project.Project
-	(*configpb.Variable)(nil),              // 133: waypoint.config.Variable
-	(*configpb.Policy)(nil),                // 134: waypoint.config.Policy
-	(*deploymentpb.Build)(nil),             // 135: waypoint.deployment.Build
-	(*deploymentpb.Artifact)(nil),          // 136: waypoint.deployment.Artifact
-	(*deploymentpb.Deployment)(nil),        // 137: waypoint.deployment.Deployment
-	(*deploymentpb.Release)(nil),           // 138: waypoint.deployment.Release
-	(*jobpb.Job)(nil),                      // 139: waypoint.job.Job
-	(*hostnamepb.Hostname)(nil),            // 140: waypoint.hostname.Hostname
-	(*hostnamepb.Settings)(nil),            // 141: waypoint.hostname.Settings
-	(*databasepb.Backups)(nil),             // 142: waypoint.database.Backups
-	(*schedulepb.Run)(nil),                 // 143: waypoint.schedule.Run
-	(*notifypb.Target)(nil),                // 144: waypoint.notify.Target
-	(*projectpb.Predecessor)(nil),          // 145: waypoint.project.Predecessor
-	(*machinepb.Machine)(nil),              // 146: waypoint.machine.Machine
-	(*machinepb.Settings)(nil),             // 147: waypoint.machine.Settings
-	(*copiespb.Volume)(nil),                // 148: waypoint.copies.Volume
-	(*deploymentpb.Fence)(nil),             // 149: waypoint.deployment.Fence
-	(*databasepb.Database)(nil),            // 150: waypoint.database.Database
-	(*apppb.Ref)(nil),                      // 151: waypoint.app.Ref
-	(*volumepb.Schedule)(nil),              // 152: waypoint.volume.Schedule
-	(*volumepb.ReportRequest)(nil),         // 153: waypoint.volume.ReportRequest
-	(*volumepb.ObserveRequest)(nil),        // 154: waypoint.volume.ObserveRequest
-	(*clusterpb.Node)(nil),                 // 155: waypoint.cluster.Node
-	(*timestamppb.Timestamp)(nil),          // 156: google.protobuf.Timestamp
-	(*configpb.Change)(nil),                // 157: waypoint.config.Change
-	(*hostnamepb.Certificate)(nil),         // 158: waypoint.hostname.Certificate
-	(*projectpb.GeneratedSecret)(nil),      // 159: waypoint.project.GeneratedSecret
-	(*projectpb.Variable)(nil),             // 160: waypoint.project.Variable
-	(*gitpb.Source)(nil),                   // 161: waypoint.git.Source
-	(*projectpb.StoredFiles)(nil),          // 162: waypoint.project.StoredFiles
-	(*projectpb.SecretUpdate)(nil),         // 163: waypoint.project.SecretUpdate
-	(*projectpb.ChangeSecretsRequest)(nil), // 164: waypoint.project.ChangeSecretsRequest
-	(*projectpb.AllowRequest)(nil),         // 165: waypoint.project.AllowRequest
-	(*gitpb.Report)(nil),                   // 166: waypoint.git.Report
-	(*deploymentpb.Instance)(nil),          // 167: waypoint.deployment.Instance
-	(deploymentpb.InstanceState)(0),        // 168: waypoint.deployment.InstanceState
-	(deploymentpb.Phase)(0),                // 169: waypoint.deployment.Phase
-	(*execpb.Session)(nil),                 // 170: waypoint.exec.Session
-	(*execpb.Exit)(nil),                    // 171: waypoint.exec.Exit
-	(*runnerpb.Runner)(nil),                // 172: waypoint.runner.Runner
-	(*jobpb.Spec)(nil),                     // 173: waypoint.job.Spec
-	(*jobpb.Credential)(nil),               // 174: waypoint.job.Credential
-	(*jobpb.Stage)(nil),                    // 175: waypoint.job.Stage
-	(jobpb.State)(0),                       // 176: waypoint.job.State
-	(*jobpb.Report)(nil),                   // 177: waypoint.job.Report
-	(*durationpb.Duration)(nil),            // 178: google.protobuf.Duration
-	(*hostnamepb.Rules)(nil),               // 179: waypoint.hostname.Rules
-	(*portpb.ChangeRangesRequest)(nil),     // 180: waypoint.port.ChangeRangesRequest
-	(schedulepb.State)(0),                  // 181: waypoint.schedule.State
-	(*schedulepb.Output)(nil),              // 182: waypoint.schedule.Output
-	(*hostnamepb.Challenge)(nil),           // 183: waypoint.hostname.Challenge
-	(*notifypb.Event)(nil),                 // 184: waypoint.notify.Event
-	(*notifypb.Alert)(nil),                 // 185: waypoint.notify.Alert
-	(*lockpb.TxnRequest)(nil),              // 186: waypoint.lock.TxnRequest
-	(*lockpb.Lease)(nil),                   // 187: waypoint.lock.Lease
-	(*machinepb.SetSettingsRequest)(nil),   // 188: waypoint.machine.SetSettingsRequest
-	(*machinepb.LabelRequest)(nil),         // 189: waypoint.machine.LabelRequest
-	(*machinepb.Facts)(nil),                // 190: waypoint.machine.Facts
-	(machinepb.Drain_Reason)(0),            // 191: waypoint.machine.Drain.Reason
-	(machinepb.Drain_Phase)(0),             // 192: waypoint.machine.Drain.Phase
-	(*copiespb.ProvideRequest)(nil),        // 193: waypoint.copies.ProvideRequest
-	(*copiespb.ReportRequest)(nil),         // 194: waypoint.copies.ReportRequest
-	(*copiespb.SetConfirmersRequest)(nil),  // 195: waypoint.copies.SetConfirmersRequest
-	(*copiespb.TakeSnapshotRequest)(nil),   // 196: waypoint.copies.TakeSnapshotRequest
-	(*copiespb.PlacedRequest)(nil),         // 197: waypoint.copies.PlacedRequest
-	(*copiespb.MoveRequest)(nil),           // 198: waypoint.copies.MoveRequest
-	(*copiespb.RestoreRequest)(nil),        // 199: waypoint.copies.RestoreRequest
-	(*copiespb.RemoveRequest)(nil),         // 200: waypoint.copies.RemoveRequest
+	(*DeploymentsSleep)(nil),               // 60: waypoint.command.DeploymentsSleep
+	(*DeploymentsWake)(nil),                // 61: waypoint.command.DeploymentsWake
+	(*RestartGrant)(nil),                   // 62: waypoint.command.RestartGrant
+	(*ExecStart)(nil),                      // 63: waypoint.command.ExecStart
+	(*ExecEnd)(nil),                        // 64: waypoint.command.ExecEnd
+	(*RunnerAttach)(nil),                   // 65: waypoint.command.RunnerAttach
+	(*RunnerDetach)(nil),                   // 66: waypoint.command.RunnerDetach
+	(*SwarmSet)(nil),                       // 67: waypoint.command.SwarmSet
+	(*JobSubmit)(nil),                      // 68: waypoint.command.JobSubmit
+	(*JobAssign)(nil),                      // 69: waypoint.command.JobAssign
+	(*JobStage)(nil),                       // 70: waypoint.command.JobStage
+	(*JobFinish)(nil),                      // 71: waypoint.command.JobFinish
+	(*JobCancel)(nil),                      // 72: waypoint.command.JobCancel
+	(*JobExpire)(nil),                      // 73: waypoint.command.JobExpire
+	(*Prune)(nil),                          // 74: waypoint.command.Prune
+	(*HostnameAdd)(nil),                    // 75: waypoint.command.HostnameAdd
+	(*HostnameDelete)(nil),                 // 76: waypoint.command.HostnameDelete
+	(*LabelsReserve)(nil),                  // 77: waypoint.command.LabelsReserve
+	(*HostnameRedirect)(nil),               // 78: waypoint.command.HostnameRedirect
+	(*PathAdd)(nil),                        // 79: waypoint.command.PathAdd
+	(*PathDelete)(nil),                     // 80: waypoint.command.PathDelete
+	(*RulesSet)(nil),                       // 81: waypoint.command.RulesSet
+	(*MaintenanceSet)(nil),                 // 82: waypoint.command.MaintenanceSet
+	(*PortRangesChange)(nil),               // 83: waypoint.command.PortRangesChange
+	(*PortsReport)(nil),                    // 84: waypoint.command.PortsReport
+	(*PortResult)(nil),                     // 85: waypoint.command.PortResult
+	(*ScheduleDue)(nil),                    // 86: waypoint.command.ScheduleDue
+	(*ScheduleStart)(nil),                  // 87: waypoint.command.ScheduleStart
+	(*ScheduleStop)(nil),                   // 88: waypoint.command.ScheduleStop
+	(*ScheduleClaim)(nil),                  // 89: waypoint.command.ScheduleClaim
+	(*ScheduleReport)(nil),                 // 90: waypoint.command.ScheduleReport
+	(*URLSettingsSet)(nil),                 // 91: waypoint.command.URLSettingsSet
+	(*CertificatePut)(nil),                 // 92: waypoint.command.CertificatePut
+	(*CertificateDelete)(nil),              // 93: waypoint.command.CertificateDelete
+	(*ChallengeSet)(nil),                   // 94: waypoint.command.ChallengeSet
+	(*NotifyAdd)(nil),                      // 95: waypoint.command.NotifyAdd
+	(*NotifyRemove)(nil),                   // 96: waypoint.command.NotifyRemove
+	(*NotifyTest)(nil),                     // 97: waypoint.command.NotifyTest
+	(*NotifyAlerts)(nil),                   // 98: waypoint.command.NotifyAlerts
+	(*NotifyAttempt)(nil),                  // 99: waypoint.command.NotifyAttempt
+	(*NotifyReport)(nil),                   // 100: waypoint.command.NotifyReport
+	(*PostAttempt)(nil),                    // 101: waypoint.command.PostAttempt
+	(*PostReport)(nil),                     // 102: waypoint.command.PostReport
+	(*LockTxn)(nil),                        // 103: waypoint.command.LockTxn
+	(*LockGrant)(nil),                      // 104: waypoint.command.LockGrant
+	(*LockRevoke)(nil),                     // 105: waypoint.command.LockRevoke
+	(*LockExpire)(nil),                     // 106: waypoint.command.LockExpire
+	(*Request)(nil),                        // 107: waypoint.command.Request
+	(*Meta)(nil),                           // 108: waypoint.command.Meta
+	(*Counters)(nil),                       // 109: waypoint.command.Counters
+	(*SnapshotEnd)(nil),                    // 110: waypoint.command.SnapshotEnd
+	(*TableRows)(nil),                      // 111: waypoint.command.TableRows
+	(*MachineSettingsSet)(nil),             // 112: waypoint.command.MachineSettingsSet
+	(*MachineRegister)(nil),                // 113: waypoint.command.MachineRegister
+	(*MachineRemove)(nil),                  // 114: waypoint.command.MachineRemove
+	(*MachineLabel)(nil),                   // 115: waypoint.command.MachineLabel
+	(*MachineReport)(nil),                  // 116: waypoint.command.MachineReport
+	(*MachineDrain)(nil),                   // 117: waypoint.command.MachineDrain
+	(*MachineResume)(nil),                  // 118: waypoint.command.MachineResume
+	(*MachineProgress)(nil),                // 119: waypoint.command.MachineProgress
+	(*CopiesProvide)(nil),                  // 120: waypoint.command.CopiesProvide
+	(*CopiesReport)(nil),                   // 121: waypoint.command.CopiesReport
+	(*CopiesConfirmers)(nil),               // 122: waypoint.command.CopiesConfirmers
+	(*CopiesSnapshot)(nil),                 // 123: waypoint.command.CopiesSnapshot
+	(*CopiesPlaced)(nil),                   // 124: waypoint.command.CopiesPlaced
+	(*CopiesMove)(nil),                     // 125: waypoint.command.CopiesMove
+	(*CopiesRestore)(nil),                  // 126: waypoint.command.CopiesRestore
+	(*CopiesRemove)(nil),                   // 127: waypoint.command.CopiesRemove
+	(*CopiesAdvance)(nil),                  // 128: waypoint.command.CopiesAdvance
+	nil,                                    // 129: waypoint.command.SSOLogin.GenerationsEntry
+	(*DeploymentsSleep_Deployment)(nil),    // 130: waypoint.command.DeploymentsSleep.Deployment
+	(*RestartGrant_Instance)(nil),          // 131: waypoint.command.RestartGrant.Instance
+	(*errpb.Error)(nil),                    // 132: waypoint.err.Error
+	(*lockpb.TxnResponse)(nil),             // 133: waypoint.lock.TxnResponse
+	(*authpb.Token)(nil),                   // 134: waypoint.auth.Token
+	(*projectpb.Project)(nil),              // 135: waypoint.project.Project
+	(*configpb.Variable)(nil),              // 136: waypoint.config.Variable
+	(*configpb.Policy)(nil),                // 137: waypoint.config.Policy
+	(*deploymentpb.Build)(nil),             // 138: waypoint.deployment.Build
+	(*deploymentpb.Artifact)(nil),          // 139: waypoint.deployment.Artifact
+	(*deploymentpb.Deployment)(nil),        // 140: waypoint.deployment.Deployment
+	(*deploymentpb.Release)(nil),           // 141: waypoint.deployment.Release
+	(*jobpb.Job)(nil),                      // 142: waypoint.job.Job
+	(*hostnamepb.Hostname)(nil),            // 143: waypoint.hostname.Hostname
+	(*hostnamepb.Settings)(nil),            // 144: waypoint.hostname.Settings
+	(*databasepb.Backups)(nil),             // 145: waypoint.database.Backups
+	(*schedulepb.Run)(nil),                 // 146: waypoint.schedule.Run
+	(*notifypb.Target)(nil),                // 147: waypoint.notify.Target
+	(*projectpb.Predecessor)(nil),          // 148: waypoint.project.Predecessor
+	(*machinepb.Machine)(nil),              // 149: waypoint.machine.Machine
+	(*machinepb.Settings)(nil),             // 150: waypoint.machine.Settings
+	(*copiespb.Volume)(nil),                // 151: waypoint.copies.Volume
+	(*deploymentpb.Fence)(nil),             // 152: waypoint.deployment.Fence
+	(*databasepb.Database)(nil),            // 153: waypoint.database.Database
+	(*apppb.Ref)(nil),                      // 154: waypoint.app.Ref
+	(*volumepb.Schedule)(nil),              // 155: waypoint.volume.Schedule
+	(*volumepb.ReportRequest)(nil),         // 156: waypoint.volume.ReportRequest
+	(*volumepb.ObserveRequest)(nil),        // 157: waypoint.volume.ObserveRequest
+	(*clusterpb.Node)(nil),                 // 158: waypoint.cluster.Node
+	(*timestamppb.Timestamp)(nil),          // 159: google.protobuf.Timestamp
+	(*configpb.Change)(nil),                // 160: waypoint.config.Change
+	(*hostnamepb.Certificate)(nil),         // 161: waypoint.hostname.Certificate
+	(*projectpb.GeneratedSecret)(nil),      // 162: waypoint.project.GeneratedSecret
+	(*projectpb.Variable)(nil),             // 163: waypoint.project.Variable
+	(*gitpb.Source)(nil),                   // 164: waypoint.git.Source
+	(*projectpb.StoredFiles)(nil),          // 165: waypoint.project.StoredFiles
+	(*projectpb.SecretUpdate)(nil),         // 166: waypoint.project.SecretUpdate
+	(*projectpb.ChangeSecretsRequest)(nil), // 167: waypoint.project.ChangeSecretsRequest
+	(*projectpb.AllowRequest)(nil),         // 168: waypoint.project.AllowRequest
+	(*gitpb.Report)(nil),                   // 169: waypoint.git.Report
+	(*deploymentpb.Instance)(nil),          // 170: waypoint.deployment.Instance
+	(deploymentpb.InstanceState)(0),        // 171: waypoint.deployment.InstanceState
+	(deploymentpb.Phase)(0),                // 172: waypoint.deployment.Phase
+	(*execpb.Session)(nil),                 // 173: waypoint.exec.Session
+	(*execpb.Exit)(nil),                    // 174: waypoint.exec.Exit
+	(*runnerpb.Runner)(nil),                // 175: waypoint.runner.Runner
+	(*jobpb.Spec)(nil),                     // 176: waypoint.job.Spec
+	(*jobpb.Credential)(nil),               // 177: waypoint.job.Credential
+	(*jobpb.Stage)(nil),                    // 178: waypoint.job.Stage
+	(jobpb.State)(0),                       // 179: waypoint.job.State
+	(*jobpb.Report)(nil),                   // 180: waypoint.job.Report
+	(*durationpb.Duration)(nil),            // 181: google.protobuf.Duration
+	(*hostnamepb.Rules)(nil),               // 182: waypoint.hostname.Rules
+	(*portpb.ChangeRangesRequest)(nil),     // 183: waypoint.port.ChangeRangesRequest
+	(schedulepb.State)(0),                  // 184: waypoint.schedule.State
+	(*schedulepb.Output)(nil),              // 185: waypoint.schedule.Output
+	(*hostnamepb.Challenge)(nil),           // 186: waypoint.hostname.Challenge
+	(*notifypb.Event)(nil),                 // 187: waypoint.notify.Event
+	(*notifypb.Alert)(nil),                 // 188: waypoint.notify.Alert
+	(*lockpb.TxnRequest)(nil),              // 189: waypoint.lock.TxnRequest
+	(*lockpb.Lease)(nil),                   // 190: waypoint.lock.Lease
+	(*machinepb.SetSettingsRequest)(nil),   // 191: waypoint.machine.SetSettingsRequest
+	(*machinepb.LabelRequest)(nil),         // 192: waypoint.machine.LabelRequest
+	(*machinepb.Facts)(nil),                // 193: waypoint.machine.Facts
+	(machinepb.Drain_Reason)(0),            // 194: waypoint.machine.Drain.Reason
+	(machinepb.Drain_Phase)(0),             // 195: waypoint.machine.Drain.Phase
+	(*copiespb.ProvideRequest)(nil),        // 196: waypoint.copies.ProvideRequest
+	(*copiespb.ReportRequest)(nil),         // 197: waypoint.copies.ReportRequest
+	(*copiespb.SetConfirmersRequest)(nil),  // 198: waypoint.copies.SetConfirmersRequest
+	(*copiespb.TakeSnapshotRequest)(nil),   // 199: waypoint.copies.TakeSnapshotRequest
+	(*copiespb.PlacedRequest)(nil),         // 200: waypoint.copies.PlacedRequest
+	(*copiespb.MoveRequest)(nil),           // 201: waypoint.copies.MoveRequest
+	(*copiespb.RestoreRequest)(nil),        // 202: waypoint.copies.RestoreRequest
+	(*copiespb.RemoveRequest)(nil),         // 203: waypoint.copies.RemoveRequest
 }
 var file_api_commandpb_command_proto_depIdxs = []int32{
 	2,   // 0: waypoint.command.Entry.commands:type_name -> waypoint.command.Command
@@ -10450,235 +10656,238 @@ var file_api_commandpb_command_proto_depIdxs = []int32{
 	57,  // 36: waypoint.command.Command.release_finish:type_name -> waypoint.command.ReleaseFinish
 	54,  // 37: waypoint.command.Command.deployment_restart:type_name -> waypoint.command.DeploymentRestart
 	55,  // 38: waypoint.command.Command.deployment_scale:type_name -> waypoint.command.DeploymentScale
-	58,  // 39: waypoint.command.Command.instance_attach:type_name -> waypoint.command.InstanceAttach
-	59,  // 40: waypoint.command.Command.instance_update:type_name -> waypoint.command.InstanceUpdate
-	60,  // 41: waypoint.command.Command.restart_grant:type_name -> waypoint.command.RestartGrant
-	61,  // 42: waypoint.command.Command.exec_start:type_name -> waypoint.command.ExecStart
-	62,  // 43: waypoint.command.Command.exec_end:type_name -> waypoint.command.ExecEnd
-	63,  // 44: waypoint.command.Command.runner_attach:type_name -> waypoint.command.RunnerAttach
-	64,  // 45: waypoint.command.Command.runner_detach:type_name -> waypoint.command.RunnerDetach
-	65,  // 46: waypoint.command.Command.swarm_set:type_name -> waypoint.command.SwarmSet
-	66,  // 47: waypoint.command.Command.job_submit:type_name -> waypoint.command.JobSubmit
-	67,  // 48: waypoint.command.Command.job_assign:type_name -> waypoint.command.JobAssign
-	68,  // 49: waypoint.command.Command.job_stage:type_name -> waypoint.command.JobStage
-	69,  // 50: waypoint.command.Command.job_finish:type_name -> waypoint.command.JobFinish
-	70,  // 51: waypoint.command.Command.job_cancel:type_name -> waypoint.command.JobCancel
-	71,  // 52: waypoint.command.Command.job_expire:type_name -> waypoint.command.JobExpire
-	72,  // 53: waypoint.command.Command.prune:type_name -> waypoint.command.Prune
-	73,  // 54: waypoint.command.Command.hostname_add:type_name -> waypoint.command.HostnameAdd
-	74,  // 55: waypoint.command.Command.hostname_delete:type_name -> waypoint.command.HostnameDelete
-	89,  // 56: waypoint.command.Command.url_settings_set:type_name -> waypoint.command.URLSettingsSet
-	90,  // 57: waypoint.command.Command.certificate_put:type_name -> waypoint.command.CertificatePut
-	91,  // 58: waypoint.command.Command.certificate_delete:type_name -> waypoint.command.CertificateDelete
-	92,  // 59: waypoint.command.Command.challenge_set:type_name -> waypoint.command.ChallengeSet
-	11,  // 60: waypoint.command.Command.volume_configure:type_name -> waypoint.command.VolumeConfigure
-	13,  // 61: waypoint.command.Command.volume_report:type_name -> waypoint.command.VolumeReport
-	14,  // 62: waypoint.command.Command.volume_observe:type_name -> waypoint.command.VolumeObserve
-	101, // 63: waypoint.command.Command.lock_txn:type_name -> waypoint.command.LockTxn
-	102, // 64: waypoint.command.Command.lock_grant:type_name -> waypoint.command.LockGrant
-	103, // 65: waypoint.command.Command.lock_revoke:type_name -> waypoint.command.LockRevoke
-	104, // 66: waypoint.command.Command.lock_expire:type_name -> waypoint.command.LockExpire
-	5,   // 67: waypoint.command.Command.database_apply:type_name -> waypoint.command.DatabaseApply
-	6,   // 68: waypoint.command.Command.database_delete:type_name -> waypoint.command.DatabaseDelete
-	8,   // 69: waypoint.command.Command.database_request:type_name -> waypoint.command.DatabaseRequest
-	9,   // 70: waypoint.command.Command.database_report:type_name -> waypoint.command.DatabaseReport
-	10,  // 71: waypoint.command.Command.database_release:type_name -> waypoint.command.DatabaseRelease
-	7,   // 72: waypoint.command.Command.database_replace:type_name -> waypoint.command.DatabaseReplace
-	76,  // 73: waypoint.command.Command.hostname_redirect:type_name -> waypoint.command.HostnameRedirect
-	77,  // 74: waypoint.command.Command.path_add:type_name -> waypoint.command.PathAdd
-	78,  // 75: waypoint.command.Command.path_delete:type_name -> waypoint.command.PathDelete
-	79,  // 76: waypoint.command.Command.rules_set:type_name -> waypoint.command.RulesSet
-	80,  // 77: waypoint.command.Command.maintenance_set:type_name -> waypoint.command.MaintenanceSet
-	75,  // 78: waypoint.command.Command.labels_reserve:type_name -> waypoint.command.LabelsReserve
-	84,  // 79: waypoint.command.Command.schedule_due:type_name -> waypoint.command.ScheduleDue
-	85,  // 80: waypoint.command.Command.schedule_start:type_name -> waypoint.command.ScheduleStart
-	86,  // 81: waypoint.command.Command.schedule_stop:type_name -> waypoint.command.ScheduleStop
-	87,  // 82: waypoint.command.Command.schedule_claim:type_name -> waypoint.command.ScheduleClaim
-	88,  // 83: waypoint.command.Command.schedule_report:type_name -> waypoint.command.ScheduleReport
-	93,  // 84: waypoint.command.Command.notify_add:type_name -> waypoint.command.NotifyAdd
-	94,  // 85: waypoint.command.Command.notify_remove:type_name -> waypoint.command.NotifyRemove
-	95,  // 86: waypoint.command.Command.notify_test:type_name -> waypoint.command.NotifyTest
-	96,  // 87: waypoint.command.Command.notify_alerts:type_name -> waypoint.command.NotifyAlerts
-	97,  // 88: waypoint.command.Command.notify_attempt:type_name -> waypoint.command.NotifyAttempt
-	98,  // 89: waypoint.command.Command.notify_report:type_name -> waypoint.command.NotifyReport
-	99,  // 90: waypoint.command.Command.post_attempt:type_name -> waypoint.command.PostAttempt
-	100, // 91: waypoint.command.Command.post_report:type_name -> waypoint.command.PostReport
-	110, // 92: waypoint.command.Command.machine_settings_set:type_name -> waypoint.command.MachineSettingsSet
-	111, // 93: waypoint.command.Command.machine_register:type_name -> waypoint.command.MachineRegister
-	112, // 94: waypoint.command.Command.machine_remove:type_name -> waypoint.command.MachineRemove
-	114, // 95: waypoint.command.Command.machine_report:type_name -> waypoint.command.MachineReport
-	115, // 96: waypoint.command.Command.machine_drain:type_name -> waypoint.command.MachineDrain
-	116, // 97: waypoint.command.Command.machine_resume:type_name -> waypoint.command.MachineResume
-	117, // 98: waypoint.command.Command.machine_progress:type_name -> waypoint.command.MachineProgress
-	118, // 99: waypoint.command.Command.copies_provide:type_name -> waypoint.command.CopiesProvide
-	119, // 100: waypoint.command.Command.copies_report:type_name -> waypoint.command.CopiesReport
-	120, // 101: waypoint.command.Command.copies_confirmers:type_name -> waypoint.command.CopiesConfirmers
-	121, // 102: waypoint.command.Command.copies_snapshot:type_name -> waypoint.command.CopiesSnapshot
-	122, // 103: waypoint.command.Command.copies_placed:type_name -> waypoint.command.CopiesPlaced
-	123, // 104: waypoint.command.Command.copies_move:type_name -> waypoint.command.CopiesMove
-	124, // 105: waypoint.command.Command.copies_restore:type_name -> waypoint.command.CopiesRestore
-	125, // 106: waypoint.command.Command.copies_remove:type_name -> waypoint.command.CopiesRemove
-	126, // 107: waypoint.command.Command.copies_advance:type_name -> waypoint.command.CopiesAdvance
-	42,  // 108: waypoint.command.Command.project_allow:type_name -> waypoint.command.ProjectAllow
-	113, // 109: waypoint.command.Command.machine_label:type_name -> waypoint.command.MachineLabel
-	81,  // 110: waypoint.command.Command.port_ranges_change:type_name -> waypoint.command.PortRangesChange
-	82,  // 111: waypoint.command.Command.ports_report:type_name -> waypoint.command.PortsReport
-	129, // 112: waypoint.command.Result.error:type_name -> waypoint.err.Error
-	4,   // 113: waypoint.command.Result.rows:type_name -> waypoint.command.Rows
-	130, // 114: waypoint.command.Result.lock:type_name -> waypoint.lock.TxnResponse
-	131, // 115: waypoint.command.Rows.token:type_name -> waypoint.auth.Token
-	132, // 116: waypoint.command.Rows.project:type_name -> waypoint.project.Project
-	133, // 117: waypoint.command.Rows.variables:type_name -> waypoint.config.Variable
-	134, // 118: waypoint.command.Rows.policy:type_name -> waypoint.config.Policy
-	135, // 119: waypoint.command.Rows.build:type_name -> waypoint.deployment.Build
-	136, // 120: waypoint.command.Rows.artifact:type_name -> waypoint.deployment.Artifact
-	137, // 121: waypoint.command.Rows.deployment:type_name -> waypoint.deployment.Deployment
-	138, // 122: waypoint.command.Rows.release:type_name -> waypoint.deployment.Release
-	139, // 123: waypoint.command.Rows.job:type_name -> waypoint.job.Job
-	140, // 124: waypoint.command.Rows.hostname:type_name -> waypoint.hostname.Hostname
-	141, // 125: waypoint.command.Rows.url_settings:type_name -> waypoint.hostname.Settings
-	142, // 126: waypoint.command.Rows.database_backups:type_name -> waypoint.database.Backups
-	143, // 127: waypoint.command.Rows.schedule_run:type_name -> waypoint.schedule.Run
-	144, // 128: waypoint.command.Rows.notify_target:type_name -> waypoint.notify.Target
-	145, // 129: waypoint.command.Rows.predecessor:type_name -> waypoint.project.Predecessor
-	146, // 130: waypoint.command.Rows.machine:type_name -> waypoint.machine.Machine
-	147, // 131: waypoint.command.Rows.machine_settings:type_name -> waypoint.machine.Settings
-	148, // 132: waypoint.command.Rows.copies:type_name -> waypoint.copies.Volume
-	149, // 133: waypoint.command.DatabaseApply.fence:type_name -> waypoint.deployment.Fence
-	150, // 134: waypoint.command.DatabaseApply.database:type_name -> waypoint.database.Database
-	131, // 135: waypoint.command.DatabaseApply.entrypoint_token:type_name -> waypoint.auth.Token
-	131, // 136: waypoint.command.DatabaseApply.lock_token:type_name -> waypoint.auth.Token
-	149, // 137: waypoint.command.DatabaseDelete.fence:type_name -> waypoint.deployment.Fence
-	149, // 138: waypoint.command.DatabaseReplace.fence:type_name -> waypoint.deployment.Fence
-	151, // 139: waypoint.command.VolumeConfigure.app:type_name -> waypoint.app.Ref
-	149, // 140: waypoint.command.VolumeConfigure.fence:type_name -> waypoint.deployment.Fence
-	12,  // 141: waypoint.command.VolumeConfigure.schedules:type_name -> waypoint.command.VolumeSchedule
-	152, // 142: waypoint.command.VolumeSchedule.schedule:type_name -> waypoint.volume.Schedule
-	153, // 143: waypoint.command.VolumeReport.report:type_name -> waypoint.volume.ReportRequest
-	154, // 144: waypoint.command.VolumeObserve.observation:type_name -> waypoint.volume.ObserveRequest
-	155, // 145: waypoint.command.Bootstrap.node:type_name -> waypoint.cluster.Node
-	20,  // 146: waypoint.command.Bootstrap.secrets:type_name -> waypoint.command.Secret
-	131, // 147: waypoint.command.Bootstrap.token:type_name -> waypoint.auth.Token
-	17,  // 148: waypoint.command.Bootstrap.authority:type_name -> waypoint.command.CA
-	17,  // 149: waypoint.command.Authority.current:type_name -> waypoint.command.CA
-	17,  // 150: waypoint.command.Authority.next:type_name -> waypoint.command.CA
-	17,  // 151: waypoint.command.Authority.older:type_name -> waypoint.command.CA
-	156, // 152: waypoint.command.CA.since:type_name -> google.protobuf.Timestamp
-	0,   // 153: waypoint.command.AuthorityStep.step:type_name -> waypoint.command.AuthorityStep.Step
-	17,  // 154: waypoint.command.AuthorityStep.next:type_name -> waypoint.command.CA
-	23,  // 155: waypoint.command.Reseal.values:type_name -> waypoint.command.Resealed
-	155, // 156: waypoint.command.Recover.node:type_name -> waypoint.cluster.Node
-	132, // 157: waypoint.command.Restore.projects:type_name -> waypoint.project.Project
-	141, // 158: waypoint.command.Restore.url_settings:type_name -> waypoint.hostname.Settings
-	140, // 159: waypoint.command.Restore.hostnames:type_name -> waypoint.hostname.Hostname
-	157, // 160: waypoint.command.Restore.variables:type_name -> waypoint.config.Change
-	158, // 161: waypoint.command.Restore.certificates:type_name -> waypoint.hostname.Certificate
-	107, // 162: waypoint.command.Restore.counters:type_name -> waypoint.command.Counters
-	135, // 163: waypoint.command.Restore.builds:type_name -> waypoint.deployment.Build
-	136, // 164: waypoint.command.Restore.artifacts:type_name -> waypoint.deployment.Artifact
-	159, // 165: waypoint.command.Restore.generated_secrets:type_name -> waypoint.project.GeneratedSecret
-	155, // 166: waypoint.command.NodeUpsert.node:type_name -> waypoint.cluster.Node
-	131, // 167: waypoint.command.TokenCreate.token:type_name -> waypoint.auth.Token
-	131, // 168: waypoint.command.SSOLogin.token:type_name -> waypoint.auth.Token
-	127, // 169: waypoint.command.SSOLogin.generations:type_name -> waypoint.command.SSOLogin.GenerationsEntry
-	155, // 170: waypoint.command.JoinTokenUse.node:type_name -> waypoint.cluster.Node
-	160, // 171: waypoint.command.ProjectApply.variables:type_name -> waypoint.project.Variable
-	160, // 172: waypoint.command.ProjectApply.preview_variables:type_name -> waypoint.project.Variable
-	161, // 173: waypoint.command.ProjectApply.source:type_name -> waypoint.git.Source
-	162, // 174: waypoint.command.ProjectApply.files:type_name -> waypoint.project.StoredFiles
-	163, // 175: waypoint.command.SecretsUpdate.updates:type_name -> waypoint.project.SecretUpdate
-	164, // 176: waypoint.command.SecretsChange.request:type_name -> waypoint.project.ChangeSecretsRequest
-	165, // 177: waypoint.command.ProjectAllow.request:type_name -> waypoint.project.AllowRequest
-	166, // 178: waypoint.command.SourceReport.report:type_name -> waypoint.git.Report
-	157, // 179: waypoint.command.ConfigSet.changes:type_name -> waypoint.config.Change
-	134, // 180: waypoint.command.ConfigPolicySet.policy:type_name -> waypoint.config.Policy
-	135, // 181: waypoint.command.BuildCreate.build:type_name -> waypoint.deployment.Build
-	149, // 182: waypoint.command.BuildFinish.fence:type_name -> waypoint.deployment.Fence
-	136, // 183: waypoint.command.BuildFinish.artifact:type_name -> waypoint.deployment.Artifact
-	137, // 184: waypoint.command.DeploymentCreate.deployment:type_name -> waypoint.deployment.Deployment
-	131, // 185: waypoint.command.DeploymentCreate.token:type_name -> waypoint.auth.Token
-	149, // 186: waypoint.command.DeploymentFinish.fence:type_name -> waypoint.deployment.Fence
-	149, // 187: waypoint.command.DeploymentDestroy.fence:type_name -> waypoint.deployment.Fence
-	149, // 188: waypoint.command.DeploymentScale.fence:type_name -> waypoint.deployment.Fence
-	138, // 189: waypoint.command.ReleaseCreate.release:type_name -> waypoint.deployment.Release
-	149, // 190: waypoint.command.ReleaseFinish.fence:type_name -> waypoint.deployment.Fence
-	167, // 191: waypoint.command.InstanceAttach.instance:type_name -> waypoint.deployment.Instance
-	168, // 192: waypoint.command.InstanceUpdate.state:type_name -> waypoint.deployment.InstanceState
-	169, // 193: waypoint.command.InstanceUpdate.phase:type_name -> waypoint.deployment.Phase
-	128, // 194: waypoint.command.RestartGrant.instances:type_name -> waypoint.command.RestartGrant.Instance
-	170, // 195: waypoint.command.ExecStart.session:type_name -> waypoint.exec.Session
-	156, // 196: waypoint.command.ExecEnd.ended_at:type_name -> google.protobuf.Timestamp
-	171, // 197: waypoint.command.ExecEnd.exit:type_name -> waypoint.exec.Exit
-	172, // 198: waypoint.command.RunnerAttach.runner:type_name -> waypoint.runner.Runner
-	149, // 199: waypoint.command.SwarmSet.fence:type_name -> waypoint.deployment.Fence
-	173, // 200: waypoint.command.JobSubmit.spec:type_name -> waypoint.job.Spec
-	174, // 201: waypoint.command.JobAssign.credential:type_name -> waypoint.job.Credential
-	149, // 202: waypoint.command.JobStage.fence:type_name -> waypoint.deployment.Fence
-	175, // 203: waypoint.command.JobStage.stage:type_name -> waypoint.job.Stage
-	149, // 204: waypoint.command.JobFinish.fence:type_name -> waypoint.deployment.Fence
-	176, // 205: waypoint.command.JobFinish.state:type_name -> waypoint.job.State
-	177, // 206: waypoint.command.JobFinish.report:type_name -> waypoint.job.Report
-	149, // 207: waypoint.command.JobExpire.fence:type_name -> waypoint.deployment.Fence
-	178, // 208: waypoint.command.Prune.instance_age:type_name -> google.protobuf.Duration
-	151, // 209: waypoint.command.Prune.apps:type_name -> waypoint.app.Ref
-	140, // 210: waypoint.command.HostnameAdd.hostname:type_name -> waypoint.hostname.Hostname
-	151, // 211: waypoint.command.LabelsReserve.app:type_name -> waypoint.app.Ref
-	149, // 212: waypoint.command.LabelsReserve.fence:type_name -> waypoint.deployment.Fence
-	140, // 213: waypoint.command.HostnameRedirect.hostname:type_name -> waypoint.hostname.Hostname
-	151, // 214: waypoint.command.PathAdd.app:type_name -> waypoint.app.Ref
-	151, // 215: waypoint.command.RulesSet.app:type_name -> waypoint.app.Ref
-	149, // 216: waypoint.command.RulesSet.fence:type_name -> waypoint.deployment.Fence
-	179, // 217: waypoint.command.RulesSet.rules:type_name -> waypoint.hostname.Rules
-	151, // 218: waypoint.command.MaintenanceSet.app:type_name -> waypoint.app.Ref
-	178, // 219: waypoint.command.MaintenanceSet.retry_after:type_name -> google.protobuf.Duration
-	180, // 220: waypoint.command.PortRangesChange.change:type_name -> waypoint.port.ChangeRangesRequest
-	83,  // 221: waypoint.command.PortsReport.ports:type_name -> waypoint.command.PortResult
-	151, // 222: waypoint.command.ScheduleDue.app:type_name -> waypoint.app.Ref
-	156, // 223: waypoint.command.ScheduleDue.due_at:type_name -> google.protobuf.Timestamp
-	156, // 224: waypoint.command.ScheduleDue.until:type_name -> google.protobuf.Timestamp
-	151, // 225: waypoint.command.ScheduleStart.app:type_name -> waypoint.app.Ref
-	151, // 226: waypoint.command.ScheduleStop.app:type_name -> waypoint.app.Ref
-	181, // 227: waypoint.command.ScheduleReport.state:type_name -> waypoint.schedule.State
-	182, // 228: waypoint.command.ScheduleReport.output:type_name -> waypoint.schedule.Output
-	141, // 229: waypoint.command.URLSettingsSet.settings:type_name -> waypoint.hostname.Settings
-	158, // 230: waypoint.command.CertificatePut.certificate:type_name -> waypoint.hostname.Certificate
-	183, // 231: waypoint.command.ChallengeSet.challenge:type_name -> waypoint.hostname.Challenge
-	144, // 232: waypoint.command.NotifyAdd.target:type_name -> waypoint.notify.Target
-	184, // 233: waypoint.command.NotifyTest.event:type_name -> waypoint.notify.Event
-	185, // 234: waypoint.command.NotifyAlerts.alerts:type_name -> waypoint.notify.Alert
-	156, // 235: waypoint.command.NotifyAttempt.retry_at:type_name -> google.protobuf.Timestamp
-	156, // 236: waypoint.command.NotifyAttempt.paced_until:type_name -> google.protobuf.Timestamp
-	156, // 237: waypoint.command.NotifyReport.retry_at:type_name -> google.protobuf.Timestamp
-	156, // 238: waypoint.command.PostAttempt.retry_at:type_name -> google.protobuf.Timestamp
-	156, // 239: waypoint.command.PostReport.retry_at:type_name -> google.protobuf.Timestamp
-	156, // 240: waypoint.command.PostReport.post_retry_at:type_name -> google.protobuf.Timestamp
-	186, // 241: waypoint.command.LockTxn.txn:type_name -> waypoint.lock.TxnRequest
-	187, // 242: waypoint.command.LockExpire.leases:type_name -> waypoint.lock.Lease
-	3,   // 243: waypoint.command.Request.result:type_name -> waypoint.command.Result
-	156, // 244: waypoint.command.Request.at:type_name -> google.protobuf.Timestamp
-	151, // 245: waypoint.command.Counters.app:type_name -> waypoint.app.Ref
-	156, // 246: waypoint.command.Counters.active_at:type_name -> google.protobuf.Timestamp
-	109, // 247: waypoint.command.SnapshotEnd.tables:type_name -> waypoint.command.TableRows
-	188, // 248: waypoint.command.MachineSettingsSet.change:type_name -> waypoint.machine.SetSettingsRequest
-	146, // 249: waypoint.command.MachineRegister.machine:type_name -> waypoint.machine.Machine
-	131, // 250: waypoint.command.MachineRegister.token:type_name -> waypoint.auth.Token
-	189, // 251: waypoint.command.MachineLabel.request:type_name -> waypoint.machine.LabelRequest
-	190, // 252: waypoint.command.MachineReport.facts:type_name -> waypoint.machine.Facts
-	191, // 253: waypoint.command.MachineDrain.reason:type_name -> waypoint.machine.Drain.Reason
-	192, // 254: waypoint.command.MachineProgress.phase:type_name -> waypoint.machine.Drain.Phase
-	193, // 255: waypoint.command.CopiesProvide.request:type_name -> waypoint.copies.ProvideRequest
-	194, // 256: waypoint.command.CopiesReport.request:type_name -> waypoint.copies.ReportRequest
-	195, // 257: waypoint.command.CopiesConfirmers.request:type_name -> waypoint.copies.SetConfirmersRequest
-	196, // 258: waypoint.command.CopiesSnapshot.request:type_name -> waypoint.copies.TakeSnapshotRequest
-	197, // 259: waypoint.command.CopiesPlaced.request:type_name -> waypoint.copies.PlacedRequest
-	198, // 260: waypoint.command.CopiesMove.request:type_name -> waypoint.copies.MoveRequest
-	199, // 261: waypoint.command.CopiesRestore.request:type_name -> waypoint.copies.RestoreRequest
-	200, // 262: waypoint.command.CopiesRemove.request:type_name -> waypoint.copies.RemoveRequest
-	263, // [263:263] is the sub-list for method output_type
-	263, // [263:263] is the sub-list for method input_type
-	263, // [263:263] is the sub-list for extension type_name
-	263, // [263:263] is the sub-list for extension extendee
-	0,   // [0:263] is the sub-list for field type_name
+	60,  // 39: waypoint.command.Command.deployments_sleep:type_name -> waypoint.command.DeploymentsSleep
+	61,  // 40: waypoint.command.Command.deployments_wake:type_name -> waypoint.command.DeploymentsWake
+	58,  // 41: waypoint.command.Command.instance_attach:type_name -> waypoint.command.InstanceAttach
+	59,  // 42: waypoint.command.Command.instance_update:type_name -> waypoint.command.InstanceUpdate
+	62,  // 43: waypoint.command.Command.restart_grant:type_name -> waypoint.command.RestartGrant
+	63,  // 44: waypoint.command.Command.exec_start:type_name -> waypoint.command.ExecStart
+	64,  // 45: waypoint.command.Command.exec_end:type_name -> waypoint.command.ExecEnd
+	65,  // 46: waypoint.command.Command.runner_attach:type_name -> waypoint.command.RunnerAttach
+	66,  // 47: waypoint.command.Command.runner_detach:type_name -> waypoint.command.RunnerDetach
+	67,  // 48: waypoint.command.Command.swarm_set:type_name -> waypoint.command.SwarmSet
+	68,  // 49: waypoint.command.Command.job_submit:type_name -> waypoint.command.JobSubmit
+	69,  // 50: waypoint.command.Command.job_assign:type_name -> waypoint.command.JobAssign
+	70,  // 51: waypoint.command.Command.job_stage:type_name -> waypoint.command.JobStage
+	71,  // 52: waypoint.command.Command.job_finish:type_name -> waypoint.command.JobFinish
+	72,  // 53: waypoint.command.Command.job_cancel:type_name -> waypoint.command.JobCancel
+	73,  // 54: waypoint.command.Command.job_expire:type_name -> waypoint.command.JobExpire
+	74,  // 55: waypoint.command.Command.prune:type_name -> waypoint.command.Prune
+	75,  // 56: waypoint.command.Command.hostname_add:type_name -> waypoint.command.HostnameAdd
+	76,  // 57: waypoint.command.Command.hostname_delete:type_name -> waypoint.command.HostnameDelete
+	91,  // 58: waypoint.command.Command.url_settings_set:type_name -> waypoint.command.URLSettingsSet
+	92,  // 59: waypoint.command.Command.certificate_put:type_name -> waypoint.command.CertificatePut
+	93,  // 60: waypoint.command.Command.certificate_delete:type_name -> waypoint.command.CertificateDelete
+	94,  // 61: waypoint.command.Command.challenge_set:type_name -> waypoint.command.ChallengeSet
+	11,  // 62: waypoint.command.Command.volume_configure:type_name -> waypoint.command.VolumeConfigure
+	13,  // 63: waypoint.command.Command.volume_report:type_name -> waypoint.command.VolumeReport
+	14,  // 64: waypoint.command.Command.volume_observe:type_name -> waypoint.command.VolumeObserve
+	103, // 65: waypoint.command.Command.lock_txn:type_name -> waypoint.command.LockTxn
+	104, // 66: waypoint.command.Command.lock_grant:type_name -> waypoint.command.LockGrant
+	105, // 67: waypoint.command.Command.lock_revoke:type_name -> waypoint.command.LockRevoke
+	106, // 68: waypoint.command.Command.lock_expire:type_name -> waypoint.command.LockExpire
+	5,   // 69: waypoint.command.Command.database_apply:type_name -> waypoint.command.DatabaseApply
+	6,   // 70: waypoint.command.Command.database_delete:type_name -> waypoint.command.DatabaseDelete
+	8,   // 71: waypoint.command.Command.database_request:type_name -> waypoint.command.DatabaseRequest
+	9,   // 72: waypoint.command.Command.database_report:type_name -> waypoint.command.DatabaseReport
+	10,  // 73: waypoint.command.Command.database_release:type_name -> waypoint.command.DatabaseRelease
+	7,   // 74: waypoint.command.Command.database_replace:type_name -> waypoint.command.DatabaseReplace
+	78,  // 75: waypoint.command.Command.hostname_redirect:type_name -> waypoint.command.HostnameRedirect
+	79,  // 76: waypoint.command.Command.path_add:type_name -> waypoint.command.PathAdd
+	80,  // 77: waypoint.command.Command.path_delete:type_name -> waypoint.command.PathDelete
+	81,  // 78: waypoint.command.Command.rules_set:type_name -> waypoint.command.RulesSet
+	82,  // 79: waypoint.command.Command.maintenance_set:type_name -> waypoint.command.MaintenanceSet
+	77,  // 80: waypoint.command.Command.labels_reserve:type_name -> waypoint.command.LabelsReserve
+	86,  // 81: waypoint.command.Command.schedule_due:type_name -> waypoint.command.ScheduleDue
+	87,  // 82: waypoint.command.Command.schedule_start:type_name -> waypoint.command.ScheduleStart
+	88,  // 83: waypoint.command.Command.schedule_stop:type_name -> waypoint.command.ScheduleStop
+	89,  // 84: waypoint.command.Command.schedule_claim:type_name -> waypoint.command.ScheduleClaim
+	90,  // 85: waypoint.command.Command.schedule_report:type_name -> waypoint.command.ScheduleReport
+	95,  // 86: waypoint.command.Command.notify_add:type_name -> waypoint.command.NotifyAdd
+	96,  // 87: waypoint.command.Command.notify_remove:type_name -> waypoint.command.NotifyRemove
+	97,  // 88: waypoint.command.Command.notify_test:type_name -> waypoint.command.NotifyTest
+	98,  // 89: waypoint.command.Command.notify_alerts:type_name -> waypoint.command.NotifyAlerts
+	99,  // 90: waypoint.command.Command.notify_attempt:type_name -> waypoint.command.NotifyAttempt
+	100, // 91: waypoint.command.Command.notify_report:type_name -> waypoint.command.NotifyReport
+	101, // 92: waypoint.command.Command.post_attempt:type_name -> waypoint.command.PostAttempt
+	102, // 93: waypoint.command.Command.post_report:type_name -> waypoint.command.PostReport
+	112, // 94: waypoint.command.Command.machine_settings_set:type_name -> waypoint.command.MachineSettingsSet
+	113, // 95: waypoint.command.Command.machine_register:type_name -> waypoint.command.MachineRegister
+	114, // 96: waypoint.command.Command.machine_remove:type_name -> waypoint.command.MachineRemove
+	116, // 97: waypoint.command.Command.machine_report:type_name -> waypoint.command.MachineReport
+	117, // 98: waypoint.command.Command.machine_drain:type_name -> waypoint.command.MachineDrain
+	118, // 99: waypoint.command.Command.machine_resume:type_name -> waypoint.command.MachineResume
+	119, // 100: waypoint.command.Command.machine_progress:type_name -> waypoint.command.MachineProgress
+	120, // 101: waypoint.command.Command.copies_provide:type_name -> waypoint.command.CopiesProvide
+	121, // 102: waypoint.command.Command.copies_report:type_name -> waypoint.command.CopiesReport
+	122, // 103: waypoint.command.Command.copies_confirmers:type_name -> waypoint.command.CopiesConfirmers
+	123, // 104: waypoint.command.Command.copies_snapshot:type_name -> waypoint.command.CopiesSnapshot
+	124, // 105: waypoint.command.Command.copies_placed:type_name -> waypoint.command.CopiesPlaced
+	125, // 106: waypoint.command.Command.copies_move:type_name -> waypoint.command.CopiesMove
+	126, // 107: waypoint.command.Command.copies_restore:type_name -> waypoint.command.CopiesRestore
+	127, // 108: waypoint.command.Command.copies_remove:type_name -> waypoint.command.CopiesRemove
+	128, // 109: waypoint.command.Command.copies_advance:type_name -> waypoint.command.CopiesAdvance
+	42,  // 110: waypoint.command.Command.project_allow:type_name -> waypoint.command.ProjectAllow
+	115, // 111: waypoint.command.Command.machine_label:type_name -> waypoint.command.MachineLabel
+	83,  // 112: waypoint.command.Command.port_ranges_change:type_name -> waypoint.command.PortRangesChange
+	84,  // 113: waypoint.command.Command.ports_report:type_name -> waypoint.command.PortsReport
+	132, // 114: waypoint.command.Result.error:type_name -> waypoint.err.Error
+	4,   // 115: waypoint.command.Result.rows:type_name -> waypoint.command.Rows
+	133, // 116: waypoint.command.Result.lock:type_name -> waypoint.lock.TxnResponse
+	134, // 117: waypoint.command.Rows.token:type_name -> waypoint.auth.Token
+	135, // 118: waypoint.command.Rows.project:type_name -> waypoint.project.Project
+	136, // 119: waypoint.command.Rows.variables:type_name -> waypoint.config.Variable
+	137, // 120: waypoint.command.Rows.policy:type_name -> waypoint.config.Policy
+	138, // 121: waypoint.command.Rows.build:type_name -> waypoint.deployment.Build
+	139, // 122: waypoint.command.Rows.artifact:type_name -> waypoint.deployment.Artifact
+	140, // 123: waypoint.command.Rows.deployment:type_name -> waypoint.deployment.Deployment
+	141, // 124: waypoint.command.Rows.release:type_name -> waypoint.deployment.Release
+	142, // 125: waypoint.command.Rows.job:type_name -> waypoint.job.Job
+	143, // 126: waypoint.command.Rows.hostname:type_name -> waypoint.hostname.Hostname
+	144, // 127: waypoint.command.Rows.url_settings:type_name -> waypoint.hostname.Settings
+	145, // 128: waypoint.command.Rows.database_backups:type_name -> waypoint.database.Backups
+	146, // 129: waypoint.command.Rows.schedule_run:type_name -> waypoint.schedule.Run
+	147, // 130: waypoint.command.Rows.notify_target:type_name -> waypoint.notify.Target
+	148, // 131: waypoint.command.Rows.predecessor:type_name -> waypoint.project.Predecessor
+	149, // 132: waypoint.command.Rows.machine:type_name -> waypoint.machine.Machine
+	150, // 133: waypoint.command.Rows.machine_settings:type_name -> waypoint.machine.Settings
+	151, // 134: waypoint.command.Rows.copies:type_name -> waypoint.copies.Volume
+	152, // 135: waypoint.command.DatabaseApply.fence:type_name -> waypoint.deployment.Fence
+	153, // 136: waypoint.command.DatabaseApply.database:type_name -> waypoint.database.Database
+	134, // 137: waypoint.command.DatabaseApply.entrypoint_token:type_name -> waypoint.auth.Token
+	134, // 138: waypoint.command.DatabaseApply.lock_token:type_name -> waypoint.auth.Token
+	152, // 139: waypoint.command.DatabaseDelete.fence:type_name -> waypoint.deployment.Fence
+	152, // 140: waypoint.command.DatabaseReplace.fence:type_name -> waypoint.deployment.Fence
+	154, // 141: waypoint.command.VolumeConfigure.app:type_name -> waypoint.app.Ref
+	152, // 142: waypoint.command.VolumeConfigure.fence:type_name -> waypoint.deployment.Fence
+	12,  // 143: waypoint.command.VolumeConfigure.schedules:type_name -> waypoint.command.VolumeSchedule
+	155, // 144: waypoint.command.VolumeSchedule.schedule:type_name -> waypoint.volume.Schedule
+	156, // 145: waypoint.command.VolumeReport.report:type_name -> waypoint.volume.ReportRequest
+	157, // 146: waypoint.command.VolumeObserve.observation:type_name -> waypoint.volume.ObserveRequest
+	158, // 147: waypoint.command.Bootstrap.node:type_name -> waypoint.cluster.Node
+	20,  // 148: waypoint.command.Bootstrap.secrets:type_name -> waypoint.command.Secret
+	134, // 149: waypoint.command.Bootstrap.token:type_name -> waypoint.auth.Token
+	17,  // 150: waypoint.command.Bootstrap.authority:type_name -> waypoint.command.CA
+	17,  // 151: waypoint.command.Authority.current:type_name -> waypoint.command.CA
+	17,  // 152: waypoint.command.Authority.next:type_name -> waypoint.command.CA
+	17,  // 153: waypoint.command.Authority.older:type_name -> waypoint.command.CA
+	159, // 154: waypoint.command.CA.since:type_name -> google.protobuf.Timestamp
+	0,   // 155: waypoint.command.AuthorityStep.step:type_name -> waypoint.command.AuthorityStep.Step
+	17,  // 156: waypoint.command.AuthorityStep.next:type_name -> waypoint.command.CA
+	23,  // 157: waypoint.command.Reseal.values:type_name -> waypoint.command.Resealed
+	158, // 158: waypoint.command.Recover.node:type_name -> waypoint.cluster.Node
+	135, // 159: waypoint.command.Restore.projects:type_name -> waypoint.project.Project
+	144, // 160: waypoint.command.Restore.url_settings:type_name -> waypoint.hostname.Settings
+	143, // 161: waypoint.command.Restore.hostnames:type_name -> waypoint.hostname.Hostname
+	160, // 162: waypoint.command.Restore.variables:type_name -> waypoint.config.Change
+	161, // 163: waypoint.command.Restore.certificates:type_name -> waypoint.hostname.Certificate
+	109, // 164: waypoint.command.Restore.counters:type_name -> waypoint.command.Counters
+	138, // 165: waypoint.command.Restore.builds:type_name -> waypoint.deployment.Build
+	139, // 166: waypoint.command.Restore.artifacts:type_name -> waypoint.deployment.Artifact
+	162, // 167: waypoint.command.Restore.generated_secrets:type_name -> waypoint.project.GeneratedSecret
+	158, // 168: waypoint.command.NodeUpsert.node:type_name -> waypoint.cluster.Node
+	134, // 169: waypoint.command.TokenCreate.token:type_name -> waypoint.auth.Token
+	134, // 170: waypoint.command.SSOLogin.token:type_name -> waypoint.auth.Token
+	129, // 171: waypoint.command.SSOLogin.generations:type_name -> waypoint.command.SSOLogin.GenerationsEntry
+	158, // 172: waypoint.command.JoinTokenUse.node:type_name -> waypoint.cluster.Node
+	163, // 173: waypoint.command.ProjectApply.variables:type_name -> waypoint.project.Variable
+	163, // 174: waypoint.command.ProjectApply.preview_variables:type_name -> waypoint.project.Variable
+	164, // 175: waypoint.command.ProjectApply.source:type_name -> waypoint.git.Source
+	165, // 176: waypoint.command.ProjectApply.files:type_name -> waypoint.project.StoredFiles
+	166, // 177: waypoint.command.SecretsUpdate.updates:type_name -> waypoint.project.SecretUpdate
+	167, // 178: waypoint.command.SecretsChange.request:type_name -> waypoint.project.ChangeSecretsRequest
+	168, // 179: waypoint.command.ProjectAllow.request:type_name -> waypoint.project.AllowRequest
+	169, // 180: waypoint.command.SourceReport.report:type_name -> waypoint.git.Report
+	160, // 181: waypoint.command.ConfigSet.changes:type_name -> waypoint.config.Change
+	137, // 182: waypoint.command.ConfigPolicySet.policy:type_name -> waypoint.config.Policy
+	138, // 183: waypoint.command.BuildCreate.build:type_name -> waypoint.deployment.Build
+	152, // 184: waypoint.command.BuildFinish.fence:type_name -> waypoint.deployment.Fence
+	139, // 185: waypoint.command.BuildFinish.artifact:type_name -> waypoint.deployment.Artifact
+	140, // 186: waypoint.command.DeploymentCreate.deployment:type_name -> waypoint.deployment.Deployment
+	134, // 187: waypoint.command.DeploymentCreate.token:type_name -> waypoint.auth.Token
+	152, // 188: waypoint.command.DeploymentFinish.fence:type_name -> waypoint.deployment.Fence
+	152, // 189: waypoint.command.DeploymentDestroy.fence:type_name -> waypoint.deployment.Fence
+	152, // 190: waypoint.command.DeploymentScale.fence:type_name -> waypoint.deployment.Fence
+	141, // 191: waypoint.command.ReleaseCreate.release:type_name -> waypoint.deployment.Release
+	152, // 192: waypoint.command.ReleaseFinish.fence:type_name -> waypoint.deployment.Fence
+	170, // 193: waypoint.command.InstanceAttach.instance:type_name -> waypoint.deployment.Instance
+	171, // 194: waypoint.command.InstanceUpdate.state:type_name -> waypoint.deployment.InstanceState
+	172, // 195: waypoint.command.InstanceUpdate.phase:type_name -> waypoint.deployment.Phase
+	130, // 196: waypoint.command.DeploymentsSleep.deployments:type_name -> waypoint.command.DeploymentsSleep.Deployment
+	131, // 197: waypoint.command.RestartGrant.instances:type_name -> waypoint.command.RestartGrant.Instance
+	173, // 198: waypoint.command.ExecStart.session:type_name -> waypoint.exec.Session
+	159, // 199: waypoint.command.ExecEnd.ended_at:type_name -> google.protobuf.Timestamp
+	174, // 200: waypoint.command.ExecEnd.exit:type_name -> waypoint.exec.Exit
+	175, // 201: waypoint.command.RunnerAttach.runner:type_name -> waypoint.runner.Runner
+	152, // 202: waypoint.command.SwarmSet.fence:type_name -> waypoint.deployment.Fence
+	176, // 203: waypoint.command.JobSubmit.spec:type_name -> waypoint.job.Spec
+	177, // 204: waypoint.command.JobAssign.credential:type_name -> waypoint.job.Credential
+	152, // 205: waypoint.command.JobStage.fence:type_name -> waypoint.deployment.Fence
+	178, // 206: waypoint.command.JobStage.stage:type_name -> waypoint.job.Stage
+	152, // 207: waypoint.command.JobFinish.fence:type_name -> waypoint.deployment.Fence
+	179, // 208: waypoint.command.JobFinish.state:type_name -> waypoint.job.State
+	180, // 209: waypoint.command.JobFinish.report:type_name -> waypoint.job.Report
+	152, // 210: waypoint.command.JobExpire.fence:type_name -> waypoint.deployment.Fence
+	181, // 211: waypoint.command.Prune.instance_age:type_name -> google.protobuf.Duration
+	154, // 212: waypoint.command.Prune.apps:type_name -> waypoint.app.Ref
+	143, // 213: waypoint.command.HostnameAdd.hostname:type_name -> waypoint.hostname.Hostname
+	154, // 214: waypoint.command.LabelsReserve.app:type_name -> waypoint.app.Ref
+	152, // 215: waypoint.command.LabelsReserve.fence:type_name -> waypoint.deployment.Fence
+	143, // 216: waypoint.command.HostnameRedirect.hostname:type_name -> waypoint.hostname.Hostname
+	154, // 217: waypoint.command.PathAdd.app:type_name -> waypoint.app.Ref
+	154, // 218: waypoint.command.RulesSet.app:type_name -> waypoint.app.Ref
+	152, // 219: waypoint.command.RulesSet.fence:type_name -> waypoint.deployment.Fence
+	182, // 220: waypoint.command.RulesSet.rules:type_name -> waypoint.hostname.Rules
+	154, // 221: waypoint.command.MaintenanceSet.app:type_name -> waypoint.app.Ref
+	181, // 222: waypoint.command.MaintenanceSet.retry_after:type_name -> google.protobuf.Duration
+	183, // 223: waypoint.command.PortRangesChange.change:type_name -> waypoint.port.ChangeRangesRequest
+	85,  // 224: waypoint.command.PortsReport.ports:type_name -> waypoint.command.PortResult
+	154, // 225: waypoint.command.ScheduleDue.app:type_name -> waypoint.app.Ref
+	159, // 226: waypoint.command.ScheduleDue.due_at:type_name -> google.protobuf.Timestamp
+	159, // 227: waypoint.command.ScheduleDue.until:type_name -> google.protobuf.Timestamp
+	154, // 228: waypoint.command.ScheduleStart.app:type_name -> waypoint.app.Ref
+	154, // 229: waypoint.command.ScheduleStop.app:type_name -> waypoint.app.Ref
+	184, // 230: waypoint.command.ScheduleReport.state:type_name -> waypoint.schedule.State
+	185, // 231: waypoint.command.ScheduleReport.output:type_name -> waypoint.schedule.Output
+	144, // 232: waypoint.command.URLSettingsSet.settings:type_name -> waypoint.hostname.Settings
+	161, // 233: waypoint.command.CertificatePut.certificate:type_name -> waypoint.hostname.Certificate
+	186, // 234: waypoint.command.ChallengeSet.challenge:type_name -> waypoint.hostname.Challenge
+	147, // 235: waypoint.command.NotifyAdd.target:type_name -> waypoint.notify.Target
+	187, // 236: waypoint.command.NotifyTest.event:type_name -> waypoint.notify.Event
+	188, // 237: waypoint.command.NotifyAlerts.alerts:type_name -> waypoint.notify.Alert
+	159, // 238: waypoint.command.NotifyAttempt.retry_at:type_name -> google.protobuf.Timestamp
+	159, // 239: waypoint.command.NotifyAttempt.paced_until:type_name -> google.protobuf.Timestamp
+	159, // 240: waypoint.command.NotifyReport.retry_at:type_name -> google.protobuf.Timestamp
+	159, // 241: waypoint.command.PostAttempt.retry_at:type_name -> google.protobuf.Timestamp
+	159, // 242: waypoint.command.PostReport.retry_at:type_name -> google.protobuf.Timestamp
+	159, // 243: waypoint.command.PostReport.post_retry_at:type_name -> google.protobuf.Timestamp
+	189, // 244: waypoint.command.LockTxn.txn:type_name -> waypoint.lock.TxnRequest
+	190, // 245: waypoint.command.LockExpire.leases:type_name -> waypoint.lock.Lease
+	3,   // 246: waypoint.command.Request.result:type_name -> waypoint.command.Result
+	159, // 247: waypoint.command.Request.at:type_name -> google.protobuf.Timestamp
+	154, // 248: waypoint.command.Counters.app:type_name -> waypoint.app.Ref
+	159, // 249: waypoint.command.Counters.active_at:type_name -> google.protobuf.Timestamp
+	111, // 250: waypoint.command.SnapshotEnd.tables:type_name -> waypoint.command.TableRows
+	191, // 251: waypoint.command.MachineSettingsSet.change:type_name -> waypoint.machine.SetSettingsRequest
+	149, // 252: waypoint.command.MachineRegister.machine:type_name -> waypoint.machine.Machine
+	134, // 253: waypoint.command.MachineRegister.token:type_name -> waypoint.auth.Token
+	192, // 254: waypoint.command.MachineLabel.request:type_name -> waypoint.machine.LabelRequest
+	193, // 255: waypoint.command.MachineReport.facts:type_name -> waypoint.machine.Facts
+	194, // 256: waypoint.command.MachineDrain.reason:type_name -> waypoint.machine.Drain.Reason
+	195, // 257: waypoint.command.MachineProgress.phase:type_name -> waypoint.machine.Drain.Phase
+	196, // 258: waypoint.command.CopiesProvide.request:type_name -> waypoint.copies.ProvideRequest
+	197, // 259: waypoint.command.CopiesReport.request:type_name -> waypoint.copies.ReportRequest
+	198, // 260: waypoint.command.CopiesConfirmers.request:type_name -> waypoint.copies.SetConfirmersRequest
+	199, // 261: waypoint.command.CopiesSnapshot.request:type_name -> waypoint.copies.TakeSnapshotRequest
+	200, // 262: waypoint.command.CopiesPlaced.request:type_name -> waypoint.copies.PlacedRequest
+	201, // 263: waypoint.command.CopiesMove.request:type_name -> waypoint.copies.MoveRequest
+	202, // 264: waypoint.command.CopiesRestore.request:type_name -> waypoint.copies.RestoreRequest
+	203, // 265: waypoint.command.CopiesRemove.request:type_name -> waypoint.copies.RemoveRequest
+	266, // [266:266] is the sub-list for method output_type
+	266, // [266:266] is the sub-list for method input_type
+	266, // [266:266] is the sub-list for extension type_name
+	266, // [266:266] is the sub-list for extension extendee
+	0,   // [0:266] is the sub-list for field type_name
 }
 
 func init() { file_api_commandpb_command_proto_init() }
@@ -10725,6 +10934,8 @@ func file_api_commandpb_command_proto_init() {
 		(*Command_ReleaseFinish)(nil),
 		(*Command_DeploymentRestart)(nil),
 		(*Command_DeploymentScale)(nil),
+		(*Command_DeploymentsSleep)(nil),
+		(*Command_DeploymentsWake)(nil),
 		(*Command_InstanceAttach)(nil),
 		(*Command_InstanceUpdate)(nil),
 		(*Command_RestartGrant)(nil),
@@ -10800,14 +11011,14 @@ func file_api_commandpb_command_proto_init() {
 		(*Command_PortsReport)(nil),
 	}
 	file_api_commandpb_command_proto_msgTypes[38].OneofWrappers = []any{}
-	file_api_commandpb_command_proto_msgTypes[87].OneofWrappers = []any{}
+	file_api_commandpb_command_proto_msgTypes[89].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_commandpb_command_proto_rawDesc), len(file_api_commandpb_command_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   128,
+			NumMessages:   131,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

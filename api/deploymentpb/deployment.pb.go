@@ -85,6 +85,55 @@ func (Status) EnumDescriptor() ([]byte, []int) {
 	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{0}
 }
 
+type SleepState int32
+
+const (
+	SleepState_SLEEP_STATE_AWAKE  SleepState = 0
+	SleepState_SLEEP_STATE_IDLE   SleepState = 1 // the command still runs, but whoever wants to use it must wake it first
+	SleepState_SLEEP_STATE_ASLEEP SleepState = 2
+)
+
+// Enum value maps for SleepState.
+var (
+	SleepState_name = map[int32]string{
+		0: "SLEEP_STATE_AWAKE",
+		1: "SLEEP_STATE_IDLE",
+		2: "SLEEP_STATE_ASLEEP",
+	}
+	SleepState_value = map[string]int32{
+		"SLEEP_STATE_AWAKE":  0,
+		"SLEEP_STATE_IDLE":   1,
+		"SLEEP_STATE_ASLEEP": 2,
+	}
+)
+
+func (x SleepState) Enum() *SleepState {
+	p := new(SleepState)
+	*p = x
+	return p
+}
+
+func (x SleepState) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (SleepState) Descriptor() protoreflect.EnumDescriptor {
+	return file_api_deploymentpb_deployment_proto_enumTypes[1].Descriptor()
+}
+
+func (SleepState) Type() protoreflect.EnumType {
+	return &file_api_deploymentpb_deployment_proto_enumTypes[1]
+}
+
+func (x SleepState) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use SleepState.Descriptor instead.
+func (SleepState) EnumDescriptor() ([]byte, []int) {
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{1}
+}
+
 // Lifetime says what it means if the command of an instance exits with code 0 by itself.
 type Lifetime int32
 
@@ -119,11 +168,11 @@ func (x Lifetime) String() string {
 }
 
 func (Lifetime) Descriptor() protoreflect.EnumDescriptor {
-	return file_api_deploymentpb_deployment_proto_enumTypes[1].Descriptor()
+	return file_api_deploymentpb_deployment_proto_enumTypes[2].Descriptor()
 }
 
 func (Lifetime) Type() protoreflect.EnumType {
-	return &file_api_deploymentpb_deployment_proto_enumTypes[1]
+	return &file_api_deploymentpb_deployment_proto_enumTypes[2]
 }
 
 func (x Lifetime) Number() protoreflect.EnumNumber {
@@ -132,7 +181,7 @@ func (x Lifetime) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Lifetime.Descriptor instead.
 func (Lifetime) EnumDescriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{1}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{2}
 }
 
 type PortState int32
@@ -183,11 +232,11 @@ func (x PortState) String() string {
 }
 
 func (PortState) Descriptor() protoreflect.EnumDescriptor {
-	return file_api_deploymentpb_deployment_proto_enumTypes[2].Descriptor()
+	return file_api_deploymentpb_deployment_proto_enumTypes[3].Descriptor()
 }
 
 func (PortState) Type() protoreflect.EnumType {
-	return &file_api_deploymentpb_deployment_proto_enumTypes[2]
+	return &file_api_deploymentpb_deployment_proto_enumTypes[3]
 }
 
 func (x PortState) Number() protoreflect.EnumNumber {
@@ -196,7 +245,7 @@ func (x PortState) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use PortState.Descriptor instead.
 func (PortState) EnumDescriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{2}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{3}
 }
 
 // Overlap says what happens to a run while an earlier one of its schedule has not ended.
@@ -236,11 +285,11 @@ func (x Overlap) String() string {
 }
 
 func (Overlap) Descriptor() protoreflect.EnumDescriptor {
-	return file_api_deploymentpb_deployment_proto_enumTypes[3].Descriptor()
+	return file_api_deploymentpb_deployment_proto_enumTypes[4].Descriptor()
 }
 
 func (Overlap) Type() protoreflect.EnumType {
-	return &file_api_deploymentpb_deployment_proto_enumTypes[3]
+	return &file_api_deploymentpb_deployment_proto_enumTypes[4]
 }
 
 func (x Overlap) Number() protoreflect.EnumNumber {
@@ -249,7 +298,7 @@ func (x Overlap) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Overlap.Descriptor instead.
 func (Overlap) EnumDescriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{3}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{4}
 }
 
 type InstanceState int32
@@ -291,11 +340,11 @@ func (x InstanceState) String() string {
 }
 
 func (InstanceState) Descriptor() protoreflect.EnumDescriptor {
-	return file_api_deploymentpb_deployment_proto_enumTypes[4].Descriptor()
+	return file_api_deploymentpb_deployment_proto_enumTypes[5].Descriptor()
 }
 
 func (InstanceState) Type() protoreflect.EnumType {
-	return &file_api_deploymentpb_deployment_proto_enumTypes[4]
+	return &file_api_deploymentpb_deployment_proto_enumTypes[5]
 }
 
 func (x InstanceState) Number() protoreflect.EnumNumber {
@@ -304,7 +353,7 @@ func (x InstanceState) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use InstanceState.Descriptor instead.
 func (InstanceState) EnumDescriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{4}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{5}
 }
 
 // Phase is where an instance is in its life. Only that of an attached instance is
@@ -317,6 +366,7 @@ const (
 	Phase_PHASE_READY       Phase = 2 // the app can serve requests; a worker has run for a while
 	Phase_PHASE_UNREADY     Phase = 3 // its check fails: it was ready before, or has not become so in time
 	Phase_PHASE_RESTARTING  Phase = 4 // the app is not running and will be started again
+	Phase_PHASE_ASLEEP      Phase = 5 // the app is stopped until it is used; since release 0.3
 )
 
 // Enum value maps for Phase.
@@ -327,6 +377,7 @@ var (
 		2: "PHASE_READY",
 		3: "PHASE_UNREADY",
 		4: "PHASE_RESTARTING",
+		5: "PHASE_ASLEEP",
 	}
 	Phase_value = map[string]int32{
 		"PHASE_UNSPECIFIED": 0,
@@ -334,6 +385,7 @@ var (
 		"PHASE_READY":       2,
 		"PHASE_UNREADY":     3,
 		"PHASE_RESTARTING":  4,
+		"PHASE_ASLEEP":      5,
 	}
 )
 
@@ -348,11 +400,11 @@ func (x Phase) String() string {
 }
 
 func (Phase) Descriptor() protoreflect.EnumDescriptor {
-	return file_api_deploymentpb_deployment_proto_enumTypes[5].Descriptor()
+	return file_api_deploymentpb_deployment_proto_enumTypes[6].Descriptor()
 }
 
 func (Phase) Type() protoreflect.EnumType {
-	return &file_api_deploymentpb_deployment_proto_enumTypes[5]
+	return &file_api_deploymentpb_deployment_proto_enumTypes[6]
 }
 
 func (x Phase) Number() protoreflect.EnumNumber {
@@ -361,7 +413,7 @@ func (x Phase) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Phase.Descriptor instead.
 func (Phase) EnumDescriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{5}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{6}
 }
 
 // Fence names the job's attempt that makes a record. A record of an attempt
@@ -1049,6 +1101,8 @@ type Deployment struct {
 	Backends       []*Backend             `protobuf:"bytes,52,rep,name=backends,proto3" json:"backends,omitempty"`                                     // its instances are restarted when one of these has moved
 	BackendMovedAt *timestamppb.Timestamp `protobuf:"bytes,53,opt,name=backend_moved_at,json=backendMovedAt,proto3" json:"backend_moved_at,omitempty"` // of the newest such restart
 	Uses           []string               `protobuf:"bytes,60,rep,name=uses,proto3" json:"uses,omitempty"`                                             // the apps and databases that its configuration names, for display; since node version 5
+	SleepSpec      *SleepSpec             `protobuf:"bytes,460,opt,name=sleep_spec,json=sleepSpec,proto3" json:"sleep_spec,omitempty"`                 // since node version 5
+	Sleep          *Sleep                 `protobuf:"bytes,461,opt,name=sleep,proto3" json:"sleep,omitempty"`                                          // unset: it has always been awake
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -1300,6 +1354,152 @@ func (x *Deployment) GetUses() []string {
 	return nil
 }
 
+func (x *Deployment) GetSleepSpec() *SleepSpec {
+	if x != nil {
+		return x.SleepSpec
+	}
+	return nil
+}
+
+func (x *Deployment) GetSleep() *Sleep {
+	if x != nil {
+		return x.Sleep
+	}
+	return nil
+}
+
+// SleepSpec is what the project file and the platform say about the sleep of a deployment.
+type SleepSpec struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Idle          *durationpb.Duration   `protobuf:"bytes,1,opt,name=idle,proto3" json:"idle,omitempty"`         // it sleeps when it has not been used for so long; unset: only in a preview
+	After         []string               `protobuf:"bytes,2,rep,name=after,proto3" json:"after,omitempty"`       // apps that must be ready before it wakes
+	Obstacle      string                 `protobuf:"bytes,3,opt,name=obstacle,proto3" json:"obstacle,omitempty"` // for display: why it cannot sleep; empty: it can
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SleepSpec) Reset() {
+	*x = SleepSpec{}
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SleepSpec) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SleepSpec) ProtoMessage() {}
+
+func (x *SleepSpec) ProtoReflect() protoreflect.Message {
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SleepSpec.ProtoReflect.Descriptor instead.
+func (*SleepSpec) Descriptor() ([]byte, []int) {
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *SleepSpec) GetIdle() *durationpb.Duration {
+	if x != nil {
+		return x.Idle
+	}
+	return nil
+}
+
+func (x *SleepSpec) GetAfter() []string {
+	if x != nil {
+		return x.After
+	}
+	return nil
+}
+
+func (x *SleepSpec) GetObstacle() string {
+	if x != nil {
+		return x.Obstacle
+	}
+	return ""
+}
+
+// Sleep says whether the entrypoints of a deployment run their command.
+type Sleep struct {
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	State   SleepState             `protobuf:"varint,1,opt,name=state,proto3,enum=waypoint.deployment.SleepState" json:"state,omitempty"`
+	Since   *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=since,proto3" json:"since,omitempty"`
+	Version uint64                 `protobuf:"varint,3,opt,name=version,proto3" json:"version,omitempty"` // counts the changes of state
+	// nap identifies the newest period of sleep by its beginning, in Unix nanoseconds. Unlike a counter, it does not
+	// repeat after a snapshot was restored. 0: there has been none.
+	Nap           int64 `protobuf:"varint,4,opt,name=nap,proto3" json:"nap,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Sleep) Reset() {
+	*x = Sleep{}
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Sleep) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Sleep) ProtoMessage() {}
+
+func (x *Sleep) ProtoReflect() protoreflect.Message {
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Sleep.ProtoReflect.Descriptor instead.
+func (*Sleep) Descriptor() ([]byte, []int) {
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *Sleep) GetState() SleepState {
+	if x != nil {
+		return x.State
+	}
+	return SleepState_SLEEP_STATE_AWAKE
+}
+
+func (x *Sleep) GetSince() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Since
+	}
+	return nil
+}
+
+func (x *Sleep) GetVersion() uint64 {
+	if x != nil {
+		return x.Version
+	}
+	return 0
+}
+
+func (x *Sleep) GetNap() int64 {
+	if x != nil {
+		return x.Nap
+	}
+	return 0
+}
+
 // Backend is an app of "restart_with" in the project file, and where it was when the instances last started.
 type Backend struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1312,7 +1512,7 @@ type Backend struct {
 
 func (x *Backend) Reset() {
 	*x = Backend{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[8]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1324,7 +1524,7 @@ func (x *Backend) String() string {
 func (*Backend) ProtoMessage() {}
 
 func (x *Backend) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[8]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1337,7 +1537,7 @@ func (x *Backend) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Backend.ProtoReflect.Descriptor instead.
 func (*Backend) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{8}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Backend) GetApp() string {
@@ -1377,7 +1577,7 @@ type PortSpec struct {
 
 func (x *PortSpec) Reset() {
 	*x = PortSpec{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[9]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1389,7 +1589,7 @@ func (x *PortSpec) String() string {
 func (*PortSpec) ProtoMessage() {}
 
 func (x *PortSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[9]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1402,7 +1602,7 @@ func (x *PortSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PortSpec.ProtoReflect.Descriptor instead.
 func (*PortSpec) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{9}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *PortSpec) GetName() string {
@@ -1469,7 +1669,7 @@ type PortStatus struct {
 
 func (x *PortStatus) Reset() {
 	*x = PortStatus{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[10]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1481,7 +1681,7 @@ func (x *PortStatus) String() string {
 func (*PortStatus) ProtoMessage() {}
 
 func (x *PortStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[10]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1494,7 +1694,7 @@ func (x *PortStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PortStatus.ProtoReflect.Descriptor instead.
 func (*PortStatus) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{10}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *PortStatus) GetApp() *apppb.Ref {
@@ -1555,7 +1755,7 @@ type ScheduleSpec struct {
 
 func (x *ScheduleSpec) Reset() {
 	*x = ScheduleSpec{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[11]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1567,7 +1767,7 @@ func (x *ScheduleSpec) String() string {
 func (*ScheduleSpec) ProtoMessage() {}
 
 func (x *ScheduleSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[11]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1580,7 +1780,7 @@ func (x *ScheduleSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleSpec.ProtoReflect.Descriptor instead.
 func (*ScheduleSpec) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{11}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *ScheduleSpec) GetName() string {
@@ -1646,7 +1846,7 @@ type Storage struct {
 
 func (x *Storage) Reset() {
 	*x = Storage{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[12]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1658,7 +1858,7 @@ func (x *Storage) String() string {
 func (*Storage) ProtoMessage() {}
 
 func (x *Storage) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[12]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1671,7 +1871,7 @@ func (x *Storage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Storage.ProtoReflect.Descriptor instead.
 func (*Storage) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{12}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Storage) GetShared() []string {
@@ -1730,7 +1930,7 @@ type Volume struct {
 
 func (x *Volume) Reset() {
 	*x = Volume{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[13]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1742,7 +1942,7 @@ func (x *Volume) String() string {
 func (*Volume) ProtoMessage() {}
 
 func (x *Volume) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[13]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1755,7 +1955,7 @@ func (x *Volume) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Volume.ProtoReflect.Descriptor instead.
 func (*Volume) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{13}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Volume) GetWorkspace() string {
@@ -1864,7 +2064,7 @@ type Release struct {
 
 func (x *Release) Reset() {
 	*x = Release{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[14]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1876,7 +2076,7 @@ func (x *Release) String() string {
 func (*Release) ProtoMessage() {}
 
 func (x *Release) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[14]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1889,7 +2089,7 @@ func (x *Release) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Release.ProtoReflect.Descriptor instead.
 func (*Release) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{14}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Release) GetId() string {
@@ -2025,13 +2225,16 @@ type Instance struct {
 	Volumes            []*Volume              `protobuf:"bytes,29,rep,name=volumes,proto3" json:"volumes,omitempty"`                                  // of the project that it writes to, where they are now; only in ListInstancesResponse
 	Network            string                 `protobuf:"bytes,30,opt,name=network,proto3" json:"network,omitempty"`                                  // of containers, in which the project's other apps find it by name; empty: none
 	Address            string                 `protobuf:"bytes,31,opt,name=address,proto3" json:"address,omitempty"`                                  // its IP address there
+	CanSleep           bool                   `protobuf:"varint,460,opt,name=can_sleep,json=canSleep,proto3" json:"can_sleep,omitempty"`              // see waypoint.entrypoint.Hello
+	EndedNap           int64                  `protobuf:"varint,461,opt,name=ended_nap,json=endedNap,proto3" json:"ended_nap,omitempty"`              // see waypoint.entrypoint.ChildState
+	Sleeps             uint32                 `protobuf:"varint,462,opt,name=sleeps,proto3" json:"sleeps,omitempty"`                                  // likewise
 	unknownFields      protoimpl.UnknownFields
 	sizeCache          protoimpl.SizeCache
 }
 
 func (x *Instance) Reset() {
 	*x = Instance{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[15]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2043,7 +2246,7 @@ func (x *Instance) String() string {
 func (*Instance) ProtoMessage() {}
 
 func (x *Instance) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[15]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2056,7 +2259,7 @@ func (x *Instance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Instance.ProtoReflect.Descriptor instead.
 func (*Instance) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{15}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Instance) GetId() string {
@@ -2276,6 +2479,27 @@ func (x *Instance) GetAddress() string {
 	return ""
 }
 
+func (x *Instance) GetCanSleep() bool {
+	if x != nil {
+		return x.CanSleep
+	}
+	return false
+}
+
+func (x *Instance) GetEndedNap() int64 {
+	if x != nil {
+		return x.EndedNap
+	}
+	return 0
+}
+
+func (x *Instance) GetSleeps() uint32 {
+	if x != nil {
+		return x.Sleeps
+	}
+	return 0
+}
+
 // Home is a node to which an instance was attached, until the next one.
 type Home struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -2287,7 +2511,7 @@ type Home struct {
 
 func (x *Home) Reset() {
 	*x = Home{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[16]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2299,7 +2523,7 @@ func (x *Home) String() string {
 func (*Home) ProtoMessage() {}
 
 func (x *Home) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[16]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2312,7 +2536,7 @@ func (x *Home) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Home.ProtoReflect.Descriptor instead.
 func (*Home) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{16}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Home) GetNodeId() string {
@@ -2341,7 +2565,7 @@ type RestartGrant struct {
 
 func (x *RestartGrant) Reset() {
 	*x = RestartGrant{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[17]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2353,7 +2577,7 @@ func (x *RestartGrant) String() string {
 func (*RestartGrant) ProtoMessage() {}
 
 func (x *RestartGrant) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[17]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2366,7 +2590,7 @@ func (x *RestartGrant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestartGrant.ProtoReflect.Descriptor instead.
 func (*RestartGrant) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{17}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *RestartGrant) GetStarts() uint32 {
@@ -2402,7 +2626,7 @@ type CreateBuildRequest struct {
 
 func (x *CreateBuildRequest) Reset() {
 	*x = CreateBuildRequest{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[18]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2414,7 +2638,7 @@ func (x *CreateBuildRequest) String() string {
 func (*CreateBuildRequest) ProtoMessage() {}
 
 func (x *CreateBuildRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[18]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2427,7 +2651,7 @@ func (x *CreateBuildRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateBuildRequest.ProtoReflect.Descriptor instead.
 func (*CreateBuildRequest) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{18}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *CreateBuildRequest) GetApp() *apppb.Ref {
@@ -2467,7 +2691,7 @@ type CreateBuildResponse struct {
 
 func (x *CreateBuildResponse) Reset() {
 	*x = CreateBuildResponse{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[19]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2479,7 +2703,7 @@ func (x *CreateBuildResponse) String() string {
 func (*CreateBuildResponse) ProtoMessage() {}
 
 func (x *CreateBuildResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[19]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2492,7 +2716,7 @@ func (x *CreateBuildResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateBuildResponse.ProtoReflect.Descriptor instead.
 func (*CreateBuildResponse) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{19}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *CreateBuildResponse) GetBuild() *Build {
@@ -2514,7 +2738,7 @@ type FinishBuildRequest struct {
 
 func (x *FinishBuildRequest) Reset() {
 	*x = FinishBuildRequest{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[20]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2526,7 +2750,7 @@ func (x *FinishBuildRequest) String() string {
 func (*FinishBuildRequest) ProtoMessage() {}
 
 func (x *FinishBuildRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[20]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2539,7 +2763,7 @@ func (x *FinishBuildRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishBuildRequest.ProtoReflect.Descriptor instead.
 func (*FinishBuildRequest) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{20}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *FinishBuildRequest) GetId() string {
@@ -2580,7 +2804,7 @@ type FinishBuildResponse struct {
 
 func (x *FinishBuildResponse) Reset() {
 	*x = FinishBuildResponse{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[21]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2592,7 +2816,7 @@ func (x *FinishBuildResponse) String() string {
 func (*FinishBuildResponse) ProtoMessage() {}
 
 func (x *FinishBuildResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[21]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2605,7 +2829,7 @@ func (x *FinishBuildResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishBuildResponse.ProtoReflect.Descriptor instead.
 func (*FinishBuildResponse) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{21}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *FinishBuildResponse) GetBuild() *Build {
@@ -2633,7 +2857,7 @@ type ListBuildsRequest struct {
 
 func (x *ListBuildsRequest) Reset() {
 	*x = ListBuildsRequest{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[22]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2645,7 +2869,7 @@ func (x *ListBuildsRequest) String() string {
 func (*ListBuildsRequest) ProtoMessage() {}
 
 func (x *ListBuildsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[22]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2658,7 +2882,7 @@ func (x *ListBuildsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListBuildsRequest.ProtoReflect.Descriptor instead.
 func (*ListBuildsRequest) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{22}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *ListBuildsRequest) GetApp() *apppb.Ref {
@@ -2692,7 +2916,7 @@ type ListBuildsResponse struct {
 
 func (x *ListBuildsResponse) Reset() {
 	*x = ListBuildsResponse{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[23]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2704,7 +2928,7 @@ func (x *ListBuildsResponse) String() string {
 func (*ListBuildsResponse) ProtoMessage() {}
 
 func (x *ListBuildsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[23]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2717,7 +2941,7 @@ func (x *ListBuildsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListBuildsResponse.ProtoReflect.Descriptor instead.
 func (*ListBuildsResponse) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{23}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *ListBuildsResponse) GetBuilds() []*Build {
@@ -2744,7 +2968,7 @@ type GetArtifactRequest struct {
 
 func (x *GetArtifactRequest) Reset() {
 	*x = GetArtifactRequest{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[24]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2756,7 +2980,7 @@ func (x *GetArtifactRequest) String() string {
 func (*GetArtifactRequest) ProtoMessage() {}
 
 func (x *GetArtifactRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[24]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2769,7 +2993,7 @@ func (x *GetArtifactRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetArtifactRequest.ProtoReflect.Descriptor instead.
 func (*GetArtifactRequest) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{24}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *GetArtifactRequest) GetId() string {
@@ -2795,7 +3019,7 @@ type GetArtifactResponse struct {
 
 func (x *GetArtifactResponse) Reset() {
 	*x = GetArtifactResponse{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[25]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2807,7 +3031,7 @@ func (x *GetArtifactResponse) String() string {
 func (*GetArtifactResponse) ProtoMessage() {}
 
 func (x *GetArtifactResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[25]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2820,7 +3044,7 @@ func (x *GetArtifactResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetArtifactResponse.ProtoReflect.Descriptor instead.
 func (*GetArtifactResponse) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{25}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *GetArtifactResponse) GetArtifact() *Artifact {
@@ -2841,7 +3065,7 @@ type Demands struct {
 
 func (x *Demands) Reset() {
 	*x = Demands{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[26]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2853,7 +3077,7 @@ func (x *Demands) String() string {
 func (*Demands) ProtoMessage() {}
 
 func (x *Demands) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[26]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2866,7 +3090,7 @@ func (x *Demands) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Demands.ProtoReflect.Descriptor instead.
 func (*Demands) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{26}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *Demands) GetPlacement() []string {
@@ -2902,13 +3126,14 @@ type CreateDeploymentRequest struct {
 	Lifetime             Lifetime               `protobuf:"varint,50,opt,name=lifetime,proto3,enum=waypoint.deployment.Lifetime" json:"lifetime,omitempty"`                    // before node protocol 5, the deployment gets neither this nor restart_with
 	RestartWith          []string               `protobuf:"bytes,51,rep,name=restart_with,json=restartWith,proto3" json:"restart_with,omitempty"`                              // names of apps
 	Uses                 []string               `protobuf:"bytes,60,rep,name=uses,proto3" json:"uses,omitempty"`                                                               // before node protocol 5, the deployment does not get them
+	SleepSpec            *SleepSpec             `protobuf:"bytes,460,opt,name=sleep_spec,json=sleepSpec,proto3" json:"sleep_spec,omitempty"`                                   // before node protocol 5, the deployment does not get it
 	unknownFields        protoimpl.UnknownFields
 	sizeCache            protoimpl.SizeCache
 }
 
 func (x *CreateDeploymentRequest) Reset() {
 	*x = CreateDeploymentRequest{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[27]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2920,7 +3145,7 @@ func (x *CreateDeploymentRequest) String() string {
 func (*CreateDeploymentRequest) ProtoMessage() {}
 
 func (x *CreateDeploymentRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[27]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2933,7 +3158,7 @@ func (x *CreateDeploymentRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateDeploymentRequest.ProtoReflect.Descriptor instead.
 func (*CreateDeploymentRequest) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{27}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *CreateDeploymentRequest) GetApp() *apppb.Ref {
@@ -3055,6 +3280,13 @@ func (x *CreateDeploymentRequest) GetUses() []string {
 	return nil
 }
 
+func (x *CreateDeploymentRequest) GetSleepSpec() *SleepSpec {
+	if x != nil {
+		return x.SleepSpec
+	}
+	return nil
+}
+
 type CreateDeploymentResponse struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	Deployment *Deployment            `protobuf:"bytes,1,opt,name=deployment,proto3" json:"deployment,omitempty"`
@@ -3069,7 +3301,7 @@ type CreateDeploymentResponse struct {
 
 func (x *CreateDeploymentResponse) Reset() {
 	*x = CreateDeploymentResponse{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[28]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3081,7 +3313,7 @@ func (x *CreateDeploymentResponse) String() string {
 func (*CreateDeploymentResponse) ProtoMessage() {}
 
 func (x *CreateDeploymentResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[28]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3094,7 +3326,7 @@ func (x *CreateDeploymentResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateDeploymentResponse.ProtoReflect.Descriptor instead.
 func (*CreateDeploymentResponse) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{28}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *CreateDeploymentResponse) GetDeployment() *Deployment {
@@ -3144,7 +3376,7 @@ type FinishDeploymentRequest struct {
 
 func (x *FinishDeploymentRequest) Reset() {
 	*x = FinishDeploymentRequest{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[29]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3156,7 +3388,7 @@ func (x *FinishDeploymentRequest) String() string {
 func (*FinishDeploymentRequest) ProtoMessage() {}
 
 func (x *FinishDeploymentRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[29]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3169,7 +3401,7 @@ func (x *FinishDeploymentRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishDeploymentRequest.ProtoReflect.Descriptor instead.
 func (*FinishDeploymentRequest) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{29}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *FinishDeploymentRequest) GetId() string {
@@ -3209,7 +3441,7 @@ type FinishDeploymentResponse struct {
 
 func (x *FinishDeploymentResponse) Reset() {
 	*x = FinishDeploymentResponse{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[30]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3221,7 +3453,7 @@ func (x *FinishDeploymentResponse) String() string {
 func (*FinishDeploymentResponse) ProtoMessage() {}
 
 func (x *FinishDeploymentResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[30]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3234,7 +3466,7 @@ func (x *FinishDeploymentResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishDeploymentResponse.ProtoReflect.Descriptor instead.
 func (*FinishDeploymentResponse) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{30}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *FinishDeploymentResponse) GetDeployment() *Deployment {
@@ -3256,7 +3488,7 @@ type DestroyDeploymentRequest struct {
 
 func (x *DestroyDeploymentRequest) Reset() {
 	*x = DestroyDeploymentRequest{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[31]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3268,7 +3500,7 @@ func (x *DestroyDeploymentRequest) String() string {
 func (*DestroyDeploymentRequest) ProtoMessage() {}
 
 func (x *DestroyDeploymentRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[31]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3281,7 +3513,7 @@ func (x *DestroyDeploymentRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DestroyDeploymentRequest.ProtoReflect.Descriptor instead.
 func (*DestroyDeploymentRequest) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{31}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *DestroyDeploymentRequest) GetId() string {
@@ -3307,7 +3539,7 @@ type DestroyDeploymentResponse struct {
 
 func (x *DestroyDeploymentResponse) Reset() {
 	*x = DestroyDeploymentResponse{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[32]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3319,7 +3551,7 @@ func (x *DestroyDeploymentResponse) String() string {
 func (*DestroyDeploymentResponse) ProtoMessage() {}
 
 func (x *DestroyDeploymentResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[32]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3332,7 +3564,7 @@ func (x *DestroyDeploymentResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DestroyDeploymentResponse.ProtoReflect.Descriptor instead.
 func (*DestroyDeploymentResponse) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{32}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *DestroyDeploymentResponse) GetDeployment() *Deployment {
@@ -3351,7 +3583,7 @@ type GetDeploymentRequest struct {
 
 func (x *GetDeploymentRequest) Reset() {
 	*x = GetDeploymentRequest{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[33]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3363,7 +3595,7 @@ func (x *GetDeploymentRequest) String() string {
 func (*GetDeploymentRequest) ProtoMessage() {}
 
 func (x *GetDeploymentRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[33]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3376,7 +3608,7 @@ func (x *GetDeploymentRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetDeploymentRequest.ProtoReflect.Descriptor instead.
 func (*GetDeploymentRequest) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{33}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *GetDeploymentRequest) GetId() string {
@@ -3397,7 +3629,7 @@ type GetDeploymentResponse struct {
 
 func (x *GetDeploymentResponse) Reset() {
 	*x = GetDeploymentResponse{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[34]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3409,7 +3641,7 @@ func (x *GetDeploymentResponse) String() string {
 func (*GetDeploymentResponse) ProtoMessage() {}
 
 func (x *GetDeploymentResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[34]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3422,7 +3654,7 @@ func (x *GetDeploymentResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetDeploymentResponse.ProtoReflect.Descriptor instead.
 func (*GetDeploymentResponse) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{34}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *GetDeploymentResponse) GetDeployment() *Deployment {
@@ -3458,7 +3690,7 @@ type ListDeploymentsRequest struct {
 
 func (x *ListDeploymentsRequest) Reset() {
 	*x = ListDeploymentsRequest{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[35]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3470,7 +3702,7 @@ func (x *ListDeploymentsRequest) String() string {
 func (*ListDeploymentsRequest) ProtoMessage() {}
 
 func (x *ListDeploymentsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[35]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3483,7 +3715,7 @@ func (x *ListDeploymentsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDeploymentsRequest.ProtoReflect.Descriptor instead.
 func (*ListDeploymentsRequest) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{35}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *ListDeploymentsRequest) GetApp() *apppb.Ref {
@@ -3525,7 +3757,7 @@ type ListDeploymentsResponse struct {
 
 func (x *ListDeploymentsResponse) Reset() {
 	*x = ListDeploymentsResponse{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[36]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3537,7 +3769,7 @@ func (x *ListDeploymentsResponse) String() string {
 func (*ListDeploymentsResponse) ProtoMessage() {}
 
 func (x *ListDeploymentsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[36]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3550,7 +3782,7 @@ func (x *ListDeploymentsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDeploymentsResponse.ProtoReflect.Descriptor instead.
 func (*ListDeploymentsResponse) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{36}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *ListDeploymentsResponse) GetDeployments() []*Deployment {
@@ -3586,7 +3818,7 @@ type CreateReleaseRequest struct {
 
 func (x *CreateReleaseRequest) Reset() {
 	*x = CreateReleaseRequest{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[37]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3598,7 +3830,7 @@ func (x *CreateReleaseRequest) String() string {
 func (*CreateReleaseRequest) ProtoMessage() {}
 
 func (x *CreateReleaseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[37]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3611,7 +3843,7 @@ func (x *CreateReleaseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateReleaseRequest.ProtoReflect.Descriptor instead.
 func (*CreateReleaseRequest) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{37}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *CreateReleaseRequest) GetApp() *apppb.Ref {
@@ -3651,7 +3883,7 @@ type CreateReleaseResponse struct {
 
 func (x *CreateReleaseResponse) Reset() {
 	*x = CreateReleaseResponse{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[38]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3663,7 +3895,7 @@ func (x *CreateReleaseResponse) String() string {
 func (*CreateReleaseResponse) ProtoMessage() {}
 
 func (x *CreateReleaseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[38]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3676,7 +3908,7 @@ func (x *CreateReleaseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateReleaseResponse.ProtoReflect.Descriptor instead.
 func (*CreateReleaseResponse) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{38}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *CreateReleaseResponse) GetRelease() *Release {
@@ -3700,7 +3932,7 @@ type FinishReleaseRequest struct {
 
 func (x *FinishReleaseRequest) Reset() {
 	*x = FinishReleaseRequest{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[39]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3712,7 +3944,7 @@ func (x *FinishReleaseRequest) String() string {
 func (*FinishReleaseRequest) ProtoMessage() {}
 
 func (x *FinishReleaseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[39]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3725,7 +3957,7 @@ func (x *FinishReleaseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishReleaseRequest.ProtoReflect.Descriptor instead.
 func (*FinishReleaseRequest) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{39}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *FinishReleaseRequest) GetId() string {
@@ -3772,7 +4004,7 @@ type FinishReleaseResponse struct {
 
 func (x *FinishReleaseResponse) Reset() {
 	*x = FinishReleaseResponse{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[40]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3784,7 +4016,7 @@ func (x *FinishReleaseResponse) String() string {
 func (*FinishReleaseResponse) ProtoMessage() {}
 
 func (x *FinishReleaseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[40]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3797,7 +4029,7 @@ func (x *FinishReleaseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishReleaseResponse.ProtoReflect.Descriptor instead.
 func (*FinishReleaseResponse) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{40}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *FinishReleaseResponse) GetRelease() *Release {
@@ -3818,7 +4050,7 @@ type ListReleasesRequest struct {
 
 func (x *ListReleasesRequest) Reset() {
 	*x = ListReleasesRequest{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[41]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3830,7 +4062,7 @@ func (x *ListReleasesRequest) String() string {
 func (*ListReleasesRequest) ProtoMessage() {}
 
 func (x *ListReleasesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[41]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3843,7 +4075,7 @@ func (x *ListReleasesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListReleasesRequest.ProtoReflect.Descriptor instead.
 func (*ListReleasesRequest) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{41}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *ListReleasesRequest) GetApp() *apppb.Ref {
@@ -3877,7 +4109,7 @@ type ListReleasesResponse struct {
 
 func (x *ListReleasesResponse) Reset() {
 	*x = ListReleasesResponse{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[42]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3889,7 +4121,7 @@ func (x *ListReleasesResponse) String() string {
 func (*ListReleasesResponse) ProtoMessage() {}
 
 func (x *ListReleasesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[42]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3902,7 +4134,7 @@ func (x *ListReleasesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListReleasesResponse.ProtoReflect.Descriptor instead.
 func (*ListReleasesResponse) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{42}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *ListReleasesResponse) GetReleases() []*Release {
@@ -3932,7 +4164,7 @@ type ListInstancesRequest struct {
 
 func (x *ListInstancesRequest) Reset() {
 	*x = ListInstancesRequest{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[43]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3944,7 +4176,7 @@ func (x *ListInstancesRequest) String() string {
 func (*ListInstancesRequest) ProtoMessage() {}
 
 func (x *ListInstancesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[43]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3957,7 +4189,7 @@ func (x *ListInstancesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListInstancesRequest.ProtoReflect.Descriptor instead.
 func (*ListInstancesRequest) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{43}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *ListInstancesRequest) GetApp() *apppb.Ref {
@@ -4005,7 +4237,7 @@ type ListInstancesResponse struct {
 
 func (x *ListInstancesResponse) Reset() {
 	*x = ListInstancesResponse{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[44]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4017,7 +4249,7 @@ func (x *ListInstancesResponse) String() string {
 func (*ListInstancesResponse) ProtoMessage() {}
 
 func (x *ListInstancesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[44]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4030,7 +4262,7 @@ func (x *ListInstancesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListInstancesResponse.ProtoReflect.Descriptor instead.
 func (*ListInstancesResponse) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{44}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *ListInstancesResponse) GetInstances() []*Instance {
@@ -4059,7 +4291,7 @@ type StatusRequest struct {
 
 func (x *StatusRequest) Reset() {
 	*x = StatusRequest{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[45]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4071,7 +4303,7 @@ func (x *StatusRequest) String() string {
 func (*StatusRequest) ProtoMessage() {}
 
 func (x *StatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[45]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4084,7 +4316,7 @@ func (x *StatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusRequest.ProtoReflect.Descriptor instead.
 func (*StatusRequest) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{45}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *StatusRequest) GetApp() *apppb.Ref {
@@ -4133,13 +4365,15 @@ type AppStatus struct {
 	Machines        []string               `protobuf:"bytes,14,rep,name=machines,proto3" json:"machines,omitempty"`                                       // on which the connected instances of the deployment run, as far as known; sorted
 	Volumes         []*Volume              `protobuf:"bytes,15,rep,name=volumes,proto3" json:"volumes,omitempty"`                                         // of the project that they write to, where they are now
 	Ports           []*PortStatus          `protobuf:"bytes,55,rep,name=ports,proto3" json:"ports,omitempty"`
+	Asleep          bool                   `protobuf:"varint,460,opt,name=asleep,proto3" json:"asleep,omitempty"` // the deployment sleeps, which does not make it unhealthy
+	Waking          bool                   `protobuf:"varint,461,opt,name=waking,proto3" json:"waking,omitempty"` // it has been woken, and it or an app that it calls is still starting
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
 }
 
 func (x *AppStatus) Reset() {
 	*x = AppStatus{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[46]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4151,7 +4385,7 @@ func (x *AppStatus) String() string {
 func (*AppStatus) ProtoMessage() {}
 
 func (x *AppStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[46]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4164,7 +4398,7 @@ func (x *AppStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AppStatus.ProtoReflect.Descriptor instead.
 func (*AppStatus) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{46}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *AppStatus) GetApp() *apppb.Ref {
@@ -4272,6 +4506,20 @@ func (x *AppStatus) GetPorts() []*PortStatus {
 	return nil
 }
 
+func (x *AppStatus) GetAsleep() bool {
+	if x != nil {
+		return x.Asleep
+	}
+	return false
+}
+
+func (x *AppStatus) GetWaking() bool {
+	if x != nil {
+		return x.Waking
+	}
+	return false
+}
+
 // SiteStatus is what all may know of a waypoint.hostname.Site.
 type SiteStatus struct {
 	state            protoimpl.MessageState `protogen:"open.v1"`
@@ -4287,7 +4535,7 @@ type SiteStatus struct {
 
 func (x *SiteStatus) Reset() {
 	*x = SiteStatus{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[47]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4299,7 +4547,7 @@ func (x *SiteStatus) String() string {
 func (*SiteStatus) ProtoMessage() {}
 
 func (x *SiteStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[47]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4312,7 +4560,7 @@ func (x *SiteStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SiteStatus.ProtoReflect.Descriptor instead.
 func (*SiteStatus) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{47}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *SiteStatus) GetPassword() bool {
@@ -4372,7 +4620,7 @@ type StatusResponse struct {
 
 func (x *StatusResponse) Reset() {
 	*x = StatusResponse{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[48]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4384,7 +4632,7 @@ func (x *StatusResponse) String() string {
 func (*StatusResponse) ProtoMessage() {}
 
 func (x *StatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[48]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4397,7 +4645,7 @@ func (x *StatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusResponse.ProtoReflect.Descriptor instead.
 func (*StatusResponse) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{48}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *StatusResponse) GetApps() []*AppStatus {
@@ -4455,7 +4703,7 @@ type Cause struct {
 
 func (x *Cause) Reset() {
 	*x = Cause{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[49]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4467,7 +4715,7 @@ func (x *Cause) String() string {
 func (*Cause) ProtoMessage() {}
 
 func (x *Cause) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[49]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4480,7 +4728,7 @@ func (x *Cause) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Cause.ProtoReflect.Descriptor instead.
 func (*Cause) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{49}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *Cause) GetKind() string {
@@ -4565,7 +4813,7 @@ type Consequence struct {
 
 func (x *Consequence) Reset() {
 	*x = Consequence{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[50]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4577,7 +4825,7 @@ func (x *Consequence) String() string {
 func (*Consequence) ProtoMessage() {}
 
 func (x *Consequence) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[50]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4590,7 +4838,7 @@ func (x *Consequence) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Consequence.ProtoReflect.Descriptor instead.
 func (*Consequence) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{50}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *Consequence) GetKind() string {
@@ -4639,7 +4887,7 @@ type MachineCheck struct {
 
 func (x *MachineCheck) Reset() {
 	*x = MachineCheck{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[51]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4651,7 +4899,7 @@ func (x *MachineCheck) String() string {
 func (*MachineCheck) ProtoMessage() {}
 
 func (x *MachineCheck) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[51]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4664,7 +4912,7 @@ func (x *MachineCheck) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineCheck.ProtoReflect.Descriptor instead.
 func (*MachineCheck) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{51}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *MachineCheck) GetSafe() bool {
@@ -4692,7 +4940,7 @@ type WatchRequest struct {
 
 func (x *WatchRequest) Reset() {
 	*x = WatchRequest{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[52]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4704,7 +4952,7 @@ func (x *WatchRequest) String() string {
 func (*WatchRequest) ProtoMessage() {}
 
 func (x *WatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[52]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4717,7 +4965,7 @@ func (x *WatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRequest.ProtoReflect.Descriptor instead.
 func (*WatchRequest) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{52}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *WatchRequest) GetApp() *apppb.Ref {
@@ -4747,7 +4995,7 @@ type WatchResponse struct {
 
 func (x *WatchResponse) Reset() {
 	*x = WatchResponse{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[53]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4759,7 +5007,7 @@ func (x *WatchResponse) String() string {
 func (*WatchResponse) ProtoMessage() {}
 
 func (x *WatchResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[53]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4772,7 +5020,7 @@ func (x *WatchResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchResponse.ProtoReflect.Descriptor instead.
 func (*WatchResponse) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{53}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *WatchResponse) GetEpoch() string {
@@ -4807,7 +5055,7 @@ type RestartRequest struct {
 
 func (x *RestartRequest) Reset() {
 	*x = RestartRequest{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[54]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4819,7 +5067,7 @@ func (x *RestartRequest) String() string {
 func (*RestartRequest) ProtoMessage() {}
 
 func (x *RestartRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[54]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4832,7 +5080,7 @@ func (x *RestartRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestartRequest.ProtoReflect.Descriptor instead.
 func (*RestartRequest) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{54}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *RestartRequest) GetDeploymentId() string {
@@ -4851,7 +5099,7 @@ type RestartResponse struct {
 
 func (x *RestartResponse) Reset() {
 	*x = RestartResponse{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[55]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4863,7 +5111,7 @@ func (x *RestartResponse) String() string {
 func (*RestartResponse) ProtoMessage() {}
 
 func (x *RestartResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[55]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4876,7 +5124,7 @@ func (x *RestartResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestartResponse.ProtoReflect.Descriptor instead.
 func (*RestartResponse) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{55}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *RestartResponse) GetDeployment() *Deployment {
@@ -4898,7 +5146,7 @@ type ScaleRequest struct {
 
 func (x *ScaleRequest) Reset() {
 	*x = ScaleRequest{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[56]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4910,7 +5158,7 @@ func (x *ScaleRequest) String() string {
 func (*ScaleRequest) ProtoMessage() {}
 
 func (x *ScaleRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[56]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4923,7 +5171,7 @@ func (x *ScaleRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScaleRequest.ProtoReflect.Descriptor instead.
 func (*ScaleRequest) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{56}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *ScaleRequest) GetDeploymentId() string {
@@ -4956,7 +5204,7 @@ type ScaleResponse struct {
 
 func (x *ScaleResponse) Reset() {
 	*x = ScaleResponse{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[57]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4968,7 +5216,7 @@ func (x *ScaleResponse) String() string {
 func (*ScaleResponse) ProtoMessage() {}
 
 func (x *ScaleResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[57]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4981,7 +5229,7 @@ func (x *ScaleResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScaleResponse.ProtoReflect.Descriptor instead.
 func (*ScaleResponse) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{57}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *ScaleResponse) GetDeployment() *Deployment {
@@ -5059,7 +5307,7 @@ const file_api_deploymentpb_deployment_proto_rawDesc = "" +
 	"\xf8\xe0\x18\x80 \x80\xe1\x18\x80\x02R\acommand\x125\n" +
 	"\binterval\x18\x04 \x01(\v2\x19.google.protobuf.DurationR\binterval\x123\n" +
 	"\atimeout\x18\x05 \x01(\v2\x19.google.protobuf.DurationR\atimeout\x12\x12\n" +
-	"\x04host\x18\x06 \x01(\tR\x04host\"\x82\n" +
+	"\x04host\x18\x06 \x01(\tR\x04host\"\xf5\n" +
 	"\n" +
 	"\n" +
 	"Deployment\x12\x0e\n" +
@@ -5098,7 +5346,19 @@ const file_api_deploymentpb_deployment_proto_rawDesc = "" +
 	"\tcompleted\x183 \x01(\rR\tcompleted\x128\n" +
 	"\bbackends\x184 \x03(\v2\x1c.waypoint.deployment.BackendR\bbackends\x12D\n" +
 	"\x10backend_moved_at\x185 \x01(\v2\x1a.google.protobuf.TimestampR\x0ebackendMovedAt\x12\x12\n" +
-	"\x04uses\x18< \x03(\tR\x04uses\"^\n" +
+	"\x04uses\x18< \x03(\tR\x04uses\x12>\n" +
+	"\n" +
+	"sleep_spec\x18\xcc\x03 \x01(\v2\x1e.waypoint.deployment.SleepSpecR\tsleepSpec\x121\n" +
+	"\x05sleep\x18\xcd\x03 \x01(\v2\x1a.waypoint.deployment.SleepR\x05sleep\"s\n" +
+	"\tSleepSpec\x12-\n" +
+	"\x04idle\x18\x01 \x01(\v2\x19.google.protobuf.DurationR\x04idle\x12\x1b\n" +
+	"\x05after\x18\x02 \x03(\tB\x05\x80\xe1\x18\x80\bR\x05after\x12\x1a\n" +
+	"\bobstacle\x18\x03 \x01(\tR\bobstacle\"\x9c\x01\n" +
+	"\x05Sleep\x125\n" +
+	"\x05state\x18\x01 \x01(\x0e2\x1f.waypoint.deployment.SleepStateR\x05state\x120\n" +
+	"\x05since\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x05since\x12\x18\n" +
+	"\aversion\x18\x03 \x01(\x04R\aversion\x12\x10\n" +
+	"\x03nap\x18\x04 \x01(\x03R\x03nap\"^\n" +
 	"\aBackend\x12\x10\n" +
 	"\x03app\x18\x01 \x01(\tR\x03app\x12#\n" +
 	"\rdeployment_id\x18\x02 \x01(\tR\fdeploymentId\x12\x1c\n" +
@@ -5170,7 +5430,8 @@ const file_api_deploymentpb_deployment_proto_rawDesc = "" +
 	"created_at\x18\v \x01(\v2\x1a.google.protobuf.TimestampR\tcreatedAt\x125\n" +
 	"\bended_at\x18\f \x01(\v2\x1a.google.protobuf.TimestampR\aendedAt\x12\x12\n" +
 	"\x04data\x18\r \x01(\fR\x04data\x12+\n" +
-	"\x05actor\x18( \x01(\v2\x15.waypoint.actor.ActorR\x05actor\"\xeb\t\n" +
+	"\x05actor\x18( \x01(\v2\x15.waypoint.actor.ActorR\x05actor\"\xc0\n" +
+	"\n" +
 	"\bInstance\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12#\n" +
 	"\rdeployment_id\x18\x02 \x01(\tR\fdeploymentId\x12#\n" +
@@ -5211,7 +5472,10 @@ const file_api_deploymentpb_deployment_proto_rawDesc = "" +
 	"\amachine\x18\x1c \x01(\tR\amachine\x125\n" +
 	"\avolumes\x18\x1d \x03(\v2\x1b.waypoint.deployment.VolumeR\avolumes\x12\x18\n" +
 	"\anetwork\x18\x1e \x01(\tR\anetwork\x12\x18\n" +
-	"\aaddress\x18\x1f \x01(\tR\aaddress\"Q\n" +
+	"\aaddress\x18\x1f \x01(\tR\aaddress\x12\x1c\n" +
+	"\tcan_sleep\x18\xcc\x03 \x01(\bR\bcanSleep\x12\x1c\n" +
+	"\tended_nap\x18\xcd\x03 \x01(\x03R\bendedNap\x12\x17\n" +
+	"\x06sleeps\x18\xce\x03 \x01(\rR\x06sleeps\"Q\n" +
 	"\x04Home\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x120\n" +
 	"\x05since\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x05since\"j\n" +
@@ -5251,7 +5515,7 @@ const file_api_deploymentpb_deployment_proto_rawDesc = "" +
 	"\tplacement\x18\x01 \x03(\tB\x04\x80\xe1\x18 R\tplacement\x12$\n" +
 	"\n" +
 	"allowances\x18\x02 \x03(\tB\x04\x80\xe1\x18\x10R\n" +
-	"allowances\"\xfd\x05\n" +
+	"allowances\"\xbd\x06\n" +
 	"\x17CreateDeploymentRequest\x12#\n" +
 	"\x03app\x18\x01 \x01(\v2\x11.waypoint.app.RefR\x03app\x120\n" +
 	"\x05fence\x18\x02 \x01(\v2\x1a.waypoint.deployment.FenceR\x05fence\x12\x1f\n" +
@@ -5273,7 +5537,9 @@ const file_api_deploymentpb_deployment_proto_rawDesc = "" +
 	"\x05ports\x187 \x03(\v2\x1d.waypoint.deployment.PortSpecB\x05\x80\xe1\x18\x80\x02R\x05ports\x129\n" +
 	"\blifetime\x182 \x01(\x0e2\x1d.waypoint.deployment.LifetimeR\blifetime\x12'\n" +
 	"\frestart_with\x183 \x03(\tB\x04\x80\xe1\x18@R\vrestartWith\x12\x18\n" +
-	"\x04uses\x18< \x03(\tB\x04\x80\xe1\x18@R\x04uses\"\xe3\x01\n" +
+	"\x04uses\x18< \x03(\tB\x04\x80\xe1\x18@R\x04uses\x12>\n" +
+	"\n" +
+	"sleep_spec\x18\xcc\x03 \x01(\v2\x1e.waypoint.deployment.SleepSpecR\tsleepSpec\"\xe3\x01\n" +
 	"\x18CreateDeploymentResponse\x12?\n" +
 	"\n" +
 	"deployment\x18\x01 \x01(\v2\x1f.waypoint.deployment.DeploymentR\n" +
@@ -5354,7 +5620,7 @@ const file_api_deploymentpb_deployment_proto_rawDesc = "" +
 	"\tpage_size\x18\x02 \x01(\rR\bpageSize\x12$\n" +
 	"\n" +
 	"page_token\x18\x03 \x01(\tB\x05\xf8\xe0\x18\x80\bR\tpageToken\x12&\n" +
-	"\x0echeck_machines\x18\x84\x02 \x01(\bR\rcheckMachines\"\x8a\x05\n" +
+	"\x0echeck_machines\x18\x84\x02 \x01(\bR\rcheckMachines\"\xbc\x05\n" +
 	"\tAppStatus\x12#\n" +
 	"\x03app\x18\x01 \x01(\v2\x11.waypoint.app.RefR\x03app\x120\n" +
 	"\x05build\x18\x02 \x01(\v2\x1a.waypoint.deployment.BuildR\x05build\x12?\n" +
@@ -5373,7 +5639,9 @@ const file_api_deploymentpb_deployment_proto_rawDesc = "" +
 	"\x04site\x18\r \x01(\v2\x1f.waypoint.deployment.SiteStatusR\x04site\x12\x1a\n" +
 	"\bmachines\x18\x0e \x03(\tR\bmachines\x125\n" +
 	"\avolumes\x18\x0f \x03(\v2\x1b.waypoint.deployment.VolumeR\avolumes\x125\n" +
-	"\x05ports\x187 \x03(\v2\x1f.waypoint.deployment.PortStatusR\x05portsJ\x04\b\x06\x10\a\"\xed\x01\n" +
+	"\x05ports\x187 \x03(\v2\x1f.waypoint.deployment.PortStatusR\x05ports\x12\x17\n" +
+	"\x06asleep\x18\xcc\x03 \x01(\bR\x06asleep\x12\x17\n" +
+	"\x06waking\x18\xcd\x03 \x01(\bR\x06wakingJ\x04\b\x06\x10\a\"\xed\x01\n" +
 	"\n" +
 	"SiteStatus\x12\x1a\n" +
 	"\bpassword\x18\x01 \x01(\bR\bpassword\x12\x14\n" +
@@ -5433,7 +5701,12 @@ const file_api_deploymentpb_deployment_proto_rawDesc = "" +
 	"\x0eSTATUS_RUNNING\x10\x01\x12\x14\n" +
 	"\x10STATUS_SUCCEEDED\x10\x02\x12\x11\n" +
 	"\rSTATUS_FAILED\x10\x03\x12\x14\n" +
-	"\x10STATUS_DESTROYED\x10\x04*N\n" +
+	"\x10STATUS_DESTROYED\x10\x04*Q\n" +
+	"\n" +
+	"SleepState\x12\x15\n" +
+	"\x11SLEEP_STATE_AWAKE\x10\x00\x12\x14\n" +
+	"\x10SLEEP_STATE_IDLE\x10\x01\x12\x16\n" +
+	"\x12SLEEP_STATE_ASLEEP\x10\x02*N\n" +
 	"\bLifetime\x12\x18\n" +
 	"\x14LIFETIME_UNSPECIFIED\x10\x00\x12\x15\n" +
 	"\x11LIFETIME_MAY_EXIT\x10\x01\x12\x11\n" +
@@ -5457,13 +5730,14 @@ const file_api_deploymentpb_deployment_proto_rawDesc = "" +
 	"\x17INSTANCE_STATE_ATTACHED\x10\x01\x12\x1b\n" +
 	"\x17INSTANCE_STATE_DETACHED\x10\x02\x12\x17\n" +
 	"\x13INSTANCE_STATE_LOST\x10\x03\x12\x19\n" +
-	"\x15INSTANCE_STATE_EXITED\x10\x04*l\n" +
+	"\x15INSTANCE_STATE_EXITED\x10\x04*~\n" +
 	"\x05Phase\x12\x15\n" +
 	"\x11PHASE_UNSPECIFIED\x10\x00\x12\x12\n" +
 	"\x0ePHASE_STARTING\x10\x01\x12\x0f\n" +
 	"\vPHASE_READY\x10\x02\x12\x11\n" +
 	"\rPHASE_UNREADY\x10\x03\x12\x14\n" +
-	"\x10PHASE_RESTARTING\x10\x042\x87\r\n" +
+	"\x10PHASE_RESTARTING\x10\x04\x12\x10\n" +
+	"\fPHASE_ASLEEP\x10\x052\x87\r\n" +
 	"\x11DeploymentService\x12n\n" +
 	"\vCreateBuild\x12'.waypoint.deployment.CreateBuildRequest\x1a(.waypoint.deployment.CreateBuildResponse\"\f\xea\xe0\x18\b\n" +
 	"\x02\x02\x06\x10\x02(\x04\x12n\n" +
@@ -5523,239 +5797,248 @@ func file_api_deploymentpb_deployment_proto_rawDescGZIP() []byte {
 	return file_api_deploymentpb_deployment_proto_rawDescData
 }
 
-var file_api_deploymentpb_deployment_proto_enumTypes = make([]protoimpl.EnumInfo, 6)
-var file_api_deploymentpb_deployment_proto_msgTypes = make([]protoimpl.MessageInfo, 58)
+var file_api_deploymentpb_deployment_proto_enumTypes = make([]protoimpl.EnumInfo, 7)
+var file_api_deploymentpb_deployment_proto_msgTypes = make([]protoimpl.MessageInfo, 60)
 var file_api_deploymentpb_deployment_proto_goTypes = []any{
 	(Status)(0),                       // 0: waypoint.deployment.Status
-	(Lifetime)(0),                     // 1: waypoint.deployment.Lifetime
-	(PortState)(0),                    // 2: waypoint.deployment.PortState
-	(Overlap)(0),                      // 3: waypoint.deployment.Overlap
-	(InstanceState)(0),                // 4: waypoint.deployment.InstanceState
-	(Phase)(0),                        // 5: waypoint.deployment.Phase
-	(*Fence)(nil),                     // 6: waypoint.deployment.Fence
-	(*Build)(nil),                     // 7: waypoint.deployment.Build
-	(*Source)(nil),                    // 8: waypoint.deployment.Source
-	(*Artifact)(nil),                  // 9: waypoint.deployment.Artifact
-	(*Image)(nil),                     // 10: waypoint.deployment.Image
-	(*Service)(nil),                   // 11: waypoint.deployment.Service
-	(*HealthCheck)(nil),               // 12: waypoint.deployment.HealthCheck
-	(*Deployment)(nil),                // 13: waypoint.deployment.Deployment
-	(*Backend)(nil),                   // 14: waypoint.deployment.Backend
-	(*PortSpec)(nil),                  // 15: waypoint.deployment.PortSpec
-	(*PortStatus)(nil),                // 16: waypoint.deployment.PortStatus
-	(*ScheduleSpec)(nil),              // 17: waypoint.deployment.ScheduleSpec
-	(*Storage)(nil),                   // 18: waypoint.deployment.Storage
-	(*Volume)(nil),                    // 19: waypoint.deployment.Volume
-	(*Release)(nil),                   // 20: waypoint.deployment.Release
-	(*Instance)(nil),                  // 21: waypoint.deployment.Instance
-	(*Home)(nil),                      // 22: waypoint.deployment.Home
-	(*RestartGrant)(nil),              // 23: waypoint.deployment.RestartGrant
-	(*CreateBuildRequest)(nil),        // 24: waypoint.deployment.CreateBuildRequest
-	(*CreateBuildResponse)(nil),       // 25: waypoint.deployment.CreateBuildResponse
-	(*FinishBuildRequest)(nil),        // 26: waypoint.deployment.FinishBuildRequest
-	(*FinishBuildResponse)(nil),       // 27: waypoint.deployment.FinishBuildResponse
-	(*ListBuildsRequest)(nil),         // 28: waypoint.deployment.ListBuildsRequest
-	(*ListBuildsResponse)(nil),        // 29: waypoint.deployment.ListBuildsResponse
-	(*GetArtifactRequest)(nil),        // 30: waypoint.deployment.GetArtifactRequest
-	(*GetArtifactResponse)(nil),       // 31: waypoint.deployment.GetArtifactResponse
-	(*Demands)(nil),                   // 32: waypoint.deployment.Demands
-	(*CreateDeploymentRequest)(nil),   // 33: waypoint.deployment.CreateDeploymentRequest
-	(*CreateDeploymentResponse)(nil),  // 34: waypoint.deployment.CreateDeploymentResponse
-	(*FinishDeploymentRequest)(nil),   // 35: waypoint.deployment.FinishDeploymentRequest
-	(*FinishDeploymentResponse)(nil),  // 36: waypoint.deployment.FinishDeploymentResponse
-	(*DestroyDeploymentRequest)(nil),  // 37: waypoint.deployment.DestroyDeploymentRequest
-	(*DestroyDeploymentResponse)(nil), // 38: waypoint.deployment.DestroyDeploymentResponse
-	(*GetDeploymentRequest)(nil),      // 39: waypoint.deployment.GetDeploymentRequest
-	(*GetDeploymentResponse)(nil),     // 40: waypoint.deployment.GetDeploymentResponse
-	(*ListDeploymentsRequest)(nil),    // 41: waypoint.deployment.ListDeploymentsRequest
-	(*ListDeploymentsResponse)(nil),   // 42: waypoint.deployment.ListDeploymentsResponse
-	(*CreateReleaseRequest)(nil),      // 43: waypoint.deployment.CreateReleaseRequest
-	(*CreateReleaseResponse)(nil),     // 44: waypoint.deployment.CreateReleaseResponse
-	(*FinishReleaseRequest)(nil),      // 45: waypoint.deployment.FinishReleaseRequest
-	(*FinishReleaseResponse)(nil),     // 46: waypoint.deployment.FinishReleaseResponse
-	(*ListReleasesRequest)(nil),       // 47: waypoint.deployment.ListReleasesRequest
-	(*ListReleasesResponse)(nil),      // 48: waypoint.deployment.ListReleasesResponse
-	(*ListInstancesRequest)(nil),      // 49: waypoint.deployment.ListInstancesRequest
-	(*ListInstancesResponse)(nil),     // 50: waypoint.deployment.ListInstancesResponse
-	(*StatusRequest)(nil),             // 51: waypoint.deployment.StatusRequest
-	(*AppStatus)(nil),                 // 52: waypoint.deployment.AppStatus
-	(*SiteStatus)(nil),                // 53: waypoint.deployment.SiteStatus
-	(*StatusResponse)(nil),            // 54: waypoint.deployment.StatusResponse
-	(*Cause)(nil),                     // 55: waypoint.deployment.Cause
-	(*Consequence)(nil),               // 56: waypoint.deployment.Consequence
-	(*MachineCheck)(nil),              // 57: waypoint.deployment.MachineCheck
-	(*WatchRequest)(nil),              // 58: waypoint.deployment.WatchRequest
-	(*WatchResponse)(nil),             // 59: waypoint.deployment.WatchResponse
-	(*RestartRequest)(nil),            // 60: waypoint.deployment.RestartRequest
-	(*RestartResponse)(nil),           // 61: waypoint.deployment.RestartResponse
-	(*ScaleRequest)(nil),              // 62: waypoint.deployment.ScaleRequest
-	(*ScaleResponse)(nil),             // 63: waypoint.deployment.ScaleResponse
-	(*apppb.Ref)(nil),                 // 64: waypoint.app.Ref
-	(*timestamppb.Timestamp)(nil),     // 65: google.protobuf.Timestamp
-	(*actorpb.Actor)(nil),             // 66: waypoint.actor.Actor
-	(*durationpb.Duration)(nil),       // 67: google.protobuf.Duration
-	(*versionpb.Build)(nil),           // 68: waypoint.version.Build
+	(SleepState)(0),                   // 1: waypoint.deployment.SleepState
+	(Lifetime)(0),                     // 2: waypoint.deployment.Lifetime
+	(PortState)(0),                    // 3: waypoint.deployment.PortState
+	(Overlap)(0),                      // 4: waypoint.deployment.Overlap
+	(InstanceState)(0),                // 5: waypoint.deployment.InstanceState
+	(Phase)(0),                        // 6: waypoint.deployment.Phase
+	(*Fence)(nil),                     // 7: waypoint.deployment.Fence
+	(*Build)(nil),                     // 8: waypoint.deployment.Build
+	(*Source)(nil),                    // 9: waypoint.deployment.Source
+	(*Artifact)(nil),                  // 10: waypoint.deployment.Artifact
+	(*Image)(nil),                     // 11: waypoint.deployment.Image
+	(*Service)(nil),                   // 12: waypoint.deployment.Service
+	(*HealthCheck)(nil),               // 13: waypoint.deployment.HealthCheck
+	(*Deployment)(nil),                // 14: waypoint.deployment.Deployment
+	(*SleepSpec)(nil),                 // 15: waypoint.deployment.SleepSpec
+	(*Sleep)(nil),                     // 16: waypoint.deployment.Sleep
+	(*Backend)(nil),                   // 17: waypoint.deployment.Backend
+	(*PortSpec)(nil),                  // 18: waypoint.deployment.PortSpec
+	(*PortStatus)(nil),                // 19: waypoint.deployment.PortStatus
+	(*ScheduleSpec)(nil),              // 20: waypoint.deployment.ScheduleSpec
+	(*Storage)(nil),                   // 21: waypoint.deployment.Storage
+	(*Volume)(nil),                    // 22: waypoint.deployment.Volume
+	(*Release)(nil),                   // 23: waypoint.deployment.Release
+	(*Instance)(nil),                  // 24: waypoint.deployment.Instance
+	(*Home)(nil),                      // 25: waypoint.deployment.Home
+	(*RestartGrant)(nil),              // 26: waypoint.deployment.RestartGrant
+	(*CreateBuildRequest)(nil),        // 27: waypoint.deployment.CreateBuildRequest
+	(*CreateBuildResponse)(nil),       // 28: waypoint.deployment.CreateBuildResponse
+	(*FinishBuildRequest)(nil),        // 29: waypoint.deployment.FinishBuildRequest
+	(*FinishBuildResponse)(nil),       // 30: waypoint.deployment.FinishBuildResponse
+	(*ListBuildsRequest)(nil),         // 31: waypoint.deployment.ListBuildsRequest
+	(*ListBuildsResponse)(nil),        // 32: waypoint.deployment.ListBuildsResponse
+	(*GetArtifactRequest)(nil),        // 33: waypoint.deployment.GetArtifactRequest
+	(*GetArtifactResponse)(nil),       // 34: waypoint.deployment.GetArtifactResponse
+	(*Demands)(nil),                   // 35: waypoint.deployment.Demands
+	(*CreateDeploymentRequest)(nil),   // 36: waypoint.deployment.CreateDeploymentRequest
+	(*CreateDeploymentResponse)(nil),  // 37: waypoint.deployment.CreateDeploymentResponse
+	(*FinishDeploymentRequest)(nil),   // 38: waypoint.deployment.FinishDeploymentRequest
+	(*FinishDeploymentResponse)(nil),  // 39: waypoint.deployment.FinishDeploymentResponse
+	(*DestroyDeploymentRequest)(nil),  // 40: waypoint.deployment.DestroyDeploymentRequest
+	(*DestroyDeploymentResponse)(nil), // 41: waypoint.deployment.DestroyDeploymentResponse
+	(*GetDeploymentRequest)(nil),      // 42: waypoint.deployment.GetDeploymentRequest
+	(*GetDeploymentResponse)(nil),     // 43: waypoint.deployment.GetDeploymentResponse
+	(*ListDeploymentsRequest)(nil),    // 44: waypoint.deployment.ListDeploymentsRequest
+	(*ListDeploymentsResponse)(nil),   // 45: waypoint.deployment.ListDeploymentsResponse
+	(*CreateReleaseRequest)(nil),      // 46: waypoint.deployment.CreateReleaseRequest
+	(*CreateReleaseResponse)(nil),     // 47: waypoint.deployment.CreateReleaseResponse
+	(*FinishReleaseRequest)(nil),      // 48: waypoint.deployment.FinishReleaseRequest
+	(*FinishReleaseResponse)(nil),     // 49: waypoint.deployment.FinishReleaseResponse
+	(*ListReleasesRequest)(nil),       // 50: waypoint.deployment.ListReleasesRequest
+	(*ListReleasesResponse)(nil),      // 51: waypoint.deployment.ListReleasesResponse
+	(*ListInstancesRequest)(nil),      // 52: waypoint.deployment.ListInstancesRequest
+	(*ListInstancesResponse)(nil),     // 53: waypoint.deployment.ListInstancesResponse
+	(*StatusRequest)(nil),             // 54: waypoint.deployment.StatusRequest
+	(*AppStatus)(nil),                 // 55: waypoint.deployment.AppStatus
+	(*SiteStatus)(nil),                // 56: waypoint.deployment.SiteStatus
+	(*StatusResponse)(nil),            // 57: waypoint.deployment.StatusResponse
+	(*Cause)(nil),                     // 58: waypoint.deployment.Cause
+	(*Consequence)(nil),               // 59: waypoint.deployment.Consequence
+	(*MachineCheck)(nil),              // 60: waypoint.deployment.MachineCheck
+	(*WatchRequest)(nil),              // 61: waypoint.deployment.WatchRequest
+	(*WatchResponse)(nil),             // 62: waypoint.deployment.WatchResponse
+	(*RestartRequest)(nil),            // 63: waypoint.deployment.RestartRequest
+	(*RestartResponse)(nil),           // 64: waypoint.deployment.RestartResponse
+	(*ScaleRequest)(nil),              // 65: waypoint.deployment.ScaleRequest
+	(*ScaleResponse)(nil),             // 66: waypoint.deployment.ScaleResponse
+	(*apppb.Ref)(nil),                 // 67: waypoint.app.Ref
+	(*timestamppb.Timestamp)(nil),     // 68: google.protobuf.Timestamp
+	(*actorpb.Actor)(nil),             // 69: waypoint.actor.Actor
+	(*durationpb.Duration)(nil),       // 70: google.protobuf.Duration
+	(*versionpb.Build)(nil),           // 71: waypoint.version.Build
 }
 var file_api_deploymentpb_deployment_proto_depIdxs = []int32{
-	64,  // 0: waypoint.deployment.Build.app:type_name -> waypoint.app.Ref
-	6,   // 1: waypoint.deployment.Build.fence:type_name -> waypoint.deployment.Fence
+	67,  // 0: waypoint.deployment.Build.app:type_name -> waypoint.app.Ref
+	7,   // 1: waypoint.deployment.Build.fence:type_name -> waypoint.deployment.Fence
 	0,   // 2: waypoint.deployment.Build.status:type_name -> waypoint.deployment.Status
-	65,  // 3: waypoint.deployment.Build.created_at:type_name -> google.protobuf.Timestamp
-	65,  // 4: waypoint.deployment.Build.ended_at:type_name -> google.protobuf.Timestamp
-	8,   // 5: waypoint.deployment.Build.source:type_name -> waypoint.deployment.Source
-	66,  // 6: waypoint.deployment.Build.actor:type_name -> waypoint.actor.Actor
-	64,  // 7: waypoint.deployment.Artifact.app:type_name -> waypoint.app.Ref
-	65,  // 8: waypoint.deployment.Artifact.created_at:type_name -> google.protobuf.Timestamp
-	10,  // 9: waypoint.deployment.Artifact.image:type_name -> waypoint.deployment.Image
-	12,  // 10: waypoint.deployment.Service.health:type_name -> waypoint.deployment.HealthCheck
-	67,  // 11: waypoint.deployment.Service.start_timeout:type_name -> google.protobuf.Duration
-	67,  // 12: waypoint.deployment.HealthCheck.interval:type_name -> google.protobuf.Duration
-	67,  // 13: waypoint.deployment.HealthCheck.timeout:type_name -> google.protobuf.Duration
-	64,  // 14: waypoint.deployment.Deployment.app:type_name -> waypoint.app.Ref
-	6,   // 15: waypoint.deployment.Deployment.fence:type_name -> waypoint.deployment.Fence
+	68,  // 3: waypoint.deployment.Build.created_at:type_name -> google.protobuf.Timestamp
+	68,  // 4: waypoint.deployment.Build.ended_at:type_name -> google.protobuf.Timestamp
+	9,   // 5: waypoint.deployment.Build.source:type_name -> waypoint.deployment.Source
+	69,  // 6: waypoint.deployment.Build.actor:type_name -> waypoint.actor.Actor
+	67,  // 7: waypoint.deployment.Artifact.app:type_name -> waypoint.app.Ref
+	68,  // 8: waypoint.deployment.Artifact.created_at:type_name -> google.protobuf.Timestamp
+	11,  // 9: waypoint.deployment.Artifact.image:type_name -> waypoint.deployment.Image
+	13,  // 10: waypoint.deployment.Service.health:type_name -> waypoint.deployment.HealthCheck
+	70,  // 11: waypoint.deployment.Service.start_timeout:type_name -> google.protobuf.Duration
+	70,  // 12: waypoint.deployment.HealthCheck.interval:type_name -> google.protobuf.Duration
+	70,  // 13: waypoint.deployment.HealthCheck.timeout:type_name -> google.protobuf.Duration
+	67,  // 14: waypoint.deployment.Deployment.app:type_name -> waypoint.app.Ref
+	7,   // 15: waypoint.deployment.Deployment.fence:type_name -> waypoint.deployment.Fence
 	0,   // 16: waypoint.deployment.Deployment.status:type_name -> waypoint.deployment.Status
-	65,  // 17: waypoint.deployment.Deployment.created_at:type_name -> google.protobuf.Timestamp
-	65,  // 18: waypoint.deployment.Deployment.ended_at:type_name -> google.protobuf.Timestamp
-	65,  // 19: waypoint.deployment.Deployment.destroyed_at:type_name -> google.protobuf.Timestamp
-	11,  // 20: waypoint.deployment.Deployment.service:type_name -> waypoint.deployment.Service
-	18,  // 21: waypoint.deployment.Deployment.storage:type_name -> waypoint.deployment.Storage
-	17,  // 22: waypoint.deployment.Deployment.schedules:type_name -> waypoint.deployment.ScheduleSpec
-	15,  // 23: waypoint.deployment.Deployment.ports:type_name -> waypoint.deployment.PortSpec
-	66,  // 24: waypoint.deployment.Deployment.actor:type_name -> waypoint.actor.Actor
-	66,  // 25: waypoint.deployment.Deployment.destroyed_by:type_name -> waypoint.actor.Actor
-	32,  // 26: waypoint.deployment.Deployment.demands:type_name -> waypoint.deployment.Demands
-	1,   // 27: waypoint.deployment.Deployment.lifetime:type_name -> waypoint.deployment.Lifetime
-	14,  // 28: waypoint.deployment.Deployment.backends:type_name -> waypoint.deployment.Backend
-	65,  // 29: waypoint.deployment.Deployment.backend_moved_at:type_name -> google.protobuf.Timestamp
-	64,  // 30: waypoint.deployment.PortStatus.app:type_name -> waypoint.app.Ref
-	15,  // 31: waypoint.deployment.PortStatus.spec:type_name -> waypoint.deployment.PortSpec
-	2,   // 32: waypoint.deployment.PortStatus.state:type_name -> waypoint.deployment.PortState
-	64,  // 33: waypoint.deployment.PortStatus.owner:type_name -> waypoint.app.Ref
-	3,   // 34: waypoint.deployment.ScheduleSpec.overlap:type_name -> waypoint.deployment.Overlap
-	67,  // 35: waypoint.deployment.ScheduleSpec.timeout:type_name -> google.protobuf.Duration
-	67,  // 36: waypoint.deployment.ScheduleSpec.start_within:type_name -> google.protobuf.Duration
-	19,  // 37: waypoint.deployment.Storage.volumes:type_name -> waypoint.deployment.Volume
-	65,  // 38: waypoint.deployment.Volume.created_at:type_name -> google.protobuf.Timestamp
-	65,  // 39: waypoint.deployment.Volume.missing_since:type_name -> google.protobuf.Timestamp
-	64,  // 40: waypoint.deployment.Release.app:type_name -> waypoint.app.Ref
-	6,   // 41: waypoint.deployment.Release.fence:type_name -> waypoint.deployment.Fence
-	0,   // 42: waypoint.deployment.Release.status:type_name -> waypoint.deployment.Status
-	65,  // 43: waypoint.deployment.Release.created_at:type_name -> google.protobuf.Timestamp
-	65,  // 44: waypoint.deployment.Release.ended_at:type_name -> google.protobuf.Timestamp
-	66,  // 45: waypoint.deployment.Release.actor:type_name -> waypoint.actor.Actor
-	64,  // 46: waypoint.deployment.Instance.app:type_name -> waypoint.app.Ref
-	4,   // 47: waypoint.deployment.Instance.state:type_name -> waypoint.deployment.InstanceState
-	68,  // 48: waypoint.deployment.Instance.build:type_name -> waypoint.version.Build
-	65,  // 49: waypoint.deployment.Instance.started_at:type_name -> google.protobuf.Timestamp
-	65,  // 50: waypoint.deployment.Instance.attached_at:type_name -> google.protobuf.Timestamp
-	65,  // 51: waypoint.deployment.Instance.changed_at:type_name -> google.protobuf.Timestamp
-	65,  // 52: waypoint.deployment.Instance.child_since:type_name -> google.protobuf.Timestamp
-	23,  // 53: waypoint.deployment.Instance.restart_grant:type_name -> waypoint.deployment.RestartGrant
-	5,   // 54: waypoint.deployment.Instance.phase:type_name -> waypoint.deployment.Phase
-	65,  // 55: waypoint.deployment.Instance.phase_since:type_name -> google.protobuf.Timestamp
-	22,  // 56: waypoint.deployment.Instance.homes:type_name -> waypoint.deployment.Home
-	19,  // 57: waypoint.deployment.Instance.volumes:type_name -> waypoint.deployment.Volume
-	65,  // 58: waypoint.deployment.Home.since:type_name -> google.protobuf.Timestamp
-	65,  // 59: waypoint.deployment.RestartGrant.at:type_name -> google.protobuf.Timestamp
-	64,  // 60: waypoint.deployment.CreateBuildRequest.app:type_name -> waypoint.app.Ref
-	6,   // 61: waypoint.deployment.CreateBuildRequest.fence:type_name -> waypoint.deployment.Fence
-	8,   // 62: waypoint.deployment.CreateBuildRequest.source:type_name -> waypoint.deployment.Source
-	7,   // 63: waypoint.deployment.CreateBuildResponse.build:type_name -> waypoint.deployment.Build
-	6,   // 64: waypoint.deployment.FinishBuildRequest.fence:type_name -> waypoint.deployment.Fence
-	9,   // 65: waypoint.deployment.FinishBuildRequest.artifact:type_name -> waypoint.deployment.Artifact
-	7,   // 66: waypoint.deployment.FinishBuildResponse.build:type_name -> waypoint.deployment.Build
-	9,   // 67: waypoint.deployment.FinishBuildResponse.artifact:type_name -> waypoint.deployment.Artifact
-	64,  // 68: waypoint.deployment.ListBuildsRequest.app:type_name -> waypoint.app.Ref
-	7,   // 69: waypoint.deployment.ListBuildsResponse.builds:type_name -> waypoint.deployment.Build
-	64,  // 70: waypoint.deployment.GetArtifactRequest.app:type_name -> waypoint.app.Ref
-	9,   // 71: waypoint.deployment.GetArtifactResponse.artifact:type_name -> waypoint.deployment.Artifact
-	64,  // 72: waypoint.deployment.CreateDeploymentRequest.app:type_name -> waypoint.app.Ref
-	6,   // 73: waypoint.deployment.CreateDeploymentRequest.fence:type_name -> waypoint.deployment.Fence
-	11,  // 74: waypoint.deployment.CreateDeploymentRequest.service:type_name -> waypoint.deployment.Service
-	18,  // 75: waypoint.deployment.CreateDeploymentRequest.storage:type_name -> waypoint.deployment.Storage
-	17,  // 76: waypoint.deployment.CreateDeploymentRequest.schedules:type_name -> waypoint.deployment.ScheduleSpec
-	32,  // 77: waypoint.deployment.CreateDeploymentRequest.demands:type_name -> waypoint.deployment.Demands
-	15,  // 78: waypoint.deployment.CreateDeploymentRequest.ports:type_name -> waypoint.deployment.PortSpec
-	1,   // 79: waypoint.deployment.CreateDeploymentRequest.lifetime:type_name -> waypoint.deployment.Lifetime
-	13,  // 80: waypoint.deployment.CreateDeploymentResponse.deployment:type_name -> waypoint.deployment.Deployment
-	6,   // 81: waypoint.deployment.FinishDeploymentRequest.fence:type_name -> waypoint.deployment.Fence
-	13,  // 82: waypoint.deployment.FinishDeploymentResponse.deployment:type_name -> waypoint.deployment.Deployment
-	6,   // 83: waypoint.deployment.DestroyDeploymentRequest.fence:type_name -> waypoint.deployment.Fence
-	13,  // 84: waypoint.deployment.DestroyDeploymentResponse.deployment:type_name -> waypoint.deployment.Deployment
-	13,  // 85: waypoint.deployment.GetDeploymentResponse.deployment:type_name -> waypoint.deployment.Deployment
-	9,   // 86: waypoint.deployment.GetDeploymentResponse.artifact:type_name -> waypoint.deployment.Artifact
-	7,   // 87: waypoint.deployment.GetDeploymentResponse.build:type_name -> waypoint.deployment.Build
-	64,  // 88: waypoint.deployment.ListDeploymentsRequest.app:type_name -> waypoint.app.Ref
-	13,  // 89: waypoint.deployment.ListDeploymentsResponse.deployments:type_name -> waypoint.deployment.Deployment
-	64,  // 90: waypoint.deployment.CreateReleaseRequest.app:type_name -> waypoint.app.Ref
-	6,   // 91: waypoint.deployment.CreateReleaseRequest.fence:type_name -> waypoint.deployment.Fence
-	20,  // 92: waypoint.deployment.CreateReleaseResponse.release:type_name -> waypoint.deployment.Release
-	6,   // 93: waypoint.deployment.FinishReleaseRequest.fence:type_name -> waypoint.deployment.Fence
-	20,  // 94: waypoint.deployment.FinishReleaseResponse.release:type_name -> waypoint.deployment.Release
-	64,  // 95: waypoint.deployment.ListReleasesRequest.app:type_name -> waypoint.app.Ref
-	20,  // 96: waypoint.deployment.ListReleasesResponse.releases:type_name -> waypoint.deployment.Release
-	64,  // 97: waypoint.deployment.ListInstancesRequest.app:type_name -> waypoint.app.Ref
-	21,  // 98: waypoint.deployment.ListInstancesResponse.instances:type_name -> waypoint.deployment.Instance
-	64,  // 99: waypoint.deployment.StatusRequest.app:type_name -> waypoint.app.Ref
-	64,  // 100: waypoint.deployment.AppStatus.app:type_name -> waypoint.app.Ref
-	7,   // 101: waypoint.deployment.AppStatus.build:type_name -> waypoint.deployment.Build
-	13,  // 102: waypoint.deployment.AppStatus.deployment:type_name -> waypoint.deployment.Deployment
-	20,  // 103: waypoint.deployment.AppStatus.release:type_name -> waypoint.deployment.Release
-	13,  // 104: waypoint.deployment.AppStatus.released:type_name -> waypoint.deployment.Deployment
-	53,  // 105: waypoint.deployment.AppStatus.site:type_name -> waypoint.deployment.SiteStatus
-	19,  // 106: waypoint.deployment.AppStatus.volumes:type_name -> waypoint.deployment.Volume
-	16,  // 107: waypoint.deployment.AppStatus.ports:type_name -> waypoint.deployment.PortStatus
-	65,  // 108: waypoint.deployment.SiteStatus.maintenance_since:type_name -> google.protobuf.Timestamp
-	52,  // 109: waypoint.deployment.StatusResponse.apps:type_name -> waypoint.deployment.AppStatus
-	57,  // 110: waypoint.deployment.StatusResponse.machine_check:type_name -> waypoint.deployment.MachineCheck
-	55,  // 111: waypoint.deployment.StatusResponse.causes:type_name -> waypoint.deployment.Cause
-	65,  // 112: waypoint.deployment.Cause.since:type_name -> google.protobuf.Timestamp
-	56,  // 113: waypoint.deployment.Cause.moved:type_name -> waypoint.deployment.Consequence
-	56,  // 114: waypoint.deployment.Cause.waiting:type_name -> waypoint.deployment.Consequence
-	64,  // 115: waypoint.deployment.Consequence.app:type_name -> waypoint.app.Ref
-	64,  // 116: waypoint.deployment.WatchRequest.app:type_name -> waypoint.app.Ref
-	13,  // 117: waypoint.deployment.RestartResponse.deployment:type_name -> waypoint.deployment.Deployment
-	6,   // 118: waypoint.deployment.ScaleRequest.fence:type_name -> waypoint.deployment.Fence
-	13,  // 119: waypoint.deployment.ScaleResponse.deployment:type_name -> waypoint.deployment.Deployment
-	24,  // 120: waypoint.deployment.DeploymentService.CreateBuild:input_type -> waypoint.deployment.CreateBuildRequest
-	26,  // 121: waypoint.deployment.DeploymentService.FinishBuild:input_type -> waypoint.deployment.FinishBuildRequest
-	28,  // 122: waypoint.deployment.DeploymentService.ListBuilds:input_type -> waypoint.deployment.ListBuildsRequest
-	30,  // 123: waypoint.deployment.DeploymentService.GetArtifact:input_type -> waypoint.deployment.GetArtifactRequest
-	33,  // 124: waypoint.deployment.DeploymentService.CreateDeployment:input_type -> waypoint.deployment.CreateDeploymentRequest
-	35,  // 125: waypoint.deployment.DeploymentService.FinishDeployment:input_type -> waypoint.deployment.FinishDeploymentRequest
-	37,  // 126: waypoint.deployment.DeploymentService.DestroyDeployment:input_type -> waypoint.deployment.DestroyDeploymentRequest
-	39,  // 127: waypoint.deployment.DeploymentService.GetDeployment:input_type -> waypoint.deployment.GetDeploymentRequest
-	41,  // 128: waypoint.deployment.DeploymentService.ListDeployments:input_type -> waypoint.deployment.ListDeploymentsRequest
-	43,  // 129: waypoint.deployment.DeploymentService.CreateRelease:input_type -> waypoint.deployment.CreateReleaseRequest
-	45,  // 130: waypoint.deployment.DeploymentService.FinishRelease:input_type -> waypoint.deployment.FinishReleaseRequest
-	47,  // 131: waypoint.deployment.DeploymentService.ListReleases:input_type -> waypoint.deployment.ListReleasesRequest
-	49,  // 132: waypoint.deployment.DeploymentService.ListInstances:input_type -> waypoint.deployment.ListInstancesRequest
-	51,  // 133: waypoint.deployment.DeploymentService.Status:input_type -> waypoint.deployment.StatusRequest
-	62,  // 134: waypoint.deployment.InstanceService.Scale:input_type -> waypoint.deployment.ScaleRequest
-	60,  // 135: waypoint.deployment.InstanceService.Restart:input_type -> waypoint.deployment.RestartRequest
-	58,  // 136: waypoint.deployment.WatchService.Watch:input_type -> waypoint.deployment.WatchRequest
-	25,  // 137: waypoint.deployment.DeploymentService.CreateBuild:output_type -> waypoint.deployment.CreateBuildResponse
-	27,  // 138: waypoint.deployment.DeploymentService.FinishBuild:output_type -> waypoint.deployment.FinishBuildResponse
-	29,  // 139: waypoint.deployment.DeploymentService.ListBuilds:output_type -> waypoint.deployment.ListBuildsResponse
-	31,  // 140: waypoint.deployment.DeploymentService.GetArtifact:output_type -> waypoint.deployment.GetArtifactResponse
-	34,  // 141: waypoint.deployment.DeploymentService.CreateDeployment:output_type -> waypoint.deployment.CreateDeploymentResponse
-	36,  // 142: waypoint.deployment.DeploymentService.FinishDeployment:output_type -> waypoint.deployment.FinishDeploymentResponse
-	38,  // 143: waypoint.deployment.DeploymentService.DestroyDeployment:output_type -> waypoint.deployment.DestroyDeploymentResponse
-	40,  // 144: waypoint.deployment.DeploymentService.GetDeployment:output_type -> waypoint.deployment.GetDeploymentResponse
-	42,  // 145: waypoint.deployment.DeploymentService.ListDeployments:output_type -> waypoint.deployment.ListDeploymentsResponse
-	44,  // 146: waypoint.deployment.DeploymentService.CreateRelease:output_type -> waypoint.deployment.CreateReleaseResponse
-	46,  // 147: waypoint.deployment.DeploymentService.FinishRelease:output_type -> waypoint.deployment.FinishReleaseResponse
-	48,  // 148: waypoint.deployment.DeploymentService.ListReleases:output_type -> waypoint.deployment.ListReleasesResponse
-	50,  // 149: waypoint.deployment.DeploymentService.ListInstances:output_type -> waypoint.deployment.ListInstancesResponse
-	54,  // 150: waypoint.deployment.DeploymentService.Status:output_type -> waypoint.deployment.StatusResponse
-	63,  // 151: waypoint.deployment.InstanceService.Scale:output_type -> waypoint.deployment.ScaleResponse
-	61,  // 152: waypoint.deployment.InstanceService.Restart:output_type -> waypoint.deployment.RestartResponse
-	59,  // 153: waypoint.deployment.WatchService.Watch:output_type -> waypoint.deployment.WatchResponse
-	137, // [137:154] is the sub-list for method output_type
-	120, // [120:137] is the sub-list for method input_type
-	120, // [120:120] is the sub-list for extension type_name
-	120, // [120:120] is the sub-list for extension extendee
-	0,   // [0:120] is the sub-list for field type_name
+	68,  // 17: waypoint.deployment.Deployment.created_at:type_name -> google.protobuf.Timestamp
+	68,  // 18: waypoint.deployment.Deployment.ended_at:type_name -> google.protobuf.Timestamp
+	68,  // 19: waypoint.deployment.Deployment.destroyed_at:type_name -> google.protobuf.Timestamp
+	12,  // 20: waypoint.deployment.Deployment.service:type_name -> waypoint.deployment.Service
+	21,  // 21: waypoint.deployment.Deployment.storage:type_name -> waypoint.deployment.Storage
+	20,  // 22: waypoint.deployment.Deployment.schedules:type_name -> waypoint.deployment.ScheduleSpec
+	18,  // 23: waypoint.deployment.Deployment.ports:type_name -> waypoint.deployment.PortSpec
+	69,  // 24: waypoint.deployment.Deployment.actor:type_name -> waypoint.actor.Actor
+	69,  // 25: waypoint.deployment.Deployment.destroyed_by:type_name -> waypoint.actor.Actor
+	35,  // 26: waypoint.deployment.Deployment.demands:type_name -> waypoint.deployment.Demands
+	2,   // 27: waypoint.deployment.Deployment.lifetime:type_name -> waypoint.deployment.Lifetime
+	17,  // 28: waypoint.deployment.Deployment.backends:type_name -> waypoint.deployment.Backend
+	68,  // 29: waypoint.deployment.Deployment.backend_moved_at:type_name -> google.protobuf.Timestamp
+	15,  // 30: waypoint.deployment.Deployment.sleep_spec:type_name -> waypoint.deployment.SleepSpec
+	16,  // 31: waypoint.deployment.Deployment.sleep:type_name -> waypoint.deployment.Sleep
+	70,  // 32: waypoint.deployment.SleepSpec.idle:type_name -> google.protobuf.Duration
+	1,   // 33: waypoint.deployment.Sleep.state:type_name -> waypoint.deployment.SleepState
+	68,  // 34: waypoint.deployment.Sleep.since:type_name -> google.protobuf.Timestamp
+	67,  // 35: waypoint.deployment.PortStatus.app:type_name -> waypoint.app.Ref
+	18,  // 36: waypoint.deployment.PortStatus.spec:type_name -> waypoint.deployment.PortSpec
+	3,   // 37: waypoint.deployment.PortStatus.state:type_name -> waypoint.deployment.PortState
+	67,  // 38: waypoint.deployment.PortStatus.owner:type_name -> waypoint.app.Ref
+	4,   // 39: waypoint.deployment.ScheduleSpec.overlap:type_name -> waypoint.deployment.Overlap
+	70,  // 40: waypoint.deployment.ScheduleSpec.timeout:type_name -> google.protobuf.Duration
+	70,  // 41: waypoint.deployment.ScheduleSpec.start_within:type_name -> google.protobuf.Duration
+	22,  // 42: waypoint.deployment.Storage.volumes:type_name -> waypoint.deployment.Volume
+	68,  // 43: waypoint.deployment.Volume.created_at:type_name -> google.protobuf.Timestamp
+	68,  // 44: waypoint.deployment.Volume.missing_since:type_name -> google.protobuf.Timestamp
+	67,  // 45: waypoint.deployment.Release.app:type_name -> waypoint.app.Ref
+	7,   // 46: waypoint.deployment.Release.fence:type_name -> waypoint.deployment.Fence
+	0,   // 47: waypoint.deployment.Release.status:type_name -> waypoint.deployment.Status
+	68,  // 48: waypoint.deployment.Release.created_at:type_name -> google.protobuf.Timestamp
+	68,  // 49: waypoint.deployment.Release.ended_at:type_name -> google.protobuf.Timestamp
+	69,  // 50: waypoint.deployment.Release.actor:type_name -> waypoint.actor.Actor
+	67,  // 51: waypoint.deployment.Instance.app:type_name -> waypoint.app.Ref
+	5,   // 52: waypoint.deployment.Instance.state:type_name -> waypoint.deployment.InstanceState
+	71,  // 53: waypoint.deployment.Instance.build:type_name -> waypoint.version.Build
+	68,  // 54: waypoint.deployment.Instance.started_at:type_name -> google.protobuf.Timestamp
+	68,  // 55: waypoint.deployment.Instance.attached_at:type_name -> google.protobuf.Timestamp
+	68,  // 56: waypoint.deployment.Instance.changed_at:type_name -> google.protobuf.Timestamp
+	68,  // 57: waypoint.deployment.Instance.child_since:type_name -> google.protobuf.Timestamp
+	26,  // 58: waypoint.deployment.Instance.restart_grant:type_name -> waypoint.deployment.RestartGrant
+	6,   // 59: waypoint.deployment.Instance.phase:type_name -> waypoint.deployment.Phase
+	68,  // 60: waypoint.deployment.Instance.phase_since:type_name -> google.protobuf.Timestamp
+	25,  // 61: waypoint.deployment.Instance.homes:type_name -> waypoint.deployment.Home
+	22,  // 62: waypoint.deployment.Instance.volumes:type_name -> waypoint.deployment.Volume
+	68,  // 63: waypoint.deployment.Home.since:type_name -> google.protobuf.Timestamp
+	68,  // 64: waypoint.deployment.RestartGrant.at:type_name -> google.protobuf.Timestamp
+	67,  // 65: waypoint.deployment.CreateBuildRequest.app:type_name -> waypoint.app.Ref
+	7,   // 66: waypoint.deployment.CreateBuildRequest.fence:type_name -> waypoint.deployment.Fence
+	9,   // 67: waypoint.deployment.CreateBuildRequest.source:type_name -> waypoint.deployment.Source
+	8,   // 68: waypoint.deployment.CreateBuildResponse.build:type_name -> waypoint.deployment.Build
+	7,   // 69: waypoint.deployment.FinishBuildRequest.fence:type_name -> waypoint.deployment.Fence
+	10,  // 70: waypoint.deployment.FinishBuildRequest.artifact:type_name -> waypoint.deployment.Artifact
+	8,   // 71: waypoint.deployment.FinishBuildResponse.build:type_name -> waypoint.deployment.Build
+	10,  // 72: waypoint.deployment.FinishBuildResponse.artifact:type_name -> waypoint.deployment.Artifact
+	67,  // 73: waypoint.deployment.ListBuildsRequest.app:type_name -> waypoint.app.Ref
+	8,   // 74: waypoint.deployment.ListBuildsResponse.builds:type_name -> waypoint.deployment.Build
+	67,  // 75: waypoint.deployment.GetArtifactRequest.app:type_name -> waypoint.app.Ref
+	10,  // 76: waypoint.deployment.GetArtifactResponse.artifact:type_name -> waypoint.deployment.Artifact
+	67,  // 77: waypoint.deployment.CreateDeploymentRequest.app:type_name -> waypoint.app.Ref
+	7,   // 78: waypoint.deployment.CreateDeploymentRequest.fence:type_name -> waypoint.deployment.Fence
+	12,  // 79: waypoint.deployment.CreateDeploymentRequest.service:type_name -> waypoint.deployment.Service
+	21,  // 80: waypoint.deployment.CreateDeploymentRequest.storage:type_name -> waypoint.deployment.Storage
+	20,  // 81: waypoint.deployment.CreateDeploymentRequest.schedules:type_name -> waypoint.deployment.ScheduleSpec
+	35,  // 82: waypoint.deployment.CreateDeploymentRequest.demands:type_name -> waypoint.deployment.Demands
+	18,  // 83: waypoint.deployment.CreateDeploymentRequest.ports:type_name -> waypoint.deployment.PortSpec
+	2,   // 84: waypoint.deployment.CreateDeploymentRequest.lifetime:type_name -> waypoint.deployment.Lifetime
+	15,  // 85: waypoint.deployment.CreateDeploymentRequest.sleep_spec:type_name -> waypoint.deployment.SleepSpec
+	14,  // 86: waypoint.deployment.CreateDeploymentResponse.deployment:type_name -> waypoint.deployment.Deployment
+	7,   // 87: waypoint.deployment.FinishDeploymentRequest.fence:type_name -> waypoint.deployment.Fence
+	14,  // 88: waypoint.deployment.FinishDeploymentResponse.deployment:type_name -> waypoint.deployment.Deployment
+	7,   // 89: waypoint.deployment.DestroyDeploymentRequest.fence:type_name -> waypoint.deployment.Fence
+	14,  // 90: waypoint.deployment.DestroyDeploymentResponse.deployment:type_name -> waypoint.deployment.Deployment
+	14,  // 91: waypoint.deployment.GetDeploymentResponse.deployment:type_name -> waypoint.deployment.Deployment
+	10,  // 92: waypoint.deployment.GetDeploymentResponse.artifact:type_name -> waypoint.deployment.Artifact
+	8,   // 93: waypoint.deployment.GetDeploymentResponse.build:type_name -> waypoint.deployment.Build
+	67,  // 94: waypoint.deployment.ListDeploymentsRequest.app:type_name -> waypoint.app.Ref
+	14,  // 95: waypoint.deployment.ListDeploymentsResponse.deployments:type_name -> waypoint.deployment.Deployment
+	67,  // 96: waypoint.deployment.CreateReleaseRequest.app:type_name -> waypoint.app.Ref
+	7,   // 97: waypoint.deployment.CreateReleaseRequest.fence:type_name -> waypoint.deployment.Fence
+	23,  // 98: waypoint.deployment.CreateReleaseResponse.release:type_name -> waypoint.deployment.Release
+	7,   // 99: waypoint.deployment.FinishReleaseRequest.fence:type_name -> waypoint.deployment.Fence
+	23,  // 100: waypoint.deployment.FinishReleaseResponse.release:type_name -> waypoint.deployment.Release
+	67,  // 101: waypoint.deployment.ListReleasesRequest.app:type_name -> waypoint.app.Ref
+	23,  // 102: waypoint.deployment.ListReleasesResponse.releases:type_name -> waypoint.deployment.Release
+	67,  // 103: waypoint.deployment.ListInstancesRequest.app:type_name -> waypoint.app.Ref
+	24,  // 104: waypoint.deployment.ListInstancesResponse.instances:type_name -> waypoint.deployment.Instance
+	67,  // 105: waypoint.deployment.StatusRequest.app:type_name -> waypoint.app.Ref
+	67,  // 106: waypoint.deployment.AppStatus.app:type_name -> waypoint.app.Ref
+	8,   // 107: waypoint.deployment.AppStatus.build:type_name -> waypoint.deployment.Build
+	14,  // 108: waypoint.deployment.AppStatus.deployment:type_name -> waypoint.deployment.Deployment
+	23,  // 109: waypoint.deployment.AppStatus.release:type_name -> waypoint.deployment.Release
+	14,  // 110: waypoint.deployment.AppStatus.released:type_name -> waypoint.deployment.Deployment
+	56,  // 111: waypoint.deployment.AppStatus.site:type_name -> waypoint.deployment.SiteStatus
+	22,  // 112: waypoint.deployment.AppStatus.volumes:type_name -> waypoint.deployment.Volume
+	19,  // 113: waypoint.deployment.AppStatus.ports:type_name -> waypoint.deployment.PortStatus
+	68,  // 114: waypoint.deployment.SiteStatus.maintenance_since:type_name -> google.protobuf.Timestamp
+	55,  // 115: waypoint.deployment.StatusResponse.apps:type_name -> waypoint.deployment.AppStatus
+	60,  // 116: waypoint.deployment.StatusResponse.machine_check:type_name -> waypoint.deployment.MachineCheck
+	58,  // 117: waypoint.deployment.StatusResponse.causes:type_name -> waypoint.deployment.Cause
+	68,  // 118: waypoint.deployment.Cause.since:type_name -> google.protobuf.Timestamp
+	59,  // 119: waypoint.deployment.Cause.moved:type_name -> waypoint.deployment.Consequence
+	59,  // 120: waypoint.deployment.Cause.waiting:type_name -> waypoint.deployment.Consequence
+	67,  // 121: waypoint.deployment.Consequence.app:type_name -> waypoint.app.Ref
+	67,  // 122: waypoint.deployment.WatchRequest.app:type_name -> waypoint.app.Ref
+	14,  // 123: waypoint.deployment.RestartResponse.deployment:type_name -> waypoint.deployment.Deployment
+	7,   // 124: waypoint.deployment.ScaleRequest.fence:type_name -> waypoint.deployment.Fence
+	14,  // 125: waypoint.deployment.ScaleResponse.deployment:type_name -> waypoint.deployment.Deployment
+	27,  // 126: waypoint.deployment.DeploymentService.CreateBuild:input_type -> waypoint.deployment.CreateBuildRequest
+	29,  // 127: waypoint.deployment.DeploymentService.FinishBuild:input_type -> waypoint.deployment.FinishBuildRequest
+	31,  // 128: waypoint.deployment.DeploymentService.ListBuilds:input_type -> waypoint.deployment.ListBuildsRequest
+	33,  // 129: waypoint.deployment.DeploymentService.GetArtifact:input_type -> waypoint.deployment.GetArtifactRequest
+	36,  // 130: waypoint.deployment.DeploymentService.CreateDeployment:input_type -> waypoint.deployment.CreateDeploymentRequest
+	38,  // 131: waypoint.deployment.DeploymentService.FinishDeployment:input_type -> waypoint.deployment.FinishDeploymentRequest
+	40,  // 132: waypoint.deployment.DeploymentService.DestroyDeployment:input_type -> waypoint.deployment.DestroyDeploymentRequest
+	42,  // 133: waypoint.deployment.DeploymentService.GetDeployment:input_type -> waypoint.deployment.GetDeploymentRequest
+	44,  // 134: waypoint.deployment.DeploymentService.ListDeployments:input_type -> waypoint.deployment.ListDeploymentsRequest
+	46,  // 135: waypoint.deployment.DeploymentService.CreateRelease:input_type -> waypoint.deployment.CreateReleaseRequest
+	48,  // 136: waypoint.deployment.DeploymentService.FinishRelease:input_type -> waypoint.deployment.FinishReleaseRequest
+	50,  // 137: waypoint.deployment.DeploymentService.ListReleases:input_type -> waypoint.deployment.ListReleasesRequest
+	52,  // 138: waypoint.deployment.DeploymentService.ListInstances:input_type -> waypoint.deployment.ListInstancesRequest
+	54,  // 139: waypoint.deployment.DeploymentService.Status:input_type -> waypoint.deployment.StatusRequest
+	65,  // 140: waypoint.deployment.InstanceService.Scale:input_type -> waypoint.deployment.ScaleRequest
+	63,  // 141: waypoint.deployment.InstanceService.Restart:input_type -> waypoint.deployment.RestartRequest
+	61,  // 142: waypoint.deployment.WatchService.Watch:input_type -> waypoint.deployment.WatchRequest
+	28,  // 143: waypoint.deployment.DeploymentService.CreateBuild:output_type -> waypoint.deployment.CreateBuildResponse
+	30,  // 144: waypoint.deployment.DeploymentService.FinishBuild:output_type -> waypoint.deployment.FinishBuildResponse
+	32,  // 145: waypoint.deployment.DeploymentService.ListBuilds:output_type -> waypoint.deployment.ListBuildsResponse
+	34,  // 146: waypoint.deployment.DeploymentService.GetArtifact:output_type -> waypoint.deployment.GetArtifactResponse
+	37,  // 147: waypoint.deployment.DeploymentService.CreateDeployment:output_type -> waypoint.deployment.CreateDeploymentResponse
+	39,  // 148: waypoint.deployment.DeploymentService.FinishDeployment:output_type -> waypoint.deployment.FinishDeploymentResponse
+	41,  // 149: waypoint.deployment.DeploymentService.DestroyDeployment:output_type -> waypoint.deployment.DestroyDeploymentResponse
+	43,  // 150: waypoint.deployment.DeploymentService.GetDeployment:output_type -> waypoint.deployment.GetDeploymentResponse
+	45,  // 151: waypoint.deployment.DeploymentService.ListDeployments:output_type -> waypoint.deployment.ListDeploymentsResponse
+	47,  // 152: waypoint.deployment.DeploymentService.CreateRelease:output_type -> waypoint.deployment.CreateReleaseResponse
+	49,  // 153: waypoint.deployment.DeploymentService.FinishRelease:output_type -> waypoint.deployment.FinishReleaseResponse
+	51,  // 154: waypoint.deployment.DeploymentService.ListReleases:output_type -> waypoint.deployment.ListReleasesResponse
+	53,  // 155: waypoint.deployment.DeploymentService.ListInstances:output_type -> waypoint.deployment.ListInstancesResponse
+	57,  // 156: waypoint.deployment.DeploymentService.Status:output_type -> waypoint.deployment.StatusResponse
+	66,  // 157: waypoint.deployment.InstanceService.Scale:output_type -> waypoint.deployment.ScaleResponse
+	64,  // 158: waypoint.deployment.InstanceService.Restart:output_type -> waypoint.deployment.RestartResponse
+	62,  // 159: waypoint.deployment.WatchService.Watch:output_type -> waypoint.deployment.WatchResponse
+	143, // [143:160] is the sub-list for method output_type
+	126, // [126:143] is the sub-list for method input_type
+	126, // [126:126] is the sub-list for extension type_name
+	126, // [126:126] is the sub-list for extension extendee
+	0,   // [0:126] is the sub-list for field type_name
 }
 
 func init() { file_api_deploymentpb_deployment_proto_init() }
@@ -5768,8 +6051,8 @@ func file_api_deploymentpb_deployment_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_deploymentpb_deployment_proto_rawDesc), len(file_api_deploymentpb_deployment_proto_rawDesc)),
-			NumEnums:      6,
-			NumMessages:   58,
+			NumEnums:      7,
+			NumMessages:   60,
 			NumExtensions: 0,
 			NumServices:   3,
 		},

@@ -238,9 +238,10 @@ type Hello struct {
 	// lacks.
 	FirstSeq      uint64 `protobuf:"varint,7,opt,name=first_seq,json=firstSeq,proto3" json:"first_seq,omitempty"`
 	LastSeq       uint64 `protobuf:"varint,8,opt,name=last_seq,json=lastSeq,proto3" json:"last_seq,omitempty"`
-	Machine       string `protobuf:"bytes,9,opt,name=machine,proto3" json:"machine,omitempty"`  // name of the machine that it runs on, if its platform has told it
-	Network       string `protobuf:"bytes,10,opt,name=network,proto3" json:"network,omitempty"` // of containers, in which the project's other apps find it by name; empty: none, and it gets no Names
-	Address       string `protobuf:"bytes,11,opt,name=address,proto3" json:"address,omitempty"` // its IP address there
+	Machine       string `protobuf:"bytes,9,opt,name=machine,proto3" json:"machine,omitempty"`                      // name of the machine that it runs on, if its platform has told it
+	Network       string `protobuf:"bytes,10,opt,name=network,proto3" json:"network,omitempty"`                     // of containers, in which the project's other apps find it by name; empty: none, and it gets no Names
+	Address       string `protobuf:"bytes,11,opt,name=address,proto3" json:"address,omitempty"`                     // its IP address there
+	CanSleep      bool   `protobuf:"varint,460,opt,name=can_sleep,json=canSleep,proto3" json:"can_sleep,omitempty"` // it follows Down.sleep; not before release 0.3, nor beside an init system
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -350,6 +351,13 @@ func (x *Hello) GetAddress() string {
 		return x.Address
 	}
 	return ""
+}
+
+func (x *Hello) GetCanSleep() bool {
+	if x != nil {
+		return x.CanSleep
+	}
+	return false
 }
 
 type HaveConfig struct {
@@ -484,6 +492,9 @@ type ChildState struct {
 	Restarting    bool                   `protobuf:"varint,8,opt,name=restarting,proto3" json:"restarting,omitempty"`                           // exited: it will be started again
 	Stopping      bool                   `protobuf:"varint,9,opt,name=stopping,proto3" json:"stopping,omitempty"`                               // somebody asked the entrypoint to end
 	Listening     []string               `protobuf:"bytes,10,rep,name=listening,proto3" json:"listening,omitempty"`                             // while port is closed: where the child listens instead, as "0.0.0.0:80"
+	Asleep        bool                   `protobuf:"varint,460,opt,name=asleep,proto3" json:"asleep,omitempty"`                                 // the child is stopped, or being stopped, because of Down.sleep
+	EndedNap      int64                  `protobuf:"varint,461,opt,name=ended_nap,json=endedNap,proto3" json:"ended_nap,omitempty"`             // the entrypoint will not stop the child for this Sleep.nap, nor for a lower one
+	Sleeps        uint32                 `protobuf:"varint,462,opt,name=sleeps,proto3" json:"sleeps,omitempty"`                                 // how many children have been stopped for sleep
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -586,6 +597,27 @@ func (x *ChildState) GetListening() []string {
 		return x.Listening
 	}
 	return nil
+}
+
+func (x *ChildState) GetAsleep() bool {
+	if x != nil {
+		return x.Asleep
+	}
+	return false
+}
+
+func (x *ChildState) GetEndedNap() int64 {
+	if x != nil {
+		return x.EndedNap
+	}
+	return 0
+}
+
+func (x *ChildState) GetSleeps() uint32 {
+	if x != nil {
+		return x.Sleeps
+	}
+	return 0
 }
 
 // Usage is the CPU and memory that an instance uses.
@@ -731,6 +763,7 @@ type Down struct {
 	//	*Down_Connect
 	//	*Down_Drained
 	//	*Down_Names
+	//	*Down_Sleep
 	Kind          isDown_Kind `protobuf_oneof:"kind"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -854,6 +887,15 @@ func (x *Down) GetNames() *Names {
 	return nil
 }
 
+func (x *Down) GetSleep() *Sleep {
+	if x != nil {
+		if x, ok := x.Kind.(*Down_Sleep); ok {
+			return x.Sleep
+		}
+	}
+	return nil
+}
+
 type isDown_Kind interface {
 	isDown_Kind()
 }
@@ -894,6 +936,10 @@ type Down_Names struct {
 	Names *Names `protobuf:"bytes,9,opt,name=names,proto3,oneof"`
 }
 
+type Down_Sleep struct {
+	Sleep *Sleep `protobuf:"bytes,460,opt,name=sleep,proto3,oneof"`
+}
+
 func (*Down_Welcome) isDown_Kind() {}
 
 func (*Down_Config) isDown_Kind() {}
@@ -911,6 +957,8 @@ func (*Down_Connect) isDown_Kind() {}
 func (*Down_Drained) isDown_Kind() {}
 
 func (*Down_Names) isDown_Kind() {}
+
+func (*Down_Sleep) isDown_Kind() {}
 
 type Welcome struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1026,6 +1074,59 @@ func (x *Restart) GetStarts() uint32 {
 	return 0
 }
 
+// Sleep tells the entrypoint to stop its child and stay, or to start the child again.
+type Sleep struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Nap           int64                  `protobuf:"varint,1,opt,name=nap,proto3" json:"nap,omitempty"` // see waypoint.deployment.Sleep
+	Asleep        bool                   `protobuf:"varint,2,opt,name=asleep,proto3" json:"asleep,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Sleep) Reset() {
+	*x = Sleep{}
+	mi := &file_api_entrypointpb_entrypoint_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Sleep) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Sleep) ProtoMessage() {}
+
+func (x *Sleep) ProtoReflect() protoreflect.Message {
+	mi := &file_api_entrypointpb_entrypoint_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Sleep.ProtoReflect.Descriptor instead.
+func (*Sleep) Descriptor() ([]byte, []int) {
+	return file_api_entrypointpb_entrypoint_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *Sleep) GetNap() int64 {
+	if x != nil {
+		return x.Nap
+	}
+	return 0
+}
+
+func (x *Sleep) GetAsleep() bool {
+	if x != nil {
+		return x.Asleep
+	}
+	return false
+}
+
 // Connect asks the entrypoint to connect a port of the app with a node. The
 // entrypoint connects to the port on loopback, then to the node with TLS and the
 // ALPN protocol "waypoint-data", sends a DataHello, and copies bytes both ways until
@@ -1050,7 +1151,7 @@ type Connect struct {
 
 func (x *Connect) Reset() {
 	*x = Connect{}
-	mi := &file_api_entrypointpb_entrypoint_proto_msgTypes[10]
+	mi := &file_api_entrypointpb_entrypoint_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1062,7 +1163,7 @@ func (x *Connect) String() string {
 func (*Connect) ProtoMessage() {}
 
 func (x *Connect) ProtoReflect() protoreflect.Message {
-	mi := &file_api_entrypointpb_entrypoint_proto_msgTypes[10]
+	mi := &file_api_entrypointpb_entrypoint_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1075,7 +1176,7 @@ func (x *Connect) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Connect.ProtoReflect.Descriptor instead.
 func (*Connect) Descriptor() ([]byte, []int) {
-	return file_api_entrypointpb_entrypoint_proto_rawDescGZIP(), []int{10}
+	return file_api_entrypointpb_entrypoint_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Connect) GetTicket() []byte {
@@ -1142,7 +1243,7 @@ type DataHello struct {
 
 func (x *DataHello) Reset() {
 	*x = DataHello{}
-	mi := &file_api_entrypointpb_entrypoint_proto_msgTypes[11]
+	mi := &file_api_entrypointpb_entrypoint_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1154,7 +1255,7 @@ func (x *DataHello) String() string {
 func (*DataHello) ProtoMessage() {}
 
 func (x *DataHello) ProtoReflect() protoreflect.Message {
-	mi := &file_api_entrypointpb_entrypoint_proto_msgTypes[11]
+	mi := &file_api_entrypointpb_entrypoint_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1167,7 +1268,7 @@ func (x *DataHello) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DataHello.ProtoReflect.Descriptor instead.
 func (*DataHello) Descriptor() ([]byte, []int) {
-	return file_api_entrypointpb_entrypoint_proto_rawDescGZIP(), []int{11}
+	return file_api_entrypointpb_entrypoint_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *DataHello) GetTicket() []byte {
@@ -1216,7 +1317,7 @@ type Config struct {
 
 func (x *Config) Reset() {
 	*x = Config{}
-	mi := &file_api_entrypointpb_entrypoint_proto_msgTypes[12]
+	mi := &file_api_entrypointpb_entrypoint_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1228,7 +1329,7 @@ func (x *Config) String() string {
 func (*Config) ProtoMessage() {}
 
 func (x *Config) ProtoReflect() protoreflect.Message {
-	mi := &file_api_entrypointpb_entrypoint_proto_msgTypes[12]
+	mi := &file_api_entrypointpb_entrypoint_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1241,7 +1342,7 @@ func (x *Config) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Config.ProtoReflect.Descriptor instead.
 func (*Config) Descriptor() ([]byte, []int) {
-	return file_api_entrypointpb_entrypoint_proto_rawDescGZIP(), []int{12}
+	return file_api_entrypointpb_entrypoint_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Config) GetEpoch() string {
@@ -1317,7 +1418,7 @@ type EnvVar struct {
 
 func (x *EnvVar) Reset() {
 	*x = EnvVar{}
-	mi := &file_api_entrypointpb_entrypoint_proto_msgTypes[13]
+	mi := &file_api_entrypointpb_entrypoint_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1329,7 +1430,7 @@ func (x *EnvVar) String() string {
 func (*EnvVar) ProtoMessage() {}
 
 func (x *EnvVar) ProtoReflect() protoreflect.Message {
-	mi := &file_api_entrypointpb_entrypoint_proto_msgTypes[13]
+	mi := &file_api_entrypointpb_entrypoint_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1342,7 +1443,7 @@ func (x *EnvVar) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EnvVar.ProtoReflect.Descriptor instead.
 func (*EnvVar) Descriptor() ([]byte, []int) {
-	return file_api_entrypointpb_entrypoint_proto_rawDescGZIP(), []int{13}
+	return file_api_entrypointpb_entrypoint_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *EnvVar) GetName() string {
@@ -1373,7 +1474,7 @@ type ConfigFile struct {
 
 func (x *ConfigFile) Reset() {
 	*x = ConfigFile{}
-	mi := &file_api_entrypointpb_entrypoint_proto_msgTypes[14]
+	mi := &file_api_entrypointpb_entrypoint_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1385,7 +1486,7 @@ func (x *ConfigFile) String() string {
 func (*ConfigFile) ProtoMessage() {}
 
 func (x *ConfigFile) ProtoReflect() protoreflect.Message {
-	mi := &file_api_entrypointpb_entrypoint_proto_msgTypes[14]
+	mi := &file_api_entrypointpb_entrypoint_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1398,7 +1499,7 @@ func (x *ConfigFile) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigFile.ProtoReflect.Descriptor instead.
 func (*ConfigFile) Descriptor() ([]byte, []int) {
-	return file_api_entrypointpb_entrypoint_proto_rawDescGZIP(), []int{14}
+	return file_api_entrypointpb_entrypoint_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *ConfigFile) GetName() string {
@@ -1447,7 +1548,7 @@ type Names struct {
 
 func (x *Names) Reset() {
 	*x = Names{}
-	mi := &file_api_entrypointpb_entrypoint_proto_msgTypes[15]
+	mi := &file_api_entrypointpb_entrypoint_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1459,7 +1560,7 @@ func (x *Names) String() string {
 func (*Names) ProtoMessage() {}
 
 func (x *Names) ProtoReflect() protoreflect.Message {
-	mi := &file_api_entrypointpb_entrypoint_proto_msgTypes[15]
+	mi := &file_api_entrypointpb_entrypoint_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1472,7 +1573,7 @@ func (x *Names) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Names.ProtoReflect.Descriptor instead.
 func (*Names) Descriptor() ([]byte, []int) {
-	return file_api_entrypointpb_entrypoint_proto_rawDescGZIP(), []int{15}
+	return file_api_entrypointpb_entrypoint_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Names) GetNames() []*Name {
@@ -1495,7 +1596,7 @@ type Name struct {
 
 func (x *Name) Reset() {
 	*x = Name{}
-	mi := &file_api_entrypointpb_entrypoint_proto_msgTypes[16]
+	mi := &file_api_entrypointpb_entrypoint_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1507,7 +1608,7 @@ func (x *Name) String() string {
 func (*Name) ProtoMessage() {}
 
 func (x *Name) ProtoReflect() protoreflect.Message {
-	mi := &file_api_entrypointpb_entrypoint_proto_msgTypes[16]
+	mi := &file_api_entrypointpb_entrypoint_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1520,7 +1621,7 @@ func (x *Name) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Name.ProtoReflect.Descriptor instead.
 func (*Name) Descriptor() ([]byte, []int) {
-	return file_api_entrypointpb_entrypoint_proto_rawDescGZIP(), []int{16}
+	return file_api_entrypointpb_entrypoint_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Name) GetName() string {
@@ -1555,7 +1656,7 @@ type ExecOpen struct {
 
 func (x *ExecOpen) Reset() {
 	*x = ExecOpen{}
-	mi := &file_api_entrypointpb_entrypoint_proto_msgTypes[17]
+	mi := &file_api_entrypointpb_entrypoint_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1567,7 +1668,7 @@ func (x *ExecOpen) String() string {
 func (*ExecOpen) ProtoMessage() {}
 
 func (x *ExecOpen) ProtoReflect() protoreflect.Message {
-	mi := &file_api_entrypointpb_entrypoint_proto_msgTypes[17]
+	mi := &file_api_entrypointpb_entrypoint_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1580,7 +1681,7 @@ func (x *ExecOpen) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecOpen.ProtoReflect.Descriptor instead.
 func (*ExecOpen) Descriptor() ([]byte, []int) {
-	return file_api_entrypointpb_entrypoint_proto_rawDescGZIP(), []int{17}
+	return file_api_entrypointpb_entrypoint_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *ExecOpen) GetSessionId() string {
@@ -1601,7 +1702,7 @@ type Move struct {
 
 func (x *Move) Reset() {
 	*x = Move{}
-	mi := &file_api_entrypointpb_entrypoint_proto_msgTypes[18]
+	mi := &file_api_entrypointpb_entrypoint_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1613,7 +1714,7 @@ func (x *Move) String() string {
 func (*Move) ProtoMessage() {}
 
 func (x *Move) ProtoReflect() protoreflect.Message {
-	mi := &file_api_entrypointpb_entrypoint_proto_msgTypes[18]
+	mi := &file_api_entrypointpb_entrypoint_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1626,7 +1727,7 @@ func (x *Move) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Move.ProtoReflect.Descriptor instead.
 func (*Move) Descriptor() ([]byte, []int) {
-	return file_api_entrypointpb_entrypoint_proto_rawDescGZIP(), []int{18}
+	return file_api_entrypointpb_entrypoint_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Move) GetReason() string {
@@ -1655,7 +1756,7 @@ type ExecUp struct {
 
 func (x *ExecUp) Reset() {
 	*x = ExecUp{}
-	mi := &file_api_entrypointpb_entrypoint_proto_msgTypes[19]
+	mi := &file_api_entrypointpb_entrypoint_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1667,7 +1768,7 @@ func (x *ExecUp) String() string {
 func (*ExecUp) ProtoMessage() {}
 
 func (x *ExecUp) ProtoReflect() protoreflect.Message {
-	mi := &file_api_entrypointpb_entrypoint_proto_msgTypes[19]
+	mi := &file_api_entrypointpb_entrypoint_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1680,7 +1781,7 @@ func (x *ExecUp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecUp.ProtoReflect.Descriptor instead.
 func (*ExecUp) Descriptor() ([]byte, []int) {
-	return file_api_entrypointpb_entrypoint_proto_rawDescGZIP(), []int{19}
+	return file_api_entrypointpb_entrypoint_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *ExecUp) GetSessionId() string {
@@ -1716,7 +1817,7 @@ const file_api_entrypointpb_entrypoint_proto_rawDesc = "" +
 	"\x04ping\x18\x04 \x01(\bH\x00R\x04ping\x128\n" +
 	"\agoodbye\x18\x05 \x01(\v2\x1c.waypoint.entrypoint.GoodbyeH\x00R\agoodbye\x122\n" +
 	"\x05usage\x18\x06 \x01(\v2\x1a.waypoint.entrypoint.UsageH\x00R\x05usageB\x06\n" +
-	"\x04kind\"\xfd\x02\n" +
+	"\x04kind\"\x9b\x03\n" +
 	"\x05Hello\x12\x1f\n" +
 	"\vinstance_id\x18\x01 \x01(\tR\n" +
 	"instanceId\x12\x1e\n" +
@@ -1732,7 +1833,8 @@ const file_api_entrypointpb_entrypoint_proto_rawDesc = "" +
 	"\amachine\x18\t \x01(\tR\amachine\x12\x18\n" +
 	"\anetwork\x18\n" +
 	" \x01(\tR\anetwork\x12\x18\n" +
-	"\aaddress\x18\v \x01(\tR\aaddress\"R\n" +
+	"\aaddress\x18\v \x01(\tR\aaddress\x12\x1c\n" +
+	"\tcan_sleep\x18\xcc\x03 \x01(\bR\bcanSleep\"R\n" +
 	"\n" +
 	"HaveConfig\x12\x14\n" +
 	"\x05epoch\x18\x01 \x01(\tR\x05epoch\x12\x14\n" +
@@ -1741,7 +1843,7 @@ const file_api_entrypointpb_entrypoint_proto_rawDesc = "" +
 	"\bLogBatch\x120\n" +
 	"\x05lines\x18\x01 \x03(\v2\x13.waypoint.logs.LineB\x05\x80\xe1\x18\x80 R\x05lines\x12#\n" +
 	"\rdropped_lines\x18\x02 \x01(\x04R\fdroppedLines\x12#\n" +
-	"\rdropped_bytes\x18\x03 \x01(\x04R\fdroppedBytes\"\xb3\x02\n" +
+	"\rdropped_bytes\x18\x03 \x01(\x04R\fdroppedBytes\"\x83\x03\n" +
 	"\n" +
 	"ChildState\x12\x10\n" +
 	"\x03pid\x18\x01 \x01(\rR\x03pid\x12\x16\n" +
@@ -1757,7 +1859,10 @@ const file_api_entrypointpb_entrypoint_proto_rawDesc = "" +
 	"restarting\x12\x1a\n" +
 	"\bstopping\x18\t \x01(\bR\bstopping\x12\"\n" +
 	"\tlistening\x18\n" +
-	" \x03(\tB\x04\x80\xe1\x18\bR\tlistening\"\xc9\x01\n" +
+	" \x03(\tB\x04\x80\xe1\x18\bR\tlistening\x12\x17\n" +
+	"\x06asleep\x18\xcc\x03 \x01(\bR\x06asleep\x12\x1c\n" +
+	"\tended_nap\x18\xcd\x03 \x01(\x03R\bendedNap\x12\x17\n" +
+	"\x06sleeps\x18\xce\x03 \x01(\rR\x06sleeps\"\xc9\x01\n" +
 	"\x05Usage\x12%\n" +
 	"\x0ecpu_millicores\x18\x01 \x01(\rR\rcpuMillicores\x120\n" +
 	"\x14cpu_limit_millicores\x18\x02 \x01(\rR\x12cpuLimitMillicores\x12!\n" +
@@ -1766,7 +1871,7 @@ const file_api_entrypointpb_entrypoint_proto_rawDesc = "" +
 	"\x06cgroup\x18\x05 \x01(\bR\x06cgroup\"<\n" +
 	"\aGoodbye\x12\x1b\n" +
 	"\texit_code\x18\x01 \x01(\x05R\bexitCode\x12\x14\n" +
-	"\x05asked\x18\x02 \x01(\bR\x05asked\"\xbf\x03\n" +
+	"\x05asked\x18\x02 \x01(\bR\x05asked\"\xf4\x03\n" +
 	"\x04Down\x128\n" +
 	"\awelcome\x18\x01 \x01(\v2\x1c.waypoint.entrypoint.WelcomeH\x00R\awelcome\x125\n" +
 	"\x06config\x18\x02 \x01(\v2\x1b.waypoint.entrypoint.ConfigH\x00R\x06config\x123\n" +
@@ -1776,7 +1881,8 @@ const file_api_entrypointpb_entrypoint_proto_rawDesc = "" +
 	"\arestart\x18\x06 \x01(\v2\x1c.waypoint.entrypoint.RestartH\x00R\arestart\x128\n" +
 	"\aconnect\x18\a \x01(\v2\x1c.waypoint.entrypoint.ConnectH\x00R\aconnect\x12\x1a\n" +
 	"\adrained\x18\b \x01(\bH\x00R\adrained\x122\n" +
-	"\x05names\x18\t \x01(\v2\x1a.waypoint.entrypoint.NamesH\x00R\x05namesB\x06\n" +
+	"\x05names\x18\t \x01(\v2\x1a.waypoint.entrypoint.NamesH\x00R\x05names\x123\n" +
+	"\x05sleep\x18\xcc\x03 \x01(\v2\x1a.waypoint.entrypoint.SleepH\x00R\x05sleepB\x06\n" +
 	"\x04kind\"\x85\x01\n" +
 	"\aWelcome\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12&\n" +
@@ -1784,7 +1890,10 @@ const file_api_entrypointpb_entrypoint_proto_rawDesc = "" +
 	"\fserver_addrs\x18\x03 \x03(\tR\vserverAddrs\x12\x16\n" +
 	"\x06drains\x18\x04 \x01(\bR\x06drains\"!\n" +
 	"\aRestart\x12\x16\n" +
-	"\x06starts\x18\x01 \x01(\rR\x06starts\"\xc8\x01\n" +
+	"\x06starts\x18\x01 \x01(\rR\x06starts\"1\n" +
+	"\x05Sleep\x12\x10\n" +
+	"\x03nap\x18\x01 \x01(\x03R\x03nap\x12\x16\n" +
+	"\x06asleep\x18\x02 \x01(\bR\x06asleep\"\xc8\x01\n" +
 	"\aConnect\x12\x16\n" +
 	"\x06ticket\x18\x01 \x01(\fR\x06ticket\x12\x12\n" +
 	"\x04port\x18\x02 \x01(\rR\x04port\x12\x17\n" +
@@ -1862,7 +1971,7 @@ func file_api_entrypointpb_entrypoint_proto_rawDescGZIP() []byte {
 }
 
 var file_api_entrypointpb_entrypoint_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_api_entrypointpb_entrypoint_proto_msgTypes = make([]protoimpl.MessageInfo, 20)
+var file_api_entrypointpb_entrypoint_proto_msgTypes = make([]protoimpl.MessageInfo, 21)
 var file_api_entrypointpb_entrypoint_proto_goTypes = []any{
 	(Reload)(0),             // 0: waypoint.entrypoint.Reload
 	(*Up)(nil),              // 1: waypoint.entrypoint.Up
@@ -1875,20 +1984,21 @@ var file_api_entrypointpb_entrypoint_proto_goTypes = []any{
 	(*Down)(nil),            // 8: waypoint.entrypoint.Down
 	(*Welcome)(nil),         // 9: waypoint.entrypoint.Welcome
 	(*Restart)(nil),         // 10: waypoint.entrypoint.Restart
-	(*Connect)(nil),         // 11: waypoint.entrypoint.Connect
-	(*DataHello)(nil),       // 12: waypoint.entrypoint.DataHello
-	(*Config)(nil),          // 13: waypoint.entrypoint.Config
-	(*EnvVar)(nil),          // 14: waypoint.entrypoint.EnvVar
-	(*ConfigFile)(nil),      // 15: waypoint.entrypoint.ConfigFile
-	(*Names)(nil),           // 16: waypoint.entrypoint.Names
-	(*Name)(nil),            // 17: waypoint.entrypoint.Name
-	(*ExecOpen)(nil),        // 18: waypoint.entrypoint.ExecOpen
-	(*Move)(nil),            // 19: waypoint.entrypoint.Move
-	(*ExecUp)(nil),          // 20: waypoint.entrypoint.ExecUp
-	(*versionpb.Build)(nil), // 21: waypoint.version.Build
-	(*logspb.Line)(nil),     // 22: waypoint.logs.Line
-	(*execpb.Output)(nil),   // 23: waypoint.exec.Output
-	(*execpb.Input)(nil),    // 24: waypoint.exec.Input
+	(*Sleep)(nil),           // 11: waypoint.entrypoint.Sleep
+	(*Connect)(nil),         // 12: waypoint.entrypoint.Connect
+	(*DataHello)(nil),       // 13: waypoint.entrypoint.DataHello
+	(*Config)(nil),          // 14: waypoint.entrypoint.Config
+	(*EnvVar)(nil),          // 15: waypoint.entrypoint.EnvVar
+	(*ConfigFile)(nil),      // 16: waypoint.entrypoint.ConfigFile
+	(*Names)(nil),           // 17: waypoint.entrypoint.Names
+	(*Name)(nil),            // 18: waypoint.entrypoint.Name
+	(*ExecOpen)(nil),        // 19: waypoint.entrypoint.ExecOpen
+	(*Move)(nil),            // 20: waypoint.entrypoint.Move
+	(*ExecUp)(nil),          // 21: waypoint.entrypoint.ExecUp
+	(*versionpb.Build)(nil), // 22: waypoint.version.Build
+	(*logspb.Line)(nil),     // 23: waypoint.logs.Line
+	(*execpb.Output)(nil),   // 24: waypoint.exec.Output
+	(*execpb.Input)(nil),    // 25: waypoint.exec.Input
 }
 var file_api_entrypointpb_entrypoint_proto_depIdxs = []int32{
 	2,  // 0: waypoint.entrypoint.Up.hello:type_name -> waypoint.entrypoint.Hello
@@ -1896,31 +2006,32 @@ var file_api_entrypointpb_entrypoint_proto_depIdxs = []int32{
 	5,  // 2: waypoint.entrypoint.Up.child:type_name -> waypoint.entrypoint.ChildState
 	7,  // 3: waypoint.entrypoint.Up.goodbye:type_name -> waypoint.entrypoint.Goodbye
 	6,  // 4: waypoint.entrypoint.Up.usage:type_name -> waypoint.entrypoint.Usage
-	21, // 5: waypoint.entrypoint.Hello.build:type_name -> waypoint.version.Build
+	22, // 5: waypoint.entrypoint.Hello.build:type_name -> waypoint.version.Build
 	5,  // 6: waypoint.entrypoint.Hello.child:type_name -> waypoint.entrypoint.ChildState
 	3,  // 7: waypoint.entrypoint.Hello.have:type_name -> waypoint.entrypoint.HaveConfig
-	22, // 8: waypoint.entrypoint.LogBatch.lines:type_name -> waypoint.logs.Line
+	23, // 8: waypoint.entrypoint.LogBatch.lines:type_name -> waypoint.logs.Line
 	9,  // 9: waypoint.entrypoint.Down.welcome:type_name -> waypoint.entrypoint.Welcome
-	13, // 10: waypoint.entrypoint.Down.config:type_name -> waypoint.entrypoint.Config
-	18, // 11: waypoint.entrypoint.Down.exec:type_name -> waypoint.entrypoint.ExecOpen
-	19, // 12: waypoint.entrypoint.Down.move:type_name -> waypoint.entrypoint.Move
+	14, // 10: waypoint.entrypoint.Down.config:type_name -> waypoint.entrypoint.Config
+	19, // 11: waypoint.entrypoint.Down.exec:type_name -> waypoint.entrypoint.ExecOpen
+	20, // 12: waypoint.entrypoint.Down.move:type_name -> waypoint.entrypoint.Move
 	10, // 13: waypoint.entrypoint.Down.restart:type_name -> waypoint.entrypoint.Restart
-	11, // 14: waypoint.entrypoint.Down.connect:type_name -> waypoint.entrypoint.Connect
-	16, // 15: waypoint.entrypoint.Down.names:type_name -> waypoint.entrypoint.Names
-	14, // 16: waypoint.entrypoint.Config.variables:type_name -> waypoint.entrypoint.EnvVar
-	15, // 17: waypoint.entrypoint.Config.files:type_name -> waypoint.entrypoint.ConfigFile
-	0,  // 18: waypoint.entrypoint.Config.reload:type_name -> waypoint.entrypoint.Reload
-	17, // 19: waypoint.entrypoint.Names.names:type_name -> waypoint.entrypoint.Name
-	23, // 20: waypoint.entrypoint.ExecUp.output:type_name -> waypoint.exec.Output
-	1,  // 21: waypoint.entrypoint.Entrypoint.Attach:input_type -> waypoint.entrypoint.Up
-	20, // 22: waypoint.entrypoint.Entrypoint.Exec:input_type -> waypoint.entrypoint.ExecUp
-	8,  // 23: waypoint.entrypoint.Entrypoint.Attach:output_type -> waypoint.entrypoint.Down
-	24, // 24: waypoint.entrypoint.Entrypoint.Exec:output_type -> waypoint.exec.Input
-	23, // [23:25] is the sub-list for method output_type
-	21, // [21:23] is the sub-list for method input_type
-	21, // [21:21] is the sub-list for extension type_name
-	21, // [21:21] is the sub-list for extension extendee
-	0,  // [0:21] is the sub-list for field type_name
+	12, // 14: waypoint.entrypoint.Down.connect:type_name -> waypoint.entrypoint.Connect
+	17, // 15: waypoint.entrypoint.Down.names:type_name -> waypoint.entrypoint.Names
+	11, // 16: waypoint.entrypoint.Down.sleep:type_name -> waypoint.entrypoint.Sleep
+	15, // 17: waypoint.entrypoint.Config.variables:type_name -> waypoint.entrypoint.EnvVar
+	16, // 18: waypoint.entrypoint.Config.files:type_name -> waypoint.entrypoint.ConfigFile
+	0,  // 19: waypoint.entrypoint.Config.reload:type_name -> waypoint.entrypoint.Reload
+	18, // 20: waypoint.entrypoint.Names.names:type_name -> waypoint.entrypoint.Name
+	24, // 21: waypoint.entrypoint.ExecUp.output:type_name -> waypoint.exec.Output
+	1,  // 22: waypoint.entrypoint.Entrypoint.Attach:input_type -> waypoint.entrypoint.Up
+	21, // 23: waypoint.entrypoint.Entrypoint.Exec:input_type -> waypoint.entrypoint.ExecUp
+	8,  // 24: waypoint.entrypoint.Entrypoint.Attach:output_type -> waypoint.entrypoint.Down
+	25, // 25: waypoint.entrypoint.Entrypoint.Exec:output_type -> waypoint.exec.Input
+	24, // [24:26] is the sub-list for method output_type
+	22, // [22:24] is the sub-list for method input_type
+	22, // [22:22] is the sub-list for extension type_name
+	22, // [22:22] is the sub-list for extension extendee
+	0,  // [0:22] is the sub-list for field type_name
 }
 
 func init() { file_api_entrypointpb_entrypoint_proto_init() }
@@ -1946,6 +2057,7 @@ func file_api_entrypointpb_entrypoint_proto_init() {
 		(*Down_Connect)(nil),
 		(*Down_Drained)(nil),
 		(*Down_Names)(nil),
+		(*Down_Sleep)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
@@ -1953,7 +2065,7 @@ func file_api_entrypointpb_entrypoint_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_entrypointpb_entrypoint_proto_rawDesc), len(file_api_entrypointpb_entrypoint_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   20,
+			NumMessages:   21,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -715,6 +715,7 @@ func (x *NodeKeys) GetError() string {
 type StatusRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Vitals        bool                   `protobuf:"varint,1,opt,name=vitals,proto3" json:"vitals,omitempty"`
+	Use           *UseRequest            `protobuf:"bytes,460,opt,name=use,proto3" json:"use,omitempty"` // if set, the answer has only unused_for; since version 5
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -756,6 +757,74 @@ func (x *StatusRequest) GetVitals() bool {
 	return false
 }
 
+func (x *StatusRequest) GetUse() *UseRequest {
+	if x != nil {
+		return x.Use
+	}
+	return nil
+}
+
+// UseRequest asks when deployments were last used through the node, once the node has applied an index.
+type UseRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Epoch         string                 `protobuf:"bytes,1,opt,name=epoch,proto3" json:"epoch,omitempty"`
+	Index         uint64                 `protobuf:"varint,2,opt,name=index,proto3" json:"index,omitempty"`
+	DeploymentIds []string               `protobuf:"bytes,3,rep,name=deployment_ids,json=deploymentIds,proto3" json:"deployment_ids,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *UseRequest) Reset() {
+	*x = UseRequest{}
+	mi := &file_api_nodepb_node_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *UseRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*UseRequest) ProtoMessage() {}
+
+func (x *UseRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_api_nodepb_node_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use UseRequest.ProtoReflect.Descriptor instead.
+func (*UseRequest) Descriptor() ([]byte, []int) {
+	return file_api_nodepb_node_proto_rawDescGZIP(), []int{14}
+}
+
+func (x *UseRequest) GetEpoch() string {
+	if x != nil {
+		return x.Epoch
+	}
+	return ""
+}
+
+func (x *UseRequest) GetIndex() uint64 {
+	if x != nil {
+		return x.Index
+	}
+	return 0
+}
+
+func (x *UseRequest) GetDeploymentIds() []string {
+	if x != nil {
+		return x.DeploymentIds
+	}
+	return nil
+}
+
 // StatusResponse describes what only the node itself knows: its clients and how far it
 // has applied the log.
 type StatusResponse struct {
@@ -771,14 +840,15 @@ type StatusResponse struct {
 	Authority         *clusterpb.NodeAuthority `protobuf:"bytes,9,opt,name=authority,proto3" json:"authority,omitempty"`
 	Visited           bool                     `protobuf:"varint,10,opt,name=visited,proto3" json:"visited,omitempty"` // its URL service has had a request in the last seconds
 	Logs              *clusterpb.LogStatus     `protobuf:"bytes,15,opt,name=logs,proto3" json:"logs,omitempty"`
-	Vitals            *Vitals                  `protobuf:"bytes,20,opt,name=vitals,proto3" json:"vitals,omitempty"` // if requested
+	Vitals            *Vitals                  `protobuf:"bytes,20,opt,name=vitals,proto3" json:"vitals,omitempty"`                                 // if requested
+	UnusedFor         []int64                  `protobuf:"varint,460,rep,packed,name=unused_for,json=unusedFor,proto3" json:"unused_for,omitempty"` // nanoseconds, for each deployment of the UseRequest; 0: it is in use
 	unknownFields     protoimpl.UnknownFields
 	sizeCache         protoimpl.SizeCache
 }
 
 func (x *StatusResponse) Reset() {
 	*x = StatusResponse{}
-	mi := &file_api_nodepb_node_proto_msgTypes[14]
+	mi := &file_api_nodepb_node_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -790,7 +860,7 @@ func (x *StatusResponse) String() string {
 func (*StatusResponse) ProtoMessage() {}
 
 func (x *StatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_nodepb_node_proto_msgTypes[14]
+	mi := &file_api_nodepb_node_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -803,7 +873,7 @@ func (x *StatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusResponse.ProtoReflect.Descriptor instead.
 func (*StatusResponse) Descriptor() ([]byte, []int) {
-	return file_api_nodepb_node_proto_rawDescGZIP(), []int{14}
+	return file_api_nodepb_node_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *StatusResponse) GetAppliedIndex() uint64 {
@@ -890,6 +960,13 @@ func (x *StatusResponse) GetVitals() *Vitals {
 	return nil
 }
 
+func (x *StatusResponse) GetUnusedFor() []int64 {
+	if x != nil {
+		return x.UnusedFor
+	}
+	return nil
+}
+
 // Vitals are what may run out on a node and its runners.
 type Vitals struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -902,7 +979,7 @@ type Vitals struct {
 
 func (x *Vitals) Reset() {
 	*x = Vitals{}
-	mi := &file_api_nodepb_node_proto_msgTypes[15]
+	mi := &file_api_nodepb_node_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -914,7 +991,7 @@ func (x *Vitals) String() string {
 func (*Vitals) ProtoMessage() {}
 
 func (x *Vitals) ProtoReflect() protoreflect.Message {
-	mi := &file_api_nodepb_node_proto_msgTypes[15]
+	mi := &file_api_nodepb_node_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -927,7 +1004,7 @@ func (x *Vitals) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Vitals.ProtoReflect.Descriptor instead.
 func (*Vitals) Descriptor() ([]byte, []int) {
-	return file_api_nodepb_node_proto_rawDescGZIP(), []int{15}
+	return file_api_nodepb_node_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Vitals) GetDisks() []*runnerpb.Disk {
@@ -961,7 +1038,7 @@ type Validity struct {
 
 func (x *Validity) Reset() {
 	*x = Validity{}
-	mi := &file_api_nodepb_node_proto_msgTypes[16]
+	mi := &file_api_nodepb_node_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -973,7 +1050,7 @@ func (x *Validity) String() string {
 func (*Validity) ProtoMessage() {}
 
 func (x *Validity) ProtoReflect() protoreflect.Message {
-	mi := &file_api_nodepb_node_proto_msgTypes[16]
+	mi := &file_api_nodepb_node_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -986,7 +1063,7 @@ func (x *Validity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Validity.ProtoReflect.Descriptor instead.
 func (*Validity) Descriptor() ([]byte, []int) {
-	return file_api_nodepb_node_proto_rawDescGZIP(), []int{16}
+	return file_api_nodepb_node_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Validity) GetNotBefore() *timestamppb.Timestamp {
@@ -1012,7 +1089,7 @@ type RenewLeasesRequest struct {
 
 func (x *RenewLeasesRequest) Reset() {
 	*x = RenewLeasesRequest{}
-	mi := &file_api_nodepb_node_proto_msgTypes[17]
+	mi := &file_api_nodepb_node_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1024,7 +1101,7 @@ func (x *RenewLeasesRequest) String() string {
 func (*RenewLeasesRequest) ProtoMessage() {}
 
 func (x *RenewLeasesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_nodepb_node_proto_msgTypes[17]
+	mi := &file_api_nodepb_node_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1037,7 +1114,7 @@ func (x *RenewLeasesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewLeasesRequest.ProtoReflect.Descriptor instead.
 func (*RenewLeasesRequest) Descriptor() ([]byte, []int) {
-	return file_api_nodepb_node_proto_rawDescGZIP(), []int{17}
+	return file_api_nodepb_node_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *RenewLeasesRequest) GetRenewals() []*Renewal {
@@ -1057,7 +1134,7 @@ type Renewal struct {
 
 func (x *Renewal) Reset() {
 	*x = Renewal{}
-	mi := &file_api_nodepb_node_proto_msgTypes[18]
+	mi := &file_api_nodepb_node_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1069,7 +1146,7 @@ func (x *Renewal) String() string {
 func (*Renewal) ProtoMessage() {}
 
 func (x *Renewal) ProtoReflect() protoreflect.Message {
-	mi := &file_api_nodepb_node_proto_msgTypes[18]
+	mi := &file_api_nodepb_node_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1082,7 +1159,7 @@ func (x *Renewal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Renewal.ProtoReflect.Descriptor instead.
 func (*Renewal) Descriptor() ([]byte, []int) {
-	return file_api_nodepb_node_proto_rawDescGZIP(), []int{18}
+	return file_api_nodepb_node_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Renewal) GetFence() *deploymentpb.Fence {
@@ -1108,7 +1185,7 @@ type RenewLeasesResponse struct {
 
 func (x *RenewLeasesResponse) Reset() {
 	*x = RenewLeasesResponse{}
-	mi := &file_api_nodepb_node_proto_msgTypes[19]
+	mi := &file_api_nodepb_node_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1120,7 +1197,7 @@ func (x *RenewLeasesResponse) String() string {
 func (*RenewLeasesResponse) ProtoMessage() {}
 
 func (x *RenewLeasesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_nodepb_node_proto_msgTypes[19]
+	mi := &file_api_nodepb_node_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1133,7 +1210,7 @@ func (x *RenewLeasesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewLeasesResponse.ProtoReflect.Descriptor instead.
 func (*RenewLeasesResponse) Descriptor() ([]byte, []int) {
-	return file_api_nodepb_node_proto_rawDescGZIP(), []int{19}
+	return file_api_nodepb_node_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *RenewLeasesResponse) GetGranted() []bool {
@@ -1154,7 +1231,7 @@ type RenewLockRequest struct {
 
 func (x *RenewLockRequest) Reset() {
 	*x = RenewLockRequest{}
-	mi := &file_api_nodepb_node_proto_msgTypes[20]
+	mi := &file_api_nodepb_node_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1166,7 +1243,7 @@ func (x *RenewLockRequest) String() string {
 func (*RenewLockRequest) ProtoMessage() {}
 
 func (x *RenewLockRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_nodepb_node_proto_msgTypes[20]
+	mi := &file_api_nodepb_node_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1179,7 +1256,7 @@ func (x *RenewLockRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewLockRequest.ProtoReflect.Descriptor instead.
 func (*RenewLockRequest) Descriptor() ([]byte, []int) {
-	return file_api_nodepb_node_proto_rawDescGZIP(), []int{20}
+	return file_api_nodepb_node_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *RenewLockRequest) GetNamespace() string {
@@ -1205,7 +1282,7 @@ type RenewLockResponse struct {
 
 func (x *RenewLockResponse) Reset() {
 	*x = RenewLockResponse{}
-	mi := &file_api_nodepb_node_proto_msgTypes[21]
+	mi := &file_api_nodepb_node_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1217,7 +1294,7 @@ func (x *RenewLockResponse) String() string {
 func (*RenewLockResponse) ProtoMessage() {}
 
 func (x *RenewLockResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_nodepb_node_proto_msgTypes[21]
+	mi := &file_api_nodepb_node_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1230,7 +1307,7 @@ func (x *RenewLockResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewLockResponse.ProtoReflect.Descriptor instead.
 func (*RenewLockResponse) Descriptor() ([]byte, []int) {
-	return file_api_nodepb_node_proto_rawDescGZIP(), []int{21}
+	return file_api_nodepb_node_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *RenewLockResponse) GetTtl() int64 {
@@ -1257,7 +1334,7 @@ type LogsRequest struct {
 
 func (x *LogsRequest) Reset() {
 	*x = LogsRequest{}
-	mi := &file_api_nodepb_node_proto_msgTypes[22]
+	mi := &file_api_nodepb_node_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1269,7 +1346,7 @@ func (x *LogsRequest) String() string {
 func (*LogsRequest) ProtoMessage() {}
 
 func (x *LogsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_nodepb_node_proto_msgTypes[22]
+	mi := &file_api_nodepb_node_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1282,7 +1359,7 @@ func (x *LogsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogsRequest.ProtoReflect.Descriptor instead.
 func (*LogsRequest) Descriptor() ([]byte, []int) {
-	return file_api_nodepb_node_proto_rawDescGZIP(), []int{22}
+	return file_api_nodepb_node_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *LogsRequest) GetInstanceId() string {
@@ -1344,7 +1421,7 @@ type LogsResponse struct {
 
 func (x *LogsResponse) Reset() {
 	*x = LogsResponse{}
-	mi := &file_api_nodepb_node_proto_msgTypes[23]
+	mi := &file_api_nodepb_node_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1356,7 +1433,7 @@ func (x *LogsResponse) String() string {
 func (*LogsResponse) ProtoMessage() {}
 
 func (x *LogsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_nodepb_node_proto_msgTypes[23]
+	mi := &file_api_nodepb_node_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1369,7 +1446,7 @@ func (x *LogsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogsResponse.ProtoReflect.Descriptor instead.
 func (*LogsResponse) Descriptor() ([]byte, []int) {
-	return file_api_nodepb_node_proto_rawDescGZIP(), []int{23}
+	return file_api_nodepb_node_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *LogsResponse) GetBatch() *logspb.Batch {
@@ -1399,7 +1476,7 @@ type CountLinesRequest struct {
 
 func (x *CountLinesRequest) Reset() {
 	*x = CountLinesRequest{}
-	mi := &file_api_nodepb_node_proto_msgTypes[24]
+	mi := &file_api_nodepb_node_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1411,7 +1488,7 @@ func (x *CountLinesRequest) String() string {
 func (*CountLinesRequest) ProtoMessage() {}
 
 func (x *CountLinesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_nodepb_node_proto_msgTypes[24]
+	mi := &file_api_nodepb_node_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1424,7 +1501,7 @@ func (x *CountLinesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CountLinesRequest.ProtoReflect.Descriptor instead.
 func (*CountLinesRequest) Descriptor() ([]byte, []int) {
-	return file_api_nodepb_node_proto_rawDescGZIP(), []int{24}
+	return file_api_nodepb_node_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *CountLinesRequest) GetInstanceIds() []string {
@@ -1464,7 +1541,7 @@ type CountLinesResponse struct {
 
 func (x *CountLinesResponse) Reset() {
 	*x = CountLinesResponse{}
-	mi := &file_api_nodepb_node_proto_msgTypes[25]
+	mi := &file_api_nodepb_node_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1476,7 +1553,7 @@ func (x *CountLinesResponse) String() string {
 func (*CountLinesResponse) ProtoMessage() {}
 
 func (x *CountLinesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_nodepb_node_proto_msgTypes[25]
+	mi := &file_api_nodepb_node_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1489,7 +1566,7 @@ func (x *CountLinesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CountLinesResponse.ProtoReflect.Descriptor instead.
 func (*CountLinesResponse) Descriptor() ([]byte, []int) {
-	return file_api_nodepb_node_proto_rawDescGZIP(), []int{25}
+	return file_api_nodepb_node_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *CountLinesResponse) GetDeployments() []*logspb.Volume {
@@ -1516,7 +1593,7 @@ type ConnectRequest struct {
 
 func (x *ConnectRequest) Reset() {
 	*x = ConnectRequest{}
-	mi := &file_api_nodepb_node_proto_msgTypes[26]
+	mi := &file_api_nodepb_node_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1528,7 +1605,7 @@ func (x *ConnectRequest) String() string {
 func (*ConnectRequest) ProtoMessage() {}
 
 func (x *ConnectRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_nodepb_node_proto_msgTypes[26]
+	mi := &file_api_nodepb_node_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1541,7 +1618,7 @@ func (x *ConnectRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConnectRequest.ProtoReflect.Descriptor instead.
 func (*ConnectRequest) Descriptor() ([]byte, []int) {
-	return file_api_nodepb_node_proto_rawDescGZIP(), []int{26}
+	return file_api_nodepb_node_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *ConnectRequest) GetInstanceId() string {
@@ -1602,7 +1679,7 @@ type ConnectResponse struct {
 
 func (x *ConnectResponse) Reset() {
 	*x = ConnectResponse{}
-	mi := &file_api_nodepb_node_proto_msgTypes[27]
+	mi := &file_api_nodepb_node_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1614,7 +1691,7 @@ func (x *ConnectResponse) String() string {
 func (*ConnectResponse) ProtoMessage() {}
 
 func (x *ConnectResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_nodepb_node_proto_msgTypes[27]
+	mi := &file_api_nodepb_node_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1627,7 +1704,7 @@ func (x *ConnectResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConnectResponse.ProtoReflect.Descriptor instead.
 func (*ConnectResponse) Descriptor() ([]byte, []int) {
-	return file_api_nodepb_node_proto_rawDescGZIP(), []int{27}
+	return file_api_nodepb_node_proto_rawDescGZIP(), []int{28}
 }
 
 // DrainRequest waits until the node's URL service has no requests at an instance, or at
@@ -1645,7 +1722,7 @@ type DrainRequest struct {
 
 func (x *DrainRequest) Reset() {
 	*x = DrainRequest{}
-	mi := &file_api_nodepb_node_proto_msgTypes[28]
+	mi := &file_api_nodepb_node_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1657,7 +1734,7 @@ func (x *DrainRequest) String() string {
 func (*DrainRequest) ProtoMessage() {}
 
 func (x *DrainRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_nodepb_node_proto_msgTypes[28]
+	mi := &file_api_nodepb_node_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1670,7 +1747,7 @@ func (x *DrainRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainRequest.ProtoReflect.Descriptor instead.
 func (*DrainRequest) Descriptor() ([]byte, []int) {
-	return file_api_nodepb_node_proto_rawDescGZIP(), []int{28}
+	return file_api_nodepb_node_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *DrainRequest) GetDeploymentId() string {
@@ -1717,7 +1794,7 @@ type DrainResponse struct {
 
 func (x *DrainResponse) Reset() {
 	*x = DrainResponse{}
-	mi := &file_api_nodepb_node_proto_msgTypes[29]
+	mi := &file_api_nodepb_node_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1729,7 +1806,7 @@ func (x *DrainResponse) String() string {
 func (*DrainResponse) ProtoMessage() {}
 
 func (x *DrainResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_nodepb_node_proto_msgTypes[29]
+	mi := &file_api_nodepb_node_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1742,7 +1819,7 @@ func (x *DrainResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainResponse.ProtoReflect.Descriptor instead.
 func (*DrainResponse) Descriptor() ([]byte, []int) {
-	return file_api_nodepb_node_proto_rawDescGZIP(), []int{29}
+	return file_api_nodepb_node_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *DrainResponse) GetRequests() uint32 {
@@ -1763,7 +1840,7 @@ type ProbeURLRequest struct {
 
 func (x *ProbeURLRequest) Reset() {
 	*x = ProbeURLRequest{}
-	mi := &file_api_nodepb_node_proto_msgTypes[30]
+	mi := &file_api_nodepb_node_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1775,7 +1852,7 @@ func (x *ProbeURLRequest) String() string {
 func (*ProbeURLRequest) ProtoMessage() {}
 
 func (x *ProbeURLRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_nodepb_node_proto_msgTypes[30]
+	mi := &file_api_nodepb_node_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1788,7 +1865,7 @@ func (x *ProbeURLRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProbeURLRequest.ProtoReflect.Descriptor instead.
 func (*ProbeURLRequest) Descriptor() ([]byte, []int) {
-	return file_api_nodepb_node_proto_rawDescGZIP(), []int{30}
+	return file_api_nodepb_node_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *ProbeURLRequest) GetNodeId() string {
@@ -1807,7 +1884,7 @@ type ProbeURLResponse struct {
 
 func (x *ProbeURLResponse) Reset() {
 	*x = ProbeURLResponse{}
-	mi := &file_api_nodepb_node_proto_msgTypes[31]
+	mi := &file_api_nodepb_node_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1819,7 +1896,7 @@ func (x *ProbeURLResponse) String() string {
 func (*ProbeURLResponse) ProtoMessage() {}
 
 func (x *ProbeURLResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_nodepb_node_proto_msgTypes[31]
+	mi := &file_api_nodepb_node_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1832,7 +1909,7 @@ func (x *ProbeURLResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProbeURLResponse.ProtoReflect.Descriptor instead.
 func (*ProbeURLResponse) Descriptor() ([]byte, []int) {
-	return file_api_nodepb_node_proto_rawDescGZIP(), []int{31}
+	return file_api_nodepb_node_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *ProbeURLResponse) GetError() string {
@@ -1852,7 +1929,7 @@ type JobOutputRequest struct {
 
 func (x *JobOutputRequest) Reset() {
 	*x = JobOutputRequest{}
-	mi := &file_api_nodepb_node_proto_msgTypes[32]
+	mi := &file_api_nodepb_node_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1864,7 +1941,7 @@ func (x *JobOutputRequest) String() string {
 func (*JobOutputRequest) ProtoMessage() {}
 
 func (x *JobOutputRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_nodepb_node_proto_msgTypes[32]
+	mi := &file_api_nodepb_node_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1877,7 +1954,7 @@ func (x *JobOutputRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobOutputRequest.ProtoReflect.Descriptor instead.
 func (*JobOutputRequest) Descriptor() ([]byte, []int) {
-	return file_api_nodepb_node_proto_rawDescGZIP(), []int{32}
+	return file_api_nodepb_node_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *JobOutputRequest) GetFence() *deploymentpb.Fence {
@@ -1906,7 +1983,7 @@ type JobOutputResponse struct {
 
 func (x *JobOutputResponse) Reset() {
 	*x = JobOutputResponse{}
-	mi := &file_api_nodepb_node_proto_msgTypes[33]
+	mi := &file_api_nodepb_node_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1918,7 +1995,7 @@ func (x *JobOutputResponse) String() string {
 func (*JobOutputResponse) ProtoMessage() {}
 
 func (x *JobOutputResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_nodepb_node_proto_msgTypes[33]
+	mi := &file_api_nodepb_node_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1931,7 +2008,7 @@ func (x *JobOutputResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobOutputResponse.ProtoReflect.Descriptor instead.
 func (*JobOutputResponse) Descriptor() ([]byte, []int) {
-	return file_api_nodepb_node_proto_rawDescGZIP(), []int{33}
+	return file_api_nodepb_node_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *JobOutputResponse) GetData() []byte {
@@ -2008,9 +2085,15 @@ const file_api_nodepb_node_proto_rawDesc = "" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
 	"\x04keys\x18\x03 \x03(\tR\x04keys\x12\x14\n" +
-	"\x05error\x18\x04 \x01(\tR\x05error\"'\n" +
+	"\x05error\x18\x04 \x01(\tR\x05error\"U\n" +
 	"\rStatusRequest\x12\x16\n" +
-	"\x06vitals\x18\x01 \x01(\bR\x06vitals\"\xc4\x04\n" +
+	"\x06vitals\x18\x01 \x01(\bR\x06vitals\x12,\n" +
+	"\x03use\x18\xcc\x03 \x01(\v2\x19.waypoint.node.UseRequestR\x03use\"g\n" +
+	"\n" +
+	"UseRequest\x12\x14\n" +
+	"\x05epoch\x18\x01 \x01(\tR\x05epoch\x12\x14\n" +
+	"\x05index\x18\x02 \x01(\x04R\x05index\x12-\n" +
+	"\x0edeployment_ids\x18\x03 \x03(\tB\x06\x80\xe1\x18\x80\x80\x04R\rdeploymentIds\"\xe4\x04\n" +
 	"\x0eStatusResponse\x12#\n" +
 	"\rapplied_index\x18\x01 \x01(\x04R\fappliedIndex\x12\x1c\n" +
 	"\tinstances\x18\x02 \x01(\rR\tinstances\x12\x18\n" +
@@ -2024,7 +2107,9 @@ const file_api_nodepb_node_proto_rawDesc = "" +
 	"\avisited\x18\n" +
 	" \x01(\bR\avisited\x12/\n" +
 	"\x04logs\x18\x0f \x01(\v2\x1b.waypoint.cluster.LogStatusR\x04logs\x12-\n" +
-	"\x06vitals\x18\x14 \x01(\v2\x15.waypoint.node.VitalsR\x06vitals\"\x8e\x02\n" +
+	"\x06vitals\x18\x14 \x01(\v2\x15.waypoint.node.VitalsR\x06vitals\x12\x1e\n" +
+	"\n" +
+	"unused_for\x18\xcc\x03 \x03(\x03R\tunusedFor\"\x8e\x02\n" +
 	"\x06Vitals\x12+\n" +
 	"\x05disks\x18\x01 \x03(\v2\x15.waypoint.runner.DiskR\x05disks\x120\n" +
 	"\arunners\x18\x02 \x03(\v2\x16.waypoint.runner.DisksR\arunners\x12K\n" +
@@ -2149,7 +2234,7 @@ func file_api_nodepb_node_proto_rawDescGZIP() []byte {
 	return file_api_nodepb_node_proto_rawDescData
 }
 
-var file_api_nodepb_node_proto_msgTypes = make([]protoimpl.MessageInfo, 35)
+var file_api_nodepb_node_proto_msgTypes = make([]protoimpl.MessageInfo, 36)
 var file_api_nodepb_node_proto_goTypes = []any{
 	(*ApplyRequest)(nil),                  // 0: waypoint.node.ApplyRequest
 	(*ApplyResponse)(nil),                 // 1: waypoint.node.ApplyResponse
@@ -2165,106 +2250,108 @@ var file_api_nodepb_node_proto_goTypes = []any{
 	(*RootKeysResponse)(nil),              // 11: waypoint.node.RootKeysResponse
 	(*NodeKeys)(nil),                      // 12: waypoint.node.NodeKeys
 	(*StatusRequest)(nil),                 // 13: waypoint.node.StatusRequest
-	(*StatusResponse)(nil),                // 14: waypoint.node.StatusResponse
-	(*Vitals)(nil),                        // 15: waypoint.node.Vitals
-	(*Validity)(nil),                      // 16: waypoint.node.Validity
-	(*RenewLeasesRequest)(nil),            // 17: waypoint.node.RenewLeasesRequest
-	(*Renewal)(nil),                       // 18: waypoint.node.Renewal
-	(*RenewLeasesResponse)(nil),           // 19: waypoint.node.RenewLeasesResponse
-	(*RenewLockRequest)(nil),              // 20: waypoint.node.RenewLockRequest
-	(*RenewLockResponse)(nil),             // 21: waypoint.node.RenewLockResponse
-	(*LogsRequest)(nil),                   // 22: waypoint.node.LogsRequest
-	(*LogsResponse)(nil),                  // 23: waypoint.node.LogsResponse
-	(*CountLinesRequest)(nil),             // 24: waypoint.node.CountLinesRequest
-	(*CountLinesResponse)(nil),            // 25: waypoint.node.CountLinesResponse
-	(*ConnectRequest)(nil),                // 26: waypoint.node.ConnectRequest
-	(*ConnectResponse)(nil),               // 27: waypoint.node.ConnectResponse
-	(*DrainRequest)(nil),                  // 28: waypoint.node.DrainRequest
-	(*DrainResponse)(nil),                 // 29: waypoint.node.DrainResponse
-	(*ProbeURLRequest)(nil),               // 30: waypoint.node.ProbeURLRequest
-	(*ProbeURLResponse)(nil),              // 31: waypoint.node.ProbeURLResponse
-	(*JobOutputRequest)(nil),              // 32: waypoint.node.JobOutputRequest
-	(*JobOutputResponse)(nil),             // 33: waypoint.node.JobOutputResponse
-	nil,                                   // 34: waypoint.node.Vitals.CertificatesEntry
-	(*commandpb.Command)(nil),             // 35: waypoint.command.Command
-	(*commandpb.Result)(nil),              // 36: waypoint.command.Result
-	(*clusterpb.UserStream)(nil),          // 37: waypoint.cluster.UserStream
-	(*timestamppb.Timestamp)(nil),         // 38: google.protobuf.Timestamp
-	(*clusterpb.CommandLine)(nil),         // 39: waypoint.cluster.CommandLine
-	(*clusterpb.ArchiveStatus)(nil),       // 40: waypoint.cluster.ArchiveStatus
-	(*clusterpb.NodeAuthority)(nil),       // 41: waypoint.cluster.NodeAuthority
-	(*clusterpb.LogStatus)(nil),           // 42: waypoint.cluster.LogStatus
-	(*runnerpb.Disk)(nil),                 // 43: waypoint.runner.Disk
-	(*runnerpb.Disks)(nil),                // 44: waypoint.runner.Disks
-	(*deploymentpb.Fence)(nil),            // 45: waypoint.deployment.Fence
-	(*logspb.Batch)(nil),                  // 46: waypoint.logs.Batch
-	(*logspb.Volume)(nil),                 // 47: waypoint.logs.Volume
-	(*clusterpb.AcceptClockRequest)(nil),  // 48: waypoint.cluster.AcceptClockRequest
-	(*execpb.Input)(nil),                  // 49: waypoint.exec.Input
-	(*clusterpb.AcceptClockResponse)(nil), // 50: waypoint.cluster.AcceptClockResponse
-	(*execpb.Output)(nil),                 // 51: waypoint.exec.Output
+	(*UseRequest)(nil),                    // 14: waypoint.node.UseRequest
+	(*StatusResponse)(nil),                // 15: waypoint.node.StatusResponse
+	(*Vitals)(nil),                        // 16: waypoint.node.Vitals
+	(*Validity)(nil),                      // 17: waypoint.node.Validity
+	(*RenewLeasesRequest)(nil),            // 18: waypoint.node.RenewLeasesRequest
+	(*Renewal)(nil),                       // 19: waypoint.node.Renewal
+	(*RenewLeasesResponse)(nil),           // 20: waypoint.node.RenewLeasesResponse
+	(*RenewLockRequest)(nil),              // 21: waypoint.node.RenewLockRequest
+	(*RenewLockResponse)(nil),             // 22: waypoint.node.RenewLockResponse
+	(*LogsRequest)(nil),                   // 23: waypoint.node.LogsRequest
+	(*LogsResponse)(nil),                  // 24: waypoint.node.LogsResponse
+	(*CountLinesRequest)(nil),             // 25: waypoint.node.CountLinesRequest
+	(*CountLinesResponse)(nil),            // 26: waypoint.node.CountLinesResponse
+	(*ConnectRequest)(nil),                // 27: waypoint.node.ConnectRequest
+	(*ConnectResponse)(nil),               // 28: waypoint.node.ConnectResponse
+	(*DrainRequest)(nil),                  // 29: waypoint.node.DrainRequest
+	(*DrainResponse)(nil),                 // 30: waypoint.node.DrainResponse
+	(*ProbeURLRequest)(nil),               // 31: waypoint.node.ProbeURLRequest
+	(*ProbeURLResponse)(nil),              // 32: waypoint.node.ProbeURLResponse
+	(*JobOutputRequest)(nil),              // 33: waypoint.node.JobOutputRequest
+	(*JobOutputResponse)(nil),             // 34: waypoint.node.JobOutputResponse
+	nil,                                   // 35: waypoint.node.Vitals.CertificatesEntry
+	(*commandpb.Command)(nil),             // 36: waypoint.command.Command
+	(*commandpb.Result)(nil),              // 37: waypoint.command.Result
+	(*clusterpb.UserStream)(nil),          // 38: waypoint.cluster.UserStream
+	(*timestamppb.Timestamp)(nil),         // 39: google.protobuf.Timestamp
+	(*clusterpb.CommandLine)(nil),         // 40: waypoint.cluster.CommandLine
+	(*clusterpb.ArchiveStatus)(nil),       // 41: waypoint.cluster.ArchiveStatus
+	(*clusterpb.NodeAuthority)(nil),       // 42: waypoint.cluster.NodeAuthority
+	(*clusterpb.LogStatus)(nil),           // 43: waypoint.cluster.LogStatus
+	(*runnerpb.Disk)(nil),                 // 44: waypoint.runner.Disk
+	(*runnerpb.Disks)(nil),                // 45: waypoint.runner.Disks
+	(*deploymentpb.Fence)(nil),            // 46: waypoint.deployment.Fence
+	(*logspb.Batch)(nil),                  // 47: waypoint.logs.Batch
+	(*logspb.Volume)(nil),                 // 48: waypoint.logs.Volume
+	(*clusterpb.AcceptClockRequest)(nil),  // 49: waypoint.cluster.AcceptClockRequest
+	(*execpb.Input)(nil),                  // 50: waypoint.exec.Input
+	(*clusterpb.AcceptClockResponse)(nil), // 51: waypoint.cluster.AcceptClockResponse
+	(*execpb.Output)(nil),                 // 52: waypoint.exec.Output
 }
 var file_api_nodepb_node_proto_depIdxs = []int32{
-	35, // 0: waypoint.node.ApplyRequest.commands:type_name -> waypoint.command.Command
-	36, // 1: waypoint.node.ApplyResponse.results:type_name -> waypoint.command.Result
+	36, // 0: waypoint.node.ApplyRequest.commands:type_name -> waypoint.command.Command
+	37, // 1: waypoint.node.ApplyResponse.results:type_name -> waypoint.command.Result
 	12, // 2: waypoint.node.RootKeysResponse.nodes:type_name -> waypoint.node.NodeKeys
-	37, // 3: waypoint.node.StatusResponse.streams:type_name -> waypoint.cluster.UserStream
-	38, // 4: waypoint.node.StatusResponse.callers_since:type_name -> google.protobuf.Timestamp
-	39, // 5: waypoint.node.StatusResponse.callers:type_name -> waypoint.cluster.CommandLine
-	40, // 6: waypoint.node.StatusResponse.archives:type_name -> waypoint.cluster.ArchiveStatus
-	41, // 7: waypoint.node.StatusResponse.authority:type_name -> waypoint.cluster.NodeAuthority
-	42, // 8: waypoint.node.StatusResponse.logs:type_name -> waypoint.cluster.LogStatus
-	15, // 9: waypoint.node.StatusResponse.vitals:type_name -> waypoint.node.Vitals
-	43, // 10: waypoint.node.Vitals.disks:type_name -> waypoint.runner.Disk
-	44, // 11: waypoint.node.Vitals.runners:type_name -> waypoint.runner.Disks
-	34, // 12: waypoint.node.Vitals.certificates:type_name -> waypoint.node.Vitals.CertificatesEntry
-	38, // 13: waypoint.node.Validity.not_before:type_name -> google.protobuf.Timestamp
-	38, // 14: waypoint.node.Validity.not_after:type_name -> google.protobuf.Timestamp
-	18, // 15: waypoint.node.RenewLeasesRequest.renewals:type_name -> waypoint.node.Renewal
-	45, // 16: waypoint.node.Renewal.fence:type_name -> waypoint.deployment.Fence
-	46, // 17: waypoint.node.LogsResponse.batch:type_name -> waypoint.logs.Batch
-	47, // 18: waypoint.node.CountLinesResponse.deployments:type_name -> waypoint.logs.Volume
-	45, // 19: waypoint.node.JobOutputRequest.fence:type_name -> waypoint.deployment.Fence
-	16, // 20: waypoint.node.Vitals.CertificatesEntry.value:type_name -> waypoint.node.Validity
-	0,  // 21: waypoint.node.NodeService.Apply:input_type -> waypoint.node.ApplyRequest
-	2,  // 22: waypoint.node.NodeService.ReadIndex:input_type -> waypoint.node.ReadIndexRequest
-	4,  // 23: waypoint.node.NodeService.Confirm:input_type -> waypoint.node.ConfirmRequest
-	6,  // 24: waypoint.node.NodeService.RemoveNode:input_type -> waypoint.node.RemoveNodeRequest
-	8,  // 25: waypoint.node.NodeService.TransferLeader:input_type -> waypoint.node.TransferLeaderRequest
-	48, // 26: waypoint.node.NodeService.AcceptClock:input_type -> waypoint.cluster.AcceptClockRequest
-	10, // 27: waypoint.node.NodeService.RootKeys:input_type -> waypoint.node.RootKeysRequest
-	13, // 28: waypoint.node.NodeService.Status:input_type -> waypoint.node.StatusRequest
-	17, // 29: waypoint.node.NodeService.RenewLeases:input_type -> waypoint.node.RenewLeasesRequest
-	20, // 30: waypoint.node.NodeService.RenewLock:input_type -> waypoint.node.RenewLockRequest
-	22, // 31: waypoint.node.NodeService.Logs:input_type -> waypoint.node.LogsRequest
-	24, // 32: waypoint.node.NodeService.CountLines:input_type -> waypoint.node.CountLinesRequest
-	49, // 33: waypoint.node.NodeService.Exec:input_type -> waypoint.exec.Input
-	26, // 34: waypoint.node.NodeService.Connect:input_type -> waypoint.node.ConnectRequest
-	28, // 35: waypoint.node.NodeService.Drain:input_type -> waypoint.node.DrainRequest
-	30, // 36: waypoint.node.NodeService.ProbeURL:input_type -> waypoint.node.ProbeURLRequest
-	32, // 37: waypoint.node.NodeService.JobOutput:input_type -> waypoint.node.JobOutputRequest
-	1,  // 38: waypoint.node.NodeService.Apply:output_type -> waypoint.node.ApplyResponse
-	3,  // 39: waypoint.node.NodeService.ReadIndex:output_type -> waypoint.node.ReadIndexResponse
-	5,  // 40: waypoint.node.NodeService.Confirm:output_type -> waypoint.node.ConfirmResponse
-	7,  // 41: waypoint.node.NodeService.RemoveNode:output_type -> waypoint.node.RemoveNodeResponse
-	9,  // 42: waypoint.node.NodeService.TransferLeader:output_type -> waypoint.node.TransferLeaderResponse
-	50, // 43: waypoint.node.NodeService.AcceptClock:output_type -> waypoint.cluster.AcceptClockResponse
-	11, // 44: waypoint.node.NodeService.RootKeys:output_type -> waypoint.node.RootKeysResponse
-	14, // 45: waypoint.node.NodeService.Status:output_type -> waypoint.node.StatusResponse
-	19, // 46: waypoint.node.NodeService.RenewLeases:output_type -> waypoint.node.RenewLeasesResponse
-	21, // 47: waypoint.node.NodeService.RenewLock:output_type -> waypoint.node.RenewLockResponse
-	23, // 48: waypoint.node.NodeService.Logs:output_type -> waypoint.node.LogsResponse
-	25, // 49: waypoint.node.NodeService.CountLines:output_type -> waypoint.node.CountLinesResponse
-	51, // 50: waypoint.node.NodeService.Exec:output_type -> waypoint.exec.Output
-	27, // 51: waypoint.node.NodeService.Connect:output_type -> waypoint.node.ConnectResponse
-	29, // 52: waypoint.node.NodeService.Drain:output_type -> waypoint.node.DrainResponse
-	31, // 53: waypoint.node.NodeService.ProbeURL:output_type -> waypoint.node.ProbeURLResponse
-	33, // 54: waypoint.node.NodeService.JobOutput:output_type -> waypoint.node.JobOutputResponse
-	38, // [38:55] is the sub-list for method output_type
-	21, // [21:38] is the sub-list for method input_type
-	21, // [21:21] is the sub-list for extension type_name
-	21, // [21:21] is the sub-list for extension extendee
-	0,  // [0:21] is the sub-list for field type_name
+	14, // 3: waypoint.node.StatusRequest.use:type_name -> waypoint.node.UseRequest
+	38, // 4: waypoint.node.StatusResponse.streams:type_name -> waypoint.cluster.UserStream
+	39, // 5: waypoint.node.StatusResponse.callers_since:type_name -> google.protobuf.Timestamp
+	40, // 6: waypoint.node.StatusResponse.callers:type_name -> waypoint.cluster.CommandLine
+	41, // 7: waypoint.node.StatusResponse.archives:type_name -> waypoint.cluster.ArchiveStatus
+	42, // 8: waypoint.node.StatusResponse.authority:type_name -> waypoint.cluster.NodeAuthority
+	43, // 9: waypoint.node.StatusResponse.logs:type_name -> waypoint.cluster.LogStatus
+	16, // 10: waypoint.node.StatusResponse.vitals:type_name -> waypoint.node.Vitals
+	44, // 11: waypoint.node.Vitals.disks:type_name -> waypoint.runner.Disk
+	45, // 12: waypoint.node.Vitals.runners:type_name -> waypoint.runner.Disks
+	35, // 13: waypoint.node.Vitals.certificates:type_name -> waypoint.node.Vitals.CertificatesEntry
+	39, // 14: waypoint.node.Validity.not_before:type_name -> google.protobuf.Timestamp
+	39, // 15: waypoint.node.Validity.not_after:type_name -> google.protobuf.Timestamp
+	19, // 16: waypoint.node.RenewLeasesRequest.renewals:type_name -> waypoint.node.Renewal
+	46, // 17: waypoint.node.Renewal.fence:type_name -> waypoint.deployment.Fence
+	47, // 18: waypoint.node.LogsResponse.batch:type_name -> waypoint.logs.Batch
+	48, // 19: waypoint.node.CountLinesResponse.deployments:type_name -> waypoint.logs.Volume
+	46, // 20: waypoint.node.JobOutputRequest.fence:type_name -> waypoint.deployment.Fence
+	17, // 21: waypoint.node.Vitals.CertificatesEntry.value:type_name -> waypoint.node.Validity
+	0,  // 22: waypoint.node.NodeService.Apply:input_type -> waypoint.node.ApplyRequest
+	2,  // 23: waypoint.node.NodeService.ReadIndex:input_type -> waypoint.node.ReadIndexRequest
+	4,  // 24: waypoint.node.NodeService.Confirm:input_type -> waypoint.node.ConfirmRequest
+	6,  // 25: waypoint.node.NodeService.RemoveNode:input_type -> waypoint.node.RemoveNodeRequest
+	8,  // 26: waypoint.node.NodeService.TransferLeader:input_type -> waypoint.node.TransferLeaderRequest
+	49, // 27: waypoint.node.NodeService.AcceptClock:input_type -> waypoint.cluster.AcceptClockRequest
+	10, // 28: waypoint.node.NodeService.RootKeys:input_type -> waypoint.node.RootKeysRequest
+	13, // 29: waypoint.node.NodeService.Status:input_type -> waypoint.node.StatusRequest
+	18, // 30: waypoint.node.NodeService.RenewLeases:input_type -> waypoint.node.RenewLeasesRequest
+	21, // 31: waypoint.node.NodeService.RenewLock:input_type -> waypoint.node.RenewLockRequest
+	23, // 32: waypoint.node.NodeService.Logs:input_type -> waypoint.node.LogsRequest
+	25, // 33: waypoint.node.NodeService.CountLines:input_type -> waypoint.node.CountLinesRequest
+	50, // 34: waypoint.node.NodeService.Exec:input_type -> waypoint.exec.Input
+	27, // 35: waypoint.node.NodeService.Connect:input_type -> waypoint.node.ConnectRequest
+	29, // 36: waypoint.node.NodeService.Drain:input_type -> waypoint.node.DrainRequest
+	31, // 37: waypoint.node.NodeService.ProbeURL:input_type -> waypoint.node.ProbeURLRequest
+	33, // 38: waypoint.node.NodeService.JobOutput:input_type -> waypoint.node.JobOutputRequest
+	1,  // 39: waypoint.node.NodeService.Apply:output_type -> waypoint.node.ApplyResponse
+	3,  // 40: waypoint.node.NodeService.ReadIndex:output_type -> waypoint.node.ReadIndexResponse
+	5,  // 41: waypoint.node.NodeService.Confirm:output_type -> waypoint.node.ConfirmResponse
+	7,  // 42: waypoint.node.NodeService.RemoveNode:output_type -> waypoint.node.RemoveNodeResponse
+	9,  // 43: waypoint.node.NodeService.TransferLeader:output_type -> waypoint.node.TransferLeaderResponse
+	51, // 44: waypoint.node.NodeService.AcceptClock:output_type -> waypoint.cluster.AcceptClockResponse
+	11, // 45: waypoint.node.NodeService.RootKeys:output_type -> waypoint.node.RootKeysResponse
+	15, // 46: waypoint.node.NodeService.Status:output_type -> waypoint.node.StatusResponse
+	20, // 47: waypoint.node.NodeService.RenewLeases:output_type -> waypoint.node.RenewLeasesResponse
+	22, // 48: waypoint.node.NodeService.RenewLock:output_type -> waypoint.node.RenewLockResponse
+	24, // 49: waypoint.node.NodeService.Logs:output_type -> waypoint.node.LogsResponse
+	26, // 50: waypoint.node.NodeService.CountLines:output_type -> waypoint.node.CountLinesResponse
+	52, // 51: waypoint.node.NodeService.Exec:output_type -> waypoint.exec.Output
+	28, // 52: waypoint.node.NodeService.Connect:output_type -> waypoint.node.ConnectResponse
+	30, // 53: waypoint.node.NodeService.Drain:output_type -> waypoint.node.DrainResponse
+	32, // 54: waypoint.node.NodeService.ProbeURL:output_type -> waypoint.node.ProbeURLResponse
+	34, // 55: waypoint.node.NodeService.JobOutput:output_type -> waypoint.node.JobOutputResponse
+	39, // [39:56] is the sub-list for method output_type
+	22, // [22:39] is the sub-list for method input_type
+	22, // [22:22] is the sub-list for extension type_name
+	22, // [22:22] is the sub-list for extension extendee
+	0,  // [0:22] is the sub-list for field type_name
 }
 
 func init() { file_api_nodepb_node_proto_init() }
@@ -2278,7 +2365,7 @@ func file_api_nodepb_node_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_nodepb_node_proto_rawDesc), len(file_api_nodepb_node_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   35,
+			NumMessages:   36,
 			NumExtensions: 0,
 			NumServices:   1,
 		},
