@@ -131,7 +131,7 @@ func (e *endless) trickle(r *raw, data []byte) {
 func (e *endless) check(t *testing.T) {
 	for name, r := range e.conns {
 		// A read whose deadline has passed fails without looking at the connection, so even a closed one needs time.
-		if !r.ended(max(time.Until(e.begun.Add(endlessLimit)), patience)) {
+		if !r.ended(max(time.Until(e.begun.Add(endlessLimit)), 5*time.Second)) {
 			t.Errorf("%s: it is still open after %s", name, time.Since(e.begun).Round(time.Second))
 		}
 		r.Close()
