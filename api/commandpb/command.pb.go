@@ -96,7 +96,7 @@ func (x AuthorityStep_Step) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use AuthorityStep_Step.Descriptor instead.
 func (AuthorityStep_Step) EnumDescriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{18, 0}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{20, 0}
 }
 
 // Entry is the content of a Raft log entry: commands with a common time, each
@@ -225,6 +225,8 @@ type Command struct {
 	//	*Command_VolumeConfigure
 	//	*Command_VolumeReport
 	//	*Command_VolumeObserve
+	//	*Command_VolumeFork
+	//	*Command_VolumesDrop
 	//	*Command_LockTxn
 	//	*Command_LockGrant
 	//	*Command_LockRevoke
@@ -908,6 +910,24 @@ func (x *Command) GetVolumeObserve() *VolumeObserve {
 	if x != nil {
 		if x, ok := x.Kind.(*Command_VolumeObserve); ok {
 			return x.VolumeObserve
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetVolumeFork() *VolumeFork {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_VolumeFork); ok {
+			return x.VolumeFork
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetVolumesDrop() *VolumesDrop {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_VolumesDrop); ok {
+			return x.VolumesDrop
 		}
 	}
 	return nil
@@ -1614,6 +1634,14 @@ type Command_VolumeObserve struct {
 	VolumeObserve *VolumeObserve `protobuf:"bytes,240,opt,name=volume_observe,json=volumeObserve,proto3,oneof"` // 5
 }
 
+type Command_VolumeFork struct {
+	VolumeFork *VolumeFork `protobuf:"bytes,430,opt,name=volume_fork,json=volumeFork,proto3,oneof"` // 5
+}
+
+type Command_VolumesDrop struct {
+	VolumesDrop *VolumesDrop `protobuf:"bytes,431,opt,name=volumes_drop,json=volumesDrop,proto3,oneof"` // 5
+}
+
 type Command_LockTxn struct {
 	LockTxn *LockTxn `protobuf:"bytes,110,opt,name=lock_txn,json=lockTxn,proto3,oneof"` // 4
 }
@@ -1937,6 +1965,10 @@ func (*Command_VolumeConfigure) isCommand_Kind() {}
 func (*Command_VolumeReport) isCommand_Kind() {}
 
 func (*Command_VolumeObserve) isCommand_Kind() {}
+
+func (*Command_VolumeFork) isCommand_Kind() {}
+
+func (*Command_VolumesDrop) isCommand_Kind() {}
 
 func (*Command_LockTxn) isCommand_Kind() {}
 
@@ -2924,6 +2956,104 @@ func (x *VolumeReport) GetReport() *volumepb.ReportRequest {
 	return nil
 }
 
+// VolumeFork gives a new workspace a copy of a volume.
+type VolumeFork struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Request       *volumepb.ForkRequest  `protobuf:"bytes,1,opt,name=request,proto3" json:"request,omitempty"`
+	Id            string                 `protobuf:"bytes,2,opt,name=id,proto3" json:"id,omitempty"` // ULID, for a volume with copies
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *VolumeFork) Reset() {
+	*x = VolumeFork{}
+	mi := &file_api_commandpb_command_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *VolumeFork) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*VolumeFork) ProtoMessage() {}
+
+func (x *VolumeFork) ProtoReflect() protoreflect.Message {
+	mi := &file_api_commandpb_command_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use VolumeFork.ProtoReflect.Descriptor instead.
+func (*VolumeFork) Descriptor() ([]byte, []int) {
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{13}
+}
+
+func (x *VolumeFork) GetRequest() *volumepb.ForkRequest {
+	if x != nil {
+		return x.Request
+	}
+	return nil
+}
+
+func (x *VolumeFork) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+// VolumesDrop removes the volumes of a workspace that is being destroyed.
+type VolumesDrop struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Request       *volumepb.DropRequest  `protobuf:"bytes,1,opt,name=request,proto3" json:"request,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *VolumesDrop) Reset() {
+	*x = VolumesDrop{}
+	mi := &file_api_commandpb_command_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *VolumesDrop) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*VolumesDrop) ProtoMessage() {}
+
+func (x *VolumesDrop) ProtoReflect() protoreflect.Message {
+	mi := &file_api_commandpb_command_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use VolumesDrop.ProtoReflect.Descriptor instead.
+func (*VolumesDrop) Descriptor() ([]byte, []int) {
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{14}
+}
+
+func (x *VolumesDrop) GetRequest() *volumepb.DropRequest {
+	if x != nil {
+		return x.Request
+	}
+	return nil
+}
+
 // VolumeObserve records whether a machine has a volume.
 type VolumeObserve struct {
 	state         protoimpl.MessageState   `protogen:"open.v1"`
@@ -2934,7 +3064,7 @@ type VolumeObserve struct {
 
 func (x *VolumeObserve) Reset() {
 	*x = VolumeObserve{}
-	mi := &file_api_commandpb_command_proto_msgTypes[13]
+	mi := &file_api_commandpb_command_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2946,7 +3076,7 @@ func (x *VolumeObserve) String() string {
 func (*VolumeObserve) ProtoMessage() {}
 
 func (x *VolumeObserve) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[13]
+	mi := &file_api_commandpb_command_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2959,7 +3089,7 @@ func (x *VolumeObserve) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeObserve.ProtoReflect.Descriptor instead.
 func (*VolumeObserve) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{13}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *VolumeObserve) GetObservation() *volumepb.ObserveRequest {
@@ -2986,7 +3116,7 @@ type Bootstrap struct {
 
 func (x *Bootstrap) Reset() {
 	*x = Bootstrap{}
-	mi := &file_api_commandpb_command_proto_msgTypes[14]
+	mi := &file_api_commandpb_command_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2998,7 +3128,7 @@ func (x *Bootstrap) String() string {
 func (*Bootstrap) ProtoMessage() {}
 
 func (x *Bootstrap) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[14]
+	mi := &file_api_commandpb_command_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3011,7 +3141,7 @@ func (x *Bootstrap) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Bootstrap.ProtoReflect.Descriptor instead.
 func (*Bootstrap) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{14}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Bootstrap) GetClusterId() string {
@@ -3077,7 +3207,7 @@ type Authority struct {
 
 func (x *Authority) Reset() {
 	*x = Authority{}
-	mi := &file_api_commandpb_command_proto_msgTypes[15]
+	mi := &file_api_commandpb_command_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3089,7 +3219,7 @@ func (x *Authority) String() string {
 func (*Authority) ProtoMessage() {}
 
 func (x *Authority) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[15]
+	mi := &file_api_commandpb_command_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3102,7 +3232,7 @@ func (x *Authority) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Authority.ProtoReflect.Descriptor instead.
 func (*Authority) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{15}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Authority) GetCurrent() *CA {
@@ -3145,7 +3275,7 @@ type CA struct {
 
 func (x *CA) Reset() {
 	*x = CA{}
-	mi := &file_api_commandpb_command_proto_msgTypes[16]
+	mi := &file_api_commandpb_command_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3157,7 +3287,7 @@ func (x *CA) String() string {
 func (*CA) ProtoMessage() {}
 
 func (x *CA) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[16]
+	mi := &file_api_commandpb_command_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3170,7 +3300,7 @@ func (x *CA) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CA.ProtoReflect.Descriptor instead.
 func (*CA) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{16}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *CA) GetCertificate() []byte {
@@ -3210,7 +3340,7 @@ type AuthorityReplace struct {
 
 func (x *AuthorityReplace) Reset() {
 	*x = AuthorityReplace{}
-	mi := &file_api_commandpb_command_proto_msgTypes[17]
+	mi := &file_api_commandpb_command_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3222,7 +3352,7 @@ func (x *AuthorityReplace) String() string {
 func (*AuthorityReplace) ProtoMessage() {}
 
 func (x *AuthorityReplace) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[17]
+	mi := &file_api_commandpb_command_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3235,7 +3365,7 @@ func (x *AuthorityReplace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuthorityReplace.ProtoReflect.Descriptor instead.
 func (*AuthorityReplace) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{17}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{19}
 }
 
 // AuthorityStep makes the next step of a replacement. Only the leader proposes it.
@@ -3249,7 +3379,7 @@ type AuthorityStep struct {
 
 func (x *AuthorityStep) Reset() {
 	*x = AuthorityStep{}
-	mi := &file_api_commandpb_command_proto_msgTypes[18]
+	mi := &file_api_commandpb_command_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3261,7 +3391,7 @@ func (x *AuthorityStep) String() string {
 func (*AuthorityStep) ProtoMessage() {}
 
 func (x *AuthorityStep) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[18]
+	mi := &file_api_commandpb_command_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3274,7 +3404,7 @@ func (x *AuthorityStep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuthorityStep.ProtoReflect.Descriptor instead.
 func (*AuthorityStep) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{18}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *AuthorityStep) GetStep() AuthorityStep_Step {
@@ -3303,7 +3433,7 @@ type Secret struct {
 
 func (x *Secret) Reset() {
 	*x = Secret{}
-	mi := &file_api_commandpb_command_proto_msgTypes[19]
+	mi := &file_api_commandpb_command_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3315,7 +3445,7 @@ func (x *Secret) String() string {
 func (*Secret) ProtoMessage() {}
 
 func (x *Secret) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[19]
+	mi := &file_api_commandpb_command_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3328,7 +3458,7 @@ func (x *Secret) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Secret.ProtoReflect.Descriptor instead.
 func (*Secret) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{19}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Secret) GetName() string {
@@ -3361,7 +3491,7 @@ type RootKeyReplace struct {
 
 func (x *RootKeyReplace) Reset() {
 	*x = RootKeyReplace{}
-	mi := &file_api_commandpb_command_proto_msgTypes[20]
+	mi := &file_api_commandpb_command_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3373,7 +3503,7 @@ func (x *RootKeyReplace) String() string {
 func (*RootKeyReplace) ProtoMessage() {}
 
 func (x *RootKeyReplace) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[20]
+	mi := &file_api_commandpb_command_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3386,7 +3516,7 @@ func (x *RootKeyReplace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RootKeyReplace.ProtoReflect.Descriptor instead.
 func (*RootKeyReplace) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{20}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{22}
 }
 
 // Reseal replaces sealed values by the same ones, sealed with another root key. Only the leader
@@ -3400,7 +3530,7 @@ type Reseal struct {
 
 func (x *Reseal) Reset() {
 	*x = Reseal{}
-	mi := &file_api_commandpb_command_proto_msgTypes[21]
+	mi := &file_api_commandpb_command_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3412,7 +3542,7 @@ func (x *Reseal) String() string {
 func (*Reseal) ProtoMessage() {}
 
 func (x *Reseal) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[21]
+	mi := &file_api_commandpb_command_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3425,7 +3555,7 @@ func (x *Reseal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Reseal.ProtoReflect.Descriptor instead.
 func (*Reseal) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{21}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Reseal) GetValues() []*Resealed {
@@ -3445,7 +3575,7 @@ type Resealed struct {
 
 func (x *Resealed) Reset() {
 	*x = Resealed{}
-	mi := &file_api_commandpb_command_proto_msgTypes[22]
+	mi := &file_api_commandpb_command_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3457,7 +3587,7 @@ func (x *Resealed) String() string {
 func (*Resealed) ProtoMessage() {}
 
 func (x *Resealed) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[22]
+	mi := &file_api_commandpb_command_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3470,7 +3600,7 @@ func (x *Resealed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Resealed.ProtoReflect.Descriptor instead.
 func (*Resealed) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{22}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Resealed) GetBefore() []byte {
@@ -3498,7 +3628,7 @@ type SecretReplace struct {
 
 func (x *SecretReplace) Reset() {
 	*x = SecretReplace{}
-	mi := &file_api_commandpb_command_proto_msgTypes[23]
+	mi := &file_api_commandpb_command_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3510,7 +3640,7 @@ func (x *SecretReplace) String() string {
 func (*SecretReplace) ProtoMessage() {}
 
 func (x *SecretReplace) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[23]
+	mi := &file_api_commandpb_command_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3523,7 +3653,7 @@ func (x *SecretReplace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SecretReplace.ProtoReflect.Descriptor instead.
 func (*SecretReplace) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{23}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *SecretReplace) GetName() string {
@@ -3553,7 +3683,7 @@ type Recover struct {
 
 func (x *Recover) Reset() {
 	*x = Recover{}
-	mi := &file_api_commandpb_command_proto_msgTypes[24]
+	mi := &file_api_commandpb_command_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3565,7 +3695,7 @@ func (x *Recover) String() string {
 func (*Recover) ProtoMessage() {}
 
 func (x *Recover) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[24]
+	mi := &file_api_commandpb_command_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3578,7 +3708,7 @@ func (x *Recover) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Recover.ProtoReflect.Descriptor instead.
 func (*Recover) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{24}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Recover) GetEpoch() string {
@@ -3616,7 +3746,7 @@ type Restore struct {
 
 func (x *Restore) Reset() {
 	*x = Restore{}
-	mi := &file_api_commandpb_command_proto_msgTypes[25]
+	mi := &file_api_commandpb_command_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3628,7 +3758,7 @@ func (x *Restore) String() string {
 func (*Restore) ProtoMessage() {}
 
 func (x *Restore) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[25]
+	mi := &file_api_commandpb_command_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3641,7 +3771,7 @@ func (x *Restore) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Restore.ProtoReflect.Descriptor instead.
 func (*Restore) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{25}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Restore) GetProjects() []*projectpb.Project {
@@ -3722,7 +3852,7 @@ type Noop struct {
 
 func (x *Noop) Reset() {
 	*x = Noop{}
-	mi := &file_api_commandpb_command_proto_msgTypes[26]
+	mi := &file_api_commandpb_command_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3734,7 +3864,7 @@ func (x *Noop) String() string {
 func (*Noop) ProtoMessage() {}
 
 func (x *Noop) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[26]
+	mi := &file_api_commandpb_command_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3747,7 +3877,7 @@ func (x *Noop) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Noop.ProtoReflect.Descriptor instead.
 func (*Noop) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{26}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{28}
 }
 
 type NodeUpsert struct {
@@ -3759,7 +3889,7 @@ type NodeUpsert struct {
 
 func (x *NodeUpsert) Reset() {
 	*x = NodeUpsert{}
-	mi := &file_api_commandpb_command_proto_msgTypes[27]
+	mi := &file_api_commandpb_command_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3771,7 +3901,7 @@ func (x *NodeUpsert) String() string {
 func (*NodeUpsert) ProtoMessage() {}
 
 func (x *NodeUpsert) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[27]
+	mi := &file_api_commandpb_command_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3784,7 +3914,7 @@ func (x *NodeUpsert) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeUpsert.ProtoReflect.Descriptor instead.
 func (*NodeUpsert) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{27}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *NodeUpsert) GetNode() *clusterpb.Node {
@@ -3804,7 +3934,7 @@ type NodeRemove struct {
 
 func (x *NodeRemove) Reset() {
 	*x = NodeRemove{}
-	mi := &file_api_commandpb_command_proto_msgTypes[28]
+	mi := &file_api_commandpb_command_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3816,7 +3946,7 @@ func (x *NodeRemove) String() string {
 func (*NodeRemove) ProtoMessage() {}
 
 func (x *NodeRemove) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[28]
+	mi := &file_api_commandpb_command_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3829,7 +3959,7 @@ func (x *NodeRemove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeRemove.ProtoReflect.Descriptor instead.
 func (*NodeRemove) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{28}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *NodeRemove) GetId() string {
@@ -3855,7 +3985,7 @@ type NodeVersionRaise struct {
 
 func (x *NodeVersionRaise) Reset() {
 	*x = NodeVersionRaise{}
-	mi := &file_api_commandpb_command_proto_msgTypes[29]
+	mi := &file_api_commandpb_command_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3867,7 +3997,7 @@ func (x *NodeVersionRaise) String() string {
 func (*NodeVersionRaise) ProtoMessage() {}
 
 func (x *NodeVersionRaise) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[29]
+	mi := &file_api_commandpb_command_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3880,7 +4010,7 @@ func (x *NodeVersionRaise) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeVersionRaise.ProtoReflect.Descriptor instead.
 func (*NodeVersionRaise) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{29}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *NodeVersionRaise) GetVersion() uint32 {
@@ -3904,7 +4034,7 @@ type NodeLost struct {
 
 func (x *NodeLost) Reset() {
 	*x = NodeLost{}
-	mi := &file_api_commandpb_command_proto_msgTypes[30]
+	mi := &file_api_commandpb_command_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3916,7 +4046,7 @@ func (x *NodeLost) String() string {
 func (*NodeLost) ProtoMessage() {}
 
 func (x *NodeLost) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[30]
+	mi := &file_api_commandpb_command_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3929,7 +4059,7 @@ func (x *NodeLost) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeLost.ProtoReflect.Descriptor instead.
 func (*NodeLost) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{30}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *NodeLost) GetNodeId() string {
@@ -3964,7 +4094,7 @@ type NodeDrain struct {
 
 func (x *NodeDrain) Reset() {
 	*x = NodeDrain{}
-	mi := &file_api_commandpb_command_proto_msgTypes[31]
+	mi := &file_api_commandpb_command_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3976,7 +4106,7 @@ func (x *NodeDrain) String() string {
 func (*NodeDrain) ProtoMessage() {}
 
 func (x *NodeDrain) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[31]
+	mi := &file_api_commandpb_command_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3989,7 +4119,7 @@ func (x *NodeDrain) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeDrain.ProtoReflect.Descriptor instead.
 func (*NodeDrain) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{31}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *NodeDrain) GetId() string {
@@ -4018,7 +4148,7 @@ type NodeURLReport struct {
 
 func (x *NodeURLReport) Reset() {
 	*x = NodeURLReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[32]
+	mi := &file_api_commandpb_command_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4030,7 +4160,7 @@ func (x *NodeURLReport) String() string {
 func (*NodeURLReport) ProtoMessage() {}
 
 func (x *NodeURLReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[32]
+	mi := &file_api_commandpb_command_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4043,7 +4173,7 @@ func (x *NodeURLReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeURLReport.ProtoReflect.Descriptor instead.
 func (*NodeURLReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{32}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *NodeURLReport) GetId() string {
@@ -4076,7 +4206,7 @@ type TokenCreate struct {
 
 func (x *TokenCreate) Reset() {
 	*x = TokenCreate{}
-	mi := &file_api_commandpb_command_proto_msgTypes[33]
+	mi := &file_api_commandpb_command_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4088,7 +4218,7 @@ func (x *TokenCreate) String() string {
 func (*TokenCreate) ProtoMessage() {}
 
 func (x *TokenCreate) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[33]
+	mi := &file_api_commandpb_command_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4101,7 +4231,7 @@ func (x *TokenCreate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TokenCreate.ProtoReflect.Descriptor instead.
 func (*TokenCreate) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{33}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *TokenCreate) GetToken() *authpb.Token {
@@ -4120,7 +4250,7 @@ type TokenRevoke struct {
 
 func (x *TokenRevoke) Reset() {
 	*x = TokenRevoke{}
-	mi := &file_api_commandpb_command_proto_msgTypes[34]
+	mi := &file_api_commandpb_command_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4132,7 +4262,7 @@ func (x *TokenRevoke) String() string {
 func (*TokenRevoke) ProtoMessage() {}
 
 func (x *TokenRevoke) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[34]
+	mi := &file_api_commandpb_command_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4145,7 +4275,7 @@ func (x *TokenRevoke) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TokenRevoke.ProtoReflect.Descriptor instead.
 func (*TokenRevoke) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{34}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *TokenRevoke) GetId() string {
@@ -4165,7 +4295,7 @@ type SSOSet struct {
 
 func (x *SSOSet) Reset() {
 	*x = SSOSet{}
-	mi := &file_api_commandpb_command_proto_msgTypes[35]
+	mi := &file_api_commandpb_command_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4177,7 +4307,7 @@ func (x *SSOSet) String() string {
 func (*SSOSet) ProtoMessage() {}
 
 func (x *SSOSet) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[35]
+	mi := &file_api_commandpb_command_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4190,7 +4320,7 @@ func (x *SSOSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SSOSet.ProtoReflect.Descriptor instead.
 func (*SSOSet) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{35}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *SSOSet) GetSealed() []byte {
@@ -4212,7 +4342,7 @@ type SSOLogin struct {
 
 func (x *SSOLogin) Reset() {
 	*x = SSOLogin{}
-	mi := &file_api_commandpb_command_proto_msgTypes[36]
+	mi := &file_api_commandpb_command_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4224,7 +4354,7 @@ func (x *SSOLogin) String() string {
 func (*SSOLogin) ProtoMessage() {}
 
 func (x *SSOLogin) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[36]
+	mi := &file_api_commandpb_command_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4237,7 +4367,7 @@ func (x *SSOLogin) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SSOLogin.ProtoReflect.Descriptor instead.
 func (*SSOLogin) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{36}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *SSOLogin) GetToken() *authpb.Token {
@@ -4275,7 +4405,7 @@ type JoinTokenUse struct {
 
 func (x *JoinTokenUse) Reset() {
 	*x = JoinTokenUse{}
-	mi := &file_api_commandpb_command_proto_msgTypes[37]
+	mi := &file_api_commandpb_command_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4287,7 +4417,7 @@ func (x *JoinTokenUse) String() string {
 func (*JoinTokenUse) ProtoMessage() {}
 
 func (x *JoinTokenUse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[37]
+	mi := &file_api_commandpb_command_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4300,7 +4430,7 @@ func (x *JoinTokenUse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinTokenUse.ProtoReflect.Descriptor instead.
 func (*JoinTokenUse) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{37}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *JoinTokenUse) GetTokenId() string {
@@ -4359,7 +4489,7 @@ type ProjectApply struct {
 
 func (x *ProjectApply) Reset() {
 	*x = ProjectApply{}
-	mi := &file_api_commandpb_command_proto_msgTypes[38]
+	mi := &file_api_commandpb_command_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4371,7 +4501,7 @@ func (x *ProjectApply) String() string {
 func (*ProjectApply) ProtoMessage() {}
 
 func (x *ProjectApply) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[38]
+	mi := &file_api_commandpb_command_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4384,7 +4514,7 @@ func (x *ProjectApply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProjectApply.ProtoReflect.Descriptor instead.
 func (*ProjectApply) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{38}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *ProjectApply) GetName() string {
@@ -4490,7 +4620,7 @@ type SecretsUpdate struct {
 
 func (x *SecretsUpdate) Reset() {
 	*x = SecretsUpdate{}
-	mi := &file_api_commandpb_command_proto_msgTypes[39]
+	mi := &file_api_commandpb_command_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4502,7 +4632,7 @@ func (x *SecretsUpdate) String() string {
 func (*SecretsUpdate) ProtoMessage() {}
 
 func (x *SecretsUpdate) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[39]
+	mi := &file_api_commandpb_command_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4515,7 +4645,7 @@ func (x *SecretsUpdate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SecretsUpdate.ProtoReflect.Descriptor instead.
 func (*SecretsUpdate) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{39}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *SecretsUpdate) GetProject() string {
@@ -4549,7 +4679,7 @@ type SecretsChange struct {
 
 func (x *SecretsChange) Reset() {
 	*x = SecretsChange{}
-	mi := &file_api_commandpb_command_proto_msgTypes[40]
+	mi := &file_api_commandpb_command_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4561,7 +4691,7 @@ func (x *SecretsChange) String() string {
 func (*SecretsChange) ProtoMessage() {}
 
 func (x *SecretsChange) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[40]
+	mi := &file_api_commandpb_command_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4574,7 +4704,7 @@ func (x *SecretsChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SecretsChange.ProtoReflect.Descriptor instead.
 func (*SecretsChange) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{40}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *SecretsChange) GetRequest() *projectpb.ChangeSecretsRequest {
@@ -4594,7 +4724,7 @@ type ProjectAllow struct {
 
 func (x *ProjectAllow) Reset() {
 	*x = ProjectAllow{}
-	mi := &file_api_commandpb_command_proto_msgTypes[41]
+	mi := &file_api_commandpb_command_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4606,7 +4736,7 @@ func (x *ProjectAllow) String() string {
 func (*ProjectAllow) ProtoMessage() {}
 
 func (x *ProjectAllow) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[41]
+	mi := &file_api_commandpb_command_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4619,7 +4749,7 @@ func (x *ProjectAllow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProjectAllow.ProtoReflect.Descriptor instead.
 func (*ProjectAllow) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{41}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *ProjectAllow) GetRequest() *projectpb.AllowRequest {
@@ -4638,7 +4768,7 @@ type ProjectDestroy struct {
 
 func (x *ProjectDestroy) Reset() {
 	*x = ProjectDestroy{}
-	mi := &file_api_commandpb_command_proto_msgTypes[42]
+	mi := &file_api_commandpb_command_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4650,7 +4780,7 @@ func (x *ProjectDestroy) String() string {
 func (*ProjectDestroy) ProtoMessage() {}
 
 func (x *ProjectDestroy) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[42]
+	mi := &file_api_commandpb_command_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4663,7 +4793,7 @@ func (x *ProjectDestroy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProjectDestroy.ProtoReflect.Descriptor instead.
 func (*ProjectDestroy) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{42}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *ProjectDestroy) GetName() string {
@@ -4684,7 +4814,7 @@ type AppDestroy struct {
 
 func (x *AppDestroy) Reset() {
 	*x = AppDestroy{}
-	mi := &file_api_commandpb_command_proto_msgTypes[43]
+	mi := &file_api_commandpb_command_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4696,7 +4826,7 @@ func (x *AppDestroy) String() string {
 func (*AppDestroy) ProtoMessage() {}
 
 func (x *AppDestroy) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[43]
+	mi := &file_api_commandpb_command_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4709,7 +4839,7 @@ func (x *AppDestroy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AppDestroy.ProtoReflect.Descriptor instead.
 func (*AppDestroy) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{43}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *AppDestroy) GetProject() string {
@@ -4737,7 +4867,7 @@ type SourceReport struct {
 
 func (x *SourceReport) Reset() {
 	*x = SourceReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[44]
+	mi := &file_api_commandpb_command_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4749,7 +4879,7 @@ func (x *SourceReport) String() string {
 func (*SourceReport) ProtoMessage() {}
 
 func (x *SourceReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[44]
+	mi := &file_api_commandpb_command_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4762,7 +4892,7 @@ func (x *SourceReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SourceReport.ProtoReflect.Descriptor instead.
 func (*SourceReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{44}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *SourceReport) GetReport() *gitpb.Report {
@@ -4782,7 +4912,7 @@ type SourceAsk struct {
 
 func (x *SourceAsk) Reset() {
 	*x = SourceAsk{}
-	mi := &file_api_commandpb_command_proto_msgTypes[45]
+	mi := &file_api_commandpb_command_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4794,7 +4924,7 @@ func (x *SourceAsk) String() string {
 func (*SourceAsk) ProtoMessage() {}
 
 func (x *SourceAsk) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[45]
+	mi := &file_api_commandpb_command_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4807,7 +4937,7 @@ func (x *SourceAsk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SourceAsk.ProtoReflect.Descriptor instead.
 func (*SourceAsk) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{45}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *SourceAsk) GetProject() string {
@@ -4826,7 +4956,7 @@ type ConfigSet struct {
 
 func (x *ConfigSet) Reset() {
 	*x = ConfigSet{}
-	mi := &file_api_commandpb_command_proto_msgTypes[46]
+	mi := &file_api_commandpb_command_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4838,7 +4968,7 @@ func (x *ConfigSet) String() string {
 func (*ConfigSet) ProtoMessage() {}
 
 func (x *ConfigSet) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[46]
+	mi := &file_api_commandpb_command_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4851,7 +4981,7 @@ func (x *ConfigSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigSet.ProtoReflect.Descriptor instead.
 func (*ConfigSet) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{46}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *ConfigSet) GetChanges() []*configpb.Change {
@@ -4873,7 +5003,7 @@ type ConfigPolicySet struct {
 
 func (x *ConfigPolicySet) Reset() {
 	*x = ConfigPolicySet{}
-	mi := &file_api_commandpb_command_proto_msgTypes[47]
+	mi := &file_api_commandpb_command_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4885,7 +5015,7 @@ func (x *ConfigPolicySet) String() string {
 func (*ConfigPolicySet) ProtoMessage() {}
 
 func (x *ConfigPolicySet) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[47]
+	mi := &file_api_commandpb_command_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4898,7 +5028,7 @@ func (x *ConfigPolicySet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigPolicySet.ProtoReflect.Descriptor instead.
 func (*ConfigPolicySet) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{47}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *ConfigPolicySet) GetProject() string {
@@ -4931,7 +5061,7 @@ type BuildCreate struct {
 
 func (x *BuildCreate) Reset() {
 	*x = BuildCreate{}
-	mi := &file_api_commandpb_command_proto_msgTypes[48]
+	mi := &file_api_commandpb_command_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4943,7 +5073,7 @@ func (x *BuildCreate) String() string {
 func (*BuildCreate) ProtoMessage() {}
 
 func (x *BuildCreate) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[48]
+	mi := &file_api_commandpb_command_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4956,7 +5086,7 @@ func (x *BuildCreate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BuildCreate.ProtoReflect.Descriptor instead.
 func (*BuildCreate) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{48}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *BuildCreate) GetBuild() *deploymentpb.Build {
@@ -4978,7 +5108,7 @@ type BuildFinish struct {
 
 func (x *BuildFinish) Reset() {
 	*x = BuildFinish{}
-	mi := &file_api_commandpb_command_proto_msgTypes[49]
+	mi := &file_api_commandpb_command_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4990,7 +5120,7 @@ func (x *BuildFinish) String() string {
 func (*BuildFinish) ProtoMessage() {}
 
 func (x *BuildFinish) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[49]
+	mi := &file_api_commandpb_command_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5003,7 +5133,7 @@ func (x *BuildFinish) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BuildFinish.ProtoReflect.Descriptor instead.
 func (*BuildFinish) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{49}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *BuildFinish) GetId() string {
@@ -5044,7 +5174,7 @@ type DeploymentCreate struct {
 
 func (x *DeploymentCreate) Reset() {
 	*x = DeploymentCreate{}
-	mi := &file_api_commandpb_command_proto_msgTypes[50]
+	mi := &file_api_commandpb_command_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5056,7 +5186,7 @@ func (x *DeploymentCreate) String() string {
 func (*DeploymentCreate) ProtoMessage() {}
 
 func (x *DeploymentCreate) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[50]
+	mi := &file_api_commandpb_command_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5069,7 +5199,7 @@ func (x *DeploymentCreate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeploymentCreate.ProtoReflect.Descriptor instead.
 func (*DeploymentCreate) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{50}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *DeploymentCreate) GetDeployment() *deploymentpb.Deployment {
@@ -5098,7 +5228,7 @@ type DeploymentFinish struct {
 
 func (x *DeploymentFinish) Reset() {
 	*x = DeploymentFinish{}
-	mi := &file_api_commandpb_command_proto_msgTypes[51]
+	mi := &file_api_commandpb_command_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5110,7 +5240,7 @@ func (x *DeploymentFinish) String() string {
 func (*DeploymentFinish) ProtoMessage() {}
 
 func (x *DeploymentFinish) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[51]
+	mi := &file_api_commandpb_command_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5123,7 +5253,7 @@ func (x *DeploymentFinish) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeploymentFinish.ProtoReflect.Descriptor instead.
 func (*DeploymentFinish) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{51}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *DeploymentFinish) GetId() string {
@@ -5164,7 +5294,7 @@ type DeploymentDestroy struct {
 
 func (x *DeploymentDestroy) Reset() {
 	*x = DeploymentDestroy{}
-	mi := &file_api_commandpb_command_proto_msgTypes[52]
+	mi := &file_api_commandpb_command_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5176,7 +5306,7 @@ func (x *DeploymentDestroy) String() string {
 func (*DeploymentDestroy) ProtoMessage() {}
 
 func (x *DeploymentDestroy) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[52]
+	mi := &file_api_commandpb_command_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5189,7 +5319,7 @@ func (x *DeploymentDestroy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeploymentDestroy.ProtoReflect.Descriptor instead.
 func (*DeploymentDestroy) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{52}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *DeploymentDestroy) GetId() string {
@@ -5216,7 +5346,7 @@ type DeploymentRestart struct {
 
 func (x *DeploymentRestart) Reset() {
 	*x = DeploymentRestart{}
-	mi := &file_api_commandpb_command_proto_msgTypes[53]
+	mi := &file_api_commandpb_command_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5228,7 +5358,7 @@ func (x *DeploymentRestart) String() string {
 func (*DeploymentRestart) ProtoMessage() {}
 
 func (x *DeploymentRestart) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[53]
+	mi := &file_api_commandpb_command_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5241,7 +5371,7 @@ func (x *DeploymentRestart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeploymentRestart.ProtoReflect.Descriptor instead.
 func (*DeploymentRestart) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{53}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *DeploymentRestart) GetId() string {
@@ -5263,7 +5393,7 @@ type DeploymentScale struct {
 
 func (x *DeploymentScale) Reset() {
 	*x = DeploymentScale{}
-	mi := &file_api_commandpb_command_proto_msgTypes[54]
+	mi := &file_api_commandpb_command_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5275,7 +5405,7 @@ func (x *DeploymentScale) String() string {
 func (*DeploymentScale) ProtoMessage() {}
 
 func (x *DeploymentScale) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[54]
+	mi := &file_api_commandpb_command_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5288,7 +5418,7 @@ func (x *DeploymentScale) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeploymentScale.ProtoReflect.Descriptor instead.
 func (*DeploymentScale) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{54}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *DeploymentScale) GetId() string {
@@ -5321,7 +5451,7 @@ type ReleaseCreate struct {
 
 func (x *ReleaseCreate) Reset() {
 	*x = ReleaseCreate{}
-	mi := &file_api_commandpb_command_proto_msgTypes[55]
+	mi := &file_api_commandpb_command_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5333,7 +5463,7 @@ func (x *ReleaseCreate) String() string {
 func (*ReleaseCreate) ProtoMessage() {}
 
 func (x *ReleaseCreate) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[55]
+	mi := &file_api_commandpb_command_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5346,7 +5476,7 @@ func (x *ReleaseCreate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseCreate.ProtoReflect.Descriptor instead.
 func (*ReleaseCreate) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{55}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *ReleaseCreate) GetRelease() *deploymentpb.Release {
@@ -5369,7 +5499,7 @@ type ReleaseFinish struct {
 
 func (x *ReleaseFinish) Reset() {
 	*x = ReleaseFinish{}
-	mi := &file_api_commandpb_command_proto_msgTypes[56]
+	mi := &file_api_commandpb_command_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5381,7 +5511,7 @@ func (x *ReleaseFinish) String() string {
 func (*ReleaseFinish) ProtoMessage() {}
 
 func (x *ReleaseFinish) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[56]
+	mi := &file_api_commandpb_command_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5394,7 +5524,7 @@ func (x *ReleaseFinish) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseFinish.ProtoReflect.Descriptor instead.
 func (*ReleaseFinish) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{56}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *ReleaseFinish) GetId() string {
@@ -5443,7 +5573,7 @@ type InstanceAttach struct {
 
 func (x *InstanceAttach) Reset() {
 	*x = InstanceAttach{}
-	mi := &file_api_commandpb_command_proto_msgTypes[57]
+	mi := &file_api_commandpb_command_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5455,7 +5585,7 @@ func (x *InstanceAttach) String() string {
 func (*InstanceAttach) ProtoMessage() {}
 
 func (x *InstanceAttach) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[57]
+	mi := &file_api_commandpb_command_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5468,7 +5598,7 @@ func (x *InstanceAttach) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InstanceAttach.ProtoReflect.Descriptor instead.
 func (*InstanceAttach) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{57}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *InstanceAttach) GetInstance() *deploymentpb.Instance {
@@ -5504,7 +5634,7 @@ type InstanceUpdate struct {
 
 func (x *InstanceUpdate) Reset() {
 	*x = InstanceUpdate{}
-	mi := &file_api_commandpb_command_proto_msgTypes[58]
+	mi := &file_api_commandpb_command_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5516,7 +5646,7 @@ func (x *InstanceUpdate) String() string {
 func (*InstanceUpdate) ProtoMessage() {}
 
 func (x *InstanceUpdate) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[58]
+	mi := &file_api_commandpb_command_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5529,7 +5659,7 @@ func (x *InstanceUpdate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InstanceUpdate.ProtoReflect.Descriptor instead.
 func (*InstanceUpdate) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{58}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *InstanceUpdate) GetId() string {
@@ -5662,7 +5792,7 @@ type DeploymentsSleep struct {
 
 func (x *DeploymentsSleep) Reset() {
 	*x = DeploymentsSleep{}
-	mi := &file_api_commandpb_command_proto_msgTypes[59]
+	mi := &file_api_commandpb_command_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5674,7 +5804,7 @@ func (x *DeploymentsSleep) String() string {
 func (*DeploymentsSleep) ProtoMessage() {}
 
 func (x *DeploymentsSleep) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[59]
+	mi := &file_api_commandpb_command_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5687,7 +5817,7 @@ func (x *DeploymentsSleep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeploymentsSleep.ProtoReflect.Descriptor instead.
 func (*DeploymentsSleep) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{59}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *DeploymentsSleep) GetDeployments() []*DeploymentsSleep_Deployment {
@@ -5707,7 +5837,7 @@ type DeploymentsWake struct {
 
 func (x *DeploymentsWake) Reset() {
 	*x = DeploymentsWake{}
-	mi := &file_api_commandpb_command_proto_msgTypes[60]
+	mi := &file_api_commandpb_command_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5719,7 +5849,7 @@ func (x *DeploymentsWake) String() string {
 func (*DeploymentsWake) ProtoMessage() {}
 
 func (x *DeploymentsWake) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[60]
+	mi := &file_api_commandpb_command_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5732,7 +5862,7 @@ func (x *DeploymentsWake) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeploymentsWake.ProtoReflect.Descriptor instead.
 func (*DeploymentsWake) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{60}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *DeploymentsWake) GetIds() []string {
@@ -5754,7 +5884,7 @@ type RestartGrant struct {
 
 func (x *RestartGrant) Reset() {
 	*x = RestartGrant{}
-	mi := &file_api_commandpb_command_proto_msgTypes[61]
+	mi := &file_api_commandpb_command_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5766,7 +5896,7 @@ func (x *RestartGrant) String() string {
 func (*RestartGrant) ProtoMessage() {}
 
 func (x *RestartGrant) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[61]
+	mi := &file_api_commandpb_command_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5779,7 +5909,7 @@ func (x *RestartGrant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestartGrant.ProtoReflect.Descriptor instead.
 func (*RestartGrant) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{61}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *RestartGrant) GetDeploymentId() string {
@@ -5809,7 +5939,7 @@ type ExecStart struct {
 
 func (x *ExecStart) Reset() {
 	*x = ExecStart{}
-	mi := &file_api_commandpb_command_proto_msgTypes[62]
+	mi := &file_api_commandpb_command_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5821,7 +5951,7 @@ func (x *ExecStart) String() string {
 func (*ExecStart) ProtoMessage() {}
 
 func (x *ExecStart) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[62]
+	mi := &file_api_commandpb_command_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5834,7 +5964,7 @@ func (x *ExecStart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecStart.ProtoReflect.Descriptor instead.
 func (*ExecStart) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{62}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *ExecStart) GetSession() *execpb.Session {
@@ -5865,7 +5995,7 @@ type ExecEnd struct {
 
 func (x *ExecEnd) Reset() {
 	*x = ExecEnd{}
-	mi := &file_api_commandpb_command_proto_msgTypes[63]
+	mi := &file_api_commandpb_command_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5877,7 +6007,7 @@ func (x *ExecEnd) String() string {
 func (*ExecEnd) ProtoMessage() {}
 
 func (x *ExecEnd) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[63]
+	mi := &file_api_commandpb_command_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5890,7 +6020,7 @@ func (x *ExecEnd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecEnd.ProtoReflect.Descriptor instead.
 func (*ExecEnd) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{63}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *ExecEnd) GetId() string {
@@ -5930,7 +6060,7 @@ type RunnerAttach struct {
 
 func (x *RunnerAttach) Reset() {
 	*x = RunnerAttach{}
-	mi := &file_api_commandpb_command_proto_msgTypes[64]
+	mi := &file_api_commandpb_command_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5942,7 +6072,7 @@ func (x *RunnerAttach) String() string {
 func (*RunnerAttach) ProtoMessage() {}
 
 func (x *RunnerAttach) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[64]
+	mi := &file_api_commandpb_command_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5955,7 +6085,7 @@ func (x *RunnerAttach) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunnerAttach.ProtoReflect.Descriptor instead.
 func (*RunnerAttach) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{64}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *RunnerAttach) GetRunner() *runnerpb.Runner {
@@ -5978,7 +6108,7 @@ type RunnerDetach struct {
 
 func (x *RunnerDetach) Reset() {
 	*x = RunnerDetach{}
-	mi := &file_api_commandpb_command_proto_msgTypes[65]
+	mi := &file_api_commandpb_command_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5990,7 +6120,7 @@ func (x *RunnerDetach) String() string {
 func (*RunnerDetach) ProtoMessage() {}
 
 func (x *RunnerDetach) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[65]
+	mi := &file_api_commandpb_command_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6003,7 +6133,7 @@ func (x *RunnerDetach) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunnerDetach.ProtoReflect.Descriptor instead.
 func (*RunnerDetach) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{65}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *RunnerDetach) GetId() string {
@@ -6053,7 +6183,7 @@ type SwarmSet struct {
 
 func (x *SwarmSet) Reset() {
 	*x = SwarmSet{}
-	mi := &file_api_commandpb_command_proto_msgTypes[66]
+	mi := &file_api_commandpb_command_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6065,7 +6195,7 @@ func (x *SwarmSet) String() string {
 func (*SwarmSet) ProtoMessage() {}
 
 func (x *SwarmSet) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[66]
+	mi := &file_api_commandpb_command_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6078,7 +6208,7 @@ func (x *SwarmSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SwarmSet.ProtoReflect.Descriptor instead.
 func (*SwarmSet) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{66}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *SwarmSet) GetFence() *deploymentpb.Fence {
@@ -6106,7 +6236,7 @@ type JobSubmit struct {
 
 func (x *JobSubmit) Reset() {
 	*x = JobSubmit{}
-	mi := &file_api_commandpb_command_proto_msgTypes[67]
+	mi := &file_api_commandpb_command_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6118,7 +6248,7 @@ func (x *JobSubmit) String() string {
 func (*JobSubmit) ProtoMessage() {}
 
 func (x *JobSubmit) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[67]
+	mi := &file_api_commandpb_command_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6131,7 +6261,7 @@ func (x *JobSubmit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobSubmit.ProtoReflect.Descriptor instead.
 func (*JobSubmit) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{67}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *JobSubmit) GetId() string {
@@ -6168,7 +6298,7 @@ type JobAssign struct {
 
 func (x *JobAssign) Reset() {
 	*x = JobAssign{}
-	mi := &file_api_commandpb_command_proto_msgTypes[68]
+	mi := &file_api_commandpb_command_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6180,7 +6310,7 @@ func (x *JobAssign) String() string {
 func (*JobAssign) ProtoMessage() {}
 
 func (x *JobAssign) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[68]
+	mi := &file_api_commandpb_command_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6193,7 +6323,7 @@ func (x *JobAssign) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobAssign.ProtoReflect.Descriptor instead.
 func (*JobAssign) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{68}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *JobAssign) GetId() string {
@@ -6227,7 +6357,7 @@ type JobStage struct {
 
 func (x *JobStage) Reset() {
 	*x = JobStage{}
-	mi := &file_api_commandpb_command_proto_msgTypes[69]
+	mi := &file_api_commandpb_command_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6239,7 +6369,7 @@ func (x *JobStage) String() string {
 func (*JobStage) ProtoMessage() {}
 
 func (x *JobStage) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[69]
+	mi := &file_api_commandpb_command_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6252,7 +6382,7 @@ func (x *JobStage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobStage.ProtoReflect.Descriptor instead.
 func (*JobStage) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{69}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *JobStage) GetFence() *deploymentpb.Fence {
@@ -6285,7 +6415,7 @@ type JobFinish struct {
 
 func (x *JobFinish) Reset() {
 	*x = JobFinish{}
-	mi := &file_api_commandpb_command_proto_msgTypes[70]
+	mi := &file_api_commandpb_command_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6297,7 +6427,7 @@ func (x *JobFinish) String() string {
 func (*JobFinish) ProtoMessage() {}
 
 func (x *JobFinish) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[70]
+	mi := &file_api_commandpb_command_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6310,7 +6440,7 @@ func (x *JobFinish) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobFinish.ProtoReflect.Descriptor instead.
 func (*JobFinish) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{70}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *JobFinish) GetFence() *deploymentpb.Fence {
@@ -6379,7 +6509,7 @@ type JobCancel struct {
 
 func (x *JobCancel) Reset() {
 	*x = JobCancel{}
-	mi := &file_api_commandpb_command_proto_msgTypes[71]
+	mi := &file_api_commandpb_command_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6391,7 +6521,7 @@ func (x *JobCancel) String() string {
 func (*JobCancel) ProtoMessage() {}
 
 func (x *JobCancel) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[71]
+	mi := &file_api_commandpb_command_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6404,7 +6534,7 @@ func (x *JobCancel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobCancel.ProtoReflect.Descriptor instead.
 func (*JobCancel) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{71}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *JobCancel) GetId() string {
@@ -6428,7 +6558,7 @@ type JobExpire struct {
 
 func (x *JobExpire) Reset() {
 	*x = JobExpire{}
-	mi := &file_api_commandpb_command_proto_msgTypes[72]
+	mi := &file_api_commandpb_command_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6440,7 +6570,7 @@ func (x *JobExpire) String() string {
 func (*JobExpire) ProtoMessage() {}
 
 func (x *JobExpire) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[72]
+	mi := &file_api_commandpb_command_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6453,7 +6583,7 @@ func (x *JobExpire) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobExpire.ProtoReflect.Descriptor instead.
 func (*JobExpire) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{72}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *JobExpire) GetFence() *deploymentpb.Fence {
@@ -6501,7 +6631,7 @@ type Prune struct {
 
 func (x *Prune) Reset() {
 	*x = Prune{}
-	mi := &file_api_commandpb_command_proto_msgTypes[73]
+	mi := &file_api_commandpb_command_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6513,7 +6643,7 @@ func (x *Prune) String() string {
 func (*Prune) ProtoMessage() {}
 
 func (x *Prune) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[73]
+	mi := &file_api_commandpb_command_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6526,7 +6656,7 @@ func (x *Prune) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Prune.ProtoReflect.Descriptor instead.
 func (*Prune) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{73}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *Prune) GetMax() uint32 {
@@ -6582,7 +6712,7 @@ type HostnameAdd struct {
 
 func (x *HostnameAdd) Reset() {
 	*x = HostnameAdd{}
-	mi := &file_api_commandpb_command_proto_msgTypes[74]
+	mi := &file_api_commandpb_command_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6594,7 +6724,7 @@ func (x *HostnameAdd) String() string {
 func (*HostnameAdd) ProtoMessage() {}
 
 func (x *HostnameAdd) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[74]
+	mi := &file_api_commandpb_command_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6607,7 +6737,7 @@ func (x *HostnameAdd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HostnameAdd.ProtoReflect.Descriptor instead.
 func (*HostnameAdd) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{74}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *HostnameAdd) GetHostname() *hostnamepb.Hostname {
@@ -6626,7 +6756,7 @@ type HostnameDelete struct {
 
 func (x *HostnameDelete) Reset() {
 	*x = HostnameDelete{}
-	mi := &file_api_commandpb_command_proto_msgTypes[75]
+	mi := &file_api_commandpb_command_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6638,7 +6768,7 @@ func (x *HostnameDelete) String() string {
 func (*HostnameDelete) ProtoMessage() {}
 
 func (x *HostnameDelete) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[75]
+	mi := &file_api_commandpb_command_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6651,7 +6781,7 @@ func (x *HostnameDelete) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HostnameDelete.ProtoReflect.Descriptor instead.
 func (*HostnameDelete) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{75}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *HostnameDelete) GetName() string {
@@ -6673,7 +6803,7 @@ type LabelsReserve struct {
 
 func (x *LabelsReserve) Reset() {
 	*x = LabelsReserve{}
-	mi := &file_api_commandpb_command_proto_msgTypes[76]
+	mi := &file_api_commandpb_command_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6685,7 +6815,7 @@ func (x *LabelsReserve) String() string {
 func (*LabelsReserve) ProtoMessage() {}
 
 func (x *LabelsReserve) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[76]
+	mi := &file_api_commandpb_command_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6698,7 +6828,7 @@ func (x *LabelsReserve) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LabelsReserve.ProtoReflect.Descriptor instead.
 func (*LabelsReserve) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{76}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *LabelsReserve) GetApp() *apppb.Ref {
@@ -6732,7 +6862,7 @@ type HostnameRedirect struct {
 
 func (x *HostnameRedirect) Reset() {
 	*x = HostnameRedirect{}
-	mi := &file_api_commandpb_command_proto_msgTypes[77]
+	mi := &file_api_commandpb_command_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6744,7 +6874,7 @@ func (x *HostnameRedirect) String() string {
 func (*HostnameRedirect) ProtoMessage() {}
 
 func (x *HostnameRedirect) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[77]
+	mi := &file_api_commandpb_command_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6757,7 +6887,7 @@ func (x *HostnameRedirect) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HostnameRedirect.ProtoReflect.Descriptor instead.
 func (*HostnameRedirect) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{77}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *HostnameRedirect) GetHostname() *hostnamepb.Hostname {
@@ -6779,7 +6909,7 @@ type PathAdd struct {
 
 func (x *PathAdd) Reset() {
 	*x = PathAdd{}
-	mi := &file_api_commandpb_command_proto_msgTypes[78]
+	mi := &file_api_commandpb_command_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6791,7 +6921,7 @@ func (x *PathAdd) String() string {
 func (*PathAdd) ProtoMessage() {}
 
 func (x *PathAdd) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[78]
+	mi := &file_api_commandpb_command_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6804,7 +6934,7 @@ func (x *PathAdd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PathAdd.ProtoReflect.Descriptor instead.
 func (*PathAdd) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{78}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *PathAdd) GetHost() string {
@@ -6838,7 +6968,7 @@ type PathDelete struct {
 
 func (x *PathDelete) Reset() {
 	*x = PathDelete{}
-	mi := &file_api_commandpb_command_proto_msgTypes[79]
+	mi := &file_api_commandpb_command_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6850,7 +6980,7 @@ func (x *PathDelete) String() string {
 func (*PathDelete) ProtoMessage() {}
 
 func (x *PathDelete) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[79]
+	mi := &file_api_commandpb_command_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6863,7 +6993,7 @@ func (x *PathDelete) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PathDelete.ProtoReflect.Descriptor instead.
 func (*PathDelete) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{79}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *PathDelete) GetHost() string {
@@ -6893,7 +7023,7 @@ type RulesSet struct {
 
 func (x *RulesSet) Reset() {
 	*x = RulesSet{}
-	mi := &file_api_commandpb_command_proto_msgTypes[80]
+	mi := &file_api_commandpb_command_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6905,7 +7035,7 @@ func (x *RulesSet) String() string {
 func (*RulesSet) ProtoMessage() {}
 
 func (x *RulesSet) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[80]
+	mi := &file_api_commandpb_command_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6918,7 +7048,7 @@ func (x *RulesSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RulesSet.ProtoReflect.Descriptor instead.
 func (*RulesSet) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{80}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *RulesSet) GetApp() *apppb.Ref {
@@ -6960,7 +7090,7 @@ type MaintenanceSet struct {
 
 func (x *MaintenanceSet) Reset() {
 	*x = MaintenanceSet{}
-	mi := &file_api_commandpb_command_proto_msgTypes[81]
+	mi := &file_api_commandpb_command_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6972,7 +7102,7 @@ func (x *MaintenanceSet) String() string {
 func (*MaintenanceSet) ProtoMessage() {}
 
 func (x *MaintenanceSet) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[81]
+	mi := &file_api_commandpb_command_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6985,7 +7115,7 @@ func (x *MaintenanceSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MaintenanceSet.ProtoReflect.Descriptor instead.
 func (*MaintenanceSet) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{81}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *MaintenanceSet) GetApp() *apppb.Ref {
@@ -7012,7 +7142,7 @@ type PortRangesChange struct {
 
 func (x *PortRangesChange) Reset() {
 	*x = PortRangesChange{}
-	mi := &file_api_commandpb_command_proto_msgTypes[82]
+	mi := &file_api_commandpb_command_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7024,7 +7154,7 @@ func (x *PortRangesChange) String() string {
 func (*PortRangesChange) ProtoMessage() {}
 
 func (x *PortRangesChange) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[82]
+	mi := &file_api_commandpb_command_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7037,7 +7167,7 @@ func (x *PortRangesChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PortRangesChange.ProtoReflect.Descriptor instead.
 func (*PortRangesChange) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{82}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *PortRangesChange) GetChange() *portpb.ChangeRangesRequest {
@@ -7058,7 +7188,7 @@ type PortsReport struct {
 
 func (x *PortsReport) Reset() {
 	*x = PortsReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[83]
+	mi := &file_api_commandpb_command_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7070,7 +7200,7 @@ func (x *PortsReport) String() string {
 func (*PortsReport) ProtoMessage() {}
 
 func (x *PortsReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[83]
+	mi := &file_api_commandpb_command_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7083,7 +7213,7 @@ func (x *PortsReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PortsReport.ProtoReflect.Descriptor instead.
 func (*PortsReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{83}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *PortsReport) GetNodeId() string {
@@ -7110,7 +7240,7 @@ type PortResult struct {
 
 func (x *PortResult) Reset() {
 	*x = PortResult{}
-	mi := &file_api_commandpb_command_proto_msgTypes[84]
+	mi := &file_api_commandpb_command_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7122,7 +7252,7 @@ func (x *PortResult) String() string {
 func (*PortResult) ProtoMessage() {}
 
 func (x *PortResult) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[84]
+	mi := &file_api_commandpb_command_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7135,7 +7265,7 @@ func (x *PortResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PortResult.ProtoReflect.Descriptor instead.
 func (*PortResult) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{84}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *PortResult) GetNumber() uint32 {
@@ -7167,7 +7297,7 @@ type ScheduleDue struct {
 
 func (x *ScheduleDue) Reset() {
 	*x = ScheduleDue{}
-	mi := &file_api_commandpb_command_proto_msgTypes[85]
+	mi := &file_api_commandpb_command_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7179,7 +7309,7 @@ func (x *ScheduleDue) String() string {
 func (*ScheduleDue) ProtoMessage() {}
 
 func (x *ScheduleDue) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[85]
+	mi := &file_api_commandpb_command_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7192,7 +7322,7 @@ func (x *ScheduleDue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleDue.ProtoReflect.Descriptor instead.
 func (*ScheduleDue) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{85}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *ScheduleDue) GetApp() *apppb.Ref {
@@ -7249,7 +7379,7 @@ type ScheduleStart struct {
 
 func (x *ScheduleStart) Reset() {
 	*x = ScheduleStart{}
-	mi := &file_api_commandpb_command_proto_msgTypes[86]
+	mi := &file_api_commandpb_command_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7261,7 +7391,7 @@ func (x *ScheduleStart) String() string {
 func (*ScheduleStart) ProtoMessage() {}
 
 func (x *ScheduleStart) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[86]
+	mi := &file_api_commandpb_command_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7274,7 +7404,7 @@ func (x *ScheduleStart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleStart.ProtoReflect.Descriptor instead.
 func (*ScheduleStart) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{86}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *ScheduleStart) GetApp() *apppb.Ref {
@@ -7309,7 +7439,7 @@ type ScheduleStop struct {
 
 func (x *ScheduleStop) Reset() {
 	*x = ScheduleStop{}
-	mi := &file_api_commandpb_command_proto_msgTypes[87]
+	mi := &file_api_commandpb_command_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7321,7 +7451,7 @@ func (x *ScheduleStop) String() string {
 func (*ScheduleStop) ProtoMessage() {}
 
 func (x *ScheduleStop) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[87]
+	mi := &file_api_commandpb_command_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7334,7 +7464,7 @@ func (x *ScheduleStop) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleStop.ProtoReflect.Descriptor instead.
 func (*ScheduleStop) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{87}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *ScheduleStop) GetApp() *apppb.Ref {
@@ -7363,7 +7493,7 @@ type ScheduleClaim struct {
 
 func (x *ScheduleClaim) Reset() {
 	*x = ScheduleClaim{}
-	mi := &file_api_commandpb_command_proto_msgTypes[88]
+	mi := &file_api_commandpb_command_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7375,7 +7505,7 @@ func (x *ScheduleClaim) String() string {
 func (*ScheduleClaim) ProtoMessage() {}
 
 func (x *ScheduleClaim) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[88]
+	mi := &file_api_commandpb_command_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7388,7 +7518,7 @@ func (x *ScheduleClaim) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleClaim.ProtoReflect.Descriptor instead.
 func (*ScheduleClaim) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{88}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *ScheduleClaim) GetId() string {
@@ -7428,7 +7558,7 @@ type ScheduleReport struct {
 
 func (x *ScheduleReport) Reset() {
 	*x = ScheduleReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[89]
+	mi := &file_api_commandpb_command_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7440,7 +7570,7 @@ func (x *ScheduleReport) String() string {
 func (*ScheduleReport) ProtoMessage() {}
 
 func (x *ScheduleReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[89]
+	mi := &file_api_commandpb_command_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7453,7 +7583,7 @@ func (x *ScheduleReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleReport.ProtoReflect.Descriptor instead.
 func (*ScheduleReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{89}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *ScheduleReport) GetId() string {
@@ -7507,7 +7637,7 @@ type URLSettingsSet struct {
 
 func (x *URLSettingsSet) Reset() {
 	*x = URLSettingsSet{}
-	mi := &file_api_commandpb_command_proto_msgTypes[90]
+	mi := &file_api_commandpb_command_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7519,7 +7649,7 @@ func (x *URLSettingsSet) String() string {
 func (*URLSettingsSet) ProtoMessage() {}
 
 func (x *URLSettingsSet) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[90]
+	mi := &file_api_commandpb_command_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7532,7 +7662,7 @@ func (x *URLSettingsSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use URLSettingsSet.ProtoReflect.Descriptor instead.
 func (*URLSettingsSet) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{90}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *URLSettingsSet) GetSettings() *hostnamepb.Settings {
@@ -7551,7 +7681,7 @@ type CertificatePut struct {
 
 func (x *CertificatePut) Reset() {
 	*x = CertificatePut{}
-	mi := &file_api_commandpb_command_proto_msgTypes[91]
+	mi := &file_api_commandpb_command_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7563,7 +7693,7 @@ func (x *CertificatePut) String() string {
 func (*CertificatePut) ProtoMessage() {}
 
 func (x *CertificatePut) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[91]
+	mi := &file_api_commandpb_command_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7576,7 +7706,7 @@ func (x *CertificatePut) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificatePut.ProtoReflect.Descriptor instead.
 func (*CertificatePut) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{91}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *CertificatePut) GetCertificate() *hostnamepb.Certificate {
@@ -7595,7 +7725,7 @@ type CertificateDelete struct {
 
 func (x *CertificateDelete) Reset() {
 	*x = CertificateDelete{}
-	mi := &file_api_commandpb_command_proto_msgTypes[92]
+	mi := &file_api_commandpb_command_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7607,7 +7737,7 @@ func (x *CertificateDelete) String() string {
 func (*CertificateDelete) ProtoMessage() {}
 
 func (x *CertificateDelete) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[92]
+	mi := &file_api_commandpb_command_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7620,7 +7750,7 @@ func (x *CertificateDelete) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificateDelete.ProtoReflect.Descriptor instead.
 func (*CertificateDelete) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{92}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *CertificateDelete) GetName() string {
@@ -7640,7 +7770,7 @@ type ChallengeSet struct {
 
 func (x *ChallengeSet) Reset() {
 	*x = ChallengeSet{}
-	mi := &file_api_commandpb_command_proto_msgTypes[93]
+	mi := &file_api_commandpb_command_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7652,7 +7782,7 @@ func (x *ChallengeSet) String() string {
 func (*ChallengeSet) ProtoMessage() {}
 
 func (x *ChallengeSet) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[93]
+	mi := &file_api_commandpb_command_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7665,7 +7795,7 @@ func (x *ChallengeSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChallengeSet.ProtoReflect.Descriptor instead.
 func (*ChallengeSet) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{93}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *ChallengeSet) GetChallenge() *hostnamepb.Challenge {
@@ -7685,7 +7815,7 @@ type NotifyAdd struct {
 
 func (x *NotifyAdd) Reset() {
 	*x = NotifyAdd{}
-	mi := &file_api_commandpb_command_proto_msgTypes[94]
+	mi := &file_api_commandpb_command_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7697,7 +7827,7 @@ func (x *NotifyAdd) String() string {
 func (*NotifyAdd) ProtoMessage() {}
 
 func (x *NotifyAdd) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[94]
+	mi := &file_api_commandpb_command_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7710,7 +7840,7 @@ func (x *NotifyAdd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotifyAdd.ProtoReflect.Descriptor instead.
 func (*NotifyAdd) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{94}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *NotifyAdd) GetTarget() *notifypb.Target {
@@ -7729,7 +7859,7 @@ type NotifyRemove struct {
 
 func (x *NotifyRemove) Reset() {
 	*x = NotifyRemove{}
-	mi := &file_api_commandpb_command_proto_msgTypes[95]
+	mi := &file_api_commandpb_command_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7741,7 +7871,7 @@ func (x *NotifyRemove) String() string {
 func (*NotifyRemove) ProtoMessage() {}
 
 func (x *NotifyRemove) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[95]
+	mi := &file_api_commandpb_command_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7754,7 +7884,7 @@ func (x *NotifyRemove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotifyRemove.ProtoReflect.Descriptor instead.
 func (*NotifyRemove) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{95}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *NotifyRemove) GetId() string {
@@ -7775,7 +7905,7 @@ type NotifyTest struct {
 
 func (x *NotifyTest) Reset() {
 	*x = NotifyTest{}
-	mi := &file_api_commandpb_command_proto_msgTypes[96]
+	mi := &file_api_commandpb_command_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7787,7 +7917,7 @@ func (x *NotifyTest) String() string {
 func (*NotifyTest) ProtoMessage() {}
 
 func (x *NotifyTest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[96]
+	mi := &file_api_commandpb_command_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7800,7 +7930,7 @@ func (x *NotifyTest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotifyTest.ProtoReflect.Descriptor instead.
 func (*NotifyTest) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{96}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *NotifyTest) GetId() string {
@@ -7828,7 +7958,7 @@ type NotifyAlerts struct {
 
 func (x *NotifyAlerts) Reset() {
 	*x = NotifyAlerts{}
-	mi := &file_api_commandpb_command_proto_msgTypes[97]
+	mi := &file_api_commandpb_command_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7840,7 +7970,7 @@ func (x *NotifyAlerts) String() string {
 func (*NotifyAlerts) ProtoMessage() {}
 
 func (x *NotifyAlerts) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[97]
+	mi := &file_api_commandpb_command_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7853,7 +7983,7 @@ func (x *NotifyAlerts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotifyAlerts.ProtoReflect.Descriptor instead.
 func (*NotifyAlerts) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{97}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *NotifyAlerts) GetAlerts() []*notifypb.Alert {
@@ -7884,7 +8014,7 @@ type NotifyAttempt struct {
 
 func (x *NotifyAttempt) Reset() {
 	*x = NotifyAttempt{}
-	mi := &file_api_commandpb_command_proto_msgTypes[98]
+	mi := &file_api_commandpb_command_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7896,7 +8026,7 @@ func (x *NotifyAttempt) String() string {
 func (*NotifyAttempt) ProtoMessage() {}
 
 func (x *NotifyAttempt) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[98]
+	mi := &file_api_commandpb_command_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7909,7 +8039,7 @@ func (x *NotifyAttempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotifyAttempt.ProtoReflect.Descriptor instead.
 func (*NotifyAttempt) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{98}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *NotifyAttempt) GetId() string {
@@ -7954,7 +8084,7 @@ type NotifyReport struct {
 
 func (x *NotifyReport) Reset() {
 	*x = NotifyReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[99]
+	mi := &file_api_commandpb_command_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7966,7 +8096,7 @@ func (x *NotifyReport) String() string {
 func (*NotifyReport) ProtoMessage() {}
 
 func (x *NotifyReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[99]
+	mi := &file_api_commandpb_command_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7979,7 +8109,7 @@ func (x *NotifyReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotifyReport.ProtoReflect.Descriptor instead.
 func (*NotifyReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{99}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *NotifyReport) GetId() string {
@@ -8028,7 +8158,7 @@ type PostAttempt struct {
 
 func (x *PostAttempt) Reset() {
 	*x = PostAttempt{}
-	mi := &file_api_commandpb_command_proto_msgTypes[100]
+	mi := &file_api_commandpb_command_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8040,7 +8170,7 @@ func (x *PostAttempt) String() string {
 func (*PostAttempt) ProtoMessage() {}
 
 func (x *PostAttempt) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[100]
+	mi := &file_api_commandpb_command_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8053,7 +8183,7 @@ func (x *PostAttempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PostAttempt.ProtoReflect.Descriptor instead.
 func (*PostAttempt) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{100}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *PostAttempt) GetProject() string {
@@ -8086,7 +8216,7 @@ type PostReport struct {
 
 func (x *PostReport) Reset() {
 	*x = PostReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[101]
+	mi := &file_api_commandpb_command_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8098,7 +8228,7 @@ func (x *PostReport) String() string {
 func (*PostReport) ProtoMessage() {}
 
 func (x *PostReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[101]
+	mi := &file_api_commandpb_command_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8111,7 +8241,7 @@ func (x *PostReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PostReport.ProtoReflect.Descriptor instead.
 func (*PostReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{101}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *PostReport) GetProject() string {
@@ -8173,7 +8303,7 @@ type LockTxn struct {
 
 func (x *LockTxn) Reset() {
 	*x = LockTxn{}
-	mi := &file_api_commandpb_command_proto_msgTypes[102]
+	mi := &file_api_commandpb_command_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8185,7 +8315,7 @@ func (x *LockTxn) String() string {
 func (*LockTxn) ProtoMessage() {}
 
 func (x *LockTxn) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[102]
+	mi := &file_api_commandpb_command_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8198,7 +8328,7 @@ func (x *LockTxn) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockTxn.ProtoReflect.Descriptor instead.
 func (*LockTxn) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{102}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *LockTxn) GetTxn() *lockpb.TxnRequest {
@@ -8219,7 +8349,7 @@ type LockGrant struct {
 
 func (x *LockGrant) Reset() {
 	*x = LockGrant{}
-	mi := &file_api_commandpb_command_proto_msgTypes[103]
+	mi := &file_api_commandpb_command_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8231,7 +8361,7 @@ func (x *LockGrant) String() string {
 func (*LockGrant) ProtoMessage() {}
 
 func (x *LockGrant) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[103]
+	mi := &file_api_commandpb_command_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8244,7 +8374,7 @@ func (x *LockGrant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockGrant.ProtoReflect.Descriptor instead.
 func (*LockGrant) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{103}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *LockGrant) GetId() int64 {
@@ -8271,7 +8401,7 @@ type LockRevoke struct {
 
 func (x *LockRevoke) Reset() {
 	*x = LockRevoke{}
-	mi := &file_api_commandpb_command_proto_msgTypes[104]
+	mi := &file_api_commandpb_command_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8283,7 +8413,7 @@ func (x *LockRevoke) String() string {
 func (*LockRevoke) ProtoMessage() {}
 
 func (x *LockRevoke) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[104]
+	mi := &file_api_commandpb_command_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8296,7 +8426,7 @@ func (x *LockRevoke) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockRevoke.ProtoReflect.Descriptor instead.
 func (*LockRevoke) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{104}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *LockRevoke) GetId() int64 {
@@ -8316,7 +8446,7 @@ type LockExpire struct {
 
 func (x *LockExpire) Reset() {
 	*x = LockExpire{}
-	mi := &file_api_commandpb_command_proto_msgTypes[105]
+	mi := &file_api_commandpb_command_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8328,7 +8458,7 @@ func (x *LockExpire) String() string {
 func (*LockExpire) ProtoMessage() {}
 
 func (x *LockExpire) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[105]
+	mi := &file_api_commandpb_command_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8341,7 +8471,7 @@ func (x *LockExpire) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockExpire.ProtoReflect.Descriptor instead.
 func (*LockExpire) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{105}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *LockExpire) GetLeases() []*lockpb.Lease {
@@ -8365,7 +8495,7 @@ type Request struct {
 
 func (x *Request) Reset() {
 	*x = Request{}
-	mi := &file_api_commandpb_command_proto_msgTypes[106]
+	mi := &file_api_commandpb_command_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8377,7 +8507,7 @@ func (x *Request) String() string {
 func (*Request) ProtoMessage() {}
 
 func (x *Request) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[106]
+	mi := &file_api_commandpb_command_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8390,7 +8520,7 @@ func (x *Request) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Request.ProtoReflect.Descriptor instead.
 func (*Request) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{106}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *Request) GetTokenId() string {
@@ -8443,7 +8573,7 @@ type Meta struct {
 
 func (x *Meta) Reset() {
 	*x = Meta{}
-	mi := &file_api_commandpb_command_proto_msgTypes[107]
+	mi := &file_api_commandpb_command_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8455,7 +8585,7 @@ func (x *Meta) String() string {
 func (*Meta) ProtoMessage() {}
 
 func (x *Meta) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[107]
+	mi := &file_api_commandpb_command_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8468,7 +8598,7 @@ func (x *Meta) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Meta.ProtoReflect.Descriptor instead.
 func (*Meta) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{107}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *Meta) GetClusterId() string {
@@ -8527,7 +8657,7 @@ type Counters struct {
 
 func (x *Counters) Reset() {
 	*x = Counters{}
-	mi := &file_api_commandpb_command_proto_msgTypes[108]
+	mi := &file_api_commandpb_command_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8539,7 +8669,7 @@ func (x *Counters) String() string {
 func (*Counters) ProtoMessage() {}
 
 func (x *Counters) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[108]
+	mi := &file_api_commandpb_command_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8552,7 +8682,7 @@ func (x *Counters) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Counters.ProtoReflect.Descriptor instead.
 func (*Counters) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{108}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *Counters) GetApp() *apppb.Ref {
@@ -8600,7 +8730,7 @@ type SnapshotEnd struct {
 
 func (x *SnapshotEnd) Reset() {
 	*x = SnapshotEnd{}
-	mi := &file_api_commandpb_command_proto_msgTypes[109]
+	mi := &file_api_commandpb_command_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8612,7 +8742,7 @@ func (x *SnapshotEnd) String() string {
 func (*SnapshotEnd) ProtoMessage() {}
 
 func (x *SnapshotEnd) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[109]
+	mi := &file_api_commandpb_command_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8625,7 +8755,7 @@ func (x *SnapshotEnd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotEnd.ProtoReflect.Descriptor instead.
 func (*SnapshotEnd) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{109}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *SnapshotEnd) GetTables() []*TableRows {
@@ -8645,7 +8775,7 @@ type TableRows struct {
 
 func (x *TableRows) Reset() {
 	*x = TableRows{}
-	mi := &file_api_commandpb_command_proto_msgTypes[110]
+	mi := &file_api_commandpb_command_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8657,7 +8787,7 @@ func (x *TableRows) String() string {
 func (*TableRows) ProtoMessage() {}
 
 func (x *TableRows) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[110]
+	mi := &file_api_commandpb_command_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8670,7 +8800,7 @@ func (x *TableRows) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TableRows.ProtoReflect.Descriptor instead.
 func (*TableRows) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{110}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *TableRows) GetTable() string {
@@ -8697,7 +8827,7 @@ type MachineSettingsSet struct {
 
 func (x *MachineSettingsSet) Reset() {
 	*x = MachineSettingsSet{}
-	mi := &file_api_commandpb_command_proto_msgTypes[111]
+	mi := &file_api_commandpb_command_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8709,7 +8839,7 @@ func (x *MachineSettingsSet) String() string {
 func (*MachineSettingsSet) ProtoMessage() {}
 
 func (x *MachineSettingsSet) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[111]
+	mi := &file_api_commandpb_command_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8722,7 +8852,7 @@ func (x *MachineSettingsSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineSettingsSet.ProtoReflect.Descriptor instead.
 func (*MachineSettingsSet) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{111}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *MachineSettingsSet) GetChange() *machinepb.SetSettingsRequest {
@@ -8744,7 +8874,7 @@ type MachineRegister struct {
 
 func (x *MachineRegister) Reset() {
 	*x = MachineRegister{}
-	mi := &file_api_commandpb_command_proto_msgTypes[112]
+	mi := &file_api_commandpb_command_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8756,7 +8886,7 @@ func (x *MachineRegister) String() string {
 func (*MachineRegister) ProtoMessage() {}
 
 func (x *MachineRegister) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[112]
+	mi := &file_api_commandpb_command_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8769,7 +8899,7 @@ func (x *MachineRegister) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineRegister.ProtoReflect.Descriptor instead.
 func (*MachineRegister) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{112}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *MachineRegister) GetMachine() *machinepb.Machine {
@@ -8796,7 +8926,7 @@ type MachineRemove struct {
 
 func (x *MachineRemove) Reset() {
 	*x = MachineRemove{}
-	mi := &file_api_commandpb_command_proto_msgTypes[113]
+	mi := &file_api_commandpb_command_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8808,7 +8938,7 @@ func (x *MachineRemove) String() string {
 func (*MachineRemove) ProtoMessage() {}
 
 func (x *MachineRemove) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[113]
+	mi := &file_api_commandpb_command_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8821,7 +8951,7 @@ func (x *MachineRemove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineRemove.ProtoReflect.Descriptor instead.
 func (*MachineRemove) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{113}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *MachineRemove) GetName() string {
@@ -8841,7 +8971,7 @@ type MachineLabel struct {
 
 func (x *MachineLabel) Reset() {
 	*x = MachineLabel{}
-	mi := &file_api_commandpb_command_proto_msgTypes[114]
+	mi := &file_api_commandpb_command_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8853,7 +8983,7 @@ func (x *MachineLabel) String() string {
 func (*MachineLabel) ProtoMessage() {}
 
 func (x *MachineLabel) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[114]
+	mi := &file_api_commandpb_command_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8866,7 +8996,7 @@ func (x *MachineLabel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineLabel.ProtoReflect.Descriptor instead.
 func (*MachineLabel) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{114}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *MachineLabel) GetRequest() *machinepb.LabelRequest {
@@ -8886,7 +9016,7 @@ type MachineReport struct {
 
 func (x *MachineReport) Reset() {
 	*x = MachineReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[115]
+	mi := &file_api_commandpb_command_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8898,7 +9028,7 @@ func (x *MachineReport) String() string {
 func (*MachineReport) ProtoMessage() {}
 
 func (x *MachineReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[115]
+	mi := &file_api_commandpb_command_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8911,7 +9041,7 @@ func (x *MachineReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineReport.ProtoReflect.Descriptor instead.
 func (*MachineReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{115}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *MachineReport) GetFacts() *machinepb.Facts {
@@ -8935,7 +9065,7 @@ type MachineDrain struct {
 
 func (x *MachineDrain) Reset() {
 	*x = MachineDrain{}
-	mi := &file_api_commandpb_command_proto_msgTypes[116]
+	mi := &file_api_commandpb_command_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8947,7 +9077,7 @@ func (x *MachineDrain) String() string {
 func (*MachineDrain) ProtoMessage() {}
 
 func (x *MachineDrain) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[116]
+	mi := &file_api_commandpb_command_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8960,7 +9090,7 @@ func (x *MachineDrain) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineDrain.ProtoReflect.Descriptor instead.
 func (*MachineDrain) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{116}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *MachineDrain) GetName() string {
@@ -9001,7 +9131,7 @@ type MachineResume struct {
 
 func (x *MachineResume) Reset() {
 	*x = MachineResume{}
-	mi := &file_api_commandpb_command_proto_msgTypes[117]
+	mi := &file_api_commandpb_command_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9013,7 +9143,7 @@ func (x *MachineResume) String() string {
 func (*MachineResume) ProtoMessage() {}
 
 func (x *MachineResume) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[117]
+	mi := &file_api_commandpb_command_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9026,7 +9156,7 @@ func (x *MachineResume) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineResume.ProtoReflect.Descriptor instead.
 func (*MachineResume) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{117}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{119}
 }
 
 func (x *MachineResume) GetName() string {
@@ -9056,7 +9186,7 @@ type MachineProgress struct {
 
 func (x *MachineProgress) Reset() {
 	*x = MachineProgress{}
-	mi := &file_api_commandpb_command_proto_msgTypes[118]
+	mi := &file_api_commandpb_command_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9068,7 +9198,7 @@ func (x *MachineProgress) String() string {
 func (*MachineProgress) ProtoMessage() {}
 
 func (x *MachineProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[118]
+	mi := &file_api_commandpb_command_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9081,7 +9211,7 @@ func (x *MachineProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineProgress.ProtoReflect.Descriptor instead.
 func (*MachineProgress) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{118}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *MachineProgress) GetName() string {
@@ -9145,7 +9275,7 @@ type CopiesProvide struct {
 
 func (x *CopiesProvide) Reset() {
 	*x = CopiesProvide{}
-	mi := &file_api_commandpb_command_proto_msgTypes[119]
+	mi := &file_api_commandpb_command_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9157,7 +9287,7 @@ func (x *CopiesProvide) String() string {
 func (*CopiesProvide) ProtoMessage() {}
 
 func (x *CopiesProvide) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[119]
+	mi := &file_api_commandpb_command_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9170,7 +9300,7 @@ func (x *CopiesProvide) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesProvide.ProtoReflect.Descriptor instead.
 func (*CopiesProvide) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{119}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *CopiesProvide) GetRequest() *copiespb.ProvideRequest {
@@ -9197,7 +9327,7 @@ type CopiesReport struct {
 
 func (x *CopiesReport) Reset() {
 	*x = CopiesReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[120]
+	mi := &file_api_commandpb_command_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9209,7 +9339,7 @@ func (x *CopiesReport) String() string {
 func (*CopiesReport) ProtoMessage() {}
 
 func (x *CopiesReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[120]
+	mi := &file_api_commandpb_command_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9222,7 +9352,7 @@ func (x *CopiesReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesReport.ProtoReflect.Descriptor instead.
 func (*CopiesReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{120}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{122}
 }
 
 func (x *CopiesReport) GetRequest() *copiespb.ReportRequest {
@@ -9242,7 +9372,7 @@ type CopiesConfirmers struct {
 
 func (x *CopiesConfirmers) Reset() {
 	*x = CopiesConfirmers{}
-	mi := &file_api_commandpb_command_proto_msgTypes[121]
+	mi := &file_api_commandpb_command_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9254,7 +9384,7 @@ func (x *CopiesConfirmers) String() string {
 func (*CopiesConfirmers) ProtoMessage() {}
 
 func (x *CopiesConfirmers) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[121]
+	mi := &file_api_commandpb_command_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9267,7 +9397,7 @@ func (x *CopiesConfirmers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesConfirmers.ProtoReflect.Descriptor instead.
 func (*CopiesConfirmers) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{121}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{123}
 }
 
 func (x *CopiesConfirmers) GetRequest() *copiespb.SetConfirmersRequest {
@@ -9287,7 +9417,7 @@ type CopiesSnapshot struct {
 
 func (x *CopiesSnapshot) Reset() {
 	*x = CopiesSnapshot{}
-	mi := &file_api_commandpb_command_proto_msgTypes[122]
+	mi := &file_api_commandpb_command_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9299,7 +9429,7 @@ func (x *CopiesSnapshot) String() string {
 func (*CopiesSnapshot) ProtoMessage() {}
 
 func (x *CopiesSnapshot) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[122]
+	mi := &file_api_commandpb_command_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9312,7 +9442,7 @@ func (x *CopiesSnapshot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesSnapshot.ProtoReflect.Descriptor instead.
 func (*CopiesSnapshot) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{122}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{124}
 }
 
 func (x *CopiesSnapshot) GetRequest() *copiespb.TakeSnapshotRequest {
@@ -9332,7 +9462,7 @@ type CopiesPlaced struct {
 
 func (x *CopiesPlaced) Reset() {
 	*x = CopiesPlaced{}
-	mi := &file_api_commandpb_command_proto_msgTypes[123]
+	mi := &file_api_commandpb_command_proto_msgTypes[125]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9344,7 +9474,7 @@ func (x *CopiesPlaced) String() string {
 func (*CopiesPlaced) ProtoMessage() {}
 
 func (x *CopiesPlaced) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[123]
+	mi := &file_api_commandpb_command_proto_msgTypes[125]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9357,7 +9487,7 @@ func (x *CopiesPlaced) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesPlaced.ProtoReflect.Descriptor instead.
 func (*CopiesPlaced) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{123}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{125}
 }
 
 func (x *CopiesPlaced) GetRequest() *copiespb.PlacedRequest {
@@ -9377,7 +9507,7 @@ type CopiesMove struct {
 
 func (x *CopiesMove) Reset() {
 	*x = CopiesMove{}
-	mi := &file_api_commandpb_command_proto_msgTypes[124]
+	mi := &file_api_commandpb_command_proto_msgTypes[126]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9389,7 +9519,7 @@ func (x *CopiesMove) String() string {
 func (*CopiesMove) ProtoMessage() {}
 
 func (x *CopiesMove) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[124]
+	mi := &file_api_commandpb_command_proto_msgTypes[126]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9402,7 +9532,7 @@ func (x *CopiesMove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesMove.ProtoReflect.Descriptor instead.
 func (*CopiesMove) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{124}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{126}
 }
 
 func (x *CopiesMove) GetRequest() *copiespb.MoveRequest {
@@ -9424,7 +9554,7 @@ type CopiesRestore struct {
 
 func (x *CopiesRestore) Reset() {
 	*x = CopiesRestore{}
-	mi := &file_api_commandpb_command_proto_msgTypes[125]
+	mi := &file_api_commandpb_command_proto_msgTypes[127]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9436,7 +9566,7 @@ func (x *CopiesRestore) String() string {
 func (*CopiesRestore) ProtoMessage() {}
 
 func (x *CopiesRestore) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[125]
+	mi := &file_api_commandpb_command_proto_msgTypes[127]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9449,7 +9579,7 @@ func (x *CopiesRestore) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesRestore.ProtoReflect.Descriptor instead.
 func (*CopiesRestore) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{125}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{127}
 }
 
 func (x *CopiesRestore) GetRequest() *copiespb.RestoreRequest {
@@ -9476,7 +9606,7 @@ type CopiesRemove struct {
 
 func (x *CopiesRemove) Reset() {
 	*x = CopiesRemove{}
-	mi := &file_api_commandpb_command_proto_msgTypes[126]
+	mi := &file_api_commandpb_command_proto_msgTypes[128]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9488,7 +9618,7 @@ func (x *CopiesRemove) String() string {
 func (*CopiesRemove) ProtoMessage() {}
 
 func (x *CopiesRemove) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[126]
+	mi := &file_api_commandpb_command_proto_msgTypes[128]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9501,7 +9631,7 @@ func (x *CopiesRemove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesRemove.ProtoReflect.Descriptor instead.
 func (*CopiesRemove) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{126}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{128}
 }
 
 func (x *CopiesRemove) GetRequest() *copiespb.RemoveRequest {
@@ -9527,7 +9657,7 @@ type CopiesAdvance struct {
 
 func (x *CopiesAdvance) Reset() {
 	*x = CopiesAdvance{}
-	mi := &file_api_commandpb_command_proto_msgTypes[127]
+	mi := &file_api_commandpb_command_proto_msgTypes[129]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9539,7 +9669,7 @@ func (x *CopiesAdvance) String() string {
 func (*CopiesAdvance) ProtoMessage() {}
 
 func (x *CopiesAdvance) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[127]
+	mi := &file_api_commandpb_command_proto_msgTypes[129]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9552,7 +9682,7 @@ func (x *CopiesAdvance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesAdvance.ProtoReflect.Descriptor instead.
 func (*CopiesAdvance) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{127}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{129}
 }
 
 func (x *CopiesAdvance) GetProject() string {
@@ -9593,7 +9723,7 @@ type DeploymentsSleep_Deployment struct {
 
 func (x *DeploymentsSleep_Deployment) Reset() {
 	*x = DeploymentsSleep_Deployment{}
-	mi := &file_api_commandpb_command_proto_msgTypes[129]
+	mi := &file_api_commandpb_command_proto_msgTypes[131]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9605,7 +9735,7 @@ func (x *DeploymentsSleep_Deployment) String() string {
 func (*DeploymentsSleep_Deployment) ProtoMessage() {}
 
 func (x *DeploymentsSleep_Deployment) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[129]
+	mi := &file_api_commandpb_command_proto_msgTypes[131]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9618,7 +9748,7 @@ func (x *DeploymentsSleep_Deployment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeploymentsSleep_Deployment.ProtoReflect.Descriptor instead.
 func (*DeploymentsSleep_Deployment) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{59, 0}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{61, 0}
 }
 
 func (x *DeploymentsSleep_Deployment) GetId() string {
@@ -9646,7 +9776,7 @@ type RestartGrant_Instance struct {
 
 func (x *RestartGrant_Instance) Reset() {
 	*x = RestartGrant_Instance{}
-	mi := &file_api_commandpb_command_proto_msgTypes[130]
+	mi := &file_api_commandpb_command_proto_msgTypes[132]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9658,7 +9788,7 @@ func (x *RestartGrant_Instance) String() string {
 func (*RestartGrant_Instance) ProtoMessage() {}
 
 func (x *RestartGrant_Instance) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[130]
+	mi := &file_api_commandpb_command_proto_msgTypes[132]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9671,7 +9801,7 @@ func (x *RestartGrant_Instance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestartGrant_Instance.ProtoReflect.Descriptor instead.
 func (*RestartGrant_Instance) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{61, 0}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{63, 0}
 }
 
 func (x *RestartGrant_Instance) GetInstanceId() string {
@@ -9699,10 +9829,10 @@ var File_api_commandpb_command_proto protoreflect.FileDescriptor
 
 const file_api_commandpb_command_proto_rawDesc = "" +
 	"\n" +
-	"\x1bapi/commandpb/command.proto\x12\x10waypoint.command\x1a\x13api/apppb/app.proto\x1a\x15api/authpb/auth.proto\x1a\x1bapi/clusterpb/cluster.proto\x1a\x19api/configpb/config.proto\x1a\x19api/copiespb/copies.proto\x1a\x1dapi/databasepb/database.proto\x1a!api/deploymentpb/deployment.proto\x1a\x13api/errpb/err.proto\x1a\x15api/execpb/exec.proto\x1a\x13api/gitpb/git.proto\x1a\x1dapi/hostnamepb/hostname.proto\x1a\x19api/hostnamepb/site.proto\x1a\x13api/jobpb/job.proto\x1a\x15api/lockpb/lock.proto\x1a\x1bapi/machinepb/machine.proto\x1a\x19api/notifypb/notify.proto\x1a\x15api/portpb/port.proto\x1a\x1bapi/projectpb/project.proto\x1a\x19api/runnerpb/runner.proto\x1a\x1dapi/schedulepb/schedule.proto\x1a\x19api/volumepb/volume.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"R\n" +
+	"\x1bapi/commandpb/command.proto\x12\x10waypoint.command\x1a\x13api/apppb/app.proto\x1a\x15api/authpb/auth.proto\x1a\x1bapi/clusterpb/cluster.proto\x1a\x19api/configpb/config.proto\x1a\x19api/copiespb/copies.proto\x1a\x1dapi/databasepb/database.proto\x1a!api/deploymentpb/deployment.proto\x1a\x13api/errpb/err.proto\x1a\x15api/execpb/exec.proto\x1a\x13api/gitpb/git.proto\x1a\x1dapi/hostnamepb/hostname.proto\x1a\x19api/hostnamepb/site.proto\x1a\x13api/jobpb/job.proto\x1a\x15api/lockpb/lock.proto\x1a\x1bapi/machinepb/machine.proto\x1a\x19api/notifypb/notify.proto\x1a\x15api/portpb/port.proto\x1a\x1bapi/projectpb/project.proto\x1a\x19api/runnerpb/runner.proto\x1a\x1dapi/schedulepb/schedule.proto\x1a\x19api/volumepb/volume.proto\x1a\x1capi/volumepb/workspace.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"R\n" +
 	"\x05Entry\x12\x12\n" +
 	"\x04time\x18\x01 \x01(\x03R\x04time\x125\n" +
-	"\bcommands\x18\x02 \x03(\v2\x19.waypoint.command.CommandR\bcommands\"\xca?\n" +
+	"\bcommands\x18\x02 \x03(\v2\x19.waypoint.command.CommandR\bcommands\"\xd1@\n" +
 	"\aCommand\x12\x1d\n" +
 	"\n" +
 	"request_id\x18\x01 \x01(\tR\trequestId\x12\x19\n" +
@@ -9784,7 +9914,10 @@ const file_api_commandpb_command_proto_rawDesc = "" +
 	"\rchallenge_set\x18i \x01(\v2\x1e.waypoint.command.ChallengeSetH\x00R\fchallengeSet\x12N\n" +
 	"\x10volume_configure\x18x \x01(\v2!.waypoint.command.VolumeConfigureH\x00R\x0fvolumeConfigure\x12E\n" +
 	"\rvolume_report\x18y \x01(\v2\x1e.waypoint.command.VolumeReportH\x00R\fvolumeReport\x12I\n" +
-	"\x0evolume_observe\x18\xf0\x01 \x01(\v2\x1f.waypoint.command.VolumeObserveH\x00R\rvolumeObserve\x126\n" +
+	"\x0evolume_observe\x18\xf0\x01 \x01(\v2\x1f.waypoint.command.VolumeObserveH\x00R\rvolumeObserve\x12@\n" +
+	"\vvolume_fork\x18\xae\x03 \x01(\v2\x1c.waypoint.command.VolumeForkH\x00R\n" +
+	"volumeFork\x12C\n" +
+	"\fvolumes_drop\x18\xaf\x03 \x01(\v2\x1d.waypoint.command.VolumesDropH\x00R\vvolumesDrop\x126\n" +
 	"\block_txn\x18n \x01(\v2\x19.waypoint.command.LockTxnH\x00R\alockTxn\x12<\n" +
 	"\n" +
 	"lock_grant\x18o \x01(\v2\x1b.waypoint.command.LockGrantH\x00R\tlockGrant\x12?\n" +
@@ -9920,7 +10053,13 @@ const file_api_commandpb_command_proto_rawDesc = "" +
 	"\x0fsealed_password\x18\x04 \x01(\fR\x0esealedPassword\x12!\n" +
 	"\fown_password\x18\x05 \x01(\bR\vownPassword\"F\n" +
 	"\fVolumeReport\x126\n" +
-	"\x06report\x18\x01 \x01(\v2\x1e.waypoint.volume.ReportRequestR\x06report\"R\n" +
+	"\x06report\x18\x01 \x01(\v2\x1e.waypoint.volume.ReportRequestR\x06report\"T\n" +
+	"\n" +
+	"VolumeFork\x126\n" +
+	"\arequest\x18\x01 \x01(\v2\x1c.waypoint.volume.ForkRequestR\arequest\x12\x0e\n" +
+	"\x02id\x18\x02 \x01(\tR\x02id\"E\n" +
+	"\vVolumesDrop\x126\n" +
+	"\arequest\x18\x01 \x01(\v2\x1c.waypoint.volume.DropRequestR\arequest\"R\n" +
 	"\rVolumeObserve\x12A\n" +
 	"\vobservation\x18\x01 \x01(\v2\x1f.waypoint.volume.ObserveRequestR\vobservation\"\xa3\x02\n" +
 	"\tBootstrap\x12\x1d\n" +
@@ -10409,7 +10548,7 @@ func file_api_commandpb_command_proto_rawDescGZIP() []byte {
 }
 
 var file_api_commandpb_command_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_api_commandpb_command_proto_msgTypes = make([]protoimpl.MessageInfo, 131)
+var file_api_commandpb_command_proto_msgTypes = make([]protoimpl.MessageInfo, 133)
 var file_api_commandpb_command_proto_goTypes = []any{
 	(AuthorityStep_Step)(0),                // 0: waypoint.command.AuthorityStep.Step
 	(*Entry)(nil),                          // 1: waypoint.command.Entry
@@ -10425,469 +10564,477 @@ var file_api_commandpb_command_proto_goTypes = []any{
 	(*VolumeConfigure)(nil),                // 11: waypoint.command.VolumeConfigure
 	(*VolumeSchedule)(nil),                 // 12: waypoint.command.VolumeSchedule
 	(*VolumeReport)(nil),                   // 13: waypoint.command.VolumeReport
-	(*VolumeObserve)(nil),                  // 14: waypoint.command.VolumeObserve
-	(*Bootstrap)(nil),                      // 15: waypoint.command.Bootstrap
-	(*Authority)(nil),                      // 16: waypoint.command.Authority
-	(*CA)(nil),                             // 17: waypoint.command.CA
-	(*AuthorityReplace)(nil),               // 18: waypoint.command.AuthorityReplace
-	(*AuthorityStep)(nil),                  // 19: waypoint.command.AuthorityStep
-	(*Secret)(nil),                         // 20: waypoint.command.Secret
-	(*RootKeyReplace)(nil),                 // 21: waypoint.command.RootKeyReplace
-	(*Reseal)(nil),                         // 22: waypoint.command.Reseal
-	(*Resealed)(nil),                       // 23: waypoint.command.Resealed
-	(*SecretReplace)(nil),                  // 24: waypoint.command.SecretReplace
-	(*Recover)(nil),                        // 25: waypoint.command.Recover
-	(*Restore)(nil),                        // 26: waypoint.command.Restore
-	(*Noop)(nil),                           // 27: waypoint.command.Noop
-	(*NodeUpsert)(nil),                     // 28: waypoint.command.NodeUpsert
-	(*NodeRemove)(nil),                     // 29: waypoint.command.NodeRemove
-	(*NodeVersionRaise)(nil),               // 30: waypoint.command.NodeVersionRaise
-	(*NodeLost)(nil),                       // 31: waypoint.command.NodeLost
-	(*NodeDrain)(nil),                      // 32: waypoint.command.NodeDrain
-	(*NodeURLReport)(nil),                  // 33: waypoint.command.NodeURLReport
-	(*TokenCreate)(nil),                    // 34: waypoint.command.TokenCreate
-	(*TokenRevoke)(nil),                    // 35: waypoint.command.TokenRevoke
-	(*SSOSet)(nil),                         // 36: waypoint.command.SSOSet
-	(*SSOLogin)(nil),                       // 37: waypoint.command.SSOLogin
-	(*JoinTokenUse)(nil),                   // 38: waypoint.command.JoinTokenUse
-	(*ProjectApply)(nil),                   // 39: waypoint.command.ProjectApply
-	(*SecretsUpdate)(nil),                  // 40: waypoint.command.SecretsUpdate
-	(*SecretsChange)(nil),                  // 41: waypoint.command.SecretsChange
-	(*ProjectAllow)(nil),                   // 42: waypoint.command.ProjectAllow
-	(*ProjectDestroy)(nil),                 // 43: waypoint.command.ProjectDestroy
-	(*AppDestroy)(nil),                     // 44: waypoint.command.AppDestroy
-	(*SourceReport)(nil),                   // 45: waypoint.command.SourceReport
-	(*SourceAsk)(nil),                      // 46: waypoint.command.SourceAsk
-	(*ConfigSet)(nil),                      // 47: waypoint.command.ConfigSet
-	(*ConfigPolicySet)(nil),                // 48: waypoint.command.ConfigPolicySet
-	(*BuildCreate)(nil),                    // 49: waypoint.command.BuildCreate
-	(*BuildFinish)(nil),                    // 50: waypoint.command.BuildFinish
-	(*DeploymentCreate)(nil),               // 51: waypoint.command.DeploymentCreate
-	(*DeploymentFinish)(nil),               // 52: waypoint.command.DeploymentFinish
-	(*DeploymentDestroy)(nil),              // 53: waypoint.command.DeploymentDestroy
-	(*DeploymentRestart)(nil),              // 54: waypoint.command.DeploymentRestart
-	(*DeploymentScale)(nil),                // 55: waypoint.command.DeploymentScale
-	(*ReleaseCreate)(nil),                  // 56: waypoint.command.ReleaseCreate
-	(*ReleaseFinish)(nil),                  // 57: waypoint.command.ReleaseFinish
-	(*InstanceAttach)(nil),                 // 58: waypoint.command.InstanceAttach
-	(*InstanceUpdate)(nil),                 // 59: waypoint.command.InstanceUpdate
-	(*DeploymentsSleep)(nil),               // 60: waypoint.command.DeploymentsSleep
-	(*DeploymentsWake)(nil),                // 61: waypoint.command.DeploymentsWake
-	(*RestartGrant)(nil),                   // 62: waypoint.command.RestartGrant
-	(*ExecStart)(nil),                      // 63: waypoint.command.ExecStart
-	(*ExecEnd)(nil),                        // 64: waypoint.command.ExecEnd
-	(*RunnerAttach)(nil),                   // 65: waypoint.command.RunnerAttach
-	(*RunnerDetach)(nil),                   // 66: waypoint.command.RunnerDetach
-	(*SwarmSet)(nil),                       // 67: waypoint.command.SwarmSet
-	(*JobSubmit)(nil),                      // 68: waypoint.command.JobSubmit
-	(*JobAssign)(nil),                      // 69: waypoint.command.JobAssign
-	(*JobStage)(nil),                       // 70: waypoint.command.JobStage
-	(*JobFinish)(nil),                      // 71: waypoint.command.JobFinish
-	(*JobCancel)(nil),                      // 72: waypoint.command.JobCancel
-	(*JobExpire)(nil),                      // 73: waypoint.command.JobExpire
-	(*Prune)(nil),                          // 74: waypoint.command.Prune
-	(*HostnameAdd)(nil),                    // 75: waypoint.command.HostnameAdd
-	(*HostnameDelete)(nil),                 // 76: waypoint.command.HostnameDelete
-	(*LabelsReserve)(nil),                  // 77: waypoint.command.LabelsReserve
-	(*HostnameRedirect)(nil),               // 78: waypoint.command.HostnameRedirect
-	(*PathAdd)(nil),                        // 79: waypoint.command.PathAdd
-	(*PathDelete)(nil),                     // 80: waypoint.command.PathDelete
-	(*RulesSet)(nil),                       // 81: waypoint.command.RulesSet
-	(*MaintenanceSet)(nil),                 // 82: waypoint.command.MaintenanceSet
-	(*PortRangesChange)(nil),               // 83: waypoint.command.PortRangesChange
-	(*PortsReport)(nil),                    // 84: waypoint.command.PortsReport
-	(*PortResult)(nil),                     // 85: waypoint.command.PortResult
-	(*ScheduleDue)(nil),                    // 86: waypoint.command.ScheduleDue
-	(*ScheduleStart)(nil),                  // 87: waypoint.command.ScheduleStart
-	(*ScheduleStop)(nil),                   // 88: waypoint.command.ScheduleStop
-	(*ScheduleClaim)(nil),                  // 89: waypoint.command.ScheduleClaim
-	(*ScheduleReport)(nil),                 // 90: waypoint.command.ScheduleReport
-	(*URLSettingsSet)(nil),                 // 91: waypoint.command.URLSettingsSet
-	(*CertificatePut)(nil),                 // 92: waypoint.command.CertificatePut
-	(*CertificateDelete)(nil),              // 93: waypoint.command.CertificateDelete
-	(*ChallengeSet)(nil),                   // 94: waypoint.command.ChallengeSet
-	(*NotifyAdd)(nil),                      // 95: waypoint.command.NotifyAdd
-	(*NotifyRemove)(nil),                   // 96: waypoint.command.NotifyRemove
-	(*NotifyTest)(nil),                     // 97: waypoint.command.NotifyTest
-	(*NotifyAlerts)(nil),                   // 98: waypoint.command.NotifyAlerts
-	(*NotifyAttempt)(nil),                  // 99: waypoint.command.NotifyAttempt
-	(*NotifyReport)(nil),                   // 100: waypoint.command.NotifyReport
-	(*PostAttempt)(nil),                    // 101: waypoint.command.PostAttempt
-	(*PostReport)(nil),                     // 102: waypoint.command.PostReport
-	(*LockTxn)(nil),                        // 103: waypoint.command.LockTxn
-	(*LockGrant)(nil),                      // 104: waypoint.command.LockGrant
-	(*LockRevoke)(nil),                     // 105: waypoint.command.LockRevoke
-	(*LockExpire)(nil),                     // 106: waypoint.command.LockExpire
-	(*Request)(nil),                        // 107: waypoint.command.Request
-	(*Meta)(nil),                           // 108: waypoint.command.Meta
-	(*Counters)(nil),                       // 109: waypoint.command.Counters
-	(*SnapshotEnd)(nil),                    // 110: waypoint.command.SnapshotEnd
-	(*TableRows)(nil),                      // 111: waypoint.command.TableRows
-	(*MachineSettingsSet)(nil),             // 112: waypoint.command.MachineSettingsSet
-	(*MachineRegister)(nil),                // 113: waypoint.command.MachineRegister
-	(*MachineRemove)(nil),                  // 114: waypoint.command.MachineRemove
-	(*MachineLabel)(nil),                   // 115: waypoint.command.MachineLabel
-	(*MachineReport)(nil),                  // 116: waypoint.command.MachineReport
-	(*MachineDrain)(nil),                   // 117: waypoint.command.MachineDrain
-	(*MachineResume)(nil),                  // 118: waypoint.command.MachineResume
-	(*MachineProgress)(nil),                // 119: waypoint.command.MachineProgress
-	(*CopiesProvide)(nil),                  // 120: waypoint.command.CopiesProvide
-	(*CopiesReport)(nil),                   // 121: waypoint.command.CopiesReport
-	(*CopiesConfirmers)(nil),               // 122: waypoint.command.CopiesConfirmers
-	(*CopiesSnapshot)(nil),                 // 123: waypoint.command.CopiesSnapshot
-	(*CopiesPlaced)(nil),                   // 124: waypoint.command.CopiesPlaced
-	(*CopiesMove)(nil),                     // 125: waypoint.command.CopiesMove
-	(*CopiesRestore)(nil),                  // 126: waypoint.command.CopiesRestore
-	(*CopiesRemove)(nil),                   // 127: waypoint.command.CopiesRemove
-	(*CopiesAdvance)(nil),                  // 128: waypoint.command.CopiesAdvance
-	nil,                                    // 129: waypoint.command.SSOLogin.GenerationsEntry
-	(*DeploymentsSleep_Deployment)(nil),    // 130: waypoint.command.DeploymentsSleep.Deployment
-	(*RestartGrant_Instance)(nil),          // 131: waypoint.command.RestartGrant.Instance
-	(*errpb.Error)(nil),                    // 132: waypoint.err.Error
-	(*lockpb.TxnResponse)(nil),             // 133: waypoint.lock.TxnResponse
-	(*authpb.Token)(nil),                   // 134: waypoint.auth.Token
-	(*projectpb.Project)(nil),              // 135: waypoint.project.Project
-	(*configpb.Variable)(nil),              // 136: waypoint.config.Variable
-	(*configpb.Policy)(nil),                // 137: waypoint.config.Policy
-	(*deploymentpb.Build)(nil),             // 138: waypoint.deployment.Build
-	(*deploymentpb.Artifact)(nil),          // 139: waypoint.deployment.Artifact
-	(*deploymentpb.Deployment)(nil),        // 140: waypoint.deployment.Deployment
-	(*deploymentpb.Release)(nil),           // 141: waypoint.deployment.Release
-	(*jobpb.Job)(nil),                      // 142: waypoint.job.Job
-	(*hostnamepb.Hostname)(nil),            // 143: waypoint.hostname.Hostname
-	(*hostnamepb.Settings)(nil),            // 144: waypoint.hostname.Settings
-	(*databasepb.Backups)(nil),             // 145: waypoint.database.Backups
-	(*schedulepb.Run)(nil),                 // 146: waypoint.schedule.Run
-	(*notifypb.Target)(nil),                // 147: waypoint.notify.Target
-	(*projectpb.Predecessor)(nil),          // 148: waypoint.project.Predecessor
-	(*machinepb.Machine)(nil),              // 149: waypoint.machine.Machine
-	(*machinepb.Settings)(nil),             // 150: waypoint.machine.Settings
-	(*copiespb.Volume)(nil),                // 151: waypoint.copies.Volume
-	(*deploymentpb.Fence)(nil),             // 152: waypoint.deployment.Fence
-	(*databasepb.Database)(nil),            // 153: waypoint.database.Database
-	(*apppb.Ref)(nil),                      // 154: waypoint.app.Ref
-	(*volumepb.Schedule)(nil),              // 155: waypoint.volume.Schedule
-	(*volumepb.ReportRequest)(nil),         // 156: waypoint.volume.ReportRequest
-	(*volumepb.ObserveRequest)(nil),        // 157: waypoint.volume.ObserveRequest
-	(*clusterpb.Node)(nil),                 // 158: waypoint.cluster.Node
-	(*timestamppb.Timestamp)(nil),          // 159: google.protobuf.Timestamp
-	(*configpb.Change)(nil),                // 160: waypoint.config.Change
-	(*hostnamepb.Certificate)(nil),         // 161: waypoint.hostname.Certificate
-	(*projectpb.GeneratedSecret)(nil),      // 162: waypoint.project.GeneratedSecret
-	(*projectpb.Variable)(nil),             // 163: waypoint.project.Variable
-	(*gitpb.Source)(nil),                   // 164: waypoint.git.Source
-	(*projectpb.StoredFiles)(nil),          // 165: waypoint.project.StoredFiles
-	(*projectpb.SecretUpdate)(nil),         // 166: waypoint.project.SecretUpdate
-	(*projectpb.ChangeSecretsRequest)(nil), // 167: waypoint.project.ChangeSecretsRequest
-	(*projectpb.AllowRequest)(nil),         // 168: waypoint.project.AllowRequest
-	(*gitpb.Report)(nil),                   // 169: waypoint.git.Report
-	(*deploymentpb.Instance)(nil),          // 170: waypoint.deployment.Instance
-	(deploymentpb.InstanceState)(0),        // 171: waypoint.deployment.InstanceState
-	(deploymentpb.Phase)(0),                // 172: waypoint.deployment.Phase
-	(*execpb.Session)(nil),                 // 173: waypoint.exec.Session
-	(*execpb.Exit)(nil),                    // 174: waypoint.exec.Exit
-	(*runnerpb.Runner)(nil),                // 175: waypoint.runner.Runner
-	(*jobpb.Spec)(nil),                     // 176: waypoint.job.Spec
-	(*jobpb.Credential)(nil),               // 177: waypoint.job.Credential
-	(*jobpb.Stage)(nil),                    // 178: waypoint.job.Stage
-	(jobpb.State)(0),                       // 179: waypoint.job.State
-	(*jobpb.Report)(nil),                   // 180: waypoint.job.Report
-	(*durationpb.Duration)(nil),            // 181: google.protobuf.Duration
-	(*hostnamepb.Rules)(nil),               // 182: waypoint.hostname.Rules
-	(*portpb.ChangeRangesRequest)(nil),     // 183: waypoint.port.ChangeRangesRequest
-	(schedulepb.State)(0),                  // 184: waypoint.schedule.State
-	(*schedulepb.Output)(nil),              // 185: waypoint.schedule.Output
-	(*hostnamepb.Challenge)(nil),           // 186: waypoint.hostname.Challenge
-	(*notifypb.Event)(nil),                 // 187: waypoint.notify.Event
-	(*notifypb.Alert)(nil),                 // 188: waypoint.notify.Alert
-	(*lockpb.TxnRequest)(nil),              // 189: waypoint.lock.TxnRequest
-	(*lockpb.Lease)(nil),                   // 190: waypoint.lock.Lease
-	(*machinepb.SetSettingsRequest)(nil),   // 191: waypoint.machine.SetSettingsRequest
-	(*machinepb.LabelRequest)(nil),         // 192: waypoint.machine.LabelRequest
-	(*machinepb.Facts)(nil),                // 193: waypoint.machine.Facts
-	(machinepb.Drain_Reason)(0),            // 194: waypoint.machine.Drain.Reason
-	(machinepb.Drain_Phase)(0),             // 195: waypoint.machine.Drain.Phase
-	(*copiespb.ProvideRequest)(nil),        // 196: waypoint.copies.ProvideRequest
-	(*copiespb.ReportRequest)(nil),         // 197: waypoint.copies.ReportRequest
-	(*copiespb.SetConfirmersRequest)(nil),  // 198: waypoint.copies.SetConfirmersRequest
-	(*copiespb.TakeSnapshotRequest)(nil),   // 199: waypoint.copies.TakeSnapshotRequest
-	(*copiespb.PlacedRequest)(nil),         // 200: waypoint.copies.PlacedRequest
-	(*copiespb.MoveRequest)(nil),           // 201: waypoint.copies.MoveRequest
-	(*copiespb.RestoreRequest)(nil),        // 202: waypoint.copies.RestoreRequest
-	(*copiespb.RemoveRequest)(nil),         // 203: waypoint.copies.RemoveRequest
+	(*VolumeFork)(nil),                     // 14: waypoint.command.VolumeFork
+	(*VolumesDrop)(nil),                    // 15: waypoint.command.VolumesDrop
+	(*VolumeObserve)(nil),                  // 16: waypoint.command.VolumeObserve
+	(*Bootstrap)(nil),                      // 17: waypoint.command.Bootstrap
+	(*Authority)(nil),                      // 18: waypoint.command.Authority
+	(*CA)(nil),                             // 19: waypoint.command.CA
+	(*AuthorityReplace)(nil),               // 20: waypoint.command.AuthorityReplace
+	(*AuthorityStep)(nil),                  // 21: waypoint.command.AuthorityStep
+	(*Secret)(nil),                         // 22: waypoint.command.Secret
+	(*RootKeyReplace)(nil),                 // 23: waypoint.command.RootKeyReplace
+	(*Reseal)(nil),                         // 24: waypoint.command.Reseal
+	(*Resealed)(nil),                       // 25: waypoint.command.Resealed
+	(*SecretReplace)(nil),                  // 26: waypoint.command.SecretReplace
+	(*Recover)(nil),                        // 27: waypoint.command.Recover
+	(*Restore)(nil),                        // 28: waypoint.command.Restore
+	(*Noop)(nil),                           // 29: waypoint.command.Noop
+	(*NodeUpsert)(nil),                     // 30: waypoint.command.NodeUpsert
+	(*NodeRemove)(nil),                     // 31: waypoint.command.NodeRemove
+	(*NodeVersionRaise)(nil),               // 32: waypoint.command.NodeVersionRaise
+	(*NodeLost)(nil),                       // 33: waypoint.command.NodeLost
+	(*NodeDrain)(nil),                      // 34: waypoint.command.NodeDrain
+	(*NodeURLReport)(nil),                  // 35: waypoint.command.NodeURLReport
+	(*TokenCreate)(nil),                    // 36: waypoint.command.TokenCreate
+	(*TokenRevoke)(nil),                    // 37: waypoint.command.TokenRevoke
+	(*SSOSet)(nil),                         // 38: waypoint.command.SSOSet
+	(*SSOLogin)(nil),                       // 39: waypoint.command.SSOLogin
+	(*JoinTokenUse)(nil),                   // 40: waypoint.command.JoinTokenUse
+	(*ProjectApply)(nil),                   // 41: waypoint.command.ProjectApply
+	(*SecretsUpdate)(nil),                  // 42: waypoint.command.SecretsUpdate
+	(*SecretsChange)(nil),                  // 43: waypoint.command.SecretsChange
+	(*ProjectAllow)(nil),                   // 44: waypoint.command.ProjectAllow
+	(*ProjectDestroy)(nil),                 // 45: waypoint.command.ProjectDestroy
+	(*AppDestroy)(nil),                     // 46: waypoint.command.AppDestroy
+	(*SourceReport)(nil),                   // 47: waypoint.command.SourceReport
+	(*SourceAsk)(nil),                      // 48: waypoint.command.SourceAsk
+	(*ConfigSet)(nil),                      // 49: waypoint.command.ConfigSet
+	(*ConfigPolicySet)(nil),                // 50: waypoint.command.ConfigPolicySet
+	(*BuildCreate)(nil),                    // 51: waypoint.command.BuildCreate
+	(*BuildFinish)(nil),                    // 52: waypoint.command.BuildFinish
+	(*DeploymentCreate)(nil),               // 53: waypoint.command.DeploymentCreate
+	(*DeploymentFinish)(nil),               // 54: waypoint.command.DeploymentFinish
+	(*DeploymentDestroy)(nil),              // 55: waypoint.command.DeploymentDestroy
+	(*DeploymentRestart)(nil),              // 56: waypoint.command.DeploymentRestart
+	(*DeploymentScale)(nil),                // 57: waypoint.command.DeploymentScale
+	(*ReleaseCreate)(nil),                  // 58: waypoint.command.ReleaseCreate
+	(*ReleaseFinish)(nil),                  // 59: waypoint.command.ReleaseFinish
+	(*InstanceAttach)(nil),                 // 60: waypoint.command.InstanceAttach
+	(*InstanceUpdate)(nil),                 // 61: waypoint.command.InstanceUpdate
+	(*DeploymentsSleep)(nil),               // 62: waypoint.command.DeploymentsSleep
+	(*DeploymentsWake)(nil),                // 63: waypoint.command.DeploymentsWake
+	(*RestartGrant)(nil),                   // 64: waypoint.command.RestartGrant
+	(*ExecStart)(nil),                      // 65: waypoint.command.ExecStart
+	(*ExecEnd)(nil),                        // 66: waypoint.command.ExecEnd
+	(*RunnerAttach)(nil),                   // 67: waypoint.command.RunnerAttach
+	(*RunnerDetach)(nil),                   // 68: waypoint.command.RunnerDetach
+	(*SwarmSet)(nil),                       // 69: waypoint.command.SwarmSet
+	(*JobSubmit)(nil),                      // 70: waypoint.command.JobSubmit
+	(*JobAssign)(nil),                      // 71: waypoint.command.JobAssign
+	(*JobStage)(nil),                       // 72: waypoint.command.JobStage
+	(*JobFinish)(nil),                      // 73: waypoint.command.JobFinish
+	(*JobCancel)(nil),                      // 74: waypoint.command.JobCancel
+	(*JobExpire)(nil),                      // 75: waypoint.command.JobExpire
+	(*Prune)(nil),                          // 76: waypoint.command.Prune
+	(*HostnameAdd)(nil),                    // 77: waypoint.command.HostnameAdd
+	(*HostnameDelete)(nil),                 // 78: waypoint.command.HostnameDelete
+	(*LabelsReserve)(nil),                  // 79: waypoint.command.LabelsReserve
+	(*HostnameRedirect)(nil),               // 80: waypoint.command.HostnameRedirect
+	(*PathAdd)(nil),                        // 81: waypoint.command.PathAdd
+	(*PathDelete)(nil),                     // 82: waypoint.command.PathDelete
+	(*RulesSet)(nil),                       // 83: waypoint.command.RulesSet
+	(*MaintenanceSet)(nil),                 // 84: waypoint.command.MaintenanceSet
+	(*PortRangesChange)(nil),               // 85: waypoint.command.PortRangesChange
+	(*PortsReport)(nil),                    // 86: waypoint.command.PortsReport
+	(*PortResult)(nil),                     // 87: waypoint.command.PortResult
+	(*ScheduleDue)(nil),                    // 88: waypoint.command.ScheduleDue
+	(*ScheduleStart)(nil),                  // 89: waypoint.command.ScheduleStart
+	(*ScheduleStop)(nil),                   // 90: waypoint.command.ScheduleStop
+	(*ScheduleClaim)(nil),                  // 91: waypoint.command.ScheduleClaim
+	(*ScheduleReport)(nil),                 // 92: waypoint.command.ScheduleReport
+	(*URLSettingsSet)(nil),                 // 93: waypoint.command.URLSettingsSet
+	(*CertificatePut)(nil),                 // 94: waypoint.command.CertificatePut
+	(*CertificateDelete)(nil),              // 95: waypoint.command.CertificateDelete
+	(*ChallengeSet)(nil),                   // 96: waypoint.command.ChallengeSet
+	(*NotifyAdd)(nil),                      // 97: waypoint.command.NotifyAdd
+	(*NotifyRemove)(nil),                   // 98: waypoint.command.NotifyRemove
+	(*NotifyTest)(nil),                     // 99: waypoint.command.NotifyTest
+	(*NotifyAlerts)(nil),                   // 100: waypoint.command.NotifyAlerts
+	(*NotifyAttempt)(nil),                  // 101: waypoint.command.NotifyAttempt
+	(*NotifyReport)(nil),                   // 102: waypoint.command.NotifyReport
+	(*PostAttempt)(nil),                    // 103: waypoint.command.PostAttempt
+	(*PostReport)(nil),                     // 104: waypoint.command.PostReport
+	(*LockTxn)(nil),                        // 105: waypoint.command.LockTxn
+	(*LockGrant)(nil),                      // 106: waypoint.command.LockGrant
+	(*LockRevoke)(nil),                     // 107: waypoint.command.LockRevoke
+	(*LockExpire)(nil),                     // 108: waypoint.command.LockExpire
+	(*Request)(nil),                        // 109: waypoint.command.Request
+	(*Meta)(nil),                           // 110: waypoint.command.Meta
+	(*Counters)(nil),                       // 111: waypoint.command.Counters
+	(*SnapshotEnd)(nil),                    // 112: waypoint.command.SnapshotEnd
+	(*TableRows)(nil),                      // 113: waypoint.command.TableRows
+	(*MachineSettingsSet)(nil),             // 114: waypoint.command.MachineSettingsSet
+	(*MachineRegister)(nil),                // 115: waypoint.command.MachineRegister
+	(*MachineRemove)(nil),                  // 116: waypoint.command.MachineRemove
+	(*MachineLabel)(nil),                   // 117: waypoint.command.MachineLabel
+	(*MachineReport)(nil),                  // 118: waypoint.command.MachineReport
+	(*MachineDrain)(nil),                   // 119: waypoint.command.MachineDrain
+	(*MachineResume)(nil),                  // 120: waypoint.command.MachineResume
+	(*MachineProgress)(nil),                // 121: waypoint.command.MachineProgress
+	(*CopiesProvide)(nil),                  // 122: waypoint.command.CopiesProvide
+	(*CopiesReport)(nil),                   // 123: waypoint.command.CopiesReport
+	(*CopiesConfirmers)(nil),               // 124: waypoint.command.CopiesConfirmers
+	(*CopiesSnapshot)(nil),                 // 125: waypoint.command.CopiesSnapshot
+	(*CopiesPlaced)(nil),                   // 126: waypoint.command.CopiesPlaced
+	(*CopiesMove)(nil),                     // 127: waypoint.command.CopiesMove
+	(*CopiesRestore)(nil),                  // 128: waypoint.command.CopiesRestore
+	(*CopiesRemove)(nil),                   // 129: waypoint.command.CopiesRemove
+	(*CopiesAdvance)(nil),                  // 130: waypoint.command.CopiesAdvance
+	nil,                                    // 131: waypoint.command.SSOLogin.GenerationsEntry
+	(*DeploymentsSleep_Deployment)(nil),    // 132: waypoint.command.DeploymentsSleep.Deployment
+	(*RestartGrant_Instance)(nil),          // 133: waypoint.command.RestartGrant.Instance
+	(*errpb.Error)(nil),                    // 134: waypoint.err.Error
+	(*lockpb.TxnResponse)(nil),             // 135: waypoint.lock.TxnResponse
+	(*authpb.Token)(nil),                   // 136: waypoint.auth.Token
+	(*projectpb.Project)(nil),              // 137: waypoint.project.Project
+	(*configpb.Variable)(nil),              // 138: waypoint.config.Variable
+	(*configpb.Policy)(nil),                // 139: waypoint.config.Policy
+	(*deploymentpb.Build)(nil),             // 140: waypoint.deployment.Build
+	(*deploymentpb.Artifact)(nil),          // 141: waypoint.deployment.Artifact
+	(*deploymentpb.Deployment)(nil),        // 142: waypoint.deployment.Deployment
+	(*deploymentpb.Release)(nil),           // 143: waypoint.deployment.Release
+	(*jobpb.Job)(nil),                      // 144: waypoint.job.Job
+	(*hostnamepb.Hostname)(nil),            // 145: waypoint.hostname.Hostname
+	(*hostnamepb.Settings)(nil),            // 146: waypoint.hostname.Settings
+	(*databasepb.Backups)(nil),             // 147: waypoint.database.Backups
+	(*schedulepb.Run)(nil),                 // 148: waypoint.schedule.Run
+	(*notifypb.Target)(nil),                // 149: waypoint.notify.Target
+	(*projectpb.Predecessor)(nil),          // 150: waypoint.project.Predecessor
+	(*machinepb.Machine)(nil),              // 151: waypoint.machine.Machine
+	(*machinepb.Settings)(nil),             // 152: waypoint.machine.Settings
+	(*copiespb.Volume)(nil),                // 153: waypoint.copies.Volume
+	(*deploymentpb.Fence)(nil),             // 154: waypoint.deployment.Fence
+	(*databasepb.Database)(nil),            // 155: waypoint.database.Database
+	(*apppb.Ref)(nil),                      // 156: waypoint.app.Ref
+	(*volumepb.Schedule)(nil),              // 157: waypoint.volume.Schedule
+	(*volumepb.ReportRequest)(nil),         // 158: waypoint.volume.ReportRequest
+	(*volumepb.ForkRequest)(nil),           // 159: waypoint.volume.ForkRequest
+	(*volumepb.DropRequest)(nil),           // 160: waypoint.volume.DropRequest
+	(*volumepb.ObserveRequest)(nil),        // 161: waypoint.volume.ObserveRequest
+	(*clusterpb.Node)(nil),                 // 162: waypoint.cluster.Node
+	(*timestamppb.Timestamp)(nil),          // 163: google.protobuf.Timestamp
+	(*configpb.Change)(nil),                // 164: waypoint.config.Change
+	(*hostnamepb.Certificate)(nil),         // 165: waypoint.hostname.Certificate
+	(*projectpb.GeneratedSecret)(nil),      // 166: waypoint.project.GeneratedSecret
+	(*projectpb.Variable)(nil),             // 167: waypoint.project.Variable
+	(*gitpb.Source)(nil),                   // 168: waypoint.git.Source
+	(*projectpb.StoredFiles)(nil),          // 169: waypoint.project.StoredFiles
+	(*projectpb.SecretUpdate)(nil),         // 170: waypoint.project.SecretUpdate
+	(*projectpb.ChangeSecretsRequest)(nil), // 171: waypoint.project.ChangeSecretsRequest
+	(*projectpb.AllowRequest)(nil),         // 172: waypoint.project.AllowRequest
+	(*gitpb.Report)(nil),                   // 173: waypoint.git.Report
+	(*deploymentpb.Instance)(nil),          // 174: waypoint.deployment.Instance
+	(deploymentpb.InstanceState)(0),        // 175: waypoint.deployment.InstanceState
+	(deploymentpb.Phase)(0),                // 176: waypoint.deployment.Phase
+	(*execpb.Session)(nil),                 // 177: waypoint.exec.Session
+	(*execpb.Exit)(nil),                    // 178: waypoint.exec.Exit
+	(*runnerpb.Runner)(nil),                // 179: waypoint.runner.Runner
+	(*jobpb.Spec)(nil),                     // 180: waypoint.job.Spec
+	(*jobpb.Credential)(nil),               // 181: waypoint.job.Credential
+	(*jobpb.Stage)(nil),                    // 182: waypoint.job.Stage
+	(jobpb.State)(0),                       // 183: waypoint.job.State
+	(*jobpb.Report)(nil),                   // 184: waypoint.job.Report
+	(*durationpb.Duration)(nil),            // 185: google.protobuf.Duration
+	(*hostnamepb.Rules)(nil),               // 186: waypoint.hostname.Rules
+	(*portpb.ChangeRangesRequest)(nil),     // 187: waypoint.port.ChangeRangesRequest
+	(schedulepb.State)(0),                  // 188: waypoint.schedule.State
+	(*schedulepb.Output)(nil),              // 189: waypoint.schedule.Output
+	(*hostnamepb.Challenge)(nil),           // 190: waypoint.hostname.Challenge
+	(*notifypb.Event)(nil),                 // 191: waypoint.notify.Event
+	(*notifypb.Alert)(nil),                 // 192: waypoint.notify.Alert
+	(*lockpb.TxnRequest)(nil),              // 193: waypoint.lock.TxnRequest
+	(*lockpb.Lease)(nil),                   // 194: waypoint.lock.Lease
+	(*machinepb.SetSettingsRequest)(nil),   // 195: waypoint.machine.SetSettingsRequest
+	(*machinepb.LabelRequest)(nil),         // 196: waypoint.machine.LabelRequest
+	(*machinepb.Facts)(nil),                // 197: waypoint.machine.Facts
+	(machinepb.Drain_Reason)(0),            // 198: waypoint.machine.Drain.Reason
+	(machinepb.Drain_Phase)(0),             // 199: waypoint.machine.Drain.Phase
+	(*copiespb.ProvideRequest)(nil),        // 200: waypoint.copies.ProvideRequest
+	(*copiespb.ReportRequest)(nil),         // 201: waypoint.copies.ReportRequest
+	(*copiespb.SetConfirmersRequest)(nil),  // 202: waypoint.copies.SetConfirmersRequest
+	(*copiespb.TakeSnapshotRequest)(nil),   // 203: waypoint.copies.TakeSnapshotRequest
+	(*copiespb.PlacedRequest)(nil),         // 204: waypoint.copies.PlacedRequest
+	(*copiespb.MoveRequest)(nil),           // 205: waypoint.copies.MoveRequest
+	(*copiespb.RestoreRequest)(nil),        // 206: waypoint.copies.RestoreRequest
+	(*copiespb.RemoveRequest)(nil),         // 207: waypoint.copies.RemoveRequest
 }
 var file_api_commandpb_command_proto_depIdxs = []int32{
 	2,   // 0: waypoint.command.Entry.commands:type_name -> waypoint.command.Command
-	15,  // 1: waypoint.command.Command.bootstrap:type_name -> waypoint.command.Bootstrap
-	27,  // 2: waypoint.command.Command.noop:type_name -> waypoint.command.Noop
-	28,  // 3: waypoint.command.Command.node_upsert:type_name -> waypoint.command.NodeUpsert
-	29,  // 4: waypoint.command.Command.node_remove:type_name -> waypoint.command.NodeRemove
-	30,  // 5: waypoint.command.Command.node_version_raise:type_name -> waypoint.command.NodeVersionRaise
-	31,  // 6: waypoint.command.Command.node_lost:type_name -> waypoint.command.NodeLost
-	32,  // 7: waypoint.command.Command.node_drain:type_name -> waypoint.command.NodeDrain
-	33,  // 8: waypoint.command.Command.node_url_report:type_name -> waypoint.command.NodeURLReport
-	25,  // 9: waypoint.command.Command.recover:type_name -> waypoint.command.Recover
-	26,  // 10: waypoint.command.Command.restore:type_name -> waypoint.command.Restore
-	24,  // 11: waypoint.command.Command.secret_replace:type_name -> waypoint.command.SecretReplace
-	21,  // 12: waypoint.command.Command.root_key_replace:type_name -> waypoint.command.RootKeyReplace
-	22,  // 13: waypoint.command.Command.reseal:type_name -> waypoint.command.Reseal
-	18,  // 14: waypoint.command.Command.authority_replace:type_name -> waypoint.command.AuthorityReplace
-	19,  // 15: waypoint.command.Command.authority_step:type_name -> waypoint.command.AuthorityStep
-	34,  // 16: waypoint.command.Command.token_create:type_name -> waypoint.command.TokenCreate
-	35,  // 17: waypoint.command.Command.token_revoke:type_name -> waypoint.command.TokenRevoke
-	38,  // 18: waypoint.command.Command.join_token_use:type_name -> waypoint.command.JoinTokenUse
-	36,  // 19: waypoint.command.Command.sso_set:type_name -> waypoint.command.SSOSet
-	37,  // 20: waypoint.command.Command.sso_login:type_name -> waypoint.command.SSOLogin
-	39,  // 21: waypoint.command.Command.project_apply:type_name -> waypoint.command.ProjectApply
-	43,  // 22: waypoint.command.Command.project_destroy:type_name -> waypoint.command.ProjectDestroy
-	44,  // 23: waypoint.command.Command.app_destroy:type_name -> waypoint.command.AppDestroy
-	40,  // 24: waypoint.command.Command.secrets_update:type_name -> waypoint.command.SecretsUpdate
-	41,  // 25: waypoint.command.Command.secrets_change:type_name -> waypoint.command.SecretsChange
-	45,  // 26: waypoint.command.Command.source_report:type_name -> waypoint.command.SourceReport
-	46,  // 27: waypoint.command.Command.source_ask:type_name -> waypoint.command.SourceAsk
-	47,  // 28: waypoint.command.Command.config_set:type_name -> waypoint.command.ConfigSet
-	48,  // 29: waypoint.command.Command.config_policy_set:type_name -> waypoint.command.ConfigPolicySet
-	49,  // 30: waypoint.command.Command.build_create:type_name -> waypoint.command.BuildCreate
-	50,  // 31: waypoint.command.Command.build_finish:type_name -> waypoint.command.BuildFinish
-	51,  // 32: waypoint.command.Command.deployment_create:type_name -> waypoint.command.DeploymentCreate
-	52,  // 33: waypoint.command.Command.deployment_finish:type_name -> waypoint.command.DeploymentFinish
-	53,  // 34: waypoint.command.Command.deployment_destroy:type_name -> waypoint.command.DeploymentDestroy
-	56,  // 35: waypoint.command.Command.release_create:type_name -> waypoint.command.ReleaseCreate
-	57,  // 36: waypoint.command.Command.release_finish:type_name -> waypoint.command.ReleaseFinish
-	54,  // 37: waypoint.command.Command.deployment_restart:type_name -> waypoint.command.DeploymentRestart
-	55,  // 38: waypoint.command.Command.deployment_scale:type_name -> waypoint.command.DeploymentScale
-	60,  // 39: waypoint.command.Command.deployments_sleep:type_name -> waypoint.command.DeploymentsSleep
-	61,  // 40: waypoint.command.Command.deployments_wake:type_name -> waypoint.command.DeploymentsWake
-	58,  // 41: waypoint.command.Command.instance_attach:type_name -> waypoint.command.InstanceAttach
-	59,  // 42: waypoint.command.Command.instance_update:type_name -> waypoint.command.InstanceUpdate
-	62,  // 43: waypoint.command.Command.restart_grant:type_name -> waypoint.command.RestartGrant
-	63,  // 44: waypoint.command.Command.exec_start:type_name -> waypoint.command.ExecStart
-	64,  // 45: waypoint.command.Command.exec_end:type_name -> waypoint.command.ExecEnd
-	65,  // 46: waypoint.command.Command.runner_attach:type_name -> waypoint.command.RunnerAttach
-	66,  // 47: waypoint.command.Command.runner_detach:type_name -> waypoint.command.RunnerDetach
-	67,  // 48: waypoint.command.Command.swarm_set:type_name -> waypoint.command.SwarmSet
-	68,  // 49: waypoint.command.Command.job_submit:type_name -> waypoint.command.JobSubmit
-	69,  // 50: waypoint.command.Command.job_assign:type_name -> waypoint.command.JobAssign
-	70,  // 51: waypoint.command.Command.job_stage:type_name -> waypoint.command.JobStage
-	71,  // 52: waypoint.command.Command.job_finish:type_name -> waypoint.command.JobFinish
-	72,  // 53: waypoint.command.Command.job_cancel:type_name -> waypoint.command.JobCancel
-	73,  // 54: waypoint.command.Command.job_expire:type_name -> waypoint.command.JobExpire
-	74,  // 55: waypoint.command.Command.prune:type_name -> waypoint.command.Prune
-	75,  // 56: waypoint.command.Command.hostname_add:type_name -> waypoint.command.HostnameAdd
-	76,  // 57: waypoint.command.Command.hostname_delete:type_name -> waypoint.command.HostnameDelete
-	91,  // 58: waypoint.command.Command.url_settings_set:type_name -> waypoint.command.URLSettingsSet
-	92,  // 59: waypoint.command.Command.certificate_put:type_name -> waypoint.command.CertificatePut
-	93,  // 60: waypoint.command.Command.certificate_delete:type_name -> waypoint.command.CertificateDelete
-	94,  // 61: waypoint.command.Command.challenge_set:type_name -> waypoint.command.ChallengeSet
+	17,  // 1: waypoint.command.Command.bootstrap:type_name -> waypoint.command.Bootstrap
+	29,  // 2: waypoint.command.Command.noop:type_name -> waypoint.command.Noop
+	30,  // 3: waypoint.command.Command.node_upsert:type_name -> waypoint.command.NodeUpsert
+	31,  // 4: waypoint.command.Command.node_remove:type_name -> waypoint.command.NodeRemove
+	32,  // 5: waypoint.command.Command.node_version_raise:type_name -> waypoint.command.NodeVersionRaise
+	33,  // 6: waypoint.command.Command.node_lost:type_name -> waypoint.command.NodeLost
+	34,  // 7: waypoint.command.Command.node_drain:type_name -> waypoint.command.NodeDrain
+	35,  // 8: waypoint.command.Command.node_url_report:type_name -> waypoint.command.NodeURLReport
+	27,  // 9: waypoint.command.Command.recover:type_name -> waypoint.command.Recover
+	28,  // 10: waypoint.command.Command.restore:type_name -> waypoint.command.Restore
+	26,  // 11: waypoint.command.Command.secret_replace:type_name -> waypoint.command.SecretReplace
+	23,  // 12: waypoint.command.Command.root_key_replace:type_name -> waypoint.command.RootKeyReplace
+	24,  // 13: waypoint.command.Command.reseal:type_name -> waypoint.command.Reseal
+	20,  // 14: waypoint.command.Command.authority_replace:type_name -> waypoint.command.AuthorityReplace
+	21,  // 15: waypoint.command.Command.authority_step:type_name -> waypoint.command.AuthorityStep
+	36,  // 16: waypoint.command.Command.token_create:type_name -> waypoint.command.TokenCreate
+	37,  // 17: waypoint.command.Command.token_revoke:type_name -> waypoint.command.TokenRevoke
+	40,  // 18: waypoint.command.Command.join_token_use:type_name -> waypoint.command.JoinTokenUse
+	38,  // 19: waypoint.command.Command.sso_set:type_name -> waypoint.command.SSOSet
+	39,  // 20: waypoint.command.Command.sso_login:type_name -> waypoint.command.SSOLogin
+	41,  // 21: waypoint.command.Command.project_apply:type_name -> waypoint.command.ProjectApply
+	45,  // 22: waypoint.command.Command.project_destroy:type_name -> waypoint.command.ProjectDestroy
+	46,  // 23: waypoint.command.Command.app_destroy:type_name -> waypoint.command.AppDestroy
+	42,  // 24: waypoint.command.Command.secrets_update:type_name -> waypoint.command.SecretsUpdate
+	43,  // 25: waypoint.command.Command.secrets_change:type_name -> waypoint.command.SecretsChange
+	47,  // 26: waypoint.command.Command.source_report:type_name -> waypoint.command.SourceReport
+	48,  // 27: waypoint.command.Command.source_ask:type_name -> waypoint.command.SourceAsk
+	49,  // 28: waypoint.command.Command.config_set:type_name -> waypoint.command.ConfigSet
+	50,  // 29: waypoint.command.Command.config_policy_set:type_name -> waypoint.command.ConfigPolicySet
+	51,  // 30: waypoint.command.Command.build_create:type_name -> waypoint.command.BuildCreate
+	52,  // 31: waypoint.command.Command.build_finish:type_name -> waypoint.command.BuildFinish
+	53,  // 32: waypoint.command.Command.deployment_create:type_name -> waypoint.command.DeploymentCreate
+	54,  // 33: waypoint.command.Command.deployment_finish:type_name -> waypoint.command.DeploymentFinish
+	55,  // 34: waypoint.command.Command.deployment_destroy:type_name -> waypoint.command.DeploymentDestroy
+	58,  // 35: waypoint.command.Command.release_create:type_name -> waypoint.command.ReleaseCreate
+	59,  // 36: waypoint.command.Command.release_finish:type_name -> waypoint.command.ReleaseFinish
+	56,  // 37: waypoint.command.Command.deployment_restart:type_name -> waypoint.command.DeploymentRestart
+	57,  // 38: waypoint.command.Command.deployment_scale:type_name -> waypoint.command.DeploymentScale
+	62,  // 39: waypoint.command.Command.deployments_sleep:type_name -> waypoint.command.DeploymentsSleep
+	63,  // 40: waypoint.command.Command.deployments_wake:type_name -> waypoint.command.DeploymentsWake
+	60,  // 41: waypoint.command.Command.instance_attach:type_name -> waypoint.command.InstanceAttach
+	61,  // 42: waypoint.command.Command.instance_update:type_name -> waypoint.command.InstanceUpdate
+	64,  // 43: waypoint.command.Command.restart_grant:type_name -> waypoint.command.RestartGrant
+	65,  // 44: waypoint.command.Command.exec_start:type_name -> waypoint.command.ExecStart
+	66,  // 45: waypoint.command.Command.exec_end:type_name -> waypoint.command.ExecEnd
+	67,  // 46: waypoint.command.Command.runner_attach:type_name -> waypoint.command.RunnerAttach
+	68,  // 47: waypoint.command.Command.runner_detach:type_name -> waypoint.command.RunnerDetach
+	69,  // 48: waypoint.command.Command.swarm_set:type_name -> waypoint.command.SwarmSet
+	70,  // 49: waypoint.command.Command.job_submit:type_name -> waypoint.command.JobSubmit
+	71,  // 50: waypoint.command.Command.job_assign:type_name -> waypoint.command.JobAssign
+	72,  // 51: waypoint.command.Command.job_stage:type_name -> waypoint.command.JobStage
+	73,  // 52: waypoint.command.Command.job_finish:type_name -> waypoint.command.JobFinish
+	74,  // 53: waypoint.command.Command.job_cancel:type_name -> waypoint.command.JobCancel
+	75,  // 54: waypoint.command.Command.job_expire:type_name -> waypoint.command.JobExpire
+	76,  // 55: waypoint.command.Command.prune:type_name -> waypoint.command.Prune
+	77,  // 56: waypoint.command.Command.hostname_add:type_name -> waypoint.command.HostnameAdd
+	78,  // 57: waypoint.command.Command.hostname_delete:type_name -> waypoint.command.HostnameDelete
+	93,  // 58: waypoint.command.Command.url_settings_set:type_name -> waypoint.command.URLSettingsSet
+	94,  // 59: waypoint.command.Command.certificate_put:type_name -> waypoint.command.CertificatePut
+	95,  // 60: waypoint.command.Command.certificate_delete:type_name -> waypoint.command.CertificateDelete
+	96,  // 61: waypoint.command.Command.challenge_set:type_name -> waypoint.command.ChallengeSet
 	11,  // 62: waypoint.command.Command.volume_configure:type_name -> waypoint.command.VolumeConfigure
 	13,  // 63: waypoint.command.Command.volume_report:type_name -> waypoint.command.VolumeReport
-	14,  // 64: waypoint.command.Command.volume_observe:type_name -> waypoint.command.VolumeObserve
-	103, // 65: waypoint.command.Command.lock_txn:type_name -> waypoint.command.LockTxn
-	104, // 66: waypoint.command.Command.lock_grant:type_name -> waypoint.command.LockGrant
-	105, // 67: waypoint.command.Command.lock_revoke:type_name -> waypoint.command.LockRevoke
-	106, // 68: waypoint.command.Command.lock_expire:type_name -> waypoint.command.LockExpire
-	5,   // 69: waypoint.command.Command.database_apply:type_name -> waypoint.command.DatabaseApply
-	6,   // 70: waypoint.command.Command.database_delete:type_name -> waypoint.command.DatabaseDelete
-	8,   // 71: waypoint.command.Command.database_request:type_name -> waypoint.command.DatabaseRequest
-	9,   // 72: waypoint.command.Command.database_report:type_name -> waypoint.command.DatabaseReport
-	10,  // 73: waypoint.command.Command.database_release:type_name -> waypoint.command.DatabaseRelease
-	7,   // 74: waypoint.command.Command.database_replace:type_name -> waypoint.command.DatabaseReplace
-	78,  // 75: waypoint.command.Command.hostname_redirect:type_name -> waypoint.command.HostnameRedirect
-	79,  // 76: waypoint.command.Command.path_add:type_name -> waypoint.command.PathAdd
-	80,  // 77: waypoint.command.Command.path_delete:type_name -> waypoint.command.PathDelete
-	81,  // 78: waypoint.command.Command.rules_set:type_name -> waypoint.command.RulesSet
-	82,  // 79: waypoint.command.Command.maintenance_set:type_name -> waypoint.command.MaintenanceSet
-	77,  // 80: waypoint.command.Command.labels_reserve:type_name -> waypoint.command.LabelsReserve
-	86,  // 81: waypoint.command.Command.schedule_due:type_name -> waypoint.command.ScheduleDue
-	87,  // 82: waypoint.command.Command.schedule_start:type_name -> waypoint.command.ScheduleStart
-	88,  // 83: waypoint.command.Command.schedule_stop:type_name -> waypoint.command.ScheduleStop
-	89,  // 84: waypoint.command.Command.schedule_claim:type_name -> waypoint.command.ScheduleClaim
-	90,  // 85: waypoint.command.Command.schedule_report:type_name -> waypoint.command.ScheduleReport
-	95,  // 86: waypoint.command.Command.notify_add:type_name -> waypoint.command.NotifyAdd
-	96,  // 87: waypoint.command.Command.notify_remove:type_name -> waypoint.command.NotifyRemove
-	97,  // 88: waypoint.command.Command.notify_test:type_name -> waypoint.command.NotifyTest
-	98,  // 89: waypoint.command.Command.notify_alerts:type_name -> waypoint.command.NotifyAlerts
-	99,  // 90: waypoint.command.Command.notify_attempt:type_name -> waypoint.command.NotifyAttempt
-	100, // 91: waypoint.command.Command.notify_report:type_name -> waypoint.command.NotifyReport
-	101, // 92: waypoint.command.Command.post_attempt:type_name -> waypoint.command.PostAttempt
-	102, // 93: waypoint.command.Command.post_report:type_name -> waypoint.command.PostReport
-	112, // 94: waypoint.command.Command.machine_settings_set:type_name -> waypoint.command.MachineSettingsSet
-	113, // 95: waypoint.command.Command.machine_register:type_name -> waypoint.command.MachineRegister
-	114, // 96: waypoint.command.Command.machine_remove:type_name -> waypoint.command.MachineRemove
-	116, // 97: waypoint.command.Command.machine_report:type_name -> waypoint.command.MachineReport
-	117, // 98: waypoint.command.Command.machine_drain:type_name -> waypoint.command.MachineDrain
-	118, // 99: waypoint.command.Command.machine_resume:type_name -> waypoint.command.MachineResume
-	119, // 100: waypoint.command.Command.machine_progress:type_name -> waypoint.command.MachineProgress
-	120, // 101: waypoint.command.Command.copies_provide:type_name -> waypoint.command.CopiesProvide
-	121, // 102: waypoint.command.Command.copies_report:type_name -> waypoint.command.CopiesReport
-	122, // 103: waypoint.command.Command.copies_confirmers:type_name -> waypoint.command.CopiesConfirmers
-	123, // 104: waypoint.command.Command.copies_snapshot:type_name -> waypoint.command.CopiesSnapshot
-	124, // 105: waypoint.command.Command.copies_placed:type_name -> waypoint.command.CopiesPlaced
-	125, // 106: waypoint.command.Command.copies_move:type_name -> waypoint.command.CopiesMove
-	126, // 107: waypoint.command.Command.copies_restore:type_name -> waypoint.command.CopiesRestore
-	127, // 108: waypoint.command.Command.copies_remove:type_name -> waypoint.command.CopiesRemove
-	128, // 109: waypoint.command.Command.copies_advance:type_name -> waypoint.command.CopiesAdvance
-	42,  // 110: waypoint.command.Command.project_allow:type_name -> waypoint.command.ProjectAllow
-	115, // 111: waypoint.command.Command.machine_label:type_name -> waypoint.command.MachineLabel
-	83,  // 112: waypoint.command.Command.port_ranges_change:type_name -> waypoint.command.PortRangesChange
-	84,  // 113: waypoint.command.Command.ports_report:type_name -> waypoint.command.PortsReport
-	132, // 114: waypoint.command.Result.error:type_name -> waypoint.err.Error
-	4,   // 115: waypoint.command.Result.rows:type_name -> waypoint.command.Rows
-	133, // 116: waypoint.command.Result.lock:type_name -> waypoint.lock.TxnResponse
-	134, // 117: waypoint.command.Rows.token:type_name -> waypoint.auth.Token
-	135, // 118: waypoint.command.Rows.project:type_name -> waypoint.project.Project
-	136, // 119: waypoint.command.Rows.variables:type_name -> waypoint.config.Variable
-	137, // 120: waypoint.command.Rows.policy:type_name -> waypoint.config.Policy
-	138, // 121: waypoint.command.Rows.build:type_name -> waypoint.deployment.Build
-	139, // 122: waypoint.command.Rows.artifact:type_name -> waypoint.deployment.Artifact
-	140, // 123: waypoint.command.Rows.deployment:type_name -> waypoint.deployment.Deployment
-	141, // 124: waypoint.command.Rows.release:type_name -> waypoint.deployment.Release
-	142, // 125: waypoint.command.Rows.job:type_name -> waypoint.job.Job
-	143, // 126: waypoint.command.Rows.hostname:type_name -> waypoint.hostname.Hostname
-	144, // 127: waypoint.command.Rows.url_settings:type_name -> waypoint.hostname.Settings
-	145, // 128: waypoint.command.Rows.database_backups:type_name -> waypoint.database.Backups
-	146, // 129: waypoint.command.Rows.schedule_run:type_name -> waypoint.schedule.Run
-	147, // 130: waypoint.command.Rows.notify_target:type_name -> waypoint.notify.Target
-	148, // 131: waypoint.command.Rows.predecessor:type_name -> waypoint.project.Predecessor
-	149, // 132: waypoint.command.Rows.machine:type_name -> waypoint.machine.Machine
-	150, // 133: waypoint.command.Rows.machine_settings:type_name -> waypoint.machine.Settings
-	151, // 134: waypoint.command.Rows.copies:type_name -> waypoint.copies.Volume
-	152, // 135: waypoint.command.DatabaseApply.fence:type_name -> waypoint.deployment.Fence
-	153, // 136: waypoint.command.DatabaseApply.database:type_name -> waypoint.database.Database
-	134, // 137: waypoint.command.DatabaseApply.entrypoint_token:type_name -> waypoint.auth.Token
-	134, // 138: waypoint.command.DatabaseApply.lock_token:type_name -> waypoint.auth.Token
-	152, // 139: waypoint.command.DatabaseDelete.fence:type_name -> waypoint.deployment.Fence
-	152, // 140: waypoint.command.DatabaseReplace.fence:type_name -> waypoint.deployment.Fence
-	154, // 141: waypoint.command.VolumeConfigure.app:type_name -> waypoint.app.Ref
-	152, // 142: waypoint.command.VolumeConfigure.fence:type_name -> waypoint.deployment.Fence
-	12,  // 143: waypoint.command.VolumeConfigure.schedules:type_name -> waypoint.command.VolumeSchedule
-	155, // 144: waypoint.command.VolumeSchedule.schedule:type_name -> waypoint.volume.Schedule
-	156, // 145: waypoint.command.VolumeReport.report:type_name -> waypoint.volume.ReportRequest
-	157, // 146: waypoint.command.VolumeObserve.observation:type_name -> waypoint.volume.ObserveRequest
-	158, // 147: waypoint.command.Bootstrap.node:type_name -> waypoint.cluster.Node
-	20,  // 148: waypoint.command.Bootstrap.secrets:type_name -> waypoint.command.Secret
-	134, // 149: waypoint.command.Bootstrap.token:type_name -> waypoint.auth.Token
-	17,  // 150: waypoint.command.Bootstrap.authority:type_name -> waypoint.command.CA
-	17,  // 151: waypoint.command.Authority.current:type_name -> waypoint.command.CA
-	17,  // 152: waypoint.command.Authority.next:type_name -> waypoint.command.CA
-	17,  // 153: waypoint.command.Authority.older:type_name -> waypoint.command.CA
-	159, // 154: waypoint.command.CA.since:type_name -> google.protobuf.Timestamp
-	0,   // 155: waypoint.command.AuthorityStep.step:type_name -> waypoint.command.AuthorityStep.Step
-	17,  // 156: waypoint.command.AuthorityStep.next:type_name -> waypoint.command.CA
-	23,  // 157: waypoint.command.Reseal.values:type_name -> waypoint.command.Resealed
-	158, // 158: waypoint.command.Recover.node:type_name -> waypoint.cluster.Node
-	135, // 159: waypoint.command.Restore.projects:type_name -> waypoint.project.Project
-	144, // 160: waypoint.command.Restore.url_settings:type_name -> waypoint.hostname.Settings
-	143, // 161: waypoint.command.Restore.hostnames:type_name -> waypoint.hostname.Hostname
-	160, // 162: waypoint.command.Restore.variables:type_name -> waypoint.config.Change
-	161, // 163: waypoint.command.Restore.certificates:type_name -> waypoint.hostname.Certificate
-	109, // 164: waypoint.command.Restore.counters:type_name -> waypoint.command.Counters
-	138, // 165: waypoint.command.Restore.builds:type_name -> waypoint.deployment.Build
-	139, // 166: waypoint.command.Restore.artifacts:type_name -> waypoint.deployment.Artifact
-	162, // 167: waypoint.command.Restore.generated_secrets:type_name -> waypoint.project.GeneratedSecret
-	158, // 168: waypoint.command.NodeUpsert.node:type_name -> waypoint.cluster.Node
-	134, // 169: waypoint.command.TokenCreate.token:type_name -> waypoint.auth.Token
-	134, // 170: waypoint.command.SSOLogin.token:type_name -> waypoint.auth.Token
-	129, // 171: waypoint.command.SSOLogin.generations:type_name -> waypoint.command.SSOLogin.GenerationsEntry
-	158, // 172: waypoint.command.JoinTokenUse.node:type_name -> waypoint.cluster.Node
-	163, // 173: waypoint.command.ProjectApply.variables:type_name -> waypoint.project.Variable
-	163, // 174: waypoint.command.ProjectApply.preview_variables:type_name -> waypoint.project.Variable
-	164, // 175: waypoint.command.ProjectApply.source:type_name -> waypoint.git.Source
-	165, // 176: waypoint.command.ProjectApply.files:type_name -> waypoint.project.StoredFiles
-	166, // 177: waypoint.command.SecretsUpdate.updates:type_name -> waypoint.project.SecretUpdate
-	167, // 178: waypoint.command.SecretsChange.request:type_name -> waypoint.project.ChangeSecretsRequest
-	168, // 179: waypoint.command.ProjectAllow.request:type_name -> waypoint.project.AllowRequest
-	169, // 180: waypoint.command.SourceReport.report:type_name -> waypoint.git.Report
-	160, // 181: waypoint.command.ConfigSet.changes:type_name -> waypoint.config.Change
-	137, // 182: waypoint.command.ConfigPolicySet.policy:type_name -> waypoint.config.Policy
-	138, // 183: waypoint.command.BuildCreate.build:type_name -> waypoint.deployment.Build
-	152, // 184: waypoint.command.BuildFinish.fence:type_name -> waypoint.deployment.Fence
-	139, // 185: waypoint.command.BuildFinish.artifact:type_name -> waypoint.deployment.Artifact
-	140, // 186: waypoint.command.DeploymentCreate.deployment:type_name -> waypoint.deployment.Deployment
-	134, // 187: waypoint.command.DeploymentCreate.token:type_name -> waypoint.auth.Token
-	152, // 188: waypoint.command.DeploymentFinish.fence:type_name -> waypoint.deployment.Fence
-	152, // 189: waypoint.command.DeploymentDestroy.fence:type_name -> waypoint.deployment.Fence
-	152, // 190: waypoint.command.DeploymentScale.fence:type_name -> waypoint.deployment.Fence
-	141, // 191: waypoint.command.ReleaseCreate.release:type_name -> waypoint.deployment.Release
-	152, // 192: waypoint.command.ReleaseFinish.fence:type_name -> waypoint.deployment.Fence
-	170, // 193: waypoint.command.InstanceAttach.instance:type_name -> waypoint.deployment.Instance
-	171, // 194: waypoint.command.InstanceUpdate.state:type_name -> waypoint.deployment.InstanceState
-	172, // 195: waypoint.command.InstanceUpdate.phase:type_name -> waypoint.deployment.Phase
-	130, // 196: waypoint.command.DeploymentsSleep.deployments:type_name -> waypoint.command.DeploymentsSleep.Deployment
-	131, // 197: waypoint.command.RestartGrant.instances:type_name -> waypoint.command.RestartGrant.Instance
-	173, // 198: waypoint.command.ExecStart.session:type_name -> waypoint.exec.Session
-	159, // 199: waypoint.command.ExecEnd.ended_at:type_name -> google.protobuf.Timestamp
-	174, // 200: waypoint.command.ExecEnd.exit:type_name -> waypoint.exec.Exit
-	175, // 201: waypoint.command.RunnerAttach.runner:type_name -> waypoint.runner.Runner
-	152, // 202: waypoint.command.SwarmSet.fence:type_name -> waypoint.deployment.Fence
-	176, // 203: waypoint.command.JobSubmit.spec:type_name -> waypoint.job.Spec
-	177, // 204: waypoint.command.JobAssign.credential:type_name -> waypoint.job.Credential
-	152, // 205: waypoint.command.JobStage.fence:type_name -> waypoint.deployment.Fence
-	178, // 206: waypoint.command.JobStage.stage:type_name -> waypoint.job.Stage
-	152, // 207: waypoint.command.JobFinish.fence:type_name -> waypoint.deployment.Fence
-	179, // 208: waypoint.command.JobFinish.state:type_name -> waypoint.job.State
-	180, // 209: waypoint.command.JobFinish.report:type_name -> waypoint.job.Report
-	152, // 210: waypoint.command.JobExpire.fence:type_name -> waypoint.deployment.Fence
-	181, // 211: waypoint.command.Prune.instance_age:type_name -> google.protobuf.Duration
-	154, // 212: waypoint.command.Prune.apps:type_name -> waypoint.app.Ref
-	143, // 213: waypoint.command.HostnameAdd.hostname:type_name -> waypoint.hostname.Hostname
-	154, // 214: waypoint.command.LabelsReserve.app:type_name -> waypoint.app.Ref
-	152, // 215: waypoint.command.LabelsReserve.fence:type_name -> waypoint.deployment.Fence
-	143, // 216: waypoint.command.HostnameRedirect.hostname:type_name -> waypoint.hostname.Hostname
-	154, // 217: waypoint.command.PathAdd.app:type_name -> waypoint.app.Ref
-	154, // 218: waypoint.command.RulesSet.app:type_name -> waypoint.app.Ref
-	152, // 219: waypoint.command.RulesSet.fence:type_name -> waypoint.deployment.Fence
-	182, // 220: waypoint.command.RulesSet.rules:type_name -> waypoint.hostname.Rules
-	154, // 221: waypoint.command.MaintenanceSet.app:type_name -> waypoint.app.Ref
-	181, // 222: waypoint.command.MaintenanceSet.retry_after:type_name -> google.protobuf.Duration
-	183, // 223: waypoint.command.PortRangesChange.change:type_name -> waypoint.port.ChangeRangesRequest
-	85,  // 224: waypoint.command.PortsReport.ports:type_name -> waypoint.command.PortResult
-	154, // 225: waypoint.command.ScheduleDue.app:type_name -> waypoint.app.Ref
-	159, // 226: waypoint.command.ScheduleDue.due_at:type_name -> google.protobuf.Timestamp
-	159, // 227: waypoint.command.ScheduleDue.until:type_name -> google.protobuf.Timestamp
-	154, // 228: waypoint.command.ScheduleStart.app:type_name -> waypoint.app.Ref
-	154, // 229: waypoint.command.ScheduleStop.app:type_name -> waypoint.app.Ref
-	184, // 230: waypoint.command.ScheduleReport.state:type_name -> waypoint.schedule.State
-	185, // 231: waypoint.command.ScheduleReport.output:type_name -> waypoint.schedule.Output
-	144, // 232: waypoint.command.URLSettingsSet.settings:type_name -> waypoint.hostname.Settings
-	161, // 233: waypoint.command.CertificatePut.certificate:type_name -> waypoint.hostname.Certificate
-	186, // 234: waypoint.command.ChallengeSet.challenge:type_name -> waypoint.hostname.Challenge
-	147, // 235: waypoint.command.NotifyAdd.target:type_name -> waypoint.notify.Target
-	187, // 236: waypoint.command.NotifyTest.event:type_name -> waypoint.notify.Event
-	188, // 237: waypoint.command.NotifyAlerts.alerts:type_name -> waypoint.notify.Alert
-	159, // 238: waypoint.command.NotifyAttempt.retry_at:type_name -> google.protobuf.Timestamp
-	159, // 239: waypoint.command.NotifyAttempt.paced_until:type_name -> google.protobuf.Timestamp
-	159, // 240: waypoint.command.NotifyReport.retry_at:type_name -> google.protobuf.Timestamp
-	159, // 241: waypoint.command.PostAttempt.retry_at:type_name -> google.protobuf.Timestamp
-	159, // 242: waypoint.command.PostReport.retry_at:type_name -> google.protobuf.Timestamp
-	159, // 243: waypoint.command.PostReport.post_retry_at:type_name -> google.protobuf.Timestamp
-	189, // 244: waypoint.command.LockTxn.txn:type_name -> waypoint.lock.TxnRequest
-	190, // 245: waypoint.command.LockExpire.leases:type_name -> waypoint.lock.Lease
-	3,   // 246: waypoint.command.Request.result:type_name -> waypoint.command.Result
-	159, // 247: waypoint.command.Request.at:type_name -> google.protobuf.Timestamp
-	154, // 248: waypoint.command.Counters.app:type_name -> waypoint.app.Ref
-	159, // 249: waypoint.command.Counters.active_at:type_name -> google.protobuf.Timestamp
-	111, // 250: waypoint.command.SnapshotEnd.tables:type_name -> waypoint.command.TableRows
-	191, // 251: waypoint.command.MachineSettingsSet.change:type_name -> waypoint.machine.SetSettingsRequest
-	149, // 252: waypoint.command.MachineRegister.machine:type_name -> waypoint.machine.Machine
-	134, // 253: waypoint.command.MachineRegister.token:type_name -> waypoint.auth.Token
-	192, // 254: waypoint.command.MachineLabel.request:type_name -> waypoint.machine.LabelRequest
-	193, // 255: waypoint.command.MachineReport.facts:type_name -> waypoint.machine.Facts
-	194, // 256: waypoint.command.MachineDrain.reason:type_name -> waypoint.machine.Drain.Reason
-	195, // 257: waypoint.command.MachineProgress.phase:type_name -> waypoint.machine.Drain.Phase
-	196, // 258: waypoint.command.CopiesProvide.request:type_name -> waypoint.copies.ProvideRequest
-	197, // 259: waypoint.command.CopiesReport.request:type_name -> waypoint.copies.ReportRequest
-	198, // 260: waypoint.command.CopiesConfirmers.request:type_name -> waypoint.copies.SetConfirmersRequest
-	199, // 261: waypoint.command.CopiesSnapshot.request:type_name -> waypoint.copies.TakeSnapshotRequest
-	200, // 262: waypoint.command.CopiesPlaced.request:type_name -> waypoint.copies.PlacedRequest
-	201, // 263: waypoint.command.CopiesMove.request:type_name -> waypoint.copies.MoveRequest
-	202, // 264: waypoint.command.CopiesRestore.request:type_name -> waypoint.copies.RestoreRequest
-	203, // 265: waypoint.command.CopiesRemove.request:type_name -> waypoint.copies.RemoveRequest
-	266, // [266:266] is the sub-list for method output_type
-	266, // [266:266] is the sub-list for method input_type
-	266, // [266:266] is the sub-list for extension type_name
-	266, // [266:266] is the sub-list for extension extendee
-	0,   // [0:266] is the sub-list for field type_name
+	16,  // 64: waypoint.command.Command.volume_observe:type_name -> waypoint.command.VolumeObserve
+	14,  // 65: waypoint.command.Command.volume_fork:type_name -> waypoint.command.VolumeFork
+	15,  // 66: waypoint.command.Command.volumes_drop:type_name -> waypoint.command.VolumesDrop
+	105, // 67: waypoint.command.Command.lock_txn:type_name -> waypoint.command.LockTxn
+	106, // 68: waypoint.command.Command.lock_grant:type_name -> waypoint.command.LockGrant
+	107, // 69: waypoint.command.Command.lock_revoke:type_name -> waypoint.command.LockRevoke
+	108, // 70: waypoint.command.Command.lock_expire:type_name -> waypoint.command.LockExpire
+	5,   // 71: waypoint.command.Command.database_apply:type_name -> waypoint.command.DatabaseApply
+	6,   // 72: waypoint.command.Command.database_delete:type_name -> waypoint.command.DatabaseDelete
+	8,   // 73: waypoint.command.Command.database_request:type_name -> waypoint.command.DatabaseRequest
+	9,   // 74: waypoint.command.Command.database_report:type_name -> waypoint.command.DatabaseReport
+	10,  // 75: waypoint.command.Command.database_release:type_name -> waypoint.command.DatabaseRelease
+	7,   // 76: waypoint.command.Command.database_replace:type_name -> waypoint.command.DatabaseReplace
+	80,  // 77: waypoint.command.Command.hostname_redirect:type_name -> waypoint.command.HostnameRedirect
+	81,  // 78: waypoint.command.Command.path_add:type_name -> waypoint.command.PathAdd
+	82,  // 79: waypoint.command.Command.path_delete:type_name -> waypoint.command.PathDelete
+	83,  // 80: waypoint.command.Command.rules_set:type_name -> waypoint.command.RulesSet
+	84,  // 81: waypoint.command.Command.maintenance_set:type_name -> waypoint.command.MaintenanceSet
+	79,  // 82: waypoint.command.Command.labels_reserve:type_name -> waypoint.command.LabelsReserve
+	88,  // 83: waypoint.command.Command.schedule_due:type_name -> waypoint.command.ScheduleDue
+	89,  // 84: waypoint.command.Command.schedule_start:type_name -> waypoint.command.ScheduleStart
+	90,  // 85: waypoint.command.Command.schedule_stop:type_name -> waypoint.command.ScheduleStop
+	91,  // 86: waypoint.command.Command.schedule_claim:type_name -> waypoint.command.ScheduleClaim
+	92,  // 87: waypoint.command.Command.schedule_report:type_name -> waypoint.command.ScheduleReport
+	97,  // 88: waypoint.command.Command.notify_add:type_name -> waypoint.command.NotifyAdd
+	98,  // 89: waypoint.command.Command.notify_remove:type_name -> waypoint.command.NotifyRemove
+	99,  // 90: waypoint.command.Command.notify_test:type_name -> waypoint.command.NotifyTest
+	100, // 91: waypoint.command.Command.notify_alerts:type_name -> waypoint.command.NotifyAlerts
+	101, // 92: waypoint.command.Command.notify_attempt:type_name -> waypoint.command.NotifyAttempt
+	102, // 93: waypoint.command.Command.notify_report:type_name -> waypoint.command.NotifyReport
+	103, // 94: waypoint.command.Command.post_attempt:type_name -> waypoint.command.PostAttempt
+	104, // 95: waypoint.command.Command.post_report:type_name -> waypoint.command.PostReport
+	114, // 96: waypoint.command.Command.machine_settings_set:type_name -> waypoint.command.MachineSettingsSet
+	115, // 97: waypoint.command.Command.machine_register:type_name -> waypoint.command.MachineRegister
+	116, // 98: waypoint.command.Command.machine_remove:type_name -> waypoint.command.MachineRemove
+	118, // 99: waypoint.command.Command.machine_report:type_name -> waypoint.command.MachineReport
+	119, // 100: waypoint.command.Command.machine_drain:type_name -> waypoint.command.MachineDrain
+	120, // 101: waypoint.command.Command.machine_resume:type_name -> waypoint.command.MachineResume
+	121, // 102: waypoint.command.Command.machine_progress:type_name -> waypoint.command.MachineProgress
+	122, // 103: waypoint.command.Command.copies_provide:type_name -> waypoint.command.CopiesProvide
+	123, // 104: waypoint.command.Command.copies_report:type_name -> waypoint.command.CopiesReport
+	124, // 105: waypoint.command.Command.copies_confirmers:type_name -> waypoint.command.CopiesConfirmers
+	125, // 106: waypoint.command.Command.copies_snapshot:type_name -> waypoint.command.CopiesSnapshot
+	126, // 107: waypoint.command.Command.copies_placed:type_name -> waypoint.command.CopiesPlaced
+	127, // 108: waypoint.command.Command.copies_move:type_name -> waypoint.command.CopiesMove
+	128, // 109: waypoint.command.Command.copies_restore:type_name -> waypoint.command.CopiesRestore
+	129, // 110: waypoint.command.Command.copies_remove:type_name -> waypoint.command.CopiesRemove
+	130, // 111: waypoint.command.Command.copies_advance:type_name -> waypoint.command.CopiesAdvance
+	44,  // 112: waypoint.command.Command.project_allow:type_name -> waypoint.command.ProjectAllow
+	117, // 113: waypoint.command.Command.machine_label:type_name -> waypoint.command.MachineLabel
+	85,  // 114: waypoint.command.Command.port_ranges_change:type_name -> waypoint.command.PortRangesChange
+	86,  // 115: waypoint.command.Command.ports_report:type_name -> waypoint.command.PortsReport
+	134, // 116: waypoint.command.Result.error:type_name -> waypoint.err.Error
+	4,   // 117: waypoint.command.Result.rows:type_name -> waypoint.command.Rows
+	135, // 118: waypoint.command.Result.lock:type_name -> waypoint.lock.TxnResponse
+	136, // 119: waypoint.command.Rows.token:type_name -> waypoint.auth.Token
+	137, // 120: waypoint.command.Rows.project:type_name -> waypoint.project.Project
+	138, // 121: waypoint.command.Rows.variables:type_name -> waypoint.config.Variable
+	139, // 122: waypoint.command.Rows.policy:type_name -> waypoint.config.Policy
+	140, // 123: waypoint.command.Rows.build:type_name -> waypoint.deployment.Build
+	141, // 124: waypoint.command.Rows.artifact:type_name -> waypoint.deployment.Artifact
+	142, // 125: waypoint.command.Rows.deployment:type_name -> waypoint.deployment.Deployment
+	143, // 126: waypoint.command.Rows.release:type_name -> waypoint.deployment.Release
+	144, // 127: waypoint.command.Rows.job:type_name -> waypoint.job.Job
+	145, // 128: waypoint.command.Rows.hostname:type_name -> waypoint.hostname.Hostname
+	146, // 129: waypoint.command.Rows.url_settings:type_name -> waypoint.hostname.Settings
+	147, // 130: waypoint.command.Rows.database_backups:type_name -> waypoint.database.Backups
+	148, // 131: waypoint.command.Rows.schedule_run:type_name -> waypoint.schedule.Run
+	149, // 132: waypoint.command.Rows.notify_target:type_name -> waypoint.notify.Target
+	150, // 133: waypoint.command.Rows.predecessor:type_name -> waypoint.project.Predecessor
+	151, // 134: waypoint.command.Rows.machine:type_name -> waypoint.machine.Machine
+	152, // 135: waypoint.command.Rows.machine_settings:type_name -> waypoint.machine.Settings
+	153, // 136: waypoint.command.Rows.copies:type_name -> waypoint.copies.Volume
+	154, // 137: waypoint.command.DatabaseApply.fence:type_name -> waypoint.deployment.Fence
+	155, // 138: waypoint.command.DatabaseApply.database:type_name -> waypoint.database.Database
+	136, // 139: waypoint.command.DatabaseApply.entrypoint_token:type_name -> waypoint.auth.Token
+	136, // 140: waypoint.command.DatabaseApply.lock_token:type_name -> waypoint.auth.Token
+	154, // 141: waypoint.command.DatabaseDelete.fence:type_name -> waypoint.deployment.Fence
+	154, // 142: waypoint.command.DatabaseReplace.fence:type_name -> waypoint.deployment.Fence
+	156, // 143: waypoint.command.VolumeConfigure.app:type_name -> waypoint.app.Ref
+	154, // 144: waypoint.command.VolumeConfigure.fence:type_name -> waypoint.deployment.Fence
+	12,  // 145: waypoint.command.VolumeConfigure.schedules:type_name -> waypoint.command.VolumeSchedule
+	157, // 146: waypoint.command.VolumeSchedule.schedule:type_name -> waypoint.volume.Schedule
+	158, // 147: waypoint.command.VolumeReport.report:type_name -> waypoint.volume.ReportRequest
+	159, // 148: waypoint.command.VolumeFork.request:type_name -> waypoint.volume.ForkRequest
+	160, // 149: waypoint.command.VolumesDrop.request:type_name -> waypoint.volume.DropRequest
+	161, // 150: waypoint.command.VolumeObserve.observation:type_name -> waypoint.volume.ObserveRequest
+	162, // 151: waypoint.command.Bootstrap.node:type_name -> waypoint.cluster.Node
+	22,  // 152: waypoint.command.Bootstrap.secrets:type_name -> waypoint.command.Secret
+	136, // 153: waypoint.command.Bootstrap.token:type_name -> waypoint.auth.Token
+	19,  // 154: waypoint.command.Bootstrap.authority:type_name -> waypoint.command.CA
+	19,  // 155: waypoint.command.Authority.current:type_name -> waypoint.command.CA
+	19,  // 156: waypoint.command.Authority.next:type_name -> waypoint.command.CA
+	19,  // 157: waypoint.command.Authority.older:type_name -> waypoint.command.CA
+	163, // 158: waypoint.command.CA.since:type_name -> google.protobuf.Timestamp
+	0,   // 159: waypoint.command.AuthorityStep.step:type_name -> waypoint.command.AuthorityStep.Step
+	19,  // 160: waypoint.command.AuthorityStep.next:type_name -> waypoint.command.CA
+	25,  // 161: waypoint.command.Reseal.values:type_name -> waypoint.command.Resealed
+	162, // 162: waypoint.command.Recover.node:type_name -> waypoint.cluster.Node
+	137, // 163: waypoint.command.Restore.projects:type_name -> waypoint.project.Project
+	146, // 164: waypoint.command.Restore.url_settings:type_name -> waypoint.hostname.Settings
+	145, // 165: waypoint.command.Restore.hostnames:type_name -> waypoint.hostname.Hostname
+	164, // 166: waypoint.command.Restore.variables:type_name -> waypoint.config.Change
+	165, // 167: waypoint.command.Restore.certificates:type_name -> waypoint.hostname.Certificate
+	111, // 168: waypoint.command.Restore.counters:type_name -> waypoint.command.Counters
+	140, // 169: waypoint.command.Restore.builds:type_name -> waypoint.deployment.Build
+	141, // 170: waypoint.command.Restore.artifacts:type_name -> waypoint.deployment.Artifact
+	166, // 171: waypoint.command.Restore.generated_secrets:type_name -> waypoint.project.GeneratedSecret
+	162, // 172: waypoint.command.NodeUpsert.node:type_name -> waypoint.cluster.Node
+	136, // 173: waypoint.command.TokenCreate.token:type_name -> waypoint.auth.Token
+	136, // 174: waypoint.command.SSOLogin.token:type_name -> waypoint.auth.Token
+	131, // 175: waypoint.command.SSOLogin.generations:type_name -> waypoint.command.SSOLogin.GenerationsEntry
+	162, // 176: waypoint.command.JoinTokenUse.node:type_name -> waypoint.cluster.Node
+	167, // 177: waypoint.command.ProjectApply.variables:type_name -> waypoint.project.Variable
+	167, // 178: waypoint.command.ProjectApply.preview_variables:type_name -> waypoint.project.Variable
+	168, // 179: waypoint.command.ProjectApply.source:type_name -> waypoint.git.Source
+	169, // 180: waypoint.command.ProjectApply.files:type_name -> waypoint.project.StoredFiles
+	170, // 181: waypoint.command.SecretsUpdate.updates:type_name -> waypoint.project.SecretUpdate
+	171, // 182: waypoint.command.SecretsChange.request:type_name -> waypoint.project.ChangeSecretsRequest
+	172, // 183: waypoint.command.ProjectAllow.request:type_name -> waypoint.project.AllowRequest
+	173, // 184: waypoint.command.SourceReport.report:type_name -> waypoint.git.Report
+	164, // 185: waypoint.command.ConfigSet.changes:type_name -> waypoint.config.Change
+	139, // 186: waypoint.command.ConfigPolicySet.policy:type_name -> waypoint.config.Policy
+	140, // 187: waypoint.command.BuildCreate.build:type_name -> waypoint.deployment.Build
+	154, // 188: waypoint.command.BuildFinish.fence:type_name -> waypoint.deployment.Fence
+	141, // 189: waypoint.command.BuildFinish.artifact:type_name -> waypoint.deployment.Artifact
+	142, // 190: waypoint.command.DeploymentCreate.deployment:type_name -> waypoint.deployment.Deployment
+	136, // 191: waypoint.command.DeploymentCreate.token:type_name -> waypoint.auth.Token
+	154, // 192: waypoint.command.DeploymentFinish.fence:type_name -> waypoint.deployment.Fence
+	154, // 193: waypoint.command.DeploymentDestroy.fence:type_name -> waypoint.deployment.Fence
+	154, // 194: waypoint.command.DeploymentScale.fence:type_name -> waypoint.deployment.Fence
+	143, // 195: waypoint.command.ReleaseCreate.release:type_name -> waypoint.deployment.Release
+	154, // 196: waypoint.command.ReleaseFinish.fence:type_name -> waypoint.deployment.Fence
+	174, // 197: waypoint.command.InstanceAttach.instance:type_name -> waypoint.deployment.Instance
+	175, // 198: waypoint.command.InstanceUpdate.state:type_name -> waypoint.deployment.InstanceState
+	176, // 199: waypoint.command.InstanceUpdate.phase:type_name -> waypoint.deployment.Phase
+	132, // 200: waypoint.command.DeploymentsSleep.deployments:type_name -> waypoint.command.DeploymentsSleep.Deployment
+	133, // 201: waypoint.command.RestartGrant.instances:type_name -> waypoint.command.RestartGrant.Instance
+	177, // 202: waypoint.command.ExecStart.session:type_name -> waypoint.exec.Session
+	163, // 203: waypoint.command.ExecEnd.ended_at:type_name -> google.protobuf.Timestamp
+	178, // 204: waypoint.command.ExecEnd.exit:type_name -> waypoint.exec.Exit
+	179, // 205: waypoint.command.RunnerAttach.runner:type_name -> waypoint.runner.Runner
+	154, // 206: waypoint.command.SwarmSet.fence:type_name -> waypoint.deployment.Fence
+	180, // 207: waypoint.command.JobSubmit.spec:type_name -> waypoint.job.Spec
+	181, // 208: waypoint.command.JobAssign.credential:type_name -> waypoint.job.Credential
+	154, // 209: waypoint.command.JobStage.fence:type_name -> waypoint.deployment.Fence
+	182, // 210: waypoint.command.JobStage.stage:type_name -> waypoint.job.Stage
+	154, // 211: waypoint.command.JobFinish.fence:type_name -> waypoint.deployment.Fence
+	183, // 212: waypoint.command.JobFinish.state:type_name -> waypoint.job.State
+	184, // 213: waypoint.command.JobFinish.report:type_name -> waypoint.job.Report
+	154, // 214: waypoint.command.JobExpire.fence:type_name -> waypoint.deployment.Fence
+	185, // 215: waypoint.command.Prune.instance_age:type_name -> google.protobuf.Duration
+	156, // 216: waypoint.command.Prune.apps:type_name -> waypoint.app.Ref
+	145, // 217: waypoint.command.HostnameAdd.hostname:type_name -> waypoint.hostname.Hostname
+	156, // 218: waypoint.command.LabelsReserve.app:type_name -> waypoint.app.Ref
+	154, // 219: waypoint.command.LabelsReserve.fence:type_name -> waypoint.deployment.Fence
+	145, // 220: waypoint.command.HostnameRedirect.hostname:type_name -> waypoint.hostname.Hostname
+	156, // 221: waypoint.command.PathAdd.app:type_name -> waypoint.app.Ref
+	156, // 222: waypoint.command.RulesSet.app:type_name -> waypoint.app.Ref
+	154, // 223: waypoint.command.RulesSet.fence:type_name -> waypoint.deployment.Fence
+	186, // 224: waypoint.command.RulesSet.rules:type_name -> waypoint.hostname.Rules
+	156, // 225: waypoint.command.MaintenanceSet.app:type_name -> waypoint.app.Ref
+	185, // 226: waypoint.command.MaintenanceSet.retry_after:type_name -> google.protobuf.Duration
+	187, // 227: waypoint.command.PortRangesChange.change:type_name -> waypoint.port.ChangeRangesRequest
+	87,  // 228: waypoint.command.PortsReport.ports:type_name -> waypoint.command.PortResult
+	156, // 229: waypoint.command.ScheduleDue.app:type_name -> waypoint.app.Ref
+	163, // 230: waypoint.command.ScheduleDue.due_at:type_name -> google.protobuf.Timestamp
+	163, // 231: waypoint.command.ScheduleDue.until:type_name -> google.protobuf.Timestamp
+	156, // 232: waypoint.command.ScheduleStart.app:type_name -> waypoint.app.Ref
+	156, // 233: waypoint.command.ScheduleStop.app:type_name -> waypoint.app.Ref
+	188, // 234: waypoint.command.ScheduleReport.state:type_name -> waypoint.schedule.State
+	189, // 235: waypoint.command.ScheduleReport.output:type_name -> waypoint.schedule.Output
+	146, // 236: waypoint.command.URLSettingsSet.settings:type_name -> waypoint.hostname.Settings
+	165, // 237: waypoint.command.CertificatePut.certificate:type_name -> waypoint.hostname.Certificate
+	190, // 238: waypoint.command.ChallengeSet.challenge:type_name -> waypoint.hostname.Challenge
+	149, // 239: waypoint.command.NotifyAdd.target:type_name -> waypoint.notify.Target
+	191, // 240: waypoint.command.NotifyTest.event:type_name -> waypoint.notify.Event
+	192, // 241: waypoint.command.NotifyAlerts.alerts:type_name -> waypoint.notify.Alert
+	163, // 242: waypoint.command.NotifyAttempt.retry_at:type_name -> google.protobuf.Timestamp
+	163, // 243: waypoint.command.NotifyAttempt.paced_until:type_name -> google.protobuf.Timestamp
+	163, // 244: waypoint.command.NotifyReport.retry_at:type_name -> google.protobuf.Timestamp
+	163, // 245: waypoint.command.PostAttempt.retry_at:type_name -> google.protobuf.Timestamp
+	163, // 246: waypoint.command.PostReport.retry_at:type_name -> google.protobuf.Timestamp
+	163, // 247: waypoint.command.PostReport.post_retry_at:type_name -> google.protobuf.Timestamp
+	193, // 248: waypoint.command.LockTxn.txn:type_name -> waypoint.lock.TxnRequest
+	194, // 249: waypoint.command.LockExpire.leases:type_name -> waypoint.lock.Lease
+	3,   // 250: waypoint.command.Request.result:type_name -> waypoint.command.Result
+	163, // 251: waypoint.command.Request.at:type_name -> google.protobuf.Timestamp
+	156, // 252: waypoint.command.Counters.app:type_name -> waypoint.app.Ref
+	163, // 253: waypoint.command.Counters.active_at:type_name -> google.protobuf.Timestamp
+	113, // 254: waypoint.command.SnapshotEnd.tables:type_name -> waypoint.command.TableRows
+	195, // 255: waypoint.command.MachineSettingsSet.change:type_name -> waypoint.machine.SetSettingsRequest
+	151, // 256: waypoint.command.MachineRegister.machine:type_name -> waypoint.machine.Machine
+	136, // 257: waypoint.command.MachineRegister.token:type_name -> waypoint.auth.Token
+	196, // 258: waypoint.command.MachineLabel.request:type_name -> waypoint.machine.LabelRequest
+	197, // 259: waypoint.command.MachineReport.facts:type_name -> waypoint.machine.Facts
+	198, // 260: waypoint.command.MachineDrain.reason:type_name -> waypoint.machine.Drain.Reason
+	199, // 261: waypoint.command.MachineProgress.phase:type_name -> waypoint.machine.Drain.Phase
+	200, // 262: waypoint.command.CopiesProvide.request:type_name -> waypoint.copies.ProvideRequest
+	201, // 263: waypoint.command.CopiesReport.request:type_name -> waypoint.copies.ReportRequest
+	202, // 264: waypoint.command.CopiesConfirmers.request:type_name -> waypoint.copies.SetConfirmersRequest
+	203, // 265: waypoint.command.CopiesSnapshot.request:type_name -> waypoint.copies.TakeSnapshotRequest
+	204, // 266: waypoint.command.CopiesPlaced.request:type_name -> waypoint.copies.PlacedRequest
+	205, // 267: waypoint.command.CopiesMove.request:type_name -> waypoint.copies.MoveRequest
+	206, // 268: waypoint.command.CopiesRestore.request:type_name -> waypoint.copies.RestoreRequest
+	207, // 269: waypoint.command.CopiesRemove.request:type_name -> waypoint.copies.RemoveRequest
+	270, // [270:270] is the sub-list for method output_type
+	270, // [270:270] is the sub-list for method input_type
+	270, // [270:270] is the sub-list for extension type_name
+	270, // [270:270] is the sub-list for extension extendee
+	0,   // [0:270] is the sub-list for field type_name
 }
 
 func init() { file_api_commandpb_command_proto_init() }
@@ -10960,6 +11107,8 @@ func file_api_commandpb_command_proto_init() {
 		(*Command_VolumeConfigure)(nil),
 		(*Command_VolumeReport)(nil),
 		(*Command_VolumeObserve)(nil),
+		(*Command_VolumeFork)(nil),
+		(*Command_VolumesDrop)(nil),
 		(*Command_LockTxn)(nil),
 		(*Command_LockGrant)(nil),
 		(*Command_LockRevoke)(nil),
@@ -11010,15 +11159,15 @@ func file_api_commandpb_command_proto_init() {
 		(*Command_PortRangesChange)(nil),
 		(*Command_PortsReport)(nil),
 	}
-	file_api_commandpb_command_proto_msgTypes[38].OneofWrappers = []any{}
-	file_api_commandpb_command_proto_msgTypes[89].OneofWrappers = []any{}
+	file_api_commandpb_command_proto_msgTypes[40].OneofWrappers = []any{}
+	file_api_commandpb_command_proto_msgTypes[91].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_commandpb_command_proto_rawDesc), len(file_api_commandpb_command_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   131,
+			NumMessages:   133,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

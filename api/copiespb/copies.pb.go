@@ -1065,7 +1065,9 @@ type Fill struct {
 	// source is the name of the plain volume in the engine. The writer only reads it.
 	Source string `protobuf:"bytes,1,opt,name=source,proto3" json:"source,omitempty"`
 	// pass begins with 1. Each further pass copies what has changed in the source.
-	Pass          uint32 `protobuf:"varint,2,opt,name=pass,proto3" json:"pass,omitempty"`
+	Pass uint32 `protobuf:"varint,2,opt,name=pass,proto3" json:"pass,omitempty"`
+	// origin is set instead of source for a fork, which has only one pass.
+	Origin        *Origin `protobuf:"bytes,430,opt,name=origin,proto3" json:"origin,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1114,6 +1116,75 @@ func (x *Fill) GetPass() uint32 {
 	return 0
 }
 
+func (x *Fill) GetOrigin() *Origin {
+	if x != nil {
+		return x.Origin
+	}
+	return nil
+}
+
+// Origin is another volume in the writer's store. A fork begins as a snapshot of it, and then does not depend on it.
+type Origin struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Id    string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	// generation is the one whose writable files the fork gets, unless round is set.
+	Generation    uint64 `protobuf:"varint,2,opt,name=generation,proto3" json:"generation,omitempty"`
+	Round         *Round `protobuf:"bytes,3,opt,name=round,proto3" json:"round,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Origin) Reset() {
+	*x = Origin{}
+	mi := &file_api_copiespb_copies_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Origin) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Origin) ProtoMessage() {}
+
+func (x *Origin) ProtoReflect() protoreflect.Message {
+	mi := &file_api_copiespb_copies_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Origin.ProtoReflect.Descriptor instead.
+func (*Origin) Descriptor() ([]byte, []int) {
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *Origin) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *Origin) GetGeneration() uint64 {
+	if x != nil {
+		return x.Generation
+	}
+	return 0
+}
+
+func (x *Origin) GetRound() *Round {
+	if x != nil {
+		return x.Round
+	}
+	return nil
+}
+
 // StoreFacts are what a machine service reports about its store of volumes.
 type StoreFacts struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1134,7 +1205,7 @@ type StoreFacts struct {
 
 func (x *StoreFacts) Reset() {
 	*x = StoreFacts{}
-	mi := &file_api_copiespb_copies_proto_msgTypes[10]
+	mi := &file_api_copiespb_copies_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1146,7 +1217,7 @@ func (x *StoreFacts) String() string {
 func (*StoreFacts) ProtoMessage() {}
 
 func (x *StoreFacts) ProtoReflect() protoreflect.Message {
-	mi := &file_api_copiespb_copies_proto_msgTypes[10]
+	mi := &file_api_copiespb_copies_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1159,7 +1230,7 @@ func (x *StoreFacts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoreFacts.ProtoReflect.Descriptor instead.
 func (*StoreFacts) Descriptor() ([]byte, []int) {
-	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{10}
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *StoreFacts) GetKey() []byte {
@@ -1213,7 +1284,7 @@ type GetRequest struct {
 
 func (x *GetRequest) Reset() {
 	*x = GetRequest{}
-	mi := &file_api_copiespb_copies_proto_msgTypes[11]
+	mi := &file_api_copiespb_copies_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1225,7 +1296,7 @@ func (x *GetRequest) String() string {
 func (*GetRequest) ProtoMessage() {}
 
 func (x *GetRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_copiespb_copies_proto_msgTypes[11]
+	mi := &file_api_copiespb_copies_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1238,7 +1309,7 @@ func (x *GetRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRequest.ProtoReflect.Descriptor instead.
 func (*GetRequest) Descriptor() ([]byte, []int) {
-	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{11}
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *GetRequest) GetId() string {
@@ -1258,7 +1329,7 @@ type VolumeResponse struct {
 
 func (x *VolumeResponse) Reset() {
 	*x = VolumeResponse{}
-	mi := &file_api_copiespb_copies_proto_msgTypes[12]
+	mi := &file_api_copiespb_copies_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1270,7 +1341,7 @@ func (x *VolumeResponse) String() string {
 func (*VolumeResponse) ProtoMessage() {}
 
 func (x *VolumeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_copiespb_copies_proto_msgTypes[12]
+	mi := &file_api_copiespb_copies_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1283,7 +1354,7 @@ func (x *VolumeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeResponse.ProtoReflect.Descriptor instead.
 func (*VolumeResponse) Descriptor() ([]byte, []int) {
-	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{12}
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *VolumeResponse) GetVolume() *Volume {
@@ -1303,7 +1374,7 @@ type ReportRequest struct {
 
 func (x *ReportRequest) Reset() {
 	*x = ReportRequest{}
-	mi := &file_api_copiespb_copies_proto_msgTypes[13]
+	mi := &file_api_copiespb_copies_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1315,7 +1386,7 @@ func (x *ReportRequest) String() string {
 func (*ReportRequest) ProtoMessage() {}
 
 func (x *ReportRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_copiespb_copies_proto_msgTypes[13]
+	mi := &file_api_copiespb_copies_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1328,7 +1399,7 @@ func (x *ReportRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportRequest.ProtoReflect.Descriptor instead.
 func (*ReportRequest) Descriptor() ([]byte, []int) {
-	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{13}
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *ReportRequest) GetId() string {
@@ -1353,7 +1424,7 @@ type ReportResponse struct {
 
 func (x *ReportResponse) Reset() {
 	*x = ReportResponse{}
-	mi := &file_api_copiespb_copies_proto_msgTypes[14]
+	mi := &file_api_copiespb_copies_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1365,7 +1436,7 @@ func (x *ReportResponse) String() string {
 func (*ReportResponse) ProtoMessage() {}
 
 func (x *ReportResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_copiespb_copies_proto_msgTypes[14]
+	mi := &file_api_copiespb_copies_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1378,7 +1449,7 @@ func (x *ReportResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportResponse.ProtoReflect.Descriptor instead.
 func (*ReportResponse) Descriptor() ([]byte, []int) {
-	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{14}
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{15}
 }
 
 // SetConfirmersRequest is refused unless the caller writes in this generation. It changes nothing, and is no error,
@@ -1395,7 +1466,7 @@ type SetConfirmersRequest struct {
 
 func (x *SetConfirmersRequest) Reset() {
 	*x = SetConfirmersRequest{}
-	mi := &file_api_copiespb_copies_proto_msgTypes[15]
+	mi := &file_api_copiespb_copies_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1407,7 +1478,7 @@ func (x *SetConfirmersRequest) String() string {
 func (*SetConfirmersRequest) ProtoMessage() {}
 
 func (x *SetConfirmersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_copiespb_copies_proto_msgTypes[15]
+	mi := &file_api_copiespb_copies_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1420,7 +1491,7 @@ func (x *SetConfirmersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetConfirmersRequest.ProtoReflect.Descriptor instead.
 func (*SetConfirmersRequest) Descriptor() ([]byte, []int) {
-	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{15}
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *SetConfirmersRequest) GetId() string {
@@ -1472,7 +1543,7 @@ type ProvideRequest struct {
 
 func (x *ProvideRequest) Reset() {
 	*x = ProvideRequest{}
-	mi := &file_api_copiespb_copies_proto_msgTypes[16]
+	mi := &file_api_copiespb_copies_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1484,7 +1555,7 @@ func (x *ProvideRequest) String() string {
 func (*ProvideRequest) ProtoMessage() {}
 
 func (x *ProvideRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_copiespb_copies_proto_msgTypes[16]
+	mi := &file_api_copiespb_copies_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1497,7 +1568,7 @@ func (x *ProvideRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProvideRequest.ProtoReflect.Descriptor instead.
 func (*ProvideRequest) Descriptor() ([]byte, []int) {
-	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{16}
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *ProvideRequest) GetFence() *deploymentpb.Fence {
@@ -1562,7 +1633,7 @@ type TakeSnapshotRequest struct {
 
 func (x *TakeSnapshotRequest) Reset() {
 	*x = TakeSnapshotRequest{}
-	mi := &file_api_copiespb_copies_proto_msgTypes[17]
+	mi := &file_api_copiespb_copies_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1574,7 +1645,7 @@ func (x *TakeSnapshotRequest) String() string {
 func (*TakeSnapshotRequest) ProtoMessage() {}
 
 func (x *TakeSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_copiespb_copies_proto_msgTypes[17]
+	mi := &file_api_copiespb_copies_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1587,7 +1658,7 @@ func (x *TakeSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TakeSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*TakeSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{17}
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *TakeSnapshotRequest) GetFence() *deploymentpb.Fence {
@@ -1624,7 +1695,7 @@ type PlacedRequest struct {
 
 func (x *PlacedRequest) Reset() {
 	*x = PlacedRequest{}
-	mi := &file_api_copiespb_copies_proto_msgTypes[18]
+	mi := &file_api_copiespb_copies_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1636,7 +1707,7 @@ func (x *PlacedRequest) String() string {
 func (*PlacedRequest) ProtoMessage() {}
 
 func (x *PlacedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_copiespb_copies_proto_msgTypes[18]
+	mi := &file_api_copiespb_copies_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1649,7 +1720,7 @@ func (x *PlacedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlacedRequest.ProtoReflect.Descriptor instead.
 func (*PlacedRequest) Descriptor() ([]byte, []int) {
-	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{18}
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *PlacedRequest) GetFence() *deploymentpb.Fence {
@@ -1698,7 +1769,7 @@ type MoveRequest struct {
 
 func (x *MoveRequest) Reset() {
 	*x = MoveRequest{}
-	mi := &file_api_copiespb_copies_proto_msgTypes[19]
+	mi := &file_api_copiespb_copies_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1710,7 +1781,7 @@ func (x *MoveRequest) String() string {
 func (*MoveRequest) ProtoMessage() {}
 
 func (x *MoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_copiespb_copies_proto_msgTypes[19]
+	mi := &file_api_copiespb_copies_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1723,7 +1794,7 @@ func (x *MoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveRequest.ProtoReflect.Descriptor instead.
 func (*MoveRequest) Descriptor() ([]byte, []int) {
-	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{19}
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *MoveRequest) GetProject() string {
@@ -1770,7 +1841,7 @@ type MoveResponse struct {
 
 func (x *MoveResponse) Reset() {
 	*x = MoveResponse{}
-	mi := &file_api_copiespb_copies_proto_msgTypes[20]
+	mi := &file_api_copiespb_copies_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1782,7 +1853,7 @@ func (x *MoveResponse) String() string {
 func (*MoveResponse) ProtoMessage() {}
 
 func (x *MoveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_copiespb_copies_proto_msgTypes[20]
+	mi := &file_api_copiespb_copies_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1795,7 +1866,7 @@ func (x *MoveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveResponse.ProtoReflect.Descriptor instead.
 func (*MoveResponse) Descriptor() ([]byte, []int) {
-	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{20}
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *MoveResponse) GetVolumes() []*Volume {
@@ -1819,7 +1890,7 @@ type RestoreRequest struct {
 
 func (x *RestoreRequest) Reset() {
 	*x = RestoreRequest{}
-	mi := &file_api_copiespb_copies_proto_msgTypes[21]
+	mi := &file_api_copiespb_copies_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1831,7 +1902,7 @@ func (x *RestoreRequest) String() string {
 func (*RestoreRequest) ProtoMessage() {}
 
 func (x *RestoreRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_copiespb_copies_proto_msgTypes[21]
+	mi := &file_api_copiespb_copies_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1844,7 +1915,7 @@ func (x *RestoreRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreRequest.ProtoReflect.Descriptor instead.
 func (*RestoreRequest) Descriptor() ([]byte, []int) {
-	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{21}
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *RestoreRequest) GetProject() string {
@@ -1886,7 +1957,7 @@ type RemoveRequest struct {
 
 func (x *RemoveRequest) Reset() {
 	*x = RemoveRequest{}
-	mi := &file_api_copiespb_copies_proto_msgTypes[22]
+	mi := &file_api_copiespb_copies_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1898,7 +1969,7 @@ func (x *RemoveRequest) String() string {
 func (*RemoveRequest) ProtoMessage() {}
 
 func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_copiespb_copies_proto_msgTypes[22]
+	mi := &file_api_copiespb_copies_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1911,7 +1982,7 @@ func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveRequest.ProtoReflect.Descriptor instead.
 func (*RemoveRequest) Descriptor() ([]byte, []int) {
-	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{22}
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *RemoveRequest) GetProject() string {
@@ -1941,7 +2012,7 @@ type ListRequest struct {
 
 func (x *ListRequest) Reset() {
 	*x = ListRequest{}
-	mi := &file_api_copiespb_copies_proto_msgTypes[23]
+	mi := &file_api_copiespb_copies_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1953,7 +2024,7 @@ func (x *ListRequest) String() string {
 func (*ListRequest) ProtoMessage() {}
 
 func (x *ListRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_copiespb_copies_proto_msgTypes[23]
+	mi := &file_api_copiespb_copies_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1966,7 +2037,7 @@ func (x *ListRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRequest.ProtoReflect.Descriptor instead.
 func (*ListRequest) Descriptor() ([]byte, []int) {
-	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{23}
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *ListRequest) GetProject() string {
@@ -2008,7 +2079,7 @@ type ListResponse struct {
 
 func (x *ListResponse) Reset() {
 	*x = ListResponse{}
-	mi := &file_api_copiespb_copies_proto_msgTypes[24]
+	mi := &file_api_copiespb_copies_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2020,7 +2091,7 @@ func (x *ListResponse) String() string {
 func (*ListResponse) ProtoMessage() {}
 
 func (x *ListResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_copiespb_copies_proto_msgTypes[24]
+	mi := &file_api_copiespb_copies_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2033,7 +2104,7 @@ func (x *ListResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListResponse.ProtoReflect.Descriptor instead.
 func (*ListResponse) Descriptor() ([]byte, []int) {
-	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{24}
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *ListResponse) GetVolumes() []*Volume {
@@ -2160,10 +2231,17 @@ const file_api_copiespb_copies_proto_rawDesc = "" +
 	"\x10KIND_UNSPECIFIED\x10\x00\x12\x13\n" +
 	"\x0fKIND_DEPLOYMENT\x10\x01\x12\x10\n" +
 	"\fKIND_RESTORE\x10\x02\x12\x0f\n" +
-	"\vKIND_BACKUP\x10\x03\"2\n" +
+	"\vKIND_BACKUP\x10\x03\"d\n" +
 	"\x04Fill\x12\x16\n" +
 	"\x06source\x18\x01 \x01(\tR\x06source\x12\x12\n" +
-	"\x04pass\x18\x02 \x01(\rR\x04pass\"\xd1\x01\n" +
+	"\x04pass\x18\x02 \x01(\rR\x04pass\x120\n" +
+	"\x06origin\x18\xae\x03 \x01(\v2\x17.waypoint.copies.OriginR\x06origin\"f\n" +
+	"\x06Origin\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1e\n" +
+	"\n" +
+	"generation\x18\x02 \x01(\x04R\n" +
+	"generation\x12,\n" +
+	"\x05round\x18\x03 \x01(\v2\x16.waypoint.copies.RoundR\x05round\"\xd1\x01\n" +
 	"\n" +
 	"StoreFacts\x12\x16\n" +
 	"\x03key\x18\x01 \x01(\fB\x04\xf8\xe0\x18 R\x03key\x12'\n" +
@@ -2278,7 +2356,7 @@ func file_api_copiespb_copies_proto_rawDescGZIP() []byte {
 }
 
 var file_api_copiespb_copies_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_api_copiespb_copies_proto_msgTypes = make([]protoimpl.MessageInfo, 25)
+var file_api_copiespb_copies_proto_msgTypes = make([]protoimpl.MessageInfo, 26)
 var file_api_copiespb_copies_proto_goTypes = []any{
 	(Volume_Phase)(0),             // 0: waypoint.copies.Volume.Phase
 	(Handover_Reason)(0),          // 1: waypoint.copies.Handover.Reason
@@ -2293,29 +2371,30 @@ var file_api_copiespb_copies_proto_goTypes = []any{
 	(*Handover)(nil),              // 10: waypoint.copies.Handover
 	(*Snapshot)(nil),              // 11: waypoint.copies.Snapshot
 	(*Fill)(nil),                  // 12: waypoint.copies.Fill
-	(*StoreFacts)(nil),            // 13: waypoint.copies.StoreFacts
-	(*GetRequest)(nil),            // 14: waypoint.copies.GetRequest
-	(*VolumeResponse)(nil),        // 15: waypoint.copies.VolumeResponse
-	(*ReportRequest)(nil),         // 16: waypoint.copies.ReportRequest
-	(*ReportResponse)(nil),        // 17: waypoint.copies.ReportResponse
-	(*SetConfirmersRequest)(nil),  // 18: waypoint.copies.SetConfirmersRequest
-	(*ProvideRequest)(nil),        // 19: waypoint.copies.ProvideRequest
-	(*TakeSnapshotRequest)(nil),   // 20: waypoint.copies.TakeSnapshotRequest
-	(*PlacedRequest)(nil),         // 21: waypoint.copies.PlacedRequest
-	(*MoveRequest)(nil),           // 22: waypoint.copies.MoveRequest
-	(*MoveResponse)(nil),          // 23: waypoint.copies.MoveResponse
-	(*RestoreRequest)(nil),        // 24: waypoint.copies.RestoreRequest
-	(*RemoveRequest)(nil),         // 25: waypoint.copies.RemoveRequest
-	(*ListRequest)(nil),           // 26: waypoint.copies.ListRequest
-	(*ListResponse)(nil),          // 27: waypoint.copies.ListResponse
-	(*timestamppb.Timestamp)(nil), // 28: google.protobuf.Timestamp
-	(*deploymentpb.Fence)(nil),    // 29: waypoint.deployment.Fence
+	(*Origin)(nil),                // 13: waypoint.copies.Origin
+	(*StoreFacts)(nil),            // 14: waypoint.copies.StoreFacts
+	(*GetRequest)(nil),            // 15: waypoint.copies.GetRequest
+	(*VolumeResponse)(nil),        // 16: waypoint.copies.VolumeResponse
+	(*ReportRequest)(nil),         // 17: waypoint.copies.ReportRequest
+	(*ReportResponse)(nil),        // 18: waypoint.copies.ReportResponse
+	(*SetConfirmersRequest)(nil),  // 19: waypoint.copies.SetConfirmersRequest
+	(*ProvideRequest)(nil),        // 20: waypoint.copies.ProvideRequest
+	(*TakeSnapshotRequest)(nil),   // 21: waypoint.copies.TakeSnapshotRequest
+	(*PlacedRequest)(nil),         // 22: waypoint.copies.PlacedRequest
+	(*MoveRequest)(nil),           // 23: waypoint.copies.MoveRequest
+	(*MoveResponse)(nil),          // 24: waypoint.copies.MoveResponse
+	(*RestoreRequest)(nil),        // 25: waypoint.copies.RestoreRequest
+	(*RemoveRequest)(nil),         // 26: waypoint.copies.RemoveRequest
+	(*ListRequest)(nil),           // 27: waypoint.copies.ListRequest
+	(*ListResponse)(nil),          // 28: waypoint.copies.ListResponse
+	(*timestamppb.Timestamp)(nil), // 29: google.protobuf.Timestamp
+	(*deploymentpb.Fence)(nil),    // 30: waypoint.deployment.Fence
 }
 var file_api_copiespb_copies_proto_depIdxs = []int32{
 	4,  // 0: waypoint.copies.Volume.options:type_name -> waypoint.copies.Options
-	28, // 1: waypoint.copies.Volume.created_at:type_name -> google.protobuf.Timestamp
+	29, // 1: waypoint.copies.Volume.created_at:type_name -> google.protobuf.Timestamp
 	0,  // 2: waypoint.copies.Volume.phase:type_name -> waypoint.copies.Volume.Phase
-	28, // 3: waypoint.copies.Volume.phase_at:type_name -> google.protobuf.Timestamp
+	29, // 3: waypoint.copies.Volume.phase_at:type_name -> google.protobuf.Timestamp
 	5,  // 4: waypoint.copies.Volume.base:type_name -> waypoint.copies.Round
 	6,  // 5: waypoint.copies.Volume.holders:type_name -> waypoint.copies.Holder
 	10, // 6: waypoint.copies.Volume.handover:type_name -> waypoint.copies.Handover
@@ -2326,50 +2405,52 @@ var file_api_copiespb_copies_proto_depIdxs = []int32{
 	9,  // 11: waypoint.copies.Holding.asides:type_name -> waypoint.copies.Aside
 	8,  // 12: waypoint.copies.Holding.lags:type_name -> waypoint.copies.Lag
 	11, // 13: waypoint.copies.Holding.taken:type_name -> waypoint.copies.Snapshot
-	28, // 14: waypoint.copies.Lag.since:type_name -> google.protobuf.Timestamp
-	28, // 15: waypoint.copies.Aside.kept_until:type_name -> google.protobuf.Timestamp
+	29, // 14: waypoint.copies.Lag.since:type_name -> google.protobuf.Timestamp
+	29, // 15: waypoint.copies.Aside.kept_until:type_name -> google.protobuf.Timestamp
 	1,  // 16: waypoint.copies.Handover.reason:type_name -> waypoint.copies.Handover.Reason
-	28, // 17: waypoint.copies.Handover.started_at:type_name -> google.protobuf.Timestamp
+	29, // 17: waypoint.copies.Handover.started_at:type_name -> google.protobuf.Timestamp
 	5,  // 18: waypoint.copies.Handover.round:type_name -> waypoint.copies.Round
 	2,  // 19: waypoint.copies.Snapshot.kind:type_name -> waypoint.copies.Snapshot.Kind
 	5,  // 20: waypoint.copies.Snapshot.round:type_name -> waypoint.copies.Round
-	28, // 21: waypoint.copies.Snapshot.created_at:type_name -> google.protobuf.Timestamp
-	3,  // 22: waypoint.copies.VolumeResponse.volume:type_name -> waypoint.copies.Volume
-	7,  // 23: waypoint.copies.ReportRequest.holding:type_name -> waypoint.copies.Holding
-	29, // 24: waypoint.copies.ProvideRequest.fence:type_name -> waypoint.deployment.Fence
-	4,  // 25: waypoint.copies.ProvideRequest.options:type_name -> waypoint.copies.Options
-	29, // 26: waypoint.copies.TakeSnapshotRequest.fence:type_name -> waypoint.deployment.Fence
-	11, // 27: waypoint.copies.TakeSnapshotRequest.snapshot:type_name -> waypoint.copies.Snapshot
-	29, // 28: waypoint.copies.PlacedRequest.fence:type_name -> waypoint.deployment.Fence
-	3,  // 29: waypoint.copies.MoveResponse.volumes:type_name -> waypoint.copies.Volume
-	3,  // 30: waypoint.copies.ListResponse.volumes:type_name -> waypoint.copies.Volume
-	14, // 31: waypoint.copies.CopiesService.Get:input_type -> waypoint.copies.GetRequest
-	26, // 32: waypoint.copies.CopiesService.List:input_type -> waypoint.copies.ListRequest
-	22, // 33: waypoint.copies.CopiesService.Move:input_type -> waypoint.copies.MoveRequest
-	24, // 34: waypoint.copies.CopiesService.Restore:input_type -> waypoint.copies.RestoreRequest
-	25, // 35: waypoint.copies.CopiesService.Remove:input_type -> waypoint.copies.RemoveRequest
-	19, // 36: waypoint.copies.CopiesService.Provide:input_type -> waypoint.copies.ProvideRequest
-	20, // 37: waypoint.copies.CopiesService.TakeSnapshot:input_type -> waypoint.copies.TakeSnapshotRequest
-	21, // 38: waypoint.copies.CopiesService.Placed:input_type -> waypoint.copies.PlacedRequest
-	14, // 39: waypoint.copies.CopiesService.GetHeld:input_type -> waypoint.copies.GetRequest
-	16, // 40: waypoint.copies.CopiesService.Report:input_type -> waypoint.copies.ReportRequest
-	18, // 41: waypoint.copies.CopiesService.SetConfirmers:input_type -> waypoint.copies.SetConfirmersRequest
-	15, // 42: waypoint.copies.CopiesService.Get:output_type -> waypoint.copies.VolumeResponse
-	27, // 43: waypoint.copies.CopiesService.List:output_type -> waypoint.copies.ListResponse
-	23, // 44: waypoint.copies.CopiesService.Move:output_type -> waypoint.copies.MoveResponse
-	15, // 45: waypoint.copies.CopiesService.Restore:output_type -> waypoint.copies.VolumeResponse
-	15, // 46: waypoint.copies.CopiesService.Remove:output_type -> waypoint.copies.VolumeResponse
-	15, // 47: waypoint.copies.CopiesService.Provide:output_type -> waypoint.copies.VolumeResponse
-	15, // 48: waypoint.copies.CopiesService.TakeSnapshot:output_type -> waypoint.copies.VolumeResponse
-	15, // 49: waypoint.copies.CopiesService.Placed:output_type -> waypoint.copies.VolumeResponse
-	15, // 50: waypoint.copies.CopiesService.GetHeld:output_type -> waypoint.copies.VolumeResponse
-	17, // 51: waypoint.copies.CopiesService.Report:output_type -> waypoint.copies.ReportResponse
-	15, // 52: waypoint.copies.CopiesService.SetConfirmers:output_type -> waypoint.copies.VolumeResponse
-	42, // [42:53] is the sub-list for method output_type
-	31, // [31:42] is the sub-list for method input_type
-	31, // [31:31] is the sub-list for extension type_name
-	31, // [31:31] is the sub-list for extension extendee
-	0,  // [0:31] is the sub-list for field type_name
+	29, // 21: waypoint.copies.Snapshot.created_at:type_name -> google.protobuf.Timestamp
+	13, // 22: waypoint.copies.Fill.origin:type_name -> waypoint.copies.Origin
+	5,  // 23: waypoint.copies.Origin.round:type_name -> waypoint.copies.Round
+	3,  // 24: waypoint.copies.VolumeResponse.volume:type_name -> waypoint.copies.Volume
+	7,  // 25: waypoint.copies.ReportRequest.holding:type_name -> waypoint.copies.Holding
+	30, // 26: waypoint.copies.ProvideRequest.fence:type_name -> waypoint.deployment.Fence
+	4,  // 27: waypoint.copies.ProvideRequest.options:type_name -> waypoint.copies.Options
+	30, // 28: waypoint.copies.TakeSnapshotRequest.fence:type_name -> waypoint.deployment.Fence
+	11, // 29: waypoint.copies.TakeSnapshotRequest.snapshot:type_name -> waypoint.copies.Snapshot
+	30, // 30: waypoint.copies.PlacedRequest.fence:type_name -> waypoint.deployment.Fence
+	3,  // 31: waypoint.copies.MoveResponse.volumes:type_name -> waypoint.copies.Volume
+	3,  // 32: waypoint.copies.ListResponse.volumes:type_name -> waypoint.copies.Volume
+	15, // 33: waypoint.copies.CopiesService.Get:input_type -> waypoint.copies.GetRequest
+	27, // 34: waypoint.copies.CopiesService.List:input_type -> waypoint.copies.ListRequest
+	23, // 35: waypoint.copies.CopiesService.Move:input_type -> waypoint.copies.MoveRequest
+	25, // 36: waypoint.copies.CopiesService.Restore:input_type -> waypoint.copies.RestoreRequest
+	26, // 37: waypoint.copies.CopiesService.Remove:input_type -> waypoint.copies.RemoveRequest
+	20, // 38: waypoint.copies.CopiesService.Provide:input_type -> waypoint.copies.ProvideRequest
+	21, // 39: waypoint.copies.CopiesService.TakeSnapshot:input_type -> waypoint.copies.TakeSnapshotRequest
+	22, // 40: waypoint.copies.CopiesService.Placed:input_type -> waypoint.copies.PlacedRequest
+	15, // 41: waypoint.copies.CopiesService.GetHeld:input_type -> waypoint.copies.GetRequest
+	17, // 42: waypoint.copies.CopiesService.Report:input_type -> waypoint.copies.ReportRequest
+	19, // 43: waypoint.copies.CopiesService.SetConfirmers:input_type -> waypoint.copies.SetConfirmersRequest
+	16, // 44: waypoint.copies.CopiesService.Get:output_type -> waypoint.copies.VolumeResponse
+	28, // 45: waypoint.copies.CopiesService.List:output_type -> waypoint.copies.ListResponse
+	24, // 46: waypoint.copies.CopiesService.Move:output_type -> waypoint.copies.MoveResponse
+	16, // 47: waypoint.copies.CopiesService.Restore:output_type -> waypoint.copies.VolumeResponse
+	16, // 48: waypoint.copies.CopiesService.Remove:output_type -> waypoint.copies.VolumeResponse
+	16, // 49: waypoint.copies.CopiesService.Provide:output_type -> waypoint.copies.VolumeResponse
+	16, // 50: waypoint.copies.CopiesService.TakeSnapshot:output_type -> waypoint.copies.VolumeResponse
+	16, // 51: waypoint.copies.CopiesService.Placed:output_type -> waypoint.copies.VolumeResponse
+	16, // 52: waypoint.copies.CopiesService.GetHeld:output_type -> waypoint.copies.VolumeResponse
+	18, // 53: waypoint.copies.CopiesService.Report:output_type -> waypoint.copies.ReportResponse
+	16, // 54: waypoint.copies.CopiesService.SetConfirmers:output_type -> waypoint.copies.VolumeResponse
+	44, // [44:55] is the sub-list for method output_type
+	33, // [33:44] is the sub-list for method input_type
+	33, // [33:33] is the sub-list for extension type_name
+	33, // [33:33] is the sub-list for extension extendee
+	0,  // [0:33] is the sub-list for field type_name
 }
 
 func init() { file_api_copiespb_copies_proto_init() }
@@ -2383,7 +2464,7 @@ func file_api_copiespb_copies_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_copiespb_copies_proto_rawDesc), len(file_api_copiespb_copies_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   25,
+			NumMessages:   26,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -53,6 +53,7 @@ const (
 	Operation_OPERATION_INIT              Operation = 290 // check the project's files as "waypoint init" does, and end with a report; changes nothing
 	Operation_OPERATION_WORKSPACE_FORK    Operation = 300 // give a new workspace copies of the data and configuration of another one; needs no project file
 	Operation_OPERATION_WORKSPACE_DESTROY Operation = 301 // remove all that a workspace has, data too; needs no project file
+	Operation_OPERATION_WORKSPACE_PART    Operation = 430 // on one machine, fork the volume named, or else remove what the workspace has left; made by those two jobs
 )
 
 // Enum value maps for Operation.
@@ -81,6 +82,7 @@ var (
 		290: "OPERATION_INIT",
 		300: "OPERATION_WORKSPACE_FORK",
 		301: "OPERATION_WORKSPACE_DESTROY",
+		430: "OPERATION_WORKSPACE_PART",
 	}
 	Operation_value = map[string]int32{
 		"OPERATION_UNSPECIFIED":       0,
@@ -106,6 +108,7 @@ var (
 		"OPERATION_INIT":              290,
 		"OPERATION_WORKSPACE_FORK":    300,
 		"OPERATION_WORKSPACE_DESTROY": 301,
+		"OPERATION_WORKSPACE_PART":    430,
 	}
 )
 
@@ -401,6 +404,7 @@ type Spec struct {
 	Database        *DatabaseWork          `protobuf:"bytes,27,opt,name=database,proto3" json:"database,omitempty"`
 	RemoveOrphans   bool                   `protobuf:"varint,250,opt,name=remove_orphans,json=removeOrphans,proto3" json:"remove_orphans,omitempty"`    // destroy the deployments of apps that the project file no longer deploys. "up" and "deploy"; runners before 0.3 ignore it
 	SwitchDatabase  bool                   `protobuf:"varint,230,opt,name=switch_database,json=switchDatabase,proto3" json:"switch_database,omitempty"` // apps may move to an empty database, or with an older deployment to another one
+	PartOf          *deploymentpb.Fence    `protobuf:"bytes,430,opt,name=part_of,json=partOf,proto3" json:"part_of,omitempty"`                          // for a part: the attempt that waits for it, and with which it ends
 	Machine         *MachineWork           `protobuf:"bytes,260,opt,name=machine,proto3" json:"machine,omitempty"`
 	FilesVersion    uint64                 `protobuf:"varint,290,opt,name=files_version,json=filesVersion,proto3" json:"files_version,omitempty"` // use the project's stored files instead of folder; the job fails unless they have this version
 	Fork            *ForkWork              `protobuf:"bytes,300,opt,name=fork,proto3" json:"fork,omitempty"`
@@ -639,6 +643,13 @@ func (x *Spec) GetSwitchDatabase() bool {
 		return x.SwitchDatabase
 	}
 	return false
+}
+
+func (x *Spec) GetPartOf() *deploymentpb.Fence {
+	if x != nil {
+		return x.PartOf
+	}
+	return nil
 }
 
 func (x *Spec) GetMachine() *MachineWork {
@@ -2120,7 +2131,7 @@ const file_api_jobpb_job_proto_rawDesc = "" +
 	"\x06labels\x18\x03 \x03(\v2 .waypoint.job.Target.LabelsEntryB\x04\x80\xe1\x18@R\x06labels\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x9b\v\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xd1\v\n" +
 	"\x04Spec\x125\n" +
 	"\toperation\x18\x01 \x01(\x0e2\x17.waypoint.job.OperationR\toperation\x12\x18\n" +
 	"\aproject\x18\x02 \x01(\tR\aproject\x12\x10\n" +
@@ -2155,6 +2166,7 @@ const file_api_jobpb_job_proto_rawDesc = "" +
 	"\bdatabase\x18\x1b \x01(\v2\x1a.waypoint.job.DatabaseWorkR\bdatabase\x12&\n" +
 	"\x0eremove_orphans\x18\xfa\x01 \x01(\bR\rremoveOrphans\x12(\n" +
 	"\x0fswitch_database\x18\xe6\x01 \x01(\bR\x0eswitchDatabase\x124\n" +
+	"\apart_of\x18\xae\x03 \x01(\v2\x1a.waypoint.deployment.FenceR\x06partOf\x124\n" +
 	"\amachine\x18\x84\x02 \x01(\v2\x19.waypoint.job.MachineWorkR\amachine\x12$\n" +
 	"\rfiles_version\x18\xa2\x02 \x01(\x04R\ffilesVersion\x12+\n" +
 	"\x04fork\x18\xac\x02 \x01(\v2\x16.waypoint.job.ForkWorkR\x04fork\x1a<\n" +
@@ -2296,7 +2308,7 @@ const file_api_jobpb_job_proto_rawDesc = "" +
 	"\rCancelRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\"5\n" +
 	"\x0eCancelResponse\x12#\n" +
-	"\x03job\x18\x01 \x01(\v2\x11.waypoint.job.JobR\x03job*\xe0\x04\n" +
+	"\x03job\x18\x01 \x01(\v2\x11.waypoint.job.JobR\x03job*\xff\x04\n" +
 	"\tOperation\x12\x19\n" +
 	"\x15OPERATION_UNSPECIFIED\x10\x00\x12\x12\n" +
 	"\x0eOPERATION_NOOP\x10\x01\x12\x13\n" +
@@ -2321,7 +2333,8 @@ const file_api_jobpb_job_proto_rawDesc = "" +
 	"\x16OPERATION_VOLUME_PLACE\x10\x8e\x02\x12\x13\n" +
 	"\x0eOPERATION_INIT\x10\xa2\x02\x12\x1d\n" +
 	"\x18OPERATION_WORKSPACE_FORK\x10\xac\x02\x12 \n" +
-	"\x1bOPERATION_WORKSPACE_DESTROY\x10\xad\x02*~\n" +
+	"\x1bOPERATION_WORKSPACE_DESTROY\x10\xad\x02\x12\x1d\n" +
+	"\x18OPERATION_WORKSPACE_PART\x10\xae\x03*~\n" +
 	"\x05State\x12\x15\n" +
 	"\x11STATE_UNSPECIFIED\x10\x00\x12\x10\n" +
 	"\fSTATE_QUEUED\x10\x01\x12\x11\n" +
@@ -2396,7 +2409,8 @@ var file_api_jobpb_job_proto_goTypes = []any{
 	nil,                           // 28: waypoint.job.Spec.SealedVariablesEntry
 	(*deploymentpb.Source)(nil),   // 29: waypoint.deployment.Source
 	(*timestamppb.Timestamp)(nil), // 30: google.protobuf.Timestamp
-	(*actorpb.Actor)(nil),         // 31: waypoint.actor.Actor
+	(*deploymentpb.Fence)(nil),    // 31: waypoint.deployment.Fence
+	(*actorpb.Actor)(nil),         // 32: waypoint.actor.Actor
 }
 var file_api_jobpb_job_proto_depIdxs = []int32{
 	26, // 0: waypoint.job.Target.labels:type_name -> waypoint.job.Target.LabelsEntry
@@ -2408,47 +2422,48 @@ var file_api_jobpb_job_proto_depIdxs = []int32{
 	9,  // 6: waypoint.job.Spec.lost:type_name -> waypoint.job.Lost
 	30, // 7: waypoint.job.Spec.backup_at:type_name -> google.protobuf.Timestamp
 	8,  // 8: waypoint.job.Spec.database:type_name -> waypoint.job.DatabaseWork
-	7,  // 9: waypoint.job.Spec.machine:type_name -> waypoint.job.MachineWork
-	6,  // 10: waypoint.job.Spec.fork:type_name -> waypoint.job.ForkWork
-	30, // 11: waypoint.job.ForkWork.at:type_name -> google.protobuf.Timestamp
-	3,  // 12: waypoint.job.MachineWork.action:type_name -> waypoint.job.MachineWork.Action
-	30, // 13: waypoint.job.DatabaseWork.at:type_name -> google.protobuf.Timestamp
-	2,  // 14: waypoint.job.Stage.state:type_name -> waypoint.job.StageState
-	30, // 15: waypoint.job.Stage.started_at:type_name -> google.protobuf.Timestamp
-	30, // 16: waypoint.job.Stage.ended_at:type_name -> google.protobuf.Timestamp
-	5,  // 17: waypoint.job.Job.spec:type_name -> waypoint.job.Spec
-	1,  // 18: waypoint.job.Job.state:type_name -> waypoint.job.State
-	10, // 19: waypoint.job.Job.stages:type_name -> waypoint.job.Stage
-	30, // 20: waypoint.job.Job.created_at:type_name -> google.protobuf.Timestamp
-	30, // 21: waypoint.job.Job.assigned_at:type_name -> google.protobuf.Timestamp
-	30, // 22: waypoint.job.Job.ended_at:type_name -> google.protobuf.Timestamp
-	14, // 23: waypoint.job.Job.credential:type_name -> waypoint.job.Credential
-	31, // 24: waypoint.job.Job.actor:type_name -> waypoint.actor.Actor
-	12, // 25: waypoint.job.Job.report:type_name -> waypoint.job.Report
-	13, // 26: waypoint.job.Report.inputs:type_name -> waypoint.job.Input
-	30, // 27: waypoint.job.Output.ended_at:type_name -> google.protobuf.Timestamp
-	5,  // 28: waypoint.job.SubmitRequest.spec:type_name -> waypoint.job.Spec
-	11, // 29: waypoint.job.SubmitResponse.job:type_name -> waypoint.job.Job
-	11, // 30: waypoint.job.GetResponse.job:type_name -> waypoint.job.Job
-	1,  // 31: waypoint.job.ListRequest.states:type_name -> waypoint.job.State
-	11, // 32: waypoint.job.ListResponse.jobs:type_name -> waypoint.job.Job
-	11, // 33: waypoint.job.WatchResponse.job:type_name -> waypoint.job.Job
-	11, // 34: waypoint.job.CancelResponse.job:type_name -> waypoint.job.Job
-	16, // 35: waypoint.job.JobService.Submit:input_type -> waypoint.job.SubmitRequest
-	18, // 36: waypoint.job.JobService.Get:input_type -> waypoint.job.GetRequest
-	20, // 37: waypoint.job.JobService.List:input_type -> waypoint.job.ListRequest
-	22, // 38: waypoint.job.JobService.Watch:input_type -> waypoint.job.WatchRequest
-	24, // 39: waypoint.job.JobService.Cancel:input_type -> waypoint.job.CancelRequest
-	17, // 40: waypoint.job.JobService.Submit:output_type -> waypoint.job.SubmitResponse
-	19, // 41: waypoint.job.JobService.Get:output_type -> waypoint.job.GetResponse
-	21, // 42: waypoint.job.JobService.List:output_type -> waypoint.job.ListResponse
-	23, // 43: waypoint.job.JobService.Watch:output_type -> waypoint.job.WatchResponse
-	25, // 44: waypoint.job.JobService.Cancel:output_type -> waypoint.job.CancelResponse
-	40, // [40:45] is the sub-list for method output_type
-	35, // [35:40] is the sub-list for method input_type
-	35, // [35:35] is the sub-list for extension type_name
-	35, // [35:35] is the sub-list for extension extendee
-	0,  // [0:35] is the sub-list for field type_name
+	31, // 9: waypoint.job.Spec.part_of:type_name -> waypoint.deployment.Fence
+	7,  // 10: waypoint.job.Spec.machine:type_name -> waypoint.job.MachineWork
+	6,  // 11: waypoint.job.Spec.fork:type_name -> waypoint.job.ForkWork
+	30, // 12: waypoint.job.ForkWork.at:type_name -> google.protobuf.Timestamp
+	3,  // 13: waypoint.job.MachineWork.action:type_name -> waypoint.job.MachineWork.Action
+	30, // 14: waypoint.job.DatabaseWork.at:type_name -> google.protobuf.Timestamp
+	2,  // 15: waypoint.job.Stage.state:type_name -> waypoint.job.StageState
+	30, // 16: waypoint.job.Stage.started_at:type_name -> google.protobuf.Timestamp
+	30, // 17: waypoint.job.Stage.ended_at:type_name -> google.protobuf.Timestamp
+	5,  // 18: waypoint.job.Job.spec:type_name -> waypoint.job.Spec
+	1,  // 19: waypoint.job.Job.state:type_name -> waypoint.job.State
+	10, // 20: waypoint.job.Job.stages:type_name -> waypoint.job.Stage
+	30, // 21: waypoint.job.Job.created_at:type_name -> google.protobuf.Timestamp
+	30, // 22: waypoint.job.Job.assigned_at:type_name -> google.protobuf.Timestamp
+	30, // 23: waypoint.job.Job.ended_at:type_name -> google.protobuf.Timestamp
+	14, // 24: waypoint.job.Job.credential:type_name -> waypoint.job.Credential
+	32, // 25: waypoint.job.Job.actor:type_name -> waypoint.actor.Actor
+	12, // 26: waypoint.job.Job.report:type_name -> waypoint.job.Report
+	13, // 27: waypoint.job.Report.inputs:type_name -> waypoint.job.Input
+	30, // 28: waypoint.job.Output.ended_at:type_name -> google.protobuf.Timestamp
+	5,  // 29: waypoint.job.SubmitRequest.spec:type_name -> waypoint.job.Spec
+	11, // 30: waypoint.job.SubmitResponse.job:type_name -> waypoint.job.Job
+	11, // 31: waypoint.job.GetResponse.job:type_name -> waypoint.job.Job
+	1,  // 32: waypoint.job.ListRequest.states:type_name -> waypoint.job.State
+	11, // 33: waypoint.job.ListResponse.jobs:type_name -> waypoint.job.Job
+	11, // 34: waypoint.job.WatchResponse.job:type_name -> waypoint.job.Job
+	11, // 35: waypoint.job.CancelResponse.job:type_name -> waypoint.job.Job
+	16, // 36: waypoint.job.JobService.Submit:input_type -> waypoint.job.SubmitRequest
+	18, // 37: waypoint.job.JobService.Get:input_type -> waypoint.job.GetRequest
+	20, // 38: waypoint.job.JobService.List:input_type -> waypoint.job.ListRequest
+	22, // 39: waypoint.job.JobService.Watch:input_type -> waypoint.job.WatchRequest
+	24, // 40: waypoint.job.JobService.Cancel:input_type -> waypoint.job.CancelRequest
+	17, // 41: waypoint.job.JobService.Submit:output_type -> waypoint.job.SubmitResponse
+	19, // 42: waypoint.job.JobService.Get:output_type -> waypoint.job.GetResponse
+	21, // 43: waypoint.job.JobService.List:output_type -> waypoint.job.ListResponse
+	23, // 44: waypoint.job.JobService.Watch:output_type -> waypoint.job.WatchResponse
+	25, // 45: waypoint.job.JobService.Cancel:output_type -> waypoint.job.CancelResponse
+	41, // [41:46] is the sub-list for method output_type
+	36, // [36:41] is the sub-list for method input_type
+	36, // [36:36] is the sub-list for extension type_name
+	36, // [36:36] is the sub-list for extension extendee
+	0,  // [0:36] is the sub-list for field type_name
 }
 
 func init() { file_api_jobpb_job_proto_init() }

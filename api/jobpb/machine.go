@@ -9,5 +9,5 @@ func (x *Spec) ChangesInstances() bool {
 	case Operation_OPERATION_NOOP, Operation_OPERATION_INIT, Operation_OPERATION_BUILD, Operation_OPERATION_VOLUME_PLACE:
 		return false
 	}
-	return x.GetProject() != "" && !x.BesideApps()
+	return x.GetProject() != "" && !x.BesideApps() && !x.IsPart()
 }
