@@ -48,6 +48,9 @@ func SourceAAD(project string) []byte { return []byte("git-credentials/" + proje
 // FilesAAD returns the associated data that the stored files of a project are sealed with.
 func FilesAAD(project string) []byte { return []byte("project-files/" + project) }
 
+// HostTokenAAD returns the associated data that the token for the API of a project's Git host is sealed with.
+func HostTokenAAD(project string) []byte { return []byte("git-api-token/" + project) }
+
 // WebhookAAD returns the associated data that the secret of a project's webhook is sealed with.
 func WebhookAAD(project string) []byte { return []byte("git-webhook/" + project) }
 

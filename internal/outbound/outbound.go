@@ -105,3 +105,22 @@ func Client(transport http.RoundTripper, timeout time.Duration) *http.Client {
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}
 }
+
+// Explain names the kind of a connection's error. The error's own text is not used, because it may contain the
+// URL, or what the other side has sent.
+func Explain(err error) string {
+	var dns *net.DNSError
+	var certificate *tls.CertificateVerificationError
+	var errno syscall.Errno
+	switch {
+	case errors.Is(err, ErrMetadata):
+		return ErrMetadata.Error()
+	case errors.As(err, &dns):
+		return "cannot look up the host: check the URL, and the DNS of the servers"
+	case errors.As(err, &certificate):
+		return "its certificate has expired, is for another host, or is from a CA that the servers do not trust"
+	case errors.As(err, &errno):
+		return errno.Error()
+	}
+	return "the connection ended without a valid answer: check the scheme and the port"
+}

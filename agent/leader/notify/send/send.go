@@ -8,12 +8,10 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"net"
 	"net/http"
 	"net/http/httptrace"
 	"strconv"
 	"sync/atomic"
-	"syscall"
 	"time"
 
 	"waypoint/api/notifypb"
@@ -57,25 +55,12 @@ func (s Sender) Send(ctx context.Context, to *Endpoint, m *notifypb.Message) err
 	return &Error{Reason: explain(err)}
 }
 
-// explain names the kind of an error. The error's own text is not used, because it may contain the URL, or what
-// the other side has sent.
+// explain names the kind of an error, without the URL or what the other side has sent.
 func explain(err error) string {
-	var dns *net.DNSError
-	var certificate *tls.CertificateVerificationError
-	var errno syscall.Errno
-	switch {
-	case errors.Is(err, outbound.ErrMetadata):
-		return outbound.ErrMetadata.Error()
-	case errors.Is(err, outbound.ErrPrivate):
+	if errors.Is(err, outbound.ErrPrivate) {
 		return outbound.ErrPrivate.Error() + ": only targets that an admin has added reach private networks"
-	case errors.As(err, &dns):
-		return "cannot look up the host: check the URL, and the DNS of the servers"
-	case errors.As(err, &certificate):
-		return "its certificate has expired, is for another host, or is from a CA that the servers do not trust"
-	case errors.As(err, &errno):
-		return errno.Error()
 	}
-	return "the connection ended without a valid answer: check the scheme and the port"
+	return outbound.Explain(err)
 }
 
 // post posts a message as JSON. It follows no redirects, and does not read the body of the answer.
