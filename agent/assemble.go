@@ -40,6 +40,7 @@ import (
 	rpcnode "waypoint/rpc/node"
 	rpcnotify "waypoint/rpc/notify"
 	rpcport "waypoint/rpc/port"
+	rpcpreview "waypoint/rpc/preview"
 	rpcproject "waypoint/rpc/project"
 	rpcrunner "waypoint/rpc/runner"
 	rpcschedule "waypoint/rpc/schedule"
@@ -247,6 +248,7 @@ func (a *Agent) stateServices(replicated *call.State) []service {
 		rpcrunner.New(rpcrunner.Config{Keyring: keyring, State: replicated, Runners: a.runners}),
 		rpcschedule.New(rpcschedule.Config{State: replicated, Now: now}),
 		rpcport.New(rpcport.Config{State: replicated}),
+		rpcpreview.New(rpcpreview.Config{State: replicated, URL: a.edge.ShownURL}),
 		rpcnotify.New(rpcnotify.Config{State: replicated, Sealer: keyring, ParseURL: send.Describe}),
 		rpccopies.New(rpccopies.Config{State: replicated}),
 		usage,

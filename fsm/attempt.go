@@ -36,6 +36,7 @@ func jobFinish(o *op, c *commandpb.JobFinish) (*commandpb.Result, error) {
 	row.OutputTruncated = c.GetOutputTruncated()
 	if o.active(nodeVersion5) {
 		row.Report = c.GetReport()
+		row.Interrupted = c.GetInterrupted()
 	}
 	endJob(o, row, c.GetState(), c.GetError())
 	if len(c.GetOutputZstd()) > 0 {
@@ -74,6 +75,7 @@ func jobExpire(o *op, c *commandpb.JobExpire) (*commandpb.Result, error) {
 		row.Credential = nil
 		state.Put(o.WriteTx, row)
 	default:
+		row.Interrupted = o.active(nodeVersion5)
 		endJob(o, row, jobpb.State_STATE_FAILED, lastFailure(o, job, c.GetReason()))
 	}
 	if state.JobEnded(row) {

@@ -29,6 +29,7 @@ func allKinds() kinds {
 	addClusterKinds(k)
 	addAppKinds(k)
 	addJobKinds(k)
+	addPreviewKinds(k)
 	addHostnameKinds(k)
 	addDataKinds(k)
 	addNotifyKinds(k)
@@ -103,6 +104,15 @@ func addJobKinds(k kinds) {
 	add(k, nodeVersion4, scheduleClaim, aboutCluster)
 	add(k, nodeVersion4, scheduleReport, aboutCluster)
 	add(k, 1, prune, aboutCluster)
+}
+
+func addPreviewKinds(k kinds) {
+	add(k, nodeVersion5, previewConfigure, aboutPreviewSettings)
+	add(k, nodeVersion5, previewOpen, aboutNewPreview)
+	add(k, nodeVersion5, previewDestroy, aboutPreview)
+	add(k, nodeVersion5, previewPrepared, aboutCallingJob)
+	add(k, nodeVersion5, previewReport, aboutCluster)
+	add(k, nodeVersion5, previewAdvance, aboutCluster)
 }
 
 func addHostnameKinds(k kinds) {

@@ -43,6 +43,9 @@ func submit(o *op, c *commandpb.JobSubmit, actor *actorpb.Actor) (*commandpb.Res
 		}
 		return unchanged(c.GetId()), nil
 	}
+	if err := admitToPreview(o, c); err != nil {
+		return nil, err
+	}
 	if c.GetSupersede() {
 		supersede(o, c)
 	}

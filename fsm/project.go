@@ -143,6 +143,9 @@ func projectDestroy(o *op, c *commandpb.ProjectDestroy) (*commandpb.Result, erro
 	if project == nil {
 		return nil, errs.New(errs.NotFound, "there is no project %q", c.GetName())
 	}
+	if err := checkNoPreviews(o, c.GetName()); err != nil {
+		return nil, err
+	}
 	ref := &apppb.Ref{Project: c.GetName()}
 	if left := o.Databases(ref); len(left) > 0 {
 		return nil, errs.New(errs.Conflict,

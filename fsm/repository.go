@@ -26,6 +26,10 @@ const (
 
 // applySource changes the repository of a project's row.
 func applySource(row *projectpb.Project, c *commandpb.ProjectApply) error {
+	isOtherRepository := c.GetSource() != nil && c.GetSource().GetUrl() != row.GetSource().GetUrl()
+	if c.GetDeleteSource() || isOtherRepository {
+		row.PullRequests = nil
+	}
 	if c.GetDeleteSource() {
 		row.Source = nil
 	}

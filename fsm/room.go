@@ -65,7 +65,11 @@ func needOf(command *commandpb.Command) need {
 		if !c.SecretsChange.GetRequest().GetDelete() {
 			return needsRoom
 		}
-	case *commandpb.Command_SecretsUpdate:
+	case *commandpb.Command_PreviewReport:
+		if c.PreviewReport.GetOpen() != nil {
+			return needsRoom
+		}
+	case *commandpb.Command_SecretsUpdate, *commandpb.Command_PreviewOpen:
 		return needsRoom
 	case *commandpb.Command_ScheduleReport:
 		if len(c.ScheduleReport.GetOutput().GetTail()) > 0 {

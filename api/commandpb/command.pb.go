@@ -34,6 +34,7 @@ import (
 	machinepb "waypoint/api/machinepb"
 	notifypb "waypoint/api/notifypb"
 	portpb "waypoint/api/portpb"
+	previewpb "waypoint/api/previewpb"
 	projectpb "waypoint/api/projectpb"
 	runnerpb "waypoint/api/runnerpb"
 	schedulepb "waypoint/api/schedulepb"
@@ -188,6 +189,12 @@ type Command struct {
 	//	*Command_SecretsChange
 	//	*Command_SourceReport
 	//	*Command_SourceAsk
+	//	*Command_PreviewConfigure
+	//	*Command_PreviewOpen
+	//	*Command_PreviewDestroy
+	//	*Command_PreviewPrepared
+	//	*Command_PreviewReport
+	//	*Command_PreviewAdvance
 	//	*Command_ConfigSet
 	//	*Command_ConfigPolicySet
 	//	*Command_BuildCreate
@@ -577,6 +584,60 @@ func (x *Command) GetSourceAsk() *SourceAsk {
 	if x != nil {
 		if x, ok := x.Kind.(*Command_SourceAsk); ok {
 			return x.SourceAsk
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetPreviewConfigure() *PreviewConfigure {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_PreviewConfigure); ok {
+			return x.PreviewConfigure
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetPreviewOpen() *PreviewOpen {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_PreviewOpen); ok {
+			return x.PreviewOpen
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetPreviewDestroy() *PreviewDestroy {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_PreviewDestroy); ok {
+			return x.PreviewDestroy
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetPreviewPrepared() *PreviewPrepared {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_PreviewPrepared); ok {
+			return x.PreviewPrepared
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetPreviewReport() *PreviewReport {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_PreviewReport); ok {
+			return x.PreviewReport
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetPreviewAdvance() *PreviewAdvance {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_PreviewAdvance); ok {
+			return x.PreviewAdvance
 		}
 	}
 	return nil
@@ -1486,6 +1547,30 @@ type Command_SourceAsk struct {
 	SourceAsk *SourceAsk `protobuf:"bytes,33,opt,name=source_ask,json=sourceAsk,proto3,oneof"` // 1
 }
 
+type Command_PreviewConfigure struct {
+	PreviewConfigure *PreviewConfigure `protobuf:"bytes,440,opt,name=preview_configure,json=previewConfigure,proto3,oneof"` // 5
+}
+
+type Command_PreviewOpen struct {
+	PreviewOpen *PreviewOpen `protobuf:"bytes,441,opt,name=preview_open,json=previewOpen,proto3,oneof"` // 5
+}
+
+type Command_PreviewDestroy struct {
+	PreviewDestroy *PreviewDestroy `protobuf:"bytes,442,opt,name=preview_destroy,json=previewDestroy,proto3,oneof"` // 5
+}
+
+type Command_PreviewPrepared struct {
+	PreviewPrepared *PreviewPrepared `protobuf:"bytes,443,opt,name=preview_prepared,json=previewPrepared,proto3,oneof"` // 5
+}
+
+type Command_PreviewReport struct {
+	PreviewReport *PreviewReport `protobuf:"bytes,444,opt,name=preview_report,json=previewReport,proto3,oneof"` // 5
+}
+
+type Command_PreviewAdvance struct {
+	PreviewAdvance *PreviewAdvance `protobuf:"bytes,445,opt,name=preview_advance,json=previewAdvance,proto3,oneof"` // 5
+}
+
 type Command_ConfigSet struct {
 	ConfigSet *ConfigSet `protobuf:"bytes,40,opt,name=config_set,json=configSet,proto3,oneof"` // 1
 }
@@ -1891,6 +1976,18 @@ func (*Command_SecretsChange) isCommand_Kind() {}
 func (*Command_SourceReport) isCommand_Kind() {}
 
 func (*Command_SourceAsk) isCommand_Kind() {}
+
+func (*Command_PreviewConfigure) isCommand_Kind() {}
+
+func (*Command_PreviewOpen) isCommand_Kind() {}
+
+func (*Command_PreviewDestroy) isCommand_Kind() {}
+
+func (*Command_PreviewPrepared) isCommand_Kind() {}
+
+func (*Command_PreviewReport) isCommand_Kind() {}
+
+func (*Command_PreviewAdvance) isCommand_Kind() {}
 
 func (*Command_ConfigSet) isCommand_Kind() {}
 
@@ -4947,6 +5044,402 @@ func (x *SourceAsk) GetProject() string {
 	return ""
 }
 
+// PreviewConfigure records the "preview" block of a project.
+type PreviewConfigure struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Project       string                 `protobuf:"bytes,1,opt,name=project,proto3" json:"project,omitempty"`
+	Settings      *previewpb.Settings    `protobuf:"bytes,2,opt,name=settings,proto3" json:"settings,omitempty"` // unset: previews are off
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PreviewConfigure) Reset() {
+	*x = PreviewConfigure{}
+	mi := &file_api_commandpb_command_proto_msgTypes[48]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PreviewConfigure) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PreviewConfigure) ProtoMessage() {}
+
+func (x *PreviewConfigure) ProtoReflect() protoreflect.Message {
+	mi := &file_api_commandpb_command_proto_msgTypes[48]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PreviewConfigure.ProtoReflect.Descriptor instead.
+func (*PreviewConfigure) Descriptor() ([]byte, []int) {
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{48}
+}
+
+func (x *PreviewConfigure) GetProject() string {
+	if x != nil {
+		return x.Project
+	}
+	return ""
+}
+
+func (x *PreviewConfigure) GetSettings() *previewpb.Settings {
+	if x != nil {
+		return x.Settings
+	}
+	return nil
+}
+
+// PreviewOpen makes a preview for a user, unless it exists.
+type PreviewOpen struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Project       string                 `protobuf:"bytes,1,opt,name=project,proto3" json:"project,omitempty"`
+	PullRequest   *previewpb.PullRequest `protobuf:"bytes,2,opt,name=pull_request,json=pullRequest,proto3" json:"pull_request,omitempty"`
+	JobId         string                 `protobuf:"bytes,3,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"` // ULID for its next job
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PreviewOpen) Reset() {
+	*x = PreviewOpen{}
+	mi := &file_api_commandpb_command_proto_msgTypes[49]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PreviewOpen) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PreviewOpen) ProtoMessage() {}
+
+func (x *PreviewOpen) ProtoReflect() protoreflect.Message {
+	mi := &file_api_commandpb_command_proto_msgTypes[49]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PreviewOpen.ProtoReflect.Descriptor instead.
+func (*PreviewOpen) Descriptor() ([]byte, []int) {
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{49}
+}
+
+func (x *PreviewOpen) GetProject() string {
+	if x != nil {
+		return x.Project
+	}
+	return ""
+}
+
+func (x *PreviewOpen) GetPullRequest() *previewpb.PullRequest {
+	if x != nil {
+		return x.PullRequest
+	}
+	return nil
+}
+
+func (x *PreviewOpen) GetJobId() string {
+	if x != nil {
+		return x.JobId
+	}
+	return ""
+}
+
+// PreviewDestroy begins to remove a preview for a user.
+type PreviewDestroy struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Project       string                 `protobuf:"bytes,1,opt,name=project,proto3" json:"project,omitempty"`
+	Number        uint64                 `protobuf:"varint,2,opt,name=number,proto3" json:"number,omitempty"`
+	JobId         string                 `protobuf:"bytes,3,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"` // ULID for its next job
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PreviewDestroy) Reset() {
+	*x = PreviewDestroy{}
+	mi := &file_api_commandpb_command_proto_msgTypes[50]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PreviewDestroy) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PreviewDestroy) ProtoMessage() {}
+
+func (x *PreviewDestroy) ProtoReflect() protoreflect.Message {
+	mi := &file_api_commandpb_command_proto_msgTypes[50]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PreviewDestroy.ProtoReflect.Descriptor instead.
+func (*PreviewDestroy) Descriptor() ([]byte, []int) {
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{50}
+}
+
+func (x *PreviewDestroy) GetProject() string {
+	if x != nil {
+		return x.Project
+	}
+	return ""
+}
+
+func (x *PreviewDestroy) GetNumber() uint64 {
+	if x != nil {
+		return x.Number
+	}
+	return 0
+}
+
+func (x *PreviewDestroy) GetJobId() string {
+	if x != nil {
+		return x.JobId
+	}
+	return ""
+}
+
+// PreviewPrepared says that the calling job has run "prepare" in its preview.
+type PreviewPrepared struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PreviewPrepared) Reset() {
+	*x = PreviewPrepared{}
+	mi := &file_api_commandpb_command_proto_msgTypes[51]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PreviewPrepared) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PreviewPrepared) ProtoMessage() {}
+
+func (x *PreviewPrepared) ProtoReflect() protoreflect.Message {
+	mi := &file_api_commandpb_command_proto_msgTypes[51]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PreviewPrepared.ProtoReflect.Descriptor instead.
+func (*PreviewPrepared) Descriptor() ([]byte, []int) {
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{51}
+}
+
+// PreviewReport records one finding of the comparison with the Git host. For leader tasks only.
+type PreviewReport struct {
+	state          protoimpl.MessageState `protogen:"open.v1"`
+	Project        string                 `protobuf:"bytes,1,opt,name=project,proto3" json:"project,omitempty"`
+	ProjectVersion uint64                 `protobuf:"varint,2,opt,name=project_version,json=projectVersion,proto3" json:"project_version,omitempty"` // at the start of the comparison; a report about another version is refused
+	JobId          string                 `protobuf:"bytes,3,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`                             // ULID for the next job of the preview
+	// Types that are valid to be assigned to Finding:
+	//
+	//	*PreviewReport_Open
+	//	*PreviewReport_Gone
+	//	*PreviewReport_Problem
+	Finding       isPreviewReport_Finding `protobuf_oneof:"finding"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PreviewReport) Reset() {
+	*x = PreviewReport{}
+	mi := &file_api_commandpb_command_proto_msgTypes[52]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PreviewReport) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PreviewReport) ProtoMessage() {}
+
+func (x *PreviewReport) ProtoReflect() protoreflect.Message {
+	mi := &file_api_commandpb_command_proto_msgTypes[52]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PreviewReport.ProtoReflect.Descriptor instead.
+func (*PreviewReport) Descriptor() ([]byte, []int) {
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{52}
+}
+
+func (x *PreviewReport) GetProject() string {
+	if x != nil {
+		return x.Project
+	}
+	return ""
+}
+
+func (x *PreviewReport) GetProjectVersion() uint64 {
+	if x != nil {
+		return x.ProjectVersion
+	}
+	return 0
+}
+
+func (x *PreviewReport) GetJobId() string {
+	if x != nil {
+		return x.JobId
+	}
+	return ""
+}
+
+func (x *PreviewReport) GetFinding() isPreviewReport_Finding {
+	if x != nil {
+		return x.Finding
+	}
+	return nil
+}
+
+func (x *PreviewReport) GetOpen() *previewpb.PullRequest {
+	if x != nil {
+		if x, ok := x.Finding.(*PreviewReport_Open); ok {
+			return x.Open
+		}
+	}
+	return nil
+}
+
+func (x *PreviewReport) GetGone() uint64 {
+	if x != nil {
+		if x, ok := x.Finding.(*PreviewReport_Gone); ok {
+			return x.Gone
+		}
+	}
+	return 0
+}
+
+func (x *PreviewReport) GetProblem() string {
+	if x != nil {
+		if x, ok := x.Finding.(*PreviewReport_Problem); ok {
+			return x.Problem
+		}
+	}
+	return ""
+}
+
+type isPreviewReport_Finding interface {
+	isPreviewReport_Finding()
+}
+
+type PreviewReport_Open struct {
+	Open *previewpb.PullRequest `protobuf:"bytes,4,opt,name=open,proto3,oneof"` // should have a preview
+}
+
+type PreviewReport_Gone struct {
+	Gone uint64 `protobuf:"varint,5,opt,name=gone,proto3,oneof"` // the number of a pull request that should have none
+}
+
+type PreviewReport_Problem struct {
+	Problem string `protobuf:"bytes,6,opt,name=problem,proto3,oneof"` // why the host could not be asked; empty: it answers again
+}
+
+func (*PreviewReport_Open) isPreviewReport_Finding() {}
+
+func (*PreviewReport_Gone) isPreviewReport_Finding() {}
+
+func (*PreviewReport_Problem) isPreviewReport_Finding() {}
+
+// PreviewAdvance takes the step of a preview that is due. For leader tasks only.
+type PreviewAdvance struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Project       string                 `protobuf:"bytes,1,opt,name=project,proto3" json:"project,omitempty"`
+	Workspace     string                 `protobuf:"bytes,2,opt,name=workspace,proto3" json:"workspace,omitempty"`
+	JobId         string                 `protobuf:"bytes,3,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"` // ULID for its next job
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PreviewAdvance) Reset() {
+	*x = PreviewAdvance{}
+	mi := &file_api_commandpb_command_proto_msgTypes[53]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PreviewAdvance) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PreviewAdvance) ProtoMessage() {}
+
+func (x *PreviewAdvance) ProtoReflect() protoreflect.Message {
+	mi := &file_api_commandpb_command_proto_msgTypes[53]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PreviewAdvance.ProtoReflect.Descriptor instead.
+func (*PreviewAdvance) Descriptor() ([]byte, []int) {
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{53}
+}
+
+func (x *PreviewAdvance) GetProject() string {
+	if x != nil {
+		return x.Project
+	}
+	return ""
+}
+
+func (x *PreviewAdvance) GetWorkspace() string {
+	if x != nil {
+		return x.Workspace
+	}
+	return ""
+}
+
+func (x *PreviewAdvance) GetJobId() string {
+	if x != nil {
+		return x.JobId
+	}
+	return ""
+}
+
 type ConfigSet struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Changes       []*configpb.Change     `protobuf:"bytes,1,rep,name=changes,proto3" json:"changes,omitempty"`
@@ -4956,7 +5449,7 @@ type ConfigSet struct {
 
 func (x *ConfigSet) Reset() {
 	*x = ConfigSet{}
-	mi := &file_api_commandpb_command_proto_msgTypes[48]
+	mi := &file_api_commandpb_command_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4968,7 +5461,7 @@ func (x *ConfigSet) String() string {
 func (*ConfigSet) ProtoMessage() {}
 
 func (x *ConfigSet) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[48]
+	mi := &file_api_commandpb_command_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4981,7 +5474,7 @@ func (x *ConfigSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigSet.ProtoReflect.Descriptor instead.
 func (*ConfigSet) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{48}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *ConfigSet) GetChanges() []*configpb.Change {
@@ -5003,7 +5496,7 @@ type ConfigPolicySet struct {
 
 func (x *ConfigPolicySet) Reset() {
 	*x = ConfigPolicySet{}
-	mi := &file_api_commandpb_command_proto_msgTypes[49]
+	mi := &file_api_commandpb_command_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5015,7 +5508,7 @@ func (x *ConfigPolicySet) String() string {
 func (*ConfigPolicySet) ProtoMessage() {}
 
 func (x *ConfigPolicySet) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[49]
+	mi := &file_api_commandpb_command_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5028,7 +5521,7 @@ func (x *ConfigPolicySet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigPolicySet.ProtoReflect.Descriptor instead.
 func (*ConfigPolicySet) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{49}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *ConfigPolicySet) GetProject() string {
@@ -5061,7 +5554,7 @@ type BuildCreate struct {
 
 func (x *BuildCreate) Reset() {
 	*x = BuildCreate{}
-	mi := &file_api_commandpb_command_proto_msgTypes[50]
+	mi := &file_api_commandpb_command_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5073,7 +5566,7 @@ func (x *BuildCreate) String() string {
 func (*BuildCreate) ProtoMessage() {}
 
 func (x *BuildCreate) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[50]
+	mi := &file_api_commandpb_command_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5086,7 +5579,7 @@ func (x *BuildCreate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BuildCreate.ProtoReflect.Descriptor instead.
 func (*BuildCreate) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{50}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *BuildCreate) GetBuild() *deploymentpb.Build {
@@ -5108,7 +5601,7 @@ type BuildFinish struct {
 
 func (x *BuildFinish) Reset() {
 	*x = BuildFinish{}
-	mi := &file_api_commandpb_command_proto_msgTypes[51]
+	mi := &file_api_commandpb_command_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5120,7 +5613,7 @@ func (x *BuildFinish) String() string {
 func (*BuildFinish) ProtoMessage() {}
 
 func (x *BuildFinish) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[51]
+	mi := &file_api_commandpb_command_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5133,7 +5626,7 @@ func (x *BuildFinish) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BuildFinish.ProtoReflect.Descriptor instead.
 func (*BuildFinish) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{51}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *BuildFinish) GetId() string {
@@ -5174,7 +5667,7 @@ type DeploymentCreate struct {
 
 func (x *DeploymentCreate) Reset() {
 	*x = DeploymentCreate{}
-	mi := &file_api_commandpb_command_proto_msgTypes[52]
+	mi := &file_api_commandpb_command_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5186,7 +5679,7 @@ func (x *DeploymentCreate) String() string {
 func (*DeploymentCreate) ProtoMessage() {}
 
 func (x *DeploymentCreate) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[52]
+	mi := &file_api_commandpb_command_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5199,7 +5692,7 @@ func (x *DeploymentCreate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeploymentCreate.ProtoReflect.Descriptor instead.
 func (*DeploymentCreate) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{52}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *DeploymentCreate) GetDeployment() *deploymentpb.Deployment {
@@ -5228,7 +5721,7 @@ type DeploymentFinish struct {
 
 func (x *DeploymentFinish) Reset() {
 	*x = DeploymentFinish{}
-	mi := &file_api_commandpb_command_proto_msgTypes[53]
+	mi := &file_api_commandpb_command_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5240,7 +5733,7 @@ func (x *DeploymentFinish) String() string {
 func (*DeploymentFinish) ProtoMessage() {}
 
 func (x *DeploymentFinish) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[53]
+	mi := &file_api_commandpb_command_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5253,7 +5746,7 @@ func (x *DeploymentFinish) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeploymentFinish.ProtoReflect.Descriptor instead.
 func (*DeploymentFinish) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{53}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *DeploymentFinish) GetId() string {
@@ -5294,7 +5787,7 @@ type DeploymentDestroy struct {
 
 func (x *DeploymentDestroy) Reset() {
 	*x = DeploymentDestroy{}
-	mi := &file_api_commandpb_command_proto_msgTypes[54]
+	mi := &file_api_commandpb_command_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5306,7 +5799,7 @@ func (x *DeploymentDestroy) String() string {
 func (*DeploymentDestroy) ProtoMessage() {}
 
 func (x *DeploymentDestroy) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[54]
+	mi := &file_api_commandpb_command_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5319,7 +5812,7 @@ func (x *DeploymentDestroy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeploymentDestroy.ProtoReflect.Descriptor instead.
 func (*DeploymentDestroy) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{54}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *DeploymentDestroy) GetId() string {
@@ -5346,7 +5839,7 @@ type DeploymentRestart struct {
 
 func (x *DeploymentRestart) Reset() {
 	*x = DeploymentRestart{}
-	mi := &file_api_commandpb_command_proto_msgTypes[55]
+	mi := &file_api_commandpb_command_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5358,7 +5851,7 @@ func (x *DeploymentRestart) String() string {
 func (*DeploymentRestart) ProtoMessage() {}
 
 func (x *DeploymentRestart) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[55]
+	mi := &file_api_commandpb_command_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5371,7 +5864,7 @@ func (x *DeploymentRestart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeploymentRestart.ProtoReflect.Descriptor instead.
 func (*DeploymentRestart) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{55}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *DeploymentRestart) GetId() string {
@@ -5393,7 +5886,7 @@ type DeploymentScale struct {
 
 func (x *DeploymentScale) Reset() {
 	*x = DeploymentScale{}
-	mi := &file_api_commandpb_command_proto_msgTypes[56]
+	mi := &file_api_commandpb_command_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5405,7 +5898,7 @@ func (x *DeploymentScale) String() string {
 func (*DeploymentScale) ProtoMessage() {}
 
 func (x *DeploymentScale) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[56]
+	mi := &file_api_commandpb_command_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5418,7 +5911,7 @@ func (x *DeploymentScale) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeploymentScale.ProtoReflect.Descriptor instead.
 func (*DeploymentScale) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{56}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *DeploymentScale) GetId() string {
@@ -5451,7 +5944,7 @@ type ReleaseCreate struct {
 
 func (x *ReleaseCreate) Reset() {
 	*x = ReleaseCreate{}
-	mi := &file_api_commandpb_command_proto_msgTypes[57]
+	mi := &file_api_commandpb_command_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5463,7 +5956,7 @@ func (x *ReleaseCreate) String() string {
 func (*ReleaseCreate) ProtoMessage() {}
 
 func (x *ReleaseCreate) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[57]
+	mi := &file_api_commandpb_command_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5476,7 +5969,7 @@ func (x *ReleaseCreate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseCreate.ProtoReflect.Descriptor instead.
 func (*ReleaseCreate) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{57}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *ReleaseCreate) GetRelease() *deploymentpb.Release {
@@ -5499,7 +5992,7 @@ type ReleaseFinish struct {
 
 func (x *ReleaseFinish) Reset() {
 	*x = ReleaseFinish{}
-	mi := &file_api_commandpb_command_proto_msgTypes[58]
+	mi := &file_api_commandpb_command_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5511,7 +6004,7 @@ func (x *ReleaseFinish) String() string {
 func (*ReleaseFinish) ProtoMessage() {}
 
 func (x *ReleaseFinish) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[58]
+	mi := &file_api_commandpb_command_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5524,7 +6017,7 @@ func (x *ReleaseFinish) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseFinish.ProtoReflect.Descriptor instead.
 func (*ReleaseFinish) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{58}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *ReleaseFinish) GetId() string {
@@ -5573,7 +6066,7 @@ type InstanceAttach struct {
 
 func (x *InstanceAttach) Reset() {
 	*x = InstanceAttach{}
-	mi := &file_api_commandpb_command_proto_msgTypes[59]
+	mi := &file_api_commandpb_command_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5585,7 +6078,7 @@ func (x *InstanceAttach) String() string {
 func (*InstanceAttach) ProtoMessage() {}
 
 func (x *InstanceAttach) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[59]
+	mi := &file_api_commandpb_command_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5598,7 +6091,7 @@ func (x *InstanceAttach) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InstanceAttach.ProtoReflect.Descriptor instead.
 func (*InstanceAttach) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{59}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *InstanceAttach) GetInstance() *deploymentpb.Instance {
@@ -5634,7 +6127,7 @@ type InstanceUpdate struct {
 
 func (x *InstanceUpdate) Reset() {
 	*x = InstanceUpdate{}
-	mi := &file_api_commandpb_command_proto_msgTypes[60]
+	mi := &file_api_commandpb_command_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5646,7 +6139,7 @@ func (x *InstanceUpdate) String() string {
 func (*InstanceUpdate) ProtoMessage() {}
 
 func (x *InstanceUpdate) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[60]
+	mi := &file_api_commandpb_command_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5659,7 +6152,7 @@ func (x *InstanceUpdate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InstanceUpdate.ProtoReflect.Descriptor instead.
 func (*InstanceUpdate) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{60}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *InstanceUpdate) GetId() string {
@@ -5792,7 +6285,7 @@ type DeploymentsSleep struct {
 
 func (x *DeploymentsSleep) Reset() {
 	*x = DeploymentsSleep{}
-	mi := &file_api_commandpb_command_proto_msgTypes[61]
+	mi := &file_api_commandpb_command_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5804,7 +6297,7 @@ func (x *DeploymentsSleep) String() string {
 func (*DeploymentsSleep) ProtoMessage() {}
 
 func (x *DeploymentsSleep) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[61]
+	mi := &file_api_commandpb_command_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5817,7 +6310,7 @@ func (x *DeploymentsSleep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeploymentsSleep.ProtoReflect.Descriptor instead.
 func (*DeploymentsSleep) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{61}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *DeploymentsSleep) GetDeployments() []*DeploymentsSleep_Deployment {
@@ -5837,7 +6330,7 @@ type DeploymentsWake struct {
 
 func (x *DeploymentsWake) Reset() {
 	*x = DeploymentsWake{}
-	mi := &file_api_commandpb_command_proto_msgTypes[62]
+	mi := &file_api_commandpb_command_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5849,7 +6342,7 @@ func (x *DeploymentsWake) String() string {
 func (*DeploymentsWake) ProtoMessage() {}
 
 func (x *DeploymentsWake) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[62]
+	mi := &file_api_commandpb_command_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5862,7 +6355,7 @@ func (x *DeploymentsWake) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeploymentsWake.ProtoReflect.Descriptor instead.
 func (*DeploymentsWake) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{62}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *DeploymentsWake) GetIds() []string {
@@ -5884,7 +6377,7 @@ type RestartGrant struct {
 
 func (x *RestartGrant) Reset() {
 	*x = RestartGrant{}
-	mi := &file_api_commandpb_command_proto_msgTypes[63]
+	mi := &file_api_commandpb_command_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5896,7 +6389,7 @@ func (x *RestartGrant) String() string {
 func (*RestartGrant) ProtoMessage() {}
 
 func (x *RestartGrant) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[63]
+	mi := &file_api_commandpb_command_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5909,7 +6402,7 @@ func (x *RestartGrant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestartGrant.ProtoReflect.Descriptor instead.
 func (*RestartGrant) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{63}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *RestartGrant) GetDeploymentId() string {
@@ -5939,7 +6432,7 @@ type ExecStart struct {
 
 func (x *ExecStart) Reset() {
 	*x = ExecStart{}
-	mi := &file_api_commandpb_command_proto_msgTypes[64]
+	mi := &file_api_commandpb_command_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5951,7 +6444,7 @@ func (x *ExecStart) String() string {
 func (*ExecStart) ProtoMessage() {}
 
 func (x *ExecStart) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[64]
+	mi := &file_api_commandpb_command_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5964,7 +6457,7 @@ func (x *ExecStart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecStart.ProtoReflect.Descriptor instead.
 func (*ExecStart) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{64}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *ExecStart) GetSession() *execpb.Session {
@@ -5995,7 +6488,7 @@ type ExecEnd struct {
 
 func (x *ExecEnd) Reset() {
 	*x = ExecEnd{}
-	mi := &file_api_commandpb_command_proto_msgTypes[65]
+	mi := &file_api_commandpb_command_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6007,7 +6500,7 @@ func (x *ExecEnd) String() string {
 func (*ExecEnd) ProtoMessage() {}
 
 func (x *ExecEnd) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[65]
+	mi := &file_api_commandpb_command_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6020,7 +6513,7 @@ func (x *ExecEnd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecEnd.ProtoReflect.Descriptor instead.
 func (*ExecEnd) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{65}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *ExecEnd) GetId() string {
@@ -6060,7 +6553,7 @@ type RunnerAttach struct {
 
 func (x *RunnerAttach) Reset() {
 	*x = RunnerAttach{}
-	mi := &file_api_commandpb_command_proto_msgTypes[66]
+	mi := &file_api_commandpb_command_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6072,7 +6565,7 @@ func (x *RunnerAttach) String() string {
 func (*RunnerAttach) ProtoMessage() {}
 
 func (x *RunnerAttach) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[66]
+	mi := &file_api_commandpb_command_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6085,7 +6578,7 @@ func (x *RunnerAttach) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunnerAttach.ProtoReflect.Descriptor instead.
 func (*RunnerAttach) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{66}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *RunnerAttach) GetRunner() *runnerpb.Runner {
@@ -6108,7 +6601,7 @@ type RunnerDetach struct {
 
 func (x *RunnerDetach) Reset() {
 	*x = RunnerDetach{}
-	mi := &file_api_commandpb_command_proto_msgTypes[67]
+	mi := &file_api_commandpb_command_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6120,7 +6613,7 @@ func (x *RunnerDetach) String() string {
 func (*RunnerDetach) ProtoMessage() {}
 
 func (x *RunnerDetach) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[67]
+	mi := &file_api_commandpb_command_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6133,7 +6626,7 @@ func (x *RunnerDetach) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunnerDetach.ProtoReflect.Descriptor instead.
 func (*RunnerDetach) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{67}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *RunnerDetach) GetId() string {
@@ -6183,7 +6676,7 @@ type SwarmSet struct {
 
 func (x *SwarmSet) Reset() {
 	*x = SwarmSet{}
-	mi := &file_api_commandpb_command_proto_msgTypes[68]
+	mi := &file_api_commandpb_command_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6195,7 +6688,7 @@ func (x *SwarmSet) String() string {
 func (*SwarmSet) ProtoMessage() {}
 
 func (x *SwarmSet) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[68]
+	mi := &file_api_commandpb_command_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6208,7 +6701,7 @@ func (x *SwarmSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SwarmSet.ProtoReflect.Descriptor instead.
 func (*SwarmSet) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{68}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *SwarmSet) GetFence() *deploymentpb.Fence {
@@ -6236,7 +6729,7 @@ type JobSubmit struct {
 
 func (x *JobSubmit) Reset() {
 	*x = JobSubmit{}
-	mi := &file_api_commandpb_command_proto_msgTypes[69]
+	mi := &file_api_commandpb_command_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6248,7 +6741,7 @@ func (x *JobSubmit) String() string {
 func (*JobSubmit) ProtoMessage() {}
 
 func (x *JobSubmit) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[69]
+	mi := &file_api_commandpb_command_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6261,7 +6754,7 @@ func (x *JobSubmit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobSubmit.ProtoReflect.Descriptor instead.
 func (*JobSubmit) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{69}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *JobSubmit) GetId() string {
@@ -6298,7 +6791,7 @@ type JobAssign struct {
 
 func (x *JobAssign) Reset() {
 	*x = JobAssign{}
-	mi := &file_api_commandpb_command_proto_msgTypes[70]
+	mi := &file_api_commandpb_command_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6310,7 +6803,7 @@ func (x *JobAssign) String() string {
 func (*JobAssign) ProtoMessage() {}
 
 func (x *JobAssign) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[70]
+	mi := &file_api_commandpb_command_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6323,7 +6816,7 @@ func (x *JobAssign) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobAssign.ProtoReflect.Descriptor instead.
 func (*JobAssign) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{70}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *JobAssign) GetId() string {
@@ -6357,7 +6850,7 @@ type JobStage struct {
 
 func (x *JobStage) Reset() {
 	*x = JobStage{}
-	mi := &file_api_commandpb_command_proto_msgTypes[71]
+	mi := &file_api_commandpb_command_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6369,7 +6862,7 @@ func (x *JobStage) String() string {
 func (*JobStage) ProtoMessage() {}
 
 func (x *JobStage) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[71]
+	mi := &file_api_commandpb_command_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6382,7 +6875,7 @@ func (x *JobStage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobStage.ProtoReflect.Descriptor instead.
 func (*JobStage) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{71}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *JobStage) GetFence() *deploymentpb.Fence {
@@ -6409,13 +6902,14 @@ type JobFinish struct {
 	OutputTruncated bool                   `protobuf:"varint,6,opt,name=output_truncated,json=outputTruncated,proto3" json:"output_truncated,omitempty"`
 	SealedTokens    []byte                 `protobuf:"bytes,250,opt,name=sealed_tokens,json=sealedTokens,proto3" json:"sealed_tokens,omitempty"` // see waypoint.job.Output; since version 5
 	Report          *jobpb.Report          `protobuf:"bytes,290,opt,name=report,proto3" json:"report,omitempty"`                                 // since version 5
+	Interrupted     bool                   `protobuf:"varint,440,opt,name=interrupted,proto3" json:"interrupted,omitempty"`                      // since version 5
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
 }
 
 func (x *JobFinish) Reset() {
 	*x = JobFinish{}
-	mi := &file_api_commandpb_command_proto_msgTypes[72]
+	mi := &file_api_commandpb_command_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6427,7 +6921,7 @@ func (x *JobFinish) String() string {
 func (*JobFinish) ProtoMessage() {}
 
 func (x *JobFinish) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[72]
+	mi := &file_api_commandpb_command_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6440,7 +6934,7 @@ func (x *JobFinish) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobFinish.ProtoReflect.Descriptor instead.
 func (*JobFinish) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{72}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *JobFinish) GetFence() *deploymentpb.Fence {
@@ -6499,6 +6993,13 @@ func (x *JobFinish) GetReport() *jobpb.Report {
 	return nil
 }
 
+func (x *JobFinish) GetInterrupted() bool {
+	if x != nil {
+		return x.Interrupted
+	}
+	return false
+}
+
 // JobCancel ends a queued job and requests the cancellation of a running one.
 type JobCancel struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -6509,7 +7010,7 @@ type JobCancel struct {
 
 func (x *JobCancel) Reset() {
 	*x = JobCancel{}
-	mi := &file_api_commandpb_command_proto_msgTypes[73]
+	mi := &file_api_commandpb_command_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6521,7 +7022,7 @@ func (x *JobCancel) String() string {
 func (*JobCancel) ProtoMessage() {}
 
 func (x *JobCancel) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[73]
+	mi := &file_api_commandpb_command_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6534,7 +7035,7 @@ func (x *JobCancel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobCancel.ProtoReflect.Descriptor instead.
 func (*JobCancel) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{73}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *JobCancel) GetId() string {
@@ -6558,7 +7059,7 @@ type JobExpire struct {
 
 func (x *JobExpire) Reset() {
 	*x = JobExpire{}
-	mi := &file_api_commandpb_command_proto_msgTypes[74]
+	mi := &file_api_commandpb_command_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6570,7 +7071,7 @@ func (x *JobExpire) String() string {
 func (*JobExpire) ProtoMessage() {}
 
 func (x *JobExpire) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[74]
+	mi := &file_api_commandpb_command_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6583,7 +7084,7 @@ func (x *JobExpire) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobExpire.ProtoReflect.Descriptor instead.
 func (*JobExpire) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{74}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *JobExpire) GetFence() *deploymentpb.Fence {
@@ -6631,7 +7132,7 @@ type Prune struct {
 
 func (x *Prune) Reset() {
 	*x = Prune{}
-	mi := &file_api_commandpb_command_proto_msgTypes[75]
+	mi := &file_api_commandpb_command_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6643,7 +7144,7 @@ func (x *Prune) String() string {
 func (*Prune) ProtoMessage() {}
 
 func (x *Prune) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[75]
+	mi := &file_api_commandpb_command_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6656,7 +7157,7 @@ func (x *Prune) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Prune.ProtoReflect.Descriptor instead.
 func (*Prune) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{75}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *Prune) GetMax() uint32 {
@@ -6712,7 +7213,7 @@ type HostnameAdd struct {
 
 func (x *HostnameAdd) Reset() {
 	*x = HostnameAdd{}
-	mi := &file_api_commandpb_command_proto_msgTypes[76]
+	mi := &file_api_commandpb_command_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6724,7 +7225,7 @@ func (x *HostnameAdd) String() string {
 func (*HostnameAdd) ProtoMessage() {}
 
 func (x *HostnameAdd) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[76]
+	mi := &file_api_commandpb_command_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6737,7 +7238,7 @@ func (x *HostnameAdd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HostnameAdd.ProtoReflect.Descriptor instead.
 func (*HostnameAdd) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{76}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *HostnameAdd) GetHostname() *hostnamepb.Hostname {
@@ -6756,7 +7257,7 @@ type HostnameDelete struct {
 
 func (x *HostnameDelete) Reset() {
 	*x = HostnameDelete{}
-	mi := &file_api_commandpb_command_proto_msgTypes[77]
+	mi := &file_api_commandpb_command_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6768,7 +7269,7 @@ func (x *HostnameDelete) String() string {
 func (*HostnameDelete) ProtoMessage() {}
 
 func (x *HostnameDelete) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[77]
+	mi := &file_api_commandpb_command_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6781,7 +7282,7 @@ func (x *HostnameDelete) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HostnameDelete.ProtoReflect.Descriptor instead.
 func (*HostnameDelete) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{77}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *HostnameDelete) GetName() string {
@@ -6803,7 +7304,7 @@ type LabelsReserve struct {
 
 func (x *LabelsReserve) Reset() {
 	*x = LabelsReserve{}
-	mi := &file_api_commandpb_command_proto_msgTypes[78]
+	mi := &file_api_commandpb_command_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6815,7 +7316,7 @@ func (x *LabelsReserve) String() string {
 func (*LabelsReserve) ProtoMessage() {}
 
 func (x *LabelsReserve) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[78]
+	mi := &file_api_commandpb_command_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6828,7 +7329,7 @@ func (x *LabelsReserve) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LabelsReserve.ProtoReflect.Descriptor instead.
 func (*LabelsReserve) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{78}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *LabelsReserve) GetApp() *apppb.Ref {
@@ -6862,7 +7363,7 @@ type HostnameRedirect struct {
 
 func (x *HostnameRedirect) Reset() {
 	*x = HostnameRedirect{}
-	mi := &file_api_commandpb_command_proto_msgTypes[79]
+	mi := &file_api_commandpb_command_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6874,7 +7375,7 @@ func (x *HostnameRedirect) String() string {
 func (*HostnameRedirect) ProtoMessage() {}
 
 func (x *HostnameRedirect) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[79]
+	mi := &file_api_commandpb_command_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6887,7 +7388,7 @@ func (x *HostnameRedirect) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HostnameRedirect.ProtoReflect.Descriptor instead.
 func (*HostnameRedirect) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{79}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *HostnameRedirect) GetHostname() *hostnamepb.Hostname {
@@ -6909,7 +7410,7 @@ type PathAdd struct {
 
 func (x *PathAdd) Reset() {
 	*x = PathAdd{}
-	mi := &file_api_commandpb_command_proto_msgTypes[80]
+	mi := &file_api_commandpb_command_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6921,7 +7422,7 @@ func (x *PathAdd) String() string {
 func (*PathAdd) ProtoMessage() {}
 
 func (x *PathAdd) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[80]
+	mi := &file_api_commandpb_command_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6934,7 +7435,7 @@ func (x *PathAdd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PathAdd.ProtoReflect.Descriptor instead.
 func (*PathAdd) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{80}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *PathAdd) GetHost() string {
@@ -6968,7 +7469,7 @@ type PathDelete struct {
 
 func (x *PathDelete) Reset() {
 	*x = PathDelete{}
-	mi := &file_api_commandpb_command_proto_msgTypes[81]
+	mi := &file_api_commandpb_command_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6980,7 +7481,7 @@ func (x *PathDelete) String() string {
 func (*PathDelete) ProtoMessage() {}
 
 func (x *PathDelete) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[81]
+	mi := &file_api_commandpb_command_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6993,7 +7494,7 @@ func (x *PathDelete) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PathDelete.ProtoReflect.Descriptor instead.
 func (*PathDelete) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{81}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *PathDelete) GetHost() string {
@@ -7023,7 +7524,7 @@ type RulesSet struct {
 
 func (x *RulesSet) Reset() {
 	*x = RulesSet{}
-	mi := &file_api_commandpb_command_proto_msgTypes[82]
+	mi := &file_api_commandpb_command_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7035,7 +7536,7 @@ func (x *RulesSet) String() string {
 func (*RulesSet) ProtoMessage() {}
 
 func (x *RulesSet) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[82]
+	mi := &file_api_commandpb_command_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7048,7 +7549,7 @@ func (x *RulesSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RulesSet.ProtoReflect.Descriptor instead.
 func (*RulesSet) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{82}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *RulesSet) GetApp() *apppb.Ref {
@@ -7090,7 +7591,7 @@ type MaintenanceSet struct {
 
 func (x *MaintenanceSet) Reset() {
 	*x = MaintenanceSet{}
-	mi := &file_api_commandpb_command_proto_msgTypes[83]
+	mi := &file_api_commandpb_command_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7102,7 +7603,7 @@ func (x *MaintenanceSet) String() string {
 func (*MaintenanceSet) ProtoMessage() {}
 
 func (x *MaintenanceSet) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[83]
+	mi := &file_api_commandpb_command_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7115,7 +7616,7 @@ func (x *MaintenanceSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MaintenanceSet.ProtoReflect.Descriptor instead.
 func (*MaintenanceSet) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{83}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *MaintenanceSet) GetApp() *apppb.Ref {
@@ -7142,7 +7643,7 @@ type PortRangesChange struct {
 
 func (x *PortRangesChange) Reset() {
 	*x = PortRangesChange{}
-	mi := &file_api_commandpb_command_proto_msgTypes[84]
+	mi := &file_api_commandpb_command_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7154,7 +7655,7 @@ func (x *PortRangesChange) String() string {
 func (*PortRangesChange) ProtoMessage() {}
 
 func (x *PortRangesChange) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[84]
+	mi := &file_api_commandpb_command_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7167,7 +7668,7 @@ func (x *PortRangesChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PortRangesChange.ProtoReflect.Descriptor instead.
 func (*PortRangesChange) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{84}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *PortRangesChange) GetChange() *portpb.ChangeRangesRequest {
@@ -7188,7 +7689,7 @@ type PortsReport struct {
 
 func (x *PortsReport) Reset() {
 	*x = PortsReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[85]
+	mi := &file_api_commandpb_command_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7200,7 +7701,7 @@ func (x *PortsReport) String() string {
 func (*PortsReport) ProtoMessage() {}
 
 func (x *PortsReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[85]
+	mi := &file_api_commandpb_command_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7213,7 +7714,7 @@ func (x *PortsReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PortsReport.ProtoReflect.Descriptor instead.
 func (*PortsReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{85}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *PortsReport) GetNodeId() string {
@@ -7240,7 +7741,7 @@ type PortResult struct {
 
 func (x *PortResult) Reset() {
 	*x = PortResult{}
-	mi := &file_api_commandpb_command_proto_msgTypes[86]
+	mi := &file_api_commandpb_command_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7252,7 +7753,7 @@ func (x *PortResult) String() string {
 func (*PortResult) ProtoMessage() {}
 
 func (x *PortResult) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[86]
+	mi := &file_api_commandpb_command_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7265,7 +7766,7 @@ func (x *PortResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PortResult.ProtoReflect.Descriptor instead.
 func (*PortResult) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{86}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *PortResult) GetNumber() uint32 {
@@ -7297,7 +7798,7 @@ type ScheduleDue struct {
 
 func (x *ScheduleDue) Reset() {
 	*x = ScheduleDue{}
-	mi := &file_api_commandpb_command_proto_msgTypes[87]
+	mi := &file_api_commandpb_command_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7309,7 +7810,7 @@ func (x *ScheduleDue) String() string {
 func (*ScheduleDue) ProtoMessage() {}
 
 func (x *ScheduleDue) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[87]
+	mi := &file_api_commandpb_command_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7322,7 +7823,7 @@ func (x *ScheduleDue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleDue.ProtoReflect.Descriptor instead.
 func (*ScheduleDue) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{87}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *ScheduleDue) GetApp() *apppb.Ref {
@@ -7379,7 +7880,7 @@ type ScheduleStart struct {
 
 func (x *ScheduleStart) Reset() {
 	*x = ScheduleStart{}
-	mi := &file_api_commandpb_command_proto_msgTypes[88]
+	mi := &file_api_commandpb_command_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7391,7 +7892,7 @@ func (x *ScheduleStart) String() string {
 func (*ScheduleStart) ProtoMessage() {}
 
 func (x *ScheduleStart) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[88]
+	mi := &file_api_commandpb_command_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7404,7 +7905,7 @@ func (x *ScheduleStart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleStart.ProtoReflect.Descriptor instead.
 func (*ScheduleStart) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{88}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *ScheduleStart) GetApp() *apppb.Ref {
@@ -7439,7 +7940,7 @@ type ScheduleStop struct {
 
 func (x *ScheduleStop) Reset() {
 	*x = ScheduleStop{}
-	mi := &file_api_commandpb_command_proto_msgTypes[89]
+	mi := &file_api_commandpb_command_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7451,7 +7952,7 @@ func (x *ScheduleStop) String() string {
 func (*ScheduleStop) ProtoMessage() {}
 
 func (x *ScheduleStop) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[89]
+	mi := &file_api_commandpb_command_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7464,7 +7965,7 @@ func (x *ScheduleStop) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleStop.ProtoReflect.Descriptor instead.
 func (*ScheduleStop) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{89}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *ScheduleStop) GetApp() *apppb.Ref {
@@ -7493,7 +7994,7 @@ type ScheduleClaim struct {
 
 func (x *ScheduleClaim) Reset() {
 	*x = ScheduleClaim{}
-	mi := &file_api_commandpb_command_proto_msgTypes[90]
+	mi := &file_api_commandpb_command_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7505,7 +8006,7 @@ func (x *ScheduleClaim) String() string {
 func (*ScheduleClaim) ProtoMessage() {}
 
 func (x *ScheduleClaim) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[90]
+	mi := &file_api_commandpb_command_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7518,7 +8019,7 @@ func (x *ScheduleClaim) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleClaim.ProtoReflect.Descriptor instead.
 func (*ScheduleClaim) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{90}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *ScheduleClaim) GetId() string {
@@ -7558,7 +8059,7 @@ type ScheduleReport struct {
 
 func (x *ScheduleReport) Reset() {
 	*x = ScheduleReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[91]
+	mi := &file_api_commandpb_command_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7570,7 +8071,7 @@ func (x *ScheduleReport) String() string {
 func (*ScheduleReport) ProtoMessage() {}
 
 func (x *ScheduleReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[91]
+	mi := &file_api_commandpb_command_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7583,7 +8084,7 @@ func (x *ScheduleReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleReport.ProtoReflect.Descriptor instead.
 func (*ScheduleReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{91}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *ScheduleReport) GetId() string {
@@ -7637,7 +8138,7 @@ type URLSettingsSet struct {
 
 func (x *URLSettingsSet) Reset() {
 	*x = URLSettingsSet{}
-	mi := &file_api_commandpb_command_proto_msgTypes[92]
+	mi := &file_api_commandpb_command_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7649,7 +8150,7 @@ func (x *URLSettingsSet) String() string {
 func (*URLSettingsSet) ProtoMessage() {}
 
 func (x *URLSettingsSet) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[92]
+	mi := &file_api_commandpb_command_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7662,7 +8163,7 @@ func (x *URLSettingsSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use URLSettingsSet.ProtoReflect.Descriptor instead.
 func (*URLSettingsSet) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{92}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *URLSettingsSet) GetSettings() *hostnamepb.Settings {
@@ -7681,7 +8182,7 @@ type CertificatePut struct {
 
 func (x *CertificatePut) Reset() {
 	*x = CertificatePut{}
-	mi := &file_api_commandpb_command_proto_msgTypes[93]
+	mi := &file_api_commandpb_command_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7693,7 +8194,7 @@ func (x *CertificatePut) String() string {
 func (*CertificatePut) ProtoMessage() {}
 
 func (x *CertificatePut) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[93]
+	mi := &file_api_commandpb_command_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7706,7 +8207,7 @@ func (x *CertificatePut) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificatePut.ProtoReflect.Descriptor instead.
 func (*CertificatePut) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{93}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *CertificatePut) GetCertificate() *hostnamepb.Certificate {
@@ -7725,7 +8226,7 @@ type CertificateDelete struct {
 
 func (x *CertificateDelete) Reset() {
 	*x = CertificateDelete{}
-	mi := &file_api_commandpb_command_proto_msgTypes[94]
+	mi := &file_api_commandpb_command_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7737,7 +8238,7 @@ func (x *CertificateDelete) String() string {
 func (*CertificateDelete) ProtoMessage() {}
 
 func (x *CertificateDelete) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[94]
+	mi := &file_api_commandpb_command_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7750,7 +8251,7 @@ func (x *CertificateDelete) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificateDelete.ProtoReflect.Descriptor instead.
 func (*CertificateDelete) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{94}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *CertificateDelete) GetName() string {
@@ -7770,7 +8271,7 @@ type ChallengeSet struct {
 
 func (x *ChallengeSet) Reset() {
 	*x = ChallengeSet{}
-	mi := &file_api_commandpb_command_proto_msgTypes[95]
+	mi := &file_api_commandpb_command_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7782,7 +8283,7 @@ func (x *ChallengeSet) String() string {
 func (*ChallengeSet) ProtoMessage() {}
 
 func (x *ChallengeSet) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[95]
+	mi := &file_api_commandpb_command_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7795,7 +8296,7 @@ func (x *ChallengeSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChallengeSet.ProtoReflect.Descriptor instead.
 func (*ChallengeSet) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{95}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *ChallengeSet) GetChallenge() *hostnamepb.Challenge {
@@ -7815,7 +8316,7 @@ type NotifyAdd struct {
 
 func (x *NotifyAdd) Reset() {
 	*x = NotifyAdd{}
-	mi := &file_api_commandpb_command_proto_msgTypes[96]
+	mi := &file_api_commandpb_command_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7827,7 +8328,7 @@ func (x *NotifyAdd) String() string {
 func (*NotifyAdd) ProtoMessage() {}
 
 func (x *NotifyAdd) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[96]
+	mi := &file_api_commandpb_command_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7840,7 +8341,7 @@ func (x *NotifyAdd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotifyAdd.ProtoReflect.Descriptor instead.
 func (*NotifyAdd) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{96}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *NotifyAdd) GetTarget() *notifypb.Target {
@@ -7859,7 +8360,7 @@ type NotifyRemove struct {
 
 func (x *NotifyRemove) Reset() {
 	*x = NotifyRemove{}
-	mi := &file_api_commandpb_command_proto_msgTypes[97]
+	mi := &file_api_commandpb_command_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7871,7 +8372,7 @@ func (x *NotifyRemove) String() string {
 func (*NotifyRemove) ProtoMessage() {}
 
 func (x *NotifyRemove) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[97]
+	mi := &file_api_commandpb_command_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7884,7 +8385,7 @@ func (x *NotifyRemove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotifyRemove.ProtoReflect.Descriptor instead.
 func (*NotifyRemove) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{97}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *NotifyRemove) GetId() string {
@@ -7905,7 +8406,7 @@ type NotifyTest struct {
 
 func (x *NotifyTest) Reset() {
 	*x = NotifyTest{}
-	mi := &file_api_commandpb_command_proto_msgTypes[98]
+	mi := &file_api_commandpb_command_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7917,7 +8418,7 @@ func (x *NotifyTest) String() string {
 func (*NotifyTest) ProtoMessage() {}
 
 func (x *NotifyTest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[98]
+	mi := &file_api_commandpb_command_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7930,7 +8431,7 @@ func (x *NotifyTest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotifyTest.ProtoReflect.Descriptor instead.
 func (*NotifyTest) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{98}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *NotifyTest) GetId() string {
@@ -7958,7 +8459,7 @@ type NotifyAlerts struct {
 
 func (x *NotifyAlerts) Reset() {
 	*x = NotifyAlerts{}
-	mi := &file_api_commandpb_command_proto_msgTypes[99]
+	mi := &file_api_commandpb_command_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7970,7 +8471,7 @@ func (x *NotifyAlerts) String() string {
 func (*NotifyAlerts) ProtoMessage() {}
 
 func (x *NotifyAlerts) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[99]
+	mi := &file_api_commandpb_command_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7983,7 +8484,7 @@ func (x *NotifyAlerts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotifyAlerts.ProtoReflect.Descriptor instead.
 func (*NotifyAlerts) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{99}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *NotifyAlerts) GetAlerts() []*notifypb.Alert {
@@ -8014,7 +8515,7 @@ type NotifyAttempt struct {
 
 func (x *NotifyAttempt) Reset() {
 	*x = NotifyAttempt{}
-	mi := &file_api_commandpb_command_proto_msgTypes[100]
+	mi := &file_api_commandpb_command_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8026,7 +8527,7 @@ func (x *NotifyAttempt) String() string {
 func (*NotifyAttempt) ProtoMessage() {}
 
 func (x *NotifyAttempt) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[100]
+	mi := &file_api_commandpb_command_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8039,7 +8540,7 @@ func (x *NotifyAttempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotifyAttempt.ProtoReflect.Descriptor instead.
 func (*NotifyAttempt) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{100}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *NotifyAttempt) GetId() string {
@@ -8084,7 +8585,7 @@ type NotifyReport struct {
 
 func (x *NotifyReport) Reset() {
 	*x = NotifyReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[101]
+	mi := &file_api_commandpb_command_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8096,7 +8597,7 @@ func (x *NotifyReport) String() string {
 func (*NotifyReport) ProtoMessage() {}
 
 func (x *NotifyReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[101]
+	mi := &file_api_commandpb_command_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8109,7 +8610,7 @@ func (x *NotifyReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotifyReport.ProtoReflect.Descriptor instead.
 func (*NotifyReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{101}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *NotifyReport) GetId() string {
@@ -8158,7 +8659,7 @@ type PostAttempt struct {
 
 func (x *PostAttempt) Reset() {
 	*x = PostAttempt{}
-	mi := &file_api_commandpb_command_proto_msgTypes[102]
+	mi := &file_api_commandpb_command_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8170,7 +8671,7 @@ func (x *PostAttempt) String() string {
 func (*PostAttempt) ProtoMessage() {}
 
 func (x *PostAttempt) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[102]
+	mi := &file_api_commandpb_command_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8183,7 +8684,7 @@ func (x *PostAttempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PostAttempt.ProtoReflect.Descriptor instead.
 func (*PostAttempt) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{102}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *PostAttempt) GetProject() string {
@@ -8216,7 +8717,7 @@ type PostReport struct {
 
 func (x *PostReport) Reset() {
 	*x = PostReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[103]
+	mi := &file_api_commandpb_command_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8228,7 +8729,7 @@ func (x *PostReport) String() string {
 func (*PostReport) ProtoMessage() {}
 
 func (x *PostReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[103]
+	mi := &file_api_commandpb_command_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8241,7 +8742,7 @@ func (x *PostReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PostReport.ProtoReflect.Descriptor instead.
 func (*PostReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{103}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *PostReport) GetProject() string {
@@ -8303,7 +8804,7 @@ type LockTxn struct {
 
 func (x *LockTxn) Reset() {
 	*x = LockTxn{}
-	mi := &file_api_commandpb_command_proto_msgTypes[104]
+	mi := &file_api_commandpb_command_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8315,7 +8816,7 @@ func (x *LockTxn) String() string {
 func (*LockTxn) ProtoMessage() {}
 
 func (x *LockTxn) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[104]
+	mi := &file_api_commandpb_command_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8328,7 +8829,7 @@ func (x *LockTxn) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockTxn.ProtoReflect.Descriptor instead.
 func (*LockTxn) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{104}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *LockTxn) GetTxn() *lockpb.TxnRequest {
@@ -8349,7 +8850,7 @@ type LockGrant struct {
 
 func (x *LockGrant) Reset() {
 	*x = LockGrant{}
-	mi := &file_api_commandpb_command_proto_msgTypes[105]
+	mi := &file_api_commandpb_command_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8361,7 +8862,7 @@ func (x *LockGrant) String() string {
 func (*LockGrant) ProtoMessage() {}
 
 func (x *LockGrant) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[105]
+	mi := &file_api_commandpb_command_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8374,7 +8875,7 @@ func (x *LockGrant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockGrant.ProtoReflect.Descriptor instead.
 func (*LockGrant) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{105}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *LockGrant) GetId() int64 {
@@ -8401,7 +8902,7 @@ type LockRevoke struct {
 
 func (x *LockRevoke) Reset() {
 	*x = LockRevoke{}
-	mi := &file_api_commandpb_command_proto_msgTypes[106]
+	mi := &file_api_commandpb_command_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8413,7 +8914,7 @@ func (x *LockRevoke) String() string {
 func (*LockRevoke) ProtoMessage() {}
 
 func (x *LockRevoke) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[106]
+	mi := &file_api_commandpb_command_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8426,7 +8927,7 @@ func (x *LockRevoke) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockRevoke.ProtoReflect.Descriptor instead.
 func (*LockRevoke) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{106}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *LockRevoke) GetId() int64 {
@@ -8446,7 +8947,7 @@ type LockExpire struct {
 
 func (x *LockExpire) Reset() {
 	*x = LockExpire{}
-	mi := &file_api_commandpb_command_proto_msgTypes[107]
+	mi := &file_api_commandpb_command_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8458,7 +8959,7 @@ func (x *LockExpire) String() string {
 func (*LockExpire) ProtoMessage() {}
 
 func (x *LockExpire) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[107]
+	mi := &file_api_commandpb_command_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8471,7 +8972,7 @@ func (x *LockExpire) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockExpire.ProtoReflect.Descriptor instead.
 func (*LockExpire) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{107}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *LockExpire) GetLeases() []*lockpb.Lease {
@@ -8495,7 +8996,7 @@ type Request struct {
 
 func (x *Request) Reset() {
 	*x = Request{}
-	mi := &file_api_commandpb_command_proto_msgTypes[108]
+	mi := &file_api_commandpb_command_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8507,7 +9008,7 @@ func (x *Request) String() string {
 func (*Request) ProtoMessage() {}
 
 func (x *Request) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[108]
+	mi := &file_api_commandpb_command_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8520,7 +9021,7 @@ func (x *Request) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Request.ProtoReflect.Descriptor instead.
 func (*Request) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{108}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *Request) GetTokenId() string {
@@ -8573,7 +9074,7 @@ type Meta struct {
 
 func (x *Meta) Reset() {
 	*x = Meta{}
-	mi := &file_api_commandpb_command_proto_msgTypes[109]
+	mi := &file_api_commandpb_command_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8585,7 +9086,7 @@ func (x *Meta) String() string {
 func (*Meta) ProtoMessage() {}
 
 func (x *Meta) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[109]
+	mi := &file_api_commandpb_command_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8598,7 +9099,7 @@ func (x *Meta) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Meta.ProtoReflect.Descriptor instead.
 func (*Meta) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{109}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *Meta) GetClusterId() string {
@@ -8657,7 +9158,7 @@ type Counters struct {
 
 func (x *Counters) Reset() {
 	*x = Counters{}
-	mi := &file_api_commandpb_command_proto_msgTypes[110]
+	mi := &file_api_commandpb_command_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8669,7 +9170,7 @@ func (x *Counters) String() string {
 func (*Counters) ProtoMessage() {}
 
 func (x *Counters) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[110]
+	mi := &file_api_commandpb_command_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8682,7 +9183,7 @@ func (x *Counters) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Counters.ProtoReflect.Descriptor instead.
 func (*Counters) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{110}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *Counters) GetApp() *apppb.Ref {
@@ -8730,7 +9231,7 @@ type SnapshotEnd struct {
 
 func (x *SnapshotEnd) Reset() {
 	*x = SnapshotEnd{}
-	mi := &file_api_commandpb_command_proto_msgTypes[111]
+	mi := &file_api_commandpb_command_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8742,7 +9243,7 @@ func (x *SnapshotEnd) String() string {
 func (*SnapshotEnd) ProtoMessage() {}
 
 func (x *SnapshotEnd) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[111]
+	mi := &file_api_commandpb_command_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8755,7 +9256,7 @@ func (x *SnapshotEnd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotEnd.ProtoReflect.Descriptor instead.
 func (*SnapshotEnd) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{111}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *SnapshotEnd) GetTables() []*TableRows {
@@ -8775,7 +9276,7 @@ type TableRows struct {
 
 func (x *TableRows) Reset() {
 	*x = TableRows{}
-	mi := &file_api_commandpb_command_proto_msgTypes[112]
+	mi := &file_api_commandpb_command_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8787,7 +9288,7 @@ func (x *TableRows) String() string {
 func (*TableRows) ProtoMessage() {}
 
 func (x *TableRows) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[112]
+	mi := &file_api_commandpb_command_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8800,7 +9301,7 @@ func (x *TableRows) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TableRows.ProtoReflect.Descriptor instead.
 func (*TableRows) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{112}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *TableRows) GetTable() string {
@@ -8827,7 +9328,7 @@ type MachineSettingsSet struct {
 
 func (x *MachineSettingsSet) Reset() {
 	*x = MachineSettingsSet{}
-	mi := &file_api_commandpb_command_proto_msgTypes[113]
+	mi := &file_api_commandpb_command_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8839,7 +9340,7 @@ func (x *MachineSettingsSet) String() string {
 func (*MachineSettingsSet) ProtoMessage() {}
 
 func (x *MachineSettingsSet) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[113]
+	mi := &file_api_commandpb_command_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8852,7 +9353,7 @@ func (x *MachineSettingsSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineSettingsSet.ProtoReflect.Descriptor instead.
 func (*MachineSettingsSet) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{113}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{119}
 }
 
 func (x *MachineSettingsSet) GetChange() *machinepb.SetSettingsRequest {
@@ -8874,7 +9375,7 @@ type MachineRegister struct {
 
 func (x *MachineRegister) Reset() {
 	*x = MachineRegister{}
-	mi := &file_api_commandpb_command_proto_msgTypes[114]
+	mi := &file_api_commandpb_command_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8886,7 +9387,7 @@ func (x *MachineRegister) String() string {
 func (*MachineRegister) ProtoMessage() {}
 
 func (x *MachineRegister) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[114]
+	mi := &file_api_commandpb_command_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8899,7 +9400,7 @@ func (x *MachineRegister) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineRegister.ProtoReflect.Descriptor instead.
 func (*MachineRegister) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{114}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *MachineRegister) GetMachine() *machinepb.Machine {
@@ -8926,7 +9427,7 @@ type MachineRemove struct {
 
 func (x *MachineRemove) Reset() {
 	*x = MachineRemove{}
-	mi := &file_api_commandpb_command_proto_msgTypes[115]
+	mi := &file_api_commandpb_command_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8938,7 +9439,7 @@ func (x *MachineRemove) String() string {
 func (*MachineRemove) ProtoMessage() {}
 
 func (x *MachineRemove) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[115]
+	mi := &file_api_commandpb_command_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8951,7 +9452,7 @@ func (x *MachineRemove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineRemove.ProtoReflect.Descriptor instead.
 func (*MachineRemove) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{115}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *MachineRemove) GetName() string {
@@ -8971,7 +9472,7 @@ type MachineLabel struct {
 
 func (x *MachineLabel) Reset() {
 	*x = MachineLabel{}
-	mi := &file_api_commandpb_command_proto_msgTypes[116]
+	mi := &file_api_commandpb_command_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8983,7 +9484,7 @@ func (x *MachineLabel) String() string {
 func (*MachineLabel) ProtoMessage() {}
 
 func (x *MachineLabel) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[116]
+	mi := &file_api_commandpb_command_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8996,7 +9497,7 @@ func (x *MachineLabel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineLabel.ProtoReflect.Descriptor instead.
 func (*MachineLabel) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{116}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{122}
 }
 
 func (x *MachineLabel) GetRequest() *machinepb.LabelRequest {
@@ -9016,7 +9517,7 @@ type MachineReport struct {
 
 func (x *MachineReport) Reset() {
 	*x = MachineReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[117]
+	mi := &file_api_commandpb_command_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9028,7 +9529,7 @@ func (x *MachineReport) String() string {
 func (*MachineReport) ProtoMessage() {}
 
 func (x *MachineReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[117]
+	mi := &file_api_commandpb_command_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9041,7 +9542,7 @@ func (x *MachineReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineReport.ProtoReflect.Descriptor instead.
 func (*MachineReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{117}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{123}
 }
 
 func (x *MachineReport) GetFacts() *machinepb.Facts {
@@ -9065,7 +9566,7 @@ type MachineDrain struct {
 
 func (x *MachineDrain) Reset() {
 	*x = MachineDrain{}
-	mi := &file_api_commandpb_command_proto_msgTypes[118]
+	mi := &file_api_commandpb_command_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9077,7 +9578,7 @@ func (x *MachineDrain) String() string {
 func (*MachineDrain) ProtoMessage() {}
 
 func (x *MachineDrain) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[118]
+	mi := &file_api_commandpb_command_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9090,7 +9591,7 @@ func (x *MachineDrain) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineDrain.ProtoReflect.Descriptor instead.
 func (*MachineDrain) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{118}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{124}
 }
 
 func (x *MachineDrain) GetName() string {
@@ -9131,7 +9632,7 @@ type MachineResume struct {
 
 func (x *MachineResume) Reset() {
 	*x = MachineResume{}
-	mi := &file_api_commandpb_command_proto_msgTypes[119]
+	mi := &file_api_commandpb_command_proto_msgTypes[125]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9143,7 +9644,7 @@ func (x *MachineResume) String() string {
 func (*MachineResume) ProtoMessage() {}
 
 func (x *MachineResume) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[119]
+	mi := &file_api_commandpb_command_proto_msgTypes[125]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9156,7 +9657,7 @@ func (x *MachineResume) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineResume.ProtoReflect.Descriptor instead.
 func (*MachineResume) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{119}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{125}
 }
 
 func (x *MachineResume) GetName() string {
@@ -9186,7 +9687,7 @@ type MachineProgress struct {
 
 func (x *MachineProgress) Reset() {
 	*x = MachineProgress{}
-	mi := &file_api_commandpb_command_proto_msgTypes[120]
+	mi := &file_api_commandpb_command_proto_msgTypes[126]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9198,7 +9699,7 @@ func (x *MachineProgress) String() string {
 func (*MachineProgress) ProtoMessage() {}
 
 func (x *MachineProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[120]
+	mi := &file_api_commandpb_command_proto_msgTypes[126]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9211,7 +9712,7 @@ func (x *MachineProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineProgress.ProtoReflect.Descriptor instead.
 func (*MachineProgress) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{120}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{126}
 }
 
 func (x *MachineProgress) GetName() string {
@@ -9275,7 +9776,7 @@ type CopiesProvide struct {
 
 func (x *CopiesProvide) Reset() {
 	*x = CopiesProvide{}
-	mi := &file_api_commandpb_command_proto_msgTypes[121]
+	mi := &file_api_commandpb_command_proto_msgTypes[127]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9287,7 +9788,7 @@ func (x *CopiesProvide) String() string {
 func (*CopiesProvide) ProtoMessage() {}
 
 func (x *CopiesProvide) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[121]
+	mi := &file_api_commandpb_command_proto_msgTypes[127]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9300,7 +9801,7 @@ func (x *CopiesProvide) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesProvide.ProtoReflect.Descriptor instead.
 func (*CopiesProvide) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{121}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{127}
 }
 
 func (x *CopiesProvide) GetRequest() *copiespb.ProvideRequest {
@@ -9327,7 +9828,7 @@ type CopiesReport struct {
 
 func (x *CopiesReport) Reset() {
 	*x = CopiesReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[122]
+	mi := &file_api_commandpb_command_proto_msgTypes[128]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9339,7 +9840,7 @@ func (x *CopiesReport) String() string {
 func (*CopiesReport) ProtoMessage() {}
 
 func (x *CopiesReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[122]
+	mi := &file_api_commandpb_command_proto_msgTypes[128]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9352,7 +9853,7 @@ func (x *CopiesReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesReport.ProtoReflect.Descriptor instead.
 func (*CopiesReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{122}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{128}
 }
 
 func (x *CopiesReport) GetRequest() *copiespb.ReportRequest {
@@ -9372,7 +9873,7 @@ type CopiesConfirmers struct {
 
 func (x *CopiesConfirmers) Reset() {
 	*x = CopiesConfirmers{}
-	mi := &file_api_commandpb_command_proto_msgTypes[123]
+	mi := &file_api_commandpb_command_proto_msgTypes[129]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9384,7 +9885,7 @@ func (x *CopiesConfirmers) String() string {
 func (*CopiesConfirmers) ProtoMessage() {}
 
 func (x *CopiesConfirmers) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[123]
+	mi := &file_api_commandpb_command_proto_msgTypes[129]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9397,7 +9898,7 @@ func (x *CopiesConfirmers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesConfirmers.ProtoReflect.Descriptor instead.
 func (*CopiesConfirmers) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{123}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{129}
 }
 
 func (x *CopiesConfirmers) GetRequest() *copiespb.SetConfirmersRequest {
@@ -9417,7 +9918,7 @@ type CopiesSnapshot struct {
 
 func (x *CopiesSnapshot) Reset() {
 	*x = CopiesSnapshot{}
-	mi := &file_api_commandpb_command_proto_msgTypes[124]
+	mi := &file_api_commandpb_command_proto_msgTypes[130]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9429,7 +9930,7 @@ func (x *CopiesSnapshot) String() string {
 func (*CopiesSnapshot) ProtoMessage() {}
 
 func (x *CopiesSnapshot) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[124]
+	mi := &file_api_commandpb_command_proto_msgTypes[130]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9442,7 +9943,7 @@ func (x *CopiesSnapshot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesSnapshot.ProtoReflect.Descriptor instead.
 func (*CopiesSnapshot) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{124}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{130}
 }
 
 func (x *CopiesSnapshot) GetRequest() *copiespb.TakeSnapshotRequest {
@@ -9462,7 +9963,7 @@ type CopiesPlaced struct {
 
 func (x *CopiesPlaced) Reset() {
 	*x = CopiesPlaced{}
-	mi := &file_api_commandpb_command_proto_msgTypes[125]
+	mi := &file_api_commandpb_command_proto_msgTypes[131]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9474,7 +9975,7 @@ func (x *CopiesPlaced) String() string {
 func (*CopiesPlaced) ProtoMessage() {}
 
 func (x *CopiesPlaced) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[125]
+	mi := &file_api_commandpb_command_proto_msgTypes[131]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9487,7 +9988,7 @@ func (x *CopiesPlaced) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesPlaced.ProtoReflect.Descriptor instead.
 func (*CopiesPlaced) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{125}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{131}
 }
 
 func (x *CopiesPlaced) GetRequest() *copiespb.PlacedRequest {
@@ -9507,7 +10008,7 @@ type CopiesMove struct {
 
 func (x *CopiesMove) Reset() {
 	*x = CopiesMove{}
-	mi := &file_api_commandpb_command_proto_msgTypes[126]
+	mi := &file_api_commandpb_command_proto_msgTypes[132]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9519,7 +10020,7 @@ func (x *CopiesMove) String() string {
 func (*CopiesMove) ProtoMessage() {}
 
 func (x *CopiesMove) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[126]
+	mi := &file_api_commandpb_command_proto_msgTypes[132]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9532,7 +10033,7 @@ func (x *CopiesMove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesMove.ProtoReflect.Descriptor instead.
 func (*CopiesMove) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{126}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{132}
 }
 
 func (x *CopiesMove) GetRequest() *copiespb.MoveRequest {
@@ -9554,7 +10055,7 @@ type CopiesRestore struct {
 
 func (x *CopiesRestore) Reset() {
 	*x = CopiesRestore{}
-	mi := &file_api_commandpb_command_proto_msgTypes[127]
+	mi := &file_api_commandpb_command_proto_msgTypes[133]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9566,7 +10067,7 @@ func (x *CopiesRestore) String() string {
 func (*CopiesRestore) ProtoMessage() {}
 
 func (x *CopiesRestore) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[127]
+	mi := &file_api_commandpb_command_proto_msgTypes[133]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9579,7 +10080,7 @@ func (x *CopiesRestore) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesRestore.ProtoReflect.Descriptor instead.
 func (*CopiesRestore) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{127}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{133}
 }
 
 func (x *CopiesRestore) GetRequest() *copiespb.RestoreRequest {
@@ -9606,7 +10107,7 @@ type CopiesRemove struct {
 
 func (x *CopiesRemove) Reset() {
 	*x = CopiesRemove{}
-	mi := &file_api_commandpb_command_proto_msgTypes[128]
+	mi := &file_api_commandpb_command_proto_msgTypes[134]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9618,7 +10119,7 @@ func (x *CopiesRemove) String() string {
 func (*CopiesRemove) ProtoMessage() {}
 
 func (x *CopiesRemove) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[128]
+	mi := &file_api_commandpb_command_proto_msgTypes[134]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9631,7 +10132,7 @@ func (x *CopiesRemove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesRemove.ProtoReflect.Descriptor instead.
 func (*CopiesRemove) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{128}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{134}
 }
 
 func (x *CopiesRemove) GetRequest() *copiespb.RemoveRequest {
@@ -9657,7 +10158,7 @@ type CopiesAdvance struct {
 
 func (x *CopiesAdvance) Reset() {
 	*x = CopiesAdvance{}
-	mi := &file_api_commandpb_command_proto_msgTypes[129]
+	mi := &file_api_commandpb_command_proto_msgTypes[135]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9669,7 +10170,7 @@ func (x *CopiesAdvance) String() string {
 func (*CopiesAdvance) ProtoMessage() {}
 
 func (x *CopiesAdvance) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[129]
+	mi := &file_api_commandpb_command_proto_msgTypes[135]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9682,7 +10183,7 @@ func (x *CopiesAdvance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesAdvance.ProtoReflect.Descriptor instead.
 func (*CopiesAdvance) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{129}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{135}
 }
 
 func (x *CopiesAdvance) GetProject() string {
@@ -9723,7 +10224,7 @@ type DeploymentsSleep_Deployment struct {
 
 func (x *DeploymentsSleep_Deployment) Reset() {
 	*x = DeploymentsSleep_Deployment{}
-	mi := &file_api_commandpb_command_proto_msgTypes[131]
+	mi := &file_api_commandpb_command_proto_msgTypes[137]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9735,7 +10236,7 @@ func (x *DeploymentsSleep_Deployment) String() string {
 func (*DeploymentsSleep_Deployment) ProtoMessage() {}
 
 func (x *DeploymentsSleep_Deployment) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[131]
+	mi := &file_api_commandpb_command_proto_msgTypes[137]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9748,7 +10249,7 @@ func (x *DeploymentsSleep_Deployment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeploymentsSleep_Deployment.ProtoReflect.Descriptor instead.
 func (*DeploymentsSleep_Deployment) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{61, 0}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{67, 0}
 }
 
 func (x *DeploymentsSleep_Deployment) GetId() string {
@@ -9776,7 +10277,7 @@ type RestartGrant_Instance struct {
 
 func (x *RestartGrant_Instance) Reset() {
 	*x = RestartGrant_Instance{}
-	mi := &file_api_commandpb_command_proto_msgTypes[132]
+	mi := &file_api_commandpb_command_proto_msgTypes[138]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9788,7 +10289,7 @@ func (x *RestartGrant_Instance) String() string {
 func (*RestartGrant_Instance) ProtoMessage() {}
 
 func (x *RestartGrant_Instance) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[132]
+	mi := &file_api_commandpb_command_proto_msgTypes[138]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9801,7 +10302,7 @@ func (x *RestartGrant_Instance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestartGrant_Instance.ProtoReflect.Descriptor instead.
 func (*RestartGrant_Instance) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{63, 0}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{69, 0}
 }
 
 func (x *RestartGrant_Instance) GetInstanceId() string {
@@ -9829,10 +10330,10 @@ var File_api_commandpb_command_proto protoreflect.FileDescriptor
 
 const file_api_commandpb_command_proto_rawDesc = "" +
 	"\n" +
-	"\x1bapi/commandpb/command.proto\x12\x10waypoint.command\x1a\x13api/apppb/app.proto\x1a\x15api/authpb/auth.proto\x1a\x1bapi/clusterpb/cluster.proto\x1a\x19api/configpb/config.proto\x1a\x19api/copiespb/copies.proto\x1a\x1dapi/databasepb/database.proto\x1a!api/deploymentpb/deployment.proto\x1a\x13api/errpb/err.proto\x1a\x15api/execpb/exec.proto\x1a\x13api/gitpb/git.proto\x1a\x1dapi/hostnamepb/hostname.proto\x1a\x19api/hostnamepb/site.proto\x1a\x13api/jobpb/job.proto\x1a\x15api/lockpb/lock.proto\x1a\x1bapi/machinepb/machine.proto\x1a\x19api/notifypb/notify.proto\x1a\x15api/portpb/port.proto\x1a\x1bapi/projectpb/project.proto\x1a\x19api/runnerpb/runner.proto\x1a\x1dapi/schedulepb/schedule.proto\x1a\x19api/volumepb/volume.proto\x1a\x1capi/volumepb/workspace.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"R\n" +
+	"\x1bapi/commandpb/command.proto\x12\x10waypoint.command\x1a\x13api/apppb/app.proto\x1a\x15api/authpb/auth.proto\x1a\x1bapi/clusterpb/cluster.proto\x1a\x19api/configpb/config.proto\x1a\x19api/copiespb/copies.proto\x1a\x1dapi/databasepb/database.proto\x1a!api/deploymentpb/deployment.proto\x1a\x13api/errpb/err.proto\x1a\x15api/execpb/exec.proto\x1a\x13api/gitpb/git.proto\x1a\x1dapi/hostnamepb/hostname.proto\x1a\x19api/hostnamepb/site.proto\x1a\x13api/jobpb/job.proto\x1a\x15api/lockpb/lock.proto\x1a\x1bapi/machinepb/machine.proto\x1a\x19api/notifypb/notify.proto\x1a\x15api/portpb/port.proto\x1a\x1bapi/previewpb/preview.proto\x1a\x1bapi/projectpb/project.proto\x1a\x19api/runnerpb/runner.proto\x1a\x1dapi/schedulepb/schedule.proto\x1a\x19api/volumepb/volume.proto\x1a\x1capi/volumepb/workspace.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"R\n" +
 	"\x05Entry\x12\x12\n" +
 	"\x04time\x18\x01 \x01(\x03R\x04time\x125\n" +
-	"\bcommands\x18\x02 \x03(\v2\x19.waypoint.command.CommandR\bcommands\"\xd1@\n" +
+	"\bcommands\x18\x02 \x03(\v2\x19.waypoint.command.CommandR\bcommands\"\xa2D\n" +
 	"\aCommand\x12\x1d\n" +
 	"\n" +
 	"request_id\x18\x01 \x01(\tR\trequestId\x12\x19\n" +
@@ -9870,7 +10371,13 @@ const file_api_commandpb_command_proto_rawDesc = "" +
 	"\x0esecrets_change\x18\xd5\x02 \x01(\v2\x1f.waypoint.command.SecretsChangeH\x00R\rsecretsChange\x12E\n" +
 	"\rsource_report\x18  \x01(\v2\x1e.waypoint.command.SourceReportH\x00R\fsourceReport\x12<\n" +
 	"\n" +
-	"source_ask\x18! \x01(\v2\x1b.waypoint.command.SourceAskH\x00R\tsourceAsk\x12<\n" +
+	"source_ask\x18! \x01(\v2\x1b.waypoint.command.SourceAskH\x00R\tsourceAsk\x12R\n" +
+	"\x11preview_configure\x18\xb8\x03 \x01(\v2\".waypoint.command.PreviewConfigureH\x00R\x10previewConfigure\x12C\n" +
+	"\fpreview_open\x18\xb9\x03 \x01(\v2\x1d.waypoint.command.PreviewOpenH\x00R\vpreviewOpen\x12L\n" +
+	"\x0fpreview_destroy\x18\xba\x03 \x01(\v2 .waypoint.command.PreviewDestroyH\x00R\x0epreviewDestroy\x12O\n" +
+	"\x10preview_prepared\x18\xbb\x03 \x01(\v2!.waypoint.command.PreviewPreparedH\x00R\x0fpreviewPrepared\x12I\n" +
+	"\x0epreview_report\x18\xbc\x03 \x01(\v2\x1f.waypoint.command.PreviewReportH\x00R\rpreviewReport\x12L\n" +
+	"\x0fpreview_advance\x18\xbd\x03 \x01(\v2 .waypoint.command.PreviewAdvanceH\x00R\x0epreviewAdvance\x12<\n" +
 	"\n" +
 	"config_set\x18( \x01(\v2\x1b.waypoint.command.ConfigSetH\x00R\tconfigSet\x12O\n" +
 	"\x11config_policy_set\x18) \x01(\v2!.waypoint.command.ConfigPolicySetH\x00R\x0fconfigPolicySet\x12B\n" +
@@ -10195,7 +10702,31 @@ const file_api_commandpb_command_proto_rawDesc = "" +
 	"\fSourceReport\x12,\n" +
 	"\x06report\x18\x01 \x01(\v2\x14.waypoint.git.ReportR\x06report\"%\n" +
 	"\tSourceAsk\x12\x18\n" +
-	"\aproject\x18\x01 \x01(\tR\aproject\">\n" +
+	"\aproject\x18\x01 \x01(\tR\aproject\"d\n" +
+	"\x10PreviewConfigure\x12\x18\n" +
+	"\aproject\x18\x01 \x01(\tR\aproject\x126\n" +
+	"\bsettings\x18\x02 \x01(\v2\x1a.waypoint.preview.SettingsR\bsettings\"\x80\x01\n" +
+	"\vPreviewOpen\x12\x18\n" +
+	"\aproject\x18\x01 \x01(\tR\aproject\x12@\n" +
+	"\fpull_request\x18\x02 \x01(\v2\x1d.waypoint.preview.PullRequestR\vpullRequest\x12\x15\n" +
+	"\x06job_id\x18\x03 \x01(\tR\x05jobId\"Y\n" +
+	"\x0ePreviewDestroy\x12\x18\n" +
+	"\aproject\x18\x01 \x01(\tR\aproject\x12\x16\n" +
+	"\x06number\x18\x02 \x01(\x04R\x06number\x12\x15\n" +
+	"\x06job_id\x18\x03 \x01(\tR\x05jobId\"\x11\n" +
+	"\x0fPreviewPrepared\"\xdb\x01\n" +
+	"\rPreviewReport\x12\x18\n" +
+	"\aproject\x18\x01 \x01(\tR\aproject\x12'\n" +
+	"\x0fproject_version\x18\x02 \x01(\x04R\x0eprojectVersion\x12\x15\n" +
+	"\x06job_id\x18\x03 \x01(\tR\x05jobId\x123\n" +
+	"\x04open\x18\x04 \x01(\v2\x1d.waypoint.preview.PullRequestH\x00R\x04open\x12\x14\n" +
+	"\x04gone\x18\x05 \x01(\x04H\x00R\x04gone\x12\x1a\n" +
+	"\aproblem\x18\x06 \x01(\tH\x00R\aproblemB\t\n" +
+	"\afinding\"_\n" +
+	"\x0ePreviewAdvance\x12\x18\n" +
+	"\aproject\x18\x01 \x01(\tR\aproject\x12\x1c\n" +
+	"\tworkspace\x18\x02 \x01(\tR\tworkspace\x12\x15\n" +
+	"\x06job_id\x18\x03 \x01(\tR\x05jobId\">\n" +
 	"\tConfigSet\x121\n" +
 	"\achanges\x18\x01 \x03(\v2\x17.waypoint.config.ChangeR\achanges\"n\n" +
 	"\x0fConfigPolicySet\x12\x18\n" +
@@ -10309,7 +10840,7 @@ const file_api_commandpb_command_proto_rawDesc = "" +
 	"credential\"g\n" +
 	"\bJobStage\x120\n" +
 	"\x05fence\x18\x01 \x01(\v2\x1a.waypoint.deployment.FenceR\x05fence\x12)\n" +
-	"\x05stage\x18\x02 \x01(\v2\x13.waypoint.job.StageR\x05stage\"\xc2\x02\n" +
+	"\x05stage\x18\x02 \x01(\v2\x13.waypoint.job.StageR\x05stage\"\xe5\x02\n" +
 	"\tJobFinish\x120\n" +
 	"\x05fence\x18\x01 \x01(\v2\x1a.waypoint.deployment.FenceR\x05fence\x12)\n" +
 	"\x05state\x18\x02 \x01(\x0e2\x13.waypoint.job.StateR\x05state\x12\x14\n" +
@@ -10319,7 +10850,8 @@ const file_api_commandpb_command_proto_rawDesc = "" +
 	"\foutput_bytes\x18\x05 \x01(\x04R\voutputBytes\x12)\n" +
 	"\x10output_truncated\x18\x06 \x01(\bR\x0foutputTruncated\x12$\n" +
 	"\rsealed_tokens\x18\xfa\x01 \x01(\fR\fsealedTokens\x12-\n" +
-	"\x06report\x18\xa2\x02 \x01(\v2\x14.waypoint.job.ReportR\x06report\"\x1b\n" +
+	"\x06report\x18\xa2\x02 \x01(\v2\x14.waypoint.job.ReportR\x06report\x12!\n" +
+	"\vinterrupted\x18\xb8\x03 \x01(\bR\vinterrupted\"\x1b\n" +
 	"\tJobCancel\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\"\x92\x01\n" +
 	"\tJobExpire\x120\n" +
@@ -10548,7 +11080,7 @@ func file_api_commandpb_command_proto_rawDescGZIP() []byte {
 }
 
 var file_api_commandpb_command_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_api_commandpb_command_proto_msgTypes = make([]protoimpl.MessageInfo, 133)
+var file_api_commandpb_command_proto_msgTypes = make([]protoimpl.MessageInfo, 139)
 var file_api_commandpb_command_proto_goTypes = []any{
 	(AuthorityStep_Step)(0),                // 0: waypoint.command.AuthorityStep.Step
 	(*Entry)(nil),                          // 1: waypoint.command.Entry
@@ -10599,165 +11131,173 @@ var file_api_commandpb_command_proto_goTypes = []any{
 	(*AppDestroy)(nil),                     // 46: waypoint.command.AppDestroy
 	(*SourceReport)(nil),                   // 47: waypoint.command.SourceReport
 	(*SourceAsk)(nil),                      // 48: waypoint.command.SourceAsk
-	(*ConfigSet)(nil),                      // 49: waypoint.command.ConfigSet
-	(*ConfigPolicySet)(nil),                // 50: waypoint.command.ConfigPolicySet
-	(*BuildCreate)(nil),                    // 51: waypoint.command.BuildCreate
-	(*BuildFinish)(nil),                    // 52: waypoint.command.BuildFinish
-	(*DeploymentCreate)(nil),               // 53: waypoint.command.DeploymentCreate
-	(*DeploymentFinish)(nil),               // 54: waypoint.command.DeploymentFinish
-	(*DeploymentDestroy)(nil),              // 55: waypoint.command.DeploymentDestroy
-	(*DeploymentRestart)(nil),              // 56: waypoint.command.DeploymentRestart
-	(*DeploymentScale)(nil),                // 57: waypoint.command.DeploymentScale
-	(*ReleaseCreate)(nil),                  // 58: waypoint.command.ReleaseCreate
-	(*ReleaseFinish)(nil),                  // 59: waypoint.command.ReleaseFinish
-	(*InstanceAttach)(nil),                 // 60: waypoint.command.InstanceAttach
-	(*InstanceUpdate)(nil),                 // 61: waypoint.command.InstanceUpdate
-	(*DeploymentsSleep)(nil),               // 62: waypoint.command.DeploymentsSleep
-	(*DeploymentsWake)(nil),                // 63: waypoint.command.DeploymentsWake
-	(*RestartGrant)(nil),                   // 64: waypoint.command.RestartGrant
-	(*ExecStart)(nil),                      // 65: waypoint.command.ExecStart
-	(*ExecEnd)(nil),                        // 66: waypoint.command.ExecEnd
-	(*RunnerAttach)(nil),                   // 67: waypoint.command.RunnerAttach
-	(*RunnerDetach)(nil),                   // 68: waypoint.command.RunnerDetach
-	(*SwarmSet)(nil),                       // 69: waypoint.command.SwarmSet
-	(*JobSubmit)(nil),                      // 70: waypoint.command.JobSubmit
-	(*JobAssign)(nil),                      // 71: waypoint.command.JobAssign
-	(*JobStage)(nil),                       // 72: waypoint.command.JobStage
-	(*JobFinish)(nil),                      // 73: waypoint.command.JobFinish
-	(*JobCancel)(nil),                      // 74: waypoint.command.JobCancel
-	(*JobExpire)(nil),                      // 75: waypoint.command.JobExpire
-	(*Prune)(nil),                          // 76: waypoint.command.Prune
-	(*HostnameAdd)(nil),                    // 77: waypoint.command.HostnameAdd
-	(*HostnameDelete)(nil),                 // 78: waypoint.command.HostnameDelete
-	(*LabelsReserve)(nil),                  // 79: waypoint.command.LabelsReserve
-	(*HostnameRedirect)(nil),               // 80: waypoint.command.HostnameRedirect
-	(*PathAdd)(nil),                        // 81: waypoint.command.PathAdd
-	(*PathDelete)(nil),                     // 82: waypoint.command.PathDelete
-	(*RulesSet)(nil),                       // 83: waypoint.command.RulesSet
-	(*MaintenanceSet)(nil),                 // 84: waypoint.command.MaintenanceSet
-	(*PortRangesChange)(nil),               // 85: waypoint.command.PortRangesChange
-	(*PortsReport)(nil),                    // 86: waypoint.command.PortsReport
-	(*PortResult)(nil),                     // 87: waypoint.command.PortResult
-	(*ScheduleDue)(nil),                    // 88: waypoint.command.ScheduleDue
-	(*ScheduleStart)(nil),                  // 89: waypoint.command.ScheduleStart
-	(*ScheduleStop)(nil),                   // 90: waypoint.command.ScheduleStop
-	(*ScheduleClaim)(nil),                  // 91: waypoint.command.ScheduleClaim
-	(*ScheduleReport)(nil),                 // 92: waypoint.command.ScheduleReport
-	(*URLSettingsSet)(nil),                 // 93: waypoint.command.URLSettingsSet
-	(*CertificatePut)(nil),                 // 94: waypoint.command.CertificatePut
-	(*CertificateDelete)(nil),              // 95: waypoint.command.CertificateDelete
-	(*ChallengeSet)(nil),                   // 96: waypoint.command.ChallengeSet
-	(*NotifyAdd)(nil),                      // 97: waypoint.command.NotifyAdd
-	(*NotifyRemove)(nil),                   // 98: waypoint.command.NotifyRemove
-	(*NotifyTest)(nil),                     // 99: waypoint.command.NotifyTest
-	(*NotifyAlerts)(nil),                   // 100: waypoint.command.NotifyAlerts
-	(*NotifyAttempt)(nil),                  // 101: waypoint.command.NotifyAttempt
-	(*NotifyReport)(nil),                   // 102: waypoint.command.NotifyReport
-	(*PostAttempt)(nil),                    // 103: waypoint.command.PostAttempt
-	(*PostReport)(nil),                     // 104: waypoint.command.PostReport
-	(*LockTxn)(nil),                        // 105: waypoint.command.LockTxn
-	(*LockGrant)(nil),                      // 106: waypoint.command.LockGrant
-	(*LockRevoke)(nil),                     // 107: waypoint.command.LockRevoke
-	(*LockExpire)(nil),                     // 108: waypoint.command.LockExpire
-	(*Request)(nil),                        // 109: waypoint.command.Request
-	(*Meta)(nil),                           // 110: waypoint.command.Meta
-	(*Counters)(nil),                       // 111: waypoint.command.Counters
-	(*SnapshotEnd)(nil),                    // 112: waypoint.command.SnapshotEnd
-	(*TableRows)(nil),                      // 113: waypoint.command.TableRows
-	(*MachineSettingsSet)(nil),             // 114: waypoint.command.MachineSettingsSet
-	(*MachineRegister)(nil),                // 115: waypoint.command.MachineRegister
-	(*MachineRemove)(nil),                  // 116: waypoint.command.MachineRemove
-	(*MachineLabel)(nil),                   // 117: waypoint.command.MachineLabel
-	(*MachineReport)(nil),                  // 118: waypoint.command.MachineReport
-	(*MachineDrain)(nil),                   // 119: waypoint.command.MachineDrain
-	(*MachineResume)(nil),                  // 120: waypoint.command.MachineResume
-	(*MachineProgress)(nil),                // 121: waypoint.command.MachineProgress
-	(*CopiesProvide)(nil),                  // 122: waypoint.command.CopiesProvide
-	(*CopiesReport)(nil),                   // 123: waypoint.command.CopiesReport
-	(*CopiesConfirmers)(nil),               // 124: waypoint.command.CopiesConfirmers
-	(*CopiesSnapshot)(nil),                 // 125: waypoint.command.CopiesSnapshot
-	(*CopiesPlaced)(nil),                   // 126: waypoint.command.CopiesPlaced
-	(*CopiesMove)(nil),                     // 127: waypoint.command.CopiesMove
-	(*CopiesRestore)(nil),                  // 128: waypoint.command.CopiesRestore
-	(*CopiesRemove)(nil),                   // 129: waypoint.command.CopiesRemove
-	(*CopiesAdvance)(nil),                  // 130: waypoint.command.CopiesAdvance
-	nil,                                    // 131: waypoint.command.SSOLogin.GenerationsEntry
-	(*DeploymentsSleep_Deployment)(nil),    // 132: waypoint.command.DeploymentsSleep.Deployment
-	(*RestartGrant_Instance)(nil),          // 133: waypoint.command.RestartGrant.Instance
-	(*errpb.Error)(nil),                    // 134: waypoint.err.Error
-	(*lockpb.TxnResponse)(nil),             // 135: waypoint.lock.TxnResponse
-	(*authpb.Token)(nil),                   // 136: waypoint.auth.Token
-	(*projectpb.Project)(nil),              // 137: waypoint.project.Project
-	(*configpb.Variable)(nil),              // 138: waypoint.config.Variable
-	(*configpb.Policy)(nil),                // 139: waypoint.config.Policy
-	(*deploymentpb.Build)(nil),             // 140: waypoint.deployment.Build
-	(*deploymentpb.Artifact)(nil),          // 141: waypoint.deployment.Artifact
-	(*deploymentpb.Deployment)(nil),        // 142: waypoint.deployment.Deployment
-	(*deploymentpb.Release)(nil),           // 143: waypoint.deployment.Release
-	(*jobpb.Job)(nil),                      // 144: waypoint.job.Job
-	(*hostnamepb.Hostname)(nil),            // 145: waypoint.hostname.Hostname
-	(*hostnamepb.Settings)(nil),            // 146: waypoint.hostname.Settings
-	(*databasepb.Backups)(nil),             // 147: waypoint.database.Backups
-	(*schedulepb.Run)(nil),                 // 148: waypoint.schedule.Run
-	(*notifypb.Target)(nil),                // 149: waypoint.notify.Target
-	(*projectpb.Predecessor)(nil),          // 150: waypoint.project.Predecessor
-	(*machinepb.Machine)(nil),              // 151: waypoint.machine.Machine
-	(*machinepb.Settings)(nil),             // 152: waypoint.machine.Settings
-	(*copiespb.Volume)(nil),                // 153: waypoint.copies.Volume
-	(*deploymentpb.Fence)(nil),             // 154: waypoint.deployment.Fence
-	(*databasepb.Database)(nil),            // 155: waypoint.database.Database
-	(*apppb.Ref)(nil),                      // 156: waypoint.app.Ref
-	(*volumepb.Schedule)(nil),              // 157: waypoint.volume.Schedule
-	(*volumepb.ReportRequest)(nil),         // 158: waypoint.volume.ReportRequest
-	(*volumepb.ForkRequest)(nil),           // 159: waypoint.volume.ForkRequest
-	(*volumepb.DropRequest)(nil),           // 160: waypoint.volume.DropRequest
-	(*volumepb.ObserveRequest)(nil),        // 161: waypoint.volume.ObserveRequest
-	(*clusterpb.Node)(nil),                 // 162: waypoint.cluster.Node
-	(*timestamppb.Timestamp)(nil),          // 163: google.protobuf.Timestamp
-	(*configpb.Change)(nil),                // 164: waypoint.config.Change
-	(*hostnamepb.Certificate)(nil),         // 165: waypoint.hostname.Certificate
-	(*projectpb.GeneratedSecret)(nil),      // 166: waypoint.project.GeneratedSecret
-	(*projectpb.Variable)(nil),             // 167: waypoint.project.Variable
-	(*gitpb.Source)(nil),                   // 168: waypoint.git.Source
-	(*projectpb.StoredFiles)(nil),          // 169: waypoint.project.StoredFiles
-	(*projectpb.SecretUpdate)(nil),         // 170: waypoint.project.SecretUpdate
-	(*projectpb.ChangeSecretsRequest)(nil), // 171: waypoint.project.ChangeSecretsRequest
-	(*projectpb.AllowRequest)(nil),         // 172: waypoint.project.AllowRequest
-	(*gitpb.Report)(nil),                   // 173: waypoint.git.Report
-	(*deploymentpb.Instance)(nil),          // 174: waypoint.deployment.Instance
-	(deploymentpb.InstanceState)(0),        // 175: waypoint.deployment.InstanceState
-	(deploymentpb.Phase)(0),                // 176: waypoint.deployment.Phase
-	(*execpb.Session)(nil),                 // 177: waypoint.exec.Session
-	(*execpb.Exit)(nil),                    // 178: waypoint.exec.Exit
-	(*runnerpb.Runner)(nil),                // 179: waypoint.runner.Runner
-	(*jobpb.Spec)(nil),                     // 180: waypoint.job.Spec
-	(*jobpb.Credential)(nil),               // 181: waypoint.job.Credential
-	(*jobpb.Stage)(nil),                    // 182: waypoint.job.Stage
-	(jobpb.State)(0),                       // 183: waypoint.job.State
-	(*jobpb.Report)(nil),                   // 184: waypoint.job.Report
-	(*durationpb.Duration)(nil),            // 185: google.protobuf.Duration
-	(*hostnamepb.Rules)(nil),               // 186: waypoint.hostname.Rules
-	(*portpb.ChangeRangesRequest)(nil),     // 187: waypoint.port.ChangeRangesRequest
-	(schedulepb.State)(0),                  // 188: waypoint.schedule.State
-	(*schedulepb.Output)(nil),              // 189: waypoint.schedule.Output
-	(*hostnamepb.Challenge)(nil),           // 190: waypoint.hostname.Challenge
-	(*notifypb.Event)(nil),                 // 191: waypoint.notify.Event
-	(*notifypb.Alert)(nil),                 // 192: waypoint.notify.Alert
-	(*lockpb.TxnRequest)(nil),              // 193: waypoint.lock.TxnRequest
-	(*lockpb.Lease)(nil),                   // 194: waypoint.lock.Lease
-	(*machinepb.SetSettingsRequest)(nil),   // 195: waypoint.machine.SetSettingsRequest
-	(*machinepb.LabelRequest)(nil),         // 196: waypoint.machine.LabelRequest
-	(*machinepb.Facts)(nil),                // 197: waypoint.machine.Facts
-	(machinepb.Drain_Reason)(0),            // 198: waypoint.machine.Drain.Reason
-	(machinepb.Drain_Phase)(0),             // 199: waypoint.machine.Drain.Phase
-	(*copiespb.ProvideRequest)(nil),        // 200: waypoint.copies.ProvideRequest
-	(*copiespb.ReportRequest)(nil),         // 201: waypoint.copies.ReportRequest
-	(*copiespb.SetConfirmersRequest)(nil),  // 202: waypoint.copies.SetConfirmersRequest
-	(*copiespb.TakeSnapshotRequest)(nil),   // 203: waypoint.copies.TakeSnapshotRequest
-	(*copiespb.PlacedRequest)(nil),         // 204: waypoint.copies.PlacedRequest
-	(*copiespb.MoveRequest)(nil),           // 205: waypoint.copies.MoveRequest
-	(*copiespb.RestoreRequest)(nil),        // 206: waypoint.copies.RestoreRequest
-	(*copiespb.RemoveRequest)(nil),         // 207: waypoint.copies.RemoveRequest
+	(*PreviewConfigure)(nil),               // 49: waypoint.command.PreviewConfigure
+	(*PreviewOpen)(nil),                    // 50: waypoint.command.PreviewOpen
+	(*PreviewDestroy)(nil),                 // 51: waypoint.command.PreviewDestroy
+	(*PreviewPrepared)(nil),                // 52: waypoint.command.PreviewPrepared
+	(*PreviewReport)(nil),                  // 53: waypoint.command.PreviewReport
+	(*PreviewAdvance)(nil),                 // 54: waypoint.command.PreviewAdvance
+	(*ConfigSet)(nil),                      // 55: waypoint.command.ConfigSet
+	(*ConfigPolicySet)(nil),                // 56: waypoint.command.ConfigPolicySet
+	(*BuildCreate)(nil),                    // 57: waypoint.command.BuildCreate
+	(*BuildFinish)(nil),                    // 58: waypoint.command.BuildFinish
+	(*DeploymentCreate)(nil),               // 59: waypoint.command.DeploymentCreate
+	(*DeploymentFinish)(nil),               // 60: waypoint.command.DeploymentFinish
+	(*DeploymentDestroy)(nil),              // 61: waypoint.command.DeploymentDestroy
+	(*DeploymentRestart)(nil),              // 62: waypoint.command.DeploymentRestart
+	(*DeploymentScale)(nil),                // 63: waypoint.command.DeploymentScale
+	(*ReleaseCreate)(nil),                  // 64: waypoint.command.ReleaseCreate
+	(*ReleaseFinish)(nil),                  // 65: waypoint.command.ReleaseFinish
+	(*InstanceAttach)(nil),                 // 66: waypoint.command.InstanceAttach
+	(*InstanceUpdate)(nil),                 // 67: waypoint.command.InstanceUpdate
+	(*DeploymentsSleep)(nil),               // 68: waypoint.command.DeploymentsSleep
+	(*DeploymentsWake)(nil),                // 69: waypoint.command.DeploymentsWake
+	(*RestartGrant)(nil),                   // 70: waypoint.command.RestartGrant
+	(*ExecStart)(nil),                      // 71: waypoint.command.ExecStart
+	(*ExecEnd)(nil),                        // 72: waypoint.command.ExecEnd
+	(*RunnerAttach)(nil),                   // 73: waypoint.command.RunnerAttach
+	(*RunnerDetach)(nil),                   // 74: waypoint.command.RunnerDetach
+	(*SwarmSet)(nil),                       // 75: waypoint.command.SwarmSet
+	(*JobSubmit)(nil),                      // 76: waypoint.command.JobSubmit
+	(*JobAssign)(nil),                      // 77: waypoint.command.JobAssign
+	(*JobStage)(nil),                       // 78: waypoint.command.JobStage
+	(*JobFinish)(nil),                      // 79: waypoint.command.JobFinish
+	(*JobCancel)(nil),                      // 80: waypoint.command.JobCancel
+	(*JobExpire)(nil),                      // 81: waypoint.command.JobExpire
+	(*Prune)(nil),                          // 82: waypoint.command.Prune
+	(*HostnameAdd)(nil),                    // 83: waypoint.command.HostnameAdd
+	(*HostnameDelete)(nil),                 // 84: waypoint.command.HostnameDelete
+	(*LabelsReserve)(nil),                  // 85: waypoint.command.LabelsReserve
+	(*HostnameRedirect)(nil),               // 86: waypoint.command.HostnameRedirect
+	(*PathAdd)(nil),                        // 87: waypoint.command.PathAdd
+	(*PathDelete)(nil),                     // 88: waypoint.command.PathDelete
+	(*RulesSet)(nil),                       // 89: waypoint.command.RulesSet
+	(*MaintenanceSet)(nil),                 // 90: waypoint.command.MaintenanceSet
+	(*PortRangesChange)(nil),               // 91: waypoint.command.PortRangesChange
+	(*PortsReport)(nil),                    // 92: waypoint.command.PortsReport
+	(*PortResult)(nil),                     // 93: waypoint.command.PortResult
+	(*ScheduleDue)(nil),                    // 94: waypoint.command.ScheduleDue
+	(*ScheduleStart)(nil),                  // 95: waypoint.command.ScheduleStart
+	(*ScheduleStop)(nil),                   // 96: waypoint.command.ScheduleStop
+	(*ScheduleClaim)(nil),                  // 97: waypoint.command.ScheduleClaim
+	(*ScheduleReport)(nil),                 // 98: waypoint.command.ScheduleReport
+	(*URLSettingsSet)(nil),                 // 99: waypoint.command.URLSettingsSet
+	(*CertificatePut)(nil),                 // 100: waypoint.command.CertificatePut
+	(*CertificateDelete)(nil),              // 101: waypoint.command.CertificateDelete
+	(*ChallengeSet)(nil),                   // 102: waypoint.command.ChallengeSet
+	(*NotifyAdd)(nil),                      // 103: waypoint.command.NotifyAdd
+	(*NotifyRemove)(nil),                   // 104: waypoint.command.NotifyRemove
+	(*NotifyTest)(nil),                     // 105: waypoint.command.NotifyTest
+	(*NotifyAlerts)(nil),                   // 106: waypoint.command.NotifyAlerts
+	(*NotifyAttempt)(nil),                  // 107: waypoint.command.NotifyAttempt
+	(*NotifyReport)(nil),                   // 108: waypoint.command.NotifyReport
+	(*PostAttempt)(nil),                    // 109: waypoint.command.PostAttempt
+	(*PostReport)(nil),                     // 110: waypoint.command.PostReport
+	(*LockTxn)(nil),                        // 111: waypoint.command.LockTxn
+	(*LockGrant)(nil),                      // 112: waypoint.command.LockGrant
+	(*LockRevoke)(nil),                     // 113: waypoint.command.LockRevoke
+	(*LockExpire)(nil),                     // 114: waypoint.command.LockExpire
+	(*Request)(nil),                        // 115: waypoint.command.Request
+	(*Meta)(nil),                           // 116: waypoint.command.Meta
+	(*Counters)(nil),                       // 117: waypoint.command.Counters
+	(*SnapshotEnd)(nil),                    // 118: waypoint.command.SnapshotEnd
+	(*TableRows)(nil),                      // 119: waypoint.command.TableRows
+	(*MachineSettingsSet)(nil),             // 120: waypoint.command.MachineSettingsSet
+	(*MachineRegister)(nil),                // 121: waypoint.command.MachineRegister
+	(*MachineRemove)(nil),                  // 122: waypoint.command.MachineRemove
+	(*MachineLabel)(nil),                   // 123: waypoint.command.MachineLabel
+	(*MachineReport)(nil),                  // 124: waypoint.command.MachineReport
+	(*MachineDrain)(nil),                   // 125: waypoint.command.MachineDrain
+	(*MachineResume)(nil),                  // 126: waypoint.command.MachineResume
+	(*MachineProgress)(nil),                // 127: waypoint.command.MachineProgress
+	(*CopiesProvide)(nil),                  // 128: waypoint.command.CopiesProvide
+	(*CopiesReport)(nil),                   // 129: waypoint.command.CopiesReport
+	(*CopiesConfirmers)(nil),               // 130: waypoint.command.CopiesConfirmers
+	(*CopiesSnapshot)(nil),                 // 131: waypoint.command.CopiesSnapshot
+	(*CopiesPlaced)(nil),                   // 132: waypoint.command.CopiesPlaced
+	(*CopiesMove)(nil),                     // 133: waypoint.command.CopiesMove
+	(*CopiesRestore)(nil),                  // 134: waypoint.command.CopiesRestore
+	(*CopiesRemove)(nil),                   // 135: waypoint.command.CopiesRemove
+	(*CopiesAdvance)(nil),                  // 136: waypoint.command.CopiesAdvance
+	nil,                                    // 137: waypoint.command.SSOLogin.GenerationsEntry
+	(*DeploymentsSleep_Deployment)(nil),    // 138: waypoint.command.DeploymentsSleep.Deployment
+	(*RestartGrant_Instance)(nil),          // 139: waypoint.command.RestartGrant.Instance
+	(*errpb.Error)(nil),                    // 140: waypoint.err.Error
+	(*lockpb.TxnResponse)(nil),             // 141: waypoint.lock.TxnResponse
+	(*authpb.Token)(nil),                   // 142: waypoint.auth.Token
+	(*projectpb.Project)(nil),              // 143: waypoint.project.Project
+	(*configpb.Variable)(nil),              // 144: waypoint.config.Variable
+	(*configpb.Policy)(nil),                // 145: waypoint.config.Policy
+	(*deploymentpb.Build)(nil),             // 146: waypoint.deployment.Build
+	(*deploymentpb.Artifact)(nil),          // 147: waypoint.deployment.Artifact
+	(*deploymentpb.Deployment)(nil),        // 148: waypoint.deployment.Deployment
+	(*deploymentpb.Release)(nil),           // 149: waypoint.deployment.Release
+	(*jobpb.Job)(nil),                      // 150: waypoint.job.Job
+	(*hostnamepb.Hostname)(nil),            // 151: waypoint.hostname.Hostname
+	(*hostnamepb.Settings)(nil),            // 152: waypoint.hostname.Settings
+	(*databasepb.Backups)(nil),             // 153: waypoint.database.Backups
+	(*schedulepb.Run)(nil),                 // 154: waypoint.schedule.Run
+	(*notifypb.Target)(nil),                // 155: waypoint.notify.Target
+	(*projectpb.Predecessor)(nil),          // 156: waypoint.project.Predecessor
+	(*machinepb.Machine)(nil),              // 157: waypoint.machine.Machine
+	(*machinepb.Settings)(nil),             // 158: waypoint.machine.Settings
+	(*copiespb.Volume)(nil),                // 159: waypoint.copies.Volume
+	(*deploymentpb.Fence)(nil),             // 160: waypoint.deployment.Fence
+	(*databasepb.Database)(nil),            // 161: waypoint.database.Database
+	(*apppb.Ref)(nil),                      // 162: waypoint.app.Ref
+	(*volumepb.Schedule)(nil),              // 163: waypoint.volume.Schedule
+	(*volumepb.ReportRequest)(nil),         // 164: waypoint.volume.ReportRequest
+	(*volumepb.ForkRequest)(nil),           // 165: waypoint.volume.ForkRequest
+	(*volumepb.DropRequest)(nil),           // 166: waypoint.volume.DropRequest
+	(*volumepb.ObserveRequest)(nil),        // 167: waypoint.volume.ObserveRequest
+	(*clusterpb.Node)(nil),                 // 168: waypoint.cluster.Node
+	(*timestamppb.Timestamp)(nil),          // 169: google.protobuf.Timestamp
+	(*configpb.Change)(nil),                // 170: waypoint.config.Change
+	(*hostnamepb.Certificate)(nil),         // 171: waypoint.hostname.Certificate
+	(*projectpb.GeneratedSecret)(nil),      // 172: waypoint.project.GeneratedSecret
+	(*projectpb.Variable)(nil),             // 173: waypoint.project.Variable
+	(*gitpb.Source)(nil),                   // 174: waypoint.git.Source
+	(*projectpb.StoredFiles)(nil),          // 175: waypoint.project.StoredFiles
+	(*projectpb.SecretUpdate)(nil),         // 176: waypoint.project.SecretUpdate
+	(*projectpb.ChangeSecretsRequest)(nil), // 177: waypoint.project.ChangeSecretsRequest
+	(*projectpb.AllowRequest)(nil),         // 178: waypoint.project.AllowRequest
+	(*gitpb.Report)(nil),                   // 179: waypoint.git.Report
+	(*previewpb.Settings)(nil),             // 180: waypoint.preview.Settings
+	(*previewpb.PullRequest)(nil),          // 181: waypoint.preview.PullRequest
+	(*deploymentpb.Instance)(nil),          // 182: waypoint.deployment.Instance
+	(deploymentpb.InstanceState)(0),        // 183: waypoint.deployment.InstanceState
+	(deploymentpb.Phase)(0),                // 184: waypoint.deployment.Phase
+	(*execpb.Session)(nil),                 // 185: waypoint.exec.Session
+	(*execpb.Exit)(nil),                    // 186: waypoint.exec.Exit
+	(*runnerpb.Runner)(nil),                // 187: waypoint.runner.Runner
+	(*jobpb.Spec)(nil),                     // 188: waypoint.job.Spec
+	(*jobpb.Credential)(nil),               // 189: waypoint.job.Credential
+	(*jobpb.Stage)(nil),                    // 190: waypoint.job.Stage
+	(jobpb.State)(0),                       // 191: waypoint.job.State
+	(*jobpb.Report)(nil),                   // 192: waypoint.job.Report
+	(*durationpb.Duration)(nil),            // 193: google.protobuf.Duration
+	(*hostnamepb.Rules)(nil),               // 194: waypoint.hostname.Rules
+	(*portpb.ChangeRangesRequest)(nil),     // 195: waypoint.port.ChangeRangesRequest
+	(schedulepb.State)(0),                  // 196: waypoint.schedule.State
+	(*schedulepb.Output)(nil),              // 197: waypoint.schedule.Output
+	(*hostnamepb.Challenge)(nil),           // 198: waypoint.hostname.Challenge
+	(*notifypb.Event)(nil),                 // 199: waypoint.notify.Event
+	(*notifypb.Alert)(nil),                 // 200: waypoint.notify.Alert
+	(*lockpb.TxnRequest)(nil),              // 201: waypoint.lock.TxnRequest
+	(*lockpb.Lease)(nil),                   // 202: waypoint.lock.Lease
+	(*machinepb.SetSettingsRequest)(nil),   // 203: waypoint.machine.SetSettingsRequest
+	(*machinepb.LabelRequest)(nil),         // 204: waypoint.machine.LabelRequest
+	(*machinepb.Facts)(nil),                // 205: waypoint.machine.Facts
+	(machinepb.Drain_Reason)(0),            // 206: waypoint.machine.Drain.Reason
+	(machinepb.Drain_Phase)(0),             // 207: waypoint.machine.Drain.Phase
+	(*copiespb.ProvideRequest)(nil),        // 208: waypoint.copies.ProvideRequest
+	(*copiespb.ReportRequest)(nil),         // 209: waypoint.copies.ReportRequest
+	(*copiespb.SetConfirmersRequest)(nil),  // 210: waypoint.copies.SetConfirmersRequest
+	(*copiespb.TakeSnapshotRequest)(nil),   // 211: waypoint.copies.TakeSnapshotRequest
+	(*copiespb.PlacedRequest)(nil),         // 212: waypoint.copies.PlacedRequest
+	(*copiespb.MoveRequest)(nil),           // 213: waypoint.copies.MoveRequest
+	(*copiespb.RestoreRequest)(nil),        // 214: waypoint.copies.RestoreRequest
+	(*copiespb.RemoveRequest)(nil),         // 215: waypoint.copies.RemoveRequest
 }
 var file_api_commandpb_command_proto_depIdxs = []int32{
 	2,   // 0: waypoint.command.Entry.commands:type_name -> waypoint.command.Command
@@ -10788,253 +11328,262 @@ var file_api_commandpb_command_proto_depIdxs = []int32{
 	43,  // 25: waypoint.command.Command.secrets_change:type_name -> waypoint.command.SecretsChange
 	47,  // 26: waypoint.command.Command.source_report:type_name -> waypoint.command.SourceReport
 	48,  // 27: waypoint.command.Command.source_ask:type_name -> waypoint.command.SourceAsk
-	49,  // 28: waypoint.command.Command.config_set:type_name -> waypoint.command.ConfigSet
-	50,  // 29: waypoint.command.Command.config_policy_set:type_name -> waypoint.command.ConfigPolicySet
-	51,  // 30: waypoint.command.Command.build_create:type_name -> waypoint.command.BuildCreate
-	52,  // 31: waypoint.command.Command.build_finish:type_name -> waypoint.command.BuildFinish
-	53,  // 32: waypoint.command.Command.deployment_create:type_name -> waypoint.command.DeploymentCreate
-	54,  // 33: waypoint.command.Command.deployment_finish:type_name -> waypoint.command.DeploymentFinish
-	55,  // 34: waypoint.command.Command.deployment_destroy:type_name -> waypoint.command.DeploymentDestroy
-	58,  // 35: waypoint.command.Command.release_create:type_name -> waypoint.command.ReleaseCreate
-	59,  // 36: waypoint.command.Command.release_finish:type_name -> waypoint.command.ReleaseFinish
-	56,  // 37: waypoint.command.Command.deployment_restart:type_name -> waypoint.command.DeploymentRestart
-	57,  // 38: waypoint.command.Command.deployment_scale:type_name -> waypoint.command.DeploymentScale
-	62,  // 39: waypoint.command.Command.deployments_sleep:type_name -> waypoint.command.DeploymentsSleep
-	63,  // 40: waypoint.command.Command.deployments_wake:type_name -> waypoint.command.DeploymentsWake
-	60,  // 41: waypoint.command.Command.instance_attach:type_name -> waypoint.command.InstanceAttach
-	61,  // 42: waypoint.command.Command.instance_update:type_name -> waypoint.command.InstanceUpdate
-	64,  // 43: waypoint.command.Command.restart_grant:type_name -> waypoint.command.RestartGrant
-	65,  // 44: waypoint.command.Command.exec_start:type_name -> waypoint.command.ExecStart
-	66,  // 45: waypoint.command.Command.exec_end:type_name -> waypoint.command.ExecEnd
-	67,  // 46: waypoint.command.Command.runner_attach:type_name -> waypoint.command.RunnerAttach
-	68,  // 47: waypoint.command.Command.runner_detach:type_name -> waypoint.command.RunnerDetach
-	69,  // 48: waypoint.command.Command.swarm_set:type_name -> waypoint.command.SwarmSet
-	70,  // 49: waypoint.command.Command.job_submit:type_name -> waypoint.command.JobSubmit
-	71,  // 50: waypoint.command.Command.job_assign:type_name -> waypoint.command.JobAssign
-	72,  // 51: waypoint.command.Command.job_stage:type_name -> waypoint.command.JobStage
-	73,  // 52: waypoint.command.Command.job_finish:type_name -> waypoint.command.JobFinish
-	74,  // 53: waypoint.command.Command.job_cancel:type_name -> waypoint.command.JobCancel
-	75,  // 54: waypoint.command.Command.job_expire:type_name -> waypoint.command.JobExpire
-	76,  // 55: waypoint.command.Command.prune:type_name -> waypoint.command.Prune
-	77,  // 56: waypoint.command.Command.hostname_add:type_name -> waypoint.command.HostnameAdd
-	78,  // 57: waypoint.command.Command.hostname_delete:type_name -> waypoint.command.HostnameDelete
-	93,  // 58: waypoint.command.Command.url_settings_set:type_name -> waypoint.command.URLSettingsSet
-	94,  // 59: waypoint.command.Command.certificate_put:type_name -> waypoint.command.CertificatePut
-	95,  // 60: waypoint.command.Command.certificate_delete:type_name -> waypoint.command.CertificateDelete
-	96,  // 61: waypoint.command.Command.challenge_set:type_name -> waypoint.command.ChallengeSet
-	11,  // 62: waypoint.command.Command.volume_configure:type_name -> waypoint.command.VolumeConfigure
-	13,  // 63: waypoint.command.Command.volume_report:type_name -> waypoint.command.VolumeReport
-	16,  // 64: waypoint.command.Command.volume_observe:type_name -> waypoint.command.VolumeObserve
-	14,  // 65: waypoint.command.Command.volume_fork:type_name -> waypoint.command.VolumeFork
-	15,  // 66: waypoint.command.Command.volumes_drop:type_name -> waypoint.command.VolumesDrop
-	105, // 67: waypoint.command.Command.lock_txn:type_name -> waypoint.command.LockTxn
-	106, // 68: waypoint.command.Command.lock_grant:type_name -> waypoint.command.LockGrant
-	107, // 69: waypoint.command.Command.lock_revoke:type_name -> waypoint.command.LockRevoke
-	108, // 70: waypoint.command.Command.lock_expire:type_name -> waypoint.command.LockExpire
-	5,   // 71: waypoint.command.Command.database_apply:type_name -> waypoint.command.DatabaseApply
-	6,   // 72: waypoint.command.Command.database_delete:type_name -> waypoint.command.DatabaseDelete
-	8,   // 73: waypoint.command.Command.database_request:type_name -> waypoint.command.DatabaseRequest
-	9,   // 74: waypoint.command.Command.database_report:type_name -> waypoint.command.DatabaseReport
-	10,  // 75: waypoint.command.Command.database_release:type_name -> waypoint.command.DatabaseRelease
-	7,   // 76: waypoint.command.Command.database_replace:type_name -> waypoint.command.DatabaseReplace
-	80,  // 77: waypoint.command.Command.hostname_redirect:type_name -> waypoint.command.HostnameRedirect
-	81,  // 78: waypoint.command.Command.path_add:type_name -> waypoint.command.PathAdd
-	82,  // 79: waypoint.command.Command.path_delete:type_name -> waypoint.command.PathDelete
-	83,  // 80: waypoint.command.Command.rules_set:type_name -> waypoint.command.RulesSet
-	84,  // 81: waypoint.command.Command.maintenance_set:type_name -> waypoint.command.MaintenanceSet
-	79,  // 82: waypoint.command.Command.labels_reserve:type_name -> waypoint.command.LabelsReserve
-	88,  // 83: waypoint.command.Command.schedule_due:type_name -> waypoint.command.ScheduleDue
-	89,  // 84: waypoint.command.Command.schedule_start:type_name -> waypoint.command.ScheduleStart
-	90,  // 85: waypoint.command.Command.schedule_stop:type_name -> waypoint.command.ScheduleStop
-	91,  // 86: waypoint.command.Command.schedule_claim:type_name -> waypoint.command.ScheduleClaim
-	92,  // 87: waypoint.command.Command.schedule_report:type_name -> waypoint.command.ScheduleReport
-	97,  // 88: waypoint.command.Command.notify_add:type_name -> waypoint.command.NotifyAdd
-	98,  // 89: waypoint.command.Command.notify_remove:type_name -> waypoint.command.NotifyRemove
-	99,  // 90: waypoint.command.Command.notify_test:type_name -> waypoint.command.NotifyTest
-	100, // 91: waypoint.command.Command.notify_alerts:type_name -> waypoint.command.NotifyAlerts
-	101, // 92: waypoint.command.Command.notify_attempt:type_name -> waypoint.command.NotifyAttempt
-	102, // 93: waypoint.command.Command.notify_report:type_name -> waypoint.command.NotifyReport
-	103, // 94: waypoint.command.Command.post_attempt:type_name -> waypoint.command.PostAttempt
-	104, // 95: waypoint.command.Command.post_report:type_name -> waypoint.command.PostReport
-	114, // 96: waypoint.command.Command.machine_settings_set:type_name -> waypoint.command.MachineSettingsSet
-	115, // 97: waypoint.command.Command.machine_register:type_name -> waypoint.command.MachineRegister
-	116, // 98: waypoint.command.Command.machine_remove:type_name -> waypoint.command.MachineRemove
-	118, // 99: waypoint.command.Command.machine_report:type_name -> waypoint.command.MachineReport
-	119, // 100: waypoint.command.Command.machine_drain:type_name -> waypoint.command.MachineDrain
-	120, // 101: waypoint.command.Command.machine_resume:type_name -> waypoint.command.MachineResume
-	121, // 102: waypoint.command.Command.machine_progress:type_name -> waypoint.command.MachineProgress
-	122, // 103: waypoint.command.Command.copies_provide:type_name -> waypoint.command.CopiesProvide
-	123, // 104: waypoint.command.Command.copies_report:type_name -> waypoint.command.CopiesReport
-	124, // 105: waypoint.command.Command.copies_confirmers:type_name -> waypoint.command.CopiesConfirmers
-	125, // 106: waypoint.command.Command.copies_snapshot:type_name -> waypoint.command.CopiesSnapshot
-	126, // 107: waypoint.command.Command.copies_placed:type_name -> waypoint.command.CopiesPlaced
-	127, // 108: waypoint.command.Command.copies_move:type_name -> waypoint.command.CopiesMove
-	128, // 109: waypoint.command.Command.copies_restore:type_name -> waypoint.command.CopiesRestore
-	129, // 110: waypoint.command.Command.copies_remove:type_name -> waypoint.command.CopiesRemove
-	130, // 111: waypoint.command.Command.copies_advance:type_name -> waypoint.command.CopiesAdvance
-	44,  // 112: waypoint.command.Command.project_allow:type_name -> waypoint.command.ProjectAllow
-	117, // 113: waypoint.command.Command.machine_label:type_name -> waypoint.command.MachineLabel
-	85,  // 114: waypoint.command.Command.port_ranges_change:type_name -> waypoint.command.PortRangesChange
-	86,  // 115: waypoint.command.Command.ports_report:type_name -> waypoint.command.PortsReport
-	134, // 116: waypoint.command.Result.error:type_name -> waypoint.err.Error
-	4,   // 117: waypoint.command.Result.rows:type_name -> waypoint.command.Rows
-	135, // 118: waypoint.command.Result.lock:type_name -> waypoint.lock.TxnResponse
-	136, // 119: waypoint.command.Rows.token:type_name -> waypoint.auth.Token
-	137, // 120: waypoint.command.Rows.project:type_name -> waypoint.project.Project
-	138, // 121: waypoint.command.Rows.variables:type_name -> waypoint.config.Variable
-	139, // 122: waypoint.command.Rows.policy:type_name -> waypoint.config.Policy
-	140, // 123: waypoint.command.Rows.build:type_name -> waypoint.deployment.Build
-	141, // 124: waypoint.command.Rows.artifact:type_name -> waypoint.deployment.Artifact
-	142, // 125: waypoint.command.Rows.deployment:type_name -> waypoint.deployment.Deployment
-	143, // 126: waypoint.command.Rows.release:type_name -> waypoint.deployment.Release
-	144, // 127: waypoint.command.Rows.job:type_name -> waypoint.job.Job
-	145, // 128: waypoint.command.Rows.hostname:type_name -> waypoint.hostname.Hostname
-	146, // 129: waypoint.command.Rows.url_settings:type_name -> waypoint.hostname.Settings
-	147, // 130: waypoint.command.Rows.database_backups:type_name -> waypoint.database.Backups
-	148, // 131: waypoint.command.Rows.schedule_run:type_name -> waypoint.schedule.Run
-	149, // 132: waypoint.command.Rows.notify_target:type_name -> waypoint.notify.Target
-	150, // 133: waypoint.command.Rows.predecessor:type_name -> waypoint.project.Predecessor
-	151, // 134: waypoint.command.Rows.machine:type_name -> waypoint.machine.Machine
-	152, // 135: waypoint.command.Rows.machine_settings:type_name -> waypoint.machine.Settings
-	153, // 136: waypoint.command.Rows.copies:type_name -> waypoint.copies.Volume
-	154, // 137: waypoint.command.DatabaseApply.fence:type_name -> waypoint.deployment.Fence
-	155, // 138: waypoint.command.DatabaseApply.database:type_name -> waypoint.database.Database
-	136, // 139: waypoint.command.DatabaseApply.entrypoint_token:type_name -> waypoint.auth.Token
-	136, // 140: waypoint.command.DatabaseApply.lock_token:type_name -> waypoint.auth.Token
-	154, // 141: waypoint.command.DatabaseDelete.fence:type_name -> waypoint.deployment.Fence
-	154, // 142: waypoint.command.DatabaseReplace.fence:type_name -> waypoint.deployment.Fence
-	156, // 143: waypoint.command.VolumeConfigure.app:type_name -> waypoint.app.Ref
-	154, // 144: waypoint.command.VolumeConfigure.fence:type_name -> waypoint.deployment.Fence
-	12,  // 145: waypoint.command.VolumeConfigure.schedules:type_name -> waypoint.command.VolumeSchedule
-	157, // 146: waypoint.command.VolumeSchedule.schedule:type_name -> waypoint.volume.Schedule
-	158, // 147: waypoint.command.VolumeReport.report:type_name -> waypoint.volume.ReportRequest
-	159, // 148: waypoint.command.VolumeFork.request:type_name -> waypoint.volume.ForkRequest
-	160, // 149: waypoint.command.VolumesDrop.request:type_name -> waypoint.volume.DropRequest
-	161, // 150: waypoint.command.VolumeObserve.observation:type_name -> waypoint.volume.ObserveRequest
-	162, // 151: waypoint.command.Bootstrap.node:type_name -> waypoint.cluster.Node
-	22,  // 152: waypoint.command.Bootstrap.secrets:type_name -> waypoint.command.Secret
-	136, // 153: waypoint.command.Bootstrap.token:type_name -> waypoint.auth.Token
-	19,  // 154: waypoint.command.Bootstrap.authority:type_name -> waypoint.command.CA
-	19,  // 155: waypoint.command.Authority.current:type_name -> waypoint.command.CA
-	19,  // 156: waypoint.command.Authority.next:type_name -> waypoint.command.CA
-	19,  // 157: waypoint.command.Authority.older:type_name -> waypoint.command.CA
-	163, // 158: waypoint.command.CA.since:type_name -> google.protobuf.Timestamp
-	0,   // 159: waypoint.command.AuthorityStep.step:type_name -> waypoint.command.AuthorityStep.Step
-	19,  // 160: waypoint.command.AuthorityStep.next:type_name -> waypoint.command.CA
-	25,  // 161: waypoint.command.Reseal.values:type_name -> waypoint.command.Resealed
-	162, // 162: waypoint.command.Recover.node:type_name -> waypoint.cluster.Node
-	137, // 163: waypoint.command.Restore.projects:type_name -> waypoint.project.Project
-	146, // 164: waypoint.command.Restore.url_settings:type_name -> waypoint.hostname.Settings
-	145, // 165: waypoint.command.Restore.hostnames:type_name -> waypoint.hostname.Hostname
-	164, // 166: waypoint.command.Restore.variables:type_name -> waypoint.config.Change
-	165, // 167: waypoint.command.Restore.certificates:type_name -> waypoint.hostname.Certificate
-	111, // 168: waypoint.command.Restore.counters:type_name -> waypoint.command.Counters
-	140, // 169: waypoint.command.Restore.builds:type_name -> waypoint.deployment.Build
-	141, // 170: waypoint.command.Restore.artifacts:type_name -> waypoint.deployment.Artifact
-	166, // 171: waypoint.command.Restore.generated_secrets:type_name -> waypoint.project.GeneratedSecret
-	162, // 172: waypoint.command.NodeUpsert.node:type_name -> waypoint.cluster.Node
-	136, // 173: waypoint.command.TokenCreate.token:type_name -> waypoint.auth.Token
-	136, // 174: waypoint.command.SSOLogin.token:type_name -> waypoint.auth.Token
-	131, // 175: waypoint.command.SSOLogin.generations:type_name -> waypoint.command.SSOLogin.GenerationsEntry
-	162, // 176: waypoint.command.JoinTokenUse.node:type_name -> waypoint.cluster.Node
-	167, // 177: waypoint.command.ProjectApply.variables:type_name -> waypoint.project.Variable
-	167, // 178: waypoint.command.ProjectApply.preview_variables:type_name -> waypoint.project.Variable
-	168, // 179: waypoint.command.ProjectApply.source:type_name -> waypoint.git.Source
-	169, // 180: waypoint.command.ProjectApply.files:type_name -> waypoint.project.StoredFiles
-	170, // 181: waypoint.command.SecretsUpdate.updates:type_name -> waypoint.project.SecretUpdate
-	171, // 182: waypoint.command.SecretsChange.request:type_name -> waypoint.project.ChangeSecretsRequest
-	172, // 183: waypoint.command.ProjectAllow.request:type_name -> waypoint.project.AllowRequest
-	173, // 184: waypoint.command.SourceReport.report:type_name -> waypoint.git.Report
-	164, // 185: waypoint.command.ConfigSet.changes:type_name -> waypoint.config.Change
-	139, // 186: waypoint.command.ConfigPolicySet.policy:type_name -> waypoint.config.Policy
-	140, // 187: waypoint.command.BuildCreate.build:type_name -> waypoint.deployment.Build
-	154, // 188: waypoint.command.BuildFinish.fence:type_name -> waypoint.deployment.Fence
-	141, // 189: waypoint.command.BuildFinish.artifact:type_name -> waypoint.deployment.Artifact
-	142, // 190: waypoint.command.DeploymentCreate.deployment:type_name -> waypoint.deployment.Deployment
-	136, // 191: waypoint.command.DeploymentCreate.token:type_name -> waypoint.auth.Token
-	154, // 192: waypoint.command.DeploymentFinish.fence:type_name -> waypoint.deployment.Fence
-	154, // 193: waypoint.command.DeploymentDestroy.fence:type_name -> waypoint.deployment.Fence
-	154, // 194: waypoint.command.DeploymentScale.fence:type_name -> waypoint.deployment.Fence
-	143, // 195: waypoint.command.ReleaseCreate.release:type_name -> waypoint.deployment.Release
-	154, // 196: waypoint.command.ReleaseFinish.fence:type_name -> waypoint.deployment.Fence
-	174, // 197: waypoint.command.InstanceAttach.instance:type_name -> waypoint.deployment.Instance
-	175, // 198: waypoint.command.InstanceUpdate.state:type_name -> waypoint.deployment.InstanceState
-	176, // 199: waypoint.command.InstanceUpdate.phase:type_name -> waypoint.deployment.Phase
-	132, // 200: waypoint.command.DeploymentsSleep.deployments:type_name -> waypoint.command.DeploymentsSleep.Deployment
-	133, // 201: waypoint.command.RestartGrant.instances:type_name -> waypoint.command.RestartGrant.Instance
-	177, // 202: waypoint.command.ExecStart.session:type_name -> waypoint.exec.Session
-	163, // 203: waypoint.command.ExecEnd.ended_at:type_name -> google.protobuf.Timestamp
-	178, // 204: waypoint.command.ExecEnd.exit:type_name -> waypoint.exec.Exit
-	179, // 205: waypoint.command.RunnerAttach.runner:type_name -> waypoint.runner.Runner
-	154, // 206: waypoint.command.SwarmSet.fence:type_name -> waypoint.deployment.Fence
-	180, // 207: waypoint.command.JobSubmit.spec:type_name -> waypoint.job.Spec
-	181, // 208: waypoint.command.JobAssign.credential:type_name -> waypoint.job.Credential
-	154, // 209: waypoint.command.JobStage.fence:type_name -> waypoint.deployment.Fence
-	182, // 210: waypoint.command.JobStage.stage:type_name -> waypoint.job.Stage
-	154, // 211: waypoint.command.JobFinish.fence:type_name -> waypoint.deployment.Fence
-	183, // 212: waypoint.command.JobFinish.state:type_name -> waypoint.job.State
-	184, // 213: waypoint.command.JobFinish.report:type_name -> waypoint.job.Report
-	154, // 214: waypoint.command.JobExpire.fence:type_name -> waypoint.deployment.Fence
-	185, // 215: waypoint.command.Prune.instance_age:type_name -> google.protobuf.Duration
-	156, // 216: waypoint.command.Prune.apps:type_name -> waypoint.app.Ref
-	145, // 217: waypoint.command.HostnameAdd.hostname:type_name -> waypoint.hostname.Hostname
-	156, // 218: waypoint.command.LabelsReserve.app:type_name -> waypoint.app.Ref
-	154, // 219: waypoint.command.LabelsReserve.fence:type_name -> waypoint.deployment.Fence
-	145, // 220: waypoint.command.HostnameRedirect.hostname:type_name -> waypoint.hostname.Hostname
-	156, // 221: waypoint.command.PathAdd.app:type_name -> waypoint.app.Ref
-	156, // 222: waypoint.command.RulesSet.app:type_name -> waypoint.app.Ref
-	154, // 223: waypoint.command.RulesSet.fence:type_name -> waypoint.deployment.Fence
-	186, // 224: waypoint.command.RulesSet.rules:type_name -> waypoint.hostname.Rules
-	156, // 225: waypoint.command.MaintenanceSet.app:type_name -> waypoint.app.Ref
-	185, // 226: waypoint.command.MaintenanceSet.retry_after:type_name -> google.protobuf.Duration
-	187, // 227: waypoint.command.PortRangesChange.change:type_name -> waypoint.port.ChangeRangesRequest
-	87,  // 228: waypoint.command.PortsReport.ports:type_name -> waypoint.command.PortResult
-	156, // 229: waypoint.command.ScheduleDue.app:type_name -> waypoint.app.Ref
-	163, // 230: waypoint.command.ScheduleDue.due_at:type_name -> google.protobuf.Timestamp
-	163, // 231: waypoint.command.ScheduleDue.until:type_name -> google.protobuf.Timestamp
-	156, // 232: waypoint.command.ScheduleStart.app:type_name -> waypoint.app.Ref
-	156, // 233: waypoint.command.ScheduleStop.app:type_name -> waypoint.app.Ref
-	188, // 234: waypoint.command.ScheduleReport.state:type_name -> waypoint.schedule.State
-	189, // 235: waypoint.command.ScheduleReport.output:type_name -> waypoint.schedule.Output
-	146, // 236: waypoint.command.URLSettingsSet.settings:type_name -> waypoint.hostname.Settings
-	165, // 237: waypoint.command.CertificatePut.certificate:type_name -> waypoint.hostname.Certificate
-	190, // 238: waypoint.command.ChallengeSet.challenge:type_name -> waypoint.hostname.Challenge
-	149, // 239: waypoint.command.NotifyAdd.target:type_name -> waypoint.notify.Target
-	191, // 240: waypoint.command.NotifyTest.event:type_name -> waypoint.notify.Event
-	192, // 241: waypoint.command.NotifyAlerts.alerts:type_name -> waypoint.notify.Alert
-	163, // 242: waypoint.command.NotifyAttempt.retry_at:type_name -> google.protobuf.Timestamp
-	163, // 243: waypoint.command.NotifyAttempt.paced_until:type_name -> google.protobuf.Timestamp
-	163, // 244: waypoint.command.NotifyReport.retry_at:type_name -> google.protobuf.Timestamp
-	163, // 245: waypoint.command.PostAttempt.retry_at:type_name -> google.protobuf.Timestamp
-	163, // 246: waypoint.command.PostReport.retry_at:type_name -> google.protobuf.Timestamp
-	163, // 247: waypoint.command.PostReport.post_retry_at:type_name -> google.protobuf.Timestamp
-	193, // 248: waypoint.command.LockTxn.txn:type_name -> waypoint.lock.TxnRequest
-	194, // 249: waypoint.command.LockExpire.leases:type_name -> waypoint.lock.Lease
-	3,   // 250: waypoint.command.Request.result:type_name -> waypoint.command.Result
-	163, // 251: waypoint.command.Request.at:type_name -> google.protobuf.Timestamp
-	156, // 252: waypoint.command.Counters.app:type_name -> waypoint.app.Ref
-	163, // 253: waypoint.command.Counters.active_at:type_name -> google.protobuf.Timestamp
-	113, // 254: waypoint.command.SnapshotEnd.tables:type_name -> waypoint.command.TableRows
-	195, // 255: waypoint.command.MachineSettingsSet.change:type_name -> waypoint.machine.SetSettingsRequest
-	151, // 256: waypoint.command.MachineRegister.machine:type_name -> waypoint.machine.Machine
-	136, // 257: waypoint.command.MachineRegister.token:type_name -> waypoint.auth.Token
-	196, // 258: waypoint.command.MachineLabel.request:type_name -> waypoint.machine.LabelRequest
-	197, // 259: waypoint.command.MachineReport.facts:type_name -> waypoint.machine.Facts
-	198, // 260: waypoint.command.MachineDrain.reason:type_name -> waypoint.machine.Drain.Reason
-	199, // 261: waypoint.command.MachineProgress.phase:type_name -> waypoint.machine.Drain.Phase
-	200, // 262: waypoint.command.CopiesProvide.request:type_name -> waypoint.copies.ProvideRequest
-	201, // 263: waypoint.command.CopiesReport.request:type_name -> waypoint.copies.ReportRequest
-	202, // 264: waypoint.command.CopiesConfirmers.request:type_name -> waypoint.copies.SetConfirmersRequest
-	203, // 265: waypoint.command.CopiesSnapshot.request:type_name -> waypoint.copies.TakeSnapshotRequest
-	204, // 266: waypoint.command.CopiesPlaced.request:type_name -> waypoint.copies.PlacedRequest
-	205, // 267: waypoint.command.CopiesMove.request:type_name -> waypoint.copies.MoveRequest
-	206, // 268: waypoint.command.CopiesRestore.request:type_name -> waypoint.copies.RestoreRequest
-	207, // 269: waypoint.command.CopiesRemove.request:type_name -> waypoint.copies.RemoveRequest
-	270, // [270:270] is the sub-list for method output_type
-	270, // [270:270] is the sub-list for method input_type
-	270, // [270:270] is the sub-list for extension type_name
-	270, // [270:270] is the sub-list for extension extendee
-	0,   // [0:270] is the sub-list for field type_name
+	49,  // 28: waypoint.command.Command.preview_configure:type_name -> waypoint.command.PreviewConfigure
+	50,  // 29: waypoint.command.Command.preview_open:type_name -> waypoint.command.PreviewOpen
+	51,  // 30: waypoint.command.Command.preview_destroy:type_name -> waypoint.command.PreviewDestroy
+	52,  // 31: waypoint.command.Command.preview_prepared:type_name -> waypoint.command.PreviewPrepared
+	53,  // 32: waypoint.command.Command.preview_report:type_name -> waypoint.command.PreviewReport
+	54,  // 33: waypoint.command.Command.preview_advance:type_name -> waypoint.command.PreviewAdvance
+	55,  // 34: waypoint.command.Command.config_set:type_name -> waypoint.command.ConfigSet
+	56,  // 35: waypoint.command.Command.config_policy_set:type_name -> waypoint.command.ConfigPolicySet
+	57,  // 36: waypoint.command.Command.build_create:type_name -> waypoint.command.BuildCreate
+	58,  // 37: waypoint.command.Command.build_finish:type_name -> waypoint.command.BuildFinish
+	59,  // 38: waypoint.command.Command.deployment_create:type_name -> waypoint.command.DeploymentCreate
+	60,  // 39: waypoint.command.Command.deployment_finish:type_name -> waypoint.command.DeploymentFinish
+	61,  // 40: waypoint.command.Command.deployment_destroy:type_name -> waypoint.command.DeploymentDestroy
+	64,  // 41: waypoint.command.Command.release_create:type_name -> waypoint.command.ReleaseCreate
+	65,  // 42: waypoint.command.Command.release_finish:type_name -> waypoint.command.ReleaseFinish
+	62,  // 43: waypoint.command.Command.deployment_restart:type_name -> waypoint.command.DeploymentRestart
+	63,  // 44: waypoint.command.Command.deployment_scale:type_name -> waypoint.command.DeploymentScale
+	68,  // 45: waypoint.command.Command.deployments_sleep:type_name -> waypoint.command.DeploymentsSleep
+	69,  // 46: waypoint.command.Command.deployments_wake:type_name -> waypoint.command.DeploymentsWake
+	66,  // 47: waypoint.command.Command.instance_attach:type_name -> waypoint.command.InstanceAttach
+	67,  // 48: waypoint.command.Command.instance_update:type_name -> waypoint.command.InstanceUpdate
+	70,  // 49: waypoint.command.Command.restart_grant:type_name -> waypoint.command.RestartGrant
+	71,  // 50: waypoint.command.Command.exec_start:type_name -> waypoint.command.ExecStart
+	72,  // 51: waypoint.command.Command.exec_end:type_name -> waypoint.command.ExecEnd
+	73,  // 52: waypoint.command.Command.runner_attach:type_name -> waypoint.command.RunnerAttach
+	74,  // 53: waypoint.command.Command.runner_detach:type_name -> waypoint.command.RunnerDetach
+	75,  // 54: waypoint.command.Command.swarm_set:type_name -> waypoint.command.SwarmSet
+	76,  // 55: waypoint.command.Command.job_submit:type_name -> waypoint.command.JobSubmit
+	77,  // 56: waypoint.command.Command.job_assign:type_name -> waypoint.command.JobAssign
+	78,  // 57: waypoint.command.Command.job_stage:type_name -> waypoint.command.JobStage
+	79,  // 58: waypoint.command.Command.job_finish:type_name -> waypoint.command.JobFinish
+	80,  // 59: waypoint.command.Command.job_cancel:type_name -> waypoint.command.JobCancel
+	81,  // 60: waypoint.command.Command.job_expire:type_name -> waypoint.command.JobExpire
+	82,  // 61: waypoint.command.Command.prune:type_name -> waypoint.command.Prune
+	83,  // 62: waypoint.command.Command.hostname_add:type_name -> waypoint.command.HostnameAdd
+	84,  // 63: waypoint.command.Command.hostname_delete:type_name -> waypoint.command.HostnameDelete
+	99,  // 64: waypoint.command.Command.url_settings_set:type_name -> waypoint.command.URLSettingsSet
+	100, // 65: waypoint.command.Command.certificate_put:type_name -> waypoint.command.CertificatePut
+	101, // 66: waypoint.command.Command.certificate_delete:type_name -> waypoint.command.CertificateDelete
+	102, // 67: waypoint.command.Command.challenge_set:type_name -> waypoint.command.ChallengeSet
+	11,  // 68: waypoint.command.Command.volume_configure:type_name -> waypoint.command.VolumeConfigure
+	13,  // 69: waypoint.command.Command.volume_report:type_name -> waypoint.command.VolumeReport
+	16,  // 70: waypoint.command.Command.volume_observe:type_name -> waypoint.command.VolumeObserve
+	14,  // 71: waypoint.command.Command.volume_fork:type_name -> waypoint.command.VolumeFork
+	15,  // 72: waypoint.command.Command.volumes_drop:type_name -> waypoint.command.VolumesDrop
+	111, // 73: waypoint.command.Command.lock_txn:type_name -> waypoint.command.LockTxn
+	112, // 74: waypoint.command.Command.lock_grant:type_name -> waypoint.command.LockGrant
+	113, // 75: waypoint.command.Command.lock_revoke:type_name -> waypoint.command.LockRevoke
+	114, // 76: waypoint.command.Command.lock_expire:type_name -> waypoint.command.LockExpire
+	5,   // 77: waypoint.command.Command.database_apply:type_name -> waypoint.command.DatabaseApply
+	6,   // 78: waypoint.command.Command.database_delete:type_name -> waypoint.command.DatabaseDelete
+	8,   // 79: waypoint.command.Command.database_request:type_name -> waypoint.command.DatabaseRequest
+	9,   // 80: waypoint.command.Command.database_report:type_name -> waypoint.command.DatabaseReport
+	10,  // 81: waypoint.command.Command.database_release:type_name -> waypoint.command.DatabaseRelease
+	7,   // 82: waypoint.command.Command.database_replace:type_name -> waypoint.command.DatabaseReplace
+	86,  // 83: waypoint.command.Command.hostname_redirect:type_name -> waypoint.command.HostnameRedirect
+	87,  // 84: waypoint.command.Command.path_add:type_name -> waypoint.command.PathAdd
+	88,  // 85: waypoint.command.Command.path_delete:type_name -> waypoint.command.PathDelete
+	89,  // 86: waypoint.command.Command.rules_set:type_name -> waypoint.command.RulesSet
+	90,  // 87: waypoint.command.Command.maintenance_set:type_name -> waypoint.command.MaintenanceSet
+	85,  // 88: waypoint.command.Command.labels_reserve:type_name -> waypoint.command.LabelsReserve
+	94,  // 89: waypoint.command.Command.schedule_due:type_name -> waypoint.command.ScheduleDue
+	95,  // 90: waypoint.command.Command.schedule_start:type_name -> waypoint.command.ScheduleStart
+	96,  // 91: waypoint.command.Command.schedule_stop:type_name -> waypoint.command.ScheduleStop
+	97,  // 92: waypoint.command.Command.schedule_claim:type_name -> waypoint.command.ScheduleClaim
+	98,  // 93: waypoint.command.Command.schedule_report:type_name -> waypoint.command.ScheduleReport
+	103, // 94: waypoint.command.Command.notify_add:type_name -> waypoint.command.NotifyAdd
+	104, // 95: waypoint.command.Command.notify_remove:type_name -> waypoint.command.NotifyRemove
+	105, // 96: waypoint.command.Command.notify_test:type_name -> waypoint.command.NotifyTest
+	106, // 97: waypoint.command.Command.notify_alerts:type_name -> waypoint.command.NotifyAlerts
+	107, // 98: waypoint.command.Command.notify_attempt:type_name -> waypoint.command.NotifyAttempt
+	108, // 99: waypoint.command.Command.notify_report:type_name -> waypoint.command.NotifyReport
+	109, // 100: waypoint.command.Command.post_attempt:type_name -> waypoint.command.PostAttempt
+	110, // 101: waypoint.command.Command.post_report:type_name -> waypoint.command.PostReport
+	120, // 102: waypoint.command.Command.machine_settings_set:type_name -> waypoint.command.MachineSettingsSet
+	121, // 103: waypoint.command.Command.machine_register:type_name -> waypoint.command.MachineRegister
+	122, // 104: waypoint.command.Command.machine_remove:type_name -> waypoint.command.MachineRemove
+	124, // 105: waypoint.command.Command.machine_report:type_name -> waypoint.command.MachineReport
+	125, // 106: waypoint.command.Command.machine_drain:type_name -> waypoint.command.MachineDrain
+	126, // 107: waypoint.command.Command.machine_resume:type_name -> waypoint.command.MachineResume
+	127, // 108: waypoint.command.Command.machine_progress:type_name -> waypoint.command.MachineProgress
+	128, // 109: waypoint.command.Command.copies_provide:type_name -> waypoint.command.CopiesProvide
+	129, // 110: waypoint.command.Command.copies_report:type_name -> waypoint.command.CopiesReport
+	130, // 111: waypoint.command.Command.copies_confirmers:type_name -> waypoint.command.CopiesConfirmers
+	131, // 112: waypoint.command.Command.copies_snapshot:type_name -> waypoint.command.CopiesSnapshot
+	132, // 113: waypoint.command.Command.copies_placed:type_name -> waypoint.command.CopiesPlaced
+	133, // 114: waypoint.command.Command.copies_move:type_name -> waypoint.command.CopiesMove
+	134, // 115: waypoint.command.Command.copies_restore:type_name -> waypoint.command.CopiesRestore
+	135, // 116: waypoint.command.Command.copies_remove:type_name -> waypoint.command.CopiesRemove
+	136, // 117: waypoint.command.Command.copies_advance:type_name -> waypoint.command.CopiesAdvance
+	44,  // 118: waypoint.command.Command.project_allow:type_name -> waypoint.command.ProjectAllow
+	123, // 119: waypoint.command.Command.machine_label:type_name -> waypoint.command.MachineLabel
+	91,  // 120: waypoint.command.Command.port_ranges_change:type_name -> waypoint.command.PortRangesChange
+	92,  // 121: waypoint.command.Command.ports_report:type_name -> waypoint.command.PortsReport
+	140, // 122: waypoint.command.Result.error:type_name -> waypoint.err.Error
+	4,   // 123: waypoint.command.Result.rows:type_name -> waypoint.command.Rows
+	141, // 124: waypoint.command.Result.lock:type_name -> waypoint.lock.TxnResponse
+	142, // 125: waypoint.command.Rows.token:type_name -> waypoint.auth.Token
+	143, // 126: waypoint.command.Rows.project:type_name -> waypoint.project.Project
+	144, // 127: waypoint.command.Rows.variables:type_name -> waypoint.config.Variable
+	145, // 128: waypoint.command.Rows.policy:type_name -> waypoint.config.Policy
+	146, // 129: waypoint.command.Rows.build:type_name -> waypoint.deployment.Build
+	147, // 130: waypoint.command.Rows.artifact:type_name -> waypoint.deployment.Artifact
+	148, // 131: waypoint.command.Rows.deployment:type_name -> waypoint.deployment.Deployment
+	149, // 132: waypoint.command.Rows.release:type_name -> waypoint.deployment.Release
+	150, // 133: waypoint.command.Rows.job:type_name -> waypoint.job.Job
+	151, // 134: waypoint.command.Rows.hostname:type_name -> waypoint.hostname.Hostname
+	152, // 135: waypoint.command.Rows.url_settings:type_name -> waypoint.hostname.Settings
+	153, // 136: waypoint.command.Rows.database_backups:type_name -> waypoint.database.Backups
+	154, // 137: waypoint.command.Rows.schedule_run:type_name -> waypoint.schedule.Run
+	155, // 138: waypoint.command.Rows.notify_target:type_name -> waypoint.notify.Target
+	156, // 139: waypoint.command.Rows.predecessor:type_name -> waypoint.project.Predecessor
+	157, // 140: waypoint.command.Rows.machine:type_name -> waypoint.machine.Machine
+	158, // 141: waypoint.command.Rows.machine_settings:type_name -> waypoint.machine.Settings
+	159, // 142: waypoint.command.Rows.copies:type_name -> waypoint.copies.Volume
+	160, // 143: waypoint.command.DatabaseApply.fence:type_name -> waypoint.deployment.Fence
+	161, // 144: waypoint.command.DatabaseApply.database:type_name -> waypoint.database.Database
+	142, // 145: waypoint.command.DatabaseApply.entrypoint_token:type_name -> waypoint.auth.Token
+	142, // 146: waypoint.command.DatabaseApply.lock_token:type_name -> waypoint.auth.Token
+	160, // 147: waypoint.command.DatabaseDelete.fence:type_name -> waypoint.deployment.Fence
+	160, // 148: waypoint.command.DatabaseReplace.fence:type_name -> waypoint.deployment.Fence
+	162, // 149: waypoint.command.VolumeConfigure.app:type_name -> waypoint.app.Ref
+	160, // 150: waypoint.command.VolumeConfigure.fence:type_name -> waypoint.deployment.Fence
+	12,  // 151: waypoint.command.VolumeConfigure.schedules:type_name -> waypoint.command.VolumeSchedule
+	163, // 152: waypoint.command.VolumeSchedule.schedule:type_name -> waypoint.volume.Schedule
+	164, // 153: waypoint.command.VolumeReport.report:type_name -> waypoint.volume.ReportRequest
+	165, // 154: waypoint.command.VolumeFork.request:type_name -> waypoint.volume.ForkRequest
+	166, // 155: waypoint.command.VolumesDrop.request:type_name -> waypoint.volume.DropRequest
+	167, // 156: waypoint.command.VolumeObserve.observation:type_name -> waypoint.volume.ObserveRequest
+	168, // 157: waypoint.command.Bootstrap.node:type_name -> waypoint.cluster.Node
+	22,  // 158: waypoint.command.Bootstrap.secrets:type_name -> waypoint.command.Secret
+	142, // 159: waypoint.command.Bootstrap.token:type_name -> waypoint.auth.Token
+	19,  // 160: waypoint.command.Bootstrap.authority:type_name -> waypoint.command.CA
+	19,  // 161: waypoint.command.Authority.current:type_name -> waypoint.command.CA
+	19,  // 162: waypoint.command.Authority.next:type_name -> waypoint.command.CA
+	19,  // 163: waypoint.command.Authority.older:type_name -> waypoint.command.CA
+	169, // 164: waypoint.command.CA.since:type_name -> google.protobuf.Timestamp
+	0,   // 165: waypoint.command.AuthorityStep.step:type_name -> waypoint.command.AuthorityStep.Step
+	19,  // 166: waypoint.command.AuthorityStep.next:type_name -> waypoint.command.CA
+	25,  // 167: waypoint.command.Reseal.values:type_name -> waypoint.command.Resealed
+	168, // 168: waypoint.command.Recover.node:type_name -> waypoint.cluster.Node
+	143, // 169: waypoint.command.Restore.projects:type_name -> waypoint.project.Project
+	152, // 170: waypoint.command.Restore.url_settings:type_name -> waypoint.hostname.Settings
+	151, // 171: waypoint.command.Restore.hostnames:type_name -> waypoint.hostname.Hostname
+	170, // 172: waypoint.command.Restore.variables:type_name -> waypoint.config.Change
+	171, // 173: waypoint.command.Restore.certificates:type_name -> waypoint.hostname.Certificate
+	117, // 174: waypoint.command.Restore.counters:type_name -> waypoint.command.Counters
+	146, // 175: waypoint.command.Restore.builds:type_name -> waypoint.deployment.Build
+	147, // 176: waypoint.command.Restore.artifacts:type_name -> waypoint.deployment.Artifact
+	172, // 177: waypoint.command.Restore.generated_secrets:type_name -> waypoint.project.GeneratedSecret
+	168, // 178: waypoint.command.NodeUpsert.node:type_name -> waypoint.cluster.Node
+	142, // 179: waypoint.command.TokenCreate.token:type_name -> waypoint.auth.Token
+	142, // 180: waypoint.command.SSOLogin.token:type_name -> waypoint.auth.Token
+	137, // 181: waypoint.command.SSOLogin.generations:type_name -> waypoint.command.SSOLogin.GenerationsEntry
+	168, // 182: waypoint.command.JoinTokenUse.node:type_name -> waypoint.cluster.Node
+	173, // 183: waypoint.command.ProjectApply.variables:type_name -> waypoint.project.Variable
+	173, // 184: waypoint.command.ProjectApply.preview_variables:type_name -> waypoint.project.Variable
+	174, // 185: waypoint.command.ProjectApply.source:type_name -> waypoint.git.Source
+	175, // 186: waypoint.command.ProjectApply.files:type_name -> waypoint.project.StoredFiles
+	176, // 187: waypoint.command.SecretsUpdate.updates:type_name -> waypoint.project.SecretUpdate
+	177, // 188: waypoint.command.SecretsChange.request:type_name -> waypoint.project.ChangeSecretsRequest
+	178, // 189: waypoint.command.ProjectAllow.request:type_name -> waypoint.project.AllowRequest
+	179, // 190: waypoint.command.SourceReport.report:type_name -> waypoint.git.Report
+	180, // 191: waypoint.command.PreviewConfigure.settings:type_name -> waypoint.preview.Settings
+	181, // 192: waypoint.command.PreviewOpen.pull_request:type_name -> waypoint.preview.PullRequest
+	181, // 193: waypoint.command.PreviewReport.open:type_name -> waypoint.preview.PullRequest
+	170, // 194: waypoint.command.ConfigSet.changes:type_name -> waypoint.config.Change
+	145, // 195: waypoint.command.ConfigPolicySet.policy:type_name -> waypoint.config.Policy
+	146, // 196: waypoint.command.BuildCreate.build:type_name -> waypoint.deployment.Build
+	160, // 197: waypoint.command.BuildFinish.fence:type_name -> waypoint.deployment.Fence
+	147, // 198: waypoint.command.BuildFinish.artifact:type_name -> waypoint.deployment.Artifact
+	148, // 199: waypoint.command.DeploymentCreate.deployment:type_name -> waypoint.deployment.Deployment
+	142, // 200: waypoint.command.DeploymentCreate.token:type_name -> waypoint.auth.Token
+	160, // 201: waypoint.command.DeploymentFinish.fence:type_name -> waypoint.deployment.Fence
+	160, // 202: waypoint.command.DeploymentDestroy.fence:type_name -> waypoint.deployment.Fence
+	160, // 203: waypoint.command.DeploymentScale.fence:type_name -> waypoint.deployment.Fence
+	149, // 204: waypoint.command.ReleaseCreate.release:type_name -> waypoint.deployment.Release
+	160, // 205: waypoint.command.ReleaseFinish.fence:type_name -> waypoint.deployment.Fence
+	182, // 206: waypoint.command.InstanceAttach.instance:type_name -> waypoint.deployment.Instance
+	183, // 207: waypoint.command.InstanceUpdate.state:type_name -> waypoint.deployment.InstanceState
+	184, // 208: waypoint.command.InstanceUpdate.phase:type_name -> waypoint.deployment.Phase
+	138, // 209: waypoint.command.DeploymentsSleep.deployments:type_name -> waypoint.command.DeploymentsSleep.Deployment
+	139, // 210: waypoint.command.RestartGrant.instances:type_name -> waypoint.command.RestartGrant.Instance
+	185, // 211: waypoint.command.ExecStart.session:type_name -> waypoint.exec.Session
+	169, // 212: waypoint.command.ExecEnd.ended_at:type_name -> google.protobuf.Timestamp
+	186, // 213: waypoint.command.ExecEnd.exit:type_name -> waypoint.exec.Exit
+	187, // 214: waypoint.command.RunnerAttach.runner:type_name -> waypoint.runner.Runner
+	160, // 215: waypoint.command.SwarmSet.fence:type_name -> waypoint.deployment.Fence
+	188, // 216: waypoint.command.JobSubmit.spec:type_name -> waypoint.job.Spec
+	189, // 217: waypoint.command.JobAssign.credential:type_name -> waypoint.job.Credential
+	160, // 218: waypoint.command.JobStage.fence:type_name -> waypoint.deployment.Fence
+	190, // 219: waypoint.command.JobStage.stage:type_name -> waypoint.job.Stage
+	160, // 220: waypoint.command.JobFinish.fence:type_name -> waypoint.deployment.Fence
+	191, // 221: waypoint.command.JobFinish.state:type_name -> waypoint.job.State
+	192, // 222: waypoint.command.JobFinish.report:type_name -> waypoint.job.Report
+	160, // 223: waypoint.command.JobExpire.fence:type_name -> waypoint.deployment.Fence
+	193, // 224: waypoint.command.Prune.instance_age:type_name -> google.protobuf.Duration
+	162, // 225: waypoint.command.Prune.apps:type_name -> waypoint.app.Ref
+	151, // 226: waypoint.command.HostnameAdd.hostname:type_name -> waypoint.hostname.Hostname
+	162, // 227: waypoint.command.LabelsReserve.app:type_name -> waypoint.app.Ref
+	160, // 228: waypoint.command.LabelsReserve.fence:type_name -> waypoint.deployment.Fence
+	151, // 229: waypoint.command.HostnameRedirect.hostname:type_name -> waypoint.hostname.Hostname
+	162, // 230: waypoint.command.PathAdd.app:type_name -> waypoint.app.Ref
+	162, // 231: waypoint.command.RulesSet.app:type_name -> waypoint.app.Ref
+	160, // 232: waypoint.command.RulesSet.fence:type_name -> waypoint.deployment.Fence
+	194, // 233: waypoint.command.RulesSet.rules:type_name -> waypoint.hostname.Rules
+	162, // 234: waypoint.command.MaintenanceSet.app:type_name -> waypoint.app.Ref
+	193, // 235: waypoint.command.MaintenanceSet.retry_after:type_name -> google.protobuf.Duration
+	195, // 236: waypoint.command.PortRangesChange.change:type_name -> waypoint.port.ChangeRangesRequest
+	93,  // 237: waypoint.command.PortsReport.ports:type_name -> waypoint.command.PortResult
+	162, // 238: waypoint.command.ScheduleDue.app:type_name -> waypoint.app.Ref
+	169, // 239: waypoint.command.ScheduleDue.due_at:type_name -> google.protobuf.Timestamp
+	169, // 240: waypoint.command.ScheduleDue.until:type_name -> google.protobuf.Timestamp
+	162, // 241: waypoint.command.ScheduleStart.app:type_name -> waypoint.app.Ref
+	162, // 242: waypoint.command.ScheduleStop.app:type_name -> waypoint.app.Ref
+	196, // 243: waypoint.command.ScheduleReport.state:type_name -> waypoint.schedule.State
+	197, // 244: waypoint.command.ScheduleReport.output:type_name -> waypoint.schedule.Output
+	152, // 245: waypoint.command.URLSettingsSet.settings:type_name -> waypoint.hostname.Settings
+	171, // 246: waypoint.command.CertificatePut.certificate:type_name -> waypoint.hostname.Certificate
+	198, // 247: waypoint.command.ChallengeSet.challenge:type_name -> waypoint.hostname.Challenge
+	155, // 248: waypoint.command.NotifyAdd.target:type_name -> waypoint.notify.Target
+	199, // 249: waypoint.command.NotifyTest.event:type_name -> waypoint.notify.Event
+	200, // 250: waypoint.command.NotifyAlerts.alerts:type_name -> waypoint.notify.Alert
+	169, // 251: waypoint.command.NotifyAttempt.retry_at:type_name -> google.protobuf.Timestamp
+	169, // 252: waypoint.command.NotifyAttempt.paced_until:type_name -> google.protobuf.Timestamp
+	169, // 253: waypoint.command.NotifyReport.retry_at:type_name -> google.protobuf.Timestamp
+	169, // 254: waypoint.command.PostAttempt.retry_at:type_name -> google.protobuf.Timestamp
+	169, // 255: waypoint.command.PostReport.retry_at:type_name -> google.protobuf.Timestamp
+	169, // 256: waypoint.command.PostReport.post_retry_at:type_name -> google.protobuf.Timestamp
+	201, // 257: waypoint.command.LockTxn.txn:type_name -> waypoint.lock.TxnRequest
+	202, // 258: waypoint.command.LockExpire.leases:type_name -> waypoint.lock.Lease
+	3,   // 259: waypoint.command.Request.result:type_name -> waypoint.command.Result
+	169, // 260: waypoint.command.Request.at:type_name -> google.protobuf.Timestamp
+	162, // 261: waypoint.command.Counters.app:type_name -> waypoint.app.Ref
+	169, // 262: waypoint.command.Counters.active_at:type_name -> google.protobuf.Timestamp
+	119, // 263: waypoint.command.SnapshotEnd.tables:type_name -> waypoint.command.TableRows
+	203, // 264: waypoint.command.MachineSettingsSet.change:type_name -> waypoint.machine.SetSettingsRequest
+	157, // 265: waypoint.command.MachineRegister.machine:type_name -> waypoint.machine.Machine
+	142, // 266: waypoint.command.MachineRegister.token:type_name -> waypoint.auth.Token
+	204, // 267: waypoint.command.MachineLabel.request:type_name -> waypoint.machine.LabelRequest
+	205, // 268: waypoint.command.MachineReport.facts:type_name -> waypoint.machine.Facts
+	206, // 269: waypoint.command.MachineDrain.reason:type_name -> waypoint.machine.Drain.Reason
+	207, // 270: waypoint.command.MachineProgress.phase:type_name -> waypoint.machine.Drain.Phase
+	208, // 271: waypoint.command.CopiesProvide.request:type_name -> waypoint.copies.ProvideRequest
+	209, // 272: waypoint.command.CopiesReport.request:type_name -> waypoint.copies.ReportRequest
+	210, // 273: waypoint.command.CopiesConfirmers.request:type_name -> waypoint.copies.SetConfirmersRequest
+	211, // 274: waypoint.command.CopiesSnapshot.request:type_name -> waypoint.copies.TakeSnapshotRequest
+	212, // 275: waypoint.command.CopiesPlaced.request:type_name -> waypoint.copies.PlacedRequest
+	213, // 276: waypoint.command.CopiesMove.request:type_name -> waypoint.copies.MoveRequest
+	214, // 277: waypoint.command.CopiesRestore.request:type_name -> waypoint.copies.RestoreRequest
+	215, // 278: waypoint.command.CopiesRemove.request:type_name -> waypoint.copies.RemoveRequest
+	279, // [279:279] is the sub-list for method output_type
+	279, // [279:279] is the sub-list for method input_type
+	279, // [279:279] is the sub-list for extension type_name
+	279, // [279:279] is the sub-list for extension extendee
+	0,   // [0:279] is the sub-list for field type_name
 }
 
 func init() { file_api_commandpb_command_proto_init() }
@@ -11070,6 +11619,12 @@ func file_api_commandpb_command_proto_init() {
 		(*Command_SecretsChange)(nil),
 		(*Command_SourceReport)(nil),
 		(*Command_SourceAsk)(nil),
+		(*Command_PreviewConfigure)(nil),
+		(*Command_PreviewOpen)(nil),
+		(*Command_PreviewDestroy)(nil),
+		(*Command_PreviewPrepared)(nil),
+		(*Command_PreviewReport)(nil),
+		(*Command_PreviewAdvance)(nil),
 		(*Command_ConfigSet)(nil),
 		(*Command_ConfigPolicySet)(nil),
 		(*Command_BuildCreate)(nil),
@@ -11160,14 +11715,19 @@ func file_api_commandpb_command_proto_init() {
 		(*Command_PortsReport)(nil),
 	}
 	file_api_commandpb_command_proto_msgTypes[40].OneofWrappers = []any{}
-	file_api_commandpb_command_proto_msgTypes[91].OneofWrappers = []any{}
+	file_api_commandpb_command_proto_msgTypes[52].OneofWrappers = []any{
+		(*PreviewReport_Open)(nil),
+		(*PreviewReport_Gone)(nil),
+		(*PreviewReport_Problem)(nil),
+	}
+	file_api_commandpb_command_proto_msgTypes[97].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_commandpb_command_proto_rawDesc), len(file_api_commandpb_command_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   133,
+			NumMessages:   139,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -1065,9 +1065,10 @@ type Job struct {
 	Credential        *Credential            `protobuf:"bytes,16,opt,name=credential,proto3" json:"credential,omitempty"`                                         // of the running attempt; not in answers
 	UnstartedAttempts uint32                 `protobuf:"varint,20,opt,name=unstarted_attempts,json=unstartedAttempts,proto3" json:"unstarted_attempts,omitempty"` // that their runners never started; they do not count against max_attempts
 	Actor             *actorpb.Actor         `protobuf:"bytes,40,opt,name=actor,proto3" json:"actor,omitempty"`
-	Commit            string                 `protobuf:"bytes,410,opt,name=commit,proto3" json:"commit,omitempty"`    // that its runner has found, if the spec names only a branch or tag; since node version 5
-	Report            *Report                `protobuf:"bytes,290,opt,name=report,proto3" json:"report,omitempty"`    // of an init job that has succeeded
-	Limited           bool                   `protobuf:"varint,400,opt,name=limited,proto3" json:"limited,omitempty"` // the token that has submitted it is limited to workspaces; since node version 5
+	Commit            string                 `protobuf:"bytes,410,opt,name=commit,proto3" json:"commit,omitempty"`            // that its runner has found, if the spec names only a branch or tag; since node version 5
+	Report            *Report                `protobuf:"bytes,290,opt,name=report,proto3" json:"report,omitempty"`            // of an init job that has succeeded
+	Interrupted       bool                   `protobuf:"varint,440,opt,name=interrupted,proto3" json:"interrupted,omitempty"` // it has failed because its runner or a service was away, so another try may succeed
+	Limited           bool                   `protobuf:"varint,400,opt,name=limited,proto3" json:"limited,omitempty"`         // the token that has submitted it is limited to workspaces; since node version 5
 	unknownFields     protoimpl.UnknownFields
 	sizeCache         protoimpl.SizeCache
 }
@@ -1240,6 +1241,13 @@ func (x *Job) GetReport() *Report {
 		return x.Report
 	}
 	return nil
+}
+
+func (x *Job) GetInterrupted() bool {
+	if x != nil {
+		return x.Interrupted
+	}
+	return false
 }
 
 func (x *Job) GetLimited() bool {
@@ -2210,7 +2218,7 @@ const file_api_jobpb_job_proto_rawDesc = "" +
 	"\n" +
 	"started_at\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\tstartedAt\x125\n" +
 	"\bended_at\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\aendedAt\x12\x17\n" +
-	"\x06commit\x18\x9a\x03 \x01(\tR\x06commit\"\xbc\x06\n" +
+	"\x06commit\x18\x9a\x03 \x01(\tR\x06commit\"\xdf\x06\n" +
 	"\x03Job\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12&\n" +
 	"\x04spec\x18\x02 \x01(\v2\x12.waypoint.job.SpecR\x04spec\x12)\n" +
@@ -2237,7 +2245,8 @@ const file_api_jobpb_job_proto_rawDesc = "" +
 	"\x12unstarted_attempts\x18\x14 \x01(\rR\x11unstartedAttempts\x12+\n" +
 	"\x05actor\x18( \x01(\v2\x15.waypoint.actor.ActorR\x05actor\x12\x17\n" +
 	"\x06commit\x18\x9a\x03 \x01(\tR\x06commit\x12-\n" +
-	"\x06report\x18\xa2\x02 \x01(\v2\x14.waypoint.job.ReportR\x06report\x12\x19\n" +
+	"\x06report\x18\xa2\x02 \x01(\v2\x14.waypoint.job.ReportR\x06report\x12!\n" +
+	"\vinterrupted\x18\xb8\x03 \x01(\bR\vinterrupted\x12\x19\n" +
 	"\alimited\x18\x90\x03 \x01(\bR\alimited\"\xd4\x02\n" +
 	"\x06Report\x12 \n" +
 	"\x05files\x18\x01 \x03(\tB\n" +

@@ -87,6 +87,55 @@ func (State) EnumDescriptor() ([]byte, []int) {
 	return file_api_previewpb_preview_proto_rawDescGZIP(), []int{0}
 }
 
+type Skipped_Reason int32
+
+const (
+	Skipped_REASON_UNSPECIFIED     Skipped_Reason = 0
+	Skipped_REASON_DESTROYED       Skipped_Reason = 1 // by a user; the next push brings it back
+	Skipped_REASON_WORKSPACE_TAKEN Skipped_Reason = 2 // a user has a workspace of its name
+)
+
+// Enum value maps for Skipped_Reason.
+var (
+	Skipped_Reason_name = map[int32]string{
+		0: "REASON_UNSPECIFIED",
+		1: "REASON_DESTROYED",
+		2: "REASON_WORKSPACE_TAKEN",
+	}
+	Skipped_Reason_value = map[string]int32{
+		"REASON_UNSPECIFIED":     0,
+		"REASON_DESTROYED":       1,
+		"REASON_WORKSPACE_TAKEN": 2,
+	}
+)
+
+func (x Skipped_Reason) Enum() *Skipped_Reason {
+	p := new(Skipped_Reason)
+	*p = x
+	return p
+}
+
+func (x Skipped_Reason) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (Skipped_Reason) Descriptor() protoreflect.EnumDescriptor {
+	return file_api_previewpb_preview_proto_enumTypes[1].Descriptor()
+}
+
+func (Skipped_Reason) Type() protoreflect.EnumType {
+	return &file_api_previewpb_preview_proto_enumTypes[1]
+}
+
+func (x Skipped_Reason) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use Skipped_Reason.Descriptor instead.
+func (Skipped_Reason) EnumDescriptor() ([]byte, []int) {
+	return file_api_previewpb_preview_proto_rawDescGZIP(), []int{4, 0}
+}
+
 // Settings are the "preview" block of a project. They never come from a pull request.
 type Settings struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -183,6 +232,12 @@ type Preview struct {
 	Urls           []string               `protobuf:"bytes,14,rep,name=urls,proto3" json:"urls,omitempty"`                // only in answers
 	CreatedAt      *timestamppb.Timestamp `protobuf:"bytes,15,opt,name=created_at,json=createdAt,proto3" json:"created_at,omitempty"`
 	UpdatedAt      *timestamppb.Timestamp `protobuf:"bytes,16,opt,name=updated_at,json=updatedAt,proto3" json:"updated_at,omitempty"`
+	Repository     string                 `protobuf:"bytes,17,opt,name=repository,proto3" json:"repository,omitempty"`    // the URL to which number belongs; empty: the project had none
+	Manual         bool                   `protobuf:"varint,18,opt,name=manual,proto3" json:"manual,omitempty"`           // "waypoint preview up" has made it, and the cluster deploys nothing to it
+	Copied         bool                   `protobuf:"varint,19,opt,name=copied,proto3" json:"copied,omitempty"`           // it has the data that it starts with; until then, nothing is deployed
+	Working        bool                   `protobuf:"varint,20,opt,name=working,proto3" json:"working,omitempty"`         // the result of job_id is not in this record yet
+	Failures       uint32                 `protobuf:"varint,21,opt,name=failures,proto3" json:"failures,omitempty"`       // of its current step, in a row; 0 after a failure that another try would not mend
+	DueAt          *timestamppb.Timestamp `protobuf:"bytes,22,opt,name=due_at,json=dueAt,proto3" json:"due_at,omitempty"` // when it needs its next job; unset: it needs none
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -329,6 +384,703 @@ func (x *Preview) GetUpdatedAt() *timestamppb.Timestamp {
 	return nil
 }
 
+func (x *Preview) GetRepository() string {
+	if x != nil {
+		return x.Repository
+	}
+	return ""
+}
+
+func (x *Preview) GetManual() bool {
+	if x != nil {
+		return x.Manual
+	}
+	return false
+}
+
+func (x *Preview) GetCopied() bool {
+	if x != nil {
+		return x.Copied
+	}
+	return false
+}
+
+func (x *Preview) GetWorking() bool {
+	if x != nil {
+		return x.Working
+	}
+	return false
+}
+
+func (x *Preview) GetFailures() uint32 {
+	if x != nil {
+		return x.Failures
+	}
+	return 0
+}
+
+func (x *Preview) GetDueAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.DueAt
+	}
+	return nil
+}
+
+// PullRequest is what a Git host or a user says about a pull request.
+type PullRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Number        uint64                 `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"`
+	Title         string                 `protobuf:"bytes,2,opt,name=title,proto3" json:"title,omitempty"`
+	Branch        string                 `protobuf:"bytes,3,opt,name=branch,proto3" json:"branch,omitempty"`
+	Author        string                 `protobuf:"bytes,4,opt,name=author,proto3" json:"author,omitempty"`
+	Url           string                 `protobuf:"bytes,5,opt,name=url,proto3" json:"url,omitempty"`
+	Commit        string                 `protobuf:"bytes,6,opt,name=commit,proto3" json:"commit,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PullRequest) Reset() {
+	*x = PullRequest{}
+	mi := &file_api_previewpb_preview_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PullRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PullRequest) ProtoMessage() {}
+
+func (x *PullRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_api_previewpb_preview_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PullRequest.ProtoReflect.Descriptor instead.
+func (*PullRequest) Descriptor() ([]byte, []int) {
+	return file_api_previewpb_preview_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *PullRequest) GetNumber() uint64 {
+	if x != nil {
+		return x.Number
+	}
+	return 0
+}
+
+func (x *PullRequest) GetTitle() string {
+	if x != nil {
+		return x.Title
+	}
+	return ""
+}
+
+func (x *PullRequest) GetBranch() string {
+	if x != nil {
+		return x.Branch
+	}
+	return ""
+}
+
+func (x *PullRequest) GetAuthor() string {
+	if x != nil {
+		return x.Author
+	}
+	return ""
+}
+
+func (x *PullRequest) GetUrl() string {
+	if x != nil {
+		return x.Url
+	}
+	return ""
+}
+
+func (x *PullRequest) GetCommit() string {
+	if x != nil {
+		return x.Commit
+	}
+	return ""
+}
+
+// Comparison is what the leader remembers of a project's pull requests, besides their previews.
+type Comparison struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Problem       string                 `protobuf:"bytes,1,opt,name=problem,proto3" json:"problem,omitempty"` // why the host's pull requests could not be read last time
+	Skipped       []*Skipped             `protobuf:"bytes,2,rep,name=skipped,proto3" json:"skipped,omitempty"` // oldest first
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Comparison) Reset() {
+	*x = Comparison{}
+	mi := &file_api_previewpb_preview_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Comparison) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Comparison) ProtoMessage() {}
+
+func (x *Comparison) ProtoReflect() protoreflect.Message {
+	mi := &file_api_previewpb_preview_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Comparison.ProtoReflect.Descriptor instead.
+func (*Comparison) Descriptor() ([]byte, []int) {
+	return file_api_previewpb_preview_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *Comparison) GetProblem() string {
+	if x != nil {
+		return x.Problem
+	}
+	return ""
+}
+
+func (x *Comparison) GetSkipped() []*Skipped {
+	if x != nil {
+		return x.Skipped
+	}
+	return nil
+}
+
+// Skipped is an open pull request that has no preview.
+type Skipped struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Number        uint64                 `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"`
+	Commit        string                 `protobuf:"bytes,2,opt,name=commit,proto3" json:"commit,omitempty"` // of the pull request at that time; empty: the host has not been asked since
+	Reason        Skipped_Reason         `protobuf:"varint,3,opt,name=reason,proto3,enum=waypoint.preview.Skipped_Reason" json:"reason,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Skipped) Reset() {
+	*x = Skipped{}
+	mi := &file_api_previewpb_preview_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Skipped) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Skipped) ProtoMessage() {}
+
+func (x *Skipped) ProtoReflect() protoreflect.Message {
+	mi := &file_api_previewpb_preview_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Skipped.ProtoReflect.Descriptor instead.
+func (*Skipped) Descriptor() ([]byte, []int) {
+	return file_api_previewpb_preview_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *Skipped) GetNumber() uint64 {
+	if x != nil {
+		return x.Number
+	}
+	return 0
+}
+
+func (x *Skipped) GetCommit() string {
+	if x != nil {
+		return x.Commit
+	}
+	return ""
+}
+
+func (x *Skipped) GetReason() Skipped_Reason {
+	if x != nil {
+		return x.Reason
+	}
+	return Skipped_REASON_UNSPECIFIED
+}
+
+type ListRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Project       string                 `protobuf:"bytes,1,opt,name=project,proto3" json:"project,omitempty"`
+	Number        uint64                 `protobuf:"varint,2,opt,name=number,proto3" json:"number,omitempty"` // 0: all
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListRequest) Reset() {
+	*x = ListRequest{}
+	mi := &file_api_previewpb_preview_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListRequest) ProtoMessage() {}
+
+func (x *ListRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_api_previewpb_preview_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListRequest.ProtoReflect.Descriptor instead.
+func (*ListRequest) Descriptor() ([]byte, []int) {
+	return file_api_previewpb_preview_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *ListRequest) GetProject() string {
+	if x != nil {
+		return x.Project
+	}
+	return ""
+}
+
+func (x *ListRequest) GetNumber() uint64 {
+	if x != nil {
+		return x.Number
+	}
+	return 0
+}
+
+type ListResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Previews      []*Preview             `protobuf:"bytes,1,rep,name=previews,proto3" json:"previews,omitempty"` // by number
+	Settings      *Settings              `protobuf:"bytes,2,opt,name=settings,proto3" json:"settings,omitempty"` // unset: previews are off
+	Skipped       []*Skipped             `protobuf:"bytes,3,rep,name=skipped,proto3" json:"skipped,omitempty"`
+	Problem       string                 `protobuf:"bytes,4,opt,name=problem,proto3" json:"problem,omitempty"` // see Comparison
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListResponse) Reset() {
+	*x = ListResponse{}
+	mi := &file_api_previewpb_preview_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListResponse) ProtoMessage() {}
+
+func (x *ListResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_api_previewpb_preview_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListResponse.ProtoReflect.Descriptor instead.
+func (*ListResponse) Descriptor() ([]byte, []int) {
+	return file_api_previewpb_preview_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *ListResponse) GetPreviews() []*Preview {
+	if x != nil {
+		return x.Previews
+	}
+	return nil
+}
+
+func (x *ListResponse) GetSettings() *Settings {
+	if x != nil {
+		return x.Settings
+	}
+	return nil
+}
+
+func (x *ListResponse) GetSkipped() []*Skipped {
+	if x != nil {
+		return x.Skipped
+	}
+	return nil
+}
+
+func (x *ListResponse) GetProblem() string {
+	if x != nil {
+		return x.Problem
+	}
+	return ""
+}
+
+type OpenRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Project       string                 `protobuf:"bytes,1,opt,name=project,proto3" json:"project,omitempty"`
+	PullRequest   *PullRequest           `protobuf:"bytes,2,opt,name=pull_request,json=pullRequest,proto3" json:"pull_request,omitempty"` // needs only its number
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *OpenRequest) Reset() {
+	*x = OpenRequest{}
+	mi := &file_api_previewpb_preview_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *OpenRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*OpenRequest) ProtoMessage() {}
+
+func (x *OpenRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_api_previewpb_preview_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use OpenRequest.ProtoReflect.Descriptor instead.
+func (*OpenRequest) Descriptor() ([]byte, []int) {
+	return file_api_previewpb_preview_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *OpenRequest) GetProject() string {
+	if x != nil {
+		return x.Project
+	}
+	return ""
+}
+
+func (x *OpenRequest) GetPullRequest() *PullRequest {
+	if x != nil {
+		return x.PullRequest
+	}
+	return nil
+}
+
+type OpenResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *OpenResponse) Reset() {
+	*x = OpenResponse{}
+	mi := &file_api_previewpb_preview_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *OpenResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*OpenResponse) ProtoMessage() {}
+
+func (x *OpenResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_api_previewpb_preview_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use OpenResponse.ProtoReflect.Descriptor instead.
+func (*OpenResponse) Descriptor() ([]byte, []int) {
+	return file_api_previewpb_preview_proto_rawDescGZIP(), []int{8}
+}
+
+type DestroyRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Project       string                 `protobuf:"bytes,1,opt,name=project,proto3" json:"project,omitempty"`
+	Number        uint64                 `protobuf:"varint,2,opt,name=number,proto3" json:"number,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DestroyRequest) Reset() {
+	*x = DestroyRequest{}
+	mi := &file_api_previewpb_preview_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DestroyRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DestroyRequest) ProtoMessage() {}
+
+func (x *DestroyRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_api_previewpb_preview_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DestroyRequest.ProtoReflect.Descriptor instead.
+func (*DestroyRequest) Descriptor() ([]byte, []int) {
+	return file_api_previewpb_preview_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *DestroyRequest) GetProject() string {
+	if x != nil {
+		return x.Project
+	}
+	return ""
+}
+
+func (x *DestroyRequest) GetNumber() uint64 {
+	if x != nil {
+		return x.Number
+	}
+	return 0
+}
+
+type DestroyResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DestroyResponse) Reset() {
+	*x = DestroyResponse{}
+	mi := &file_api_previewpb_preview_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DestroyResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DestroyResponse) ProtoMessage() {}
+
+func (x *DestroyResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_api_previewpb_preview_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DestroyResponse.ProtoReflect.Descriptor instead.
+func (*DestroyResponse) Descriptor() ([]byte, []int) {
+	return file_api_previewpb_preview_proto_rawDescGZIP(), []int{10}
+}
+
+type ConfigureRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Project       string                 `protobuf:"bytes,1,opt,name=project,proto3" json:"project,omitempty"`
+	Settings      *Settings              `protobuf:"bytes,2,opt,name=settings,proto3" json:"settings,omitempty"` // unset: switch previews off
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ConfigureRequest) Reset() {
+	*x = ConfigureRequest{}
+	mi := &file_api_previewpb_preview_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ConfigureRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ConfigureRequest) ProtoMessage() {}
+
+func (x *ConfigureRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_api_previewpb_preview_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ConfigureRequest.ProtoReflect.Descriptor instead.
+func (*ConfigureRequest) Descriptor() ([]byte, []int) {
+	return file_api_previewpb_preview_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *ConfigureRequest) GetProject() string {
+	if x != nil {
+		return x.Project
+	}
+	return ""
+}
+
+func (x *ConfigureRequest) GetSettings() *Settings {
+	if x != nil {
+		return x.Settings
+	}
+	return nil
+}
+
+type ConfigureResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ConfigureResponse) Reset() {
+	*x = ConfigureResponse{}
+	mi := &file_api_previewpb_preview_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ConfigureResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ConfigureResponse) ProtoMessage() {}
+
+func (x *ConfigureResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_api_previewpb_preview_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ConfigureResponse.ProtoReflect.Descriptor instead.
+func (*ConfigureResponse) Descriptor() ([]byte, []int) {
+	return file_api_previewpb_preview_proto_rawDescGZIP(), []int{12}
+}
+
+type MarkPreparedRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *MarkPreparedRequest) Reset() {
+	*x = MarkPreparedRequest{}
+	mi := &file_api_previewpb_preview_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *MarkPreparedRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*MarkPreparedRequest) ProtoMessage() {}
+
+func (x *MarkPreparedRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_api_previewpb_preview_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use MarkPreparedRequest.ProtoReflect.Descriptor instead.
+func (*MarkPreparedRequest) Descriptor() ([]byte, []int) {
+	return file_api_previewpb_preview_proto_rawDescGZIP(), []int{13}
+}
+
+type MarkPreparedResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *MarkPreparedResponse) Reset() {
+	*x = MarkPreparedResponse{}
+	mi := &file_api_previewpb_preview_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *MarkPreparedResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*MarkPreparedResponse) ProtoMessage() {}
+
+func (x *MarkPreparedResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_api_previewpb_preview_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use MarkPreparedResponse.ProtoReflect.Descriptor instead.
+func (*MarkPreparedResponse) Descriptor() ([]byte, []int) {
+	return file_api_previewpb_preview_proto_rawDescGZIP(), []int{14}
+}
+
 var File_api_previewpb_preview_proto protoreflect.FileDescriptor
 
 const file_api_previewpb_preview_proto_rawDesc = "" +
@@ -341,7 +1093,7 @@ const file_api_previewpb_preview_proto_rawDesc = "" +
 	"\vprepare_app\x18\x03 \x01(\tR\n" +
 	"prepareApp\x12\x14\n" +
 	"\x05limit\x18\x04 \x01(\rR\x05limit\x12-\n" +
-	"\x04idle\x18\x05 \x01(\v2\x19.google.protobuf.DurationR\x04idle\"\xb4\x04\n" +
+	"\x04idle\x18\x05 \x01(\v2\x19.google.protobuf.DurationR\x04idle\"\xf4\x05\n" +
 	"\aPreview\x12\x18\n" +
 	"\aproject\x18\x01 \x01(\tR\aproject\x12\x1c\n" +
 	"\tworkspace\x18\x02 \x01(\tR\tworkspace\x12\x16\n" +
@@ -361,7 +1113,56 @@ const file_api_previewpb_preview_proto_rawDesc = "" +
 	"\n" +
 	"created_at\x18\x0f \x01(\v2\x1a.google.protobuf.TimestampR\tcreatedAt\x129\n" +
 	"\n" +
-	"updated_at\x18\x10 \x01(\v2\x1a.google.protobuf.TimestampR\tupdatedAt*\x90\x01\n" +
+	"updated_at\x18\x10 \x01(\v2\x1a.google.protobuf.TimestampR\tupdatedAt\x12%\n" +
+	"\n" +
+	"repository\x18\x11 \x01(\tB\x05\xf8\xe0\x18\x80\x10R\n" +
+	"repository\x12\x16\n" +
+	"\x06manual\x18\x12 \x01(\bR\x06manual\x12\x16\n" +
+	"\x06copied\x18\x13 \x01(\bR\x06copied\x12\x18\n" +
+	"\aworking\x18\x14 \x01(\bR\aworking\x12\x1a\n" +
+	"\bfailures\x18\x15 \x01(\rR\bfailures\x121\n" +
+	"\x06due_at\x18\x16 \x01(\v2\x1a.google.protobuf.TimestampR\x05dueAt\"\x9c\x01\n" +
+	"\vPullRequest\x12\x16\n" +
+	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x14\n" +
+	"\x05title\x18\x02 \x01(\tR\x05title\x12\x16\n" +
+	"\x06branch\x18\x03 \x01(\tR\x06branch\x12\x16\n" +
+	"\x06author\x18\x04 \x01(\tR\x06author\x12\x17\n" +
+	"\x03url\x18\x05 \x01(\tB\x05\xf8\xe0\x18\x80\x10R\x03url\x12\x16\n" +
+	"\x06commit\x18\x06 \x01(\tR\x06commit\"i\n" +
+	"\n" +
+	"Comparison\x12\x1f\n" +
+	"\aproblem\x18\x01 \x01(\tB\x05\xf8\xe0\x18\x80 R\aproblem\x12:\n" +
+	"\askipped\x18\x02 \x03(\v2\x19.waypoint.preview.SkippedB\x05\x80\xe1\x18\x80\x02R\askipped\"\xc7\x01\n" +
+	"\aSkipped\x12\x16\n" +
+	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x16\n" +
+	"\x06commit\x18\x02 \x01(\tR\x06commit\x128\n" +
+	"\x06reason\x18\x03 \x01(\x0e2 .waypoint.preview.Skipped.ReasonR\x06reason\"R\n" +
+	"\x06Reason\x12\x16\n" +
+	"\x12REASON_UNSPECIFIED\x10\x00\x12\x14\n" +
+	"\x10REASON_DESTROYED\x10\x01\x12\x1a\n" +
+	"\x16REASON_WORKSPACE_TAKEN\x10\x02\"?\n" +
+	"\vListRequest\x12\x18\n" +
+	"\aproject\x18\x01 \x01(\tR\aproject\x12\x16\n" +
+	"\x06number\x18\x02 \x01(\x04R\x06number\"\xcc\x01\n" +
+	"\fListResponse\x125\n" +
+	"\bpreviews\x18\x01 \x03(\v2\x19.waypoint.preview.PreviewR\bpreviews\x126\n" +
+	"\bsettings\x18\x02 \x01(\v2\x1a.waypoint.preview.SettingsR\bsettings\x123\n" +
+	"\askipped\x18\x03 \x03(\v2\x19.waypoint.preview.SkippedR\askipped\x12\x18\n" +
+	"\aproblem\x18\x04 \x01(\tR\aproblem\"i\n" +
+	"\vOpenRequest\x12\x18\n" +
+	"\aproject\x18\x01 \x01(\tR\aproject\x12@\n" +
+	"\fpull_request\x18\x02 \x01(\v2\x1d.waypoint.preview.PullRequestR\vpullRequest\"\x0e\n" +
+	"\fOpenResponse\"B\n" +
+	"\x0eDestroyRequest\x12\x18\n" +
+	"\aproject\x18\x01 \x01(\tR\aproject\x12\x16\n" +
+	"\x06number\x18\x02 \x01(\x04R\x06number\"\x11\n" +
+	"\x0fDestroyResponse\"d\n" +
+	"\x10ConfigureRequest\x12\x18\n" +
+	"\aproject\x18\x01 \x01(\tR\aproject\x126\n" +
+	"\bsettings\x18\x02 \x01(\v2\x1a.waypoint.preview.SettingsR\bsettings\"\x13\n" +
+	"\x11ConfigureResponse\"\x15\n" +
+	"\x13MarkPreparedRequest\"\x16\n" +
+	"\x14MarkPreparedResponse*\x90\x01\n" +
 	"\x05State\x12\x15\n" +
 	"\x11STATE_UNSPECIFIED\x10\x00\x12\x11\n" +
 	"\rSTATE_WAITING\x10\x01\x12\x11\n" +
@@ -369,7 +1170,18 @@ const file_api_previewpb_preview_proto_rawDesc = "" +
 	"\x0fSTATE_DEPLOYING\x10\x03\x12\x0f\n" +
 	"\vSTATE_READY\x10\x04\x12\x10\n" +
 	"\fSTATE_FAILED\x10\x05\x12\x12\n" +
-	"\x0eSTATE_REMOVING\x10\x06B\x1d\xf0\xe0\x18\x80\x02Z\x16waypoint/api/previewpbb\x06proto3"
+	"\x0eSTATE_REMOVING\x10\x062\xe7\x03\n" +
+	"\x0ePreviewService\x12T\n" +
+	"\x04List\x12\x1d.waypoint.preview.ListRequest\x1a\x1e.waypoint.preview.ListResponse\"\r\xea\xe0\x18\t\n" +
+	"\x01\x02\x10\x02\x18\x01(\x01\x12R\n" +
+	"\x04Open\x12\x1d.waypoint.preview.OpenRequest\x1a\x1e.waypoint.preview.OpenResponse\"\v\xea\xe0\x18\a\n" +
+	"\x01\x02\x10\x02(\x04\x12[\n" +
+	"\aDestroy\x12 .waypoint.preview.DestroyRequest\x1a!.waypoint.preview.DestroyResponse\"\v\xea\xe0\x18\a\n" +
+	"\x01\x02\x10\x02(\x04\x12b\n" +
+	"\tConfigure\x12\".waypoint.preview.ConfigureRequest\x1a#.waypoint.preview.ConfigureResponse\"\f\xea\xe0\x18\b\n" +
+	"\x02\x02\x06\x10\x02(\x04\x12j\n" +
+	"\fMarkPrepared\x12%.waypoint.preview.MarkPreparedRequest\x1a&.waypoint.preview.MarkPreparedResponse\"\v\xea\xe0\x18\a\n" +
+	"\x01\x06\x10\x02(\x04B\x1d\xf0\xe0\x18\x80\x02Z\x16waypoint/api/previewpbb\x06proto3"
 
 var (
 	file_api_previewpb_preview_proto_rawDescOnce sync.Once
@@ -383,26 +1195,58 @@ func file_api_previewpb_preview_proto_rawDescGZIP() []byte {
 	return file_api_previewpb_preview_proto_rawDescData
 }
 
-var file_api_previewpb_preview_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_api_previewpb_preview_proto_msgTypes = make([]protoimpl.MessageInfo, 2)
+var file_api_previewpb_preview_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
+var file_api_previewpb_preview_proto_msgTypes = make([]protoimpl.MessageInfo, 15)
 var file_api_previewpb_preview_proto_goTypes = []any{
 	(State)(0),                    // 0: waypoint.preview.State
-	(*Settings)(nil),              // 1: waypoint.preview.Settings
-	(*Preview)(nil),               // 2: waypoint.preview.Preview
-	(*durationpb.Duration)(nil),   // 3: google.protobuf.Duration
-	(*timestamppb.Timestamp)(nil), // 4: google.protobuf.Timestamp
+	(Skipped_Reason)(0),           // 1: waypoint.preview.Skipped.Reason
+	(*Settings)(nil),              // 2: waypoint.preview.Settings
+	(*Preview)(nil),               // 3: waypoint.preview.Preview
+	(*PullRequest)(nil),           // 4: waypoint.preview.PullRequest
+	(*Comparison)(nil),            // 5: waypoint.preview.Comparison
+	(*Skipped)(nil),               // 6: waypoint.preview.Skipped
+	(*ListRequest)(nil),           // 7: waypoint.preview.ListRequest
+	(*ListResponse)(nil),          // 8: waypoint.preview.ListResponse
+	(*OpenRequest)(nil),           // 9: waypoint.preview.OpenRequest
+	(*OpenResponse)(nil),          // 10: waypoint.preview.OpenResponse
+	(*DestroyRequest)(nil),        // 11: waypoint.preview.DestroyRequest
+	(*DestroyResponse)(nil),       // 12: waypoint.preview.DestroyResponse
+	(*ConfigureRequest)(nil),      // 13: waypoint.preview.ConfigureRequest
+	(*ConfigureResponse)(nil),     // 14: waypoint.preview.ConfigureResponse
+	(*MarkPreparedRequest)(nil),   // 15: waypoint.preview.MarkPreparedRequest
+	(*MarkPreparedResponse)(nil),  // 16: waypoint.preview.MarkPreparedResponse
+	(*durationpb.Duration)(nil),   // 17: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil), // 18: google.protobuf.Timestamp
 }
 var file_api_previewpb_preview_proto_depIdxs = []int32{
-	3, // 0: waypoint.preview.Settings.idle:type_name -> google.protobuf.Duration
-	0, // 1: waypoint.preview.Preview.state:type_name -> waypoint.preview.State
-	1, // 2: waypoint.preview.Preview.settings:type_name -> waypoint.preview.Settings
-	4, // 3: waypoint.preview.Preview.created_at:type_name -> google.protobuf.Timestamp
-	4, // 4: waypoint.preview.Preview.updated_at:type_name -> google.protobuf.Timestamp
-	5, // [5:5] is the sub-list for method output_type
-	5, // [5:5] is the sub-list for method input_type
-	5, // [5:5] is the sub-list for extension type_name
-	5, // [5:5] is the sub-list for extension extendee
-	0, // [0:5] is the sub-list for field type_name
+	17, // 0: waypoint.preview.Settings.idle:type_name -> google.protobuf.Duration
+	0,  // 1: waypoint.preview.Preview.state:type_name -> waypoint.preview.State
+	2,  // 2: waypoint.preview.Preview.settings:type_name -> waypoint.preview.Settings
+	18, // 3: waypoint.preview.Preview.created_at:type_name -> google.protobuf.Timestamp
+	18, // 4: waypoint.preview.Preview.updated_at:type_name -> google.protobuf.Timestamp
+	18, // 5: waypoint.preview.Preview.due_at:type_name -> google.protobuf.Timestamp
+	6,  // 6: waypoint.preview.Comparison.skipped:type_name -> waypoint.preview.Skipped
+	1,  // 7: waypoint.preview.Skipped.reason:type_name -> waypoint.preview.Skipped.Reason
+	3,  // 8: waypoint.preview.ListResponse.previews:type_name -> waypoint.preview.Preview
+	2,  // 9: waypoint.preview.ListResponse.settings:type_name -> waypoint.preview.Settings
+	6,  // 10: waypoint.preview.ListResponse.skipped:type_name -> waypoint.preview.Skipped
+	4,  // 11: waypoint.preview.OpenRequest.pull_request:type_name -> waypoint.preview.PullRequest
+	2,  // 12: waypoint.preview.ConfigureRequest.settings:type_name -> waypoint.preview.Settings
+	7,  // 13: waypoint.preview.PreviewService.List:input_type -> waypoint.preview.ListRequest
+	9,  // 14: waypoint.preview.PreviewService.Open:input_type -> waypoint.preview.OpenRequest
+	11, // 15: waypoint.preview.PreviewService.Destroy:input_type -> waypoint.preview.DestroyRequest
+	13, // 16: waypoint.preview.PreviewService.Configure:input_type -> waypoint.preview.ConfigureRequest
+	15, // 17: waypoint.preview.PreviewService.MarkPrepared:input_type -> waypoint.preview.MarkPreparedRequest
+	8,  // 18: waypoint.preview.PreviewService.List:output_type -> waypoint.preview.ListResponse
+	10, // 19: waypoint.preview.PreviewService.Open:output_type -> waypoint.preview.OpenResponse
+	12, // 20: waypoint.preview.PreviewService.Destroy:output_type -> waypoint.preview.DestroyResponse
+	14, // 21: waypoint.preview.PreviewService.Configure:output_type -> waypoint.preview.ConfigureResponse
+	16, // 22: waypoint.preview.PreviewService.MarkPrepared:output_type -> waypoint.preview.MarkPreparedResponse
+	18, // [18:23] is the sub-list for method output_type
+	13, // [13:18] is the sub-list for method input_type
+	13, // [13:13] is the sub-list for extension type_name
+	13, // [13:13] is the sub-list for extension extendee
+	0,  // [0:13] is the sub-list for field type_name
 }
 
 func init() { file_api_previewpb_preview_proto_init() }
@@ -415,10 +1259,10 @@ func file_api_previewpb_preview_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_previewpb_preview_proto_rawDesc), len(file_api_previewpb_preview_proto_rawDesc)),
-			NumEnums:      1,
-			NumMessages:   2,
+			NumEnums:      2,
+			NumMessages:   15,
 			NumExtensions: 0,
-			NumServices:   0,
+			NumServices:   1,
 		},
 		GoTypes:           file_api_previewpb_preview_proto_goTypes,
 		DependencyIndexes: file_api_previewpb_preview_proto_depIdxs,

@@ -48,6 +48,7 @@ type Project struct {
 	Allowances       *Allowances            `protobuf:"bytes,280,opt,name=allowances,proto3" json:"allowances,omitempty"`                                     // unset: the project is older than node version 5, and no admin has changed them
 	Files            *StoredFiles           `protobuf:"bytes,290,opt,name=files,proto3" json:"files,omitempty"`                                               // never together with source; since node version 5
 	Previews         *previewpb.Settings    `protobuf:"bytes,300,opt,name=previews,proto3" json:"previews,omitempty"`                                         // unset: they are off; since node version 5
+	PullRequests     *previewpb.Comparison  `protobuf:"bytes,440,opt,name=pull_requests,json=pullRequests,proto3" json:"pull_requests,omitempty"`             // only in the state; since node version 5
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
 }
@@ -169,6 +170,13 @@ func (x *Project) GetFiles() *StoredFiles {
 func (x *Project) GetPreviews() *previewpb.Settings {
 	if x != nil {
 		return x.Previews
+	}
+	return nil
+}
+
+func (x *Project) GetPullRequests() *previewpb.Comparison {
+	if x != nil {
+		return x.PullRequests
 	}
 	return nil
 }
@@ -2312,7 +2320,7 @@ var File_api_projectpb_project_proto protoreflect.FileDescriptor
 
 const file_api_projectpb_project_proto_rawDesc = "" +
 	"\n" +
-	"\x1bapi/projectpb/project.proto\x12\x10waypoint.project\x1a\x17api/actorpb/actor.proto\x1a\x19api/configpb/config.proto\x1a!api/deploymentpb/deployment.proto\x1a\x13api/gitpb/git.proto\x1a\x19api/policypb/policy.proto\x1a\x1bapi/previewpb/preview.proto\x1a\x19api/volumepb/volume.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xa3\x05\n" +
+	"\x1bapi/projectpb/project.proto\x12\x10waypoint.project\x1a\x17api/actorpb/actor.proto\x1a\x19api/configpb/config.proto\x1a!api/deploymentpb/deployment.proto\x1a\x13api/gitpb/git.proto\x1a\x19api/policypb/policy.proto\x1a\x1bapi/previewpb/preview.proto\x1a\x19api/volumepb/volume.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xe7\x05\n" +
 	"\aProject\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\x04R\aversion\x129\n" +
@@ -2330,7 +2338,8 @@ const file_api_projectpb_project_proto_rawDesc = "" +
 	"allowances\x18\x98\x02 \x01(\v2\x1c.waypoint.project.AllowancesR\n" +
 	"allowances\x124\n" +
 	"\x05files\x18\xa2\x02 \x01(\v2\x1d.waypoint.project.StoredFilesR\x05files\x127\n" +
-	"\bpreviews\x18\xac\x02 \x01(\v2\x1a.waypoint.preview.SettingsR\bpreviews\"\xb1\x01\n" +
+	"\bpreviews\x18\xac\x02 \x01(\v2\x1a.waypoint.preview.SettingsR\bpreviews\x12B\n" +
+	"\rpull_requests\x18\xb8\x03 \x01(\v2\x1c.waypoint.preview.ComparisonR\fpullRequests\"\xb1\x01\n" +
 	"\vStoredFiles\x12\x14\n" +
 	"\x05names\x18\x01 \x03(\tR\x05names\x12\x16\n" +
 	"\x06sealed\x18\x02 \x01(\fR\x06sealed\x12\x18\n" +
@@ -2603,9 +2612,10 @@ var file_api_projectpb_project_proto_goTypes = []any{
 	(*deploymentpb.Volume)(nil),     // 40: waypoint.deployment.Volume
 	(*volumepb.Backups)(nil),        // 41: waypoint.volume.Backups
 	(*previewpb.Settings)(nil),      // 42: waypoint.preview.Settings
-	(*configpb.Policy)(nil),         // 43: waypoint.config.Policy
-	(*actorpb.Actor)(nil),           // 44: waypoint.actor.Actor
-	(*deploymentpb.Deployment)(nil), // 45: waypoint.deployment.Deployment
+	(*previewpb.Comparison)(nil),    // 43: waypoint.preview.Comparison
+	(*configpb.Policy)(nil),         // 44: waypoint.config.Policy
+	(*actorpb.Actor)(nil),           // 45: waypoint.actor.Actor
+	(*deploymentpb.Deployment)(nil), // 46: waypoint.deployment.Deployment
 }
 var file_api_projectpb_project_proto_depIdxs = []int32{
 	38, // 0: waypoint.project.Project.created_at:type_name -> google.protobuf.Timestamp
@@ -2619,69 +2629,70 @@ var file_api_projectpb_project_proto_depIdxs = []int32{
 	3,  // 8: waypoint.project.Project.allowances:type_name -> waypoint.project.Allowances
 	1,  // 9: waypoint.project.Project.files:type_name -> waypoint.project.StoredFiles
 	42, // 10: waypoint.project.Project.previews:type_name -> waypoint.preview.Settings
-	38, // 11: waypoint.project.StoredFiles.updated_at:type_name -> google.protobuf.Timestamp
-	35, // 12: waypoint.project.Files.texts:type_name -> waypoint.project.Files.TextsEntry
-	38, // 13: waypoint.project.Variable.updated_at:type_name -> google.protobuf.Timestamp
-	38, // 14: waypoint.project.App.created_at:type_name -> google.protobuf.Timestamp
-	43, // 15: waypoint.project.App.config_policy:type_name -> waypoint.config.Policy
-	38, // 16: waypoint.project.Predecessor.created_at:type_name -> google.protobuf.Timestamp
-	38, // 17: waypoint.project.Predecessor.destroyed_at:type_name -> google.protobuf.Timestamp
-	44, // 18: waypoint.project.Predecessor.destroyed_by:type_name -> waypoint.actor.Actor
-	7,  // 19: waypoint.project.Predecessor.inheritance:type_name -> waypoint.project.Inheritance
-	7,  // 20: waypoint.project.Predecessor.former_inheritance:type_name -> waypoint.project.Inheritance
-	8,  // 21: waypoint.project.Predecessor.volumes:type_name -> waypoint.project.LeftVolume
-	40, // 22: waypoint.project.LeftVolume.volume:type_name -> waypoint.deployment.Volume
-	10, // 23: waypoint.project.GeneratedSecret.values:type_name -> waypoint.project.SecretValue
-	38, // 24: waypoint.project.SecretValue.created_at:type_name -> google.protobuf.Timestamp
-	38, // 25: waypoint.project.Workspace.active_at:type_name -> google.protobuf.Timestamp
-	38, // 26: waypoint.project.Fork.at:type_name -> google.protobuf.Timestamp
-	38, // 27: waypoint.project.Fork.created_at:type_name -> google.protobuf.Timestamp
-	36, // 28: waypoint.project.ApplyProjectRequest.variables:type_name -> waypoint.project.ApplyProjectRequest.VariablesEntry
-	37, // 29: waypoint.project.ApplyProjectRequest.preview_variables:type_name -> waypoint.project.ApplyProjectRequest.PreviewVariablesEntry
-	39, // 30: waypoint.project.ApplyProjectRequest.source:type_name -> waypoint.git.Source
-	2,  // 31: waypoint.project.ApplyProjectRequest.files:type_name -> waypoint.project.Files
-	0,  // 32: waypoint.project.ApplyProjectResponse.project:type_name -> waypoint.project.Project
-	6,  // 33: waypoint.project.ApplyProjectResponse.predecessor:type_name -> waypoint.project.Predecessor
-	0,  // 34: waypoint.project.GetProjectResponse.project:type_name -> waypoint.project.Project
-	6,  // 35: waypoint.project.GetProjectResponse.predecessor:type_name -> waypoint.project.Predecessor
-	2,  // 36: waypoint.project.GetFilesResponse.files:type_name -> waypoint.project.Files
-	0,  // 37: waypoint.project.GetFilesResponse.project:type_name -> waypoint.project.Project
-	0,  // 38: waypoint.project.ListProjectsResponse.projects:type_name -> waypoint.project.Project
-	6,  // 39: waypoint.project.DestroyProjectResponse.predecessor:type_name -> waypoint.project.Predecessor
-	0,  // 40: waypoint.project.AllowResponse.project:type_name -> waypoint.project.Project
-	45, // 41: waypoint.project.AllowResponse.exceeding:type_name -> waypoint.deployment.Deployment
-	12, // 42: waypoint.project.ListWorkspacesResponse.workspaces:type_name -> waypoint.project.Workspace
-	9,  // 43: waypoint.project.GetSecretsResponse.secrets:type_name -> waypoint.project.GeneratedSecret
-	11, // 44: waypoint.project.UpdateSecretsRequest.updates:type_name -> waypoint.project.SecretUpdate
-	14, // 45: waypoint.project.ProjectService.ApplyProject:input_type -> waypoint.project.ApplyProjectRequest
-	16, // 46: waypoint.project.ProjectService.GetProject:input_type -> waypoint.project.GetProjectRequest
-	16, // 47: waypoint.project.ProjectService.GetFiles:input_type -> waypoint.project.GetProjectRequest
-	19, // 48: waypoint.project.ProjectService.ListProjects:input_type -> waypoint.project.ListProjectsRequest
-	21, // 49: waypoint.project.ProjectService.DestroyProject:input_type -> waypoint.project.DestroyProjectRequest
-	25, // 50: waypoint.project.ProjectService.DestroyApp:input_type -> waypoint.project.DestroyAppRequest
-	23, // 51: waypoint.project.ProjectService.Allow:input_type -> waypoint.project.AllowRequest
-	27, // 52: waypoint.project.ProjectService.ListWorkspaces:input_type -> waypoint.project.ListWorkspacesRequest
-	29, // 53: waypoint.project.ProjectService.ListSecrets:input_type -> waypoint.project.GetSecretsRequest
-	29, // 54: waypoint.project.ProjectService.GetSecrets:input_type -> waypoint.project.GetSecretsRequest
-	31, // 55: waypoint.project.ProjectService.UpdateSecrets:input_type -> waypoint.project.UpdateSecretsRequest
-	33, // 56: waypoint.project.ProjectService.ChangeSecrets:input_type -> waypoint.project.ChangeSecretsRequest
-	15, // 57: waypoint.project.ProjectService.ApplyProject:output_type -> waypoint.project.ApplyProjectResponse
-	17, // 58: waypoint.project.ProjectService.GetProject:output_type -> waypoint.project.GetProjectResponse
-	18, // 59: waypoint.project.ProjectService.GetFiles:output_type -> waypoint.project.GetFilesResponse
-	20, // 60: waypoint.project.ProjectService.ListProjects:output_type -> waypoint.project.ListProjectsResponse
-	22, // 61: waypoint.project.ProjectService.DestroyProject:output_type -> waypoint.project.DestroyProjectResponse
-	26, // 62: waypoint.project.ProjectService.DestroyApp:output_type -> waypoint.project.DestroyAppResponse
-	24, // 63: waypoint.project.ProjectService.Allow:output_type -> waypoint.project.AllowResponse
-	28, // 64: waypoint.project.ProjectService.ListWorkspaces:output_type -> waypoint.project.ListWorkspacesResponse
-	30, // 65: waypoint.project.ProjectService.ListSecrets:output_type -> waypoint.project.GetSecretsResponse
-	30, // 66: waypoint.project.ProjectService.GetSecrets:output_type -> waypoint.project.GetSecretsResponse
-	32, // 67: waypoint.project.ProjectService.UpdateSecrets:output_type -> waypoint.project.UpdateSecretsResponse
-	34, // 68: waypoint.project.ProjectService.ChangeSecrets:output_type -> waypoint.project.ChangeSecretsResponse
-	57, // [57:69] is the sub-list for method output_type
-	45, // [45:57] is the sub-list for method input_type
-	45, // [45:45] is the sub-list for extension type_name
-	45, // [45:45] is the sub-list for extension extendee
-	0,  // [0:45] is the sub-list for field type_name
+	43, // 11: waypoint.project.Project.pull_requests:type_name -> waypoint.preview.Comparison
+	38, // 12: waypoint.project.StoredFiles.updated_at:type_name -> google.protobuf.Timestamp
+	35, // 13: waypoint.project.Files.texts:type_name -> waypoint.project.Files.TextsEntry
+	38, // 14: waypoint.project.Variable.updated_at:type_name -> google.protobuf.Timestamp
+	38, // 15: waypoint.project.App.created_at:type_name -> google.protobuf.Timestamp
+	44, // 16: waypoint.project.App.config_policy:type_name -> waypoint.config.Policy
+	38, // 17: waypoint.project.Predecessor.created_at:type_name -> google.protobuf.Timestamp
+	38, // 18: waypoint.project.Predecessor.destroyed_at:type_name -> google.protobuf.Timestamp
+	45, // 19: waypoint.project.Predecessor.destroyed_by:type_name -> waypoint.actor.Actor
+	7,  // 20: waypoint.project.Predecessor.inheritance:type_name -> waypoint.project.Inheritance
+	7,  // 21: waypoint.project.Predecessor.former_inheritance:type_name -> waypoint.project.Inheritance
+	8,  // 22: waypoint.project.Predecessor.volumes:type_name -> waypoint.project.LeftVolume
+	40, // 23: waypoint.project.LeftVolume.volume:type_name -> waypoint.deployment.Volume
+	10, // 24: waypoint.project.GeneratedSecret.values:type_name -> waypoint.project.SecretValue
+	38, // 25: waypoint.project.SecretValue.created_at:type_name -> google.protobuf.Timestamp
+	38, // 26: waypoint.project.Workspace.active_at:type_name -> google.protobuf.Timestamp
+	38, // 27: waypoint.project.Fork.at:type_name -> google.protobuf.Timestamp
+	38, // 28: waypoint.project.Fork.created_at:type_name -> google.protobuf.Timestamp
+	36, // 29: waypoint.project.ApplyProjectRequest.variables:type_name -> waypoint.project.ApplyProjectRequest.VariablesEntry
+	37, // 30: waypoint.project.ApplyProjectRequest.preview_variables:type_name -> waypoint.project.ApplyProjectRequest.PreviewVariablesEntry
+	39, // 31: waypoint.project.ApplyProjectRequest.source:type_name -> waypoint.git.Source
+	2,  // 32: waypoint.project.ApplyProjectRequest.files:type_name -> waypoint.project.Files
+	0,  // 33: waypoint.project.ApplyProjectResponse.project:type_name -> waypoint.project.Project
+	6,  // 34: waypoint.project.ApplyProjectResponse.predecessor:type_name -> waypoint.project.Predecessor
+	0,  // 35: waypoint.project.GetProjectResponse.project:type_name -> waypoint.project.Project
+	6,  // 36: waypoint.project.GetProjectResponse.predecessor:type_name -> waypoint.project.Predecessor
+	2,  // 37: waypoint.project.GetFilesResponse.files:type_name -> waypoint.project.Files
+	0,  // 38: waypoint.project.GetFilesResponse.project:type_name -> waypoint.project.Project
+	0,  // 39: waypoint.project.ListProjectsResponse.projects:type_name -> waypoint.project.Project
+	6,  // 40: waypoint.project.DestroyProjectResponse.predecessor:type_name -> waypoint.project.Predecessor
+	0,  // 41: waypoint.project.AllowResponse.project:type_name -> waypoint.project.Project
+	46, // 42: waypoint.project.AllowResponse.exceeding:type_name -> waypoint.deployment.Deployment
+	12, // 43: waypoint.project.ListWorkspacesResponse.workspaces:type_name -> waypoint.project.Workspace
+	9,  // 44: waypoint.project.GetSecretsResponse.secrets:type_name -> waypoint.project.GeneratedSecret
+	11, // 45: waypoint.project.UpdateSecretsRequest.updates:type_name -> waypoint.project.SecretUpdate
+	14, // 46: waypoint.project.ProjectService.ApplyProject:input_type -> waypoint.project.ApplyProjectRequest
+	16, // 47: waypoint.project.ProjectService.GetProject:input_type -> waypoint.project.GetProjectRequest
+	16, // 48: waypoint.project.ProjectService.GetFiles:input_type -> waypoint.project.GetProjectRequest
+	19, // 49: waypoint.project.ProjectService.ListProjects:input_type -> waypoint.project.ListProjectsRequest
+	21, // 50: waypoint.project.ProjectService.DestroyProject:input_type -> waypoint.project.DestroyProjectRequest
+	25, // 51: waypoint.project.ProjectService.DestroyApp:input_type -> waypoint.project.DestroyAppRequest
+	23, // 52: waypoint.project.ProjectService.Allow:input_type -> waypoint.project.AllowRequest
+	27, // 53: waypoint.project.ProjectService.ListWorkspaces:input_type -> waypoint.project.ListWorkspacesRequest
+	29, // 54: waypoint.project.ProjectService.ListSecrets:input_type -> waypoint.project.GetSecretsRequest
+	29, // 55: waypoint.project.ProjectService.GetSecrets:input_type -> waypoint.project.GetSecretsRequest
+	31, // 56: waypoint.project.ProjectService.UpdateSecrets:input_type -> waypoint.project.UpdateSecretsRequest
+	33, // 57: waypoint.project.ProjectService.ChangeSecrets:input_type -> waypoint.project.ChangeSecretsRequest
+	15, // 58: waypoint.project.ProjectService.ApplyProject:output_type -> waypoint.project.ApplyProjectResponse
+	17, // 59: waypoint.project.ProjectService.GetProject:output_type -> waypoint.project.GetProjectResponse
+	18, // 60: waypoint.project.ProjectService.GetFiles:output_type -> waypoint.project.GetFilesResponse
+	20, // 61: waypoint.project.ProjectService.ListProjects:output_type -> waypoint.project.ListProjectsResponse
+	22, // 62: waypoint.project.ProjectService.DestroyProject:output_type -> waypoint.project.DestroyProjectResponse
+	26, // 63: waypoint.project.ProjectService.DestroyApp:output_type -> waypoint.project.DestroyAppResponse
+	24, // 64: waypoint.project.ProjectService.Allow:output_type -> waypoint.project.AllowResponse
+	28, // 65: waypoint.project.ProjectService.ListWorkspaces:output_type -> waypoint.project.ListWorkspacesResponse
+	30, // 66: waypoint.project.ProjectService.ListSecrets:output_type -> waypoint.project.GetSecretsResponse
+	30, // 67: waypoint.project.ProjectService.GetSecrets:output_type -> waypoint.project.GetSecretsResponse
+	32, // 68: waypoint.project.ProjectService.UpdateSecrets:output_type -> waypoint.project.UpdateSecretsResponse
+	34, // 69: waypoint.project.ProjectService.ChangeSecrets:output_type -> waypoint.project.ChangeSecretsResponse
+	58, // [58:70] is the sub-list for method output_type
+	46, // [46:58] is the sub-list for method input_type
+	46, // [46:46] is the sub-list for extension type_name
+	46, // [46:46] is the sub-list for extension extendee
+	0,  // [0:46] is the sub-list for field type_name
 }
 
 func init() { file_api_projectpb_project_proto_init() }

@@ -1148,6 +1148,7 @@ type Finish struct {
 	OutputBytes     uint64                 `protobuf:"varint,5,opt,name=output_bytes,json=outputBytes,proto3" json:"output_bytes,omitempty"`
 	OutputTruncated bool                   `protobuf:"varint,6,opt,name=output_truncated,json=outputTruncated,proto3" json:"output_truncated,omitempty"`
 	Report          *jobpb.Report          `protobuf:"bytes,7,opt,name=report,proto3" json:"report,omitempty"`
+	Interrupted     bool                   `protobuf:"varint,440,opt,name=interrupted,proto3" json:"interrupted,omitempty"` // see waypoint.job.Job
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
 }
@@ -1229,6 +1230,13 @@ func (x *Finish) GetReport() *jobpb.Report {
 		return x.Report
 	}
 	return nil
+}
+
+func (x *Finish) GetInterrupted() bool {
+	if x != nil {
+		return x.Interrupted
+	}
+	return false
 }
 
 type Goodbye struct {
@@ -1842,22 +1850,24 @@ func (x *Assign) GetIsTemplate() bool {
 
 // Registration is what the cluster knows of a job's project when it assigns the job.
 type Registration struct {
-	state             protoimpl.MessageState `protogen:"open.v1"`
-	Apps              []string               `protobuf:"bytes,1,rep,name=apps,proto3" json:"apps,omitempty"`
-	Volumes           []*deploymentpb.Volume `protobuf:"bytes,2,rep,name=volumes,proto3" json:"volumes,omitempty"`
-	RecordsVolumes    bool                   `protobuf:"varint,3,opt,name=records_volumes,json=recordsVolumes,proto3" json:"records_volumes,omitempty"`           // false: some server has release 0.1, which would forget them
-	RecordsVolumeIds  bool                   `protobuf:"varint,240,opt,name=records_volume_ids,json=recordsVolumeIds,proto3" json:"records_volume_ids,omitempty"` // false: some server has a release before 0.3, which would not keep them up to date
-	BackedUp          []*apppb.Ref           `protobuf:"bytes,10,rep,name=backed_up,json=backedUp,proto3" json:"backed_up,omitempty"`                             // apps whose volumes have schedules
-	Predecessor       *projectpb.Predecessor `protobuf:"bytes,250,opt,name=predecessor,proto3" json:"predecessor,omitempty"`                                      // unset: no project of this name was destroyed
-	Deployed          *Deployed              `protobuf:"bytes,251,opt,name=deployed,proto3" json:"deployed,omitempty"`                                            // nodes before release 0.3 send none
-	VolumeCopies      uint32                 `protobuf:"varint,270,opt,name=volume_copies,json=volumeCopies,proto3" json:"volume_copies,omitempty"`               // of the machines' settings: how many machines keep a new volume whose block does not say
-	Allowances        *projectpb.Allowances  `protobuf:"bytes,280,opt,name=allowances,proto3" json:"allowances,omitempty"`                                        // of the project
-	WithheldVariables []string               `protobuf:"bytes,450,rep,name=withheld_variables,json=withheldVariables,proto3" json:"withheld_variables,omitempty"` // names of the project's variables that a preview does not get
-	WithheldConfig    []string               `protobuf:"bytes,451,rep,name=withheld_config,json=withheldConfig,proto3" json:"withheld_config,omitempty"`          // names of configuration variables that a preview does not get
-	Preview           *previewpb.Preview     `protobuf:"bytes,300,opt,name=preview,proto3" json:"preview,omitempty"`                                              // unset: the job's workspace is no preview
-	Fork              *projectpb.Fork        `protobuf:"bytes,301,opt,name=fork,proto3" json:"fork,omitempty"`                                                    // unset: the job's workspace is no fork
-	unknownFields     protoimpl.UnknownFields
-	sizeCache         protoimpl.SizeCache
+	state              protoimpl.MessageState `protogen:"open.v1"`
+	Apps               []string               `protobuf:"bytes,1,rep,name=apps,proto3" json:"apps,omitempty"`
+	Volumes            []*deploymentpb.Volume `protobuf:"bytes,2,rep,name=volumes,proto3" json:"volumes,omitempty"`
+	RecordsVolumes     bool                   `protobuf:"varint,3,opt,name=records_volumes,json=recordsVolumes,proto3" json:"records_volumes,omitempty"`               // false: some server has release 0.1, which would forget them
+	RecordsVolumeIds   bool                   `protobuf:"varint,240,opt,name=records_volume_ids,json=recordsVolumeIds,proto3" json:"records_volume_ids,omitempty"`     // false: some server has a release before 0.3, which would not keep them up to date
+	BackedUp           []*apppb.Ref           `protobuf:"bytes,10,rep,name=backed_up,json=backedUp,proto3" json:"backed_up,omitempty"`                                 // apps whose volumes have schedules
+	Predecessor        *projectpb.Predecessor `protobuf:"bytes,250,opt,name=predecessor,proto3" json:"predecessor,omitempty"`                                          // unset: no project of this name was destroyed
+	Deployed           *Deployed              `protobuf:"bytes,251,opt,name=deployed,proto3" json:"deployed,omitempty"`                                                // nodes before release 0.3 send none
+	VolumeCopies       uint32                 `protobuf:"varint,270,opt,name=volume_copies,json=volumeCopies,proto3" json:"volume_copies,omitempty"`                   // of the machines' settings: how many machines keep a new volume whose block does not say
+	Allowances         *projectpb.Allowances  `protobuf:"bytes,280,opt,name=allowances,proto3" json:"allowances,omitempty"`                                            // of the project
+	WithheldVariables  []string               `protobuf:"bytes,450,rep,name=withheld_variables,json=withheldVariables,proto3" json:"withheld_variables,omitempty"`     // names of the project's variables that a preview does not get
+	WithheldConfig     []string               `protobuf:"bytes,451,rep,name=withheld_config,json=withheldConfig,proto3" json:"withheld_config,omitempty"`              // names of configuration variables that a preview does not get
+	Preview            *previewpb.Preview     `protobuf:"bytes,300,opt,name=preview,proto3" json:"preview,omitempty"`                                                  // unset: the job's workspace is no preview
+	ConfiguresPreviews bool                   `protobuf:"varint,440,opt,name=configures_previews,json=configuresPreviews,proto3" json:"configures_previews,omitempty"` // the job's project file is the one whose "preview" block counts
+	Previews           *previewpb.Settings    `protobuf:"bytes,441,opt,name=previews,proto3" json:"previews,omitempty"`                                                // of the project
+	Fork               *projectpb.Fork        `protobuf:"bytes,301,opt,name=fork,proto3" json:"fork,omitempty"`                                                        // unset: the job's workspace is no fork
+	unknownFields      protoimpl.UnknownFields
+	sizeCache          protoimpl.SizeCache
 }
 
 func (x *Registration) Reset() {
@@ -1970,6 +1980,20 @@ func (x *Registration) GetWithheldConfig() []string {
 func (x *Registration) GetPreview() *previewpb.Preview {
 	if x != nil {
 		return x.Preview
+	}
+	return nil
+}
+
+func (x *Registration) GetConfiguresPreviews() bool {
+	if x != nil {
+		return x.ConfiguresPreviews
+	}
+	return false
+}
+
+func (x *Registration) GetPreviews() *previewpb.Settings {
+	if x != nil {
+		return x.Previews
 	}
 	return nil
 }
@@ -2392,7 +2416,7 @@ const file_api_runnerpb_runner_proto_rawDesc = "" +
 	"\x06fences\x18\x02 \x03(\v2\x1a.waypoint.deployment.FenceB\x05\x80\xe1\x18\x80\bR\x06fences\"d\n" +
 	"\x05Stage\x120\n" +
 	"\x05fence\x18\x01 \x01(\v2\x1a.waypoint.deployment.FenceR\x05fence\x12)\n" +
-	"\x05stage\x18\x02 \x01(\v2\x13.waypoint.job.StageR\x05stage\"\xa8\x02\n" +
+	"\x05stage\x18\x02 \x01(\v2\x13.waypoint.job.StageR\x05stage\"\xcb\x02\n" +
 	"\x06Finish\x120\n" +
 	"\x05fence\x18\x01 \x01(\v2\x1a.waypoint.deployment.FenceR\x05fence\x12)\n" +
 	"\x05state\x18\x02 \x01(\x0e2\x13.waypoint.job.StateR\x05state\x12\x1c\n" +
@@ -2401,7 +2425,8 @@ const file_api_runnerpb_runner_proto_rawDesc = "" +
 	"outputZstd\x12!\n" +
 	"\foutput_bytes\x18\x05 \x01(\x04R\voutputBytes\x12)\n" +
 	"\x10output_truncated\x18\x06 \x01(\bR\x0foutputTruncated\x12,\n" +
-	"\x06report\x18\a \x01(\v2\x14.waypoint.job.ReportR\x06report\"\t\n" +
+	"\x06report\x18\a \x01(\v2\x14.waypoint.job.ReportR\x06report\x12!\n" +
+	"\vinterrupted\x18\xb8\x03 \x01(\bR\vinterrupted\"\t\n" +
 	"\aGoodbye\"N\n" +
 	"\x05Disks\x12\x12\n" +
 	"\x04host\x18\x01 \x01(\tR\x04host\x121\n" +
@@ -2445,7 +2470,7 @@ const file_api_runnerpb_runner_proto_rawDesc = "" +
 	"isTemplate\x1aC\n" +
 	"\x15ProjectVariablesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xfd\x04\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xe8\x05\n" +
 	"\fRegistration\x12\x12\n" +
 	"\x04apps\x18\x01 \x03(\tR\x04apps\x125\n" +
 	"\avolumes\x18\x02 \x03(\v2\x1b.waypoint.deployment.VolumeR\avolumes\x12'\n" +
@@ -2461,7 +2486,9 @@ const file_api_runnerpb_runner_proto_rawDesc = "" +
 	"allowances\x12.\n" +
 	"\x12withheld_variables\x18\xc2\x03 \x03(\tR\x11withheldVariables\x12(\n" +
 	"\x0fwithheld_config\x18\xc3\x03 \x03(\tR\x0ewithheldConfig\x124\n" +
-	"\apreview\x18\xac\x02 \x01(\v2\x19.waypoint.preview.PreviewR\apreview\x12+\n" +
+	"\apreview\x18\xac\x02 \x01(\v2\x19.waypoint.preview.PreviewR\apreview\x120\n" +
+	"\x13configures_previews\x18\xb8\x03 \x01(\bR\x12configuresPreviews\x127\n" +
+	"\bpreviews\x18\xb9\x03 \x01(\v2\x1a.waypoint.preview.SettingsR\bpreviews\x12+\n" +
 	"\x04fork\x18\xad\x02 \x01(\v2\x16.waypoint.project.ForkR\x04fork\"Z\n" +
 	"\bDeployed\x120\n" +
 	"\x04apps\x18\x01 \x03(\v2\x1c.waypoint.runner.DeployedAppR\x04apps\x12\x1c\n" +
@@ -2570,7 +2597,8 @@ var file_api_runnerpb_runner_proto_goTypes = []any{
 	(*projectpb.Predecessor)(nil), // 47: waypoint.project.Predecessor
 	(*projectpb.Allowances)(nil),  // 48: waypoint.project.Allowances
 	(*previewpb.Preview)(nil),     // 49: waypoint.preview.Preview
-	(*projectpb.Fork)(nil),        // 50: waypoint.project.Fork
+	(*previewpb.Settings)(nil),    // 50: waypoint.preview.Settings
+	(*projectpb.Fork)(nil),        // 51: waypoint.project.Fork
 }
 var file_api_runnerpb_runner_proto_depIdxs = []int32{
 	32, // 0: waypoint.runner.Runner.labels:type_name -> waypoint.runner.Runner.LabelsEntry
@@ -2624,25 +2652,26 @@ var file_api_runnerpb_runner_proto_depIdxs = []int32{
 	26, // 48: waypoint.runner.Registration.deployed:type_name -> waypoint.runner.Deployed
 	48, // 49: waypoint.runner.Registration.allowances:type_name -> waypoint.project.Allowances
 	49, // 50: waypoint.runner.Registration.preview:type_name -> waypoint.preview.Preview
-	50, // 51: waypoint.runner.Registration.fork:type_name -> waypoint.project.Fork
-	27, // 52: waypoint.runner.Deployed.apps:type_name -> waypoint.runner.DeployedApp
-	36, // 53: waypoint.runner.Cancel.fence:type_name -> waypoint.deployment.Fence
-	36, // 54: waypoint.runner.Renewed.fences:type_name -> waypoint.deployment.Fence
-	36, // 55: waypoint.runner.Renewed.refused:type_name -> waypoint.deployment.Fence
-	36, // 56: waypoint.runner.Finished.fence:type_name -> waypoint.deployment.Fence
-	8,  // 57: waypoint.runner.RunnerService.List:input_type -> waypoint.runner.ListRequest
-	4,  // 58: waypoint.runner.RunnerService.GetSwarm:input_type -> waypoint.runner.GetSwarmRequest
-	6,  // 59: waypoint.runner.RunnerService.SetSwarm:input_type -> waypoint.runner.SetSwarmRequest
-	10, // 60: waypoint.runner.RunnerService.Session:input_type -> waypoint.runner.Up
-	9,  // 61: waypoint.runner.RunnerService.List:output_type -> waypoint.runner.ListResponse
-	5,  // 62: waypoint.runner.RunnerService.GetSwarm:output_type -> waypoint.runner.GetSwarmResponse
-	7,  // 63: waypoint.runner.RunnerService.SetSwarm:output_type -> waypoint.runner.SetSwarmResponse
-	20, // 64: waypoint.runner.RunnerService.Session:output_type -> waypoint.runner.Down
-	61, // [61:65] is the sub-list for method output_type
-	57, // [57:61] is the sub-list for method input_type
-	57, // [57:57] is the sub-list for extension type_name
-	57, // [57:57] is the sub-list for extension extendee
-	0,  // [0:57] is the sub-list for field type_name
+	50, // 51: waypoint.runner.Registration.previews:type_name -> waypoint.preview.Settings
+	51, // 52: waypoint.runner.Registration.fork:type_name -> waypoint.project.Fork
+	27, // 53: waypoint.runner.Deployed.apps:type_name -> waypoint.runner.DeployedApp
+	36, // 54: waypoint.runner.Cancel.fence:type_name -> waypoint.deployment.Fence
+	36, // 55: waypoint.runner.Renewed.fences:type_name -> waypoint.deployment.Fence
+	36, // 56: waypoint.runner.Renewed.refused:type_name -> waypoint.deployment.Fence
+	36, // 57: waypoint.runner.Finished.fence:type_name -> waypoint.deployment.Fence
+	8,  // 58: waypoint.runner.RunnerService.List:input_type -> waypoint.runner.ListRequest
+	4,  // 59: waypoint.runner.RunnerService.GetSwarm:input_type -> waypoint.runner.GetSwarmRequest
+	6,  // 60: waypoint.runner.RunnerService.SetSwarm:input_type -> waypoint.runner.SetSwarmRequest
+	10, // 61: waypoint.runner.RunnerService.Session:input_type -> waypoint.runner.Up
+	9,  // 62: waypoint.runner.RunnerService.List:output_type -> waypoint.runner.ListResponse
+	5,  // 63: waypoint.runner.RunnerService.GetSwarm:output_type -> waypoint.runner.GetSwarmResponse
+	7,  // 64: waypoint.runner.RunnerService.SetSwarm:output_type -> waypoint.runner.SetSwarmResponse
+	20, // 65: waypoint.runner.RunnerService.Session:output_type -> waypoint.runner.Down
+	62, // [62:66] is the sub-list for method output_type
+	58, // [58:62] is the sub-list for method input_type
+	58, // [58:58] is the sub-list for extension type_name
+	58, // [58:58] is the sub-list for extension extendee
+	0,  // [0:58] is the sub-list for field type_name
 }
 
 func init() { file_api_runnerpb_runner_proto_init() }

@@ -63,6 +63,7 @@ func public(project *projectpb.Project) *projectpb.Project {
 	}
 	project = proto.CloneOf(project)
 	project.Backups = nil
+	project.PullRequests = nil
 	if project.Files != nil {
 		project.Files.Sealed = nil
 	}

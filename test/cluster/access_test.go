@@ -77,6 +77,12 @@ var admitted = map[string]string{
 	"waypoint.port.PortService/Check":        "user job",
 	"waypoint.port.PortService/ChangeRanges": "user",
 
+	"waypoint.preview.PreviewService/List":         "user",
+	"waypoint.preview.PreviewService/Open":         "user",
+	"waypoint.preview.PreviewService/Destroy":      "user",
+	"waypoint.preview.PreviewService/Configure":    "user job",
+	"waypoint.preview.PreviewService/MarkPrepared": "job",
+
 	"waypoint.schedule.ScheduleService/List":     "user job",
 	"waypoint.schedule.ScheduleService/ListRuns": "user",
 	"waypoint.schedule.ScheduleService/GetRun":   "user",

@@ -29,6 +29,7 @@ import (
 	_ "waypoint/api/notifypb"
 	"waypoint/api/policypb"
 	_ "waypoint/api/portpb"
+	_ "waypoint/api/previewpb"
 	_ "waypoint/api/projectpb"
 	_ "waypoint/api/runnerpb"
 	_ "waypoint/api/schedulepb"
