@@ -187,6 +187,10 @@ type Command struct {
 	//	*Command_AppDestroy
 	//	*Command_SecretsUpdate
 	//	*Command_SecretsChange
+	//	*Command_ForkBegin
+	//	*Command_ForkCopy
+	//	*Command_ForkFinish
+	//	*Command_WorkspaceForget
 	//	*Command_SourceReport
 	//	*Command_SourceAsk
 	//	*Command_PreviewConfigure
@@ -566,6 +570,42 @@ func (x *Command) GetSecretsChange() *SecretsChange {
 	if x != nil {
 		if x, ok := x.Kind.(*Command_SecretsChange); ok {
 			return x.SecretsChange
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetForkBegin() *ForkBegin {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_ForkBegin); ok {
+			return x.ForkBegin
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetForkCopy() *ForkCopy {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_ForkCopy); ok {
+			return x.ForkCopy
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetForkFinish() *ForkFinish {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_ForkFinish); ok {
+			return x.ForkFinish
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetWorkspaceForget() *WorkspaceForget {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_WorkspaceForget); ok {
+			return x.WorkspaceForget
 		}
 	}
 	return nil
@@ -1539,6 +1579,22 @@ type Command_SecretsChange struct {
 	SecretsChange *SecretsChange `protobuf:"bytes,341,opt,name=secrets_change,json=secretsChange,proto3,oneof"` // 5
 }
 
+type Command_ForkBegin struct {
+	ForkBegin *ForkBegin `protobuf:"bytes,420,opt,name=fork_begin,json=forkBegin,proto3,oneof"` // 5
+}
+
+type Command_ForkCopy struct {
+	ForkCopy *ForkCopy `protobuf:"bytes,421,opt,name=fork_copy,json=forkCopy,proto3,oneof"` // 5
+}
+
+type Command_ForkFinish struct {
+	ForkFinish *ForkFinish `protobuf:"bytes,422,opt,name=fork_finish,json=forkFinish,proto3,oneof"` // 5
+}
+
+type Command_WorkspaceForget struct {
+	WorkspaceForget *WorkspaceForget `protobuf:"bytes,423,opt,name=workspace_forget,json=workspaceForget,proto3,oneof"` // 5
+}
+
 type Command_SourceReport struct {
 	SourceReport *SourceReport `protobuf:"bytes,32,opt,name=source_report,json=sourceReport,proto3,oneof"` // 1
 }
@@ -1972,6 +2028,14 @@ func (*Command_AppDestroy) isCommand_Kind() {}
 func (*Command_SecretsUpdate) isCommand_Kind() {}
 
 func (*Command_SecretsChange) isCommand_Kind() {}
+
+func (*Command_ForkBegin) isCommand_Kind() {}
+
+func (*Command_ForkCopy) isCommand_Kind() {}
+
+func (*Command_ForkFinish) isCommand_Kind() {}
+
+func (*Command_WorkspaceForget) isCommand_Kind() {}
 
 func (*Command_SourceReport) isCommand_Kind() {}
 
@@ -5545,6 +5609,247 @@ func (x *ConfigPolicySet) GetPolicy() *configpb.Policy {
 	return nil
 }
 
+// ForkBegin makes the workspace of the calling job a fork.
+type ForkBegin struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ForkBegin) Reset() {
+	*x = ForkBegin{}
+	mi := &file_api_commandpb_command_proto_msgTypes[56]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ForkBegin) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ForkBegin) ProtoMessage() {}
+
+func (x *ForkBegin) ProtoReflect() protoreflect.Message {
+	mi := &file_api_commandpb_command_proto_msgTypes[56]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ForkBegin.ProtoReflect.Descriptor instead.
+func (*ForkBegin) Descriptor() ([]byte, []int) {
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{56}
+}
+
+// ForkCopy gives that fork those of these rows that it lacks.
+type ForkCopy struct {
+	state         protoimpl.MessageState    `protogen:"open.v1"`
+	Variables     []*configpb.Change        `protobuf:"bytes,1,rep,name=variables,proto3" json:"variables,omitempty"`
+	Secrets       []*projectpb.SecretUpdate `protobuf:"bytes,2,rep,name=secrets,proto3" json:"secrets,omitempty"`
+	Sites         []*hostnamepb.Site        `protobuf:"bytes,3,rep,name=sites,proto3" json:"sites,omitempty"`
+	Artifacts     []*ArtifactCopy           `protobuf:"bytes,4,rep,name=artifacts,proto3" json:"artifacts,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ForkCopy) Reset() {
+	*x = ForkCopy{}
+	mi := &file_api_commandpb_command_proto_msgTypes[57]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ForkCopy) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ForkCopy) ProtoMessage() {}
+
+func (x *ForkCopy) ProtoReflect() protoreflect.Message {
+	mi := &file_api_commandpb_command_proto_msgTypes[57]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ForkCopy.ProtoReflect.Descriptor instead.
+func (*ForkCopy) Descriptor() ([]byte, []int) {
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{57}
+}
+
+func (x *ForkCopy) GetVariables() []*configpb.Change {
+	if x != nil {
+		return x.Variables
+	}
+	return nil
+}
+
+func (x *ForkCopy) GetSecrets() []*projectpb.SecretUpdate {
+	if x != nil {
+		return x.Secrets
+	}
+	return nil
+}
+
+func (x *ForkCopy) GetSites() []*hostnamepb.Site {
+	if x != nil {
+		return x.Sites
+	}
+	return nil
+}
+
+func (x *ForkCopy) GetArtifacts() []*ArtifactCopy {
+	if x != nil {
+		return x.Artifacts
+	}
+	return nil
+}
+
+// ArtifactCopy gives a fork its own records of an artifact and its build.
+type ArtifactCopy struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	FromId        string                 `protobuf:"bytes,1,opt,name=from_id,json=fromId,proto3" json:"from_id,omitempty"` // of the artifact
+	ArtifactId    string                 `protobuf:"bytes,2,opt,name=artifact_id,json=artifactId,proto3" json:"artifact_id,omitempty"`
+	BuildId       string                 `protobuf:"bytes,3,opt,name=build_id,json=buildId,proto3" json:"build_id,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ArtifactCopy) Reset() {
+	*x = ArtifactCopy{}
+	mi := &file_api_commandpb_command_proto_msgTypes[58]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ArtifactCopy) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ArtifactCopy) ProtoMessage() {}
+
+func (x *ArtifactCopy) ProtoReflect() protoreflect.Message {
+	mi := &file_api_commandpb_command_proto_msgTypes[58]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ArtifactCopy.ProtoReflect.Descriptor instead.
+func (*ArtifactCopy) Descriptor() ([]byte, []int) {
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{58}
+}
+
+func (x *ArtifactCopy) GetFromId() string {
+	if x != nil {
+		return x.FromId
+	}
+	return ""
+}
+
+func (x *ArtifactCopy) GetArtifactId() string {
+	if x != nil {
+		return x.ArtifactId
+	}
+	return ""
+}
+
+func (x *ArtifactCopy) GetBuildId() string {
+	if x != nil {
+		return x.BuildId
+	}
+	return ""
+}
+
+// ForkFinish marks the fork of the calling job as complete.
+type ForkFinish struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ForkFinish) Reset() {
+	*x = ForkFinish{}
+	mi := &file_api_commandpb_command_proto_msgTypes[59]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ForkFinish) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ForkFinish) ProtoMessage() {}
+
+func (x *ForkFinish) ProtoReflect() protoreflect.Message {
+	mi := &file_api_commandpb_command_proto_msgTypes[59]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ForkFinish.ProtoReflect.Descriptor instead.
+func (*ForkFinish) Descriptor() ([]byte, []int) {
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{59}
+}
+
+// WorkspaceForget deletes the rows of the workspace that the calling job destroys.
+type WorkspaceForget struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *WorkspaceForget) Reset() {
+	*x = WorkspaceForget{}
+	mi := &file_api_commandpb_command_proto_msgTypes[60]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *WorkspaceForget) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*WorkspaceForget) ProtoMessage() {}
+
+func (x *WorkspaceForget) ProtoReflect() protoreflect.Message {
+	mi := &file_api_commandpb_command_proto_msgTypes[60]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use WorkspaceForget.ProtoReflect.Descriptor instead.
+func (*WorkspaceForget) Descriptor() ([]byte, []int) {
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{60}
+}
+
 type BuildCreate struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Build         *deploymentpb.Build    `protobuf:"bytes,1,opt,name=build,proto3" json:"build,omitempty"`
@@ -5554,7 +5859,7 @@ type BuildCreate struct {
 
 func (x *BuildCreate) Reset() {
 	*x = BuildCreate{}
-	mi := &file_api_commandpb_command_proto_msgTypes[56]
+	mi := &file_api_commandpb_command_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5566,7 +5871,7 @@ func (x *BuildCreate) String() string {
 func (*BuildCreate) ProtoMessage() {}
 
 func (x *BuildCreate) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[56]
+	mi := &file_api_commandpb_command_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5579,7 +5884,7 @@ func (x *BuildCreate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BuildCreate.ProtoReflect.Descriptor instead.
 func (*BuildCreate) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{56}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *BuildCreate) GetBuild() *deploymentpb.Build {
@@ -5601,7 +5906,7 @@ type BuildFinish struct {
 
 func (x *BuildFinish) Reset() {
 	*x = BuildFinish{}
-	mi := &file_api_commandpb_command_proto_msgTypes[57]
+	mi := &file_api_commandpb_command_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5613,7 +5918,7 @@ func (x *BuildFinish) String() string {
 func (*BuildFinish) ProtoMessage() {}
 
 func (x *BuildFinish) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[57]
+	mi := &file_api_commandpb_command_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5626,7 +5931,7 @@ func (x *BuildFinish) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BuildFinish.ProtoReflect.Descriptor instead.
 func (*BuildFinish) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{57}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *BuildFinish) GetId() string {
@@ -5667,7 +5972,7 @@ type DeploymentCreate struct {
 
 func (x *DeploymentCreate) Reset() {
 	*x = DeploymentCreate{}
-	mi := &file_api_commandpb_command_proto_msgTypes[58]
+	mi := &file_api_commandpb_command_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5679,7 +5984,7 @@ func (x *DeploymentCreate) String() string {
 func (*DeploymentCreate) ProtoMessage() {}
 
 func (x *DeploymentCreate) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[58]
+	mi := &file_api_commandpb_command_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5692,7 +5997,7 @@ func (x *DeploymentCreate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeploymentCreate.ProtoReflect.Descriptor instead.
 func (*DeploymentCreate) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{58}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *DeploymentCreate) GetDeployment() *deploymentpb.Deployment {
@@ -5721,7 +6026,7 @@ type DeploymentFinish struct {
 
 func (x *DeploymentFinish) Reset() {
 	*x = DeploymentFinish{}
-	mi := &file_api_commandpb_command_proto_msgTypes[59]
+	mi := &file_api_commandpb_command_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5733,7 +6038,7 @@ func (x *DeploymentFinish) String() string {
 func (*DeploymentFinish) ProtoMessage() {}
 
 func (x *DeploymentFinish) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[59]
+	mi := &file_api_commandpb_command_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5746,7 +6051,7 @@ func (x *DeploymentFinish) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeploymentFinish.ProtoReflect.Descriptor instead.
 func (*DeploymentFinish) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{59}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *DeploymentFinish) GetId() string {
@@ -5787,7 +6092,7 @@ type DeploymentDestroy struct {
 
 func (x *DeploymentDestroy) Reset() {
 	*x = DeploymentDestroy{}
-	mi := &file_api_commandpb_command_proto_msgTypes[60]
+	mi := &file_api_commandpb_command_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5799,7 +6104,7 @@ func (x *DeploymentDestroy) String() string {
 func (*DeploymentDestroy) ProtoMessage() {}
 
 func (x *DeploymentDestroy) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[60]
+	mi := &file_api_commandpb_command_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5812,7 +6117,7 @@ func (x *DeploymentDestroy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeploymentDestroy.ProtoReflect.Descriptor instead.
 func (*DeploymentDestroy) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{60}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *DeploymentDestroy) GetId() string {
@@ -5839,7 +6144,7 @@ type DeploymentRestart struct {
 
 func (x *DeploymentRestart) Reset() {
 	*x = DeploymentRestart{}
-	mi := &file_api_commandpb_command_proto_msgTypes[61]
+	mi := &file_api_commandpb_command_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5851,7 +6156,7 @@ func (x *DeploymentRestart) String() string {
 func (*DeploymentRestart) ProtoMessage() {}
 
 func (x *DeploymentRestart) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[61]
+	mi := &file_api_commandpb_command_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5864,7 +6169,7 @@ func (x *DeploymentRestart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeploymentRestart.ProtoReflect.Descriptor instead.
 func (*DeploymentRestart) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{61}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *DeploymentRestart) GetId() string {
@@ -5886,7 +6191,7 @@ type DeploymentScale struct {
 
 func (x *DeploymentScale) Reset() {
 	*x = DeploymentScale{}
-	mi := &file_api_commandpb_command_proto_msgTypes[62]
+	mi := &file_api_commandpb_command_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5898,7 +6203,7 @@ func (x *DeploymentScale) String() string {
 func (*DeploymentScale) ProtoMessage() {}
 
 func (x *DeploymentScale) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[62]
+	mi := &file_api_commandpb_command_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5911,7 +6216,7 @@ func (x *DeploymentScale) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeploymentScale.ProtoReflect.Descriptor instead.
 func (*DeploymentScale) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{62}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *DeploymentScale) GetId() string {
@@ -5944,7 +6249,7 @@ type ReleaseCreate struct {
 
 func (x *ReleaseCreate) Reset() {
 	*x = ReleaseCreate{}
-	mi := &file_api_commandpb_command_proto_msgTypes[63]
+	mi := &file_api_commandpb_command_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5956,7 +6261,7 @@ func (x *ReleaseCreate) String() string {
 func (*ReleaseCreate) ProtoMessage() {}
 
 func (x *ReleaseCreate) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[63]
+	mi := &file_api_commandpb_command_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5969,7 +6274,7 @@ func (x *ReleaseCreate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseCreate.ProtoReflect.Descriptor instead.
 func (*ReleaseCreate) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{63}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *ReleaseCreate) GetRelease() *deploymentpb.Release {
@@ -5992,7 +6297,7 @@ type ReleaseFinish struct {
 
 func (x *ReleaseFinish) Reset() {
 	*x = ReleaseFinish{}
-	mi := &file_api_commandpb_command_proto_msgTypes[64]
+	mi := &file_api_commandpb_command_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6004,7 +6309,7 @@ func (x *ReleaseFinish) String() string {
 func (*ReleaseFinish) ProtoMessage() {}
 
 func (x *ReleaseFinish) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[64]
+	mi := &file_api_commandpb_command_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6017,7 +6322,7 @@ func (x *ReleaseFinish) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseFinish.ProtoReflect.Descriptor instead.
 func (*ReleaseFinish) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{64}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *ReleaseFinish) GetId() string {
@@ -6066,7 +6371,7 @@ type InstanceAttach struct {
 
 func (x *InstanceAttach) Reset() {
 	*x = InstanceAttach{}
-	mi := &file_api_commandpb_command_proto_msgTypes[65]
+	mi := &file_api_commandpb_command_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6078,7 +6383,7 @@ func (x *InstanceAttach) String() string {
 func (*InstanceAttach) ProtoMessage() {}
 
 func (x *InstanceAttach) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[65]
+	mi := &file_api_commandpb_command_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6091,7 +6396,7 @@ func (x *InstanceAttach) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InstanceAttach.ProtoReflect.Descriptor instead.
 func (*InstanceAttach) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{65}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *InstanceAttach) GetInstance() *deploymentpb.Instance {
@@ -6127,7 +6432,7 @@ type InstanceUpdate struct {
 
 func (x *InstanceUpdate) Reset() {
 	*x = InstanceUpdate{}
-	mi := &file_api_commandpb_command_proto_msgTypes[66]
+	mi := &file_api_commandpb_command_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6139,7 +6444,7 @@ func (x *InstanceUpdate) String() string {
 func (*InstanceUpdate) ProtoMessage() {}
 
 func (x *InstanceUpdate) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[66]
+	mi := &file_api_commandpb_command_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6152,7 +6457,7 @@ func (x *InstanceUpdate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InstanceUpdate.ProtoReflect.Descriptor instead.
 func (*InstanceUpdate) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{66}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *InstanceUpdate) GetId() string {
@@ -6285,7 +6590,7 @@ type DeploymentsSleep struct {
 
 func (x *DeploymentsSleep) Reset() {
 	*x = DeploymentsSleep{}
-	mi := &file_api_commandpb_command_proto_msgTypes[67]
+	mi := &file_api_commandpb_command_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6297,7 +6602,7 @@ func (x *DeploymentsSleep) String() string {
 func (*DeploymentsSleep) ProtoMessage() {}
 
 func (x *DeploymentsSleep) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[67]
+	mi := &file_api_commandpb_command_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6310,7 +6615,7 @@ func (x *DeploymentsSleep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeploymentsSleep.ProtoReflect.Descriptor instead.
 func (*DeploymentsSleep) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{67}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *DeploymentsSleep) GetDeployments() []*DeploymentsSleep_Deployment {
@@ -6330,7 +6635,7 @@ type DeploymentsWake struct {
 
 func (x *DeploymentsWake) Reset() {
 	*x = DeploymentsWake{}
-	mi := &file_api_commandpb_command_proto_msgTypes[68]
+	mi := &file_api_commandpb_command_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6342,7 +6647,7 @@ func (x *DeploymentsWake) String() string {
 func (*DeploymentsWake) ProtoMessage() {}
 
 func (x *DeploymentsWake) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[68]
+	mi := &file_api_commandpb_command_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6355,7 +6660,7 @@ func (x *DeploymentsWake) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeploymentsWake.ProtoReflect.Descriptor instead.
 func (*DeploymentsWake) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{68}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *DeploymentsWake) GetIds() []string {
@@ -6377,7 +6682,7 @@ type RestartGrant struct {
 
 func (x *RestartGrant) Reset() {
 	*x = RestartGrant{}
-	mi := &file_api_commandpb_command_proto_msgTypes[69]
+	mi := &file_api_commandpb_command_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6389,7 +6694,7 @@ func (x *RestartGrant) String() string {
 func (*RestartGrant) ProtoMessage() {}
 
 func (x *RestartGrant) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[69]
+	mi := &file_api_commandpb_command_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6402,7 +6707,7 @@ func (x *RestartGrant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestartGrant.ProtoReflect.Descriptor instead.
 func (*RestartGrant) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{69}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *RestartGrant) GetDeploymentId() string {
@@ -6432,7 +6737,7 @@ type ExecStart struct {
 
 func (x *ExecStart) Reset() {
 	*x = ExecStart{}
-	mi := &file_api_commandpb_command_proto_msgTypes[70]
+	mi := &file_api_commandpb_command_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6444,7 +6749,7 @@ func (x *ExecStart) String() string {
 func (*ExecStart) ProtoMessage() {}
 
 func (x *ExecStart) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[70]
+	mi := &file_api_commandpb_command_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6457,7 +6762,7 @@ func (x *ExecStart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecStart.ProtoReflect.Descriptor instead.
 func (*ExecStart) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{70}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *ExecStart) GetSession() *execpb.Session {
@@ -6488,7 +6793,7 @@ type ExecEnd struct {
 
 func (x *ExecEnd) Reset() {
 	*x = ExecEnd{}
-	mi := &file_api_commandpb_command_proto_msgTypes[71]
+	mi := &file_api_commandpb_command_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6500,7 +6805,7 @@ func (x *ExecEnd) String() string {
 func (*ExecEnd) ProtoMessage() {}
 
 func (x *ExecEnd) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[71]
+	mi := &file_api_commandpb_command_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6513,7 +6818,7 @@ func (x *ExecEnd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecEnd.ProtoReflect.Descriptor instead.
 func (*ExecEnd) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{71}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *ExecEnd) GetId() string {
@@ -6553,7 +6858,7 @@ type RunnerAttach struct {
 
 func (x *RunnerAttach) Reset() {
 	*x = RunnerAttach{}
-	mi := &file_api_commandpb_command_proto_msgTypes[72]
+	mi := &file_api_commandpb_command_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6565,7 +6870,7 @@ func (x *RunnerAttach) String() string {
 func (*RunnerAttach) ProtoMessage() {}
 
 func (x *RunnerAttach) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[72]
+	mi := &file_api_commandpb_command_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6578,7 +6883,7 @@ func (x *RunnerAttach) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunnerAttach.ProtoReflect.Descriptor instead.
 func (*RunnerAttach) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{72}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *RunnerAttach) GetRunner() *runnerpb.Runner {
@@ -6601,7 +6906,7 @@ type RunnerDetach struct {
 
 func (x *RunnerDetach) Reset() {
 	*x = RunnerDetach{}
-	mi := &file_api_commandpb_command_proto_msgTypes[73]
+	mi := &file_api_commandpb_command_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6613,7 +6918,7 @@ func (x *RunnerDetach) String() string {
 func (*RunnerDetach) ProtoMessage() {}
 
 func (x *RunnerDetach) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[73]
+	mi := &file_api_commandpb_command_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6626,7 +6931,7 @@ func (x *RunnerDetach) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunnerDetach.ProtoReflect.Descriptor instead.
 func (*RunnerDetach) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{73}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *RunnerDetach) GetId() string {
@@ -6676,7 +6981,7 @@ type SwarmSet struct {
 
 func (x *SwarmSet) Reset() {
 	*x = SwarmSet{}
-	mi := &file_api_commandpb_command_proto_msgTypes[74]
+	mi := &file_api_commandpb_command_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6688,7 +6993,7 @@ func (x *SwarmSet) String() string {
 func (*SwarmSet) ProtoMessage() {}
 
 func (x *SwarmSet) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[74]
+	mi := &file_api_commandpb_command_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6701,7 +7006,7 @@ func (x *SwarmSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SwarmSet.ProtoReflect.Descriptor instead.
 func (*SwarmSet) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{74}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *SwarmSet) GetFence() *deploymentpb.Fence {
@@ -6729,7 +7034,7 @@ type JobSubmit struct {
 
 func (x *JobSubmit) Reset() {
 	*x = JobSubmit{}
-	mi := &file_api_commandpb_command_proto_msgTypes[75]
+	mi := &file_api_commandpb_command_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6741,7 +7046,7 @@ func (x *JobSubmit) String() string {
 func (*JobSubmit) ProtoMessage() {}
 
 func (x *JobSubmit) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[75]
+	mi := &file_api_commandpb_command_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6754,7 +7059,7 @@ func (x *JobSubmit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobSubmit.ProtoReflect.Descriptor instead.
 func (*JobSubmit) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{75}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *JobSubmit) GetId() string {
@@ -6791,7 +7096,7 @@ type JobAssign struct {
 
 func (x *JobAssign) Reset() {
 	*x = JobAssign{}
-	mi := &file_api_commandpb_command_proto_msgTypes[76]
+	mi := &file_api_commandpb_command_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6803,7 +7108,7 @@ func (x *JobAssign) String() string {
 func (*JobAssign) ProtoMessage() {}
 
 func (x *JobAssign) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[76]
+	mi := &file_api_commandpb_command_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6816,7 +7121,7 @@ func (x *JobAssign) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobAssign.ProtoReflect.Descriptor instead.
 func (*JobAssign) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{76}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *JobAssign) GetId() string {
@@ -6850,7 +7155,7 @@ type JobStage struct {
 
 func (x *JobStage) Reset() {
 	*x = JobStage{}
-	mi := &file_api_commandpb_command_proto_msgTypes[77]
+	mi := &file_api_commandpb_command_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6862,7 +7167,7 @@ func (x *JobStage) String() string {
 func (*JobStage) ProtoMessage() {}
 
 func (x *JobStage) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[77]
+	mi := &file_api_commandpb_command_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6875,7 +7180,7 @@ func (x *JobStage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobStage.ProtoReflect.Descriptor instead.
 func (*JobStage) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{77}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *JobStage) GetFence() *deploymentpb.Fence {
@@ -6909,7 +7214,7 @@ type JobFinish struct {
 
 func (x *JobFinish) Reset() {
 	*x = JobFinish{}
-	mi := &file_api_commandpb_command_proto_msgTypes[78]
+	mi := &file_api_commandpb_command_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6921,7 +7226,7 @@ func (x *JobFinish) String() string {
 func (*JobFinish) ProtoMessage() {}
 
 func (x *JobFinish) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[78]
+	mi := &file_api_commandpb_command_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6934,7 +7239,7 @@ func (x *JobFinish) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobFinish.ProtoReflect.Descriptor instead.
 func (*JobFinish) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{78}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *JobFinish) GetFence() *deploymentpb.Fence {
@@ -7010,7 +7315,7 @@ type JobCancel struct {
 
 func (x *JobCancel) Reset() {
 	*x = JobCancel{}
-	mi := &file_api_commandpb_command_proto_msgTypes[79]
+	mi := &file_api_commandpb_command_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7022,7 +7327,7 @@ func (x *JobCancel) String() string {
 func (*JobCancel) ProtoMessage() {}
 
 func (x *JobCancel) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[79]
+	mi := &file_api_commandpb_command_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7035,7 +7340,7 @@ func (x *JobCancel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobCancel.ProtoReflect.Descriptor instead.
 func (*JobCancel) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{79}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *JobCancel) GetId() string {
@@ -7059,7 +7364,7 @@ type JobExpire struct {
 
 func (x *JobExpire) Reset() {
 	*x = JobExpire{}
-	mi := &file_api_commandpb_command_proto_msgTypes[80]
+	mi := &file_api_commandpb_command_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7071,7 +7376,7 @@ func (x *JobExpire) String() string {
 func (*JobExpire) ProtoMessage() {}
 
 func (x *JobExpire) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[80]
+	mi := &file_api_commandpb_command_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7084,7 +7389,7 @@ func (x *JobExpire) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobExpire.ProtoReflect.Descriptor instead.
 func (*JobExpire) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{80}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *JobExpire) GetFence() *deploymentpb.Fence {
@@ -7132,7 +7437,7 @@ type Prune struct {
 
 func (x *Prune) Reset() {
 	*x = Prune{}
-	mi := &file_api_commandpb_command_proto_msgTypes[81]
+	mi := &file_api_commandpb_command_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7144,7 +7449,7 @@ func (x *Prune) String() string {
 func (*Prune) ProtoMessage() {}
 
 func (x *Prune) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[81]
+	mi := &file_api_commandpb_command_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7157,7 +7462,7 @@ func (x *Prune) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Prune.ProtoReflect.Descriptor instead.
 func (*Prune) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{81}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *Prune) GetMax() uint32 {
@@ -7213,7 +7518,7 @@ type HostnameAdd struct {
 
 func (x *HostnameAdd) Reset() {
 	*x = HostnameAdd{}
-	mi := &file_api_commandpb_command_proto_msgTypes[82]
+	mi := &file_api_commandpb_command_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7225,7 +7530,7 @@ func (x *HostnameAdd) String() string {
 func (*HostnameAdd) ProtoMessage() {}
 
 func (x *HostnameAdd) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[82]
+	mi := &file_api_commandpb_command_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7238,7 +7543,7 @@ func (x *HostnameAdd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HostnameAdd.ProtoReflect.Descriptor instead.
 func (*HostnameAdd) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{82}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *HostnameAdd) GetHostname() *hostnamepb.Hostname {
@@ -7257,7 +7562,7 @@ type HostnameDelete struct {
 
 func (x *HostnameDelete) Reset() {
 	*x = HostnameDelete{}
-	mi := &file_api_commandpb_command_proto_msgTypes[83]
+	mi := &file_api_commandpb_command_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7269,7 +7574,7 @@ func (x *HostnameDelete) String() string {
 func (*HostnameDelete) ProtoMessage() {}
 
 func (x *HostnameDelete) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[83]
+	mi := &file_api_commandpb_command_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7282,7 +7587,7 @@ func (x *HostnameDelete) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HostnameDelete.ProtoReflect.Descriptor instead.
 func (*HostnameDelete) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{83}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *HostnameDelete) GetName() string {
@@ -7304,7 +7609,7 @@ type LabelsReserve struct {
 
 func (x *LabelsReserve) Reset() {
 	*x = LabelsReserve{}
-	mi := &file_api_commandpb_command_proto_msgTypes[84]
+	mi := &file_api_commandpb_command_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7316,7 +7621,7 @@ func (x *LabelsReserve) String() string {
 func (*LabelsReserve) ProtoMessage() {}
 
 func (x *LabelsReserve) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[84]
+	mi := &file_api_commandpb_command_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7329,7 +7634,7 @@ func (x *LabelsReserve) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LabelsReserve.ProtoReflect.Descriptor instead.
 func (*LabelsReserve) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{84}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *LabelsReserve) GetApp() *apppb.Ref {
@@ -7363,7 +7668,7 @@ type HostnameRedirect struct {
 
 func (x *HostnameRedirect) Reset() {
 	*x = HostnameRedirect{}
-	mi := &file_api_commandpb_command_proto_msgTypes[85]
+	mi := &file_api_commandpb_command_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7375,7 +7680,7 @@ func (x *HostnameRedirect) String() string {
 func (*HostnameRedirect) ProtoMessage() {}
 
 func (x *HostnameRedirect) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[85]
+	mi := &file_api_commandpb_command_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7388,7 +7693,7 @@ func (x *HostnameRedirect) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HostnameRedirect.ProtoReflect.Descriptor instead.
 func (*HostnameRedirect) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{85}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *HostnameRedirect) GetHostname() *hostnamepb.Hostname {
@@ -7410,7 +7715,7 @@ type PathAdd struct {
 
 func (x *PathAdd) Reset() {
 	*x = PathAdd{}
-	mi := &file_api_commandpb_command_proto_msgTypes[86]
+	mi := &file_api_commandpb_command_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7422,7 +7727,7 @@ func (x *PathAdd) String() string {
 func (*PathAdd) ProtoMessage() {}
 
 func (x *PathAdd) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[86]
+	mi := &file_api_commandpb_command_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7435,7 +7740,7 @@ func (x *PathAdd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PathAdd.ProtoReflect.Descriptor instead.
 func (*PathAdd) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{86}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *PathAdd) GetHost() string {
@@ -7469,7 +7774,7 @@ type PathDelete struct {
 
 func (x *PathDelete) Reset() {
 	*x = PathDelete{}
-	mi := &file_api_commandpb_command_proto_msgTypes[87]
+	mi := &file_api_commandpb_command_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7481,7 +7786,7 @@ func (x *PathDelete) String() string {
 func (*PathDelete) ProtoMessage() {}
 
 func (x *PathDelete) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[87]
+	mi := &file_api_commandpb_command_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7494,7 +7799,7 @@ func (x *PathDelete) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PathDelete.ProtoReflect.Descriptor instead.
 func (*PathDelete) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{87}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *PathDelete) GetHost() string {
@@ -7524,7 +7829,7 @@ type RulesSet struct {
 
 func (x *RulesSet) Reset() {
 	*x = RulesSet{}
-	mi := &file_api_commandpb_command_proto_msgTypes[88]
+	mi := &file_api_commandpb_command_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7536,7 +7841,7 @@ func (x *RulesSet) String() string {
 func (*RulesSet) ProtoMessage() {}
 
 func (x *RulesSet) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[88]
+	mi := &file_api_commandpb_command_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7549,7 +7854,7 @@ func (x *RulesSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RulesSet.ProtoReflect.Descriptor instead.
 func (*RulesSet) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{88}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *RulesSet) GetApp() *apppb.Ref {
@@ -7591,7 +7896,7 @@ type MaintenanceSet struct {
 
 func (x *MaintenanceSet) Reset() {
 	*x = MaintenanceSet{}
-	mi := &file_api_commandpb_command_proto_msgTypes[89]
+	mi := &file_api_commandpb_command_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7603,7 +7908,7 @@ func (x *MaintenanceSet) String() string {
 func (*MaintenanceSet) ProtoMessage() {}
 
 func (x *MaintenanceSet) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[89]
+	mi := &file_api_commandpb_command_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7616,7 +7921,7 @@ func (x *MaintenanceSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MaintenanceSet.ProtoReflect.Descriptor instead.
 func (*MaintenanceSet) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{89}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *MaintenanceSet) GetApp() *apppb.Ref {
@@ -7643,7 +7948,7 @@ type PortRangesChange struct {
 
 func (x *PortRangesChange) Reset() {
 	*x = PortRangesChange{}
-	mi := &file_api_commandpb_command_proto_msgTypes[90]
+	mi := &file_api_commandpb_command_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7655,7 +7960,7 @@ func (x *PortRangesChange) String() string {
 func (*PortRangesChange) ProtoMessage() {}
 
 func (x *PortRangesChange) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[90]
+	mi := &file_api_commandpb_command_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7668,7 +7973,7 @@ func (x *PortRangesChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PortRangesChange.ProtoReflect.Descriptor instead.
 func (*PortRangesChange) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{90}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *PortRangesChange) GetChange() *portpb.ChangeRangesRequest {
@@ -7689,7 +7994,7 @@ type PortsReport struct {
 
 func (x *PortsReport) Reset() {
 	*x = PortsReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[91]
+	mi := &file_api_commandpb_command_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7701,7 +8006,7 @@ func (x *PortsReport) String() string {
 func (*PortsReport) ProtoMessage() {}
 
 func (x *PortsReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[91]
+	mi := &file_api_commandpb_command_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7714,7 +8019,7 @@ func (x *PortsReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PortsReport.ProtoReflect.Descriptor instead.
 func (*PortsReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{91}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *PortsReport) GetNodeId() string {
@@ -7741,7 +8046,7 @@ type PortResult struct {
 
 func (x *PortResult) Reset() {
 	*x = PortResult{}
-	mi := &file_api_commandpb_command_proto_msgTypes[92]
+	mi := &file_api_commandpb_command_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7753,7 +8058,7 @@ func (x *PortResult) String() string {
 func (*PortResult) ProtoMessage() {}
 
 func (x *PortResult) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[92]
+	mi := &file_api_commandpb_command_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7766,7 +8071,7 @@ func (x *PortResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PortResult.ProtoReflect.Descriptor instead.
 func (*PortResult) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{92}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *PortResult) GetNumber() uint32 {
@@ -7798,7 +8103,7 @@ type ScheduleDue struct {
 
 func (x *ScheduleDue) Reset() {
 	*x = ScheduleDue{}
-	mi := &file_api_commandpb_command_proto_msgTypes[93]
+	mi := &file_api_commandpb_command_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7810,7 +8115,7 @@ func (x *ScheduleDue) String() string {
 func (*ScheduleDue) ProtoMessage() {}
 
 func (x *ScheduleDue) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[93]
+	mi := &file_api_commandpb_command_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7823,7 +8128,7 @@ func (x *ScheduleDue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleDue.ProtoReflect.Descriptor instead.
 func (*ScheduleDue) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{93}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *ScheduleDue) GetApp() *apppb.Ref {
@@ -7880,7 +8185,7 @@ type ScheduleStart struct {
 
 func (x *ScheduleStart) Reset() {
 	*x = ScheduleStart{}
-	mi := &file_api_commandpb_command_proto_msgTypes[94]
+	mi := &file_api_commandpb_command_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7892,7 +8197,7 @@ func (x *ScheduleStart) String() string {
 func (*ScheduleStart) ProtoMessage() {}
 
 func (x *ScheduleStart) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[94]
+	mi := &file_api_commandpb_command_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7905,7 +8210,7 @@ func (x *ScheduleStart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleStart.ProtoReflect.Descriptor instead.
 func (*ScheduleStart) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{94}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *ScheduleStart) GetApp() *apppb.Ref {
@@ -7940,7 +8245,7 @@ type ScheduleStop struct {
 
 func (x *ScheduleStop) Reset() {
 	*x = ScheduleStop{}
-	mi := &file_api_commandpb_command_proto_msgTypes[95]
+	mi := &file_api_commandpb_command_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7952,7 +8257,7 @@ func (x *ScheduleStop) String() string {
 func (*ScheduleStop) ProtoMessage() {}
 
 func (x *ScheduleStop) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[95]
+	mi := &file_api_commandpb_command_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7965,7 +8270,7 @@ func (x *ScheduleStop) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleStop.ProtoReflect.Descriptor instead.
 func (*ScheduleStop) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{95}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *ScheduleStop) GetApp() *apppb.Ref {
@@ -7994,7 +8299,7 @@ type ScheduleClaim struct {
 
 func (x *ScheduleClaim) Reset() {
 	*x = ScheduleClaim{}
-	mi := &file_api_commandpb_command_proto_msgTypes[96]
+	mi := &file_api_commandpb_command_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8006,7 +8311,7 @@ func (x *ScheduleClaim) String() string {
 func (*ScheduleClaim) ProtoMessage() {}
 
 func (x *ScheduleClaim) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[96]
+	mi := &file_api_commandpb_command_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8019,7 +8324,7 @@ func (x *ScheduleClaim) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleClaim.ProtoReflect.Descriptor instead.
 func (*ScheduleClaim) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{96}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *ScheduleClaim) GetId() string {
@@ -8059,7 +8364,7 @@ type ScheduleReport struct {
 
 func (x *ScheduleReport) Reset() {
 	*x = ScheduleReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[97]
+	mi := &file_api_commandpb_command_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8071,7 +8376,7 @@ func (x *ScheduleReport) String() string {
 func (*ScheduleReport) ProtoMessage() {}
 
 func (x *ScheduleReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[97]
+	mi := &file_api_commandpb_command_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8084,7 +8389,7 @@ func (x *ScheduleReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleReport.ProtoReflect.Descriptor instead.
 func (*ScheduleReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{97}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *ScheduleReport) GetId() string {
@@ -8138,7 +8443,7 @@ type URLSettingsSet struct {
 
 func (x *URLSettingsSet) Reset() {
 	*x = URLSettingsSet{}
-	mi := &file_api_commandpb_command_proto_msgTypes[98]
+	mi := &file_api_commandpb_command_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8150,7 +8455,7 @@ func (x *URLSettingsSet) String() string {
 func (*URLSettingsSet) ProtoMessage() {}
 
 func (x *URLSettingsSet) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[98]
+	mi := &file_api_commandpb_command_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8163,7 +8468,7 @@ func (x *URLSettingsSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use URLSettingsSet.ProtoReflect.Descriptor instead.
 func (*URLSettingsSet) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{98}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *URLSettingsSet) GetSettings() *hostnamepb.Settings {
@@ -8182,7 +8487,7 @@ type CertificatePut struct {
 
 func (x *CertificatePut) Reset() {
 	*x = CertificatePut{}
-	mi := &file_api_commandpb_command_proto_msgTypes[99]
+	mi := &file_api_commandpb_command_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8194,7 +8499,7 @@ func (x *CertificatePut) String() string {
 func (*CertificatePut) ProtoMessage() {}
 
 func (x *CertificatePut) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[99]
+	mi := &file_api_commandpb_command_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8207,7 +8512,7 @@ func (x *CertificatePut) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificatePut.ProtoReflect.Descriptor instead.
 func (*CertificatePut) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{99}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *CertificatePut) GetCertificate() *hostnamepb.Certificate {
@@ -8226,7 +8531,7 @@ type CertificateDelete struct {
 
 func (x *CertificateDelete) Reset() {
 	*x = CertificateDelete{}
-	mi := &file_api_commandpb_command_proto_msgTypes[100]
+	mi := &file_api_commandpb_command_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8238,7 +8543,7 @@ func (x *CertificateDelete) String() string {
 func (*CertificateDelete) ProtoMessage() {}
 
 func (x *CertificateDelete) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[100]
+	mi := &file_api_commandpb_command_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8251,7 +8556,7 @@ func (x *CertificateDelete) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificateDelete.ProtoReflect.Descriptor instead.
 func (*CertificateDelete) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{100}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *CertificateDelete) GetName() string {
@@ -8271,7 +8576,7 @@ type ChallengeSet struct {
 
 func (x *ChallengeSet) Reset() {
 	*x = ChallengeSet{}
-	mi := &file_api_commandpb_command_proto_msgTypes[101]
+	mi := &file_api_commandpb_command_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8283,7 +8588,7 @@ func (x *ChallengeSet) String() string {
 func (*ChallengeSet) ProtoMessage() {}
 
 func (x *ChallengeSet) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[101]
+	mi := &file_api_commandpb_command_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8296,7 +8601,7 @@ func (x *ChallengeSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChallengeSet.ProtoReflect.Descriptor instead.
 func (*ChallengeSet) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{101}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *ChallengeSet) GetChallenge() *hostnamepb.Challenge {
@@ -8316,7 +8621,7 @@ type NotifyAdd struct {
 
 func (x *NotifyAdd) Reset() {
 	*x = NotifyAdd{}
-	mi := &file_api_commandpb_command_proto_msgTypes[102]
+	mi := &file_api_commandpb_command_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8328,7 +8633,7 @@ func (x *NotifyAdd) String() string {
 func (*NotifyAdd) ProtoMessage() {}
 
 func (x *NotifyAdd) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[102]
+	mi := &file_api_commandpb_command_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8341,7 +8646,7 @@ func (x *NotifyAdd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotifyAdd.ProtoReflect.Descriptor instead.
 func (*NotifyAdd) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{102}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *NotifyAdd) GetTarget() *notifypb.Target {
@@ -8360,7 +8665,7 @@ type NotifyRemove struct {
 
 func (x *NotifyRemove) Reset() {
 	*x = NotifyRemove{}
-	mi := &file_api_commandpb_command_proto_msgTypes[103]
+	mi := &file_api_commandpb_command_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8372,7 +8677,7 @@ func (x *NotifyRemove) String() string {
 func (*NotifyRemove) ProtoMessage() {}
 
 func (x *NotifyRemove) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[103]
+	mi := &file_api_commandpb_command_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8385,7 +8690,7 @@ func (x *NotifyRemove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotifyRemove.ProtoReflect.Descriptor instead.
 func (*NotifyRemove) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{103}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *NotifyRemove) GetId() string {
@@ -8406,7 +8711,7 @@ type NotifyTest struct {
 
 func (x *NotifyTest) Reset() {
 	*x = NotifyTest{}
-	mi := &file_api_commandpb_command_proto_msgTypes[104]
+	mi := &file_api_commandpb_command_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8418,7 +8723,7 @@ func (x *NotifyTest) String() string {
 func (*NotifyTest) ProtoMessage() {}
 
 func (x *NotifyTest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[104]
+	mi := &file_api_commandpb_command_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8431,7 +8736,7 @@ func (x *NotifyTest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotifyTest.ProtoReflect.Descriptor instead.
 func (*NotifyTest) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{104}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *NotifyTest) GetId() string {
@@ -8459,7 +8764,7 @@ type NotifyAlerts struct {
 
 func (x *NotifyAlerts) Reset() {
 	*x = NotifyAlerts{}
-	mi := &file_api_commandpb_command_proto_msgTypes[105]
+	mi := &file_api_commandpb_command_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8471,7 +8776,7 @@ func (x *NotifyAlerts) String() string {
 func (*NotifyAlerts) ProtoMessage() {}
 
 func (x *NotifyAlerts) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[105]
+	mi := &file_api_commandpb_command_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8484,7 +8789,7 @@ func (x *NotifyAlerts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotifyAlerts.ProtoReflect.Descriptor instead.
 func (*NotifyAlerts) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{105}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *NotifyAlerts) GetAlerts() []*notifypb.Alert {
@@ -8515,7 +8820,7 @@ type NotifyAttempt struct {
 
 func (x *NotifyAttempt) Reset() {
 	*x = NotifyAttempt{}
-	mi := &file_api_commandpb_command_proto_msgTypes[106]
+	mi := &file_api_commandpb_command_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8527,7 +8832,7 @@ func (x *NotifyAttempt) String() string {
 func (*NotifyAttempt) ProtoMessage() {}
 
 func (x *NotifyAttempt) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[106]
+	mi := &file_api_commandpb_command_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8540,7 +8845,7 @@ func (x *NotifyAttempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotifyAttempt.ProtoReflect.Descriptor instead.
 func (*NotifyAttempt) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{106}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *NotifyAttempt) GetId() string {
@@ -8585,7 +8890,7 @@ type NotifyReport struct {
 
 func (x *NotifyReport) Reset() {
 	*x = NotifyReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[107]
+	mi := &file_api_commandpb_command_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8597,7 +8902,7 @@ func (x *NotifyReport) String() string {
 func (*NotifyReport) ProtoMessage() {}
 
 func (x *NotifyReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[107]
+	mi := &file_api_commandpb_command_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8610,7 +8915,7 @@ func (x *NotifyReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotifyReport.ProtoReflect.Descriptor instead.
 func (*NotifyReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{107}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *NotifyReport) GetId() string {
@@ -8659,7 +8964,7 @@ type PostAttempt struct {
 
 func (x *PostAttempt) Reset() {
 	*x = PostAttempt{}
-	mi := &file_api_commandpb_command_proto_msgTypes[108]
+	mi := &file_api_commandpb_command_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8671,7 +8976,7 @@ func (x *PostAttempt) String() string {
 func (*PostAttempt) ProtoMessage() {}
 
 func (x *PostAttempt) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[108]
+	mi := &file_api_commandpb_command_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8684,7 +8989,7 @@ func (x *PostAttempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PostAttempt.ProtoReflect.Descriptor instead.
 func (*PostAttempt) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{108}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *PostAttempt) GetProject() string {
@@ -8717,7 +9022,7 @@ type PostReport struct {
 
 func (x *PostReport) Reset() {
 	*x = PostReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[109]
+	mi := &file_api_commandpb_command_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8729,7 +9034,7 @@ func (x *PostReport) String() string {
 func (*PostReport) ProtoMessage() {}
 
 func (x *PostReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[109]
+	mi := &file_api_commandpb_command_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8742,7 +9047,7 @@ func (x *PostReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PostReport.ProtoReflect.Descriptor instead.
 func (*PostReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{109}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *PostReport) GetProject() string {
@@ -8804,7 +9109,7 @@ type LockTxn struct {
 
 func (x *LockTxn) Reset() {
 	*x = LockTxn{}
-	mi := &file_api_commandpb_command_proto_msgTypes[110]
+	mi := &file_api_commandpb_command_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8816,7 +9121,7 @@ func (x *LockTxn) String() string {
 func (*LockTxn) ProtoMessage() {}
 
 func (x *LockTxn) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[110]
+	mi := &file_api_commandpb_command_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8829,7 +9134,7 @@ func (x *LockTxn) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockTxn.ProtoReflect.Descriptor instead.
 func (*LockTxn) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{110}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *LockTxn) GetTxn() *lockpb.TxnRequest {
@@ -8850,7 +9155,7 @@ type LockGrant struct {
 
 func (x *LockGrant) Reset() {
 	*x = LockGrant{}
-	mi := &file_api_commandpb_command_proto_msgTypes[111]
+	mi := &file_api_commandpb_command_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8862,7 +9167,7 @@ func (x *LockGrant) String() string {
 func (*LockGrant) ProtoMessage() {}
 
 func (x *LockGrant) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[111]
+	mi := &file_api_commandpb_command_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8875,7 +9180,7 @@ func (x *LockGrant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockGrant.ProtoReflect.Descriptor instead.
 func (*LockGrant) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{111}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *LockGrant) GetId() int64 {
@@ -8902,7 +9207,7 @@ type LockRevoke struct {
 
 func (x *LockRevoke) Reset() {
 	*x = LockRevoke{}
-	mi := &file_api_commandpb_command_proto_msgTypes[112]
+	mi := &file_api_commandpb_command_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8914,7 +9219,7 @@ func (x *LockRevoke) String() string {
 func (*LockRevoke) ProtoMessage() {}
 
 func (x *LockRevoke) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[112]
+	mi := &file_api_commandpb_command_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8927,7 +9232,7 @@ func (x *LockRevoke) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockRevoke.ProtoReflect.Descriptor instead.
 func (*LockRevoke) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{112}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *LockRevoke) GetId() int64 {
@@ -8947,7 +9252,7 @@ type LockExpire struct {
 
 func (x *LockExpire) Reset() {
 	*x = LockExpire{}
-	mi := &file_api_commandpb_command_proto_msgTypes[113]
+	mi := &file_api_commandpb_command_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8959,7 +9264,7 @@ func (x *LockExpire) String() string {
 func (*LockExpire) ProtoMessage() {}
 
 func (x *LockExpire) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[113]
+	mi := &file_api_commandpb_command_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8972,7 +9277,7 @@ func (x *LockExpire) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockExpire.ProtoReflect.Descriptor instead.
 func (*LockExpire) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{113}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *LockExpire) GetLeases() []*lockpb.Lease {
@@ -8996,7 +9301,7 @@ type Request struct {
 
 func (x *Request) Reset() {
 	*x = Request{}
-	mi := &file_api_commandpb_command_proto_msgTypes[114]
+	mi := &file_api_commandpb_command_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9008,7 +9313,7 @@ func (x *Request) String() string {
 func (*Request) ProtoMessage() {}
 
 func (x *Request) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[114]
+	mi := &file_api_commandpb_command_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9021,7 +9326,7 @@ func (x *Request) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Request.ProtoReflect.Descriptor instead.
 func (*Request) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{114}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{119}
 }
 
 func (x *Request) GetTokenId() string {
@@ -9074,7 +9379,7 @@ type Meta struct {
 
 func (x *Meta) Reset() {
 	*x = Meta{}
-	mi := &file_api_commandpb_command_proto_msgTypes[115]
+	mi := &file_api_commandpb_command_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9086,7 +9391,7 @@ func (x *Meta) String() string {
 func (*Meta) ProtoMessage() {}
 
 func (x *Meta) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[115]
+	mi := &file_api_commandpb_command_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9099,7 +9404,7 @@ func (x *Meta) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Meta.ProtoReflect.Descriptor instead.
 func (*Meta) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{115}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *Meta) GetClusterId() string {
@@ -9151,14 +9456,15 @@ type Counters struct {
 	Builds        uint64                 `protobuf:"varint,2,opt,name=builds,proto3" json:"builds,omitempty"`
 	Deployments   uint64                 `protobuf:"varint,3,opt,name=deployments,proto3" json:"deployments,omitempty"`
 	Releases      uint64                 `protobuf:"varint,4,opt,name=releases,proto3" json:"releases,omitempty"`
-	ActiveAt      *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=active_at,json=activeAt,proto3" json:"active_at,omitempty"` // newest operation
+	ActiveAt      *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=active_at,json=activeAt,proto3" json:"active_at,omitempty"`      // newest operation
+	CreatedAt     *timestamppb.Timestamp `protobuf:"bytes,420,opt,name=created_at,json=createdAt,proto3" json:"created_at,omitempty"` // tells a workspace from a destroyed one of its name; since version 5
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Counters) Reset() {
 	*x = Counters{}
-	mi := &file_api_commandpb_command_proto_msgTypes[116]
+	mi := &file_api_commandpb_command_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9170,7 +9476,7 @@ func (x *Counters) String() string {
 func (*Counters) ProtoMessage() {}
 
 func (x *Counters) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[116]
+	mi := &file_api_commandpb_command_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9183,7 +9489,7 @@ func (x *Counters) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Counters.ProtoReflect.Descriptor instead.
 func (*Counters) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{116}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *Counters) GetApp() *apppb.Ref {
@@ -9221,6 +9527,13 @@ func (x *Counters) GetActiveAt() *timestamppb.Timestamp {
 	return nil
 }
 
+func (x *Counters) GetCreatedAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.CreatedAt
+	}
+	return nil
+}
+
 // SnapshotEnd closes the rows of a snapshot.
 type SnapshotEnd struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -9231,7 +9544,7 @@ type SnapshotEnd struct {
 
 func (x *SnapshotEnd) Reset() {
 	*x = SnapshotEnd{}
-	mi := &file_api_commandpb_command_proto_msgTypes[117]
+	mi := &file_api_commandpb_command_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9243,7 +9556,7 @@ func (x *SnapshotEnd) String() string {
 func (*SnapshotEnd) ProtoMessage() {}
 
 func (x *SnapshotEnd) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[117]
+	mi := &file_api_commandpb_command_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9256,7 +9569,7 @@ func (x *SnapshotEnd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotEnd.ProtoReflect.Descriptor instead.
 func (*SnapshotEnd) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{117}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{122}
 }
 
 func (x *SnapshotEnd) GetTables() []*TableRows {
@@ -9276,7 +9589,7 @@ type TableRows struct {
 
 func (x *TableRows) Reset() {
 	*x = TableRows{}
-	mi := &file_api_commandpb_command_proto_msgTypes[118]
+	mi := &file_api_commandpb_command_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9288,7 +9601,7 @@ func (x *TableRows) String() string {
 func (*TableRows) ProtoMessage() {}
 
 func (x *TableRows) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[118]
+	mi := &file_api_commandpb_command_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9301,7 +9614,7 @@ func (x *TableRows) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TableRows.ProtoReflect.Descriptor instead.
 func (*TableRows) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{118}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{123}
 }
 
 func (x *TableRows) GetTable() string {
@@ -9328,7 +9641,7 @@ type MachineSettingsSet struct {
 
 func (x *MachineSettingsSet) Reset() {
 	*x = MachineSettingsSet{}
-	mi := &file_api_commandpb_command_proto_msgTypes[119]
+	mi := &file_api_commandpb_command_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9340,7 +9653,7 @@ func (x *MachineSettingsSet) String() string {
 func (*MachineSettingsSet) ProtoMessage() {}
 
 func (x *MachineSettingsSet) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[119]
+	mi := &file_api_commandpb_command_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9353,7 +9666,7 @@ func (x *MachineSettingsSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineSettingsSet.ProtoReflect.Descriptor instead.
 func (*MachineSettingsSet) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{119}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{124}
 }
 
 func (x *MachineSettingsSet) GetChange() *machinepb.SetSettingsRequest {
@@ -9375,7 +9688,7 @@ type MachineRegister struct {
 
 func (x *MachineRegister) Reset() {
 	*x = MachineRegister{}
-	mi := &file_api_commandpb_command_proto_msgTypes[120]
+	mi := &file_api_commandpb_command_proto_msgTypes[125]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9387,7 +9700,7 @@ func (x *MachineRegister) String() string {
 func (*MachineRegister) ProtoMessage() {}
 
 func (x *MachineRegister) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[120]
+	mi := &file_api_commandpb_command_proto_msgTypes[125]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9400,7 +9713,7 @@ func (x *MachineRegister) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineRegister.ProtoReflect.Descriptor instead.
 func (*MachineRegister) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{120}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{125}
 }
 
 func (x *MachineRegister) GetMachine() *machinepb.Machine {
@@ -9427,7 +9740,7 @@ type MachineRemove struct {
 
 func (x *MachineRemove) Reset() {
 	*x = MachineRemove{}
-	mi := &file_api_commandpb_command_proto_msgTypes[121]
+	mi := &file_api_commandpb_command_proto_msgTypes[126]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9439,7 +9752,7 @@ func (x *MachineRemove) String() string {
 func (*MachineRemove) ProtoMessage() {}
 
 func (x *MachineRemove) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[121]
+	mi := &file_api_commandpb_command_proto_msgTypes[126]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9452,7 +9765,7 @@ func (x *MachineRemove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineRemove.ProtoReflect.Descriptor instead.
 func (*MachineRemove) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{121}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{126}
 }
 
 func (x *MachineRemove) GetName() string {
@@ -9472,7 +9785,7 @@ type MachineLabel struct {
 
 func (x *MachineLabel) Reset() {
 	*x = MachineLabel{}
-	mi := &file_api_commandpb_command_proto_msgTypes[122]
+	mi := &file_api_commandpb_command_proto_msgTypes[127]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9484,7 +9797,7 @@ func (x *MachineLabel) String() string {
 func (*MachineLabel) ProtoMessage() {}
 
 func (x *MachineLabel) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[122]
+	mi := &file_api_commandpb_command_proto_msgTypes[127]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9497,7 +9810,7 @@ func (x *MachineLabel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineLabel.ProtoReflect.Descriptor instead.
 func (*MachineLabel) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{122}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{127}
 }
 
 func (x *MachineLabel) GetRequest() *machinepb.LabelRequest {
@@ -9517,7 +9830,7 @@ type MachineReport struct {
 
 func (x *MachineReport) Reset() {
 	*x = MachineReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[123]
+	mi := &file_api_commandpb_command_proto_msgTypes[128]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9529,7 +9842,7 @@ func (x *MachineReport) String() string {
 func (*MachineReport) ProtoMessage() {}
 
 func (x *MachineReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[123]
+	mi := &file_api_commandpb_command_proto_msgTypes[128]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9542,7 +9855,7 @@ func (x *MachineReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineReport.ProtoReflect.Descriptor instead.
 func (*MachineReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{123}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{128}
 }
 
 func (x *MachineReport) GetFacts() *machinepb.Facts {
@@ -9566,7 +9879,7 @@ type MachineDrain struct {
 
 func (x *MachineDrain) Reset() {
 	*x = MachineDrain{}
-	mi := &file_api_commandpb_command_proto_msgTypes[124]
+	mi := &file_api_commandpb_command_proto_msgTypes[129]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9578,7 +9891,7 @@ func (x *MachineDrain) String() string {
 func (*MachineDrain) ProtoMessage() {}
 
 func (x *MachineDrain) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[124]
+	mi := &file_api_commandpb_command_proto_msgTypes[129]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9591,7 +9904,7 @@ func (x *MachineDrain) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineDrain.ProtoReflect.Descriptor instead.
 func (*MachineDrain) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{124}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{129}
 }
 
 func (x *MachineDrain) GetName() string {
@@ -9632,7 +9945,7 @@ type MachineResume struct {
 
 func (x *MachineResume) Reset() {
 	*x = MachineResume{}
-	mi := &file_api_commandpb_command_proto_msgTypes[125]
+	mi := &file_api_commandpb_command_proto_msgTypes[130]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9644,7 +9957,7 @@ func (x *MachineResume) String() string {
 func (*MachineResume) ProtoMessage() {}
 
 func (x *MachineResume) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[125]
+	mi := &file_api_commandpb_command_proto_msgTypes[130]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9657,7 +9970,7 @@ func (x *MachineResume) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineResume.ProtoReflect.Descriptor instead.
 func (*MachineResume) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{125}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{130}
 }
 
 func (x *MachineResume) GetName() string {
@@ -9687,7 +10000,7 @@ type MachineProgress struct {
 
 func (x *MachineProgress) Reset() {
 	*x = MachineProgress{}
-	mi := &file_api_commandpb_command_proto_msgTypes[126]
+	mi := &file_api_commandpb_command_proto_msgTypes[131]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9699,7 +10012,7 @@ func (x *MachineProgress) String() string {
 func (*MachineProgress) ProtoMessage() {}
 
 func (x *MachineProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[126]
+	mi := &file_api_commandpb_command_proto_msgTypes[131]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9712,7 +10025,7 @@ func (x *MachineProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineProgress.ProtoReflect.Descriptor instead.
 func (*MachineProgress) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{126}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{131}
 }
 
 func (x *MachineProgress) GetName() string {
@@ -9776,7 +10089,7 @@ type CopiesProvide struct {
 
 func (x *CopiesProvide) Reset() {
 	*x = CopiesProvide{}
-	mi := &file_api_commandpb_command_proto_msgTypes[127]
+	mi := &file_api_commandpb_command_proto_msgTypes[132]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9788,7 +10101,7 @@ func (x *CopiesProvide) String() string {
 func (*CopiesProvide) ProtoMessage() {}
 
 func (x *CopiesProvide) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[127]
+	mi := &file_api_commandpb_command_proto_msgTypes[132]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9801,7 +10114,7 @@ func (x *CopiesProvide) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesProvide.ProtoReflect.Descriptor instead.
 func (*CopiesProvide) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{127}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{132}
 }
 
 func (x *CopiesProvide) GetRequest() *copiespb.ProvideRequest {
@@ -9828,7 +10141,7 @@ type CopiesReport struct {
 
 func (x *CopiesReport) Reset() {
 	*x = CopiesReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[128]
+	mi := &file_api_commandpb_command_proto_msgTypes[133]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9840,7 +10153,7 @@ func (x *CopiesReport) String() string {
 func (*CopiesReport) ProtoMessage() {}
 
 func (x *CopiesReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[128]
+	mi := &file_api_commandpb_command_proto_msgTypes[133]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9853,7 +10166,7 @@ func (x *CopiesReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesReport.ProtoReflect.Descriptor instead.
 func (*CopiesReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{128}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{133}
 }
 
 func (x *CopiesReport) GetRequest() *copiespb.ReportRequest {
@@ -9873,7 +10186,7 @@ type CopiesConfirmers struct {
 
 func (x *CopiesConfirmers) Reset() {
 	*x = CopiesConfirmers{}
-	mi := &file_api_commandpb_command_proto_msgTypes[129]
+	mi := &file_api_commandpb_command_proto_msgTypes[134]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9885,7 +10198,7 @@ func (x *CopiesConfirmers) String() string {
 func (*CopiesConfirmers) ProtoMessage() {}
 
 func (x *CopiesConfirmers) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[129]
+	mi := &file_api_commandpb_command_proto_msgTypes[134]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9898,7 +10211,7 @@ func (x *CopiesConfirmers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesConfirmers.ProtoReflect.Descriptor instead.
 func (*CopiesConfirmers) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{129}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{134}
 }
 
 func (x *CopiesConfirmers) GetRequest() *copiespb.SetConfirmersRequest {
@@ -9918,7 +10231,7 @@ type CopiesSnapshot struct {
 
 func (x *CopiesSnapshot) Reset() {
 	*x = CopiesSnapshot{}
-	mi := &file_api_commandpb_command_proto_msgTypes[130]
+	mi := &file_api_commandpb_command_proto_msgTypes[135]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9930,7 +10243,7 @@ func (x *CopiesSnapshot) String() string {
 func (*CopiesSnapshot) ProtoMessage() {}
 
 func (x *CopiesSnapshot) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[130]
+	mi := &file_api_commandpb_command_proto_msgTypes[135]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9943,7 +10256,7 @@ func (x *CopiesSnapshot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesSnapshot.ProtoReflect.Descriptor instead.
 func (*CopiesSnapshot) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{130}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{135}
 }
 
 func (x *CopiesSnapshot) GetRequest() *copiespb.TakeSnapshotRequest {
@@ -9963,7 +10276,7 @@ type CopiesPlaced struct {
 
 func (x *CopiesPlaced) Reset() {
 	*x = CopiesPlaced{}
-	mi := &file_api_commandpb_command_proto_msgTypes[131]
+	mi := &file_api_commandpb_command_proto_msgTypes[136]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9975,7 +10288,7 @@ func (x *CopiesPlaced) String() string {
 func (*CopiesPlaced) ProtoMessage() {}
 
 func (x *CopiesPlaced) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[131]
+	mi := &file_api_commandpb_command_proto_msgTypes[136]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9988,7 +10301,7 @@ func (x *CopiesPlaced) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesPlaced.ProtoReflect.Descriptor instead.
 func (*CopiesPlaced) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{131}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{136}
 }
 
 func (x *CopiesPlaced) GetRequest() *copiespb.PlacedRequest {
@@ -10008,7 +10321,7 @@ type CopiesMove struct {
 
 func (x *CopiesMove) Reset() {
 	*x = CopiesMove{}
-	mi := &file_api_commandpb_command_proto_msgTypes[132]
+	mi := &file_api_commandpb_command_proto_msgTypes[137]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10020,7 +10333,7 @@ func (x *CopiesMove) String() string {
 func (*CopiesMove) ProtoMessage() {}
 
 func (x *CopiesMove) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[132]
+	mi := &file_api_commandpb_command_proto_msgTypes[137]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10033,7 +10346,7 @@ func (x *CopiesMove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesMove.ProtoReflect.Descriptor instead.
 func (*CopiesMove) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{132}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{137}
 }
 
 func (x *CopiesMove) GetRequest() *copiespb.MoveRequest {
@@ -10055,7 +10368,7 @@ type CopiesRestore struct {
 
 func (x *CopiesRestore) Reset() {
 	*x = CopiesRestore{}
-	mi := &file_api_commandpb_command_proto_msgTypes[133]
+	mi := &file_api_commandpb_command_proto_msgTypes[138]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10067,7 +10380,7 @@ func (x *CopiesRestore) String() string {
 func (*CopiesRestore) ProtoMessage() {}
 
 func (x *CopiesRestore) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[133]
+	mi := &file_api_commandpb_command_proto_msgTypes[138]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10080,7 +10393,7 @@ func (x *CopiesRestore) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesRestore.ProtoReflect.Descriptor instead.
 func (*CopiesRestore) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{133}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{138}
 }
 
 func (x *CopiesRestore) GetRequest() *copiespb.RestoreRequest {
@@ -10107,7 +10420,7 @@ type CopiesRemove struct {
 
 func (x *CopiesRemove) Reset() {
 	*x = CopiesRemove{}
-	mi := &file_api_commandpb_command_proto_msgTypes[134]
+	mi := &file_api_commandpb_command_proto_msgTypes[139]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10119,7 +10432,7 @@ func (x *CopiesRemove) String() string {
 func (*CopiesRemove) ProtoMessage() {}
 
 func (x *CopiesRemove) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[134]
+	mi := &file_api_commandpb_command_proto_msgTypes[139]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10132,7 +10445,7 @@ func (x *CopiesRemove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesRemove.ProtoReflect.Descriptor instead.
 func (*CopiesRemove) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{134}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{139}
 }
 
 func (x *CopiesRemove) GetRequest() *copiespb.RemoveRequest {
@@ -10158,7 +10471,7 @@ type CopiesAdvance struct {
 
 func (x *CopiesAdvance) Reset() {
 	*x = CopiesAdvance{}
-	mi := &file_api_commandpb_command_proto_msgTypes[135]
+	mi := &file_api_commandpb_command_proto_msgTypes[140]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10170,7 +10483,7 @@ func (x *CopiesAdvance) String() string {
 func (*CopiesAdvance) ProtoMessage() {}
 
 func (x *CopiesAdvance) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[135]
+	mi := &file_api_commandpb_command_proto_msgTypes[140]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10183,7 +10496,7 @@ func (x *CopiesAdvance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesAdvance.ProtoReflect.Descriptor instead.
 func (*CopiesAdvance) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{135}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{140}
 }
 
 func (x *CopiesAdvance) GetProject() string {
@@ -10224,7 +10537,7 @@ type DeploymentsSleep_Deployment struct {
 
 func (x *DeploymentsSleep_Deployment) Reset() {
 	*x = DeploymentsSleep_Deployment{}
-	mi := &file_api_commandpb_command_proto_msgTypes[137]
+	mi := &file_api_commandpb_command_proto_msgTypes[142]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10236,7 +10549,7 @@ func (x *DeploymentsSleep_Deployment) String() string {
 func (*DeploymentsSleep_Deployment) ProtoMessage() {}
 
 func (x *DeploymentsSleep_Deployment) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[137]
+	mi := &file_api_commandpb_command_proto_msgTypes[142]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10249,7 +10562,7 @@ func (x *DeploymentsSleep_Deployment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeploymentsSleep_Deployment.ProtoReflect.Descriptor instead.
 func (*DeploymentsSleep_Deployment) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{67, 0}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{72, 0}
 }
 
 func (x *DeploymentsSleep_Deployment) GetId() string {
@@ -10277,7 +10590,7 @@ type RestartGrant_Instance struct {
 
 func (x *RestartGrant_Instance) Reset() {
 	*x = RestartGrant_Instance{}
-	mi := &file_api_commandpb_command_proto_msgTypes[138]
+	mi := &file_api_commandpb_command_proto_msgTypes[143]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10289,7 +10602,7 @@ func (x *RestartGrant_Instance) String() string {
 func (*RestartGrant_Instance) ProtoMessage() {}
 
 func (x *RestartGrant_Instance) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[138]
+	mi := &file_api_commandpb_command_proto_msgTypes[143]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10302,7 +10615,7 @@ func (x *RestartGrant_Instance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestartGrant_Instance.ProtoReflect.Descriptor instead.
 func (*RestartGrant_Instance) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{69, 0}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{74, 0}
 }
 
 func (x *RestartGrant_Instance) GetInstanceId() string {
@@ -10333,7 +10646,7 @@ const file_api_commandpb_command_proto_rawDesc = "" +
 	"\x1bapi/commandpb/command.proto\x12\x10waypoint.command\x1a\x13api/apppb/app.proto\x1a\x15api/authpb/auth.proto\x1a\x1bapi/clusterpb/cluster.proto\x1a\x19api/configpb/config.proto\x1a\x19api/copiespb/copies.proto\x1a\x1dapi/databasepb/database.proto\x1a!api/deploymentpb/deployment.proto\x1a\x13api/errpb/err.proto\x1a\x15api/execpb/exec.proto\x1a\x13api/gitpb/git.proto\x1a\x1dapi/hostnamepb/hostname.proto\x1a\x19api/hostnamepb/site.proto\x1a\x13api/jobpb/job.proto\x1a\x15api/lockpb/lock.proto\x1a\x1bapi/machinepb/machine.proto\x1a\x19api/notifypb/notify.proto\x1a\x15api/portpb/port.proto\x1a\x1bapi/previewpb/preview.proto\x1a\x1bapi/projectpb/project.proto\x1a\x19api/runnerpb/runner.proto\x1a\x1dapi/schedulepb/schedule.proto\x1a\x19api/volumepb/volume.proto\x1a\x1capi/volumepb/workspace.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"R\n" +
 	"\x05Entry\x12\x12\n" +
 	"\x04time\x18\x01 \x01(\x03R\x04time\x125\n" +
-	"\bcommands\x18\x02 \x03(\v2\x19.waypoint.command.CommandR\bcommands\"\xa2D\n" +
+	"\bcommands\x18\x02 \x03(\v2\x19.waypoint.command.CommandR\bcommands\"\xb0F\n" +
 	"\aCommand\x12\x1d\n" +
 	"\n" +
 	"request_id\x18\x01 \x01(\tR\trequestId\x12\x19\n" +
@@ -10368,7 +10681,13 @@ const file_api_commandpb_command_proto_rawDesc = "" +
 	"\vapp_destroy\x18' \x01(\v2\x1c.waypoint.command.AppDestroyH\x00R\n" +
 	"appDestroy\x12I\n" +
 	"\x0esecrets_update\x18\xd4\x02 \x01(\v2\x1f.waypoint.command.SecretsUpdateH\x00R\rsecretsUpdate\x12I\n" +
-	"\x0esecrets_change\x18\xd5\x02 \x01(\v2\x1f.waypoint.command.SecretsChangeH\x00R\rsecretsChange\x12E\n" +
+	"\x0esecrets_change\x18\xd5\x02 \x01(\v2\x1f.waypoint.command.SecretsChangeH\x00R\rsecretsChange\x12=\n" +
+	"\n" +
+	"fork_begin\x18\xa4\x03 \x01(\v2\x1b.waypoint.command.ForkBeginH\x00R\tforkBegin\x12:\n" +
+	"\tfork_copy\x18\xa5\x03 \x01(\v2\x1a.waypoint.command.ForkCopyH\x00R\bforkCopy\x12@\n" +
+	"\vfork_finish\x18\xa6\x03 \x01(\v2\x1c.waypoint.command.ForkFinishH\x00R\n" +
+	"forkFinish\x12O\n" +
+	"\x10workspace_forget\x18\xa7\x03 \x01(\v2!.waypoint.command.WorkspaceForgetH\x00R\x0fworkspaceForget\x12E\n" +
 	"\rsource_report\x18  \x01(\v2\x1e.waypoint.command.SourceReportH\x00R\fsourceReport\x12<\n" +
 	"\n" +
 	"source_ask\x18! \x01(\v2\x1b.waypoint.command.SourceAskH\x00R\tsourceAsk\x12R\n" +
@@ -10732,7 +11051,21 @@ const file_api_commandpb_command_proto_rawDesc = "" +
 	"\x0fConfigPolicySet\x12\x18\n" +
 	"\aproject\x18\x01 \x01(\tR\aproject\x12\x10\n" +
 	"\x03app\x18\x02 \x01(\tR\x03app\x12/\n" +
-	"\x06policy\x18\x03 \x01(\v2\x17.waypoint.config.PolicyR\x06policy\"?\n" +
+	"\x06policy\x18\x03 \x01(\v2\x17.waypoint.config.PolicyR\x06policy\"\v\n" +
+	"\tForkBegin\"\xe8\x01\n" +
+	"\bForkCopy\x125\n" +
+	"\tvariables\x18\x01 \x03(\v2\x17.waypoint.config.ChangeR\tvariables\x128\n" +
+	"\asecrets\x18\x02 \x03(\v2\x1e.waypoint.project.SecretUpdateR\asecrets\x12-\n" +
+	"\x05sites\x18\x03 \x03(\v2\x17.waypoint.hostname.SiteR\x05sites\x12<\n" +
+	"\tartifacts\x18\x04 \x03(\v2\x1e.waypoint.command.ArtifactCopyR\tartifacts\"c\n" +
+	"\fArtifactCopy\x12\x17\n" +
+	"\afrom_id\x18\x01 \x01(\tR\x06fromId\x12\x1f\n" +
+	"\vartifact_id\x18\x02 \x01(\tR\n" +
+	"artifactId\x12\x19\n" +
+	"\bbuild_id\x18\x03 \x01(\tR\abuildId\"\f\n" +
+	"\n" +
+	"ForkFinish\"\x11\n" +
+	"\x0fWorkspaceForget\"?\n" +
 	"\vBuildCreate\x120\n" +
 	"\x05build\x18\x01 \x01(\v2\x1a.waypoint.deployment.BuildR\x05build\"\xa0\x01\n" +
 	"\vBuildFinish\x12\x0e\n" +
@@ -11003,13 +11336,15 @@ const file_api_commandpb_command_proto_rawDesc = "" +
 	"\x05index\x18\x03 \x01(\x04R\x05index\x12\x12\n" +
 	"\x04time\x18\x04 \x01(\x03R\x04time\x12!\n" +
 	"\fnode_version\x18\x05 \x01(\rR\vnodeVersion\x12'\n" +
-	"\x0fdeleted_version\x18\x06 \x01(\x04R\x0edeletedVersion\"\xbe\x01\n" +
+	"\x0fdeleted_version\x18\x06 \x01(\x04R\x0edeletedVersion\"\xfa\x01\n" +
 	"\bCounters\x12#\n" +
 	"\x03app\x18\x01 \x01(\v2\x11.waypoint.app.RefR\x03app\x12\x16\n" +
 	"\x06builds\x18\x02 \x01(\x04R\x06builds\x12 \n" +
 	"\vdeployments\x18\x03 \x01(\x04R\vdeployments\x12\x1a\n" +
 	"\breleases\x18\x04 \x01(\x04R\breleases\x127\n" +
-	"\tactive_at\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\bactiveAt\"B\n" +
+	"\tactive_at\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\bactiveAt\x12:\n" +
+	"\n" +
+	"created_at\x18\xa4\x03 \x01(\v2\x1a.google.protobuf.TimestampR\tcreatedAt\"B\n" +
 	"\vSnapshotEnd\x123\n" +
 	"\x06tables\x18\x01 \x03(\v2\x1b.waypoint.command.TableRowsR\x06tables\"5\n" +
 	"\tTableRows\x12\x14\n" +
@@ -11080,7 +11415,7 @@ func file_api_commandpb_command_proto_rawDescGZIP() []byte {
 }
 
 var file_api_commandpb_command_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_api_commandpb_command_proto_msgTypes = make([]protoimpl.MessageInfo, 139)
+var file_api_commandpb_command_proto_msgTypes = make([]protoimpl.MessageInfo, 144)
 var file_api_commandpb_command_proto_goTypes = []any{
 	(AuthorityStep_Step)(0),                // 0: waypoint.command.AuthorityStep.Step
 	(*Entry)(nil),                          // 1: waypoint.command.Entry
@@ -11139,165 +11474,171 @@ var file_api_commandpb_command_proto_goTypes = []any{
 	(*PreviewAdvance)(nil),                 // 54: waypoint.command.PreviewAdvance
 	(*ConfigSet)(nil),                      // 55: waypoint.command.ConfigSet
 	(*ConfigPolicySet)(nil),                // 56: waypoint.command.ConfigPolicySet
-	(*BuildCreate)(nil),                    // 57: waypoint.command.BuildCreate
-	(*BuildFinish)(nil),                    // 58: waypoint.command.BuildFinish
-	(*DeploymentCreate)(nil),               // 59: waypoint.command.DeploymentCreate
-	(*DeploymentFinish)(nil),               // 60: waypoint.command.DeploymentFinish
-	(*DeploymentDestroy)(nil),              // 61: waypoint.command.DeploymentDestroy
-	(*DeploymentRestart)(nil),              // 62: waypoint.command.DeploymentRestart
-	(*DeploymentScale)(nil),                // 63: waypoint.command.DeploymentScale
-	(*ReleaseCreate)(nil),                  // 64: waypoint.command.ReleaseCreate
-	(*ReleaseFinish)(nil),                  // 65: waypoint.command.ReleaseFinish
-	(*InstanceAttach)(nil),                 // 66: waypoint.command.InstanceAttach
-	(*InstanceUpdate)(nil),                 // 67: waypoint.command.InstanceUpdate
-	(*DeploymentsSleep)(nil),               // 68: waypoint.command.DeploymentsSleep
-	(*DeploymentsWake)(nil),                // 69: waypoint.command.DeploymentsWake
-	(*RestartGrant)(nil),                   // 70: waypoint.command.RestartGrant
-	(*ExecStart)(nil),                      // 71: waypoint.command.ExecStart
-	(*ExecEnd)(nil),                        // 72: waypoint.command.ExecEnd
-	(*RunnerAttach)(nil),                   // 73: waypoint.command.RunnerAttach
-	(*RunnerDetach)(nil),                   // 74: waypoint.command.RunnerDetach
-	(*SwarmSet)(nil),                       // 75: waypoint.command.SwarmSet
-	(*JobSubmit)(nil),                      // 76: waypoint.command.JobSubmit
-	(*JobAssign)(nil),                      // 77: waypoint.command.JobAssign
-	(*JobStage)(nil),                       // 78: waypoint.command.JobStage
-	(*JobFinish)(nil),                      // 79: waypoint.command.JobFinish
-	(*JobCancel)(nil),                      // 80: waypoint.command.JobCancel
-	(*JobExpire)(nil),                      // 81: waypoint.command.JobExpire
-	(*Prune)(nil),                          // 82: waypoint.command.Prune
-	(*HostnameAdd)(nil),                    // 83: waypoint.command.HostnameAdd
-	(*HostnameDelete)(nil),                 // 84: waypoint.command.HostnameDelete
-	(*LabelsReserve)(nil),                  // 85: waypoint.command.LabelsReserve
-	(*HostnameRedirect)(nil),               // 86: waypoint.command.HostnameRedirect
-	(*PathAdd)(nil),                        // 87: waypoint.command.PathAdd
-	(*PathDelete)(nil),                     // 88: waypoint.command.PathDelete
-	(*RulesSet)(nil),                       // 89: waypoint.command.RulesSet
-	(*MaintenanceSet)(nil),                 // 90: waypoint.command.MaintenanceSet
-	(*PortRangesChange)(nil),               // 91: waypoint.command.PortRangesChange
-	(*PortsReport)(nil),                    // 92: waypoint.command.PortsReport
-	(*PortResult)(nil),                     // 93: waypoint.command.PortResult
-	(*ScheduleDue)(nil),                    // 94: waypoint.command.ScheduleDue
-	(*ScheduleStart)(nil),                  // 95: waypoint.command.ScheduleStart
-	(*ScheduleStop)(nil),                   // 96: waypoint.command.ScheduleStop
-	(*ScheduleClaim)(nil),                  // 97: waypoint.command.ScheduleClaim
-	(*ScheduleReport)(nil),                 // 98: waypoint.command.ScheduleReport
-	(*URLSettingsSet)(nil),                 // 99: waypoint.command.URLSettingsSet
-	(*CertificatePut)(nil),                 // 100: waypoint.command.CertificatePut
-	(*CertificateDelete)(nil),              // 101: waypoint.command.CertificateDelete
-	(*ChallengeSet)(nil),                   // 102: waypoint.command.ChallengeSet
-	(*NotifyAdd)(nil),                      // 103: waypoint.command.NotifyAdd
-	(*NotifyRemove)(nil),                   // 104: waypoint.command.NotifyRemove
-	(*NotifyTest)(nil),                     // 105: waypoint.command.NotifyTest
-	(*NotifyAlerts)(nil),                   // 106: waypoint.command.NotifyAlerts
-	(*NotifyAttempt)(nil),                  // 107: waypoint.command.NotifyAttempt
-	(*NotifyReport)(nil),                   // 108: waypoint.command.NotifyReport
-	(*PostAttempt)(nil),                    // 109: waypoint.command.PostAttempt
-	(*PostReport)(nil),                     // 110: waypoint.command.PostReport
-	(*LockTxn)(nil),                        // 111: waypoint.command.LockTxn
-	(*LockGrant)(nil),                      // 112: waypoint.command.LockGrant
-	(*LockRevoke)(nil),                     // 113: waypoint.command.LockRevoke
-	(*LockExpire)(nil),                     // 114: waypoint.command.LockExpire
-	(*Request)(nil),                        // 115: waypoint.command.Request
-	(*Meta)(nil),                           // 116: waypoint.command.Meta
-	(*Counters)(nil),                       // 117: waypoint.command.Counters
-	(*SnapshotEnd)(nil),                    // 118: waypoint.command.SnapshotEnd
-	(*TableRows)(nil),                      // 119: waypoint.command.TableRows
-	(*MachineSettingsSet)(nil),             // 120: waypoint.command.MachineSettingsSet
-	(*MachineRegister)(nil),                // 121: waypoint.command.MachineRegister
-	(*MachineRemove)(nil),                  // 122: waypoint.command.MachineRemove
-	(*MachineLabel)(nil),                   // 123: waypoint.command.MachineLabel
-	(*MachineReport)(nil),                  // 124: waypoint.command.MachineReport
-	(*MachineDrain)(nil),                   // 125: waypoint.command.MachineDrain
-	(*MachineResume)(nil),                  // 126: waypoint.command.MachineResume
-	(*MachineProgress)(nil),                // 127: waypoint.command.MachineProgress
-	(*CopiesProvide)(nil),                  // 128: waypoint.command.CopiesProvide
-	(*CopiesReport)(nil),                   // 129: waypoint.command.CopiesReport
-	(*CopiesConfirmers)(nil),               // 130: waypoint.command.CopiesConfirmers
-	(*CopiesSnapshot)(nil),                 // 131: waypoint.command.CopiesSnapshot
-	(*CopiesPlaced)(nil),                   // 132: waypoint.command.CopiesPlaced
-	(*CopiesMove)(nil),                     // 133: waypoint.command.CopiesMove
-	(*CopiesRestore)(nil),                  // 134: waypoint.command.CopiesRestore
-	(*CopiesRemove)(nil),                   // 135: waypoint.command.CopiesRemove
-	(*CopiesAdvance)(nil),                  // 136: waypoint.command.CopiesAdvance
-	nil,                                    // 137: waypoint.command.SSOLogin.GenerationsEntry
-	(*DeploymentsSleep_Deployment)(nil),    // 138: waypoint.command.DeploymentsSleep.Deployment
-	(*RestartGrant_Instance)(nil),          // 139: waypoint.command.RestartGrant.Instance
-	(*errpb.Error)(nil),                    // 140: waypoint.err.Error
-	(*lockpb.TxnResponse)(nil),             // 141: waypoint.lock.TxnResponse
-	(*authpb.Token)(nil),                   // 142: waypoint.auth.Token
-	(*projectpb.Project)(nil),              // 143: waypoint.project.Project
-	(*configpb.Variable)(nil),              // 144: waypoint.config.Variable
-	(*configpb.Policy)(nil),                // 145: waypoint.config.Policy
-	(*deploymentpb.Build)(nil),             // 146: waypoint.deployment.Build
-	(*deploymentpb.Artifact)(nil),          // 147: waypoint.deployment.Artifact
-	(*deploymentpb.Deployment)(nil),        // 148: waypoint.deployment.Deployment
-	(*deploymentpb.Release)(nil),           // 149: waypoint.deployment.Release
-	(*jobpb.Job)(nil),                      // 150: waypoint.job.Job
-	(*hostnamepb.Hostname)(nil),            // 151: waypoint.hostname.Hostname
-	(*hostnamepb.Settings)(nil),            // 152: waypoint.hostname.Settings
-	(*databasepb.Backups)(nil),             // 153: waypoint.database.Backups
-	(*schedulepb.Run)(nil),                 // 154: waypoint.schedule.Run
-	(*notifypb.Target)(nil),                // 155: waypoint.notify.Target
-	(*projectpb.Predecessor)(nil),          // 156: waypoint.project.Predecessor
-	(*machinepb.Machine)(nil),              // 157: waypoint.machine.Machine
-	(*machinepb.Settings)(nil),             // 158: waypoint.machine.Settings
-	(*copiespb.Volume)(nil),                // 159: waypoint.copies.Volume
-	(*deploymentpb.Fence)(nil),             // 160: waypoint.deployment.Fence
-	(*databasepb.Database)(nil),            // 161: waypoint.database.Database
-	(*apppb.Ref)(nil),                      // 162: waypoint.app.Ref
-	(*volumepb.Schedule)(nil),              // 163: waypoint.volume.Schedule
-	(*volumepb.ReportRequest)(nil),         // 164: waypoint.volume.ReportRequest
-	(*volumepb.ForkRequest)(nil),           // 165: waypoint.volume.ForkRequest
-	(*volumepb.DropRequest)(nil),           // 166: waypoint.volume.DropRequest
-	(*volumepb.ObserveRequest)(nil),        // 167: waypoint.volume.ObserveRequest
-	(*clusterpb.Node)(nil),                 // 168: waypoint.cluster.Node
-	(*timestamppb.Timestamp)(nil),          // 169: google.protobuf.Timestamp
-	(*configpb.Change)(nil),                // 170: waypoint.config.Change
-	(*hostnamepb.Certificate)(nil),         // 171: waypoint.hostname.Certificate
-	(*projectpb.GeneratedSecret)(nil),      // 172: waypoint.project.GeneratedSecret
-	(*projectpb.Variable)(nil),             // 173: waypoint.project.Variable
-	(*gitpb.Source)(nil),                   // 174: waypoint.git.Source
-	(*projectpb.StoredFiles)(nil),          // 175: waypoint.project.StoredFiles
-	(*projectpb.SecretUpdate)(nil),         // 176: waypoint.project.SecretUpdate
-	(*projectpb.ChangeSecretsRequest)(nil), // 177: waypoint.project.ChangeSecretsRequest
-	(*projectpb.AllowRequest)(nil),         // 178: waypoint.project.AllowRequest
-	(*gitpb.Report)(nil),                   // 179: waypoint.git.Report
-	(*previewpb.Settings)(nil),             // 180: waypoint.preview.Settings
-	(*previewpb.PullRequest)(nil),          // 181: waypoint.preview.PullRequest
-	(*deploymentpb.Instance)(nil),          // 182: waypoint.deployment.Instance
-	(deploymentpb.InstanceState)(0),        // 183: waypoint.deployment.InstanceState
-	(deploymentpb.Phase)(0),                // 184: waypoint.deployment.Phase
-	(*execpb.Session)(nil),                 // 185: waypoint.exec.Session
-	(*execpb.Exit)(nil),                    // 186: waypoint.exec.Exit
-	(*runnerpb.Runner)(nil),                // 187: waypoint.runner.Runner
-	(*jobpb.Spec)(nil),                     // 188: waypoint.job.Spec
-	(*jobpb.Credential)(nil),               // 189: waypoint.job.Credential
-	(*jobpb.Stage)(nil),                    // 190: waypoint.job.Stage
-	(jobpb.State)(0),                       // 191: waypoint.job.State
-	(*jobpb.Report)(nil),                   // 192: waypoint.job.Report
-	(*durationpb.Duration)(nil),            // 193: google.protobuf.Duration
-	(*hostnamepb.Rules)(nil),               // 194: waypoint.hostname.Rules
-	(*portpb.ChangeRangesRequest)(nil),     // 195: waypoint.port.ChangeRangesRequest
-	(schedulepb.State)(0),                  // 196: waypoint.schedule.State
-	(*schedulepb.Output)(nil),              // 197: waypoint.schedule.Output
-	(*hostnamepb.Challenge)(nil),           // 198: waypoint.hostname.Challenge
-	(*notifypb.Event)(nil),                 // 199: waypoint.notify.Event
-	(*notifypb.Alert)(nil),                 // 200: waypoint.notify.Alert
-	(*lockpb.TxnRequest)(nil),              // 201: waypoint.lock.TxnRequest
-	(*lockpb.Lease)(nil),                   // 202: waypoint.lock.Lease
-	(*machinepb.SetSettingsRequest)(nil),   // 203: waypoint.machine.SetSettingsRequest
-	(*machinepb.LabelRequest)(nil),         // 204: waypoint.machine.LabelRequest
-	(*machinepb.Facts)(nil),                // 205: waypoint.machine.Facts
-	(machinepb.Drain_Reason)(0),            // 206: waypoint.machine.Drain.Reason
-	(machinepb.Drain_Phase)(0),             // 207: waypoint.machine.Drain.Phase
-	(*copiespb.ProvideRequest)(nil),        // 208: waypoint.copies.ProvideRequest
-	(*copiespb.ReportRequest)(nil),         // 209: waypoint.copies.ReportRequest
-	(*copiespb.SetConfirmersRequest)(nil),  // 210: waypoint.copies.SetConfirmersRequest
-	(*copiespb.TakeSnapshotRequest)(nil),   // 211: waypoint.copies.TakeSnapshotRequest
-	(*copiespb.PlacedRequest)(nil),         // 212: waypoint.copies.PlacedRequest
-	(*copiespb.MoveRequest)(nil),           // 213: waypoint.copies.MoveRequest
-	(*copiespb.RestoreRequest)(nil),        // 214: waypoint.copies.RestoreRequest
-	(*copiespb.RemoveRequest)(nil),         // 215: waypoint.copies.RemoveRequest
+	(*ForkBegin)(nil),                      // 57: waypoint.command.ForkBegin
+	(*ForkCopy)(nil),                       // 58: waypoint.command.ForkCopy
+	(*ArtifactCopy)(nil),                   // 59: waypoint.command.ArtifactCopy
+	(*ForkFinish)(nil),                     // 60: waypoint.command.ForkFinish
+	(*WorkspaceForget)(nil),                // 61: waypoint.command.WorkspaceForget
+	(*BuildCreate)(nil),                    // 62: waypoint.command.BuildCreate
+	(*BuildFinish)(nil),                    // 63: waypoint.command.BuildFinish
+	(*DeploymentCreate)(nil),               // 64: waypoint.command.DeploymentCreate
+	(*DeploymentFinish)(nil),               // 65: waypoint.command.DeploymentFinish
+	(*DeploymentDestroy)(nil),              // 66: waypoint.command.DeploymentDestroy
+	(*DeploymentRestart)(nil),              // 67: waypoint.command.DeploymentRestart
+	(*DeploymentScale)(nil),                // 68: waypoint.command.DeploymentScale
+	(*ReleaseCreate)(nil),                  // 69: waypoint.command.ReleaseCreate
+	(*ReleaseFinish)(nil),                  // 70: waypoint.command.ReleaseFinish
+	(*InstanceAttach)(nil),                 // 71: waypoint.command.InstanceAttach
+	(*InstanceUpdate)(nil),                 // 72: waypoint.command.InstanceUpdate
+	(*DeploymentsSleep)(nil),               // 73: waypoint.command.DeploymentsSleep
+	(*DeploymentsWake)(nil),                // 74: waypoint.command.DeploymentsWake
+	(*RestartGrant)(nil),                   // 75: waypoint.command.RestartGrant
+	(*ExecStart)(nil),                      // 76: waypoint.command.ExecStart
+	(*ExecEnd)(nil),                        // 77: waypoint.command.ExecEnd
+	(*RunnerAttach)(nil),                   // 78: waypoint.command.RunnerAttach
+	(*RunnerDetach)(nil),                   // 79: waypoint.command.RunnerDetach
+	(*SwarmSet)(nil),                       // 80: waypoint.command.SwarmSet
+	(*JobSubmit)(nil),                      // 81: waypoint.command.JobSubmit
+	(*JobAssign)(nil),                      // 82: waypoint.command.JobAssign
+	(*JobStage)(nil),                       // 83: waypoint.command.JobStage
+	(*JobFinish)(nil),                      // 84: waypoint.command.JobFinish
+	(*JobCancel)(nil),                      // 85: waypoint.command.JobCancel
+	(*JobExpire)(nil),                      // 86: waypoint.command.JobExpire
+	(*Prune)(nil),                          // 87: waypoint.command.Prune
+	(*HostnameAdd)(nil),                    // 88: waypoint.command.HostnameAdd
+	(*HostnameDelete)(nil),                 // 89: waypoint.command.HostnameDelete
+	(*LabelsReserve)(nil),                  // 90: waypoint.command.LabelsReserve
+	(*HostnameRedirect)(nil),               // 91: waypoint.command.HostnameRedirect
+	(*PathAdd)(nil),                        // 92: waypoint.command.PathAdd
+	(*PathDelete)(nil),                     // 93: waypoint.command.PathDelete
+	(*RulesSet)(nil),                       // 94: waypoint.command.RulesSet
+	(*MaintenanceSet)(nil),                 // 95: waypoint.command.MaintenanceSet
+	(*PortRangesChange)(nil),               // 96: waypoint.command.PortRangesChange
+	(*PortsReport)(nil),                    // 97: waypoint.command.PortsReport
+	(*PortResult)(nil),                     // 98: waypoint.command.PortResult
+	(*ScheduleDue)(nil),                    // 99: waypoint.command.ScheduleDue
+	(*ScheduleStart)(nil),                  // 100: waypoint.command.ScheduleStart
+	(*ScheduleStop)(nil),                   // 101: waypoint.command.ScheduleStop
+	(*ScheduleClaim)(nil),                  // 102: waypoint.command.ScheduleClaim
+	(*ScheduleReport)(nil),                 // 103: waypoint.command.ScheduleReport
+	(*URLSettingsSet)(nil),                 // 104: waypoint.command.URLSettingsSet
+	(*CertificatePut)(nil),                 // 105: waypoint.command.CertificatePut
+	(*CertificateDelete)(nil),              // 106: waypoint.command.CertificateDelete
+	(*ChallengeSet)(nil),                   // 107: waypoint.command.ChallengeSet
+	(*NotifyAdd)(nil),                      // 108: waypoint.command.NotifyAdd
+	(*NotifyRemove)(nil),                   // 109: waypoint.command.NotifyRemove
+	(*NotifyTest)(nil),                     // 110: waypoint.command.NotifyTest
+	(*NotifyAlerts)(nil),                   // 111: waypoint.command.NotifyAlerts
+	(*NotifyAttempt)(nil),                  // 112: waypoint.command.NotifyAttempt
+	(*NotifyReport)(nil),                   // 113: waypoint.command.NotifyReport
+	(*PostAttempt)(nil),                    // 114: waypoint.command.PostAttempt
+	(*PostReport)(nil),                     // 115: waypoint.command.PostReport
+	(*LockTxn)(nil),                        // 116: waypoint.command.LockTxn
+	(*LockGrant)(nil),                      // 117: waypoint.command.LockGrant
+	(*LockRevoke)(nil),                     // 118: waypoint.command.LockRevoke
+	(*LockExpire)(nil),                     // 119: waypoint.command.LockExpire
+	(*Request)(nil),                        // 120: waypoint.command.Request
+	(*Meta)(nil),                           // 121: waypoint.command.Meta
+	(*Counters)(nil),                       // 122: waypoint.command.Counters
+	(*SnapshotEnd)(nil),                    // 123: waypoint.command.SnapshotEnd
+	(*TableRows)(nil),                      // 124: waypoint.command.TableRows
+	(*MachineSettingsSet)(nil),             // 125: waypoint.command.MachineSettingsSet
+	(*MachineRegister)(nil),                // 126: waypoint.command.MachineRegister
+	(*MachineRemove)(nil),                  // 127: waypoint.command.MachineRemove
+	(*MachineLabel)(nil),                   // 128: waypoint.command.MachineLabel
+	(*MachineReport)(nil),                  // 129: waypoint.command.MachineReport
+	(*MachineDrain)(nil),                   // 130: waypoint.command.MachineDrain
+	(*MachineResume)(nil),                  // 131: waypoint.command.MachineResume
+	(*MachineProgress)(nil),                // 132: waypoint.command.MachineProgress
+	(*CopiesProvide)(nil),                  // 133: waypoint.command.CopiesProvide
+	(*CopiesReport)(nil),                   // 134: waypoint.command.CopiesReport
+	(*CopiesConfirmers)(nil),               // 135: waypoint.command.CopiesConfirmers
+	(*CopiesSnapshot)(nil),                 // 136: waypoint.command.CopiesSnapshot
+	(*CopiesPlaced)(nil),                   // 137: waypoint.command.CopiesPlaced
+	(*CopiesMove)(nil),                     // 138: waypoint.command.CopiesMove
+	(*CopiesRestore)(nil),                  // 139: waypoint.command.CopiesRestore
+	(*CopiesRemove)(nil),                   // 140: waypoint.command.CopiesRemove
+	(*CopiesAdvance)(nil),                  // 141: waypoint.command.CopiesAdvance
+	nil,                                    // 142: waypoint.command.SSOLogin.GenerationsEntry
+	(*DeploymentsSleep_Deployment)(nil),    // 143: waypoint.command.DeploymentsSleep.Deployment
+	(*RestartGrant_Instance)(nil),          // 144: waypoint.command.RestartGrant.Instance
+	(*errpb.Error)(nil),                    // 145: waypoint.err.Error
+	(*lockpb.TxnResponse)(nil),             // 146: waypoint.lock.TxnResponse
+	(*authpb.Token)(nil),                   // 147: waypoint.auth.Token
+	(*projectpb.Project)(nil),              // 148: waypoint.project.Project
+	(*configpb.Variable)(nil),              // 149: waypoint.config.Variable
+	(*configpb.Policy)(nil),                // 150: waypoint.config.Policy
+	(*deploymentpb.Build)(nil),             // 151: waypoint.deployment.Build
+	(*deploymentpb.Artifact)(nil),          // 152: waypoint.deployment.Artifact
+	(*deploymentpb.Deployment)(nil),        // 153: waypoint.deployment.Deployment
+	(*deploymentpb.Release)(nil),           // 154: waypoint.deployment.Release
+	(*jobpb.Job)(nil),                      // 155: waypoint.job.Job
+	(*hostnamepb.Hostname)(nil),            // 156: waypoint.hostname.Hostname
+	(*hostnamepb.Settings)(nil),            // 157: waypoint.hostname.Settings
+	(*databasepb.Backups)(nil),             // 158: waypoint.database.Backups
+	(*schedulepb.Run)(nil),                 // 159: waypoint.schedule.Run
+	(*notifypb.Target)(nil),                // 160: waypoint.notify.Target
+	(*projectpb.Predecessor)(nil),          // 161: waypoint.project.Predecessor
+	(*machinepb.Machine)(nil),              // 162: waypoint.machine.Machine
+	(*machinepb.Settings)(nil),             // 163: waypoint.machine.Settings
+	(*copiespb.Volume)(nil),                // 164: waypoint.copies.Volume
+	(*deploymentpb.Fence)(nil),             // 165: waypoint.deployment.Fence
+	(*databasepb.Database)(nil),            // 166: waypoint.database.Database
+	(*apppb.Ref)(nil),                      // 167: waypoint.app.Ref
+	(*volumepb.Schedule)(nil),              // 168: waypoint.volume.Schedule
+	(*volumepb.ReportRequest)(nil),         // 169: waypoint.volume.ReportRequest
+	(*volumepb.ForkRequest)(nil),           // 170: waypoint.volume.ForkRequest
+	(*volumepb.DropRequest)(nil),           // 171: waypoint.volume.DropRequest
+	(*volumepb.ObserveRequest)(nil),        // 172: waypoint.volume.ObserveRequest
+	(*clusterpb.Node)(nil),                 // 173: waypoint.cluster.Node
+	(*timestamppb.Timestamp)(nil),          // 174: google.protobuf.Timestamp
+	(*configpb.Change)(nil),                // 175: waypoint.config.Change
+	(*hostnamepb.Certificate)(nil),         // 176: waypoint.hostname.Certificate
+	(*projectpb.GeneratedSecret)(nil),      // 177: waypoint.project.GeneratedSecret
+	(*projectpb.Variable)(nil),             // 178: waypoint.project.Variable
+	(*gitpb.Source)(nil),                   // 179: waypoint.git.Source
+	(*projectpb.StoredFiles)(nil),          // 180: waypoint.project.StoredFiles
+	(*projectpb.SecretUpdate)(nil),         // 181: waypoint.project.SecretUpdate
+	(*projectpb.ChangeSecretsRequest)(nil), // 182: waypoint.project.ChangeSecretsRequest
+	(*projectpb.AllowRequest)(nil),         // 183: waypoint.project.AllowRequest
+	(*gitpb.Report)(nil),                   // 184: waypoint.git.Report
+	(*previewpb.Settings)(nil),             // 185: waypoint.preview.Settings
+	(*previewpb.PullRequest)(nil),          // 186: waypoint.preview.PullRequest
+	(*hostnamepb.Site)(nil),                // 187: waypoint.hostname.Site
+	(*deploymentpb.Instance)(nil),          // 188: waypoint.deployment.Instance
+	(deploymentpb.InstanceState)(0),        // 189: waypoint.deployment.InstanceState
+	(deploymentpb.Phase)(0),                // 190: waypoint.deployment.Phase
+	(*execpb.Session)(nil),                 // 191: waypoint.exec.Session
+	(*execpb.Exit)(nil),                    // 192: waypoint.exec.Exit
+	(*runnerpb.Runner)(nil),                // 193: waypoint.runner.Runner
+	(*jobpb.Spec)(nil),                     // 194: waypoint.job.Spec
+	(*jobpb.Credential)(nil),               // 195: waypoint.job.Credential
+	(*jobpb.Stage)(nil),                    // 196: waypoint.job.Stage
+	(jobpb.State)(0),                       // 197: waypoint.job.State
+	(*jobpb.Report)(nil),                   // 198: waypoint.job.Report
+	(*durationpb.Duration)(nil),            // 199: google.protobuf.Duration
+	(*hostnamepb.Rules)(nil),               // 200: waypoint.hostname.Rules
+	(*portpb.ChangeRangesRequest)(nil),     // 201: waypoint.port.ChangeRangesRequest
+	(schedulepb.State)(0),                  // 202: waypoint.schedule.State
+	(*schedulepb.Output)(nil),              // 203: waypoint.schedule.Output
+	(*hostnamepb.Challenge)(nil),           // 204: waypoint.hostname.Challenge
+	(*notifypb.Event)(nil),                 // 205: waypoint.notify.Event
+	(*notifypb.Alert)(nil),                 // 206: waypoint.notify.Alert
+	(*lockpb.TxnRequest)(nil),              // 207: waypoint.lock.TxnRequest
+	(*lockpb.Lease)(nil),                   // 208: waypoint.lock.Lease
+	(*machinepb.SetSettingsRequest)(nil),   // 209: waypoint.machine.SetSettingsRequest
+	(*machinepb.LabelRequest)(nil),         // 210: waypoint.machine.LabelRequest
+	(*machinepb.Facts)(nil),                // 211: waypoint.machine.Facts
+	(machinepb.Drain_Reason)(0),            // 212: waypoint.machine.Drain.Reason
+	(machinepb.Drain_Phase)(0),             // 213: waypoint.machine.Drain.Phase
+	(*copiespb.ProvideRequest)(nil),        // 214: waypoint.copies.ProvideRequest
+	(*copiespb.ReportRequest)(nil),         // 215: waypoint.copies.ReportRequest
+	(*copiespb.SetConfirmersRequest)(nil),  // 216: waypoint.copies.SetConfirmersRequest
+	(*copiespb.TakeSnapshotRequest)(nil),   // 217: waypoint.copies.TakeSnapshotRequest
+	(*copiespb.PlacedRequest)(nil),         // 218: waypoint.copies.PlacedRequest
+	(*copiespb.MoveRequest)(nil),           // 219: waypoint.copies.MoveRequest
+	(*copiespb.RestoreRequest)(nil),        // 220: waypoint.copies.RestoreRequest
+	(*copiespb.RemoveRequest)(nil),         // 221: waypoint.copies.RemoveRequest
 }
 var file_api_commandpb_command_proto_depIdxs = []int32{
 	2,   // 0: waypoint.command.Entry.commands:type_name -> waypoint.command.Command
@@ -11326,264 +11667,273 @@ var file_api_commandpb_command_proto_depIdxs = []int32{
 	46,  // 23: waypoint.command.Command.app_destroy:type_name -> waypoint.command.AppDestroy
 	42,  // 24: waypoint.command.Command.secrets_update:type_name -> waypoint.command.SecretsUpdate
 	43,  // 25: waypoint.command.Command.secrets_change:type_name -> waypoint.command.SecretsChange
-	47,  // 26: waypoint.command.Command.source_report:type_name -> waypoint.command.SourceReport
-	48,  // 27: waypoint.command.Command.source_ask:type_name -> waypoint.command.SourceAsk
-	49,  // 28: waypoint.command.Command.preview_configure:type_name -> waypoint.command.PreviewConfigure
-	50,  // 29: waypoint.command.Command.preview_open:type_name -> waypoint.command.PreviewOpen
-	51,  // 30: waypoint.command.Command.preview_destroy:type_name -> waypoint.command.PreviewDestroy
-	52,  // 31: waypoint.command.Command.preview_prepared:type_name -> waypoint.command.PreviewPrepared
-	53,  // 32: waypoint.command.Command.preview_report:type_name -> waypoint.command.PreviewReport
-	54,  // 33: waypoint.command.Command.preview_advance:type_name -> waypoint.command.PreviewAdvance
-	55,  // 34: waypoint.command.Command.config_set:type_name -> waypoint.command.ConfigSet
-	56,  // 35: waypoint.command.Command.config_policy_set:type_name -> waypoint.command.ConfigPolicySet
-	57,  // 36: waypoint.command.Command.build_create:type_name -> waypoint.command.BuildCreate
-	58,  // 37: waypoint.command.Command.build_finish:type_name -> waypoint.command.BuildFinish
-	59,  // 38: waypoint.command.Command.deployment_create:type_name -> waypoint.command.DeploymentCreate
-	60,  // 39: waypoint.command.Command.deployment_finish:type_name -> waypoint.command.DeploymentFinish
-	61,  // 40: waypoint.command.Command.deployment_destroy:type_name -> waypoint.command.DeploymentDestroy
-	64,  // 41: waypoint.command.Command.release_create:type_name -> waypoint.command.ReleaseCreate
-	65,  // 42: waypoint.command.Command.release_finish:type_name -> waypoint.command.ReleaseFinish
-	62,  // 43: waypoint.command.Command.deployment_restart:type_name -> waypoint.command.DeploymentRestart
-	63,  // 44: waypoint.command.Command.deployment_scale:type_name -> waypoint.command.DeploymentScale
-	68,  // 45: waypoint.command.Command.deployments_sleep:type_name -> waypoint.command.DeploymentsSleep
-	69,  // 46: waypoint.command.Command.deployments_wake:type_name -> waypoint.command.DeploymentsWake
-	66,  // 47: waypoint.command.Command.instance_attach:type_name -> waypoint.command.InstanceAttach
-	67,  // 48: waypoint.command.Command.instance_update:type_name -> waypoint.command.InstanceUpdate
-	70,  // 49: waypoint.command.Command.restart_grant:type_name -> waypoint.command.RestartGrant
-	71,  // 50: waypoint.command.Command.exec_start:type_name -> waypoint.command.ExecStart
-	72,  // 51: waypoint.command.Command.exec_end:type_name -> waypoint.command.ExecEnd
-	73,  // 52: waypoint.command.Command.runner_attach:type_name -> waypoint.command.RunnerAttach
-	74,  // 53: waypoint.command.Command.runner_detach:type_name -> waypoint.command.RunnerDetach
-	75,  // 54: waypoint.command.Command.swarm_set:type_name -> waypoint.command.SwarmSet
-	76,  // 55: waypoint.command.Command.job_submit:type_name -> waypoint.command.JobSubmit
-	77,  // 56: waypoint.command.Command.job_assign:type_name -> waypoint.command.JobAssign
-	78,  // 57: waypoint.command.Command.job_stage:type_name -> waypoint.command.JobStage
-	79,  // 58: waypoint.command.Command.job_finish:type_name -> waypoint.command.JobFinish
-	80,  // 59: waypoint.command.Command.job_cancel:type_name -> waypoint.command.JobCancel
-	81,  // 60: waypoint.command.Command.job_expire:type_name -> waypoint.command.JobExpire
-	82,  // 61: waypoint.command.Command.prune:type_name -> waypoint.command.Prune
-	83,  // 62: waypoint.command.Command.hostname_add:type_name -> waypoint.command.HostnameAdd
-	84,  // 63: waypoint.command.Command.hostname_delete:type_name -> waypoint.command.HostnameDelete
-	99,  // 64: waypoint.command.Command.url_settings_set:type_name -> waypoint.command.URLSettingsSet
-	100, // 65: waypoint.command.Command.certificate_put:type_name -> waypoint.command.CertificatePut
-	101, // 66: waypoint.command.Command.certificate_delete:type_name -> waypoint.command.CertificateDelete
-	102, // 67: waypoint.command.Command.challenge_set:type_name -> waypoint.command.ChallengeSet
-	11,  // 68: waypoint.command.Command.volume_configure:type_name -> waypoint.command.VolumeConfigure
-	13,  // 69: waypoint.command.Command.volume_report:type_name -> waypoint.command.VolumeReport
-	16,  // 70: waypoint.command.Command.volume_observe:type_name -> waypoint.command.VolumeObserve
-	14,  // 71: waypoint.command.Command.volume_fork:type_name -> waypoint.command.VolumeFork
-	15,  // 72: waypoint.command.Command.volumes_drop:type_name -> waypoint.command.VolumesDrop
-	111, // 73: waypoint.command.Command.lock_txn:type_name -> waypoint.command.LockTxn
-	112, // 74: waypoint.command.Command.lock_grant:type_name -> waypoint.command.LockGrant
-	113, // 75: waypoint.command.Command.lock_revoke:type_name -> waypoint.command.LockRevoke
-	114, // 76: waypoint.command.Command.lock_expire:type_name -> waypoint.command.LockExpire
-	5,   // 77: waypoint.command.Command.database_apply:type_name -> waypoint.command.DatabaseApply
-	6,   // 78: waypoint.command.Command.database_delete:type_name -> waypoint.command.DatabaseDelete
-	8,   // 79: waypoint.command.Command.database_request:type_name -> waypoint.command.DatabaseRequest
-	9,   // 80: waypoint.command.Command.database_report:type_name -> waypoint.command.DatabaseReport
-	10,  // 81: waypoint.command.Command.database_release:type_name -> waypoint.command.DatabaseRelease
-	7,   // 82: waypoint.command.Command.database_replace:type_name -> waypoint.command.DatabaseReplace
-	86,  // 83: waypoint.command.Command.hostname_redirect:type_name -> waypoint.command.HostnameRedirect
-	87,  // 84: waypoint.command.Command.path_add:type_name -> waypoint.command.PathAdd
-	88,  // 85: waypoint.command.Command.path_delete:type_name -> waypoint.command.PathDelete
-	89,  // 86: waypoint.command.Command.rules_set:type_name -> waypoint.command.RulesSet
-	90,  // 87: waypoint.command.Command.maintenance_set:type_name -> waypoint.command.MaintenanceSet
-	85,  // 88: waypoint.command.Command.labels_reserve:type_name -> waypoint.command.LabelsReserve
-	94,  // 89: waypoint.command.Command.schedule_due:type_name -> waypoint.command.ScheduleDue
-	95,  // 90: waypoint.command.Command.schedule_start:type_name -> waypoint.command.ScheduleStart
-	96,  // 91: waypoint.command.Command.schedule_stop:type_name -> waypoint.command.ScheduleStop
-	97,  // 92: waypoint.command.Command.schedule_claim:type_name -> waypoint.command.ScheduleClaim
-	98,  // 93: waypoint.command.Command.schedule_report:type_name -> waypoint.command.ScheduleReport
-	103, // 94: waypoint.command.Command.notify_add:type_name -> waypoint.command.NotifyAdd
-	104, // 95: waypoint.command.Command.notify_remove:type_name -> waypoint.command.NotifyRemove
-	105, // 96: waypoint.command.Command.notify_test:type_name -> waypoint.command.NotifyTest
-	106, // 97: waypoint.command.Command.notify_alerts:type_name -> waypoint.command.NotifyAlerts
-	107, // 98: waypoint.command.Command.notify_attempt:type_name -> waypoint.command.NotifyAttempt
-	108, // 99: waypoint.command.Command.notify_report:type_name -> waypoint.command.NotifyReport
-	109, // 100: waypoint.command.Command.post_attempt:type_name -> waypoint.command.PostAttempt
-	110, // 101: waypoint.command.Command.post_report:type_name -> waypoint.command.PostReport
-	120, // 102: waypoint.command.Command.machine_settings_set:type_name -> waypoint.command.MachineSettingsSet
-	121, // 103: waypoint.command.Command.machine_register:type_name -> waypoint.command.MachineRegister
-	122, // 104: waypoint.command.Command.machine_remove:type_name -> waypoint.command.MachineRemove
-	124, // 105: waypoint.command.Command.machine_report:type_name -> waypoint.command.MachineReport
-	125, // 106: waypoint.command.Command.machine_drain:type_name -> waypoint.command.MachineDrain
-	126, // 107: waypoint.command.Command.machine_resume:type_name -> waypoint.command.MachineResume
-	127, // 108: waypoint.command.Command.machine_progress:type_name -> waypoint.command.MachineProgress
-	128, // 109: waypoint.command.Command.copies_provide:type_name -> waypoint.command.CopiesProvide
-	129, // 110: waypoint.command.Command.copies_report:type_name -> waypoint.command.CopiesReport
-	130, // 111: waypoint.command.Command.copies_confirmers:type_name -> waypoint.command.CopiesConfirmers
-	131, // 112: waypoint.command.Command.copies_snapshot:type_name -> waypoint.command.CopiesSnapshot
-	132, // 113: waypoint.command.Command.copies_placed:type_name -> waypoint.command.CopiesPlaced
-	133, // 114: waypoint.command.Command.copies_move:type_name -> waypoint.command.CopiesMove
-	134, // 115: waypoint.command.Command.copies_restore:type_name -> waypoint.command.CopiesRestore
-	135, // 116: waypoint.command.Command.copies_remove:type_name -> waypoint.command.CopiesRemove
-	136, // 117: waypoint.command.Command.copies_advance:type_name -> waypoint.command.CopiesAdvance
-	44,  // 118: waypoint.command.Command.project_allow:type_name -> waypoint.command.ProjectAllow
-	123, // 119: waypoint.command.Command.machine_label:type_name -> waypoint.command.MachineLabel
-	91,  // 120: waypoint.command.Command.port_ranges_change:type_name -> waypoint.command.PortRangesChange
-	92,  // 121: waypoint.command.Command.ports_report:type_name -> waypoint.command.PortsReport
-	140, // 122: waypoint.command.Result.error:type_name -> waypoint.err.Error
-	4,   // 123: waypoint.command.Result.rows:type_name -> waypoint.command.Rows
-	141, // 124: waypoint.command.Result.lock:type_name -> waypoint.lock.TxnResponse
-	142, // 125: waypoint.command.Rows.token:type_name -> waypoint.auth.Token
-	143, // 126: waypoint.command.Rows.project:type_name -> waypoint.project.Project
-	144, // 127: waypoint.command.Rows.variables:type_name -> waypoint.config.Variable
-	145, // 128: waypoint.command.Rows.policy:type_name -> waypoint.config.Policy
-	146, // 129: waypoint.command.Rows.build:type_name -> waypoint.deployment.Build
-	147, // 130: waypoint.command.Rows.artifact:type_name -> waypoint.deployment.Artifact
-	148, // 131: waypoint.command.Rows.deployment:type_name -> waypoint.deployment.Deployment
-	149, // 132: waypoint.command.Rows.release:type_name -> waypoint.deployment.Release
-	150, // 133: waypoint.command.Rows.job:type_name -> waypoint.job.Job
-	151, // 134: waypoint.command.Rows.hostname:type_name -> waypoint.hostname.Hostname
-	152, // 135: waypoint.command.Rows.url_settings:type_name -> waypoint.hostname.Settings
-	153, // 136: waypoint.command.Rows.database_backups:type_name -> waypoint.database.Backups
-	154, // 137: waypoint.command.Rows.schedule_run:type_name -> waypoint.schedule.Run
-	155, // 138: waypoint.command.Rows.notify_target:type_name -> waypoint.notify.Target
-	156, // 139: waypoint.command.Rows.predecessor:type_name -> waypoint.project.Predecessor
-	157, // 140: waypoint.command.Rows.machine:type_name -> waypoint.machine.Machine
-	158, // 141: waypoint.command.Rows.machine_settings:type_name -> waypoint.machine.Settings
-	159, // 142: waypoint.command.Rows.copies:type_name -> waypoint.copies.Volume
-	160, // 143: waypoint.command.DatabaseApply.fence:type_name -> waypoint.deployment.Fence
-	161, // 144: waypoint.command.DatabaseApply.database:type_name -> waypoint.database.Database
-	142, // 145: waypoint.command.DatabaseApply.entrypoint_token:type_name -> waypoint.auth.Token
-	142, // 146: waypoint.command.DatabaseApply.lock_token:type_name -> waypoint.auth.Token
-	160, // 147: waypoint.command.DatabaseDelete.fence:type_name -> waypoint.deployment.Fence
-	160, // 148: waypoint.command.DatabaseReplace.fence:type_name -> waypoint.deployment.Fence
-	162, // 149: waypoint.command.VolumeConfigure.app:type_name -> waypoint.app.Ref
-	160, // 150: waypoint.command.VolumeConfigure.fence:type_name -> waypoint.deployment.Fence
-	12,  // 151: waypoint.command.VolumeConfigure.schedules:type_name -> waypoint.command.VolumeSchedule
-	163, // 152: waypoint.command.VolumeSchedule.schedule:type_name -> waypoint.volume.Schedule
-	164, // 153: waypoint.command.VolumeReport.report:type_name -> waypoint.volume.ReportRequest
-	165, // 154: waypoint.command.VolumeFork.request:type_name -> waypoint.volume.ForkRequest
-	166, // 155: waypoint.command.VolumesDrop.request:type_name -> waypoint.volume.DropRequest
-	167, // 156: waypoint.command.VolumeObserve.observation:type_name -> waypoint.volume.ObserveRequest
-	168, // 157: waypoint.command.Bootstrap.node:type_name -> waypoint.cluster.Node
-	22,  // 158: waypoint.command.Bootstrap.secrets:type_name -> waypoint.command.Secret
-	142, // 159: waypoint.command.Bootstrap.token:type_name -> waypoint.auth.Token
-	19,  // 160: waypoint.command.Bootstrap.authority:type_name -> waypoint.command.CA
-	19,  // 161: waypoint.command.Authority.current:type_name -> waypoint.command.CA
-	19,  // 162: waypoint.command.Authority.next:type_name -> waypoint.command.CA
-	19,  // 163: waypoint.command.Authority.older:type_name -> waypoint.command.CA
-	169, // 164: waypoint.command.CA.since:type_name -> google.protobuf.Timestamp
-	0,   // 165: waypoint.command.AuthorityStep.step:type_name -> waypoint.command.AuthorityStep.Step
-	19,  // 166: waypoint.command.AuthorityStep.next:type_name -> waypoint.command.CA
-	25,  // 167: waypoint.command.Reseal.values:type_name -> waypoint.command.Resealed
-	168, // 168: waypoint.command.Recover.node:type_name -> waypoint.cluster.Node
-	143, // 169: waypoint.command.Restore.projects:type_name -> waypoint.project.Project
-	152, // 170: waypoint.command.Restore.url_settings:type_name -> waypoint.hostname.Settings
-	151, // 171: waypoint.command.Restore.hostnames:type_name -> waypoint.hostname.Hostname
-	170, // 172: waypoint.command.Restore.variables:type_name -> waypoint.config.Change
-	171, // 173: waypoint.command.Restore.certificates:type_name -> waypoint.hostname.Certificate
-	117, // 174: waypoint.command.Restore.counters:type_name -> waypoint.command.Counters
-	146, // 175: waypoint.command.Restore.builds:type_name -> waypoint.deployment.Build
-	147, // 176: waypoint.command.Restore.artifacts:type_name -> waypoint.deployment.Artifact
-	172, // 177: waypoint.command.Restore.generated_secrets:type_name -> waypoint.project.GeneratedSecret
-	168, // 178: waypoint.command.NodeUpsert.node:type_name -> waypoint.cluster.Node
-	142, // 179: waypoint.command.TokenCreate.token:type_name -> waypoint.auth.Token
-	142, // 180: waypoint.command.SSOLogin.token:type_name -> waypoint.auth.Token
-	137, // 181: waypoint.command.SSOLogin.generations:type_name -> waypoint.command.SSOLogin.GenerationsEntry
-	168, // 182: waypoint.command.JoinTokenUse.node:type_name -> waypoint.cluster.Node
-	173, // 183: waypoint.command.ProjectApply.variables:type_name -> waypoint.project.Variable
-	173, // 184: waypoint.command.ProjectApply.preview_variables:type_name -> waypoint.project.Variable
-	174, // 185: waypoint.command.ProjectApply.source:type_name -> waypoint.git.Source
-	175, // 186: waypoint.command.ProjectApply.files:type_name -> waypoint.project.StoredFiles
-	176, // 187: waypoint.command.SecretsUpdate.updates:type_name -> waypoint.project.SecretUpdate
-	177, // 188: waypoint.command.SecretsChange.request:type_name -> waypoint.project.ChangeSecretsRequest
-	178, // 189: waypoint.command.ProjectAllow.request:type_name -> waypoint.project.AllowRequest
-	179, // 190: waypoint.command.SourceReport.report:type_name -> waypoint.git.Report
-	180, // 191: waypoint.command.PreviewConfigure.settings:type_name -> waypoint.preview.Settings
-	181, // 192: waypoint.command.PreviewOpen.pull_request:type_name -> waypoint.preview.PullRequest
-	181, // 193: waypoint.command.PreviewReport.open:type_name -> waypoint.preview.PullRequest
-	170, // 194: waypoint.command.ConfigSet.changes:type_name -> waypoint.config.Change
-	145, // 195: waypoint.command.ConfigPolicySet.policy:type_name -> waypoint.config.Policy
-	146, // 196: waypoint.command.BuildCreate.build:type_name -> waypoint.deployment.Build
-	160, // 197: waypoint.command.BuildFinish.fence:type_name -> waypoint.deployment.Fence
-	147, // 198: waypoint.command.BuildFinish.artifact:type_name -> waypoint.deployment.Artifact
-	148, // 199: waypoint.command.DeploymentCreate.deployment:type_name -> waypoint.deployment.Deployment
-	142, // 200: waypoint.command.DeploymentCreate.token:type_name -> waypoint.auth.Token
-	160, // 201: waypoint.command.DeploymentFinish.fence:type_name -> waypoint.deployment.Fence
-	160, // 202: waypoint.command.DeploymentDestroy.fence:type_name -> waypoint.deployment.Fence
-	160, // 203: waypoint.command.DeploymentScale.fence:type_name -> waypoint.deployment.Fence
-	149, // 204: waypoint.command.ReleaseCreate.release:type_name -> waypoint.deployment.Release
-	160, // 205: waypoint.command.ReleaseFinish.fence:type_name -> waypoint.deployment.Fence
-	182, // 206: waypoint.command.InstanceAttach.instance:type_name -> waypoint.deployment.Instance
-	183, // 207: waypoint.command.InstanceUpdate.state:type_name -> waypoint.deployment.InstanceState
-	184, // 208: waypoint.command.InstanceUpdate.phase:type_name -> waypoint.deployment.Phase
-	138, // 209: waypoint.command.DeploymentsSleep.deployments:type_name -> waypoint.command.DeploymentsSleep.Deployment
-	139, // 210: waypoint.command.RestartGrant.instances:type_name -> waypoint.command.RestartGrant.Instance
-	185, // 211: waypoint.command.ExecStart.session:type_name -> waypoint.exec.Session
-	169, // 212: waypoint.command.ExecEnd.ended_at:type_name -> google.protobuf.Timestamp
-	186, // 213: waypoint.command.ExecEnd.exit:type_name -> waypoint.exec.Exit
-	187, // 214: waypoint.command.RunnerAttach.runner:type_name -> waypoint.runner.Runner
-	160, // 215: waypoint.command.SwarmSet.fence:type_name -> waypoint.deployment.Fence
-	188, // 216: waypoint.command.JobSubmit.spec:type_name -> waypoint.job.Spec
-	189, // 217: waypoint.command.JobAssign.credential:type_name -> waypoint.job.Credential
-	160, // 218: waypoint.command.JobStage.fence:type_name -> waypoint.deployment.Fence
-	190, // 219: waypoint.command.JobStage.stage:type_name -> waypoint.job.Stage
-	160, // 220: waypoint.command.JobFinish.fence:type_name -> waypoint.deployment.Fence
-	191, // 221: waypoint.command.JobFinish.state:type_name -> waypoint.job.State
-	192, // 222: waypoint.command.JobFinish.report:type_name -> waypoint.job.Report
-	160, // 223: waypoint.command.JobExpire.fence:type_name -> waypoint.deployment.Fence
-	193, // 224: waypoint.command.Prune.instance_age:type_name -> google.protobuf.Duration
-	162, // 225: waypoint.command.Prune.apps:type_name -> waypoint.app.Ref
-	151, // 226: waypoint.command.HostnameAdd.hostname:type_name -> waypoint.hostname.Hostname
-	162, // 227: waypoint.command.LabelsReserve.app:type_name -> waypoint.app.Ref
-	160, // 228: waypoint.command.LabelsReserve.fence:type_name -> waypoint.deployment.Fence
-	151, // 229: waypoint.command.HostnameRedirect.hostname:type_name -> waypoint.hostname.Hostname
-	162, // 230: waypoint.command.PathAdd.app:type_name -> waypoint.app.Ref
-	162, // 231: waypoint.command.RulesSet.app:type_name -> waypoint.app.Ref
-	160, // 232: waypoint.command.RulesSet.fence:type_name -> waypoint.deployment.Fence
-	194, // 233: waypoint.command.RulesSet.rules:type_name -> waypoint.hostname.Rules
-	162, // 234: waypoint.command.MaintenanceSet.app:type_name -> waypoint.app.Ref
-	193, // 235: waypoint.command.MaintenanceSet.retry_after:type_name -> google.protobuf.Duration
-	195, // 236: waypoint.command.PortRangesChange.change:type_name -> waypoint.port.ChangeRangesRequest
-	93,  // 237: waypoint.command.PortsReport.ports:type_name -> waypoint.command.PortResult
-	162, // 238: waypoint.command.ScheduleDue.app:type_name -> waypoint.app.Ref
-	169, // 239: waypoint.command.ScheduleDue.due_at:type_name -> google.protobuf.Timestamp
-	169, // 240: waypoint.command.ScheduleDue.until:type_name -> google.protobuf.Timestamp
-	162, // 241: waypoint.command.ScheduleStart.app:type_name -> waypoint.app.Ref
-	162, // 242: waypoint.command.ScheduleStop.app:type_name -> waypoint.app.Ref
-	196, // 243: waypoint.command.ScheduleReport.state:type_name -> waypoint.schedule.State
-	197, // 244: waypoint.command.ScheduleReport.output:type_name -> waypoint.schedule.Output
-	152, // 245: waypoint.command.URLSettingsSet.settings:type_name -> waypoint.hostname.Settings
-	171, // 246: waypoint.command.CertificatePut.certificate:type_name -> waypoint.hostname.Certificate
-	198, // 247: waypoint.command.ChallengeSet.challenge:type_name -> waypoint.hostname.Challenge
-	155, // 248: waypoint.command.NotifyAdd.target:type_name -> waypoint.notify.Target
-	199, // 249: waypoint.command.NotifyTest.event:type_name -> waypoint.notify.Event
-	200, // 250: waypoint.command.NotifyAlerts.alerts:type_name -> waypoint.notify.Alert
-	169, // 251: waypoint.command.NotifyAttempt.retry_at:type_name -> google.protobuf.Timestamp
-	169, // 252: waypoint.command.NotifyAttempt.paced_until:type_name -> google.protobuf.Timestamp
-	169, // 253: waypoint.command.NotifyReport.retry_at:type_name -> google.protobuf.Timestamp
-	169, // 254: waypoint.command.PostAttempt.retry_at:type_name -> google.protobuf.Timestamp
-	169, // 255: waypoint.command.PostReport.retry_at:type_name -> google.protobuf.Timestamp
-	169, // 256: waypoint.command.PostReport.post_retry_at:type_name -> google.protobuf.Timestamp
-	201, // 257: waypoint.command.LockTxn.txn:type_name -> waypoint.lock.TxnRequest
-	202, // 258: waypoint.command.LockExpire.leases:type_name -> waypoint.lock.Lease
-	3,   // 259: waypoint.command.Request.result:type_name -> waypoint.command.Result
-	169, // 260: waypoint.command.Request.at:type_name -> google.protobuf.Timestamp
-	162, // 261: waypoint.command.Counters.app:type_name -> waypoint.app.Ref
-	169, // 262: waypoint.command.Counters.active_at:type_name -> google.protobuf.Timestamp
-	119, // 263: waypoint.command.SnapshotEnd.tables:type_name -> waypoint.command.TableRows
-	203, // 264: waypoint.command.MachineSettingsSet.change:type_name -> waypoint.machine.SetSettingsRequest
-	157, // 265: waypoint.command.MachineRegister.machine:type_name -> waypoint.machine.Machine
-	142, // 266: waypoint.command.MachineRegister.token:type_name -> waypoint.auth.Token
-	204, // 267: waypoint.command.MachineLabel.request:type_name -> waypoint.machine.LabelRequest
-	205, // 268: waypoint.command.MachineReport.facts:type_name -> waypoint.machine.Facts
-	206, // 269: waypoint.command.MachineDrain.reason:type_name -> waypoint.machine.Drain.Reason
-	207, // 270: waypoint.command.MachineProgress.phase:type_name -> waypoint.machine.Drain.Phase
-	208, // 271: waypoint.command.CopiesProvide.request:type_name -> waypoint.copies.ProvideRequest
-	209, // 272: waypoint.command.CopiesReport.request:type_name -> waypoint.copies.ReportRequest
-	210, // 273: waypoint.command.CopiesConfirmers.request:type_name -> waypoint.copies.SetConfirmersRequest
-	211, // 274: waypoint.command.CopiesSnapshot.request:type_name -> waypoint.copies.TakeSnapshotRequest
-	212, // 275: waypoint.command.CopiesPlaced.request:type_name -> waypoint.copies.PlacedRequest
-	213, // 276: waypoint.command.CopiesMove.request:type_name -> waypoint.copies.MoveRequest
-	214, // 277: waypoint.command.CopiesRestore.request:type_name -> waypoint.copies.RestoreRequest
-	215, // 278: waypoint.command.CopiesRemove.request:type_name -> waypoint.copies.RemoveRequest
-	279, // [279:279] is the sub-list for method output_type
-	279, // [279:279] is the sub-list for method input_type
-	279, // [279:279] is the sub-list for extension type_name
-	279, // [279:279] is the sub-list for extension extendee
-	0,   // [0:279] is the sub-list for field type_name
+	57,  // 26: waypoint.command.Command.fork_begin:type_name -> waypoint.command.ForkBegin
+	58,  // 27: waypoint.command.Command.fork_copy:type_name -> waypoint.command.ForkCopy
+	60,  // 28: waypoint.command.Command.fork_finish:type_name -> waypoint.command.ForkFinish
+	61,  // 29: waypoint.command.Command.workspace_forget:type_name -> waypoint.command.WorkspaceForget
+	47,  // 30: waypoint.command.Command.source_report:type_name -> waypoint.command.SourceReport
+	48,  // 31: waypoint.command.Command.source_ask:type_name -> waypoint.command.SourceAsk
+	49,  // 32: waypoint.command.Command.preview_configure:type_name -> waypoint.command.PreviewConfigure
+	50,  // 33: waypoint.command.Command.preview_open:type_name -> waypoint.command.PreviewOpen
+	51,  // 34: waypoint.command.Command.preview_destroy:type_name -> waypoint.command.PreviewDestroy
+	52,  // 35: waypoint.command.Command.preview_prepared:type_name -> waypoint.command.PreviewPrepared
+	53,  // 36: waypoint.command.Command.preview_report:type_name -> waypoint.command.PreviewReport
+	54,  // 37: waypoint.command.Command.preview_advance:type_name -> waypoint.command.PreviewAdvance
+	55,  // 38: waypoint.command.Command.config_set:type_name -> waypoint.command.ConfigSet
+	56,  // 39: waypoint.command.Command.config_policy_set:type_name -> waypoint.command.ConfigPolicySet
+	62,  // 40: waypoint.command.Command.build_create:type_name -> waypoint.command.BuildCreate
+	63,  // 41: waypoint.command.Command.build_finish:type_name -> waypoint.command.BuildFinish
+	64,  // 42: waypoint.command.Command.deployment_create:type_name -> waypoint.command.DeploymentCreate
+	65,  // 43: waypoint.command.Command.deployment_finish:type_name -> waypoint.command.DeploymentFinish
+	66,  // 44: waypoint.command.Command.deployment_destroy:type_name -> waypoint.command.DeploymentDestroy
+	69,  // 45: waypoint.command.Command.release_create:type_name -> waypoint.command.ReleaseCreate
+	70,  // 46: waypoint.command.Command.release_finish:type_name -> waypoint.command.ReleaseFinish
+	67,  // 47: waypoint.command.Command.deployment_restart:type_name -> waypoint.command.DeploymentRestart
+	68,  // 48: waypoint.command.Command.deployment_scale:type_name -> waypoint.command.DeploymentScale
+	73,  // 49: waypoint.command.Command.deployments_sleep:type_name -> waypoint.command.DeploymentsSleep
+	74,  // 50: waypoint.command.Command.deployments_wake:type_name -> waypoint.command.DeploymentsWake
+	71,  // 51: waypoint.command.Command.instance_attach:type_name -> waypoint.command.InstanceAttach
+	72,  // 52: waypoint.command.Command.instance_update:type_name -> waypoint.command.InstanceUpdate
+	75,  // 53: waypoint.command.Command.restart_grant:type_name -> waypoint.command.RestartGrant
+	76,  // 54: waypoint.command.Command.exec_start:type_name -> waypoint.command.ExecStart
+	77,  // 55: waypoint.command.Command.exec_end:type_name -> waypoint.command.ExecEnd
+	78,  // 56: waypoint.command.Command.runner_attach:type_name -> waypoint.command.RunnerAttach
+	79,  // 57: waypoint.command.Command.runner_detach:type_name -> waypoint.command.RunnerDetach
+	80,  // 58: waypoint.command.Command.swarm_set:type_name -> waypoint.command.SwarmSet
+	81,  // 59: waypoint.command.Command.job_submit:type_name -> waypoint.command.JobSubmit
+	82,  // 60: waypoint.command.Command.job_assign:type_name -> waypoint.command.JobAssign
+	83,  // 61: waypoint.command.Command.job_stage:type_name -> waypoint.command.JobStage
+	84,  // 62: waypoint.command.Command.job_finish:type_name -> waypoint.command.JobFinish
+	85,  // 63: waypoint.command.Command.job_cancel:type_name -> waypoint.command.JobCancel
+	86,  // 64: waypoint.command.Command.job_expire:type_name -> waypoint.command.JobExpire
+	87,  // 65: waypoint.command.Command.prune:type_name -> waypoint.command.Prune
+	88,  // 66: waypoint.command.Command.hostname_add:type_name -> waypoint.command.HostnameAdd
+	89,  // 67: waypoint.command.Command.hostname_delete:type_name -> waypoint.command.HostnameDelete
+	104, // 68: waypoint.command.Command.url_settings_set:type_name -> waypoint.command.URLSettingsSet
+	105, // 69: waypoint.command.Command.certificate_put:type_name -> waypoint.command.CertificatePut
+	106, // 70: waypoint.command.Command.certificate_delete:type_name -> waypoint.command.CertificateDelete
+	107, // 71: waypoint.command.Command.challenge_set:type_name -> waypoint.command.ChallengeSet
+	11,  // 72: waypoint.command.Command.volume_configure:type_name -> waypoint.command.VolumeConfigure
+	13,  // 73: waypoint.command.Command.volume_report:type_name -> waypoint.command.VolumeReport
+	16,  // 74: waypoint.command.Command.volume_observe:type_name -> waypoint.command.VolumeObserve
+	14,  // 75: waypoint.command.Command.volume_fork:type_name -> waypoint.command.VolumeFork
+	15,  // 76: waypoint.command.Command.volumes_drop:type_name -> waypoint.command.VolumesDrop
+	116, // 77: waypoint.command.Command.lock_txn:type_name -> waypoint.command.LockTxn
+	117, // 78: waypoint.command.Command.lock_grant:type_name -> waypoint.command.LockGrant
+	118, // 79: waypoint.command.Command.lock_revoke:type_name -> waypoint.command.LockRevoke
+	119, // 80: waypoint.command.Command.lock_expire:type_name -> waypoint.command.LockExpire
+	5,   // 81: waypoint.command.Command.database_apply:type_name -> waypoint.command.DatabaseApply
+	6,   // 82: waypoint.command.Command.database_delete:type_name -> waypoint.command.DatabaseDelete
+	8,   // 83: waypoint.command.Command.database_request:type_name -> waypoint.command.DatabaseRequest
+	9,   // 84: waypoint.command.Command.database_report:type_name -> waypoint.command.DatabaseReport
+	10,  // 85: waypoint.command.Command.database_release:type_name -> waypoint.command.DatabaseRelease
+	7,   // 86: waypoint.command.Command.database_replace:type_name -> waypoint.command.DatabaseReplace
+	91,  // 87: waypoint.command.Command.hostname_redirect:type_name -> waypoint.command.HostnameRedirect
+	92,  // 88: waypoint.command.Command.path_add:type_name -> waypoint.command.PathAdd
+	93,  // 89: waypoint.command.Command.path_delete:type_name -> waypoint.command.PathDelete
+	94,  // 90: waypoint.command.Command.rules_set:type_name -> waypoint.command.RulesSet
+	95,  // 91: waypoint.command.Command.maintenance_set:type_name -> waypoint.command.MaintenanceSet
+	90,  // 92: waypoint.command.Command.labels_reserve:type_name -> waypoint.command.LabelsReserve
+	99,  // 93: waypoint.command.Command.schedule_due:type_name -> waypoint.command.ScheduleDue
+	100, // 94: waypoint.command.Command.schedule_start:type_name -> waypoint.command.ScheduleStart
+	101, // 95: waypoint.command.Command.schedule_stop:type_name -> waypoint.command.ScheduleStop
+	102, // 96: waypoint.command.Command.schedule_claim:type_name -> waypoint.command.ScheduleClaim
+	103, // 97: waypoint.command.Command.schedule_report:type_name -> waypoint.command.ScheduleReport
+	108, // 98: waypoint.command.Command.notify_add:type_name -> waypoint.command.NotifyAdd
+	109, // 99: waypoint.command.Command.notify_remove:type_name -> waypoint.command.NotifyRemove
+	110, // 100: waypoint.command.Command.notify_test:type_name -> waypoint.command.NotifyTest
+	111, // 101: waypoint.command.Command.notify_alerts:type_name -> waypoint.command.NotifyAlerts
+	112, // 102: waypoint.command.Command.notify_attempt:type_name -> waypoint.command.NotifyAttempt
+	113, // 103: waypoint.command.Command.notify_report:type_name -> waypoint.command.NotifyReport
+	114, // 104: waypoint.command.Command.post_attempt:type_name -> waypoint.command.PostAttempt
+	115, // 105: waypoint.command.Command.post_report:type_name -> waypoint.command.PostReport
+	125, // 106: waypoint.command.Command.machine_settings_set:type_name -> waypoint.command.MachineSettingsSet
+	126, // 107: waypoint.command.Command.machine_register:type_name -> waypoint.command.MachineRegister
+	127, // 108: waypoint.command.Command.machine_remove:type_name -> waypoint.command.MachineRemove
+	129, // 109: waypoint.command.Command.machine_report:type_name -> waypoint.command.MachineReport
+	130, // 110: waypoint.command.Command.machine_drain:type_name -> waypoint.command.MachineDrain
+	131, // 111: waypoint.command.Command.machine_resume:type_name -> waypoint.command.MachineResume
+	132, // 112: waypoint.command.Command.machine_progress:type_name -> waypoint.command.MachineProgress
+	133, // 113: waypoint.command.Command.copies_provide:type_name -> waypoint.command.CopiesProvide
+	134, // 114: waypoint.command.Command.copies_report:type_name -> waypoint.command.CopiesReport
+	135, // 115: waypoint.command.Command.copies_confirmers:type_name -> waypoint.command.CopiesConfirmers
+	136, // 116: waypoint.command.Command.copies_snapshot:type_name -> waypoint.command.CopiesSnapshot
+	137, // 117: waypoint.command.Command.copies_placed:type_name -> waypoint.command.CopiesPlaced
+	138, // 118: waypoint.command.Command.copies_move:type_name -> waypoint.command.CopiesMove
+	139, // 119: waypoint.command.Command.copies_restore:type_name -> waypoint.command.CopiesRestore
+	140, // 120: waypoint.command.Command.copies_remove:type_name -> waypoint.command.CopiesRemove
+	141, // 121: waypoint.command.Command.copies_advance:type_name -> waypoint.command.CopiesAdvance
+	44,  // 122: waypoint.command.Command.project_allow:type_name -> waypoint.command.ProjectAllow
+	128, // 123: waypoint.command.Command.machine_label:type_name -> waypoint.command.MachineLabel
+	96,  // 124: waypoint.command.Command.port_ranges_change:type_name -> waypoint.command.PortRangesChange
+	97,  // 125: waypoint.command.Command.ports_report:type_name -> waypoint.command.PortsReport
+	145, // 126: waypoint.command.Result.error:type_name -> waypoint.err.Error
+	4,   // 127: waypoint.command.Result.rows:type_name -> waypoint.command.Rows
+	146, // 128: waypoint.command.Result.lock:type_name -> waypoint.lock.TxnResponse
+	147, // 129: waypoint.command.Rows.token:type_name -> waypoint.auth.Token
+	148, // 130: waypoint.command.Rows.project:type_name -> waypoint.project.Project
+	149, // 131: waypoint.command.Rows.variables:type_name -> waypoint.config.Variable
+	150, // 132: waypoint.command.Rows.policy:type_name -> waypoint.config.Policy
+	151, // 133: waypoint.command.Rows.build:type_name -> waypoint.deployment.Build
+	152, // 134: waypoint.command.Rows.artifact:type_name -> waypoint.deployment.Artifact
+	153, // 135: waypoint.command.Rows.deployment:type_name -> waypoint.deployment.Deployment
+	154, // 136: waypoint.command.Rows.release:type_name -> waypoint.deployment.Release
+	155, // 137: waypoint.command.Rows.job:type_name -> waypoint.job.Job
+	156, // 138: waypoint.command.Rows.hostname:type_name -> waypoint.hostname.Hostname
+	157, // 139: waypoint.command.Rows.url_settings:type_name -> waypoint.hostname.Settings
+	158, // 140: waypoint.command.Rows.database_backups:type_name -> waypoint.database.Backups
+	159, // 141: waypoint.command.Rows.schedule_run:type_name -> waypoint.schedule.Run
+	160, // 142: waypoint.command.Rows.notify_target:type_name -> waypoint.notify.Target
+	161, // 143: waypoint.command.Rows.predecessor:type_name -> waypoint.project.Predecessor
+	162, // 144: waypoint.command.Rows.machine:type_name -> waypoint.machine.Machine
+	163, // 145: waypoint.command.Rows.machine_settings:type_name -> waypoint.machine.Settings
+	164, // 146: waypoint.command.Rows.copies:type_name -> waypoint.copies.Volume
+	165, // 147: waypoint.command.DatabaseApply.fence:type_name -> waypoint.deployment.Fence
+	166, // 148: waypoint.command.DatabaseApply.database:type_name -> waypoint.database.Database
+	147, // 149: waypoint.command.DatabaseApply.entrypoint_token:type_name -> waypoint.auth.Token
+	147, // 150: waypoint.command.DatabaseApply.lock_token:type_name -> waypoint.auth.Token
+	165, // 151: waypoint.command.DatabaseDelete.fence:type_name -> waypoint.deployment.Fence
+	165, // 152: waypoint.command.DatabaseReplace.fence:type_name -> waypoint.deployment.Fence
+	167, // 153: waypoint.command.VolumeConfigure.app:type_name -> waypoint.app.Ref
+	165, // 154: waypoint.command.VolumeConfigure.fence:type_name -> waypoint.deployment.Fence
+	12,  // 155: waypoint.command.VolumeConfigure.schedules:type_name -> waypoint.command.VolumeSchedule
+	168, // 156: waypoint.command.VolumeSchedule.schedule:type_name -> waypoint.volume.Schedule
+	169, // 157: waypoint.command.VolumeReport.report:type_name -> waypoint.volume.ReportRequest
+	170, // 158: waypoint.command.VolumeFork.request:type_name -> waypoint.volume.ForkRequest
+	171, // 159: waypoint.command.VolumesDrop.request:type_name -> waypoint.volume.DropRequest
+	172, // 160: waypoint.command.VolumeObserve.observation:type_name -> waypoint.volume.ObserveRequest
+	173, // 161: waypoint.command.Bootstrap.node:type_name -> waypoint.cluster.Node
+	22,  // 162: waypoint.command.Bootstrap.secrets:type_name -> waypoint.command.Secret
+	147, // 163: waypoint.command.Bootstrap.token:type_name -> waypoint.auth.Token
+	19,  // 164: waypoint.command.Bootstrap.authority:type_name -> waypoint.command.CA
+	19,  // 165: waypoint.command.Authority.current:type_name -> waypoint.command.CA
+	19,  // 166: waypoint.command.Authority.next:type_name -> waypoint.command.CA
+	19,  // 167: waypoint.command.Authority.older:type_name -> waypoint.command.CA
+	174, // 168: waypoint.command.CA.since:type_name -> google.protobuf.Timestamp
+	0,   // 169: waypoint.command.AuthorityStep.step:type_name -> waypoint.command.AuthorityStep.Step
+	19,  // 170: waypoint.command.AuthorityStep.next:type_name -> waypoint.command.CA
+	25,  // 171: waypoint.command.Reseal.values:type_name -> waypoint.command.Resealed
+	173, // 172: waypoint.command.Recover.node:type_name -> waypoint.cluster.Node
+	148, // 173: waypoint.command.Restore.projects:type_name -> waypoint.project.Project
+	157, // 174: waypoint.command.Restore.url_settings:type_name -> waypoint.hostname.Settings
+	156, // 175: waypoint.command.Restore.hostnames:type_name -> waypoint.hostname.Hostname
+	175, // 176: waypoint.command.Restore.variables:type_name -> waypoint.config.Change
+	176, // 177: waypoint.command.Restore.certificates:type_name -> waypoint.hostname.Certificate
+	122, // 178: waypoint.command.Restore.counters:type_name -> waypoint.command.Counters
+	151, // 179: waypoint.command.Restore.builds:type_name -> waypoint.deployment.Build
+	152, // 180: waypoint.command.Restore.artifacts:type_name -> waypoint.deployment.Artifact
+	177, // 181: waypoint.command.Restore.generated_secrets:type_name -> waypoint.project.GeneratedSecret
+	173, // 182: waypoint.command.NodeUpsert.node:type_name -> waypoint.cluster.Node
+	147, // 183: waypoint.command.TokenCreate.token:type_name -> waypoint.auth.Token
+	147, // 184: waypoint.command.SSOLogin.token:type_name -> waypoint.auth.Token
+	142, // 185: waypoint.command.SSOLogin.generations:type_name -> waypoint.command.SSOLogin.GenerationsEntry
+	173, // 186: waypoint.command.JoinTokenUse.node:type_name -> waypoint.cluster.Node
+	178, // 187: waypoint.command.ProjectApply.variables:type_name -> waypoint.project.Variable
+	178, // 188: waypoint.command.ProjectApply.preview_variables:type_name -> waypoint.project.Variable
+	179, // 189: waypoint.command.ProjectApply.source:type_name -> waypoint.git.Source
+	180, // 190: waypoint.command.ProjectApply.files:type_name -> waypoint.project.StoredFiles
+	181, // 191: waypoint.command.SecretsUpdate.updates:type_name -> waypoint.project.SecretUpdate
+	182, // 192: waypoint.command.SecretsChange.request:type_name -> waypoint.project.ChangeSecretsRequest
+	183, // 193: waypoint.command.ProjectAllow.request:type_name -> waypoint.project.AllowRequest
+	184, // 194: waypoint.command.SourceReport.report:type_name -> waypoint.git.Report
+	185, // 195: waypoint.command.PreviewConfigure.settings:type_name -> waypoint.preview.Settings
+	186, // 196: waypoint.command.PreviewOpen.pull_request:type_name -> waypoint.preview.PullRequest
+	186, // 197: waypoint.command.PreviewReport.open:type_name -> waypoint.preview.PullRequest
+	175, // 198: waypoint.command.ConfigSet.changes:type_name -> waypoint.config.Change
+	150, // 199: waypoint.command.ConfigPolicySet.policy:type_name -> waypoint.config.Policy
+	175, // 200: waypoint.command.ForkCopy.variables:type_name -> waypoint.config.Change
+	181, // 201: waypoint.command.ForkCopy.secrets:type_name -> waypoint.project.SecretUpdate
+	187, // 202: waypoint.command.ForkCopy.sites:type_name -> waypoint.hostname.Site
+	59,  // 203: waypoint.command.ForkCopy.artifacts:type_name -> waypoint.command.ArtifactCopy
+	151, // 204: waypoint.command.BuildCreate.build:type_name -> waypoint.deployment.Build
+	165, // 205: waypoint.command.BuildFinish.fence:type_name -> waypoint.deployment.Fence
+	152, // 206: waypoint.command.BuildFinish.artifact:type_name -> waypoint.deployment.Artifact
+	153, // 207: waypoint.command.DeploymentCreate.deployment:type_name -> waypoint.deployment.Deployment
+	147, // 208: waypoint.command.DeploymentCreate.token:type_name -> waypoint.auth.Token
+	165, // 209: waypoint.command.DeploymentFinish.fence:type_name -> waypoint.deployment.Fence
+	165, // 210: waypoint.command.DeploymentDestroy.fence:type_name -> waypoint.deployment.Fence
+	165, // 211: waypoint.command.DeploymentScale.fence:type_name -> waypoint.deployment.Fence
+	154, // 212: waypoint.command.ReleaseCreate.release:type_name -> waypoint.deployment.Release
+	165, // 213: waypoint.command.ReleaseFinish.fence:type_name -> waypoint.deployment.Fence
+	188, // 214: waypoint.command.InstanceAttach.instance:type_name -> waypoint.deployment.Instance
+	189, // 215: waypoint.command.InstanceUpdate.state:type_name -> waypoint.deployment.InstanceState
+	190, // 216: waypoint.command.InstanceUpdate.phase:type_name -> waypoint.deployment.Phase
+	143, // 217: waypoint.command.DeploymentsSleep.deployments:type_name -> waypoint.command.DeploymentsSleep.Deployment
+	144, // 218: waypoint.command.RestartGrant.instances:type_name -> waypoint.command.RestartGrant.Instance
+	191, // 219: waypoint.command.ExecStart.session:type_name -> waypoint.exec.Session
+	174, // 220: waypoint.command.ExecEnd.ended_at:type_name -> google.protobuf.Timestamp
+	192, // 221: waypoint.command.ExecEnd.exit:type_name -> waypoint.exec.Exit
+	193, // 222: waypoint.command.RunnerAttach.runner:type_name -> waypoint.runner.Runner
+	165, // 223: waypoint.command.SwarmSet.fence:type_name -> waypoint.deployment.Fence
+	194, // 224: waypoint.command.JobSubmit.spec:type_name -> waypoint.job.Spec
+	195, // 225: waypoint.command.JobAssign.credential:type_name -> waypoint.job.Credential
+	165, // 226: waypoint.command.JobStage.fence:type_name -> waypoint.deployment.Fence
+	196, // 227: waypoint.command.JobStage.stage:type_name -> waypoint.job.Stage
+	165, // 228: waypoint.command.JobFinish.fence:type_name -> waypoint.deployment.Fence
+	197, // 229: waypoint.command.JobFinish.state:type_name -> waypoint.job.State
+	198, // 230: waypoint.command.JobFinish.report:type_name -> waypoint.job.Report
+	165, // 231: waypoint.command.JobExpire.fence:type_name -> waypoint.deployment.Fence
+	199, // 232: waypoint.command.Prune.instance_age:type_name -> google.protobuf.Duration
+	167, // 233: waypoint.command.Prune.apps:type_name -> waypoint.app.Ref
+	156, // 234: waypoint.command.HostnameAdd.hostname:type_name -> waypoint.hostname.Hostname
+	167, // 235: waypoint.command.LabelsReserve.app:type_name -> waypoint.app.Ref
+	165, // 236: waypoint.command.LabelsReserve.fence:type_name -> waypoint.deployment.Fence
+	156, // 237: waypoint.command.HostnameRedirect.hostname:type_name -> waypoint.hostname.Hostname
+	167, // 238: waypoint.command.PathAdd.app:type_name -> waypoint.app.Ref
+	167, // 239: waypoint.command.RulesSet.app:type_name -> waypoint.app.Ref
+	165, // 240: waypoint.command.RulesSet.fence:type_name -> waypoint.deployment.Fence
+	200, // 241: waypoint.command.RulesSet.rules:type_name -> waypoint.hostname.Rules
+	167, // 242: waypoint.command.MaintenanceSet.app:type_name -> waypoint.app.Ref
+	199, // 243: waypoint.command.MaintenanceSet.retry_after:type_name -> google.protobuf.Duration
+	201, // 244: waypoint.command.PortRangesChange.change:type_name -> waypoint.port.ChangeRangesRequest
+	98,  // 245: waypoint.command.PortsReport.ports:type_name -> waypoint.command.PortResult
+	167, // 246: waypoint.command.ScheduleDue.app:type_name -> waypoint.app.Ref
+	174, // 247: waypoint.command.ScheduleDue.due_at:type_name -> google.protobuf.Timestamp
+	174, // 248: waypoint.command.ScheduleDue.until:type_name -> google.protobuf.Timestamp
+	167, // 249: waypoint.command.ScheduleStart.app:type_name -> waypoint.app.Ref
+	167, // 250: waypoint.command.ScheduleStop.app:type_name -> waypoint.app.Ref
+	202, // 251: waypoint.command.ScheduleReport.state:type_name -> waypoint.schedule.State
+	203, // 252: waypoint.command.ScheduleReport.output:type_name -> waypoint.schedule.Output
+	157, // 253: waypoint.command.URLSettingsSet.settings:type_name -> waypoint.hostname.Settings
+	176, // 254: waypoint.command.CertificatePut.certificate:type_name -> waypoint.hostname.Certificate
+	204, // 255: waypoint.command.ChallengeSet.challenge:type_name -> waypoint.hostname.Challenge
+	160, // 256: waypoint.command.NotifyAdd.target:type_name -> waypoint.notify.Target
+	205, // 257: waypoint.command.NotifyTest.event:type_name -> waypoint.notify.Event
+	206, // 258: waypoint.command.NotifyAlerts.alerts:type_name -> waypoint.notify.Alert
+	174, // 259: waypoint.command.NotifyAttempt.retry_at:type_name -> google.protobuf.Timestamp
+	174, // 260: waypoint.command.NotifyAttempt.paced_until:type_name -> google.protobuf.Timestamp
+	174, // 261: waypoint.command.NotifyReport.retry_at:type_name -> google.protobuf.Timestamp
+	174, // 262: waypoint.command.PostAttempt.retry_at:type_name -> google.protobuf.Timestamp
+	174, // 263: waypoint.command.PostReport.retry_at:type_name -> google.protobuf.Timestamp
+	174, // 264: waypoint.command.PostReport.post_retry_at:type_name -> google.protobuf.Timestamp
+	207, // 265: waypoint.command.LockTxn.txn:type_name -> waypoint.lock.TxnRequest
+	208, // 266: waypoint.command.LockExpire.leases:type_name -> waypoint.lock.Lease
+	3,   // 267: waypoint.command.Request.result:type_name -> waypoint.command.Result
+	174, // 268: waypoint.command.Request.at:type_name -> google.protobuf.Timestamp
+	167, // 269: waypoint.command.Counters.app:type_name -> waypoint.app.Ref
+	174, // 270: waypoint.command.Counters.active_at:type_name -> google.protobuf.Timestamp
+	174, // 271: waypoint.command.Counters.created_at:type_name -> google.protobuf.Timestamp
+	124, // 272: waypoint.command.SnapshotEnd.tables:type_name -> waypoint.command.TableRows
+	209, // 273: waypoint.command.MachineSettingsSet.change:type_name -> waypoint.machine.SetSettingsRequest
+	162, // 274: waypoint.command.MachineRegister.machine:type_name -> waypoint.machine.Machine
+	147, // 275: waypoint.command.MachineRegister.token:type_name -> waypoint.auth.Token
+	210, // 276: waypoint.command.MachineLabel.request:type_name -> waypoint.machine.LabelRequest
+	211, // 277: waypoint.command.MachineReport.facts:type_name -> waypoint.machine.Facts
+	212, // 278: waypoint.command.MachineDrain.reason:type_name -> waypoint.machine.Drain.Reason
+	213, // 279: waypoint.command.MachineProgress.phase:type_name -> waypoint.machine.Drain.Phase
+	214, // 280: waypoint.command.CopiesProvide.request:type_name -> waypoint.copies.ProvideRequest
+	215, // 281: waypoint.command.CopiesReport.request:type_name -> waypoint.copies.ReportRequest
+	216, // 282: waypoint.command.CopiesConfirmers.request:type_name -> waypoint.copies.SetConfirmersRequest
+	217, // 283: waypoint.command.CopiesSnapshot.request:type_name -> waypoint.copies.TakeSnapshotRequest
+	218, // 284: waypoint.command.CopiesPlaced.request:type_name -> waypoint.copies.PlacedRequest
+	219, // 285: waypoint.command.CopiesMove.request:type_name -> waypoint.copies.MoveRequest
+	220, // 286: waypoint.command.CopiesRestore.request:type_name -> waypoint.copies.RestoreRequest
+	221, // 287: waypoint.command.CopiesRemove.request:type_name -> waypoint.copies.RemoveRequest
+	288, // [288:288] is the sub-list for method output_type
+	288, // [288:288] is the sub-list for method input_type
+	288, // [288:288] is the sub-list for extension type_name
+	288, // [288:288] is the sub-list for extension extendee
+	0,   // [0:288] is the sub-list for field type_name
 }
 
 func init() { file_api_commandpb_command_proto_init() }
@@ -11617,6 +11967,10 @@ func file_api_commandpb_command_proto_init() {
 		(*Command_AppDestroy)(nil),
 		(*Command_SecretsUpdate)(nil),
 		(*Command_SecretsChange)(nil),
+		(*Command_ForkBegin)(nil),
+		(*Command_ForkCopy)(nil),
+		(*Command_ForkFinish)(nil),
+		(*Command_WorkspaceForget)(nil),
 		(*Command_SourceReport)(nil),
 		(*Command_SourceAsk)(nil),
 		(*Command_PreviewConfigure)(nil),
@@ -11720,14 +12074,14 @@ func file_api_commandpb_command_proto_init() {
 		(*PreviewReport_Gone)(nil),
 		(*PreviewReport_Problem)(nil),
 	}
-	file_api_commandpb_command_proto_msgTypes[97].OneofWrappers = []any{}
+	file_api_commandpb_command_proto_msgTypes[102].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_commandpb_command_proto_rawDesc), len(file_api_commandpb_command_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   139,
+			NumMessages:   144,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -331,7 +331,8 @@ type Spec struct {
 	// wanted_members is how many members the project file asks for, or 0 if it does not say. It is unset if a release
 	// before 0.3 has recorded the spec.
 	WantedMembers *uint32 `protobuf:"varint,260,opt,name=wanted_members,json=wantedMembers,proto3,oneof" json:"wanted_members,omitempty"`
-	Login         *Login  `protobuf:"bytes,340,opt,name=login,proto3" json:"login,omitempty"` // unset: the engine's defaults. Since node version 5
+	Login         *Login  `protobuf:"bytes,340,opt,name=login,proto3" json:"login,omitempty"`            // unset: the engine's defaults. Since node version 5
+	Disposable    bool    `protobuf:"varint,420,opt,name=disposable,proto3" json:"disposable,omitempty"` // it is in a fork or a preview, and has one member and no backups. Since node version 5
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -462,6 +463,13 @@ func (x *Spec) GetLogin() *Login {
 		return x.Login
 	}
 	return nil
+}
+
+func (x *Spec) GetDisposable() bool {
+	if x != nil {
+		return x.Disposable
+	}
+	return false
 }
 
 // Login is how apps log in, if the project file says so.
@@ -681,10 +689,11 @@ func (x *Member) GetMachine() string {
 // Origin is the backup that a database was restored from.
 type Origin struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`     // of the other database, or the location of its backups
-	Store         *backuppb.Store        `protobuf:"bytes,2,opt,name=store,proto3" json:"store,omitempty"`   // without secrets
-	Volume        string                 `protobuf:"bytes,3,opt,name=volume,proto3" json:"volume,omitempty"` // with the backups, on the first member's machine, if the store has no bucket
-	At            *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=at,proto3" json:"at,omitempty"`         // unset: the end of the archive
+	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`            // of the other database, or the location of its backups
+	Store         *backuppb.Store        `protobuf:"bytes,2,opt,name=store,proto3" json:"store,omitempty"`          // without secrets
+	Volume        string                 `protobuf:"bytes,3,opt,name=volume,proto3" json:"volume,omitempty"`        // with the backups, on the first member's machine, if the store has no bucket
+	At            *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=at,proto3" json:"at,omitempty"`                // unset: the end of the archive
+	Streamed      bool                   `protobuf:"varint,420,opt,name=streamed,proto3" json:"streamed,omitempty"` // instead of a backup, a job has sent it the data of the running database
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -745,6 +754,13 @@ func (x *Origin) GetAt() *timestamppb.Timestamp {
 		return x.At
 	}
 	return nil
+}
+
+func (x *Origin) GetStreamed() bool {
+	if x != nil {
+		return x.Streamed
+	}
+	return false
 }
 
 type Secrets struct {
@@ -2129,7 +2145,7 @@ const file_api_databasepb_database_proto_rawDesc = "" +
 	"\rprevious_name\x18\x02 \x01(\tR\fpreviousName\x12\x1d\n" +
 	"\n" +
 	"partner_id\x18\x03 \x01(\tR\tpartnerId\x12\x18\n" +
-	"\apending\x18\x04 \x01(\bR\apending\"\xc7\x06\n" +
+	"\apending\x18\x04 \x01(\bR\apending\"\xe8\x06\n" +
 	"\x04Spec\x12\x16\n" +
 	"\x06engine\x18\x01 \x01(\tR\x06engine\x12$\n" +
 	"\n" +
@@ -2152,7 +2168,10 @@ const file_api_databasepb_database_proto_rawDesc = "" +
 	"extensions\x18\xd2\x01 \x03(\tB\x05\x80\xe1\x18\x80\x01R\n" +
 	"extensions\x12+\n" +
 	"\x0ewanted_members\x18\x84\x02 \x01(\rH\x00R\rwantedMembers\x88\x01\x01\x12/\n" +
-	"\x05login\x18\xd4\x02 \x01(\v2\x18.waypoint.database.LoginR\x05login\x1a=\n" +
+	"\x05login\x18\xd4\x02 \x01(\v2\x18.waypoint.database.LoginR\x05login\x12\x1f\n" +
+	"\n" +
+	"disposable\x18\xa4\x03 \x01(\bR\n" +
+	"disposable\x1a=\n" +
 	"\x0fParametersEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a<\n" +
@@ -2177,12 +2196,13 @@ const file_api_databasepb_database_proto_rawDesc = "" +
 	"\x06Member\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04host\x18\x02 \x01(\tR\x04host\x12\x18\n" +
-	"\amachine\x18\x03 \x01(\tR\amachine\"\x95\x01\n" +
+	"\amachine\x18\x03 \x01(\tR\amachine\"\xb2\x01\n" +
 	"\x06Origin\x12\x19\n" +
 	"\x04name\x18\x01 \x01(\tB\x05\xf8\xe0\x18\x80\x10R\x04name\x12,\n" +
 	"\x05store\x18\x02 \x01(\v2\x16.waypoint.backup.StoreR\x05store\x12\x16\n" +
 	"\x06volume\x18\x03 \x01(\tR\x06volume\x12*\n" +
-	"\x02at\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\x02at\"\xf7\x01\n" +
+	"\x02at\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\x02at\x12\x1b\n" +
+	"\bstreamed\x18\xa4\x03 \x01(\bR\bstreamed\"\xf7\x01\n" +
 	"\aSecrets\x12)\n" +
 	"\x10entrypoint_token\x18\x01 \x01(\tR\x0fentrypointToken\x12\x1d\n" +
 	"\n" +

@@ -405,6 +405,7 @@ type Spec struct {
 	RemoveOrphans   bool                   `protobuf:"varint,250,opt,name=remove_orphans,json=removeOrphans,proto3" json:"remove_orphans,omitempty"`    // destroy the deployments of apps that the project file no longer deploys. "up" and "deploy"; runners before 0.3 ignore it
 	SwitchDatabase  bool                   `protobuf:"varint,230,opt,name=switch_database,json=switchDatabase,proto3" json:"switch_database,omitempty"` // apps may move to an empty database, or with an older deployment to another one
 	PartOf          *deploymentpb.Fence    `protobuf:"bytes,430,opt,name=part_of,json=partOf,proto3" json:"part_of,omitempty"`                          // for a part: the attempt that waits for it, and with which it ends
+	SkipBuild       bool                   `protobuf:"varint,420,opt,name=skip_build,json=skipBuild,proto3" json:"skip_build,omitempty"`                // for "up": an app that has an artifact in the workspace deploys its newest one
 	Machine         *MachineWork           `protobuf:"bytes,260,opt,name=machine,proto3" json:"machine,omitempty"`
 	FilesVersion    uint64                 `protobuf:"varint,290,opt,name=files_version,json=filesVersion,proto3" json:"files_version,omitempty"` // use the project's stored files instead of folder; the job fails unless they have this version
 	Fork            *ForkWork              `protobuf:"bytes,300,opt,name=fork,proto3" json:"fork,omitempty"`
@@ -650,6 +651,13 @@ func (x *Spec) GetPartOf() *deploymentpb.Fence {
 		return x.PartOf
 	}
 	return nil
+}
+
+func (x *Spec) GetSkipBuild() bool {
+	if x != nil {
+		return x.SkipBuild
+	}
+	return false
 }
 
 func (x *Spec) GetMachine() *MachineWork {
@@ -2139,7 +2147,7 @@ const file_api_jobpb_job_proto_rawDesc = "" +
 	"\x06labels\x18\x03 \x03(\v2 .waypoint.job.Target.LabelsEntryB\x04\x80\xe1\x18@R\x06labels\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xd1\v\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xf1\v\n" +
 	"\x04Spec\x125\n" +
 	"\toperation\x18\x01 \x01(\x0e2\x17.waypoint.job.OperationR\toperation\x12\x18\n" +
 	"\aproject\x18\x02 \x01(\tR\aproject\x12\x10\n" +
@@ -2174,7 +2182,9 @@ const file_api_jobpb_job_proto_rawDesc = "" +
 	"\bdatabase\x18\x1b \x01(\v2\x1a.waypoint.job.DatabaseWorkR\bdatabase\x12&\n" +
 	"\x0eremove_orphans\x18\xfa\x01 \x01(\bR\rremoveOrphans\x12(\n" +
 	"\x0fswitch_database\x18\xe6\x01 \x01(\bR\x0eswitchDatabase\x124\n" +
-	"\apart_of\x18\xae\x03 \x01(\v2\x1a.waypoint.deployment.FenceR\x06partOf\x124\n" +
+	"\apart_of\x18\xae\x03 \x01(\v2\x1a.waypoint.deployment.FenceR\x06partOf\x12\x1e\n" +
+	"\n" +
+	"skip_build\x18\xa4\x03 \x01(\bR\tskipBuild\x124\n" +
 	"\amachine\x18\x84\x02 \x01(\v2\x19.waypoint.job.MachineWorkR\amachine\x12$\n" +
 	"\rfiles_version\x18\xa2\x02 \x01(\x04R\ffilesVersion\x12+\n" +
 	"\x04fork\x18\xac\x02 \x01(\v2\x16.waypoint.job.ForkWorkR\x04fork\x1a<\n" +

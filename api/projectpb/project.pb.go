@@ -972,6 +972,7 @@ type Workspace struct {
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	Projects      []string               `protobuf:"bytes,2,rep,name=projects,proto3" json:"projects,omitempty"`                 // sorted
 	ActiveAt      *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=active_at,json=activeAt,proto3" json:"active_at,omitempty"` // newest operation
+	Forks         []*Fork                `protobuf:"bytes,420,rep,name=forks,proto3" json:"forks,omitempty"`                     // for the projects in which it is a fork
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1027,6 +1028,13 @@ func (x *Workspace) GetActiveAt() *timestamppb.Timestamp {
 	return nil
 }
 
+func (x *Workspace) GetForks() []*Fork {
+	if x != nil {
+		return x.Forks
+	}
+	return nil
+}
+
 // Fork says that a workspace began as a copy of another one. Since node version 5.
 type Fork struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1036,6 +1044,7 @@ type Fork struct {
 	At            *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=at,proto3" json:"at,omitempty"`              // the time that the user has asked for; unset: when it was made
 	Complete      bool                   `protobuf:"varint,5,opt,name=complete,proto3" json:"complete,omitempty"` // all data is copied; until then, nothing is deployed
 	CreatedAt     *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=created_at,json=createdAt,proto3" json:"created_at,omitempty"`
+	JobId         string                 `protobuf:"bytes,7,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"` // of the newest job that has copied into it
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1110,6 +1119,13 @@ func (x *Fork) GetCreatedAt() *timestamppb.Timestamp {
 		return x.CreatedAt
 	}
 	return nil
+}
+
+func (x *Fork) GetJobId() string {
+	if x != nil {
+		return x.JobId
+	}
+	return ""
 }
 
 type ApplyProjectRequest struct {
@@ -2419,11 +2435,12 @@ const file_api_projectpb_project_proto_rawDesc = "" +
 	"if_version\x18\x02 \x01(\x04R\tifVersion\x12\x16\n" +
 	"\x06recipe\x18\x03 \x01(\tR\x06recipe\x12\x1a\n" +
 	"\x04text\x18\x04 \x01(\tB\x06\xf8\xe0\x18\x80\x80\x04R\x04text\x12\x1e\n" +
-	"\x06sealed\x18\x05 \x01(\fB\x06\xf8\xe0\x18\x80\x80\bR\x06sealed\"t\n" +
+	"\x06sealed\x18\x05 \x01(\fB\x06\xf8\xe0\x18\x80\x80\bR\x06sealed\"\xa3\x01\n" +
 	"\tWorkspace\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1a\n" +
 	"\bprojects\x18\x02 \x03(\tR\bprojects\x127\n" +
-	"\tactive_at\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\bactiveAt\"\xd5\x01\n" +
+	"\tactive_at\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\bactiveAt\x12-\n" +
+	"\x05forks\x18\xa4\x03 \x03(\v2\x16.waypoint.project.ForkR\x05forks\"\xec\x01\n" +
 	"\x04Fork\x12\x18\n" +
 	"\aproject\x18\x01 \x01(\tR\aproject\x12\x1c\n" +
 	"\tworkspace\x18\x02 \x01(\tR\tworkspace\x12\x12\n" +
@@ -2431,7 +2448,8 @@ const file_api_projectpb_project_proto_rawDesc = "" +
 	"\x02at\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\x02at\x12\x1a\n" +
 	"\bcomplete\x18\x05 \x01(\bR\bcomplete\x129\n" +
 	"\n" +
-	"created_at\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\tcreatedAt\"\xe9\x06\n" +
+	"created_at\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\tcreatedAt\x12\x15\n" +
+	"\x06job_id\x18\a \x01(\tR\x05jobId\"\xe9\x06\n" +
 	"\x13ApplyProjectRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x19\n" +
 	"\x04apps\x18\x02 \x03(\tB\x05\x80\xe1\x18\x80\x02R\x04apps\x12_\n" +
@@ -2645,54 +2663,55 @@ var file_api_projectpb_project_proto_depIdxs = []int32{
 	10, // 24: waypoint.project.GeneratedSecret.values:type_name -> waypoint.project.SecretValue
 	38, // 25: waypoint.project.SecretValue.created_at:type_name -> google.protobuf.Timestamp
 	38, // 26: waypoint.project.Workspace.active_at:type_name -> google.protobuf.Timestamp
-	38, // 27: waypoint.project.Fork.at:type_name -> google.protobuf.Timestamp
-	38, // 28: waypoint.project.Fork.created_at:type_name -> google.protobuf.Timestamp
-	36, // 29: waypoint.project.ApplyProjectRequest.variables:type_name -> waypoint.project.ApplyProjectRequest.VariablesEntry
-	37, // 30: waypoint.project.ApplyProjectRequest.preview_variables:type_name -> waypoint.project.ApplyProjectRequest.PreviewVariablesEntry
-	39, // 31: waypoint.project.ApplyProjectRequest.source:type_name -> waypoint.git.Source
-	2,  // 32: waypoint.project.ApplyProjectRequest.files:type_name -> waypoint.project.Files
-	0,  // 33: waypoint.project.ApplyProjectResponse.project:type_name -> waypoint.project.Project
-	6,  // 34: waypoint.project.ApplyProjectResponse.predecessor:type_name -> waypoint.project.Predecessor
-	0,  // 35: waypoint.project.GetProjectResponse.project:type_name -> waypoint.project.Project
-	6,  // 36: waypoint.project.GetProjectResponse.predecessor:type_name -> waypoint.project.Predecessor
-	2,  // 37: waypoint.project.GetFilesResponse.files:type_name -> waypoint.project.Files
-	0,  // 38: waypoint.project.GetFilesResponse.project:type_name -> waypoint.project.Project
-	0,  // 39: waypoint.project.ListProjectsResponse.projects:type_name -> waypoint.project.Project
-	6,  // 40: waypoint.project.DestroyProjectResponse.predecessor:type_name -> waypoint.project.Predecessor
-	0,  // 41: waypoint.project.AllowResponse.project:type_name -> waypoint.project.Project
-	46, // 42: waypoint.project.AllowResponse.exceeding:type_name -> waypoint.deployment.Deployment
-	12, // 43: waypoint.project.ListWorkspacesResponse.workspaces:type_name -> waypoint.project.Workspace
-	9,  // 44: waypoint.project.GetSecretsResponse.secrets:type_name -> waypoint.project.GeneratedSecret
-	11, // 45: waypoint.project.UpdateSecretsRequest.updates:type_name -> waypoint.project.SecretUpdate
-	14, // 46: waypoint.project.ProjectService.ApplyProject:input_type -> waypoint.project.ApplyProjectRequest
-	16, // 47: waypoint.project.ProjectService.GetProject:input_type -> waypoint.project.GetProjectRequest
-	16, // 48: waypoint.project.ProjectService.GetFiles:input_type -> waypoint.project.GetProjectRequest
-	19, // 49: waypoint.project.ProjectService.ListProjects:input_type -> waypoint.project.ListProjectsRequest
-	21, // 50: waypoint.project.ProjectService.DestroyProject:input_type -> waypoint.project.DestroyProjectRequest
-	25, // 51: waypoint.project.ProjectService.DestroyApp:input_type -> waypoint.project.DestroyAppRequest
-	23, // 52: waypoint.project.ProjectService.Allow:input_type -> waypoint.project.AllowRequest
-	27, // 53: waypoint.project.ProjectService.ListWorkspaces:input_type -> waypoint.project.ListWorkspacesRequest
-	29, // 54: waypoint.project.ProjectService.ListSecrets:input_type -> waypoint.project.GetSecretsRequest
-	29, // 55: waypoint.project.ProjectService.GetSecrets:input_type -> waypoint.project.GetSecretsRequest
-	31, // 56: waypoint.project.ProjectService.UpdateSecrets:input_type -> waypoint.project.UpdateSecretsRequest
-	33, // 57: waypoint.project.ProjectService.ChangeSecrets:input_type -> waypoint.project.ChangeSecretsRequest
-	15, // 58: waypoint.project.ProjectService.ApplyProject:output_type -> waypoint.project.ApplyProjectResponse
-	17, // 59: waypoint.project.ProjectService.GetProject:output_type -> waypoint.project.GetProjectResponse
-	18, // 60: waypoint.project.ProjectService.GetFiles:output_type -> waypoint.project.GetFilesResponse
-	20, // 61: waypoint.project.ProjectService.ListProjects:output_type -> waypoint.project.ListProjectsResponse
-	22, // 62: waypoint.project.ProjectService.DestroyProject:output_type -> waypoint.project.DestroyProjectResponse
-	26, // 63: waypoint.project.ProjectService.DestroyApp:output_type -> waypoint.project.DestroyAppResponse
-	24, // 64: waypoint.project.ProjectService.Allow:output_type -> waypoint.project.AllowResponse
-	28, // 65: waypoint.project.ProjectService.ListWorkspaces:output_type -> waypoint.project.ListWorkspacesResponse
-	30, // 66: waypoint.project.ProjectService.ListSecrets:output_type -> waypoint.project.GetSecretsResponse
-	30, // 67: waypoint.project.ProjectService.GetSecrets:output_type -> waypoint.project.GetSecretsResponse
-	32, // 68: waypoint.project.ProjectService.UpdateSecrets:output_type -> waypoint.project.UpdateSecretsResponse
-	34, // 69: waypoint.project.ProjectService.ChangeSecrets:output_type -> waypoint.project.ChangeSecretsResponse
-	58, // [58:70] is the sub-list for method output_type
-	46, // [46:58] is the sub-list for method input_type
-	46, // [46:46] is the sub-list for extension type_name
-	46, // [46:46] is the sub-list for extension extendee
-	0,  // [0:46] is the sub-list for field type_name
+	13, // 27: waypoint.project.Workspace.forks:type_name -> waypoint.project.Fork
+	38, // 28: waypoint.project.Fork.at:type_name -> google.protobuf.Timestamp
+	38, // 29: waypoint.project.Fork.created_at:type_name -> google.protobuf.Timestamp
+	36, // 30: waypoint.project.ApplyProjectRequest.variables:type_name -> waypoint.project.ApplyProjectRequest.VariablesEntry
+	37, // 31: waypoint.project.ApplyProjectRequest.preview_variables:type_name -> waypoint.project.ApplyProjectRequest.PreviewVariablesEntry
+	39, // 32: waypoint.project.ApplyProjectRequest.source:type_name -> waypoint.git.Source
+	2,  // 33: waypoint.project.ApplyProjectRequest.files:type_name -> waypoint.project.Files
+	0,  // 34: waypoint.project.ApplyProjectResponse.project:type_name -> waypoint.project.Project
+	6,  // 35: waypoint.project.ApplyProjectResponse.predecessor:type_name -> waypoint.project.Predecessor
+	0,  // 36: waypoint.project.GetProjectResponse.project:type_name -> waypoint.project.Project
+	6,  // 37: waypoint.project.GetProjectResponse.predecessor:type_name -> waypoint.project.Predecessor
+	2,  // 38: waypoint.project.GetFilesResponse.files:type_name -> waypoint.project.Files
+	0,  // 39: waypoint.project.GetFilesResponse.project:type_name -> waypoint.project.Project
+	0,  // 40: waypoint.project.ListProjectsResponse.projects:type_name -> waypoint.project.Project
+	6,  // 41: waypoint.project.DestroyProjectResponse.predecessor:type_name -> waypoint.project.Predecessor
+	0,  // 42: waypoint.project.AllowResponse.project:type_name -> waypoint.project.Project
+	46, // 43: waypoint.project.AllowResponse.exceeding:type_name -> waypoint.deployment.Deployment
+	12, // 44: waypoint.project.ListWorkspacesResponse.workspaces:type_name -> waypoint.project.Workspace
+	9,  // 45: waypoint.project.GetSecretsResponse.secrets:type_name -> waypoint.project.GeneratedSecret
+	11, // 46: waypoint.project.UpdateSecretsRequest.updates:type_name -> waypoint.project.SecretUpdate
+	14, // 47: waypoint.project.ProjectService.ApplyProject:input_type -> waypoint.project.ApplyProjectRequest
+	16, // 48: waypoint.project.ProjectService.GetProject:input_type -> waypoint.project.GetProjectRequest
+	16, // 49: waypoint.project.ProjectService.GetFiles:input_type -> waypoint.project.GetProjectRequest
+	19, // 50: waypoint.project.ProjectService.ListProjects:input_type -> waypoint.project.ListProjectsRequest
+	21, // 51: waypoint.project.ProjectService.DestroyProject:input_type -> waypoint.project.DestroyProjectRequest
+	25, // 52: waypoint.project.ProjectService.DestroyApp:input_type -> waypoint.project.DestroyAppRequest
+	23, // 53: waypoint.project.ProjectService.Allow:input_type -> waypoint.project.AllowRequest
+	27, // 54: waypoint.project.ProjectService.ListWorkspaces:input_type -> waypoint.project.ListWorkspacesRequest
+	29, // 55: waypoint.project.ProjectService.ListSecrets:input_type -> waypoint.project.GetSecretsRequest
+	29, // 56: waypoint.project.ProjectService.GetSecrets:input_type -> waypoint.project.GetSecretsRequest
+	31, // 57: waypoint.project.ProjectService.UpdateSecrets:input_type -> waypoint.project.UpdateSecretsRequest
+	33, // 58: waypoint.project.ProjectService.ChangeSecrets:input_type -> waypoint.project.ChangeSecretsRequest
+	15, // 59: waypoint.project.ProjectService.ApplyProject:output_type -> waypoint.project.ApplyProjectResponse
+	17, // 60: waypoint.project.ProjectService.GetProject:output_type -> waypoint.project.GetProjectResponse
+	18, // 61: waypoint.project.ProjectService.GetFiles:output_type -> waypoint.project.GetFilesResponse
+	20, // 62: waypoint.project.ProjectService.ListProjects:output_type -> waypoint.project.ListProjectsResponse
+	22, // 63: waypoint.project.ProjectService.DestroyProject:output_type -> waypoint.project.DestroyProjectResponse
+	26, // 64: waypoint.project.ProjectService.DestroyApp:output_type -> waypoint.project.DestroyAppResponse
+	24, // 65: waypoint.project.ProjectService.Allow:output_type -> waypoint.project.AllowResponse
+	28, // 66: waypoint.project.ProjectService.ListWorkspaces:output_type -> waypoint.project.ListWorkspacesResponse
+	30, // 67: waypoint.project.ProjectService.ListSecrets:output_type -> waypoint.project.GetSecretsResponse
+	30, // 68: waypoint.project.ProjectService.GetSecrets:output_type -> waypoint.project.GetSecretsResponse
+	32, // 69: waypoint.project.ProjectService.UpdateSecrets:output_type -> waypoint.project.UpdateSecretsResponse
+	34, // 70: waypoint.project.ProjectService.ChangeSecrets:output_type -> waypoint.project.ChangeSecretsResponse
+	59, // [59:71] is the sub-list for method output_type
+	47, // [47:59] is the sub-list for method input_type
+	47, // [47:47] is the sub-list for extension type_name
+	47, // [47:47] is the sub-list for extension extendee
+	0,  // [0:47] is the sub-list for field type_name
 }
 
 func init() { file_api_projectpb_project_proto_init() }
