@@ -114,8 +114,8 @@ func (n Network) keepNames(ctx context.Context, up *uplink.Uplink, warn func(str
 
 // RunHelper runs the helper that the arguments name, and reports whether they name one. Platforms use these helpers
 // beside an instance: "--relay DIR SERVER..." (see package relay), "--own-hosts" (see grantFiles), "--fresh-hosts"
-// (see hosts.CheckFresh) and "--copy FROM TO" (see copytree.Copy). The entrypoint itself starts the two helpers of
-// package sidecar.
+// (see hosts.CheckFresh), and "--copy FROM TO" and "--clone FROM TO" (see package copytree). The entrypoint itself
+// starts the two helpers of package sidecar.
 func RunHelper(ctx context.Context, args []string) (asked bool, err error) {
 	switch {
 	case len(args) == 1 && args[0] == "--own-hosts":
@@ -128,6 +128,8 @@ func RunHelper(ctx context.Context, args []string) (asked bool, err error) {
 		return true, runSidecar(ctx, args[1:])
 	case len(args) == 3 && args[0] == "--copy":
 		return true, copytree.Copy(args[1], args[2])
+	case len(args) == 3 && args[0] == "--clone":
+		return true, copytree.Clone(args[1], args[2])
 	case len(args) > 2 && args[0] == "--relay":
 		ctx, stop := signal.NotifyContext(ctx, syscall.SIGTERM, syscall.SIGINT)
 		defer stop()

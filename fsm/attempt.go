@@ -139,6 +139,7 @@ func endAttempt(o *op, row *jobpb.Job, reason string) {
 	failBuilds(o, fence, text)
 	failDeployments(o, fence, text)
 	failReleases(o, fence, text)
+	cancelParts(o, row)
 }
 
 func failBuilds(o *op, fence *deploymentpb.Fence, reason string) {

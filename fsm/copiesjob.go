@@ -62,6 +62,9 @@ func copiesProvide(o *op, c *commandpb.CopiesProvide) (*commandpb.Result, error)
 	if request.GetName() == "" || options.GetCopies() < 1 || options.GetCopies() > maxCopies {
 		return nil, errs.New(errs.Invalid, "a volume needs a name, and from 1 to %d copies", maxCopies)
 	}
+	if o.IsDisposable(spec.GetProject(), spec.GetWorkspace()) {
+		options = options.Disposable()
+	}
 	source := request.GetFillSource()
 	writer := cmp.Or(request.GetWriter(), v.GetWriter())
 	isOtherFill := source != "" && (source != v.GetFill().GetSource() || writer != v.GetWriter())
@@ -87,7 +90,7 @@ func copiesProvide(o *op, c *commandpb.CopiesProvide) (*commandpb.Result, error)
 	return saveCopies(o, v), nil
 }
 
-// createCopies makes a volume. Unless it has to be filled first, it gets its record in the project at once.
+// createCopies makes a volume.
 func createCopies(o *op, c *commandpb.CopiesProvide, options *copiespb.Options) (*commandpb.Result, error) {
 	spec := o.caller.job.GetSpec()
 	v := &copiespb.Volume{
@@ -105,6 +108,12 @@ func createCopies(o *op, c *commandpb.CopiesProvide, options *copiespb.Options) 
 		}
 		v.Fill = &copiespb.Fill{Source: source, Pass: 1}
 	}
+	return addCopies(o, c.GetRequest().GetPlacement(), v)
+}
+
+// addCopies stores a new volume, whose writer must match the rules of placement. Unless the volume has to be filled
+// first, it gets its record in the project at once.
+func addCopies(o *op, placement []string, v *copiespb.Volume) (*commandpb.Result, error) {
 	if v.GetId() == "" || o.Copies(v.GetId()) != nil {
 		return nil, errs.New(errs.AlreadyExists, "volume id %q is empty or already in use", v.GetId())
 	}
@@ -114,7 +123,7 @@ func createCopies(o *op, c *commandpb.CopiesProvide, options *copiespb.Options) 
 	isFilling := func(other *copiespb.Volume) bool { return other.GetFill() != nil }
 	others := slices.DeleteFunc(o.CopiesOfWorkspace(v.GetProject(), v.GetWorkspace()), isFilling)
 	w := world(o, v)
-	w.Placement[v.GetId()] = c.GetRequest().GetPlacement()
+	w.Placement[v.GetId()] = placement
 	if err := w.Create(v, others); err != nil {
 		return nil, err
 	}

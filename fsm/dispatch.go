@@ -136,6 +136,8 @@ func addDataKinds(k kinds) {
 	add(k, nodeVersion4, volumeConfigure, aboutApp)
 	add(k, nodeVersion4, volumeReport, aboutVolumeJob)
 	add(k, nodeVersion5, volumeObserve, aboutObservation)
+	add(k, nodeVersion5, volumeFork, aboutCallingJob)
+	add(k, nodeVersion5, volumesDrop, aboutCallingJob)
 	add(k, nodeVersion4, lockTxn, aboutToken)
 	add(k, nodeVersion4, lockGrant, aboutToken)
 	add(k, nodeVersion4, lockRevoke, aboutToken)

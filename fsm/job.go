@@ -127,6 +127,9 @@ func checkSpec(o *op, c *commandpb.JobSubmit) error {
 	if err := o.checkApp(spec.GetProject(), spec.GetApp()); err != nil {
 		return err
 	}
+	if spec.IsPart() && o.active(nodeVersion5) {
+		return checkPart(o, spec)
+	}
 	if spec.PlacesVolumes() && o.active(nodeVersion5) {
 		return o.leaderOnly()
 	}
@@ -220,7 +223,7 @@ func checkRunner(o *op, id string, job *jobpb.Job) error {
 		return errs.New(errs.Conflict, "runner %s is not attached", id)
 	case !matchesTarget(runner, job.GetSpec().GetTarget()) && !(o.active(nodeVersion3) && o.RestoresHere(runner, job)):
 		return errs.New(errs.Conflict, "the job is not for runner %s", id)
-	case job.GetSpec().PlacesVolumes() && o.active(nodeVersion5): // It needs no free slot.
+	case !job.GetSpec().NeedsSlot() && o.active(nodeVersion5):
 	case runner.GetSlots() > 0 && len(o.JobsWorkedOn(id)) >= int(runner.GetSlots()):
 		return errs.New(errs.Conflict, "runner %s has all the work it can take", id)
 	}

@@ -39,6 +39,10 @@ func volumeConfigure(o *op, c *commandpb.VolumeConfigure) (*commandpb.Result, er
 	if err := cmp.Or(o.checkRef(c.GetApp()), o.checkFence(c.GetFence())); err != nil {
 		return nil, err
 	}
+	if len(c.GetSchedules()) > 0 && o.IsDisposable(c.GetApp().GetProject(), c.GetApp().GetWorkspace()) {
+		return nil, errs.New(errs.Conflict, "workspace %s is a fork or a preview, whose volumes have no backups: "+
+			"deploy with release 0.3 or newer", c.GetApp().GetWorkspace())
+	}
 	old := o.Project(c.GetApp().GetProject())
 	row := proto.CloneOf(old)
 	for _, b := range row.GetBackups() {

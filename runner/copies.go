@@ -14,13 +14,14 @@ import (
 func (o *operation) copies(app *apppb.Ref) *volumes.Copies {
 	registration := o.attempt.registration
 	return &volumes.Copies{
-		API:       o.copiesAPI,
-		Fence:     o.fence,
-		Project:   app.GetProject(),
-		Workspace: app.GetWorkspace(),
-		Since:     registration.GetPredecessor().GetInheritance().GetVolumesSince(),
-		Default:   int(registration.GetVolumeCopies()),
-		Output:    o.attempt,
+		API:        o.copiesAPI,
+		Fence:      o.fence,
+		Project:    app.GetProject(),
+		Workspace:  app.GetWorkspace(),
+		Since:      registration.GetPredecessor().GetInheritance().GetVolumesSince(),
+		Default:    int(registration.GetVolumeCopies()),
+		Disposable: registration.GetFork() != nil || registration.GetPreview() != nil || o.spec.GetFork() != nil,
+		Output:     o.attempt,
 	}
 }
 

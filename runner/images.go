@@ -17,7 +17,7 @@ func (r *Runner) openImages() (serve func(context.Context) error, err error) {
 	if err != nil {
 		return nil, err
 	}
-	registry, err := images.New(images.Config{
+	r.registry, err = images.New(images.Config{
 		Dir:    dir,
 		Conn:   r.config.Client.Conn(),
 		Logger: r.config.Logger.Named("images"),
@@ -26,7 +26,7 @@ func (r *Runner) openImages() (serve func(context.Context) error, err error) {
 	if err != nil {
 		return nil, err
 	}
-	return registry.Run, nil
+	return r.registry.Run, nil
 }
 
 // prefetchImages runs engine.PrefetchImages once the runner has attached, because the images come through the cluster.

@@ -84,6 +84,8 @@ func (o *operation) run(ctx context.Context) error {
 		return scaleStage{o}.run(ctx)
 	case jobpb.Operation_OPERATION_RESTORE:
 		return restoreStage{o}.run(ctx)
+	case jobpb.Operation_OPERATION_WORKSPACE_PART:
+		return partStage{o}.run(ctx)
 	case jobpb.Operation_OPERATION_SWARM:
 		return swarmStage{o}.run(ctx)
 	case jobpb.Operation_OPERATION_MACHINE:

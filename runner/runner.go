@@ -23,6 +23,7 @@ import (
 	"waypoint/errs"
 	"waypoint/internal/ids"
 	"waypoint/runner/databases"
+	"waypoint/runner/images"
 	"waypoint/runner/plugin"
 	"waypoint/runner/plugin/docker/engine"
 	"waypoint/runner/swarm"
@@ -88,6 +89,7 @@ type Runner struct {
 	backupConns sync.WaitGroup           // the connections to the backups that this machine keeps
 	servers     atomic.Pointer[[]string] // the addresses that entrypoints may use; nil before the first welcome
 	swarm       *swarmMember             // nil if this runner leaves its engine alone
+	registry    *images.Registry         // nil if this runner serves no images
 
 	measuringDisks atomic.Bool // reportDisks is measuring, or hangs
 

@@ -16,30 +16,34 @@ import (
 type volumeStage struct{ *operation }
 
 func (s volumeStage) run(ctx context.Context) error {
-	job := &volumes.Job{
-		Conn:       s.config.Client.Conn(),
-		Fence:      s.fence,
-		Spec:       s.spec,
-		AssignedAt: s.attempt.job.GetAssignedAt().AsTime(),
-		Host:       s.config.Host,
-		Copies:     s.copies(s.appRef("")),
-		App:        s.appOf(s.appRef("")),
-		Entrypoint: s.config.findEntrypoint,
-		Output:     s.attempt,
-		Hide:       s.hide,
-	}
-	verb, run := "restore", job.Restore
+	verb, run := "restore", (*volumes.Job).Restore
 	switch s.spec.GetOperation() {
 	case jobpb.Operation_OPERATION_VOLUME_BACKUP:
-		verb, run = "backup", job.Backup
+		verb, run = "backup", (*volumes.Job).Backup
 	case jobpb.Operation_OPERATION_VOLUME_TEST:
-		verb, run = "test", job.Test
+		verb, run = "test", (*volumes.Job).Test
 	}
 	name := verb + " " + s.spec.GetVolume()
-	job.Progress = func(message string) { s.updateStage(name, "", jobpb.StageState_STAGE_STATE_RUNNING, message) }
-	err := s.stage(name, "", func() (string, error) { return run(ctx) })
+	err := s.stage(name, "", func() (string, error) { return run(s.volumeJob(name), ctx) })
 	// The status of the volume shows the error next to the volume's name, so the stage's name is removed from it.
 	return errors.Unwrap(err)
+}
+
+// volumeJob describes the job to package volumes, which shows its progress in a stage.
+func (o *operation) volumeJob(stage string) *volumes.Job {
+	return &volumes.Job{
+		Conn:       o.config.Client.Conn(),
+		Fence:      o.fence,
+		Spec:       o.spec,
+		AssignedAt: o.attempt.job.GetAssignedAt().AsTime(),
+		Host:       o.config.Host,
+		Copies:     o.copies(o.appRef("")),
+		App:        o.appOf(o.appRef("")),
+		Entrypoint: o.config.findEntrypoint,
+		Output:     o.attempt,
+		Hide:       o.hide,
+		Progress:   o.progressOf(stage),
+	}
 }
 
 // serveBackups serves, in the background, a connection to the backups that this machine keeps for another machine.

@@ -45,3 +45,8 @@ func (r *Round) Compare(other *Round) int {
 
 // Time returns when the round was taken, by its writer's clock.
 func (r *Round) Time() time.Time { return time.UnixMicro(int64(r.GetSequence())) }
+
+// Disposable returns the options for a fork or a preview, where a volume has no copy that answers could wait for.
+func (o *Options) Disposable() *Options {
+	return &Options{Copies: 1, Asynchronous: true, Shared: o.GetShared()}
+}

@@ -3,6 +3,7 @@ package copytree
 import (
 	"bytes"
 	"errors"
+	"io"
 	"os"
 	"slices"
 
@@ -14,9 +15,10 @@ const (
 	bufferSize = 256 * blockSize
 )
 
-// copyContent makes a regular file of this size. It neither reads the holes of the source nor writes blocks of zeros.
-func (c *copier) copyContent(from, to string, size int64) (err error) {
-	source, err := os.Open(from)
+// copyContent copies a regular file. It neither reads the holes of the source nor writes blocks of zeros.
+func (c *copier) copyContent(from, to string) (err error) {
+	// An app may have put something else in the place of the file.
+	source, err := os.OpenFile(from, os.O_RDONLY|unix.O_NOFOLLOW|unix.O_NONBLOCK, 0)
 	if err != nil {
 		return err
 	}
@@ -26,10 +28,26 @@ func (c *copier) copyContent(from, to string, size int64) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, target.Close()) }()
+	if c.clones && reflink(source, target) {
+		return nil
+	}
+	size, err := source.Seek(0, io.SeekEnd)
+	if err != nil {
+		return err
+	}
 	for offset := nextData(source, 0, size); offset < size; {
 		part := c.buffer[:min(bufferSize, size-offset)]
-		if _, err := source.ReadAt(part, offset); err != nil {
+		n, err := source.ReadAt(part, offset)
+		if c.clones && errors.Is(err, io.EOF) { // An app has shortened the file.
+			part = part[:n]
+			size = offset + int64(n)
+		} else if err != nil {
 			return pathError("read", from, err)
+		}
+		if c.clones {
+			if err := checkRoom(target); err != nil {
+				return err
+			}
 		}
 		if err := writeWithoutZeros(target, part, offset); err != nil {
 			return err

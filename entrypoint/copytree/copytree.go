@@ -17,12 +17,14 @@ import (
 // Copy copies all that is in the directory from into the directory to, which must exist and be empty. It keeps
 // owners, modes, times, hard links and extended attributes, also those of the directory itself. Blocks of zeros
 // become holes. Nothing may change the source meanwhile.
-func Copy(from, to string) error {
+func Copy(from, to string) error { return copyTree(from, to, false) }
+
+func copyTree(from, to string, clones bool) error {
 	var stat unix.Stat_t
 	if err := unix.Stat(from, &stat); err != nil {
 		return &fs.PathError{Op: "stat", Path: from, Err: err}
 	}
-	c := copier{copies: map[inode]string{}, buffer: make([]byte, bufferSize)}
+	c := copier{copies: map[inode]string{}, buffer: make([]byte, bufferSize), clones: clones}
 	if err := c.copyEntries(from, to); err != nil {
 		return err
 	}
@@ -34,6 +36,7 @@ type inode struct{ device, number uint64 }
 type copier struct {
 	copies map[inode]string // the first copy of each file that has several names
 	buffer []byte
+	clones bool // see Clone
 }
 
 func (c *copier) copyEntries(from, to string) error {
@@ -42,7 +45,12 @@ func (c *copier) copyEntries(from, to string) error {
 		return err
 	}
 	for _, entry := range entries {
-		if err := c.copyEntry(filepath.Join(from, entry.Name()), filepath.Join(to, entry.Name())); err != nil {
+		target := filepath.Join(to, entry.Name())
+		err := c.copyEntry(filepath.Join(from, entry.Name()), target)
+		if c.clones && errors.Is(err, fs.ErrNotExist) {
+			err = os.RemoveAll(target) // An app has deleted the source before any of its content was read.
+		}
+		if err != nil {
 			return err
 		}
 	}
@@ -54,15 +62,16 @@ func (c *copier) copyEntry(from, to string) error {
 	if err := unix.Lstat(from, &stat); err != nil {
 		return &fs.PathError{Op: "stat", Path: from, Err: err}
 	}
-	if stat.Mode&unix.S_IFMT != unix.S_IFDIR && stat.Nlink > 1 {
-		id := inode{uint64(stat.Dev), stat.Ino}
-		if first, found := c.copies[id]; found {
-			return pathError("link", to, unix.Linkat(unix.AT_FDCWD, first, unix.AT_FDCWD, to, 0))
-		}
-		c.copies[id] = to
+	id := inode{uint64(stat.Dev), stat.Ino}
+	hasOtherNames := stat.Mode&unix.S_IFMT != unix.S_IFDIR && stat.Nlink > 1
+	if first, found := c.copies[id]; found && hasOtherNames {
+		return pathError("link", to, unix.Linkat(unix.AT_FDCWD, first, unix.AT_FDCWD, to, 0))
 	}
 	if err := c.create(from, to, &stat); err != nil {
 		return err
+	}
+	if hasOtherNames {
+		c.copies[id] = to
 	}
 	return copyAttributes(from, to, &stat)
 }
@@ -71,7 +80,7 @@ func (c *copier) copyEntry(from, to string) error {
 func (c *copier) create(from, to string, stat *unix.Stat_t) error {
 	switch stat.Mode & unix.S_IFMT {
 	case unix.S_IFREG:
-		return c.copyContent(from, to, stat.Size)
+		return c.copyContent(from, to)
 	case unix.S_IFDIR:
 		if err := os.Mkdir(to, 0o700); err != nil {
 			return err
@@ -94,7 +103,7 @@ func copyAttributes(from, to string, stat *unix.Stat_t) error {
 		return err
 	}
 	if stat.Mode&unix.S_IFMT != unix.S_IFLNK {
-		if err := copyExtendedAttributes(from, to); err != nil {
+		if err := copyExtendedAttributes(from, to); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return fmt.Errorf("copy the extended attributes of %s: %w", from, err)
 		}
 		if err := unix.Chmod(to, uint32(stat.Mode&^unix.S_IFMT)); err != nil {

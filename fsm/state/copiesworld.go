@@ -135,8 +135,8 @@ func (tx *Tx) WritersToMove(machine string) (moving []*copiespb.Volume, stuck []
 
 func isChanging(v *copiespb.Volume) bool { return v.GetPhase() != copiespb.Volume_PHASE_ACTIVE }
 
-// isInUse reports whether a volume has a writer that is up and has the files.
-func (tx *Tx) isInUse(v *copiespb.Volume) bool {
+// IsInUse reports whether a volume has a writer that is up and has the files.
+func (tx *Tx) IsInUse(v *copiespb.Volume) bool {
 	writer := tx.Machine(v.GetWriter())
 	isUp := writer != nil && writer.GetDownSince() == nil && v.Holder(v.GetWriter()) != nil
 	return isUp && !isChanging(v) && !handover.Broken(v)

@@ -85,13 +85,14 @@ func endState(s jobpb.State) bool {
 
 // Exclusive reports whether a job needs exclusive use of its app in its workspace, or of all apps of its
 // project in that workspace. Jobs about the swarm have no project, so they exclude each other. A job that
-// places volumes waits for no other job, because apps are down until it has run.
+// places volumes waits for no other job, because apps are down until it has run. A part runs while the job
+// that has submitted it has the workspace.
 func Exclusive(spec *jobpb.Spec) bool {
 	switch spec.GetOperation() {
 	case jobpb.Operation_OPERATION_NOOP, jobpb.Operation_OPERATION_INIT:
 		return false
 	}
-	return !spec.PlacesVolumes()
+	return !spec.PlacesVolumes() && !spec.IsPart()
 }
 
 func (k key) operation(spec *jobpb.Spec, state jobpb.State) key {

@@ -106,7 +106,7 @@ func (tx *Tx) BackupObstacle(v *deploymentpb.Volume, b *volumepb.Backups) string
 	switch {
 	case v.Missing(): // Backups of an empty volume in its place would push out the good backups.
 		return missingText(v, b)
-	case v.GetHasCopies() && !tx.isInUse(tx.CopiesOf(v)):
+	case v.GetHasCopies() && !tx.IsInUse(tx.CopiesOf(v)):
 		return "scheduled backups wait until the volume has a writer again"
 	case !hasAgent && !v.GetHasCopies() && b.GetStatus().GetBackedUpAt() != nil:
 		return fmt.Sprintf("scheduled backups cannot run: no runner is connected on %s. "+

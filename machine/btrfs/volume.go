@@ -124,6 +124,18 @@ func (v *Volume) MakeLive(generation uint64, base string) error {
 	return v.store.snapshot(v.SnapshotPath(base), v.LivePath(generation), false)
 }
 
+// Fork makes the first writable subvolume of a volume from the LivePath or a SnapshotPath of another volume, and returns
+// when it is durable. The two share their blocks, but either can be changed or removed without the other.
+func Fork(origin string, v *Volume, generation uint64) error {
+	if err := cmp.Or(v.check(), checkNotNested(origin)); err != nil {
+		return err
+	}
+	if err := v.prepare(); err != nil {
+		return err
+	}
+	return v.store.snapshot(origin, v.LivePath(generation), false)
+}
+
 func (v *Volume) makeEmpty(generation uint64) (err error) {
 	if err := v.prepare(); err != nil {
 		return err
@@ -156,6 +168,14 @@ func (v *Volume) Snapshot(generation uint64, name string) error {
 		return err
 	}
 	live := v.LivePath(generation)
+	if err := checkNotNested(live); err != nil {
+		return err
+	}
+	return v.store.snapshot(live, v.SnapshotPath(name), true)
+}
+
+// checkNotNested returns an error if a snapshot of a subvolume would lack files.
+func checkNotNested(live string) error {
 	nested, err := withDir(live, hasNested)
 	if err != nil {
 		return err
@@ -165,7 +185,7 @@ func (v *Volume) Snapshot(generation uint64, name string) error {
 			"an app has made a btrfs subvolume in the volume, whose files cannot be copied: "+
 				`find it with "btrfs subvolume list -o %s", and replace it by a directory`, live)
 	}
-	return v.store.snapshot(live, v.SnapshotPath(name), true)
+	return nil
 }
 
 // Snapshots returns the names of the snapshots, sorted. Each is complete and durable.

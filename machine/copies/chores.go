@@ -145,7 +145,10 @@ func (w *writer) fill(ctx context.Context) error {
 			w.awaitNews(ctx, v, time.Hour)
 			continue
 		}
-		err := w.keeper.cfg.Engine.Fill(ctx, v, w.files.LivePath(w.generation))
+		var err error
+		if v.GetFill().GetOrigin() == nil { // A fork has had its files since it was opened.
+			err = w.keeper.cfg.Engine.Fill(ctx, v, w.files.LivePath(w.generation))
+		}
 		if err == nil {
 			err = w.confirm(ctx)
 		}

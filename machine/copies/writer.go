@@ -108,10 +108,30 @@ func (h *holder) open(ctx context.Context, files *btrfs.Volume, v *copiespb.Volu
 	if !hasBase || !isFirstTime {
 		return nil, errLacking
 	}
+	if v.GetFill().GetOrigin() != nil {
+		return stored, h.fork(ctx, files, v)
+	}
 	if err := files.MakeLive(v.GetGeneration(), base.name()); err != nil {
 		return nil, fmt.Errorf("make the writable files: %w", err)
 	}
 	return stored, nil
+}
+
+// fork makes the first files of a volume from those of another volume in the store.
+func (h *holder) fork(ctx context.Context, files *btrfs.Volume, v *copiespb.Volume) error {
+	origin := v.GetFill().GetOrigin()
+	other, err := h.keeper.files(ctx, origin.GetId())
+	if err != nil {
+		return err
+	}
+	path := other.LivePath(origin.GetGeneration())
+	if origin.GetRound() != nil {
+		path = other.SnapshotPath(roundOf(origin.GetRound()).name())
+	}
+	if err := btrfs.Fork(path, files, v.GetGeneration()); err != nil {
+		return fmt.Errorf("take a snapshot of the forked volume: %w", err)
+	}
+	return nil
 }
 
 // note changes the ledger, and wakes the writes that this confirms.

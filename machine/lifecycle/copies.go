@@ -23,12 +23,15 @@ func (d departure) planCopies(s *Summary, record *volumepb.Volume) bool {
 	case v == nil || v.GetRemoved():
 		return false
 	case !leaves(v.GetWriter()) && hasCopy:
-	case d.alive && (hasCopy || d.hasSuccessor):
+	case d.alive && (hasCopy || getsCopy(v, d.hasSuccessor)):
 		s.step("Hand %s over to a machine with a copy. Requests wait meanwhile, and nothing is lost.", name)
 	case d.alive:
 		loss := lostVolume(record, false)
 		loss.Text = fmt.Sprintf("the files of %s, of which no other machine has a copy", name)
 		loss.Avoid = `add a machine that has btrfs with "waypoint machine add"`
+		if v.GetOptions().GetCopies() == 1 {
+			loss.Avoid = "raise copies in the volume's block; a fork or a preview can be destroyed and made again"
+		}
 		s.Losses = append(s.Losses, loss)
 	case !hasCopy:
 		return false
@@ -93,6 +96,11 @@ func (c *Cluster) StrandedVolumes() (todos []*Todo) {
 // IsLeaving reports whether a machine that is being removed must still hand a volume over. If the machine has no
 // successor, a volume without another holder is given up.
 func IsLeaving(v *copiespb.Volume, machine string, hasSuccessor bool) bool {
-	hasHeir := hasSuccessor || len(v.GetHolders()) > 1
+	hasHeir := getsCopy(v, hasSuccessor) || len(v.GetHolders()) > 1
 	return v.GetWriter() == machine && hasHeir && !v.GetRemoved() && v.GetFill() == nil
+}
+
+// getsCopy reports whether the successor of a machine gets a copy of a volume that has no other holder.
+func getsCopy(v *copiespb.Volume, hasSuccessor bool) bool {
+	return hasSuccessor && v.GetOptions().GetCopies() != 1
 }

@@ -67,6 +67,12 @@ func checkOperation(ctx context.Context, spec *jobpb.Spec) error {
 	if _, known := jobpb.Operation_name[int32(op)]; !known || op == jobpb.Operation_OPERATION_UNSPECIFIED {
 		return errs.New(errs.Invalid, "the job's operation %d is unknown: use a client of the server's release", op)
 	}
+	if spec.IsPart() || spec.GetPartOf() != nil {
+		if !spec.IsPart() || call.From(ctx).Caller != policypb.Caller_CALLER_JOB {
+			return errs.New(errs.Invalid, "only the jobs that fork or destroy a workspace submit parts")
+		}
+		return nil // The state machine compares the part with the calling job.
+	}
 	if call.From(ctx).Caller == policypb.Caller_CALLER_JOB && op != jobpb.Operation_OPERATION_DESTROY {
 		return errs.New(errs.PermissionDenied, "a job may only submit jobs that destroy deployments")
 	}

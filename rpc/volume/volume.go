@@ -16,6 +16,7 @@ import (
 	"waypoint/api/commandpb"
 	"waypoint/api/deploymentpb"
 	"waypoint/api/policypb"
+	"waypoint/api/projectpb"
 	"waypoint/api/runnerpb"
 	"waypoint/api/volumepb"
 	"waypoint/errs"
@@ -57,7 +58,10 @@ type Service struct {
 func New(cfg Config) *Service { return &Service{cfg: cfg, tickets: map[string]*ticket{}} }
 
 // Register adds the service to a server.
-func (s *Service) Register(r grpc.ServiceRegistrar) { volumepb.RegisterVolumeServiceServer(r, s) }
+func (s *Service) Register(r grpc.ServiceRegistrar) {
+	volumepb.RegisterVolumeServiceServer(r, s)
+	volumepb.RegisterWorkspaceVolumeServiceServer(r, workspaceService{cfg: s.cfg})
+}
 
 // List lists volumes.
 func (s *Service) List(ctx context.Context, req *volumepb.ListRequest) (*volumepb.ListResponse, error) {
@@ -75,19 +79,23 @@ func (s *Service) List(ctx context.Context, req *volumepb.ListRequest) (*volumep
 			b := p.BackupsOf(v.GetWorkspace(), v.GetName())
 			ref := &apppb.Ref{Project: p.GetName(), App: filter.GetApp(), Workspace: v.GetWorkspace()}
 			if selects(tx, filter, ref, v, b) {
-				list = append(list, &volumepb.Volume{
-					Project: p.GetName(),
-					Volume:  v,
-					Backups: b.Public(),
-					Copies:  tx.CopiesOf(v),
-					Problem: tx.VolumeProblem(p, v, s.cfg.Now()),
-				})
+				list = append(list, describe(tx, p, v, s.cfg.Now()))
 			}
 		}
 	}
 	answer := &volumepb.ListResponse{}
 	answer.Volumes, answer.NextPageToken, err = call.Page(req, list, call.Same)
 	return answer, err
+}
+
+func describe(tx *state.Tx, p *projectpb.Project, v *deploymentpb.Volume, now time.Time) *volumepb.Volume {
+	return &volumepb.Volume{
+		Project: p.GetName(),
+		Volume:  v,
+		Backups: p.BackupsOf(v.GetWorkspace(), v.GetName()).Public(),
+		Copies:  tx.CopiesOf(v),
+		Problem: tx.VolumeProblem(p, v, now),
+	}
 }
 
 // selects reports whether a filter matches a volume. Ref has the volume's project and workspace, and the filter's app.
@@ -174,15 +182,23 @@ func (s *Service) GetWork(ctx context.Context, _ *volumepb.GetWorkRequest) (*vol
 	return work, err
 }
 
-// volumeOfJob returns the volume that the calling job is about.
+// volumeOfJob returns the volume that the calling job is about. For a part of a fork of the past, that is a volume of
+// the forked workspace.
 func volumeOfJob(ctx context.Context, tx *state.Tx) (*deploymentpb.Volume, *volumepb.Backups, error) {
-	spec := tx.Job(call.From(ctx).Attempt.GetJobId()).GetSpec()
+	job := tx.Job(call.From(ctx).Attempt.GetJobId())
+	spec := job.GetSpec()
+	workspace := spec.GetWorkspace()
+	forksBackup := spec.IsPart() && tx.WholeOf(job) != nil && spec.GetFork().GetAt() != nil
+	if forksBackup {
+		workspace = spec.GetFork().GetFrom()
+		tx = tx.For(access.Everything())
+	}
 	p := tx.Project(spec.GetProject())
-	b := p.BackupsOf(spec.GetWorkspace(), spec.GetVolume())
-	if !spec.AboutVolume() || b == nil {
+	b := p.BackupsOf(workspace, spec.GetVolume())
+	if (!spec.AboutVolume() && !forksBackup) || b == nil {
 		return nil, nil, errs.New(errs.Invalid, "only a job about a volume can do this")
 	}
-	return p.Volume(spec.GetWorkspace(), spec.GetVolume()), b, nil
+	return p.Volume(workspace, spec.GetVolume()), b, nil
 }
 
 // Report records what the calling job has done.

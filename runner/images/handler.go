@@ -238,6 +238,7 @@ func (h *handler) putManifest(r *request) error {
 			return err
 		}
 	}
+	h.store.pushes.finish(raw)
 	if err := h.cluster.copy(r.Context(), digest, name); err != nil && !errs.Is(err, errs.NotFound) {
 		h.logger.Warn("only this machine has a pushed image: it cannot be copied to another runner",
 			"repository", r.repository, "digest", digest, "error", err)
@@ -255,6 +256,7 @@ func (h *handler) getBlob(r *request) error {
 	}
 	var content io.ReadSeekCloser
 	if r.Method == http.MethodHead {
+		h.store.pushes.rely(digest)
 		content, err = h.store.open(digest)
 	} else {
 		content, err = h.cluster.open(r.Context(), digest)

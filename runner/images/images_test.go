@@ -264,7 +264,7 @@ func TestOnlyImagesInUseAreKept(t *testing.T) {
 	}
 	c.OnReadBarrier(nil)
 	for _, dir := range []string{blobs, tags} {
-		must.NoError(t, rest.eachFile(dir, func(path string, _ os.FileInfo) error { return os.Chtimes(path, time.Time{}, soon.Add(-24*time.Hour)) }))
+		must.NoError(t, rest.store.eachFile(dir, func(path string, _ os.FileInfo) error { return os.Chtimes(path, time.Time{}, soon.Add(-24*time.Hour)) }))
 	}
 	used, err := rest.pruneOnce(t.Context(), soon.Add(-2*time.Hour))
 	if err != nil || len(used) != 2 {

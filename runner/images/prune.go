@@ -83,7 +83,7 @@ func (c *cluster) deleteBefore(before time.Time) error {
 	var files int
 	var bytes int64
 	for _, dir := range []string{tags, blobs, drafts} {
-		err := c.eachFile(dir, func(path string, info fs.FileInfo) error {
+		err := c.store.eachFile(dir, func(path string, info fs.FileInfo) error {
 			if !info.ModTime().Before(before) {
 				return nil
 			}
@@ -108,7 +108,7 @@ func (c *cluster) touchTagged(deployments []string, used map[string]bool) error 
 	for _, id := range deployments {
 		exists[strings.ToLower(id)] = true
 	}
-	return c.eachFile(tags, func(path string, _ fs.FileInfo) error {
+	return c.store.eachFile(tags, func(path string, _ fs.FileInfo) error {
 		digest, name, err := readTag(path)
 		tag := name[strings.LastIndexByte(name, ':')+1:]
 		if err != nil || !exists[strings.ToLower(tag)] {
@@ -120,15 +120,15 @@ func (c *cluster) touchTagged(deployments []string, used map[string]bool) error 
 }
 
 // eachFile calls fn for the files in a folder of the store.
-func (c *cluster) eachFile(dir string, fn func(path string, info fs.FileInfo) error) error {
-	entries, err := os.ReadDir(c.store.path(dir))
+func (s *store) eachFile(dir string, fn func(path string, info fs.FileInfo) error) error {
+	entries, err := os.ReadDir(s.path(dir))
 	if err != nil {
 		return err
 	}
 	for _, entry := range entries {
 		info, err := entry.Info()
 		if err == nil {
-			err = fn(c.store.path(dir, entry.Name()), info)
+			err = fn(s.path(dir, entry.Name()), info)
 		}
 		// A file that is gone was a draft that has been committed, or a tag that has been replaced.
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {

@@ -31,7 +31,10 @@ const keepFree = 1 << 30
 
 // store keeps blobs by their digest: layers, configurations and manifests. The modification time of a file says when it
 // was last used.
-type store struct{ dir string }
+type store struct {
+	dir    string
+	pushes pushes
+}
 
 func (s *store) path(elements ...string) string {
 	return filepath.Join(append([]string{s.dir}, elements...)...)

@@ -33,9 +33,12 @@ func (r *request) created(kind string, digest v1.Hash) {
 // with a digest has the whole blob in its body.
 func (h *handler) startUpload(r *request) error {
 	query := r.URL.Query()
-	if mount, err := parseDigest(query.Get("mount")); err == nil && h.store.touch(mount) == nil {
-		r.created("blobs", mount)
-		return nil
+	if mount, err := parseDigest(query.Get("mount")); err == nil {
+		h.store.pushes.rely(mount)
+		if h.store.touch(mount) == nil {
+			r.created("blobs", mount)
+			return nil
+		}
 	}
 	file, err := h.store.createDraft(uploadPrefix)
 	if err != nil {
@@ -156,6 +159,7 @@ func (h *handler) finishUpload(r *request) error {
 		return err
 	}
 	return h.receive(r, func(path string, _ int64) error {
+		h.store.pushes.rely(digest)
 		if err := h.store.commitDraft(path, digest); err != nil {
 			return errors.Join(err, os.Remove(path))
 		}

@@ -41,6 +41,8 @@ type Copies struct {
 	Since uint32
 	// Default is how many machines keep a new volume whose block does not say.
 	Default int
+	// Disposable is true in a fork or a preview, where one machine keeps each volume whatever its block says.
+	Disposable bool
 	// Blocks are the volume blocks of the project file. Only jobs with a project file may find or create volumes.
 	Blocks []projectfile.Volume
 	Output io.Writer
@@ -61,13 +63,17 @@ func (c *Copies) block(name string) projectfile.Volume {
 // Wish implements plugin.Copies.
 func (c *Copies) Wish(name string) plugin.VolumeWish {
 	block := c.block(name)
-	return plugin.VolumeWish{Copies: cmp.Or(block.Copies, c.Default) > 1, Asked: block.Copies > 1, Shared: block.Shared}
+	asked := block.Copies > 1 && !c.Disposable
+	return plugin.VolumeWish{Copies: cmp.Or(block.Copies, c.Default) > 1, Asked: asked, Shared: block.Shared}
 }
 
 // options returns the options that a volume is to have. It has present copies now, or 0 if it is new. Only its block
 // can take all copies away from a volume.
 func (c *Copies) options(name string, present uint32) *copiespb.Options {
 	block := c.block(name)
+	if c.Disposable {
+		return (&copiespb.Options{Shared: block.Shared}).Disposable()
+	}
 	count := uint32(block.Copies)
 	if count == 0 && c.Default > 1 {
 		count = uint32(c.Default)
@@ -168,13 +174,17 @@ func (c *Copies) Create(ctx context.Context, name, writer string, placement []st
 	if v.GetFill() != nil {
 		return plugin.Volume{}, errHalfFilled(v)
 	}
-	var holders []string
-	for _, h := range v.GetHolders() {
-		holders = append(holders, h.GetMachine())
-	}
 	fmt.Fprintf(c.Output, "volume %s is new: it is kept on %s, and written on %s\n",
-		name, strings.Join(holders, ", "), v.GetWriter())
+		name, holderNames(v), v.GetWriter())
 	return describe(v), nil
+}
+
+func holderNames(v *copiespb.Volume) string {
+	var names []string
+	for _, h := range v.GetHolders() {
+		names = append(names, h.GetMachine())
+	}
+	return strings.Join(names, ", ")
 }
 
 func errHalfFilled(v *copiespb.Volume) error {
@@ -341,6 +351,23 @@ func (c *Copies) takeSnapshot(
 		}
 		return "", nil
 	})
+}
+
+// AwaitDeletion waits until the machines have deleted all volumes of the workspace, which must be removed.
+func (c *Copies) AwaitDeletion(ctx context.Context) error {
+	deadline := time.Now().Add(writerLimit)
+	pause := backoff.New(20*time.Millisecond, time.Second)
+	for {
+		answer, err := c.API.List(ctx, &copiespb.ListRequest{Project: c.Project, Workspace: c.Workspace})
+		if err != nil || len(answer.GetVolumes()) == 0 {
+			return err
+		}
+		if time.Now().After(deadline) || pause.Wait(ctx) != nil {
+			v := answer.GetVolumes()[0]
+			return errs.New(errs.Deadline, `volume %s is not deleted yet on %s: see "waypoint machine list", and try again`,
+				v.GetName(), holderNames(v))
+		}
+	}
 }
 
 // await reads a volume until missing returns "" or an error, for at most limit. Otherwise missing returns what is still

@@ -1,6 +1,7 @@
 package volumes
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -247,7 +248,7 @@ func (j *openJob) findCopies(ctx context.Context, toolbox *dockervolume.Toolbox)
 		return nil, err
 	}
 	slices.SortStableFunc(all, func(a, b backupCopy) int { return b.Time.Compare(a.Time) })
-	until := j.Spec.GetBackupAt()
+	until := cmp.Or(j.Spec.GetBackupAt(), j.Spec.GetFork().GetAt())
 	at := slices.IndexFunc(all, func(c backupCopy) bool { return until == nil || !c.Time.After(until.AsTime()) })
 	if at < 0 {
 		oldest := all[len(all)-1]

@@ -1,6 +1,7 @@
 // Package volumes is what a runner does for the volumes of apps: it backs them up with restic, to a bucket or to other
 // machines, tests and restores these backups, and tells the cluster which volumes its machine has. It also gives
-// deployments their volumes with copies, and sends the apps after these when they change their writer.
+// deployments their volumes with copies, and sends the apps after these when they change their writer. And it
+// copies volumes of both kinds for a fork of their workspace.
 //
 // It must not know how jobs reach a runner, nor when backups are due: the leader decides that.
 package volumes

@@ -100,6 +100,11 @@ var admitted = map[string]string{
 	"waypoint.volume.VolumeService/Connect":     "job node",
 	"waypoint.volume.VolumeService/Accept":      "runner",
 
+	"waypoint.volume.WorkspaceVolumeService/ListSources":  "job",
+	"waypoint.volume.WorkspaceVolumeService/Fork":         "job",
+	"waypoint.volume.WorkspaceVolumeService/GetLeftovers": "job",
+	"waypoint.volume.WorkspaceVolumeService/Drop":         "job",
+
 	"waypoint.deployment.DeploymentService/CreateBuild":       "user job",
 	"waypoint.deployment.DeploymentService/FinishBuild":       "user job",
 	"waypoint.deployment.DeploymentService/ListBuilds":        "user job",

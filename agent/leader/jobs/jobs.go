@@ -119,7 +119,7 @@ func (j *Jobs) match(ctx context.Context, term leader.Term) error {
 
 		free := freeSlots(tx, running, assigning)
 		free.silent = j.leases.silentRunners(tx)
-		for _, a := range assignPlacing(free, assigning) {
+		for _, a := range assignWithoutSlots(free, assigning) {
 			commands.assign(ctx, a)
 		}
 		for _, a := range assign(tx.QueuedJobs(), free, newOperations(running, assigning), assigning) {

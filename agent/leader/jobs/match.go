@@ -19,6 +19,8 @@ type capacity struct {
 	free    map[string]int     // the number of free slots, by runner ID
 	total   int                // the number of free slots of all runners
 	silent  map[string]bool    // the IDs of the runners that have not started their last job
+
+	expectsParts bool // a running job forks or destroys a workspace
 }
 
 // freeSlots subtracts from the runners' slots the jobs that run and the jobs that are being assigned.
@@ -33,6 +35,7 @@ func freeSlots(tx *state.Tx, running []*jobpb.Job, assigning map[string]assignme
 		busy[a.runner]++
 	}
 	c := capacity{tx: tx, free: make(map[string]int)}
+	c.expectsParts = slices.ContainsFunc(running, func(job *jobpb.Job) bool { return job.GetSpec().HasParts() })
 	for _, runner := range tx.Runners() {
 		if runner.GetState() != runnerpb.State_STATE_ATTACHED {
 			continue
@@ -59,7 +62,7 @@ func assign(
 		return nil
 	}
 	for job := range queued {
-		if assigning[job.GetId()].job != nil || job.GetSpec().PlacesVolumes() {
+		if assigning[job.GetId()].job != nil || !job.GetSpec().NeedsSlot() {
 			continue
 		}
 		runner := c.best(job)
@@ -76,14 +79,14 @@ func assign(
 	return selected
 }
 
-// assignPlacing selects runners for the queued jobs that place volumes. Apps are down until these have run, so they
-// need no free slot. A runner is passed over if its machine or its server's is down, although it is still attached.
-func assignPlacing(c capacity, assigning map[string]assignment) (selected []assignment) {
-	if !c.tx.HasCopies() {
+// assignWithoutSlots selects runners for the queued jobs that need no free slot. A runner is passed over if its
+// machine or its server's is down, although it is still attached.
+func assignWithoutSlots(c capacity, assigning map[string]assignment) (selected []assignment) {
+	if !c.tx.HasCopies() && !c.expectsParts {
 		return nil
 	}
 	for job := range c.tx.QueuedJobs() {
-		if !job.GetSpec().PlacesVolumes() || assigning[job.GetId()].job != nil {
+		if job.GetSpec().NeedsSlot() || assigning[job.GetId()].job != nil {
 			continue
 		}
 		able := slices.DeleteFunc(slices.Clone(c.runners), func(r *runnerpb.Runner) bool {
@@ -134,6 +137,9 @@ func (c capacity) candidates(job *jobpb.Job) []*runnerpb.Runner {
 	default:
 		return c.runners
 	}
+	if beside := c.besideForkedVolumes(job); len(beside) > 0 {
+		return beside
+	}
 	able := slices.DeleteFunc(slices.Clone(c.runners), func(r *runnerpb.Runner) bool {
 		isManager := r.GetSwarmRole() == runnerpb.SwarmRole_SWARM_ROLE_MANAGER
 		return !isManager || !mayTake(r, job) || c.silent[r.GetId()] || c.tx.Drained(r.GetHost())
@@ -150,6 +156,24 @@ func (c capacity) candidates(job *jobpb.Job) []*runnerpb.Runner {
 		}
 	}
 	return c.runners
+}
+
+// besideForkedVolumes returns the runners that may take a job in a fork or a preview, on a machine with its plain
+// volumes. No user chooses the runner of a preview, and without a swarm no other runner reaches these volumes.
+func (c capacity) besideForkedVolumes(job *jobpb.Job) []*runnerpb.Runner {
+	spec := job.GetSpec()
+	if !c.tx.IsDisposable(spec.GetProject(), spec.GetWorkspace()) {
+		return nil
+	}
+	hosts := map[string]bool{}
+	for _, v := range c.tx.Project(spec.GetProject()).GetVolumes() {
+		if v.GetWorkspace() == spec.GetWorkspace() && !v.GetHasCopies() {
+			hosts[v.Agent()] = true
+		}
+	}
+	return slices.DeleteFunc(slices.Clone(c.runners), func(r *runnerpb.Runner) bool {
+		return !hosts[r.GetHost()] || !mayTake(r, job) || c.silent[r.GetId()] || c.tx.Drained(r.GetHost())
+	})
 }
 
 // mayTake reports whether the job's target allows the runner. A local runner

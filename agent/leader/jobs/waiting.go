@@ -86,7 +86,7 @@ func waitingForRunner(tx *state.Tx, job *jobpb.Job) string {
 		return fmt.Sprintf(`waiting for a runner of release %s or newer: see "waypoint runner list"`,
 			state.FirstRelease(job.GetSpec()))
 	}
-	if job.GetSpec().PlacesVolumes() {
+	if !job.GetSpec().NeedsSlot() {
 		return ""
 	}
 	capable := slices.Clone(attached)

@@ -16,7 +16,8 @@ const takeoverNews = 5 * time.Minute
 // checkCopies checks the volumes with copies, and the stores that keep them.
 func (s *scan) checkCopies() {
 	for _, v := range s.tx.AllCopies() {
-		if !v.GetRemoved() && v.GetFill() == nil && !s.tx.CopiesLeft(v) {
+		matters := !s.tx.CopiesLeft(v) && !s.tx.IsDisposable(v.GetProject(), v.GetWorkspace())
+		if !v.GetRemoved() && v.GetFill() == nil && matters {
 			s.checkVolumeWithCopies(v)
 		}
 	}

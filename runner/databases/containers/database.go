@@ -24,8 +24,8 @@ import (
 )
 
 const (
-	labelDatabase = "waypoint.database" // the database's ID, on its containers, services and volumes
-	labelMember   = "waypoint.member"   // the member's name, or "proxy", "forwarder" or "address"
+	labelDatabase = engine.LabelDatabase // the database's ID, on its containers, services and volumes
+	labelMember   = "waypoint.member"    // the member's name, or "proxy", "forwarder" or "address"
 )
 
 // Database is what a database has in an engine or its swarm: an image, members, and in a swarm a proxy.

@@ -1,6 +1,8 @@
 package files
 
 import (
+	"errors"
+	"io"
 	"net/url"
 	"os"
 	"path/filepath"
@@ -93,4 +95,40 @@ func (s store) list() []string {
 		}
 	}
 	return archives
+}
+
+// RemoveArchives removes, from a Builder's StateDir, the archives of a project for which isLeft is true. It gets the
+// image.BuildID and the name of each image. The directories of the app's workspace go too, unless an archive stays.
+func RemoveArchives(dir string, app plugin.App, isLeft func(buildID, name string) bool) (removed int, err error) {
+	entries, err := os.ReadDir(dir)
+	if errors.Is(err, os.ErrNotExist) {
+		return 0, nil
+	}
+	for _, entry := range entries {
+		id, _ := url.PathUnescape(entry.Name()) // Another name has no project.
+		project, workspace := image.ParseBuildID(id)
+		if project != app.Project {
+			continue
+		}
+		s := store(filepath.Join(dir, entry.Name()))
+		for _, archive := range s.list() {
+			if isLeft(id, nameIn(archive)) {
+				err = errors.Join(err, os.Remove(archive))
+				removed++
+			}
+		}
+		if workspace == app.Workspace && len(s.list()) == 0 {
+			err = errors.Join(err, os.RemoveAll(string(s)))
+		}
+	}
+	return removed, err
+}
+
+// nameIn returns the name of the image in an archive, or "" if the archive is damaged.
+func nameIn(archive string) string {
+	manifest, err := tarball.LoadManifest(func() (io.ReadCloser, error) { return os.Open(archive) })
+	if err != nil || len(manifest) == 0 || len(manifest[0].RepoTags) == 0 {
+		return ""
+	}
+	return manifest[0].RepoTags[0]
 }

@@ -20,3 +20,12 @@ func Repository(app plugin.App) string {
 	name := notAlphanumeric.ReplaceAllString(strings.ToLower(app.Project+"-"+app.Name), "-")
 	return "waypoint/" + strings.Trim(name, "-")
 }
+
+// ParseBuildID returns the project and the workspace in a BuildID. Both are empty if the text is none.
+func ParseBuildID(id string) (project, workspace string) {
+	parts := strings.Split(id, "/")
+	if len(parts) != 3 {
+		return "", ""
+	}
+	return parts[0], parts[2]
+}

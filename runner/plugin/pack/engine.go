@@ -20,8 +20,8 @@ import (
 	"waypoint/runner/plugin/registry"
 )
 
-// label is the label of the containers and volumes of an app's builds. Its value is image.BuildID.
-const label = "waypoint.pack"
+// Label is the label of the containers and volumes of an app's builds. Its value is image.BuildID.
+const Label = "waypoint.pack"
 
 // engine is a connection to the Docker engine for one build.
 type engine struct {
@@ -99,7 +99,7 @@ func (e *engine) pull(ctx context.Context, name string, like *engineImage) error
 	return pull.Wait(ctx)
 }
 
-func (e *engine) labels() map[string]string { return map[string]string{label: e.buildID} }
+func (e *engine) labels() map[string]string { return map[string]string{Label: e.buildID} }
 
 // copyFolder copies a folder of an image to the same place in a container. Nothing of the image runs.
 func (e *engine) copyFolder(ctx context.Context, from *engineImage, folder, to string) error {

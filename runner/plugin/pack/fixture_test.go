@@ -178,6 +178,6 @@ func (f *fixture) build(b body, output ...string) string {
 // left returns the containers and the number of volumes that the app's builds have left.
 func (f *fixture) left() (containers string, volumes int) {
 	f.Helper()
-	filter := "--filter=label=" + label + "=" + f.app.Project + "/web/default"
+	filter := "--filter=label=" + Label + "=" + f.app.Project + "/web/default"
 	return dockerd.Docker(f, "ps", "--all", "--quiet", filter), len(strings.Fields(dockerd.Docker(f, "volume", "ls", "--quiet", filter)))
 }

@@ -104,7 +104,7 @@ func TestFailedBuildsLeaveOnlyTheCache(t *testing.T) {
 	if _, err := f.try(t.Context(), body{}); err == nil || !strings.Contains(err.Error(), "a buildpack failed") || !strings.Contains(f.output.String(), "syntax error") {
 		t.Errorf("with bad sources: %v\n%s", err, &f.output)
 	}
-	dockerd.Docker(t, "create", "--label="+label+"="+image.BuildID(f.app), "busybox") // as a killed runner leaves it
+	dockerd.Docker(t, "create", "--label="+Label+"="+image.BuildID(f.app), "busybox") // as a killed runner leaves it
 	writeFiles(t, f.app.Dir, 0o600, map[string]string{"site.txt": "echo compiling; sleep 600"})
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()

@@ -62,7 +62,7 @@ func (b *build) mounts(ctx context.Context) ([]mount.Mount, error) {
 }
 
 func (b *build) labeled() client.Filters {
-	return client.Filters{}.Add("label", label+"="+b.engine.buildID)
+	return client.Filters{}.Add("label", Label+"="+b.engine.buildID)
 }
 
 // volumes returns the volume with the newest image, if there is one, and all volumes of the app's builds.

@@ -138,6 +138,9 @@ func (e *Engine) RemoveContainers(ctx context.Context, list []container.Summary)
 // anonymousName matches the names that an engine gives to anonymous volumes.
 var anonymousName = regexp.MustCompile(`^[0-9a-f]{64}$`)
 
+// IsAnonymous reports whether an engine has chosen the name of a volume.
+func IsAnonymous(volume string) bool { return anonymousName.MatchString(volume) }
+
 // AnonymousMounts returns the mounts of a container's anonymous volumes, including volumes that the container has taken
 // over from an earlier version.
 func AnonymousMounts(c container.Summary) []mount.Mount {

@@ -143,11 +143,19 @@ func (i *Inventory) removeCompanion(ctx context.Context, name string) error {
 	if i.Contains(name) || i.Volumes[companion].Labels[LabelVolumeID] == "" {
 		return nil
 	}
-	_, err := i.Engine.VolumeRemove(ctx, companion, client.VolumeRemoveOptions{})
-	if err != nil && !errdefs.IsNotFound(err) {
-		return errs.New(errs.Unavailable, "remove volume %s: %w", companion, err)
+	if err := RemoveVolume(ctx, i.Engine, companion); err != nil {
+		return err
 	}
 	delete(i.Volumes, companion)
+	return nil
+}
+
+// RemoveVolume removes a volume, which may be gone. The engine refuses if a container has it.
+func RemoveVolume(ctx context.Context, e *Engine, name string) error {
+	_, err := e.VolumeRemove(ctx, name, client.VolumeRemoveOptions{})
+	if err != nil && !errdefs.IsNotFound(err) {
+		return errs.New(errs.Unavailable, "remove volume %s: %w", name, err)
+	}
 	return nil
 }
 

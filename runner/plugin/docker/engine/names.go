@@ -17,6 +17,7 @@ const (
 	LabelApp        = "waypoint.app"
 	LabelWorkspace  = "waypoint.workspace"
 	LabelDeployment = "waypoint.deployment" // the ID of the deployment
+	LabelDatabase   = "waypoint.database"   // the ID of the database
 	LabelVersion    = "waypoint.version"    // the sequence number of the deployment
 	LabelInstance   = "waypoint.instance"   // the number of a container in its deployment, from 1
 	LabelReplicas   = "waypoint.replicas"   // how many instances a service has while it is not stopped

@@ -33,7 +33,7 @@ func (s ImageStore) Prune(ctx context.Context, app plugin.App, output io.Writer,
 	}
 	removed := 0
 	for _, names := range unusedImages(app, images, usedImages(containers), former) {
-		gone, err := s.removeImage(ctx, names)
+		gone, err := s.Remove(ctx, names)
 		if gone {
 			removed++
 		} else if err != nil {
@@ -74,7 +74,7 @@ func unusedImages(app plugin.App, images []imagetypes.Summary, used map[string]b
 func (s ImageStore) removeUntagged(ctx context.Context, id string) {
 	found, err := s.Inspect(ctx, id)
 	if err == nil && len(found.RepoTags) == 0 {
-		_, _ = s.removeImage(ctx, []string{id}) // An image that stays only takes space.
+		_, _ = s.Remove(ctx, []string{id}) // An image that stays only takes space.
 	}
 }
 
@@ -119,11 +119,31 @@ func (Images) RemovePulled(ctx context.Context, from string, keep func(digest st
 			}
 		}
 		if !kept {
-			_, err := e.Images.removeImage(ctx, digests)
+			_, err := e.Images.Remove(ctx, digests)
 			failures = append(failures, err)
 		}
 	}
 	return errors.Join(failures...)
+}
+
+// ListedImage is an image of the engine.
+type ListedImage struct {
+	ID            string
+	Tags, Digests []string // its names of both kinds
+	Labels        map[string]string
+	InUse         bool // a container has it
+}
+
+// List returns all images.
+func (s ImageStore) List(ctx context.Context) ([]ListedImage, error) {
+	images, containers, err := s.listAll(ctx)
+	used := usedImages(containers)
+	var all []ListedImage
+	for _, i := range images {
+		tags, digests := namesOf(i)
+		all = append(all, ListedImage{ID: i.ID, Tags: tags, Digests: digests, Labels: i.Labels, InUse: used[i.ID]})
+	}
+	return all, err
 }
 
 // listAll returns all images and all containers, including the containers of services.
@@ -183,9 +203,9 @@ func repositoryOf(name string) string {
 	return withoutTag(name)
 }
 
-// removeImage removes these names of an image. The engine removes the image with its last name. It is no error if a
+// Remove removes these names of an image. The engine removes the image with its last name. It is no error if a
 // container or another image still needs the image.
-func (s ImageStore) removeImage(ctx context.Context, names []string) (removed bool, err error) {
+func (s ImageStore) Remove(ctx context.Context, names []string) (removed bool, err error) {
 	for _, name := range names {
 		_, err := s.ImageRemove(ctx, name, client.ImageRemoveOptions{PruneChildren: true})
 		switch {

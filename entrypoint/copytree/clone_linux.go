@@ -1,0 +1,14 @@
+package copytree
+
+import (
+	"os"
+
+	"golang.org/x/sys/unix"
+)
+
+// reflink gives an empty file the blocks of another one, and reports whether that was possible.
+func reflink(source, target *os.File) bool {
+	return unix.IoctlFileClone(int(target.Fd()), int(source.Fd())) == nil
+}
+
+func syncFileSystem(dir *os.File) error { return unix.Syncfs(int(dir.Fd())) }

@@ -1,0 +1,53 @@
+package fsm
+
+import (
+	"google.golang.org/protobuf/proto"
+
+	"waypoint/api/jobpb"
+	"waypoint/errs"
+	"waypoint/fsm/state"
+)
+
+// A job that forks or destroys a workspace reaches the engines of machines through further jobs, its parts. They run
+// under that job's exclusive use of the workspace, so they must end with the attempt that has submitted them.
+
+// checkPart refuses a part that the calling job could not do itself.
+func checkPart(o *op, spec *jobpb.Spec) error {
+	whole := o.caller.job.GetSpec()
+	allowed := &jobpb.Spec{
+		Operation: spec.GetOperation(),
+		Project:   whole.GetProject(),
+		Workspace: whole.GetWorkspace(),
+		Target:    spec.GetTarget(),
+		PartOf:    spec.GetPartOf(),
+	}
+	forks := whole.GetOperation() == jobpb.Operation_OPERATION_WORKSPACE_FORK && spec.GetVolume() != ""
+	if forks {
+		allowed.Fork = whole.GetFork()
+		allowed.Volume = spec.GetVolume()
+	}
+	destroys := whole.GetOperation() == jobpb.Operation_OPERATION_WORKSPACE_DESTROY
+	if (!forks && !destroys) || !proto.Equal(spec, allowed) {
+		return errs.New(errs.PermissionDenied, "only a job that forks or destroys a workspace submits parts of its work")
+	}
+	return o.checkFence(spec.GetPartOf())
+}
+
+// cancelParts cancels the parts of a job whose attempt ends.
+func cancelParts(o *op, whole *jobpb.Job) {
+	spec := whole.GetSpec()
+	if !spec.HasParts() {
+		return
+	}
+	for _, job := range o.JobsOfProject(spec.GetProject()) {
+		switch {
+		case job.GetSpec().GetPartOf().GetJobId() != whole.GetId() || state.JobEnded(job):
+		case job.GetState() == jobpb.State_STATE_QUEUED:
+			cancelQueued(o, job, "job "+whole.GetId()+" no longer waits for it")
+		default:
+			row := proto.CloneOf(job)
+			row.CancelRequested = true
+			state.Put(o.WriteTx, row)
+		}
+	}
+}

@@ -1,0 +1,103 @@
+package runner
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"waypoint/api/jobpb"
+	"waypoint/api/volumepb"
+	"waypoint/runner/leftovers"
+	"waypoint/runner/plugin/docker/engine"
+)
+
+// leftoverStage removes what a workspace that is being destroyed has left on machines.
+type leftoverStage struct{ *operation }
+
+func (s leftoverStage) api() volumepb.WorkspaceVolumeServiceClient {
+	return volumepb.NewWorkspaceVolumeServiceClient(s.config.Client.Conn())
+}
+
+// removeLeftovers removes the volumes of the job's workspace, and all else that it has left on any machine. The records
+// of the volumes end last, so that the next job knows where to look if this one fails.
+func (o *operation) removeLeftovers(ctx context.Context) error {
+	s := leftoverStage{o}
+	left, err := s.api().GetLeftovers(ctx, &volumepb.GetLeftoversRequest{})
+	if err != nil {
+		return fmt.Errorf("ask what the workspace has left: %w", err)
+	}
+	if _, err := s.api().Drop(ctx, &volumepb.DropRequest{Fence: s.fence}); err != nil {
+		return fmt.Errorf("remove the volumes with copies: %w", err)
+	}
+	othersErr := engine.Each(left.GetHosts(), func(host *volumepb.Host) error { return s.cleanOther(ctx, host) })
+	// This machine comes last, because it also removes the swarm's networks, which the others may still use.
+	if err := errors.Join(othersErr, s.cleanHere(ctx, left)); err != nil {
+		return err
+	}
+	if !s.spec.GetForce() {
+		if err := s.copies(s.appRef("")).AwaitDeletion(ctx); err != nil {
+			return err
+		}
+	}
+	if _, err := s.api().Drop(ctx, &volumepb.DropRequest{Fence: s.fence, Forget: true}); err != nil {
+		return fmt.Errorf("remove the records of the volumes: %w", err)
+	}
+	for _, v := range left.GetVolumes() {
+		if v.GetBackups().GetStatus().GetBackedUpAt() != nil {
+			s.printf("Warning: the backups of volume %s stay (%s).\n", v.GetVolume().GetName(), v.GetBackups().Location())
+		}
+	}
+	return nil
+}
+
+// cleanOther lets the permanent runner of a host clean up, unless that is this runner.
+func (s leftoverStage) cleanOther(ctx context.Context, host *volumepb.Host) error {
+	name := "clean up " + host.GetName()
+	if host.GetName() == s.config.Host {
+		if !s.config.Local || !host.GetConnected() {
+			return nil
+		}
+		name += "'s runner" // It has files and images of its own.
+	}
+	if !host.GetConnected() && s.spec.GetForce() {
+		s.printf("Warning: %s is not connected, so the workspace's plain volumes and images stay there.\n", host.GetName())
+		return nil
+	}
+	return s.stage(name, "", func() (string, error) {
+		if !host.GetConnected() {
+			return "", errNoRunner(host.GetName())
+		}
+		return s.runPartOn(ctx, &jobpb.Target{Host: host.GetName()}, "", s.progressOf(name))
+	})
+}
+
+// runPart cleans this machine up for a job on another runner.
+func (s leftoverStage) runPart(ctx context.Context) error {
+	left, err := s.api().GetLeftovers(ctx, &volumepb.GetLeftoversRequest{})
+	if err != nil {
+		return fmt.Errorf("ask what the workspace has left: %w", err)
+	}
+	return s.cleanHere(ctx, left)
+}
+
+func (s leftoverStage) cleanHere(ctx context.Context, left *volumepb.Leftovers) error {
+	return s.stage("clean up "+s.config.Host, "", func() (string, error) {
+		archives, archivesErr := stateDir("images")
+		outputs, outputsErr := stateDir("artifacts")
+		if err := errors.Join(archivesErr, outputsErr); err != nil {
+			return "", err
+		}
+		isHereWithEngine := func(h *volumepb.Host) bool { return h.GetName() == s.config.Host && h.GetHasEngine() }
+		return leftovers.Remove(ctx, leftovers.Config{
+			Known:       left,
+			App:         s.appOf(s.appRef("")),
+			Since:       s.attempt.registration.GetPredecessor().GetInheritance().GetVolumesSince(),
+			NeedsEngine: slices.ContainsFunc(left.GetHosts(), isHereWithEngine),
+			WithSwarm:   !s.spec.IsPart(),
+			Registry:    s.attempt.runner.registry,
+			ArchivesDir: archives,
+			OutputsDir:  outputs,
+		})
+	})
+}

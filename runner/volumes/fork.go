@@ -1,0 +1,219 @@
+package volumes
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"waypoint/api/copiespb"
+	"waypoint/api/deploymentpb"
+	"waypoint/api/volumepb"
+	"waypoint/errs"
+	"waypoint/internal/task"
+	"waypoint/runner/volumes/dockervolume"
+)
+
+// handoverLimit is how long a fork waits for a volume that is changing its writer.
+const handoverLimit = time.Minute
+
+// Source is a volume of the forked workspace, with what its copy is made from.
+type Source struct {
+	*volumepb.Volume
+	// Snapshot is the newest one up to the time that the user has asked for, or nil.
+	Snapshot *copiespb.Snapshot
+	// TriesBackups is true if there may be a backup up to that time which is newer than Snapshot.
+	TriesBackups bool
+}
+
+// Name returns what the project file calls the volume.
+func (s Source) Name() string { return s.GetVolume().GetName() }
+
+// NeedsEngine reports whether the copy is made by Job.ForkHere on the volume's machine, and not by Job.ForkCopies.
+func (s Source) NeedsEngine() bool { return s.TriesBackups || s.GetCopies() == nil }
+
+// chooseSource decides what a volume is copied from. The zero time stands for now.
+func chooseSource(v *volumepb.Volume, at time.Time) (Source, error) {
+	s := Source{Volume: v}
+	if at.IsZero() {
+		if v.GetVolume().Missing() {
+			return s, errs.New(errs.Conflict, "volume %s of workspace %s is %s",
+				s.Name(), v.GetVolume().GetWorkspace(), v.GetProblem())
+		}
+		return s, nil
+	}
+	for _, snapshot := range v.GetCopies().GetSnapshots() {
+		isKept := snapshot.GetRound() != nil && snapshot.GetKind() != copiespb.Snapshot_KIND_BACKUP
+		if isKept && !snapshot.GetCreatedAt().AsTime().After(at) {
+			s.Snapshot = snapshot
+		}
+	}
+	// The record says nothing certain about the oldest backup, because keepers can differ.
+	newestBackup := v.GetBackups().GetStatus().GetBackedUpAt()
+	s.TriesBackups = newestBackup != nil && newestBackup.AsTime().After(s.Snapshot.GetCreatedAt().AsTime())
+	if s.Snapshot == nil && !s.TriesBackups {
+		return s, errs.New(errs.NotFound, "volume %s has no snapshot and no backup until %s: "+
+			"choose a later time, or leave out -at", s.Name(), TimeText(at))
+	}
+	return s, nil
+}
+
+func (j *Job) workspaceAPI() volumepb.WorkspaceVolumeServiceClient {
+	return volumepb.NewWorkspaceVolumeServiceClient(j.Conn)
+}
+
+// Sources returns the volumes that a job which forks a workspace has not copied yet. It fails if any cannot be copied.
+func (j *Job) Sources(ctx context.Context) ([]Source, error) {
+	answer, err := j.workspaceAPI().ListSources(ctx, &volumepb.ListSourcesRequest{})
+	if err != nil {
+		return nil, fmt.Errorf("list the volumes of workspace %s: %w", j.Spec.GetFork().GetFrom(), err)
+	}
+	var at time.Time
+	if j.Spec.GetFork().GetAt() != nil {
+		at = j.Spec.GetFork().GetAt().AsTime()
+	}
+	var sources []Source
+	for _, v := range answer.GetVolumes() {
+		s, err := chooseSource(v, at)
+		if err != nil {
+			return nil, err
+		}
+		sources = append(sources, s)
+	}
+	return sources, nil
+}
+
+// ForkCopies lets the writer of a volume with copies make a snapshot of it, which becomes a volume of the job's workspace.
+func (j *Job) ForkCopies(ctx context.Context, s Source) (string, error) {
+	if err := j.beginFork(ctx, s); err != nil {
+		return "", err
+	}
+	v, err := j.Copies.named(ctx, s.Name())
+	if err != nil {
+		return "", err
+	}
+	_, err = j.Copies.await(ctx, v.GetId(), writerLimit, func(v *copiespb.Volume) (string, error) {
+		holding := v.Holder(v.GetWriter()).GetHolding()
+		switch {
+		case holding.GetBroken():
+			return "", errs.New(errs.Conflict, "%s cannot make the snapshot: %s; try again",
+				v.GetWriter(), holding.GetProblem())
+		case holding.GetFilledPass() == 0:
+			return v.GetWriter() + " to take a snapshot", nil
+		}
+		return "", nil
+	})
+	if err != nil {
+		return "", err
+	}
+	return "on " + v.GetWriter() + ", from " + describeSnapshot(s.Snapshot), j.Copies.EndFill(ctx, s.Name())
+}
+
+// beginFork asks for the fork of a volume with copies, and outlasts a move or a takeover of that volume.
+func (j *Job) beginFork(ctx context.Context, s Source) error {
+	request := &volumepb.ForkRequest{Fence: j.Fence, Name: s.Name(), SnapshotId: s.Snapshot.GetId()}
+	deadline := time.Now().Add(handoverLimit)
+	for {
+		_, err := j.workspaceAPI().Fork(ctx, request)
+		if !errs.Is(err, errs.Conflict) || time.Now().After(deadline) || task.Sleep(ctx, time.Second) != nil {
+			return err
+		}
+	}
+}
+
+func describeSnapshot(s *copiespb.Snapshot) string {
+	if s == nil {
+		return "a snapshot of its present files"
+	}
+	occasion := "a restore"
+	if s.GetKind() == copiespb.Snapshot_KIND_DEPLOYMENT {
+		occasion = fmt.Sprintf("v%d of %s", s.GetVersion(), s.GetApp())
+	}
+	return fmt.Sprintf("the snapshot of %s (before %s)", TimeText(s.GetCreatedAt().AsTime()), occasion)
+}
+
+// ForkHere copies the job's volume, or one of its backups, in the engine of this machine.
+func (j *Job) ForkHere(ctx context.Context) (string, error) {
+	sources, err := j.Sources(ctx)
+	if err != nil {
+		return "", err
+	}
+	at := slices.IndexFunc(sources, func(s Source) bool { return s.Name() == j.Spec.GetVolume() })
+	if at < 0 {
+		return "", errs.New(errs.Conflict, "volume %s has changed meanwhile: try again", j.Spec.GetVolume())
+	}
+	s := sources[at]
+	switch {
+	case !s.NeedsEngine():
+		return j.ForkCopies(ctx, s)
+	case s.TriesBackups:
+		return j.run(ctx, func(open *openJob, ctx context.Context) (string, error) { return open.forkBackup(ctx, s) })
+	}
+	volume, err := dockervolume.Open(ctx, j.App, s.GetVolume().GetSource(), j.Output)
+	if err != nil {
+		return "", err
+	}
+	defer volume.Close()
+	if !volume.Is(ForPlugin(s.GetVolume())) {
+		return "", errs.New(errs.NotFound, `the Docker engine on %s does not have volume %s: see "waypoint volume list"`,
+			volume.Host, s.GetVolume().GetSource())
+	}
+	return "on " + volume.Host + ", copied file by file", j.copyFiles(ctx, s, volume, nil)
+}
+
+// forkBackup forks a volume from its last backup up to the job's time, unless the source's snapshot is newer.
+func (j *openJob) forkBackup(ctx context.Context, s Source) (string, error) {
+	if s.Snapshot != nil {
+		backedUpAt, err := j.lastBackup(ctx)
+		if err != nil {
+			return "", err
+		}
+		if !backedUpAt.After(s.Snapshot.GetCreatedAt().AsTime()) {
+			return j.ForkCopies(ctx, s)
+		}
+	}
+	toolbox, restored, err := j.fetch(ctx)
+	if err != nil {
+		return "", err
+	}
+	defer toolbox.Close(ctx)
+	message := fmt.Sprintf("on %s, from the backup of %s", j.volume.Host, TimeText(restored.Time))
+	return message, j.copyFiles(ctx, s, j.volume, toolbox)
+}
+
+// lastBackup returns the time of the backup that fetch would get, or the zero time if there is none.
+func (j *openJob) lastBackup(ctx context.Context) (time.Time, error) {
+	toolbox, err := j.volume.Scratch(ctx, j.image())
+	if err != nil {
+		return time.Time{}, err
+	}
+	defer toolbox.Close(ctx)
+	copies, err := j.findCopies(ctx, toolbox)
+	switch {
+	case errs.Is(err, errs.NotFound):
+		return time.Time{}, nil
+	case err != nil:
+		return time.Time{}, err
+	}
+	return copies[0].Time, nil
+}
+
+// copyFiles gives the job's workspace a volume of the source's kind, with the files of a toolbox or else of the volume.
+func (j *Job) copyFiles(ctx context.Context, s Source, volume *dockervolume.Volume, from *dockervolume.Toolbox) error {
+	j.Progress("copying the files")
+	made, err := volume.Fork(ctx, dockervolume.Fork{Name: s.Name(), From: from, Entrypoint: j.Entrypoint})
+	if err != nil {
+		return err
+	}
+	if !s.GetVolume().GetHasCopies() {
+		plain := &deploymentpb.Volume{Source: made.Source, Host: made.Host, Machine: made.Machine, Id: made.ID}
+		_, err := j.workspaceAPI().Fork(ctx, &volumepb.ForkRequest{Fence: j.Fence, Name: s.Name(), Plain: plain})
+		return err
+	}
+	_, err = j.Copies.Fill(ctx, made)
+	if err == nil {
+		err = j.Copies.EndFill(ctx, s.Name())
+	}
+	return errors.Join(err, volume.RemoveForks(context.WithoutCancel(ctx), s.Name()))
+}
