@@ -3,14 +3,18 @@ package agent
 import (
 	"context"
 	"crypto/x509"
+	"net"
 	"time"
 
+	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"waypoint/agent/leader/notify"
 	"waypoint/agent/leader/notify/send"
+	"waypoint/api/clusterpb"
 	"waypoint/api/nodepb"
 	"waypoint/api/runnerpb"
+	"waypoint/api/ssopb"
 	"waypoint/fsm/state"
 	"waypoint/internal/diskspace"
 	"waypoint/rpc/machine"
@@ -26,12 +30,39 @@ func (a *Agent) newNotifier(store *state.Store, dataDir string) notify.Notifier 
 		Send:    send.Sender{Server: c.Self.GetName()}.Send,
 		Members: c.Membership.Roster.Members,
 		Causes:  machine.Causes,
+		URL:     a.edge.ShownURL,
+		WebURL:  func() string { return a.webURL(store.Read()) },
 		Answers: func(id string) bool { return c.Consensus.Replica.InContact(id, time.Now()) },
 		Status: func(ctx context.Context, id string) (*nodepb.StatusResponse, error) {
 			return a.askVitals(ctx, id, dataDir)
 		},
 		Logger: a.logger.Named("notify"),
 	}
+}
+
+// webURL returns the URL at which users most likely reach the web UI: the one for single sign-on, or else the address
+// of a server. It returns "" if no server has the web UI.
+func (a *Agent) webURL(tx *state.Tx) string {
+	var settings ssopb.Settings
+	plain, err := a.cluster.Secrets.Keyring.Open(tx.Secret(state.SSOSecret), state.SecretAAD(state.SSOSecret))
+	if err == nil {
+		err = proto.Unmarshal(plain, &settings)
+	}
+	if err == nil && settings.GetUrl() != "" {
+		return settings.GetUrl()
+	}
+	// This server comes first, because it is known to run.
+	for _, node := range append([]*clusterpb.Node{tx.Node(a.cluster.Self.GetId())}, tx.Nodes()...) {
+		host, port, err := net.SplitHostPort(node.GetLockAddr()) // The lock of databases is on the port of the web UI.
+		if err != nil {
+			continue
+		}
+		if addr := tx.RemoteAddr(node); addr.IsValid() {
+			host = addr.String()
+		}
+		return "https://" + net.JoinHostPort(host, port)
+	}
+	return ""
 }
 
 // askVitals asks a node, which may be this one, for its vitals and the status of its archives.

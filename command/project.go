@@ -96,6 +96,7 @@ func showProject(w io.Writer, env *cli.Env, p *projectpb.Project, predecessor *p
 		if s.GetProblem() != "" {
 			fields.Add("Problem", output.Ago(env.Now(), s.GetProblemSince())+": "+s.GetProblem())
 		}
+		addPosting(fields, env, s)
 	}
 	fields.Add("Created", output.Ago(env.Now(), p.GetCreatedAt()))
 	fields.Add("Changed", output.Ago(env.Now(), p.GetUpdatedAt()))

@@ -120,10 +120,13 @@ func (opts *applyFlags) run(ctx context.Context, env *cli.Env, args []string) er
 
 // checkSupported refuses flags that a server before release 0.3 would ignore. Such a server has no machine settings.
 func (opts *applyFlags) checkSupported(ctx context.Context, cc cli.Conn) error {
-	if !opts.isNew && len(opts.files) == 0 && !opts.source.autoInit {
+	if !opts.isNew && len(opts.files) == 0 && !opts.source.autoInit && !opts.source.host.given() {
 		return nil
 	}
 	_, err := machinepb.NewMachineServiceClient(cc).GetSettings(ctx, &machinepb.GetSettingsRequest{})
+	if errs.Is(err, errs.Unimplemented) && opts.source.host.given() {
+		return errs.New(errs.Unimplemented, "-git-host, -git-api, -git-token and -ui-url need release 0.3 on all servers")
+	}
 	if errs.Is(err, errs.Unimplemented) {
 		return errs.New(errs.Unimplemented, "-new, -file and -auto-init need release 0.3 on all servers")
 	}

@@ -37,6 +37,7 @@ type sourceFlags struct {
 	key, passphrase              string
 	hostKeys                     []string
 	webhook                      string
+	host                         *hostFlags
 }
 
 // gitGroup is the heading of the flags about the repository in the help.
@@ -44,8 +45,8 @@ const gitGroup = "Git flags"
 
 const sourceHelp = `With -git, or a runner block in the project file, runners can build the project from its Git
 repository: "waypoint up -remote -project=NAME" needs no directory then. With -poll, the cluster looks for new
-commits and deploys them; so it does when a webhook tells it to. Flags that are not given leave their settings
-as they are.`
+commits and deploys them; so it does when a webhook tells it to. GitHub, GitLab, Gitea and Forgejo get a
+status for each commit that is deployed. Flags that are not given leave their settings as they are.`
 
 func newSourceFlags(f *cli.Flags) *sourceFlags {
 	s := &sourceFlags{Flags: f}
@@ -77,6 +78,7 @@ func newSourceFlags(f *cli.Flags) *sourceFlags {
 			"default: the one that it has now")
 	f.String(&s.webhook, "webhook-secret", "", complete.PredictAnything,
 		"`secret` that webhooks must know; @file reads it from a file; \"new\": make one and print it")
+	s.host = newHostFlags(f)
 	f.Group = previousGroup
 	return s
 }
@@ -133,6 +135,9 @@ func (s *sourceFlags) add(
 	}
 	if source.GetUrl() != previousURL { // The stored host keys belong to the previous URL.
 		source.HostKeys = s.hostKeys
+	}
+	if err := s.host.apply(env, source, previousURL); err != nil {
+		return err
 	}
 	request.Source = source
 	return pinHostKey(ctx, env, source)

@@ -120,6 +120,7 @@ func endJob(o *op, row *jobpb.Job, to jobpb.State, failure string) {
 	row.EndedAt = o.now
 	row.Credential = nil
 	state.Put(o.WriteTx, row)
+	announceJob(o, row)
 	dropSnapshotsOf(o, row)
 }
 

@@ -157,6 +157,8 @@ func addNotifyKinds(k kinds) {
 	add(k, nodeVersion4, notifyAlerts, aboutCluster)
 	add(k, nodeVersion4, notifyAttempt, aboutCluster)
 	add(k, nodeVersion4, notifyReport, aboutCluster)
+	add(k, nodeVersion5, postAttempt, aboutCluster)
+	add(k, nodeVersion5, postReport, aboutCluster)
 }
 
 func addMachineKinds(k kinds) {

@@ -64,6 +64,7 @@ func submit(o *op, c *commandpb.JobSubmit, actor *actorpb.Actor) (*commandpb.Res
 		row.CreatedBy = o.caller.token.GetCreatedBy()
 	}
 	state.Put(o.WriteTx, row)
+	announceJob(o, row)
 	return done(c.GetId()), nil
 }
 
@@ -72,7 +73,7 @@ func supersede(o *op, c *commandpb.JobSubmit) {
 	for _, old := range slices.Collect(o.Operations(c.GetSpec(), jobpb.State_STATE_QUEUED)) {
 		followsLostRunner := o.active(nodeVersion3) && old.GetSpec().GetLost() != nil
 		if includesWork(c.GetSpec(), old.GetSpec()) && !followsLostRunner {
-			cancelQueued(o, old, "superseded by job "+c.GetId())
+			cancelQueued(o, old, supersededBy+c.GetId())
 		}
 	}
 }
@@ -102,6 +103,7 @@ func cancelQueued(o *op, job *jobpb.Job, reason string) {
 	row.EndedAt = o.now
 	row.CancelRequested = true
 	state.Put(o.WriteTx, row)
+	announceJob(o, row)
 }
 
 func checkSpec(o *op, c *commandpb.JobSubmit) error {
@@ -211,6 +213,7 @@ func jobAssign(o *op, c *commandpb.JobAssign) (*commandpb.Result, error) {
 	row.AssignedAt = o.now
 	row.Credential = c.GetCredential()
 	state.Put(o.WriteTx, row)
+	announceJob(o, row)
 	return &commandpb.Result{Ids: []string{c.GetId()}, Version: uint64(row.GetAttempt())}, nil
 }
 
@@ -268,6 +271,7 @@ func jobStage(o *op, c *commandpb.JobStage) (*commandpb.Result, error) {
 	}
 	row := proto.CloneOf(job)
 	setStage(o, row, c.GetStage())
+	noteCommit(o, row, c.GetStage().GetCommit())
 	if proto.Equal(row, job) {
 		return unchanged(job.GetId()), nil
 	}

@@ -54,7 +54,7 @@ func projectApply(o *op, c *commandpb.ProjectApply) (*commandpb.Result, error) {
 	if err := applyVariables(o, row, c); err != nil {
 		return nil, err
 	}
-	if err := applySource(row, c); err != nil {
+	if err := applySource(o, row, c); err != nil {
 		return nil, err
 	}
 	if err := applyFiles(o, row, c); err != nil {
@@ -78,6 +78,7 @@ func projectApply(o *op, c *commandpb.ProjectApply) (*commandpb.Result, error) {
 	row.Version++
 	row.UpdatedAt = o.now
 	state.Put(o.WriteTx, row)
+	resetHostOutbox(o, c.GetName(), old.GetSource())
 	result := done(c.GetName())
 	result.Version = row.GetVersion()
 	return result, nil
@@ -160,6 +161,7 @@ func projectDestroy(o *op, c *commandpb.ProjectDestroy) (*commandpb.Result, erro
 		recordDestroyed(o, project)
 	}
 	state.Delete(o.WriteTx, project)
+	resetHostOutbox(o, c.GetName(), project.GetSource())
 	return done(c.GetName()), nil
 }
 

@@ -12,6 +12,7 @@ import (
 	"waypoint/api/deploymentpb"
 	"waypoint/api/gitpb"
 	"waypoint/api/jobpb"
+	"waypoint/api/policypb"
 	"waypoint/api/projectpb"
 	"waypoint/errs"
 	"waypoint/fsm/state"
@@ -25,7 +26,7 @@ const (
 )
 
 // applySource changes the repository of a project's row.
-func applySource(row *projectpb.Project, c *commandpb.ProjectApply) error {
+func applySource(o *op, row *projectpb.Project, c *commandpb.ProjectApply) error {
 	isOtherRepository := c.GetSource() != nil && c.GetSource().GetUrl() != row.GetSource().GetUrl()
 	if c.GetDeleteSource() || isOtherRepository {
 		row.PullRequests = nil
@@ -43,6 +44,9 @@ func applySource(row *projectpb.Project, c *commandpb.ProjectApply) error {
 	old := row.GetSource()
 	next.Asked = old.GetAsked()
 	next.Answered = old.GetAnswered()
+	if o.active(nodeVersion5) {
+		next.Host = mergeHost(o, old, next)
+	}
 	if len(next.GetSealedWebhook()) == 0 {
 		next.SealedWebhook = old.GetSealedWebhook()
 	}
@@ -63,6 +67,33 @@ func applySource(row *projectpb.Project, c *commandpb.ProjectApply) error {
 	}
 	row.Source = next
 	return nil
+}
+
+// mergeHost returns the settings of the Git host for a project's next repository. The token is kept only for the same
+// URL and the same API, because another server must not get it.
+func mergeHost(o *op, old, next *gitpb.Source) *gitpb.Host {
+	was, host := old.GetHost(), next.GetHost()
+	sameURL := old.GetUrl() == next.GetUrl()
+	switch {
+	case host != nil:
+	case sameURL || was.GetKind() == gitpb.NoHost:
+		return was
+	case was.GetUi() != "":
+		return &gitpb.Host{Ui: was.GetUi()}
+	default:
+		return nil
+	}
+	if host.GetKind() == gitpb.NoHost {
+		return &gitpb.Host{Kind: gitpb.NoHost, Ui: host.GetUi()}
+	}
+	sameAPI := sameURL && was.GetApi() == host.GetApi()
+	if sameAPI && len(host.GetSealedToken()) == 0 {
+		host.SealedToken = was.GetSealedToken()
+	}
+	if o.caller.scope.Holds(policypb.Right_RIGHT_ADMINISTER) != nil {
+		host.Restricted = host.GetApi() != "" && (!sameAPI || was.GetRestricted())
+	}
+	return host
 }
 
 // mergeBranches replaces the branches of the workspaces that are in next. A branch that stays the same

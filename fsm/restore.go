@@ -22,13 +22,15 @@ func restore(o *op, c *commandpb.Restore) (*commandpb.Result, error) {
 		return nil, errs.New(errs.PermissionDenied, "only users restore snapshots")
 	}
 	for _, saved := range c.GetProjects() {
-		row := restoredProject(saved, o.Project(saved.GetName()))
-		if o.Project(saved.GetName()) == nil {
+		current := o.Project(saved.GetName())
+		row := restoredProject(saved, current)
+		if current == nil {
 			recordRestoredProject(o, row)
 		}
 		row.Version++
 		row.UpdatedAt = o.now
 		state.Put(o.WriteTx, row)
+		resetHostOutbox(o, row.GetName(), current.GetSource())
 	}
 	if err := restoreHostnames(o, c); err != nil {
 		return nil, err

@@ -236,6 +236,9 @@ func (a *attempt) updateStage(s *jobpb.Stage) {
 	for i := range a.stages {
 		old := &a.stages[i]
 		if old.GetName() == s.GetName() && old.GetApp() == s.GetApp() {
+			if s.GetCommit() == "" { // The report that had the commit may not have been sent yet.
+				s.Commit = old.GetCommit()
+			}
 			*old = stageState{s, old.version + 1}
 			return
 		}

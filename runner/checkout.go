@@ -6,6 +6,7 @@ import (
 
 	"waypoint/api/deploymentpb"
 	"waypoint/api/gitpb"
+	"waypoint/api/jobpb"
 	"waypoint/errs"
 	"waypoint/internal/git/checkout"
 	"waypoint/internal/git/remote"
@@ -51,6 +52,8 @@ func (s fetchStage) fetch(ctx context.Context, f *projectFolder) (string, error)
 		if err != nil {
 			return "", err
 		}
+		running := jobpb.StageState_STAGE_STATE_RUNNING
+		s.attempt.updateStage(&jobpb.Stage{Name: "fetch", State: running, Commit: source.GetCommit()})
 	}
 	request := checkout.Request{
 		URL:         url,

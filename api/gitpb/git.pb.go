@@ -216,7 +216,7 @@ type Host struct {
 	Api           string                 `protobuf:"bytes,2,opt,name=api,proto3" json:"api,omitempty"`                                    // URL; empty: it is derived from that of the repository
 	Ui            string                 `protobuf:"bytes,3,opt,name=ui,proto3" json:"ui,omitempty"`                                      // URL of Waypoint's web UI, for links to jobs; empty: the leader chooses one
 	SealedToken   []byte                 `protobuf:"bytes,4,opt,name=sealed_token,json=sealedToken,proto3" json:"sealed_token,omitempty"` // only in the state; empty: the password is the token
-	Restricted    bool                   `protobuf:"varint,5,opt,name=restricted,proto3" json:"restricted,omitempty"`                     // api was set by somebody who is no admin; ignored in requests
+	Restricted    bool                   `protobuf:"varint,5,opt,name=restricted,proto3" json:"restricted,omitempty"`                     // api was set by somebody who is no admin; only an admin can unset it
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }

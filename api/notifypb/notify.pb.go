@@ -683,7 +683,7 @@ type HostOutbox struct {
 	Statuses      *Status                `protobuf:"bytes,6,opt,name=statuses,proto3" json:"statuses,omitempty"`
 	Comments      *Status                `protobuf:"bytes,7,opt,name=comments,proto3" json:"comments,omitempty"`
 	Dropped       uint32                 `protobuf:"varint,8,opt,name=dropped,proto3" json:"dropped,omitempty"`  // posts that have found no room since the queue was last empty
-	Previews      []*CommitStatus        `protobuf:"bytes,9,rep,name=previews,proto3" json:"previews,omitempty"` // the last status of each preview for which no job speaks
+	Previews      []*CommitStatus        `protobuf:"bytes,9,rep,name=previews,proto3" json:"previews,omitempty"` // the last status of each preview
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }

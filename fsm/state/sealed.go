@@ -123,6 +123,9 @@ func eachSealed(row proto.Message, fn func(aad, sealed []byte) []byte) {
 			each(&source.Sealed, SourceAAD(row.GetName()))
 			each(&source.SealedWebhook, WebhookAAD(row.GetName()))
 		}
+		if host := row.GetSource().GetHost(); host != nil {
+			each(&host.SealedToken, HostTokenAAD(row.GetName()))
+		}
 	case *projectpb.GeneratedSecret:
 		for _, v := range row.GetValues() {
 			each(&v.Sealed, GeneratedSecretAAD(row.GetProject(), row.GetWorkspace()))

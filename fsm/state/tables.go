@@ -36,7 +36,7 @@ type Row interface {
 		*lockpb.Key | *lockpb.Lease | *lockpb.Change | *databasepb.Database |
 		*schedulepb.Schedule | *schedulepb.Run | *projectpb.Predecessor | *projectpb.GeneratedSecret |
 		*machinepb.Machine | *machinepb.Settings | *copiespb.Volume | *portpb.Claim |
-		*previewpb.Preview | *projectpb.Fork |
+		*previewpb.Preview | *projectpb.Fork | *notifypb.HostOutbox |
 		*hostnamepb.Hostname | *hostnamepb.Settings | *hostnamepb.Certificate | *hostnamepb.Challenge | *hostnamepb.Site
 	proto.Message
 }
@@ -83,8 +83,9 @@ type tables struct {
 	sites        *table[*hostnamepb.Site]
 	portClaims   *table[*portpb.Claim]
 
-	targets *table[*notifypb.Target]
-	alerts  *table[*notifypb.Alert]
+	targets      *table[*notifypb.Target]
+	alerts       *table[*notifypb.Alert]
+	hostOutboxes *table[*notifypb.HostOutbox]
 
 	machines        *table[*machinepb.Machine]
 	machineSettings *table[*machinepb.Settings]
@@ -131,6 +132,7 @@ func newTables() *tables {
 		portClaims:   portClaimTable(),
 		targets:      notifyTargetTable(),
 		alerts:       alertTable(),
+		hostOutboxes: hostOutboxTable(),
 
 		machines:        machineTable(),
 		machineSettings: machineSettingsTable(),
@@ -169,7 +171,7 @@ func (t *tables) inOrder() []rows {
 		t.hostnames, t.urlSettings, t.certificates, t.challenges, t.authority,
 		t.lockKeys, t.lockLeases, t.lockChanges, t.databases, t.sites, t.schedules, t.runs,
 		t.targets, t.alerts, t.predecessors, t.machines, t.machineSettings, t.copies, t.generated, t.portClaims,
-		t.previews, t.forks,
+		t.previews, t.forks, t.hostOutboxes,
 	}
 }
 

@@ -49,6 +49,8 @@ func ObjectOf(row proto.Message) access.Object {
 	case *jobpb.Job:
 		spec := row.GetSpec()
 		return access.Object{Project: spec.GetProject(), App: spec.GetApp(), Workspace: spec.GetWorkspace()}
+	case *notifypb.HostOutbox:
+		return access.Object{Project: row.GetProject()}
 	case *notifypb.Target:
 		return access.Object{Project: row.GetProject()}
 	case *databasepb.Database: // A database concerns all apps in its workspace.

@@ -122,7 +122,11 @@ func (s *Service) GetProject(
 	if project == nil {
 		return nil, missing(req.GetName())
 	}
-	return &projectpb.GetProjectResponse{Project: public(project), Predecessor: tx.Predecessor(req.GetName())}, nil
+	shown := public(project)
+	if shown.GetSource() != nil {
+		shown.Source.Posting = posting(tx, project)
+	}
+	return &projectpb.GetProjectResponse{Project: shown, Predecessor: tx.Predecessor(req.GetName())}, nil
 }
 
 func missing(name string) error {

@@ -38,6 +38,10 @@ func (s *Service) sealSource(ctx context.Context, req *projectpb.ApplyProjectReq
 	if err != nil {
 		return nil, err
 	}
+	source.Host, err = s.sealHost(ctx, req)
+	if err != nil {
+		return nil, err
+	}
 	secret := req.GetSource().GetCredentials()
 	salt := call.From(ctx).RequestID
 	if text := secret.GetWebhook(); text != "" {

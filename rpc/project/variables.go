@@ -70,6 +70,9 @@ func public(project *projectpb.Project) *projectpb.Project {
 	if project.Source != nil {
 		project.Source.Sealed, project.Source.SealedWebhook = nil, nil
 	}
+	if host := project.GetSource().GetHost(); host != nil {
+		host.SealedToken = nil
+	}
 	for _, v := range project.GetVariables() {
 		v.Sealed = nil
 	}

@@ -53,11 +53,11 @@ const (
 	applyPause = time.Second
 )
 
-// deliver starts a goroutine for each target that is due, so that no target waits for another.
+// deliver starts a goroutine for each delivery that is due, so that none waits for another.
 func (n Notifier) deliver(ctx context.Context, term leader.Term) error {
 	var attempts task.WaitGroup
 	defer attempts.Wait()
-	running := map[string]chan struct{}{} // by target ID; closed when the target's attempt has ended
+	running := map[string]chan struct{}{} // by the key of a delivery; closed when its attempt has ended
 	unconfirmed := map[string]*copies{}   // by target ID
 	for ctx.Err() == nil {
 		watch := state.NewWatchSet()
@@ -71,31 +71,53 @@ func (n Notifier) deliver(ctx context.Context, term leader.Term) error {
 			}
 		}
 		tx := n.Store.Read().Watch(watch)
-		maps.DeleteFunc(unconfirmed, func(id string, _ *copies) bool { return tx.NotifyTarget(id) == nil })
 		timeout := state.NoTimeout
-		for _, target := range tx.NotifyTargets() {
-			id := target.GetId()
-			at, waits := due(target.GetOutbox())
-			if !waits || running[id] != nil {
+		for _, d := range n.deliveries(tx, term, unconfirmed) {
+			if running[d.key] != nil {
 				continue
 			}
-			if left := at.Sub(n.Now()); left > 0 {
+			if left := d.at.Sub(n.Now()); left > 0 {
 				timeout = min(timeout, left)
 				continue
 			}
 			done := make(chan struct{})
-			running[id] = done
+			running[d.key] = done
 			watch.Also(done)
-			sent := cmp.Or(unconfirmed[id], &copies{})
-			unconfirmed[id] = sent
 			attempts.Go(func() {
 				defer close(done)
-				n.attempt(ctx, term, target, sent)
+				d.attempt(ctx)
 			})
 		}
 		watch.WaitTimeout(ctx, timeout)
 	}
 	return ctx.Err()
+}
+
+// delivery is the next attempt to reach a target or the Git host of a project.
+type delivery struct {
+	key     string // tells the outboxes apart
+	at      time.Time
+	attempt func(context.Context)
+}
+
+// deliveries returns one delivery for each outbox in which something waits. It keeps unconfirmed up to date.
+func (n Notifier) deliveries(tx *state.Tx, term leader.Term, unconfirmed map[string]*copies) (all []delivery) {
+	maps.DeleteFunc(unconfirmed, func(id string, _ *copies) bool { return tx.NotifyTarget(id) == nil })
+	for _, target := range tx.NotifyTargets() {
+		if at, waits := due(target.GetOutbox()); waits {
+			sent := cmp.Or(unconfirmed[target.GetId()], &copies{})
+			unconfirmed[target.GetId()] = sent
+			attempt := func(ctx context.Context) { n.attempt(ctx, term, target, sent) }
+			all = append(all, delivery{"target/" + target.GetId(), at, attempt})
+		}
+	}
+	for _, box := range tx.HostOutboxes() {
+		if at, waits := postsDue(box); waits {
+			attempt := func(ctx context.Context) { n.attemptPost(ctx, term, box.GetProject()) }
+			all = append(all, delivery{"host/" + box.GetProject(), at, attempt})
+		}
+	}
+	return all
 }
 
 // due returns the time of the next attempt, and whether anything waits to be sent.
@@ -172,7 +194,7 @@ func (n Notifier) attempt(ctx context.Context, term leader.Term, t *notifypb.Tar
 			"target", t.GetName(), "project", t.GetProject(), "error", err)
 	case err != nil:
 		failures := t.GetStatus().GetFailures()
-		retry := min(minRetry<<min(failures, 10), maxRetry)
+		retry := retryPause(failures, maxRetry)
 		if sendErr != nil {
 			retry = max(retry, min(sendErr.RetryAfter, maxRetryAfter))
 			report.GiveUp = sendErr.Rejected && failures+1 >= maxRejections
@@ -186,8 +208,18 @@ func (n Notifier) attempt(ctx context.Context, term leader.Term, t *notifypb.Tar
 			n.Logger.Warn("cannot send a notification", "target", t.GetName(), "project", t.GetProject(), "error", err)
 		}
 	}
+	record(ctx, term, &commandpb.Command_NotifyReport{NotifyReport: report})
+}
+
+// retryPause returns the pause after a failure that follows a number of others.
+func retryPause(failures uint32, limit time.Duration) time.Duration {
+	return min(minRetry<<min(failures, 10), limit)
+}
+
+// record applies the report of an attempt, and tries that until ctx ends.
+func record(ctx context.Context, term leader.Term, report commandpb.Kind) {
 	for {
-		err := apply(ctx, term, &commandpb.Command_NotifyReport{NotifyReport: report})
+		err := apply(ctx, term, report)
 		if err == nil || ctx.Err() != nil {
 			return
 		}

@@ -1,6 +1,7 @@
 // Package notify is the leader's task that tells people about problems. It looks for problems, records their
 // beginnings and ends as alerts, and delivers the queue of each target. What was sent and what waits is in the state,
-// so a new leader goes on where the previous leader stopped. Without targets it does nothing.
+// so a new leader goes on where the previous leader stopped. It also delivers the commit statuses and comments that
+// wait for the Git hosts of projects.
 //
 // It must not know how commands reach the cluster, nor the formats of services.
 package notify
@@ -34,6 +35,8 @@ type Notifier struct {
 	Status func(ctx context.Context, nodeID string) (*nodepb.StatusResponse, error)
 	// Causes finds the machines that are off or drained, with their consequences.
 	Causes func(tx *state.Tx, servers []*clusterpb.Member, now time.Time) []*deploymentpb.Cause
+	URL    func(host string) string // returns the URL of an app's host, or ""
+	WebURL func() string            // returns the URL of the web UI, or ""
 	Logger hclog.Logger
 }
 

@@ -17,6 +17,10 @@ import (
 func (s *scan) checkProjects() {
 	for _, project := range s.tx.Projects() {
 		s.checkRepository(project)
+		if box := s.tx.HostOutbox(project.GetName()); box != nil {
+			s.checkPosts(project.GetName(), "statuses", box.GetStatuses())
+			s.checkPosts(project.GetName(), "comments", box.GetComments())
+		}
 		for _, backups := range project.GetBackups() {
 			if !backups.On() {
 				continue
@@ -95,6 +99,30 @@ func (s *scan) checkRepository(project *projectpb.Project) {
 			Next:   "waypoint project inspect " + project.GetName(),
 		})
 	}
+}
+
+// checkPosts checks whether the Git host of a project takes a kind of posts: "statuses" or "comments".
+func (s *scan) checkPosts(project, kind string, status *notifypb.Status) {
+	ref := &apppb.Ref{Project: project}
+	key := keyOf(notifypb.TypeDeployment, kind, project)
+	what := "The Git host of " + appName(ref)
+	if status.GetFailingSince() == nil {
+		s.reportHealthy(key, what+" gets "+kind+" again", "")
+		return
+	}
+	if s.tx.Project(project).GetSource().GetProblem() != "" { // That problem has its own alert.
+		s.reportUnknown(key)
+		return
+	}
+	s.reportProblem(slowGrace, &notifypb.Event{
+		Key:    key,
+		App:    ref,
+		Title:  what + " does not get " + kind,
+		Detail: status.GetError(),
+		Since:  status.GetFailingSince(),
+		Impact: "Deployments go on, but the host does not show how they end.",
+		Next:   "waypoint project inspect " + project,
+	})
 }
 
 // checkBackups checks the backups of a volume or a database. The kind is "volume" or "database".

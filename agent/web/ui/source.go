@@ -124,6 +124,7 @@ func (f *repositoryFields) read(form url.Values, old *gitpb.Source) (*gitpb.Sour
 		return nil, err
 	}
 	source := proto.CloneOf(cmp.Or(old, &gitpb.Source{AutoInit: true}))
+	source.Host = nil // The cluster keeps these settings while the URL stays.
 	source.Url = f.URL
 	source.Path = f.Path
 	source.Username = f.Username

@@ -100,6 +100,7 @@ func (r *Registry) addRepository(assign *runnerpb.Assign, tx *state.Tx) error {
 	assign.Git = proto.CloneOf(source)
 	assign.Git.Sealed = nil
 	assign.Git.SealedWebhook = nil
+	assign.Git.Host = nil
 	assign.Git.Branches = nil
 	if len(source.GetSealed()) == 0 {
 		return nil
