@@ -66,7 +66,7 @@ func followPullRequest(o *op, project string, pull *previewpb.PullRequest, jobID
 		// A job that runs may be in the middle of a migration, so it ends first.
 		job := o.Job(row.GetJobId())
 		if row.GetCopied() && job.GetState() == jobpb.State_STATE_QUEUED && job.GetCreatedBy() == "" {
-			cancelQueued(o, job, "superseded by job "+jobID)
+			cancelQueued(o, job, supersededBy+jobID)
 		}
 	}
 	advancePreview(o, row, jobID)
@@ -93,6 +93,9 @@ func skipTakenWorkspace(o *op, project string, pull *previewpb.PullRequest) {
 		Number: pull.GetNumber(),
 		Commit: pull.GetCommit(),
 		Reason: previewpb.Skipped_REASON_WORKSPACE_TAKEN,
+	}
+	if !proto.Equal(skipped, o.Project(project).GetPullRequests().Find(pull.GetNumber())) {
+		announceNoPreview(o, project, previewpb.Workspace(pull.GetNumber()), pull.GetCommit())
 	}
 	setSkipped(o, project, pull.GetNumber(), skipped)
 }

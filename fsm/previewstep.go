@@ -219,9 +219,11 @@ func putPreview(o *op, row *previewpb.Preview) {
 	}
 	row.UpdatedAt = o.now
 	state.Put(o.WriteTx, row)
+	announcePreview(o, row)
 }
 
 func deletePreview(o *op, row *previewpb.Preview) {
 	cancelPreviewJobs(o, row) // Without the row, they would not be confined.
 	state.Delete(o.WriteTx, row)
+	announcePreview(o, row)
 }
