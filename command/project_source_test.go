@@ -134,6 +134,7 @@ Git       https://example.com/a, web
 Branches  default follows default branch, staging follows next at aaaaaaaaaa
 Polled    every 1m 0s
 Problem   1m ago: no such repository
+Statuses  off, until -git-host names the kind of the host
 Created   1h ago
 Changed   1h ago
 `, "project", "inspect", "shop")

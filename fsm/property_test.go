@@ -127,6 +127,8 @@ func (d drawer) command(earlier []*commandpb.Command) *commandpb.Command {
 		command.TokenId = pick(d, "database's token", "t-db0", "t-db0", "t-db1", userToken)
 	case *commandpb.Command_NotifyAlerts, *commandpb.Command_NotifyAttempt, *commandpb.Command_NotifyReport:
 		command.Term = term
+	case *commandpb.Command_PostAttempt, *commandpb.Command_PostReport:
+		command.Term = term
 	case *commandpb.Command_SsoLogin, *commandpb.Command_ScheduleClaim, *commandpb.Command_ScheduleReport:
 		command.TokenId = pick(d, "node's token", node1, node1, node1, userToken)
 	case *commandpb.Command_ScheduleDue, *commandpb.Command_LockExpire, *commandpb.Command_JobAssign, *commandpb.Command_JobExpire, *commandpb.Command_Prune, *commandpb.Command_NodeVersionRaise,
@@ -174,6 +176,9 @@ func (d drawer) kind() proto.Message {
 	}
 	if rapid.IntRange(0, 11).Draw(d.T, "of notifications") == 11 {
 		return d.notification()
+	}
+	if rapid.IntRange(0, 15).Draw(d.T, "of Git hosts") == 15 {
+		return d.post()
 	}
 	if rapid.IntRange(0, 9).Draw(d.T, "of schedules") == 9 {
 		return d.schedule()

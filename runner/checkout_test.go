@@ -56,7 +56,9 @@ func TestJobIsBuiltFromARepository(t *testing.T) {
 	b.start(nil)
 	spec := &jobpb.Spec{Operation: jobpb.Operation_OPERATION_UP, Project: "shop", Workspace: "default", Source: &deploymentpb.Source{Url: url, Ref: "main", Path: "web"}}
 	id := b.submit(spec)
-	b.ended(id, jobpb.State_STATE_SUCCEEDED)
+	if job := b.ended(id, jobpb.State_STATE_SUCCEEDED); job.GetCommit() != commit {
+		t.Errorf("the job has found commit %q, want %s", job.GetCommit(), commit)
+	}
 	if text := b.watch(0, id, nil).text; !strings.Contains(text, "from git ***") || !strings.Contains(text, commit+"\nis v1.2\n") {
 		t.Errorf("the output is %s", text)
 	}

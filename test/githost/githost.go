@@ -69,6 +69,7 @@ type Host struct {
 	pipeline     int // the newest one of each commit
 	pageSize     int
 	down         bool
+	limit        time.Duration
 	limitedUntil time.Time
 	intercept    func(*http.Request) int
 }
@@ -129,8 +130,14 @@ func (h *Host) Close(number uint64) {
 // SetDown lets a proxy answer all requests with status 502, or ends that.
 func (h *Host) SetDown(down bool) { h.locked(func() { h.down = down }) }
 
-// SetRateLimit uses up the rate limit for a time.
-func (h *Host) SetRateLimit(d time.Duration) { h.locked(func() { h.limitedUntil = time.Now().Add(d) }) }
+// SetRateLimit uses up the rate limit for a time. That time counts from the next request, because the caller's clock
+// may be simulated.
+func (h *Host) SetRateLimit(d time.Duration) {
+	h.locked(func() {
+		h.limit = d
+		h.limitedUntil = time.Time{}
+	})
+}
 
 // SetPageSize sets the most items of a page.
 func (h *Host) SetPageSize(n int) { h.locked(func() { h.pageSize = n }) }

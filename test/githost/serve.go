@@ -69,6 +69,9 @@ func (h *Host) serve(w http.ResponseWriter, r *http.Request) {
 }
 
 func (e exchange) answer() {
+	if e.limitedUntil.IsZero() {
+		e.limitedUntil = time.Now().Add(e.limit)
+	}
 	token := strings.TrimPrefix(e.r.Header.Get("Authorization"), "Bearer ")
 	if _, password, ok := e.r.BasicAuth(); ok && e.kind != gitpb.GitLab {
 		token = password

@@ -68,6 +68,8 @@ func (w *world) elect() {
 	n := Notifier{
 		Store: w.Store, Now: time.Now, Open: w.Keyring.Open, Send: w.send, Logger: hclog.NewNullLogger(),
 		Causes: machine.Causes,
+		URL:    w.URL,
+		WebURL: func() string { return "https://ui.example.com/" },
 		Members: func() (list []*clusterpb.Member) {
 			for _, name := range []string{"n1", "n2", "n3"} {
 				list = append(list, &clusterpb.Member{Node: &clusterpb.Node{Id: name, Name: name}, Suffrage: "voter", Self: name == "n1"})

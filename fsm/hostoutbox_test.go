@@ -1,0 +1,111 @@
+package fsm_test
+
+import (
+	"fmt"
+	"testing"
+
+	"google.golang.org/protobuf/proto"
+
+	"waypoint/api/commandpb"
+	"waypoint/api/deploymentpb"
+	"waypoint/api/gitpb"
+	"waypoint/api/jobpb"
+	"waypoint/api/notifypb"
+	"waypoint/api/projectpb"
+)
+
+func hostedAt(url, kind string) *gitpb.Source {
+	return &gitpb.Source{Url: url, Sealed: []byte("password"), Host: &gitpb.Host{Kind: kind}}
+}
+
+func upFromGit(id string) *commandpb.JobSubmit {
+	source := &deploymentpb.Source{Url: repoURL, Commit: id}
+	spec := &jobpb.Spec{Operation: jobpb.Operation_OPERATION_UP, Project: "shop", Workspace: "default", Source: source}
+	return &commandpb.JobSubmit{Id: id, Spec: spec}
+}
+
+func newHostedShop(t *testing.T) *machine {
+	m := newShop(t)
+	m.ok(m.applySource(hostedAt(repoURL, gitpb.Gitea)))
+	return m
+}
+
+func (m *machine) posts() []*notifypb.Post { return m.store.Read().HostOutbox("shop").GetQueue() }
+
+func (d drawer) post() proto.Message {
+	newest := d.m.store.Read().HostOutbox("shop").GetSequence()
+	return pick[proto.Message](d, "post",
+		&commandpb.ProjectApply{Name: "shop", Source: hostedAt(repoURL, gitpb.Gitea)},
+		upFromGit(d.id("j")),
+		&commandpb.PostAttempt{Project: "shop"},
+		&commandpb.PostReport{Project: "shop", Sequence: newest, Error: d.failure()},
+	)
+}
+
+func TestOnlyDeploymentsFromTheRepositoryHaveAStatus(t *testing.T) {
+	m := newHostedShop(t)
+	for name, change := range map[string]func(*jobpb.Spec){
+		"upload": func(s *jobpb.Spec) { s.UploadId = "u" },
+		"build":  func(s *jobpb.Spec) { s.Operation = jobpb.Operation_OPERATION_BUILD },
+		"other":  func(s *jobpb.Spec) { s.Source.Url += "/other" },
+		"plain":  func(*jobpb.Spec) {},
+	} {
+		job := upFromGit(name)
+		change(job.Spec)
+		m.ok(m.do(job))
+	}
+	if posts := m.posts(); len(posts) != 1 || posts[0].GetStatus().GetJobId() != "plain" {
+		t.Errorf("got %v", posts)
+	}
+}
+
+func TestNothingIsQueuedWhileServersOfEarlierReleasesRun(t *testing.T) {
+	m := newOldShop(t)
+	m.ok(m.applySource(hostedAt(repoURL, gitpb.Gitea)))
+	m.ok(m.do(upFromGit("a")))
+	if posts := m.posts(); len(posts) > 0 {
+		t.Errorf("got %v", posts)
+	}
+}
+
+func TestAStateThatComesDuringAnAttemptIsStillSent(t *testing.T) {
+	m := newHostedShop(t)
+	m.ok(m.do(upFromGit("a")))
+	sent := m.posts()[0]
+	m.ok(m.do(&commandpb.JobCancel{Id: "a"}))
+	m.ok(m.lead(&commandpb.PostReport{Project: "shop", Sequence: sent.GetSequence()}))
+	if posts := m.posts(); len(posts) != 1 || posts[0].GetStatus().GetPhase() != notifypb.CommitStatus_PHASE_CANCELED {
+		t.Errorf("got %v", posts)
+	}
+}
+
+func TestPostsEndWithTheirRepository(t *testing.T) {
+	other := hostedAt(repoURL+"/other", gitpb.Gitea)
+	for _, command := range []proto.Message{
+		&commandpb.ProjectApply{Name: "shop", Source: other},
+		&commandpb.ProjectApply{Name: "shop", Source: hostedAt(repoURL, gitpb.NoHost)},
+		&commandpb.ProjectApply{Name: "shop", DeleteSource: true},
+		&commandpb.Restore{Projects: []*projectpb.Project{{Name: "shop", Source: other}}},
+		&commandpb.ProjectDestroy{Name: "shop"},
+	} {
+		m := newHostedShop(t)
+		m.ok(m.do(upFromGit("a")))
+		m.ok(m.do(&commandpb.JobCancel{Id: "a"}))
+		m.ok(m.do(command))
+		if box := m.store.Read().HostOutbox("shop"); box != nil {
+			t.Errorf("%v leaves %v", command, box)
+		}
+	}
+}
+
+func TestAFullOutboxKeepsItsOldestAndNewestPosts(t *testing.T) {
+	m := newHostedShop(t)
+	for n := range 502 {
+		m.ok(m.do(upFromGit(fmt.Sprint(n))))
+	}
+	posts := m.posts()
+	dropped := m.store.Read().HostOutbox("shop").GetDropped()
+	if len(posts) != 500 || dropped != 2 || posts[0].GetStatus().GetCommit() != "0" || posts[499].GetStatus().GetCommit() != "501" {
+		t.Errorf("%d posts from %v on, and %d dropped", len(posts), posts[0], dropped)
+	}
+}
