@@ -13,6 +13,7 @@ import (
 	"waypoint/agent/leader/jobs"
 	"waypoint/agent/leader/notify/send"
 	"waypoint/agent/leader/poll"
+	"waypoint/agent/leader/previews"
 	"waypoint/agent/leader/rollout"
 	"waypoint/agent/leader/volumes"
 	"waypoint/agent/schedules"
@@ -166,6 +167,10 @@ func (a *Agent) newLeaderTasks(cfg Config, store *state.Store) {
 
 	polls := poll.New(poll.Config{Store: store, Open: keyring.Open, Logger: a.logger.Named("git")})
 	a.whileLeader("repositories", polls.Run)
+
+	previewTasks := previews.Tasks{Store: store, Open: keyring.Open, Now: now, Logger: a.logger.Named("previews")}
+	a.whileLeader("pull requests", previewTasks.Compare)
+	a.whileLeader("previews", previewTasks.Advance)
 
 	restarts := rollout.New(rollout.Config{
 		Timing: cfg.Restarts,

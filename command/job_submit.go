@@ -39,6 +39,8 @@ type jobFlags struct {
 	sendsFolder bool            // the project's directory is sent to the cluster for the job
 	neededFiles []string        // files that are sent with the directory even if they are ignored
 	project     *runner.Project // evaluated for the local runner; if it is nil, the job evaluates the project file
+	preview     uint64          // the pull request whose preview the job deploys, or 0
+	jobID       string          // is set once the job is submitted
 }
 
 const operationHelp = `The job runs where -remote or -local says. Without either, it is remote in a cluster that
@@ -66,8 +68,13 @@ func newProjectJobFlags(f *cli.Flags) *jobFlags {
 
 // newJobFlags adds the flags of a command that submits a job about the apps of a project.
 func newJobFlags(f *cli.Flags) *jobFlags {
-	opts := &jobFlags{}
-	opts.scope = cli.ScopeFlags(f, "only this `app`; default: all apps of the project", cli.DefaultWorkspaceUsage)
+	const appUsage = "only this `app`; default: all apps of the project"
+	return newJobFlagsIn(f, cli.ScopeFlags(f, appUsage, cli.DefaultWorkspaceUsage))
+}
+
+// newJobFlagsIn is like newJobFlags, for a command that has added the flags of its scope itself.
+func newJobFlagsIn(f *cli.Flags, scope *cli.Scope) *jobFlags {
+	opts := &jobFlags{scope: scope}
 	f.List(&opts.scope.Vars, "var", complete.PredictAnything,
 		"`name=value` for a variable of the project file; may be repeated")
 	f.List(&opts.scope.VarFiles, "var-file", complete.PredictFiles("*"),
@@ -139,6 +146,7 @@ func (opts *jobFlags) checkFile(
 	}
 	options := projectfile.Options{
 		Workspace: spec.GetWorkspace(),
+		Preview:   opts.preview,
 		Given:     spec.GetVariables(),
 		Environ:   env.Environ,
 		Name:      sel.Project,
@@ -151,7 +159,7 @@ func (opts *jobFlags) checkFile(
 		return nil, err
 	}
 	if !opts.remote {
-		if len(missing)+len(deferred) == 0 {
+		if len(missing)+len(deferred) == 0 && opts.preview == 0 {
 			opts.project, err = runner.LoadProject(ctx, spec)
 		} else if sel.File.Shell != nil {
 			return nil, nil // If the cluster lacks the values too, the job names the line of the Compose file.
@@ -180,7 +188,7 @@ func (opts *jobFlags) submit(
 	stopOnce := sync.OnceFunc(stop)
 	defer stopOnce()
 
-	if sel.File != nil {
+	if sel.File != nil && opts.preview == 0 { // The job of a preview registers its apps as those of a preview.
 		if err := opts.register(submitCtx, cc, sel); err != nil {
 			return interruptedOr(submitCtx, err)
 		}
@@ -205,6 +213,7 @@ func (opts *jobFlags) submit(
 		return interruptedOr(submitCtx, fmt.Errorf("submit the job: %w", err))
 	}
 	id := reply.GetJob().GetId()
+	opts.jobID = id
 	if opts.detach {
 		return opts.detached(env, reply)
 	}

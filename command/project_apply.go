@@ -114,6 +114,11 @@ func (opts *applyFlags) run(ctx context.Context, env *cli.Env, args []string) er
 		if err := checkInherited(request, reply); err != nil {
 			return err
 		}
+		if file != nil {
+			if err := applyPreviews(ctx, env, cc, reply.GetProject(), file); err != nil {
+				return err
+			}
+		}
 		return showApplied(ctx, env, cc, opts.conn, reply, request.GetSource().GetCredentials().GetWebhook())
 	})
 }

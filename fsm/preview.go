@@ -172,7 +172,7 @@ func previewDestroy(o *op, c *commandpb.PreviewDestroy) (*commandpb.Result, erro
 // dismissPreview begins a removal that a user wants. The pull request gets no new preview until its next push.
 func dismissPreview(o *op, row *previewpb.Preview) {
 	source := o.Project(row.GetProject()).GetSource()
-	isCompared := source.IsPolled() && source.GetUrl() == row.GetRepository()
+	isCompared := source.IsPolled() && source.HostKind() != "" && source.GetUrl() == row.GetRepository()
 	if isCompared && row.GetState() != previewpb.State_STATE_REMOVING {
 		skipped := &previewpb.Skipped{Number: row.GetNumber(), Reason: previewpb.Skipped_REASON_DESTROYED}
 		if !row.GetManual() { // CI may have deployed a merge commit instead of the pull request's own.

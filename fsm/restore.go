@@ -99,6 +99,7 @@ func restoreOperations(o *op, c *commandpb.Restore) error {
 // newer apps, and what polls of its repository have found. current is nil if the project does not exist now.
 func restoredProject(saved, current *projectpb.Project) *projectpb.Project {
 	row := proto.CloneOf(saved)
+	row.PullRequests = nil
 	if current == nil {
 		return row
 	}
@@ -111,6 +112,11 @@ func restoredProject(saved, current *projectpb.Project) *projectpb.Project {
 	row.Backups = current.GetBackups()
 	// As with tokens, nobody regains what an admin has taken away.
 	row.Allowances = current.GetAllowances()
+	// An older preview block might copy data without the command that anonymizes it.
+	row.Previews = current.GetPreviews()
+	if row.GetSource().GetUrl() == current.GetSource().GetUrl() {
+		row.PullRequests = current.GetPullRequests()
+	}
 	for _, app := range current.GetApps() {
 		at := slices.IndexFunc(row.GetApps(), func(a *projectpb.App) bool { return a.GetName() == app.GetName() })
 		if at < 0 {

@@ -12,6 +12,7 @@ import (
 	"waypoint/api/jobpb"
 	"waypoint/api/runnerpb"
 	"waypoint/client"
+	"waypoint/errs"
 	"waypoint/internal/headtail"
 	"waypoint/internal/redact"
 	"waypoint/internal/task"
@@ -186,9 +187,11 @@ func (a *attempt) end(ctx context.Context, err error) {
 	case errors.Is(cause, errStopped):
 		finish.State = jobpb.State_STATE_FAILED
 		finish.Error = cause.Error()
+		finish.Interrupted = true
 	default:
 		finish.State = jobpb.State_STATE_FAILED
 		finish.Error = recordText(a.output.Text(err.Error()))
+		finish.Interrupted = a.isInterruption(err)
 	}
 	a.packOutput(finish)
 	a.mu.Lock()
@@ -196,6 +199,18 @@ func (a *attempt) end(ctx context.Context, err error) {
 	a.mu.Unlock()
 	logger.Info("job ended", "job", a.key.job, "attempt", a.key.attempt, "state", finish.GetState())
 	a.runner.signal()
+}
+
+// isInterruption reports whether the attempt has failed for a reason outside of the project's files.
+func (a *attempt) isInterruption(err error) bool {
+	stages, _ := a.progress()
+	for _, s := range stages {
+		// The git program does not tell a server that is away from other failures.
+		if s.GetName() == "fetch" && s.GetState() == jobpb.StageState_STAGE_STATE_FAILED {
+			return true
+		}
+	}
+	return errs.Is(err, errs.Unavailable) || errs.Is(err, errs.OutcomeUnknown)
 }
 
 // packOutput compresses the output into finish. It truncates the output until the result fits into a log entry.

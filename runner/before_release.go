@@ -25,22 +25,30 @@ func (s releaseStage) beforeRelease(ctx context.Context, d *deploymentpb.Deploym
 		return nil
 	}
 	s.printf("before_release: %q\n", s.app.BeforeRelease)
-	code, err := exec.Run(ctx, execpb.NewExecClient(s.config.Client.Conn()), exec.Config{
+	if err := s.runInInstance(ctx, d, s.app.BeforeRelease); err != nil {
+		return fmt.Errorf("before_release: %w", err)
+	}
+	return nil
+}
+
+// runInInstance runs a command in an instance of a deployment, and returns an error unless it exits with code 0.
+func (p *pipeline) runInInstance(ctx context.Context, d *deploymentpb.Deployment, argv []string) error {
+	code, err := exec.Run(ctx, execpb.NewExecClient(p.config.Client.Conn()), exec.Config{
 		Open: &execpb.Open{
 			App:          d.GetApp(),
 			DeploymentId: d.GetId(),
-			Argv:         s.app.BeforeRelease,
-			JobId:        s.fence.GetJobId(),
-			JobAttempt:   s.fence.GetAttempt(),
+			Argv:         argv,
+			JobId:        p.fence.GetJobId(),
+			JobAttempt:   p.fence.GetAttempt(),
 		},
-		Stdout: s.output(),
-		Stderr: s.output(),
+		Stdout: p.output(),
+		Stderr: p.output(),
 	})
 	if err != nil {
-		return fmt.Errorf("before_release: %w", err)
+		return err
 	}
 	if code != 0 {
-		return errs.New(errs.Conflict, "before_release: %q exited with code %d", s.app.BeforeRelease, code)
+		return errs.New(errs.Conflict, "%q exited with code %d", argv, code)
 	}
 	return nil
 }

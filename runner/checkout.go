@@ -65,7 +65,8 @@ func (s fetchStage) fetch(ctx context.Context, f *projectFolder) (string, error)
 		Output:      s.attempt,
 	}
 	queuedByPolling := s.attempt.job.GetCreatedBy() == ""
-	if queuedByPolling {
+	// A preview may serve a commit although its last job did not get to all apps, or to "prepare".
+	if queuedByPolling && s.attempt.registration.GetPreview() == nil {
 		serving, err := s.servingCommit(ctx, source.GetUrl())
 		if err != nil {
 			return "", err

@@ -66,6 +66,7 @@ func (f *projectFolder) load(
 	if provider != nil {
 		options.Provider = *provider
 		options.RunsWithoutURL = provider.runsWithoutURL
+		options.Preview = provider.op.attempt.registration.GetPreview().GetNumber()
 	}
 	return projectfile.LoadProject(projectfile.In(f.path, options), options)
 }

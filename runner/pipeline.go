@@ -78,6 +78,9 @@ func (p *pipeline) runProject(ctx context.Context) error {
 		return err
 	}
 	if op == jobpb.Operation_OPERATION_UP || op == jobpb.Operation_OPERATION_DEPLOY {
+		if err := (previewStage{p}).begin(ctx, apps); err != nil {
+			return err
+		}
 		return p.deployApps(ctx, apps)
 	}
 	return p.runApps(ctx, apps)
@@ -257,6 +260,9 @@ func (p appPipeline) run(ctx context.Context) error {
 		return releaseStage{p}.run(ctx, nil)
 	case jobpb.Operation_OPERATION_UP:
 		if err := p.up(ctx); err != nil || p.app.Deploy == nil {
+			return err
+		}
+		if err := (previewStage{p.pipeline}).prepare(ctx, p.app.Name); err != nil {
 			return err
 		}
 		return backupStage{p}.run(ctx)

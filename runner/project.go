@@ -41,7 +41,7 @@ func (p *Project) Close() error { return p.project.Close() }
 // cluster has values for variables, or if the file has deferred variables or an implied URL, because only attempts can
 // ask for these. The receiver may be nil.
 func (p *Project) validFor(a *attempt) bool {
-	if p == nil || len(p.project.Deferred) > 0 || p.project.HasImpliedURL {
+	if p == nil || len(p.project.Deferred) > 0 || p.project.HasImpliedURL || a.registration.GetPreview() != nil {
 		return false
 	}
 	return len(a.stored) == 0 && time.Since(p.loaded) < maxProjectAge

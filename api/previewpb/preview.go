@@ -20,16 +20,26 @@ func Workspace(number uint64) string { return "pr-" + strconv.FormatUint(number,
 // Word returns the state for people: "ready".
 func (x State) Word() string { return strings.ToLower(strings.TrimPrefix(x.String(), "STATE_")) }
 
-// PullRequest returns what the preview has recorded of its pull request.
-func (x *Preview) PullRequest() *PullRequest {
-	return &PullRequest{
-		Number: x.GetNumber(),
-		Title:  x.GetTitle(),
-		Branch: x.GetBranch(),
-		Author: x.GetAuthor(),
-		Url:    x.GetPullRequestUrl(),
-		Commit: x.GetCommit(),
+// Describe says in a sentence whether previews are on, and with which data. The receiver is nil if they are off.
+func (x *Settings) Describe() string {
+	switch {
+	case x == nil:
+		return `Previews are off, because the project has no "preview" block.`
+	case x.GetFrom() == "":
+		return fmt.Sprintf("Previews are on: at most %d, which start without data.", x.GetLimit())
 	}
+	return fmt.Sprintf("Previews are on: at most %d, which start with a copy of workspace %s.", x.GetLimit(), x.GetFrom())
+}
+
+// Warnings says why pull requests have no preview.
+func (x *ListResponse) Warnings() (warnings []string) {
+	if x.GetProblem() != "" {
+		warnings = append(warnings, "Pull requests are not found: "+x.GetProblem())
+	}
+	for _, s := range x.GetSkipped() {
+		warnings = append(warnings, fmt.Sprintf("Pull request %d is skipped, because %s", s.GetNumber(), s.Explain()))
+	}
+	return warnings
 }
 
 // Find returns the entry of a pull request that was skipped, or nil.

@@ -8,6 +8,7 @@ import (
 
 	"waypoint/api/apppb"
 	"waypoint/api/deploymentpb"
+	"waypoint/api/gitpb"
 	"waypoint/api/jobpb"
 	"waypoint/api/policypb"
 	"waypoint/api/previewpb"
@@ -115,10 +116,10 @@ func (tx *Tx) IsWorkspaceInUse(project, workspace string) bool {
 // or only to remove those that exist.
 func (tx *Tx) ComparesPullRequests(project *projectpb.Project) bool {
 	source := project.GetSource()
-	if source == nil {
-		return false
+	if project.GetPreviews() != nil && source.IsPolled() {
+		return source.GetHost().GetKind() != gitpb.NoHost // If the kind is not known, the comparison says so.
 	}
-	return (project.GetPreviews() != nil && source.IsPolled()) || len(tx.Previews(project.GetName())) > 0
+	return source.HostKind() != "" && len(tx.Previews(project.GetName())) > 0
 }
 
 // ConfiguresPreviews reports whether the "preview" block in a job's project file is the one that counts. The block

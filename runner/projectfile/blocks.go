@@ -35,6 +35,8 @@ type rootBlock struct {
 	Config *laterBlock `hcl:"config,block"`
 	// The `runner` block names the Git repository from which runners take the project.
 	Runner []laterBlock `hcl:"runner,block"`
+	// The `preview` block gives each pull request a workspace with a URL.
+	Preview *previewBlock `hcl:"preview,block"`
 	// Each `plugin` block has no effect.
 	Plugins []namedBlock `hcl:"plugin,block"`
 	// Each `pipeline` block has no effect.

@@ -151,6 +151,9 @@ func (l *loader) readCompose() ([]byte, error) {
 		return original.RunsWithoutURL(CanonicalName(service))
 	}
 	values := withAutoValues(l.dir, original.Stored, original.Given)
+	if original.Preview != 0 {
+		values[EnvPreview] = strconv.FormatUint(original.Preview, 10)
+	}
 	if original.ForcesName {
 		values[compose.EnvName] = original.Name
 	}

@@ -49,6 +49,7 @@ func newLoader(path string, options Options) (*loader, []byte, error) {
 	}
 	start := func(dir, path string) *loader {
 		evaluator := eval.New(dir, options.Commit)
+		evaluator.IsPreview = options.Preview != 0
 		project := &Project{
 			Path:      path,
 			Dir:       dir,
@@ -124,7 +125,7 @@ func (l *loader) load(src []byte) hcl.Diagnostics {
 	for _, block := range root.Volumes {
 		diags = append(diags, l.addVolume(block, scope)...)
 	}
-	return diags
+	return append(diags, l.addPreviews(root)...)
 }
 
 // parse decodes the top level of a project file, without the bodies of the apps, and prepares its expressions for
@@ -305,7 +306,7 @@ func (l *loader) inWorkspace(
 	if name == l.options.Workspace {
 		return evaluate(scope)
 	}
-	diags := evaluate(l.evaluator.Scope(scope, map[string]cty.Value{"workspace": eval.Strings("name", name)}))
+	diags := evaluate(l.evaluator.Scope(scope, map[string]cty.Value{"workspace": eval.Workspace(name, false)}))
 	isFailedCall := func(d *hcl.Diagnostic) bool {
 		call, ok := hcl.DiagnosticExtra[hclsyntax.FunctionCallDiagExtra](d)
 		return ok && call.FunctionCallError() != nil

@@ -11,6 +11,7 @@ import (
 
 	"waypoint/api/deploymentpb"
 	"waypoint/api/hostnamepb"
+	"waypoint/api/previewpb"
 	"waypoint/errs"
 	"waypoint/internal/hclfile"
 	"waypoint/internal/textfile"
@@ -36,6 +37,8 @@ type Project struct {
 	Volumes   []Volume
 	// Parallel says that apps are built side by side, and start together unless one depends on another.
 	Parallel bool
+	// Previews is the preview block, or nil.
+	Previews *previewpb.Settings
 	// Disabled are the services of Compose files whose profiles are not selected. They are not among the apps, but
 	// must not be treated as apps that were removed.
 	Disabled []string
@@ -204,6 +207,8 @@ func FindProject(dir string) (string, error) {
 type Options struct {
 	// Workspace is the selected workspace. If it is empty, DefaultWorkspace is selected.
 	Workspace string
+	// Preview is the number of the pull request that the workspace shows, or 0 if the workspace is no preview.
+	Preview uint64
 	// Stored are the values of variables that the cluster keeps. Files named *.auto.wpvars override them.
 	Stored map[string]string
 	// Given are values that the function Variables has collected. They override all others.

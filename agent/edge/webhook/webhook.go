@@ -1,6 +1,6 @@
 // Package webhook receives the messages with which GitHub, GitLab, Bitbucket and others say that
-// something was pushed. Their content is not read: a message that proves to know the project's
-// secret makes the cluster look for new commits, as it does every hour anyway.
+// something was pushed, or that a pull request has changed. Their content is not read: a message that proves to know
+// the project's secret makes the cluster look for new commits and pull requests, as it does every hour anyway.
 package webhook
 
 import (

@@ -101,14 +101,12 @@ func (p *Poll) Run(ctx context.Context, term leader.Term) error {
 	}
 }
 
-// byURL returns the projects whose repositories are polled, by the repository's URL. These are the projects
-// that ask for polling, and the projects that have had a webhook, because their next webhook may be lost.
+// byURL returns the projects whose repositories are polled, by the repository's URL.
 func byURL(projects []*projectpb.Project) map[string][]*projectpb.Project {
 	all := map[string][]*projectpb.Project{}
 	for _, project := range projects {
 		source := project.GetSource()
-		polled := source.GetPoll() != nil || source.GetAsked() > 0
-		if polled && len(source.GetBranches()) > 0 {
+		if source.IsPolled() {
 			all[source.GetUrl()] = append(all[source.GetUrl()], project)
 		}
 	}

@@ -4,13 +4,13 @@ import (
 	"cmp"
 	"maps"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
 	"waypoint/api/apppb"
 	"waypoint/api/databasepb"
 	"waypoint/api/deploymentpb"
+	"waypoint/api/previewpb"
 	"waypoint/api/projectpb"
 	"waypoint/api/volumepb"
 )
@@ -21,16 +21,18 @@ type projectPage struct {
 	Ref        *apppb.Ref // the project and the chosen workspace
 	Diagram    *diagram   // nil if the workspace has nothing
 	Workspaces []*workspaceParts
+	Previews   *previewpb.ListResponse // may be nil
 	Causes     deploymentpb.Causes
 }
 
 // workspaceParts is what a project has in a workspace.
 type workspaceParts struct {
-	Ref    *apppb.Ref
-	State  state
-	URL    string
-	Newest *deploymentpb.AppStatus // the app that was deployed last; may be nil
-	Source *deploymentpb.Source    // of that deployment; may be nil
+	Ref     *apppb.Ref
+	State   state
+	URL     string
+	Newest  *deploymentpb.AppStatus // the app that was deployed last; may be nil
+	Source  *deploymentpb.Source    // of that deployment; may be nil
+	Preview *previewpb.Preview      // nil if the workspace is no preview
 
 	apps      []*deploymentpb.AppStatus
 	databases []*databasepb.Status
@@ -44,7 +46,10 @@ func loadProject(v *view) (any, error) {
 		return nil, err
 	}
 	page := &projectPage{Project: project, Ref: ref}
-	if page.Workspaces, err = loadWorkspaceParts(v, ref.GetProject()); err != nil {
+	if page.Previews, err = listPreviews(v, ref.GetProject()); err != nil {
+		return nil, err
+	}
+	if page.Workspaces, err = loadWorkspaceParts(v, ref.GetProject(), page.Previews.GetPreviews()); err != nil {
 		return nil, err
 	}
 	if ref.Workspace == "" && len(page.Workspaces) > 0 {
@@ -54,10 +59,13 @@ func loadProject(v *view) (any, error) {
 	for _, w := range page.Workspaces {
 		parts := newDiagram(w.boxes(v.now))
 		w.summarize(slices.Concat(parts.Columns...))
+		if w.Preview != nil {
+			w.summarizePreview()
+		}
 		if w.Source, err = deployedSource(v, w.Newest); err != nil {
 			return nil, err
 		}
-		if w.Ref.GetWorkspace() == ref.Workspace {
+		if w.Ref.GetWorkspace() == ref.Workspace && len(parts.Columns) > 0 {
 			page.Diagram = parts
 		}
 	}
@@ -65,8 +73,8 @@ func loadProject(v *view) (any, error) {
 	return page, err
 }
 
-// loadWorkspaceParts returns the default workspace first, and previews last. It leaves out destroyed previews.
-func loadWorkspaceParts(v *view, project string) ([]*workspaceParts, error) {
+// loadWorkspaceParts returns the default workspace first, and previews last.
+func loadWorkspaceParts(v *view, project string, previews []*previewpb.Preview) ([]*workspaceParts, error) {
 	filter := &apppb.Ref{Project: project}
 	status, err := deploymentpb.NewDeploymentServiceClient(v.conn).Status(v.ctx, &deploymentpb.StatusRequest{App: filter})
 	if err != nil {
@@ -87,9 +95,12 @@ func loadWorkspaceParts(v *view, project string) ([]*workspaceParts, error) {
 		}
 		return byName[name]
 	}
+	for _, preview := range previews {
+		named(preview.GetWorkspace()).Preview = preview
+	}
 	for _, app := range status.GetApps() {
 		name := app.GetApp().GetWorkspace()
-		if name != "" && (app.GetDeployment() != nil || previewNumber(name) == 0) {
+		if name != "" {
 			w := named(name)
 			w.apps = append(w.apps, app)
 		}
@@ -112,21 +123,11 @@ func (w *workspaceParts) compare(other *workspaceParts) int {
 		}
 		return ref.GetWorkspace()
 	}
-	return cmp.Or(cmp.Compare(w.Preview(), other.Preview()), cmp.Compare(sortName(w.Ref), sortName(other.Ref)))
+	return cmp.Or(
+		cmp.Compare(w.Preview.GetNumber(), other.Preview.GetNumber()),
+		cmp.Compare(sortName(w.Ref), sortName(other.Ref)),
+	)
 }
-
-// previewNumber returns the number in the name of a preview's workspace, such as "pr-12", or 0 for other workspaces.
-func previewNumber(workspace string) uint64 {
-	digits, isPreview := strings.CutPrefix(workspace, "pr-")
-	number, err := strconv.ParseUint(digits, 10, 64)
-	if !isPreview || err != nil {
-		return 0
-	}
-	return number
-}
-
-// Preview returns the number of the pull request that the workspace shows, or 0.
-func (w *workspaceParts) Preview() uint64 { return previewNumber(w.Ref.GetWorkspace()) }
 
 // summarize sets Newest, State and URL. The state is that of the part that is worst off, and the URL the first one.
 func (w *workspaceParts) summarize(boxes []*box) {

@@ -26,6 +26,7 @@ func (r *Registry) assignment(tx *state.Tx, job *jobpb.Job) (*runnerpb.Assign, e
 	assign.Job.Credential = nil
 	assign.Registration = registration(tx, job.GetSpec().GetProject(), job.GetSpec().GetWorkspace())
 	assign.Registration.Deployed = deployed(tx, job.GetSpec())
+	assign.Registration.ConfiguresPreviews = tx.Meta().NodeVersion >= 5 && tx.ConfiguresPreviews(job)
 	if sealed := job.GetCredential().GetSealedSecret(); sealed != nil {
 		plain, err := r.cfg.Open(sealed, state.JobCredentialAAD(job.GetId()))
 		if err != nil {
@@ -75,6 +76,7 @@ func registration(tx *state.Tx, name, workspace string) *runnerpb.Registration {
 		Predecessor:      tx.Predecessor(name),
 		Allowances:       project.GetAllowances(),
 		Preview:          tx.Preview(name, workspace),
+		Previews:         project.GetPreviews(),
 		Fork:             tx.Fork(name, workspace),
 	}
 	for _, app := range project.GetApps() {

@@ -202,6 +202,7 @@ func (s *attachment) record(w *work, up *runnerpb.Up) {
 		OutputZstd:      finish.GetOutputZstd(),
 		OutputBytes:     finish.GetOutputBytes(),
 		OutputTruncated: finish.GetOutputTruncated(),
+		Interrupted:     finish.GetInterrupted(),
 	}
 	if proto.Size(finish.GetReport()) <= maxReport {
 		jobFinish.Report = finish.GetReport()

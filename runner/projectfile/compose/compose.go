@@ -181,6 +181,7 @@ func (t *translator) translate() *Translation {
 	w.flag("parallel", len(result.Apps) > 1)
 	result.Values = t.vars.declare(&w, t.input)
 	t.writeVolumes(&w)
+	t.writePreview(&w)
 	w.append(&apps)
 
 	t.checkStandIns(&w)

@@ -24,8 +24,8 @@ func (t *translator) writeVolumes(w *writer) {
 	}
 	top := t.mapping(t.project.Extensions[extension], extension)
 	for _, key := range slices.Sorted(maps.Keys(top)) {
-		if key != "volumes" {
-			t.refuseAt("", t.files.find(extension, key), extension+" has no key "+key+": it can have volumes")
+		if key != "volumes" && key != "preview" {
+			t.refuseAt("", t.files.find(extension, key), extension+" has no key "+key+": it can have volumes and preview")
 		}
 	}
 	volumes := t.mapping(top["volumes"], extension, "volumes")

@@ -22,6 +22,9 @@ const MaxTokens = 64 << 10
 // Evaluator evaluates the expressions of one project file, and of the templates and variable files that it uses.
 // Expressions may be evaluated only inside Run.
 type Evaluator struct {
+	// IsPreview is the value of workspace.preview.
+	IsPreview bool
+
 	dir      string // the directory of the project file
 	commit   *Commit
 	now      time.Time
@@ -86,10 +89,15 @@ func (e *Evaluator) Root(workspace string) *hcl.EvalContext {
 	return &hcl.EvalContext{
 		Variables: map[string]cty.Value{
 			"path":      Strings("project", e.dir, "pwd", e.dir),
-			"workspace": Strings("name", workspace),
+			"workspace": Workspace(workspace, e.IsPreview),
 		},
 		Functions: e.common,
 	}
+}
+
+// Workspace returns the value of the name "workspace" in expressions.
+func Workspace(name string, isPreview bool) cty.Value {
+	return cty.ObjectVal(map[string]cty.Value{"name": cty.StringVal(name), "preview": cty.BoolVal(isPreview)})
 }
 
 // Scope returns a child of the scope parent that has more variables. Templates that are rendered in the child

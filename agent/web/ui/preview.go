@@ -1,0 +1,34 @@
+package ui
+
+import (
+	"waypoint/api/previewpb"
+	"waypoint/errs"
+)
+
+// listPreviews returns the previews of a project. The result is nil if a server before release 0.3 has answered.
+func listPreviews(v *view, project string) (*previewpb.ListResponse, error) {
+	answer, err := previewpb.NewPreviewServiceClient(v.conn).List(v.ctx, &previewpb.ListRequest{Project: project})
+	if errs.Is(err, errs.Unimplemented) {
+		return nil, nil
+	}
+	return answer, err
+}
+
+// summarizePreview replaces the state of the workspace's parts by that of its preview, unless the preview is ready.
+func (w *workspaceParts) summarizePreview() {
+	if len(w.Preview.GetUrls()) == 0 {
+		w.URL = ""
+	}
+	switch w.Preview.GetState() {
+	case previewpb.State_STATE_WAITING:
+		w.State = inactive("Waiting")
+	case previewpb.State_STATE_COPYING:
+		w.State = busy("Copying " + w.Preview.GetSettings().GetFrom())
+	case previewpb.State_STATE_DEPLOYING:
+		w.State = busy("Deploying")
+	case previewpb.State_STATE_FAILED:
+		w.State = failure("Failed")
+	case previewpb.State_STATE_REMOVING:
+		w.State = busy("Removing")
+	}
+}

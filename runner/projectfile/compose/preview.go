@@ -1,0 +1,47 @@
+package compose
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/hashicorp/hcl/v2/hclsyntax"
+)
+
+// writePreview writes the preview block from "preview" in the extension of the top level. The evaluation of the block
+// checks its keys and values.
+func (t *translator) writePreview(w *writer) {
+	top, _ := t.project.Extensions[extension].(map[string]any)
+	settings, found := top["preview"]
+	if !found {
+		return
+	}
+	values := t.mapping(settings, extension, "preview")
+	if values == nil && settings != nil {
+		return // It has been refused.
+	}
+	text := func(value string) string { return quote(t.vars.value(value)) }
+	w.at = t.files.find(extension, "preview")
+	w.block("preview", func() {
+		for _, key := range slices.Sorted(maps.Keys(values)) {
+			w.at = t.files.find(extension, "preview", key)
+			if !hclsyntax.ValidIdentifier(key) {
+				t.refuseAt("", w.at, "preview has no setting "+key+": use from, prepare, app, limit or idle")
+				continue
+			}
+			switch value := values[key].(type) {
+			case nil:
+			case int:
+				w.set(key, fmt.Sprint(value))
+			case []any:
+				var items []string
+				for _, item := range value {
+					items = append(items, fmt.Sprint(item))
+				}
+				w.set(key, list(items, text))
+			default:
+				w.set(key, text(fmt.Sprint(value)))
+			}
+		}
+	})
+}

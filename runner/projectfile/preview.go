@@ -1,0 +1,117 @@
+package projectfile
+
+import (
+	"errors"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/hashicorp/hcl/v2"
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	"waypoint/api/previewpb"
+	"waypoint/internal/amount"
+	"waypoint/internal/hclfile"
+)
+
+// EnvPreview is the variable in which the apps and Compose files of a preview find the number of its pull request.
+const EnvPreview = "WAYPOINT_PREVIEW"
+
+// previewBlock gives each pull request a [preview](../guides/previews.md). It is the same for all workspaces, so its
+// attributes can use neither variables nor functions. The block in a pull request has no effect until it is merged.
+type previewBlock struct {
+	// From is the workspace whose data and configuration a preview starts with. By default, a preview starts empty.
+	From      string    `hcl:"from,optional"`
+	FromRange hcl.Range `hcl:"from,attr_value_range"`
+	// Prepare is a command with its arguments, such as one that anonymizes the data. It runs in an instance of a new
+	// preview, which gets its URLs only when the command has succeeded. By default, nothing runs.
+	Prepare []string `hcl:"prepare,optional"`
+	// App is the app in which `prepare` runs. The default is the project's only app.
+	App      string    `hcl:"app,optional"`
+	AppRange hcl.Range `hcl:"app,attr_value_range"`
+	// Limit is the most previews at a time, from 1 to 100. Further pull requests wait. The default is 5.
+	Limit      *int      `hcl:"limit,optional"`
+	LimitRange hcl.Range `hcl:"limit,attr_value_range"`
+	// Idle is the time without requests after which the apps of a preview sleep, such as `"30m"`. By default, they
+	// stay awake.
+	Idle      string    `hcl:"idle,optional"`
+	IdleRange hcl.Range `hcl:"idle,attr_value_range"`
+	Range     hcl.Range `hcl:",def_range"`
+}
+
+// LoadPreviews returns the preview block of the project at path, or nil if it has none. It evaluates nothing else.
+// Errors are like those of LoadProject.
+func LoadPreviews(path string, options Options) (*previewpb.Settings, error) {
+	options.Placeholders = true
+	l, src, err := newLoader(path, options)
+	if err != nil {
+		return nil, err
+	}
+	diags := l.evaluator.Run(func() hcl.Diagnostics {
+		root, diags := parse(l.evaluator, src, l.path, l.translation)
+		if diags.HasErrors() {
+			return diags
+		}
+		return l.addPreviews(root)
+	})
+	if diags.HasErrors() {
+		return nil, errors.Join(diagnosticsError(diags, l.dir), l.project.Close())
+	}
+	return l.project.Previews, l.project.Close()
+}
+
+// addPreviews checks the preview block, if there is one, and adds it to the project.
+func (l *loader) addPreviews(root *rootBlock) hcl.Diagnostics {
+	block := root.Preview
+	if block == nil {
+		return nil
+	}
+	app, diags := block.prepareApp(root.Apps, l.project.Disabled)
+	s := &previewpb.Settings{From: block.From, Prepare: block.Prepare, PrepareApp: app, Limit: previewpb.DefaultLimit}
+	if block.From != "" {
+		diags = append(diags, checkName(block.From, "workspace", block.FromRange)...)
+	}
+	if block.Limit != nil {
+		if *block.Limit < 1 || *block.Limit > previewpb.MaxLimit {
+			diags = append(diags, hclfile.Invalid(block.LimitRange, "Invalid limit",
+				"A project can have 1 to "+strconv.Itoa(previewpb.MaxLimit)+" previews. For none, remove the block."))
+		}
+		s.Limit = uint32(*block.Limit)
+	}
+	if block.Idle != "" {
+		idle, err := amount.ParseDuration(block.Idle)
+		if err != nil || idle < time.Second {
+			diags = append(diags, hclfile.Invalid(block.IdleRange, "Invalid duration",
+				"The idle time "+strconv.Quote(block.Idle)+` must be a duration of at least a second, such as "30m".`))
+		}
+		s.Idle = durationpb.New(idle)
+	}
+	l.project.Previews = s
+	return diags
+}
+
+// prepareApp returns the app in which the command runs, or "" if there is no command.
+func (b *previewBlock) prepareApp(headers []appHeader, disabled []string) (string, hcl.Diagnostics) {
+	var apps []string
+	for _, header := range headers {
+		apps = append(apps, CanonicalName(header.Name))
+	}
+	name := CanonicalName(b.App)
+	switch {
+	case len(b.Prepare) == 0 && name == "":
+		return "", nil
+	case len(b.Prepare) == 0:
+		return "", hcl.Diagnostics{hclfile.Invalid(b.AppRange, "Missing command",
+			`"app" says where "prepare" runs: add "prepare", or remove "app". A preview always has all apps.`)}
+	case name == "" && len(apps) == 1:
+		return apps[0], nil
+	case name == "":
+		return "", hcl.Diagnostics{hclfile.Invalid(b.Range, "Missing app",
+			`Set "app" to the app in which "prepare" runs: `+strings.Join(apps, ", ")+".")}
+	case !slices.Contains(apps, name) && !slices.Contains(disabled, name):
+		return "", hcl.Diagnostics{hclfile.Invalid(b.AppRange, "Unknown app",
+			"This file has no app "+strconv.Quote(name)+". Its apps are: "+strings.Join(apps, ", ")+".")}
+	}
+	return name, nil
+}
