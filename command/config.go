@@ -355,7 +355,9 @@ func variableTable(env *cli.Env, variables []*configpb.Variable, show, withFiles
 			from = projectfile.FileName
 		}
 		value, fits := "(hidden)", true
-		if show {
+		if show && v.GetWithheld() {
+			value = "(needs a token for all workspaces)"
+		} else if show {
 			value, fits = formatValue(v)
 		}
 		table.Row(

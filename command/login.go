@@ -202,7 +202,7 @@ func describeCaller(who *authpb.WhoAmIResponse) string {
 		if len(who.GetProjects()) > 0 {
 			text += " of " + access.ListProjects(who.GetProjects(), who.GetDestroyedProjects())
 		}
-		text += ")"
+		text += access.Workspaces(who.GetWorkspaces()).Suffix() + ")"
 	}
 	return text
 }

@@ -252,6 +252,10 @@ func configPolicySet(o *op, c *commandpb.ConfigPolicySet) (*commandpb.Result, er
 		result.Version = old.GetVersion()
 		return result, nil
 	}
+	if o.isConfined() {
+		return nil, errs.New(errs.PermissionDenied,
+			"the policy of app %s applies to all workspaces, and this job may change only its own", c.GetApp())
+	}
 	row := proto.CloneOf(old)
 	at := slices.IndexFunc(row.GetApps(), func(a *projectpb.App) bool { return a.GetName() == c.GetApp() })
 	row.Apps[at].ConfigPolicy = policy

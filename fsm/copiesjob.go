@@ -117,7 +117,7 @@ func addCopies(o *op, placement []string, v *copiespb.Volume) (*commandpb.Result
 	if v.GetId() == "" || o.Copies(v.GetId()) != nil {
 		return nil, errs.New(errs.AlreadyExists, "volume id %q is empty or already in use", v.GetId())
 	}
-	if err := cmp.Or(checkTakesNoPlace(o, v), checkRoomForCopies(o, v)); err != nil {
+	if err := cmp.Or(checkFillStaysInside(o, v), checkTakesNoPlace(o, v), checkRoomForCopies(o, v)); err != nil {
 		return nil, err
 	}
 	isFilling := func(other *copiespb.Volume) bool { return other.GetFill() != nil }

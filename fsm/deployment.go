@@ -80,7 +80,7 @@ func checkDeployment(o *op, d *deploymentpb.Deployment) error {
 		return nil
 	}
 	artifact := o.Artifact(d.GetArtifactId())
-	if artifact == nil {
+	if artifact == nil || !o.mayDeploy(artifact) {
 		return errs.New(errs.NotFound, "there is no artifact %s", d.GetArtifactId())
 	}
 	if artifact.GetApp().GetProject() != d.GetApp().GetProject() || artifact.GetApp().GetApp() != d.GetApp().GetApp() {

@@ -30,6 +30,10 @@ func (o *op) grant(asked *authpb.Token) (*authpb.Token, error) {
 		return nil, errs.New(errs.Invalid,
 			"an administrator's token is for the whole cluster: leave the projects out, or choose another role")
 	}
+	if access.RoleOf(asked) == authpb.Role_ROLE_ADMIN && len(asked.GetWorkspaces()) > 0 {
+		return nil, errs.New(errs.Invalid,
+			"an administrator's token is for the whole cluster: leave the workspaces out, or choose another role")
+	}
 	usesRoles := asked.GetRole() != authpb.Role_ROLE_UNSPECIFIED || len(asked.GetProjects()) > 0
 	if usesRoles && !o.active(nodeVersion2) {
 		return nil, tooNew(o.Meta().NodeVersion)
@@ -44,6 +48,9 @@ func (o *op) grant(asked *authpb.Token) (*authpb.Token, error) {
 	if len(token.GetProjects()) == 0 {
 		token.Projects = own.GetProjects()
 		token.DestroyedProjects = own.GetDestroyedProjects()
+	}
+	if len(token.GetWorkspaces()) == 0 {
+		token.Workspaces = own.GetWorkspaces()
 	}
 	if token.GetExpiresAt() == nil {
 		token.ExpiresAt = own.GetExpiresAt()
@@ -75,6 +82,7 @@ func (o *op) sessionToken(asked *authpb.Token) (*authpb.Token, error) {
 	token.Role = own.GetRole()
 	token.Projects = own.GetProjects()
 	token.DestroyedProjects = own.GetDestroyedProjects()
+	token.Workspaces = own.GetWorkspaces()
 	ownEnd := own.GetExpiresAt()
 	askedEnd := asked.GetExpiresAt()
 	if ownEnd != nil && (askedEnd == nil || ownEnd.AsTime().Before(askedEnd.AsTime())) {

@@ -88,7 +88,11 @@ func putDomain(o *op, name string, app *apppb.Ref, redirect string) (*commandpb.
 		if proto.Equal(old.GetApp(), app) {
 			return changeRedirect(o, old, redirect)
 		}
-		if !o.caller.scope.Sees(state.ObjectOf(old)) {
+		isHidden := !o.caller.scope.Sees(state.ObjectOf(old))
+		if isHidden && o.caller.isLimited() {
+			return nil, errs.New(errs.AlreadyExists, "%s belongs to an app of another workspace or project", name)
+		}
+		if isHidden {
 			return nil, errs.New(errs.AlreadyExists, "%s belongs to an app of another project", name)
 		}
 		return nil, errs.New(errs.AlreadyExists,

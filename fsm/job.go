@@ -37,6 +37,9 @@ func submit(o *op, c *commandpb.JobSubmit, actor *actorpb.Actor) (*commandpb.Res
 	if err := checkRunnersJob(o, c.GetSpec()); err != nil {
 		return nil, err
 	}
+	if err := checkJobStaysInside(o, c.GetSpec()); err != nil {
+		return nil, err
+	}
 	if old := o.Job(c.GetId()); old != nil {
 		if !proto.Equal(old.GetSpec(), c.GetSpec()) {
 			return nil, errs.New(errs.AlreadyExists, "there is another job %s", c.GetId())
@@ -56,6 +59,7 @@ func submit(o *op, c *commandpb.JobSubmit, actor *actorpb.Actor) (*commandpb.Res
 		CreatedBy: o.command.GetTokenId(),
 		CreatedAt: o.now,
 		Actor:     actor,
+		Limited:   o.caller.isLimited(),
 	}
 	switch {
 	case o.caller.job != nil:

@@ -37,6 +37,7 @@ func restoreAfter(o *op, lost *jobpb.Job, id string) {
 		// With the age of the lost job, it runs before all jobs that have waited for the lost job.
 		CreatedAt: lost.GetCreatedAt(),
 		Actor:     automaticActor(o, actorpb.Kind_KIND_CLUSTER),
+		Limited:   lost.GetLimited(),
 	})
 }
 

@@ -51,6 +51,9 @@ func projectApply(o *op, c *commandpb.ProjectApply) (*commandpb.Result, error) {
 			"project %q would have %d apps and may have at most %d: put some into another project",
 			row.GetName(), len(row.GetApps()), maxApps)
 	}
+	if err := checkAppsOfConfined(o, old, row); err != nil {
+		return nil, err
+	}
 	if err := applyVariables(o, row, c); err != nil {
 		return nil, err
 	}

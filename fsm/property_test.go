@@ -229,6 +229,7 @@ func (d drawer) administration() proto.Message {
 		return &commandpb.TokenCreate{Token: &authpb.Token{
 			Id: d.id("token"), Kind: pick(d, "kind", authpb.TokenKind_TOKEN_KIND_USER, authpb.TokenKind_TOKEN_KIND_JOIN),
 			ExpiresAt: timestamppb.New(d.m.now.Add(time.Hour)), SecretHash: []byte("hash"), Role: pick(d, "role", 0, authpb.Role_ROLE_DEVELOPER),
+			Workspaces: pick(d, "workspaces", nil, nil, []string{"def*"}),
 		}}
 	case 3:
 		return &commandpb.TokenRevoke{Id: d.id("token")}

@@ -78,7 +78,12 @@ func aboutPolicy(o *op, c *commandpb.ConfigPolicySet) ([]subject, error) {
 }
 
 func aboutApps(o *op, c *commandpb.ProjectApply) ([]subject, error) {
-	return changes(o.narrowToJob(access.Object{Project: c.GetName()})), nil
+	object := o.narrowToJob(access.Object{Project: c.GetName()})
+	onlyAddsApps := proto.Equal(c, &commandpb.ProjectApply{Name: c.GetName(), Apps: c.GetApps()})
+	if o.caller.scope.LimitedToWorkspaces() && onlyAddsApps { // "waypoint up" does this before it submits its job.
+		object.Workspace = o.caller.scope.Workspaces()[0]
+	}
+	return changes(object), nil
 }
 
 // narrowToJob narrows an object to the app and workspace of the calling job, if there is one. It is for what a job

@@ -33,6 +33,9 @@ func insertToken(o *op, token *authpb.Token, creator string) error {
 	if o.Token(token.GetId()) != nil {
 		return errs.New(errs.AlreadyExists, "there is a token %s already", token.GetId())
 	}
+	if len(token.GetWorkspaces()) > 0 && !o.active(nodeVersion5) {
+		return access.WorkspacesUnsupported() // No server proposes this, because older servers would make the token.
+	}
 	row := &authpb.Token{
 		Id:          token.GetId(),
 		Kind:        token.GetKind(),
@@ -50,6 +53,7 @@ func insertToken(o *op, token *authpb.Token, creator string) error {
 	}
 	if o.active(nodeVersion5) {
 		row.DestroyedProjects = token.GetDestroyedProjects()
+		row.Workspaces = token.GetWorkspaces()
 	}
 	if row.CreatedBy == "" {
 		row.CreatedBy = creator

@@ -6,6 +6,7 @@ import (
 
 	"waypoint/api/apppb"
 	"waypoint/api/configpb"
+	"waypoint/errs"
 	"waypoint/runner/projectfile"
 )
 
@@ -16,7 +17,10 @@ func (s *deployStage) configure(ctx context.Context, deployment string) error {
 	defer cancel()
 	if s.app.Policy != nil {
 		set := &configpb.SetPolicyRequest{Project: s.project.Name, App: s.app.Name, Policy: policyOf(s.app.Policy)}
-		if _, err := s.configs.SetPolicy(ctx, set); err != nil {
+		_, err := s.configs.SetPolicy(ctx, set)
+		if errs.Is(err, errs.PermissionDenied) {
+			s.printf("Warning: the configuration policy stays as it is: %v.\n", err)
+		} else if err != nil {
 			return fmt.Errorf("set the configuration policy of app %s: %w", s.app.Name, err)
 		}
 	}

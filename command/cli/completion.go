@@ -64,6 +64,17 @@ func CompleteProjects(f *Flags) Completer {
 	}
 }
 
+// CompleteWorkspaces completes the names of the workspaces of all projects.
+func CompleteWorkspaces(f *Flags) Completer {
+	return func(ctx context.Context, env *Env) (names []string) {
+		_ = f.conn.Run(ctx, env, func(ctx context.Context, cc Conn) error {
+			names = WorkspaceNames(ctx, cc, nil)
+			return nil
+		})
+		return names
+	}
+}
+
 // WorkspaceNames lists the names of workspaces, for Flags.FromCluster.
 func WorkspaceNames(ctx context.Context, cc Conn, ref *apppb.Ref) []string {
 	request := &projectpb.ListWorkspacesRequest{Project: ref.GetProject()}

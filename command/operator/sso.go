@@ -13,6 +13,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/durationpb"
 
+	"waypoint/api/authpb"
 	"waypoint/api/ssopb"
 	"waypoint/client"
 	"waypoint/command/cli"
@@ -113,12 +114,13 @@ Dex, and get a token that expires. Without flags this shows the settings, and th
 the provider. Settings without a flag stay as they are.
 
 Only those whom a rule matches get in. A rule is group:NAME, email:ADDRESS or domain:DOMAIN, then "=" and
-viewer, developer or admin, then optionally ":" and projects. The highest role of a person counts. Changes do
-not affect tokens that people have: see "waypoint token revoke".`,
+viewer, developer or admin, then optionally ":" and projects, then optionally "@" and workspaces. The highest
+role of a person counts. Changes do not affect tokens that people have: see "waypoint token revoke".`,
 		Examples: `waypoint operator sso
 			waypoint operator sso -issuer=https://id.example.com -client-id=wp -client-secret=@secret -allow=group:ops=admin
 			waypoint operator sso -url=https://waypoint.example.com:9702 -name=Okta
 			waypoint operator sso -allow=email:ann@example.com=admin -allow=group:shop=developer:shop,blog
+			waypoint operator sso -allow=group:ops=admin -allow='group:dev=developer:shop@staging,pr-*'
 			waypoint operator sso -off`,
 		Flags: f,
 		Run: func(ctx context.Context, env *cli.Env, args []string) error {
@@ -147,6 +149,11 @@ not affect tokens that people have: see "waypoint token revoke".`,
 					before = cmp.Or(current.GetSettings(), before)
 					request.Settings = proto.CloneOf(before)
 					change(request.Settings)
+				}
+				if sso.LimitsWorkspaces(request.GetSettings()) {
+					if err := checkCanLimitWorkspaces(ctx, authpb.NewAuthClient(cc)); err != nil {
+						return err
+					}
 				}
 				reply, err := api.SetSettings(ctx, request, client.Waits(sso.CallTimeout))
 				if err != nil {

@@ -1,6 +1,7 @@
 package operator
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -28,6 +29,7 @@ type tokenFlags struct {
 	labels      map[string]string
 	role        string
 	projects    []string
+	workspaces  []string
 }
 
 func (spec *tokenFlags) request() (*authpb.CreateTokenRequest, error) {
@@ -52,12 +54,16 @@ func (spec *tokenFlags) request() (*authpb.CreateTokenRequest, error) {
 	if spec.role != "" && role == authpb.Role_ROLE_UNSPECIFIED {
 		return nil, cli.Usagef("-role=%s: use viewer, developer or admin", spec.role)
 	}
+	if err := access.Workspaces(spec.workspaces).Check(); err != nil {
+		return nil, cli.Usagef("-workspace: %v", err)
+	}
 	request := &authpb.CreateTokenRequest{
 		Kind:        kind,
 		Subject:     spec.subject,
 		Description: spec.description,
 		Role:        role,
 		Projects:    spec.projects,
+		Workspaces:  spec.workspaces,
 		Host:        spec.host,
 		Labels:      spec.labels,
 	}
@@ -87,6 +93,9 @@ func TokenCreateCommand() *cli.Command {
 		"`role` of the user: viewer, developer or admin; default: developer")
 	f.List(&spec.projects, "project", cli.CompleteProjects(f),
 		"`name` of a project that the user may work on; may be repeated; default: all that you may")
+	f.List(&spec.workspaces, "workspace", cli.CompleteWorkspaces(f),
+		"`name` of a workspace that the user may work in, or a pattern like 'pr-*'; may be repeated; "+
+			"default: all that you may")
 	spec.lifetimeFlag(f)
 	var format string
 	formats := []string{formatToken, formatCommand, formatEnv}
@@ -100,11 +109,15 @@ func TokenCreateCommand() *cli.Command {
 destroys apps, reads the values, and runs commands in instances. An admin also manages the cluster, its runners,
 all tokens, and the configuration of all projects.
 
+With -workspace, the holder sees no other workspace, and cannot change what the workspaces of a project share.
+Jobs and apps still get the variables of the whole project, so keep production's secrets in its own workspace.
+
 You cannot create a token that allows more than yours. It is printed only once. A terminal also shows the whole
 command with which a colleague logs in; in a pipe or file, there is only what -format selects.
 
 Runners with a runner token get the jobs for its host and its labels. Create one for each machine.`,
 		Examples: `waypoint token create -subject=alice -project=shop -project=blog
+			waypoint token create -subject=carol -project=shop -workspace=staging -workspace='pr-*'
 			waypoint token create -subject=bob -format=command >for-bob.txt
 			waypoint token create -subject=ci -project=shop -lifetime=2160h -format=env
 			waypoint token create -subject=prometheus -role=viewer
@@ -123,7 +136,7 @@ Runners with a runner token get the jobs for its host and its labels. Create one
 				return err
 			}
 			return conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
-				reply, err := token.Create(ctx, authpb.NewAuthClient(cc), request)
+				reply, err := createToken(ctx, authpb.NewAuthClient(cc), request)
 				if err != nil {
 					return fmt.Errorf("create token: %w", err)
 				}
@@ -133,6 +146,28 @@ Runners with a runner token get the jobs for its host and its labels. Create one
 			})
 		},
 	}
+}
+
+// createToken creates a token, unless the servers would drop its limit to workspaces.
+func createToken(
+	ctx context.Context, api authpb.AuthClient, request *authpb.CreateTokenRequest,
+) (*authpb.CreateTokenResponse, error) {
+	if len(request.GetWorkspaces()) > 0 {
+		if err := checkCanLimitWorkspaces(ctx, api); err != nil {
+			return nil, err
+		}
+	}
+	return token.Create(ctx, api, request)
+}
+
+// checkCanLimitWorkspaces returns an error unless all servers know limits to workspaces. A server of release 0.2 would
+// drop the limit from a request, and grant all workspaces.
+func checkCanLimitWorkspaces(ctx context.Context, api authpb.AuthClient) error {
+	who, err := api.WhoAmI(ctx, &authpb.WhoAmIRequest{})
+	if err == nil && !who.GetCanLimitWorkspaces() {
+		return access.WorkspacesUnsupported()
+	}
+	return err
 }
 
 // showNewToken prints a text with the token to standard output, so that it can be piped, and
@@ -192,10 +227,8 @@ func tokenRights(t *authpb.Token) (role, projects string) {
 	if t.GetKind() != authpb.TokenKind_TOKEN_KIND_USER {
 		return output.Enum(t.GetKind(), "TOKEN_KIND_"), ""
 	}
-	if len(t.GetProjects()) == 0 {
-		return access.RoleName(access.RoleOf(t)), "all"
-	}
-	return access.RoleName(access.RoleOf(t)), access.ListProjects(t.GetProjects(), access.DestroyedProjectsOf(t))
+	projects = cmp.Or(access.ListProjects(t.GetProjects(), access.DestroyedProjectsOf(t)), "all")
+	return access.RoleName(access.RoleOf(t)), projects + access.Workspaces(t.GetWorkspaces()).Suffix()
 }
 
 func tokenState(now time.Time, t *authpb.Token) string {

@@ -3,6 +3,8 @@ package state
 import (
 	"waypoint/api/apppb"
 	"waypoint/api/deploymentpb"
+	"waypoint/api/jobpb"
+	"waypoint/internal/access"
 )
 
 func buildTable() *table[*deploymentpb.Build] {
@@ -43,6 +45,16 @@ func (tx *Tx) BuildsOf(fence *deploymentpb.Fence) []*deploymentpb.Build {
 // Artifact returns the artifact of a build.
 func (tx *Tx) Artifact(id string) *deploymentpb.Artifact {
 	return tx.tables.artifacts.get(tx, key{}.str(id))
+}
+
+// DeployableArtifact returns an artifact that the reader may deploy, or nil. job is the spec of the reader, if that is
+// a job. Beside those of its workspace, a job gets the artifact that its submitter has chosen.
+func (tx *Tx) DeployableArtifact(id string, job *jobpb.Spec) *deploymentpb.Artifact {
+	if job.GetArtifactId() == id {
+		inAllWorkspaces := &jobpb.Spec{Project: job.GetProject(), App: job.GetApp()}
+		return tx.For(access.OfJob(inAllWorkspaces)).Artifact(id)
+	}
+	return tx.Artifact(id)
 }
 
 // Artifacts lists at most limit artifacts, newest first; limit 0 is no limit.

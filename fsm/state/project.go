@@ -56,17 +56,21 @@ func WebhookAAD(project string) []byte { return []byte("git-webhook/" + project)
 
 // Project returns the project of that name.
 func (tx *Tx) Project(name string) *projectpb.Project {
-	return tx.tables.projects.get(tx, key{}.str(name))
+	return tx.VisibleProject(tx.tables.projects.get(tx, key{}.str(name)))
 }
 
 // Projects lists all projects, sorted by name.
 func (tx *Tx) Projects() []*projectpb.Project {
-	return slices.Collect(tx.tables.projects.ascend(tx, primary, nil))
+	var list []*projectpb.Project
+	for p := range tx.tables.projects.ascend(tx, primary, nil) {
+		list = append(list, tx.VisibleProject(p))
+	}
+	return list
 }
 
 // Predecessor returns what is remembered of the destroyed projects of that name, or nil if there were none.
 func (tx *Tx) Predecessor(name string) *projectpb.Predecessor {
-	return tx.tables.predecessors.get(tx, key{}.str(name))
+	return tx.VisiblePredecessor(tx.tables.predecessors.get(tx, key{}.str(name)))
 }
 
 // Counters returns the counters of the app in the workspace.

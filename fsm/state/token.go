@@ -59,6 +59,9 @@ func (tx *Tx) Token(id string) *authpb.Token {
 	return tx.tables.tokens.get(tx, key{}.str(id))
 }
 
+// CanLimitWorkspaces reports whether all servers enforce the workspaces of a token.
+func (tx *Tx) CanLimitWorkspaces() bool { return tx.Meta().NodeVersion >= 5 }
+
 // LoginCode returns the record of the login code with this hash, whether or not the code is valid.
 func (tx *Tx) LoginCode(hash []byte) *authpb.Token {
 	for row := range tx.tables.tokens.ascend(tx, "code", key{}.str(hex.EncodeToString(hash))) {

@@ -1,15 +1,19 @@
 package state
 
 import (
+	"slices"
+
 	"google.golang.org/protobuf/proto"
 
 	"waypoint/api/apppb"
 	"waypoint/api/configpb"
 	"waypoint/api/databasepb"
 	"waypoint/api/deploymentpb"
+	"waypoint/api/gitpb"
 	"waypoint/api/jobpb"
 	"waypoint/api/notifypb"
 	"waypoint/api/projectpb"
+	"waypoint/api/volumepb"
 	"waypoint/internal/access"
 )
 
@@ -34,6 +38,48 @@ func (tx *Tx) shows(row proto.Message) bool {
 	}
 	o := ObjectOf(row)
 	return o == access.Object{} || tx.scope.Sees(o)
+}
+
+// SeesWorkspace reports whether the reader may know of a workspace of a project.
+func (tx *Tx) SeesWorkspace(project, workspace string) bool {
+	return tx.scope == nil || tx.scope.Sees(access.Object{Project: project, Workspace: workspace})
+}
+
+// VisibleProject returns the row of a project without the volumes, backups and branches of the workspaces that the
+// reader may not know of. The row may be nil.
+func (tx *Tx) VisibleProject(p *projectpb.Project) *projectpb.Project {
+	if tx.scope == nil {
+		return p
+	}
+	hidesVolume := func(v *deploymentpb.Volume) bool { return !tx.SeesWorkspace(p.GetName(), v.GetWorkspace()) }
+	hidesBackups := func(b *volumepb.Backups) bool { return !tx.SeesWorkspace(p.GetName(), b.GetApp().GetWorkspace()) }
+	hidesBranch := func(b *gitpb.Branch) bool { return !tx.SeesWorkspace(p.GetName(), b.GetWorkspace()) }
+	hidesSome := slices.ContainsFunc(p.GetVolumes(), hidesVolume) ||
+		slices.ContainsFunc(p.GetBackups(), hidesBackups) ||
+		slices.ContainsFunc(p.GetSource().GetBranches(), hidesBranch)
+	if !hidesSome {
+		return p
+	}
+	shown := proto.CloneOf(p)
+	shown.Volumes = slices.DeleteFunc(shown.Volumes, hidesVolume)
+	shown.Backups = slices.DeleteFunc(shown.Backups, hidesBackups)
+	if shown.Source != nil {
+		shown.Source.Branches = slices.DeleteFunc(shown.Source.Branches, hidesBranch)
+	}
+	return shown
+}
+
+// VisiblePredecessor is like VisibleProject, for the volumes that destroyed projects have left.
+func (tx *Tx) VisiblePredecessor(p *projectpb.Predecessor) *projectpb.Predecessor {
+	hides := func(v *projectpb.LeftVolume) bool {
+		return !tx.SeesWorkspace(p.GetName(), v.GetVolume().GetWorkspace())
+	}
+	if !slices.ContainsFunc(p.GetVolumes(), hides) {
+		return p
+	}
+	shown := proto.CloneOf(p)
+	shown.Volumes = slices.DeleteFunc(shown.Volumes, hides)
+	return shown
 }
 
 // ObjectOf returns the object that a row describes or belongs to. It is empty for rows of the
@@ -67,9 +113,7 @@ func ObjectOf(row proto.Message) access.Object {
 		GetDeploymentId() string
 	}:
 		return objectOfApp(row.GetApp(), row.GetDeploymentId())
-	case *deploymentpb.Artifact: // An artifact can be deployed in any workspace.
-		return access.Object{Project: row.GetApp().GetProject(), App: row.GetApp().GetApp()}
-	case interface{ GetApp() *apppb.Ref }: // builds, counters, hostnames
+	case interface{ GetApp() *apppb.Ref }: // builds, artifacts, counters, hostnames
 		return objectOfApp(row.GetApp(), "")
 	}
 	return access.Object{}

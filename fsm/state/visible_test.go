@@ -109,3 +109,39 @@ func TestALimitedViewHidesRowsInEveryQuery(t *testing.T) {
 		t.Error("a scope without limits hides something")
 	}
 }
+
+func TestRowsOfOtherWorkspacesAreHidden(t *testing.T) {
+	scope := access.OfToken(&authpb.Token{
+		Kind: authpb.TokenKind_TOKEN_KIND_USER, Role: authpb.Role_ROLE_VIEWER, Workspaces: []string{"pr-*"},
+	})
+	view := new(Tx).For(scope)
+	tested := 0
+	for _, table := range newTables().byRow {
+		for workspace, want := range map[string]bool{"pr-1": true, "default": false} {
+			row, _ := table.decode(nil)
+			if !setWorkspace(row.ProtoReflect(), workspace) {
+				continue
+			}
+			tested++
+			if view.shows(row) != want {
+				t.Errorf("a row of %s in %s: shown %v", table.tableName(), workspace, !want)
+			}
+		}
+	}
+	if tested < 30 {
+		t.Errorf("only %d rows have a workspace", tested)
+	}
+}
+
+// setWorkspace reports false for a row that belongs to no workspace.
+func setWorkspace(row protoreflect.Message, workspace string) bool {
+	fields := row.Descriptor().Fields()
+	if field := fields.ByName("workspace"); field != nil {
+		row.Set(field, protoreflect.ValueOfString(workspace))
+		return true
+	}
+	return slices.ContainsFunc([]protoreflect.Name{"app", "scope", "spec"}, func(name protoreflect.Name) bool {
+		field := fields.ByName(name)
+		return field != nil && field.Message() != nil && setWorkspace(row.Mutable(field).Message(), workspace)
+	})
+}

@@ -27,6 +27,8 @@ type Scope struct {
 	rights []policypb.Right // in any order
 	within []Object         // the objects to which the rights are limited; nil if they are not limited
 	former []string         // projects that the token was for until they were destroyed
+
+	workspaces Workspaces // of a user token; they limit the rights further
 }
 
 // Everything returns the scope of the servers themselves.
@@ -40,7 +42,7 @@ func OfToken(token *authpb.Token) Scope {
 	switch token.GetKind() {
 	case authpb.TokenKind_TOKEN_KIND_USER:
 		role := RoleOf(token)
-		scope := Scope{who: "the role " + RoleName(role), rights: Rights(role)}
+		scope := Scope{who: "the role " + RoleName(role), rights: Rights(role), workspaces: token.GetWorkspaces()}
 		if len(token.GetProjects()) > 0 {
 			scope.within = []Object{} // not nil: the token stays limited if all of its projects are destroyed
 			scope.former = DestroyedProjectsOf(token)
@@ -90,12 +92,12 @@ func (s Scope) Check(right policypb.Right, o Object) error {
 	if err := s.Holds(right); err != nil {
 		return err
 	}
-	if right == policypb.Right_RIGHT_READ || right == policypb.Right_RIGHT_READ_SECRETS {
-		if s.contains(o.concerns) {
-			return nil
-		}
-	} else if s.contains(o.inside) {
+	if right == policypb.Right_RIGHT_READ && s.Sees(o) {
 		return nil
+	}
+	reads := right == policypb.Right_RIGHT_READ || right == policypb.Right_RIGHT_READ_SECRETS
+	if s.contains(o.inside) || reads && s.contains(o.concerns) {
+		return s.CheckWorkspace(o.Workspace)
 	}
 	if slices.Contains(s.former, o.Project) {
 		return errs.New(errs.PermissionDenied,
@@ -107,7 +109,8 @@ func (s Scope) Check(right policypb.Right, o Object) error {
 
 // Sees reports whether the caller may know that the object exists.
 func (s Scope) Sees(o Object) bool {
-	return slices.Contains(s.rights, policypb.Right_RIGHT_READ) && s.contains(o.concerns)
+	inWorkspaces := o.Workspace == "" || s.workspaces.Has(o.Workspace)
+	return slices.Contains(s.rights, policypb.Right_RIGHT_READ) && s.contains(o.concerns) && inWorkspaces
 }
 
 func (s Scope) contains(inside func(Object) bool) bool {
@@ -135,6 +138,9 @@ func (s Scope) Covers(other Scope) bool {
 			return false
 		}
 	}
+	if !s.coversWorkspaces(other) {
+		return false
+	}
 	if s.within == nil {
 		return true
 	}
@@ -142,9 +148,9 @@ func (s Scope) Covers(other Scope) bool {
 	return other.within != nil && !slices.ContainsFunc(other.within, outside)
 }
 
-// All reports whether the caller sees the objects of all projects.
+// All reports whether the caller sees the objects of all projects in all workspaces.
 func (s Scope) All() bool {
-	return s.within == nil && slices.Contains(s.rights, policypb.Right_RIGHT_READ)
+	return s.within == nil && !s.LimitedToWorkspaces() && slices.Contains(s.rights, policypb.Right_RIGHT_READ)
 }
 
 // inside reports whether the object is the outer one or a part of it.
@@ -170,6 +176,8 @@ func (o Object) String() string {
 		return "deployment " + o.Deployment
 	case o.Project == "":
 		return "the whole cluster"
+	case o.Workspace != "":
+		return fmt.Sprintf("%s in workspace %q", Object{Project: o.Project, App: o.App}, o.Workspace)
 	case o.App == "":
 		return fmt.Sprintf("project %q", o.Project)
 	}

@@ -78,13 +78,13 @@ func describe(right policypb.Right) string {
 	return "nobody"
 }
 
-// Describe says what a user's token is for: "has the role developer for shop, blog".
+// Describe says what a user's token is for: "has the role developer for shop, blog, only in staging".
 func Describe(token *authpb.Token) string {
 	text := "has the role " + RoleName(RoleOf(token))
 	if len(token.GetProjects()) > 0 {
 		text += " for " + ListProjects(token.GetProjects(), DestroyedProjectsOf(token))
 	}
-	return text
+	return text + Workspaces(token.GetWorkspaces()).Suffix()
 }
 
 // ProjectsOf returns the projects of a token that have not been destroyed. An empty result does not mean all

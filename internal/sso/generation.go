@@ -5,7 +5,6 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"waypoint/api/authpb"
 	"waypoint/api/projectpb"
 	"waypoint/api/ssopb"
 )
@@ -35,23 +34,10 @@ func SetGenerations(settings, old *ssopb.Settings, known Predecessors) {
 	}
 }
 
-// sameGrant reports whether two rules give the same people the same role.
+// sameGrant reports whether two rules give the same people the same role in the same workspaces.
 func sameGrant(a, b *ssopb.Rule) bool {
-	return proto.Equal(&ssopb.Rule{Who: a.GetWho(), Role: a.GetRole()}, &ssopb.Rule{Who: b.GetWho(), Role: b.GetRole()})
-}
-
-// Generations returns, for the projects in which the rules give a person a role, the newest generation for which
-// such a rule was written.
-func Generations(s *ssopb.Settings, p Person, role authpb.Role) map[string]uint32 {
-	newest := map[string]uint32{}
-	for _, rule := range s.GetRules() {
-		if rule.GetRole() == role && matches(rule, p) {
-			for project, generation := range rule.GetGenerations() {
-				newest[project] = max(newest[project], generation)
-			}
-		}
-	}
-	return newest
+	samePeople := proto.Equal(&ssopb.Rule{Who: a.GetWho()}, &ssopb.Rule{Who: b.GetWho()})
+	return samePeople && a.GetRole() == b.GetRole() && slices.Equal(sorted(a.GetWorkspaces()), sorted(b.GetWorkspaces()))
 }
 
 // Suspended returns the rules that were written for projects which have been destroyed since. Each returned rule
@@ -63,7 +49,12 @@ func Suspended(s *ssopb.Settings, known Predecessors) []*ssopb.Rule {
 			return rule.GetGenerations()[project] >= known.Predecessor(project).GetInheritance().GetTokensSince()
 		})
 		if len(destroyed) > 0 {
-			list = append(list, &ssopb.Rule{Who: rule.GetWho(), Role: rule.GetRole(), Projects: destroyed})
+			list = append(list, &ssopb.Rule{
+				Who:        rule.GetWho(),
+				Role:       rule.GetRole(),
+				Projects:   destroyed,
+				Workspaces: rule.GetWorkspaces(),
+			})
 		}
 	}
 	return list

@@ -11,7 +11,8 @@ import (
 	"waypoint/internal/access"
 )
 
-// ParseRule reads a rule as operators write it: "group:shop team=developer:shop,blog". The error is of kind Invalid.
+// ParseRule reads a rule as operators write it: "group:shop team=developer:shop,blog@staging,pr-*". The error is of
+// kind Invalid.
 func ParseRule(text string) (*ssopb.Rule, error) {
 	kind, rest, _ := strings.Cut(text, ":")
 	at := strings.LastIndex(rest, "=") // the groups of LDAP contain it too
@@ -20,13 +21,17 @@ func ParseRule(text string) (*ssopb.Rule, error) {
 			"the rule %q is not like group:NAME=ROLE, email:ADDRESS=ROLE or domain:DOMAIN=ROLE:PROJECT,PROJECT",
 			text)
 	}
-	role, projects, limited := strings.Cut(rest[at+1:], ":")
+	rights, workspaces, hasWorkspaces := strings.Cut(rest[at+1:], "@")
+	role, projects, limited := strings.Cut(rights, ":")
 	rule := &ssopb.Rule{Role: access.RoleNamed(role)}
 	if rule.GetRole() == authpb.Role_ROLE_UNSPECIFIED {
 		return nil, errs.New(errs.Invalid, "the rule %q has no role: use viewer, developer or admin", text)
 	}
 	if limited {
 		rule.Projects = strings.Split(projects, ",")
+	}
+	if hasWorkspaces {
+		rule.Workspaces = strings.Split(workspaces, ",")
 	}
 	switch who := rest[:at]; kind {
 	case "group":
@@ -56,6 +61,9 @@ func FormatRule(rule *ssopb.Rule) string {
 	if len(rule.GetProjects()) > 0 {
 		text += ":" + strings.Join(rule.GetProjects(), ",")
 	}
+	if len(rule.GetWorkspaces()) > 0 {
+		text += "@" + strings.Join(rule.GetWorkspaces(), ",")
+	}
 	return text
 }
 
@@ -73,6 +81,10 @@ func checkRule(rule *ssopb.Rule) error {
 		problem = "has no role: use viewer, developer or admin"
 	case rule.GetRole() == authpb.Role_ROLE_ADMIN && len(rule.GetProjects()) > 0:
 		problem = "limits admins, who manage the whole cluster: leave the projects out, or choose another role"
+	case rule.GetRole() == authpb.Role_ROLE_ADMIN && len(rule.GetWorkspaces()) > 0:
+		problem = "limits admins, who manage the whole cluster: leave the workspaces out, or choose another role"
+	case access.Workspaces(rule.GetWorkspaces()).Check() != nil:
+		problem = "has a malformed workspace: end it like @staging or @staging,pr-*"
 	case slices.Contains(rule.GetProjects(), ""):
 		problem = "has a project without a name"
 	default:
@@ -81,26 +93,9 @@ func checkRule(rule *ssopb.Rule) error {
 	return errs.New(errs.Invalid, "the rule %q %s", FormatRule(rule), problem)
 }
 
-// Rights returns the highest role that the rules give a person, with the projects of all rules that give it; none
-// stands for all. If no rule matches, the error is of kind PermissionDenied.
-func Rights(s *ssopb.Settings, p Person) (role authpb.Role, projects []string, err error) {
-	for _, role := range slices.Backward(access.Roles()) {
-		for _, rule := range s.GetRules() {
-			if rule.GetRole() != role || !matches(rule, p) {
-				continue
-			}
-			if len(rule.GetProjects()) == 0 {
-				return role, nil, nil
-			}
-			projects = append(projects, rule.GetProjects()...)
-		}
-		if len(projects) > 0 {
-			return role, slices.Compact(slices.Sorted(slices.Values(projects))), nil
-		}
-	}
-	return 0, nil, errs.New(errs.PermissionDenied,
-		"%s has no role in this cluster: %s. Ask an admin to add a rule with \"waypoint operator sso\"",
-		p.Name, p.describe(s))
+// LimitsWorkspaces reports whether a rule of the settings is limited to workspaces.
+func LimitsWorkspaces(s *ssopb.Settings) bool {
+	return slices.ContainsFunc(s.GetRules(), func(rule *ssopb.Rule) bool { return len(rule.GetWorkspaces()) > 0 })
 }
 
 func matches(rule *ssopb.Rule, p Person) bool {

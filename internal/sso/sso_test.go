@@ -61,8 +61,8 @@ func TestClaimsResultInRights(t *testing.T) {
 		var c claims
 		must.NoError(t, json.Unmarshal([]byte(`{"sub":"1",`+tt.claims+"}"), &c))
 		p := c.person(s)
-		role, projects, err := Rights(s, p)
-		got := strings.Join(append([]string{p.Name, access.RoleName(role)}, projects...), " ")
+		rights, err := Rights(s, p)
+		got := strings.Join(append([]string{p.Name, access.RoleName(rights.GetRole())}, rights.GetProjects()...), " ")
 		if err == nil && got != tt.want || err != nil && !(errs.Is(err, errs.PermissionDenied) && strings.Contains(err.Error(), tt.want)) {
 			t.Errorf("%s: got %q, %v; want %q", tt.name, got, err, tt.want)
 		}
@@ -70,7 +70,8 @@ func TestClaimsResultInRights(t *testing.T) {
 }
 
 func TestSettingsThatCannotWorkAreRefused(t *testing.T) {
-	for _, rule := range []string{"", "ops=admin", "group:ops", "group:=admin", "group:ops=root", "group:ops=admin:shop", "group:ops=viewer:", "email:ann=viewer", "domain:*=viewer", "email:*@x.example=viewer"} {
+	for _, rule := range []string{"", "ops=admin", "group:ops", "group:=admin", "group:ops=root", "group:ops=admin:shop", "group:ops=viewer:", "email:ann=viewer", "domain:*=viewer", "email:*@x.example=viewer",
+		"group:ops=admin@staging", "group:ops=viewer@", "group:ops=viewer@*", "group:ops=viewer@a*b", "group:ops=viewer@staging:shop"} {
 		if _, err := ParseRule(rule); !errs.Is(err, errs.Invalid) {
 			t.Errorf("rule %q: %v", rule, err)
 		}

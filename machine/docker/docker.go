@@ -30,6 +30,8 @@ const (
 	pidFile = "/var/run/docker.pid"
 	// projectLabel is the label with which runners mark the plain volumes of a project.
 	projectLabel = "waypoint.project"
+	// workspaceLabel marks their workspace.
+	workspaceLabel = "waypoint.workspace"
 )
 
 // ErrStopped says that Docker does not run.
@@ -145,10 +147,12 @@ func (e Engine) Fill(ctx context.Context, v *copiespb.Volume, dir string) error 
 	return nil
 }
 
-// checkFillSource refuses a volume whose files are not in its own directory, or that belongs to another project.
+// checkFillSource refuses a volume whose files are not in its own directory, or that belongs to another project or
+// workspace.
 func checkFillSource(v *copiespb.Volume, source volume.Volume) error {
 	name := v.GetFill().GetSource()
 	owner := source.Labels[projectLabel]
+	workspace := source.Labels[workspaceLabel]
 	switch {
 	case source.Name != name:
 		return errs.New(errs.Invalid, "%q is not the name of a Docker volume", name)
@@ -157,6 +161,8 @@ func checkFillSource(v *copiespb.Volume, source volume.Volume) error {
 			"set copies = 1 in its block", name)
 	case owner != "" && owner != v.GetProject():
 		return errs.New(errs.PermissionDenied, "the Docker volume %s belongs to another project", name)
+	case workspace != "" && workspace != v.GetWorkspace():
+		return errs.New(errs.PermissionDenied, "the Docker volume %s belongs to another workspace", name)
 	}
 	return nil
 }

@@ -59,6 +59,10 @@ func TestAFillReadsOnlyAPlainVolumeOfItsProject(t *testing.T) {
 	if err := fill("foreign"); !errs.Is(err, errs.PermissionDenied) {
 		t.Errorf("the volume of another project: %v", err)
 	}
+	create("neighbor", "--label="+projectLabel+"=shop", "--label="+workspaceLabel+"=other")
+	if err := fill("neighbor"); !errs.Is(err, errs.PermissionDenied) {
+		t.Errorf("the volume of another workspace: %v", err)
+	}
 	if err := fill("bound"); !errs.Is(err, errs.Invalid) {
 		t.Errorf("a volume with options: %v", err)
 	}

@@ -21,7 +21,7 @@ func identifying(name protoreflect.Name) bool {
 	case "project", "app", "apps", "workspace", "name", "id", "node", "kind", "role", "projects", "operation",
 		"deployment", "deployment_id", "deployment_ids", "artifact_id", "instance_id", "job_id", "session_id",
 		"variables", "delete_variables", "delete", "delete_source", "instances", "domain", "redirect", "off", "digest",
-		"volume", "argv", "port", "force", "compromised", "cancel", "check", "delete_files":
+		"volume", "argv", "port", "force", "compromised", "cancel", "check", "delete_files", "workspaces":
 		return true
 	}
 	return false

@@ -53,6 +53,9 @@ func (s *Service) CreateToken(
 	if err != nil {
 		return nil, err
 	}
+	if len(row.GetWorkspaces()) > 0 && !s.cfg.State.ReadLocal(ctx).CanLimitWorkspaces() {
+		return nil, access.WorkspacesUnsupported()
+	}
 	rows, err := s.cfg.State.Write(ctx, &commandpb.Command_TokenCreate{TokenCreate: &commandpb.TokenCreate{Token: row}})
 	if err != nil {
 		return nil, err
@@ -107,6 +110,9 @@ func newToken(ctx context.Context, req *authpb.CreateTokenRequest) (*authpb.Toke
 	if err != nil {
 		return nil, err
 	}
+	if err := checkWorkspaces(req); err != nil {
+		return nil, err
+	}
 	return &authpb.Token{
 		Id:          call.ID(ctx, 0),
 		Kind:        req.GetKind(),
@@ -119,6 +125,7 @@ func newToken(ctx context.Context, req *authpb.CreateTokenRequest) (*authpb.Toke
 		Labels:      req.GetLabels(),
 		Role:        role,
 		Projects:    projects,
+		Workspaces:  slices.Compact(slices.Sorted(slices.Values(req.GetWorkspaces()))),
 		Session:     req.GetSession(),
 	}, nil
 }
@@ -146,6 +153,18 @@ func rights(req *authpb.CreateTokenRequest) (authpb.Role, []string, error) {
 		}
 	}
 	return role, projects, nil
+}
+
+func checkWorkspaces(req *authpb.CreateTokenRequest) error {
+	switch {
+	case len(req.GetWorkspaces()) == 0:
+		return nil
+	case req.GetKind() != authpb.TokenKind_TOKEN_KIND_USER:
+		return errs.New(errs.Invalid, "workspaces are for users: leave them out for a runner")
+	case req.GetSession():
+		return errs.New(errs.Invalid, "a session has the workspaces of the token that starts it: leave them out")
+	}
+	return access.Workspaces(req.GetWorkspaces()).Check()
 }
 
 // expiry adds the lifetime to the time in the request id, so that a retry gets
@@ -226,11 +245,14 @@ func (s *Service) RevokeToken(
 func (s *Service) WhoAmI(ctx context.Context, _ *authpb.WhoAmIRequest) (*authpb.WhoAmIResponse, error) {
 	info := call.From(ctx)
 	answer := &authpb.WhoAmIResponse{Kind: "user", Subject: info.Subject, TokenId: info.TokenID}
-	own := s.cfg.State.ReadLocal(ctx).Token(info.TokenID)
+	tx := s.cfg.State.ReadLocal(ctx)
+	own := tx.Token(info.TokenID)
 	if own.GetKind() == authpb.TokenKind_TOKEN_KIND_USER {
 		answer.Role = access.RoleOf(own)
 		answer.Projects = own.GetProjects()
 		answer.DestroyedProjects = access.DestroyedProjectsOf(own)
+		answer.Workspaces = own.GetWorkspaces()
+		answer.CanLimitWorkspaces = tx.CanLimitWorkspaces()
 	}
 	if info.Caller == policypb.Caller_CALLER_RUNNER {
 		answer.Kind = "runner"

@@ -45,7 +45,8 @@ func (s *Service) list(ctx context.Context, req *configpb.GetRequest, withValues
 	answer := &configpb.GetResponse{}
 	answer.Variables, answer.NextPageToken, err = call.Page(req, rows, func(v *configpb.Variable) *configpb.Variable {
 		out := bare(v)
-		if withValues {
+		out.Withheld = !call.From(ctx).Scope.Workspaces().Has(v.GetScope().GetWorkspace())
+		if withValues && !out.Withheld {
 			value, err := s.cfg.Sealer.Open(v.GetSealed(), state.ConfigAAD(v.GetScope(), v.GetName()))
 			if err != nil {
 				unreadable = fmt.Errorf("open config variable %s: %w", v.GetName(), err)

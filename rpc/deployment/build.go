@@ -130,7 +130,8 @@ func (s *Service) GetArtifact(
 		return nil, err
 	}
 	if id := req.GetId(); id != "" {
-		if artifact := tx.Artifact(id); artifact != nil {
+		job := tx.Job(call.From(ctx).Attempt.GetJobId())
+		if artifact := tx.DeployableArtifact(id, job.GetSpec()); artifact != nil {
 			return &deploymentpb.GetArtifactResponse{Artifact: artifact}, nil
 		}
 		return nil, errs.New(errs.NotFound, "artifact %q does not exist: see \"waypoint build list\"", names.Short(id))

@@ -8,6 +8,7 @@ import (
 	"waypoint/api/deploymentpb"
 	"waypoint/errs"
 	"waypoint/fsm/state"
+	"waypoint/internal/access"
 	"waypoint/internal/shorten"
 	"waypoint/internal/token"
 	"waypoint/protocol"
@@ -178,7 +179,8 @@ func (s *Service) GetDeployment(
 	if deployment == nil {
 		return nil, noDeployment(req.GetId())
 	}
-	artifact := tx.Artifact(deployment.GetArtifactId())
+	// The artifact may have been built in another workspace.
+	artifact := tx.For(access.Everything()).Artifact(deployment.GetArtifactId())
 	return &deploymentpb.GetDeploymentResponse{
 		Deployment: s.withURL(tx, deployment),
 		Artifact:   artifact,

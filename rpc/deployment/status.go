@@ -32,7 +32,7 @@ func (s *Service) Status(ctx context.Context, req *deploymentpb.StatusRequest) (
 	if err != nil {
 		return nil, err
 	}
-	refs, err := appsIn(tx, filter)
+	refs, err := appsIn(tx, filter, call.From(ctx).Scope.Workspaces().Default(names.DefaultWorkspace))
 	if err != nil {
 		return nil, err
 	}
@@ -81,8 +81,8 @@ func volumeWarnings(tx *state.Tx, status *deploymentpb.AppStatus, now time.Time)
 	return warnings
 }
 
-// appsIn lists the apps and workspaces that match, sorted.
-func appsIn(tx *state.Tx, filter *apppb.Ref) ([]*apppb.Ref, error) {
+// appsIn lists the apps and workspaces that match, sorted. For fallback, see matching.
+func appsIn(tx *state.Tx, filter *apppb.Ref, fallback string) ([]*apppb.Ref, error) {
 	if filter.GetProject() != "" && tx.Project(filter.GetProject()) == nil {
 		return nil, errs.New(errs.NotFound,
 			"project %s does not exist: see \"waypoint project list\"", filter.GetProject())
@@ -99,8 +99,10 @@ func appsIn(tx *state.Tx, filter *apppb.Ref) ([]*apppb.Ref, error) {
 				continue
 			}
 			known = true
-			for _, workspace := range matching(used[app.GetName()], filter.GetWorkspace()) {
-				refs = append(refs, &apppb.Ref{Project: project.GetName(), App: app.GetName(), Workspace: workspace})
+			for _, workspace := range matching(used[app.GetName()], filter.GetWorkspace(), fallback) {
+				if tx.SeesWorkspace(project.GetName(), workspace) {
+					refs = append(refs, &apppb.Ref{Project: project.GetName(), App: app.GetName(), Workspace: workspace})
+				}
 			}
 		}
 	}
@@ -125,14 +127,14 @@ func usedWorkspaces(tx *state.Tx, project string) map[string][]string {
 	return used
 }
 
-// matching narrows the used workspaces to the requested one. Every app is
-// listed in at least one workspace.
-func matching(used []string, asked string) []string {
+// matching narrows the used workspaces to the requested one. An app that was used in none is listed in
+// the workspace fallback, unless that is empty.
+func matching(used []string, asked, fallback string) []string {
 	if asked != "" {
 		return []string{asked}
 	}
-	if len(used) == 0 {
-		return []string{names.DefaultWorkspace}
+	if len(used) == 0 && fallback != "" {
+		return []string{fallback}
 	}
 	return used
 }

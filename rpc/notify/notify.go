@@ -127,7 +127,8 @@ func shown(row *notifypb.Target) *notifypb.Target {
 	}
 }
 
-// ListTargets returns the targets. A token that is limited to some projects does not see the cluster's own targets.
+// ListTargets returns the targets. A token that is limited to some projects does not see the cluster's own targets,
+// and one that is limited to workspaces sees none.
 func (s *Service) ListTargets(
 	ctx context.Context, req *notifypb.ListTargetsRequest,
 ) (*notifypb.ListTargetsResponse, error) {
@@ -139,7 +140,7 @@ func (s *Service) ListTargets(
 	for _, row := range tx.NotifyTargets() {
 		selected := req.GetProject() == "" || req.GetProject() == row.GetProject()
 		visible := row.GetProject() != "" || call.From(ctx).Scope.All()
-		if selected && visible {
+		if selected && visible && !call.From(ctx).Scope.LimitedToWorkspaces() {
 			answer.Targets = append(answer.Targets, shown(row))
 		}
 	}

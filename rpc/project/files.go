@@ -75,6 +75,9 @@ func (s *Service) GetFiles(ctx context.Context, req *projectpb.GetProjectRequest
 		return nil, err
 	}
 	call.From(ctx).Note("project", req.GetName())
+	if err := call.From(ctx).Scope.CheckWorkspace(""); err != nil {
+		return nil, err
+	}
 	tx, err := s.cfg.State.Read(ctx)
 	if err != nil {
 		return nil, err

@@ -99,11 +99,11 @@ func (s *Service) ApplyProject(
 	if rows.GetProject() == nil {
 		return nil, missing(req.GetName())
 	}
-	recordsVolumes := s.cfg.State.ReadLocal(ctx).Meta().NodeVersion >= 3
+	tx := s.cfg.State.ReadLocal(ctx)
 	return &projectpb.ApplyProjectResponse{
-		Project:        public(rows.GetProject()),
-		RecordsVolumes: recordsVolumes,
-		Predecessor:    rows.GetPredecessor(),
+		Project:        public(tx.VisibleProject(rows.GetProject())),
+		RecordsVolumes: tx.Meta().NodeVersion >= 3,
+		Predecessor:    tx.VisiblePredecessor(rows.GetPredecessor()),
 	}, nil
 }
 

@@ -27,7 +27,10 @@ func (c *chain) checkMessage(info *call.Info, message any) error {
 	if info.Caller == policypb.Caller_CALLER_NODE {
 		return nil
 	}
-	return c.limits.Check(m, size)
+	if err := c.limits.Check(m, size); err != nil {
+		return err
+	}
+	return checkWorkspace(info.Scope, m.ProtoReflect())
 }
 
 // codec drops the fields that this release does not know, which no limit would bound.

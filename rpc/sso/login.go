@@ -169,12 +169,14 @@ func (s *Service) FinishLogin(ctx context.Context, req *ssopb.FinishLoginRequest
 	call.From(ctx).Note("provider_id", person.ID)
 	row := s.newToken(ticket.GetTokenId(), ticket.GetFlow(), settings, req.GetSecretHash())
 	row.Subject = person.Name
-	row.Role, row.Projects, err = sso.Rights(settings, person)
+	rights, err := sso.Rights(settings, person)
 	if err != nil {
 		return nil, err
 	}
-	generations := sso.Generations(settings, person, row.GetRole())
-	row, err = s.store(ctx, &commandpb.SSOLogin{Token: row, Generations: generations})
+	row.Role = rights.GetRole()
+	row.Projects = rights.GetProjects()
+	row.Workspaces = rights.GetWorkspaces()
+	row, err = s.store(ctx, &commandpb.SSOLogin{Token: row, Generations: rights.GetGenerations()})
 	return &ssopb.FinishLoginResponse{Token: row}, err
 }
 
@@ -217,6 +219,7 @@ func (s *Service) RedeemCode(ctx context.Context, req *ssopb.RedeemCodeRequest) 
 	row.Subject = code.GetSubject()
 	row.Role = code.GetRole()
 	row.Projects = code.GetProjects()
+	row.Workspaces = code.GetWorkspaces()
 	row, err = s.store(ctx, &commandpb.SSOLogin{Token: row, CodeId: code.GetId()})
 	return &ssopb.RedeemCodeResponse{Token: row}, err
 }

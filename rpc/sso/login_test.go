@@ -204,3 +204,27 @@ func TestOnePersonCannotFillTheState(t *testing.T) {
 	}
 	w.fails(err, errs.Exhausted, "too often")
 }
+
+func TestLoginsKeepTheWorkspacesOfTheirRule(t *testing.T) {
+	w := newWorld(t)
+	w.settings.Rules[0].Workspaces = []string{"staging"}
+	must.NoError(t, w.set(true))
+	request, _ := w.ann()
+	direct, err := w.finish(request)
+	must.NoError(t, err)
+	code := sso.NewCode()
+	request, _ = w.visit(ssopb.Flow_FLOW_CODE, ssoprovider.Verified("ann@example.com", "shop"), nil)
+	request.SecretHash = sso.HashCode(code)
+	_, err = w.finish(request)
+	must.NoError(t, err)
+	redeemed, err := w.first.RedeemCode(t.Context(), &ssopb.RedeemCodeRequest{Code: code, SecretHash: token.New().Hash()})
+	must.NoError(t, err)
+	for _, made := range []*authpb.Token{direct, redeemed.GetToken()} {
+		if !slices.Equal(made.GetWorkspaces(), []string{"staging"}) {
+			t.Errorf("the token is %v", made)
+		}
+	}
+	if !strings.Contains(w.audit.String(), `"workspaces":["staging"]`) {
+		t.Errorf("the audit log lacks the workspaces:\n%s", w.audit.String())
+	}
+}

@@ -16,6 +16,7 @@ import (
 	"waypoint/api/ssopb"
 	"waypoint/errs"
 	"waypoint/fsm/state"
+	"waypoint/internal/access"
 	"waypoint/internal/sso"
 	"waypoint/rpc/call"
 	"waypoint/rpc/names"
@@ -153,6 +154,9 @@ func (s *Service) prepare(ctx context.Context, settings *ssopb.Settings, keepSec
 	tx, err := s.cfg.State.Read(ctx)
 	if err != nil {
 		return err
+	}
+	if sso.LimitsWorkspaces(settings) && !tx.CanLimitWorkspaces() {
+		return access.WorkspacesUnsupported()
 	}
 	old, err := s.settings(tx)
 	if err != nil {

@@ -138,6 +138,9 @@ func (s *Service) Get(req *uploadpb.GetRequest, stream grpc.ServerStreamingServe
 				"job %s may only read the directory that it was submitted with", attempt.GetJobId())
 		}
 	}
+	if call.From(ctx).Scope.LimitedToWorkspaces() { // Nothing records for which workspace a folder was sent.
+		return errs.New(errs.PermissionDenied, "a token that is limited to workspaces may not download directories")
+	}
 	leave, err := enter(ctx, s.gets)
 	if err != nil {
 		return err

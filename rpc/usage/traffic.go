@@ -65,7 +65,7 @@ func (s *Service) lastSteps(ref *apppb.Ref, step time.Duration, count uint32) *u
 	return &usagepb.TrafficLocalRequest{App: ref, Start: timestamppb.New(start), Step: durationpb.New(step), Steps: count}
 }
 
-// gather adds up what all nodes have of the projects that tx shows.
+// gather adds up what all nodes have of the workspaces that tx shows.
 func (s *Service) gather(
 	ctx context.Context, tx *state.Tx, req *usagepb.TrafficLocalRequest,
 ) *usagepb.TrafficResponse {
@@ -85,7 +85,7 @@ func (s *Service) gather(
 			clearBefore(sums[app], req, p.GetDestroyedAt().AsTime())
 		}
 		hasRequests := slices.ContainsFunc(sums[app].GetRequests(), func(n uint64) bool { return n > 0 })
-		if hasRequests && tx.Project(app.Project) != nil {
+		if hasRequests && tx.Project(app.Project) != nil && tx.SeesWorkspace(app.Project, app.Workspace) {
 			response.Apps = append(response.Apps, sums[app])
 		}
 	}

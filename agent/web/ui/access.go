@@ -33,12 +33,10 @@ type credential struct {
 // RoleName returns the name of the role.
 func (c credential) RoleName() string { return access.RoleName(access.RoleOf(c.Token)) }
 
-// ProjectNames returns the names of the projects that the token is for.
+// ProjectNames returns the names of the projects that the token is for, with its workspaces.
 func (c credential) ProjectNames() string {
-	if len(c.Token.GetProjects()) == 0 {
-		return "All"
-	}
-	return access.ListProjects(c.Token.GetProjects(), access.DestroyedProjectsOf(c.Token))
+	projects := access.ListProjects(c.Token.GetProjects(), access.DestroyedProjectsOf(c.Token))
+	return cmp.Or(projects, "All") + access.Workspaces(c.Token.GetWorkspaces()).Suffix()
 }
 
 // Expires says when the token expires.
@@ -100,6 +98,7 @@ type newTokenPage struct {
 	Projects  []choice // if none is chosen, the token is for all projects that the user may work on
 
 	Subject, Description string
+	Workspaces           string // only for users; separated by commas or spaces
 	Host, Labels         string // only for runners; each label, such as "zone=a", has its own line
 	Text                 string // the text of the new token, which is shown only once
 	Login                string // the command that logs in with the token; empty if the user may not know its parts
@@ -232,6 +231,7 @@ func (p *newTokenPage) read(v *view) (*authpb.CreateTokenRequest, error) {
 	entered := func(name string) string { return strings.TrimSpace(v.PostFormValue(name)) }
 	p.Subject = entered("subject")
 	p.Description = entered("description")
+	p.Workspaces = entered("workspaces")
 	p.Host = entered("host")
 	p.Labels = entered("labels")
 	choose(p.Roles, v.PostFormValue("role"))
@@ -256,6 +256,10 @@ func (p *newTokenPage) read(v *view) (*authpb.CreateTokenRequest, error) {
 	} else {
 		request.Role = access.RoleNamed(v.PostFormValue("role"))
 		request.Projects = v.PostForm["project"]
+		request.Workspaces = strings.Fields(strings.ReplaceAll(p.Workspaces, ",", " "))
+	}
+	if len(request.GetWorkspaces()) > 0 && !v.User.GetCanLimitWorkspaces() { // "waypoint ui" may talk to older servers.
+		return nil, access.WorkspacesUnsupported()
 	}
 	if text := v.PostFormValue("lifetime"); text != "" {
 		length, err := time.ParseDuration(text)

@@ -161,6 +161,9 @@ func scopeChoices(v *view) []scopeChoice {
 		}
 		for _, key := range []string{width, width + " workspace"} {
 			s, _ := scopeOf(v.app(), key)
+			if !v.Limit().Has(s.GetWorkspace()) {
+				continue
+			}
 			name := scopeName(&configpb.Scope{Project: s.GetProject(), App: s.GetApp()})
 			if s.GetWorkspace() != "" {
 				name += ", only in the workspace " + s.GetWorkspace()
@@ -188,6 +191,9 @@ func loadVariable(v *view) (any, error) {
 	}
 	if found == nil {
 		return nil, errs.New(errs.NotFound, "the variable %s does not exist any more", page.Name)
+	}
+	if found.GetWithheld() {
+		return nil, v.projectManagersOnly()
 	}
 	page.Exists = true
 	page.Version = found.GetVersion()

@@ -91,6 +91,15 @@ func (v *view) developersOnly() error {
 		"your role, viewer, does not allow this: ask an administrator for a token with the role developer")
 }
 
+// projectManagersOnly is developersOnly for a form that changes what the workspaces of a project share.
+func (v *view) projectManagersOnly() error {
+	if len(v.Limit()) > 0 {
+		return errs.New(errs.PermissionDenied, "this concerns all workspaces, and your token is limited to %s: "+
+			"ask somebody whose token is for the whole project", v.Limit())
+	}
+	return v.developersOnly()
+}
+
 // postedForm returns the fields of a submitted form. Unlike PostFormValue, it does not take an unreadable form for an
 // empty one.
 func postedForm(v *view) (url.Values, error) {

@@ -30,7 +30,7 @@ type sourcePage struct {
 }
 
 func loadSource(v *view) (any, error) {
-	if err := v.developersOnly(); err != nil {
+	if err := v.projectManagersOnly(); err != nil {
 		return nil, err
 	}
 	page := &sourcePage{Name: v.PathValue("project"), NoRunner: lacksRunner(v)}

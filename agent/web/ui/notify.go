@@ -78,7 +78,7 @@ type newTargetPage struct {
 }
 
 func loadNewTarget(v *view) (any, error) {
-	if err := v.developersOnly(); err != nil {
+	if err := v.projectManagersOnly(); err != nil {
 		return nil, err
 	}
 	answer, err := projectpb.NewProjectServiceClient(v.conn).ListProjects(v.ctx, &projectpb.ListProjectsRequest{})

@@ -15,6 +15,7 @@ import (
 	"waypoint/api/authpb"
 	"waypoint/client"
 	"waypoint/errs"
+	"waypoint/internal/access"
 	"waypoint/internal/connlimit"
 	"waypoint/protocol"
 )
@@ -101,6 +102,12 @@ func (v *view) Admin() bool { return v.User.GetRole() == authpb.Role_ROLE_ADMIN 
 // Developer reports whether the user may change apps.
 func (v *view) Developer() bool { return v.Admin() || v.User.GetRole() == authpb.Role_ROLE_DEVELOPER }
 
+// Limit returns the workspaces to which the user is limited.
+func (v *view) Limit() access.Workspaces { return v.User.GetWorkspaces() }
+
+// ManagesProjects reports whether the user may change what the workspaces of a project share.
+func (v *view) ManagesProjects() bool { return v.Developer() && len(v.Limit()) == 0 }
+
 // changes returns the connection for calls that change something.
 func (v *view) changes() grpc.ClientConnInterface { return v.conn.ClientConnInterface }
 
@@ -117,7 +124,7 @@ func (v *view) app() *apppb.Ref {
 	return ref
 }
 
-// Workspace returns the workspace in the page's address.
+// Workspace returns the workspace in the page's address, or the default one.
 func (v *view) Workspace() string { return cmp.Or(v.URL.Query().Get("workspace"), defaultWorkspace) }
 
 // workspaceRef returns the project and workspace in the page's address.

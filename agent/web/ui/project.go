@@ -55,7 +55,7 @@ func loadProject(v *view) (any, error) {
 	if ref.Workspace == "" && len(page.Workspaces) > 0 {
 		ref.Workspace = page.Workspaces[0].Ref.GetWorkspace()
 	}
-	ref.Workspace = cmp.Or(ref.Workspace, defaultWorkspace)
+	ref.Workspace = cmp.Or(ref.Workspace, v.Limit().Default(defaultWorkspace))
 	for _, w := range page.Workspaces {
 		parts := newDiagram(w.boxes(v.now))
 		w.summarize(slices.Concat(parts.Columns...))

@@ -6,12 +6,15 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/durationpb"
 
+	"waypoint/api/authpb"
 	"waypoint/api/commandpb"
 	"waypoint/api/gitpb"
 	"waypoint/api/jobpb"
 	"waypoint/api/projectpb"
 	"waypoint/api/runnerpb"
+	"waypoint/errs"
 	"waypoint/fsm/state"
+	"waypoint/internal/access"
 	"waypoint/internal/token"
 )
 
@@ -24,7 +27,11 @@ func (r *Registry) assignment(tx *state.Tx, job *jobpb.Job) (*runnerpb.Assign, e
 		ProjectVariables: map[string]string{},
 	}
 	assign.Job.Credential = nil
-	assign.Registration = registration(tx, job.GetSpec().GetProject(), job.GetSpec().GetWorkspace())
+	view := tx
+	if job.GetLimited() {
+		view = tx.For(access.OfJob(job.GetSpec()))
+	}
+	assign.Registration = registration(view, job.GetSpec().GetProject(), job.GetSpec().GetWorkspace())
 	assign.Registration.Deployed = deployed(tx, job.GetSpec())
 	assign.Registration.ConfiguresPreviews = tx.Meta().NodeVersion >= 5 && tx.ConfiguresPreviews(job)
 	if sealed := job.GetCredential().GetSealedSecret(); sealed != nil {
@@ -61,6 +68,25 @@ func (r *Registry) assignment(tx *state.Tx, job *jobpb.Job) (*runnerpb.Assign, e
 	}
 	spec.SealedVariables = nil
 	return assign, nil
+}
+
+// checkRecipient refuses to hand a user's own runner what that user may not have. A job names its runner only by an ID,
+// which anybody can take once that runner has gone.
+func checkRecipient(holder *authpb.Token, assign *runnerpb.Assign) error {
+	spec := assign.GetJob().GetSpec()
+	if holder.GetKind() != authpb.TokenKind_TOKEN_KIND_USER || spec.GetProject() == "" {
+		return nil
+	}
+	scope := access.OfToken(holder)
+	hasSource := assign.GetGit().GetCredentials() != nil || assign.GetFiles() != nil
+	switch {
+	case !scope.Covers(access.OfJob(spec)):
+		return errs.New(errs.PermissionDenied, "the token of the job's runner does not allow the job: submit it again")
+	case scope.LimitedToWorkspaces() && hasSource:
+		return errs.New(errs.PermissionDenied, "a token that is limited to workspaces gets neither the credentials "+
+			"of the project's repository nor its stored files: use -remote")
+	}
+	return nil
 }
 
 // registration tells the runner what the cluster knows of a project, so that the runner need not apply

@@ -95,6 +95,9 @@ func (s *attachment) assign(tx *state.Tx, job *jobpb.Job) {
 		w = &work{workKey: key, buf: s.registry.output(key), verified: true}
 		s.works[key] = w
 		assign, err := s.registry.assignment(tx, job)
+		if err == nil {
+			err = checkRecipient(tx.Token(s.caller.TokenID), assign)
+		}
 		if err != nil {
 			s.record(w, &runnerpb.Up{Kind: &runnerpb.Up_Finish{Finish: &runnerpb.Finish{
 				Fence: key.fence(),

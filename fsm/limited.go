@@ -1,0 +1,80 @@
+package fsm
+
+import (
+	"waypoint/api/copiespb"
+	"waypoint/api/deploymentpb"
+	"waypoint/api/jobpb"
+	"waypoint/api/projectpb"
+	"waypoint/errs"
+)
+
+// The subjects of a command say in which workspace it acts. This file checks the other things that a command can name,
+// through which a job, or a token that is limited to workspaces, could reach another workspace.
+
+// isLimited reports whether the caller has a token that is limited to workspaces, or is a job of such a token.
+func (c caller) isLimited() bool { return c.scope.LimitedToWorkspaces() || c.job.GetLimited() }
+
+// isConfined reports whether the caller must leave alone what all workspaces share. Other jobs record some of that
+// from their project file.
+func (o *op) isConfined() bool {
+	spec := o.caller.job.GetSpec()
+	return o.caller.isLimited() || o.IsDisposable(spec.GetProject(), spec.GetWorkspace())
+}
+
+// checkAppsOfConfined keeps a confined caller from creating a project, and from using up its room for apps.
+func checkAppsOfConfined(o *op, old, row *projectpb.Project) error {
+	switch {
+	case !o.isConfined():
+		return nil
+	case old == nil:
+		return errs.New(errs.PermissionDenied, "project %s does not exist, and a token that is limited to workspaces "+
+			`cannot create it: ask somebody to run "waypoint project apply %[1]s"`, row.GetName())
+	case len(row.GetApps()) > max(maxApps/2, len(old.GetApps())):
+		return errs.New(errs.Exhausted, "project %q would have more than %d apps: "+
+			"add more with a token for the whole project", row.GetName(), maxApps/2)
+	}
+	return nil
+}
+
+// mayDeploy reports whether the caller may deploy an artifact, which may have been built in another workspace.
+func (o *op) mayDeploy(artifact *deploymentpb.Artifact) bool {
+	if !o.active(nodeVersion5) {
+		return true
+	}
+	return o.For(o.caller.scope).DeployableArtifact(artifact.GetId(), o.caller.job.GetSpec()) != nil
+}
+
+// checkJobStaysInside refuses a job that would get more than its submitter has.
+func checkJobStaysInside(o *op, spec *jobpb.Spec) error {
+	byJob := o.caller.job != nil && o.active(nodeVersion5)
+	if !byJob && !o.caller.isLimited() {
+		return nil
+	}
+	hasFiles := spec.GetFolder()+spec.GetUploadId() != "" || spec.GetSource() != nil || spec.GetFilesVersion() != 0
+	switch {
+	case byJob && hasFiles:
+		return errs.New(errs.PermissionDenied, "a job may not submit a job that reads a project's files")
+	case spec.GetArtifactId() != "" && !o.mayDeploy(o.Artifact(spec.GetArtifactId())):
+		return notFound("artifact " + spec.GetArtifactId())
+	case spec.GetDatabase().GetFrom() != "":
+		return errs.New(errs.PermissionDenied, "-from can name the backups of any workspace: "+
+			"leave it out, or ask somebody whose token is for the whole project")
+	}
+	return nil
+}
+
+// checkFillStaysInside refuses to fill a volume with the files of another workspace's volume. Volumes without a record,
+// such as those of databases, are refused by the machine service, which reads their labels.
+func checkFillStaysInside(o *op, v *copiespb.Volume) error {
+	if v.GetFill() == nil {
+		return nil
+	}
+	for _, other := range o.Project(v.GetProject()).GetVolumes() {
+		onWriter := other.GetHost() == v.GetWriter() || other.Agent() == v.GetWriter()
+		if onWriter && other.GetSource() == v.GetFill().GetSource() && other.GetWorkspace() != v.GetWorkspace() {
+			return errs.New(errs.PermissionDenied, "volume %s cannot get the files of %s, which belongs to another workspace",
+				v.GetName(), other.GetSource())
+		}
+	}
+	return nil
+}

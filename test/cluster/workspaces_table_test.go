@@ -1,0 +1,185 @@
+package cluster
+
+// confinement is what a method does for a caller that is confined to the workspace pr-7.
+type confinement int
+
+const (
+	// refuses: the request fails with PermissionDenied or NotFound, but not for the owner of the workspace "default".
+	refuses confinement = iota
+	// hides: the owner's answer tells of the workspace "default", or has a secret, and the caller's answer does not.
+	hides
+	// forbidden: the request fails with PermissionDenied. There is no simple call that would succeed.
+	forbidden
+	// otherJobs: the method is for jobs of another operation, and says so.
+	otherJobs
+	// exempt: the method is not called, and the row says why in place of a request.
+	exempt
+)
+
+const (
+	ofCaller  = "it is about the caller"
+	ofCluster = "it is about no project"
+	ofJob     = "it takes the workspace from the calling job"
+	byView    = "it only lists rows of the caller's view, which package fsm/state tests for every table"
+)
+
+// confinements has a row for every method that a developer or a job may call. A method without one fails the test.
+// Requests are in the text format of protobuf, with the variables of newShop. Most leave the workspace out, which means
+// "default", so that the interceptor's check of named workspaces does not hide a method that lacks its own.
+// The owner's calls take effect, in this order.
+var confinements = []struct {
+	method  string
+	want    confinement
+	request string
+}{
+	{"Auth/CreateToken", refuses, `kind:TOKEN_KIND_USER subject:"x" secret_hash:"$RANDOM" workspaces:"default"`},
+	{"Auth/ListTokens", hides, `all:true`},
+	{"Auth/RevokeToken", refuses, `id:"$TOKEN"`},
+	{"Auth/WhoAmI", exempt, ofCaller},
+
+	{"Cluster/Members", exempt, ofCluster},
+
+	{"Config/Get", hides, `scope{project:"shop"} include_narrower:true`},
+	{"Config/Get", hides, `scope{project:"shop" app:"web" workspace:"pr-7"}`},
+	{"Config/ListNames", hides, `scope{project:"shop" app:"web"} effective:true`},
+	{"Config/Set", refuses, `changes{scope{project:"shop" workspace:"default"} name:"A"}`},
+	{"Config/Set", refuses, `changes{scope{project:"shop" app:"web"} name:"A"}`},
+	{"Config/Set", refuses, `changes{scope{workspace:"pr-7"} name:"A"}`},
+	{"Config/GetPolicy", exempt, "it is no secret, and applies to the caller's workspace too"},
+	{"Config/SetPolicy", refuses, `project:"shop" app:"web" policy{max_unavailable:"3"}`},
+
+	{"CopiesService/Get", hides, `id:"$COPIES"`},
+	{"CopiesService/List", hides, ``},
+	{"CopiesService/Move", refuses, `project:"shop" name:"pictures"`},
+	{"CopiesService/TakeSnapshot", refuses, `$FENCE id:"$COPIES" snapshot{id:"$NEW" kind:KIND_BACKUP}`},
+	{"CopiesService/Restore", forbidden, `project:"shop" name:"pictures" snapshot_id:"$NEW"`},
+	{"CopiesService/Placed", refuses, `$FENCE id:"$COPIES" node:"a"`},
+	{"CopiesService/Provide", refuses, `$FENCE name:"uploads" options{copies:1} writer:"elsewhere" fill_source:"shop_uploads"`},
+	{"CopiesService/Remove", refuses, `project:"shop" id:"$COPIES"`},
+
+	{"DatabaseService/ListDatabases", hides, ``},
+	{"DatabaseService/GetSecrets", refuses, `id:"$DATABASE"`},
+	{"DatabaseService/GetURL", refuses, `id:"$DATABASE"`},
+	{"DatabaseService/GetUses", refuses, `deployment_id:"$DEPLOYMENT"`},
+	{"DatabaseService/RequestBackup", refuses, `id:"$DATABASE"`},
+	{"DatabaseService/ApplyDatabase", refuses, `$FENCE id:"$DATABASE" app{project:"shop" app:"db"} spec{engine:"postgres" backup_every{seconds:3600} placement{members{name:"db-1"}}}`},
+	{"DatabaseService/ReplaceDatabase", refuses, `$FENCE id:"$DATABASE" with_id:"$DATABASE" former_name:"old" former_password:"x"`},
+	{"DatabaseService/DeleteDatabase", refuses, `$FENCE id:"$DATABASE"`},
+
+	{"DeploymentService/ListBuilds", hides, ``},
+	{"DeploymentService/ListDeployments", hides, ``},
+	{"DeploymentService/ListReleases", hides, ``},
+	{"DeploymentService/ListInstances", hides, ``},
+	{"DeploymentService/Status", hides, `check_machines:true`},
+	{"DeploymentService/GetArtifact", hides, `id:"$ARTIFACT"`},
+	{"DeploymentService/GetArtifact", hides, `$APP`},
+	{"DeploymentService/GetDeployment", hides, `id:"$DEPLOYMENT"`},
+	{"DeploymentService/CreateBuild", refuses, `$FENCE $APP plugin:"noop"`},
+	{"DeploymentService/FinishBuild", refuses, `$FENCE id:"$BUILD" error:"x"`},
+	{"DeploymentService/CreateDeployment", refuses, `$FENCE $APP plugin:"noop" artifact_id:"$ARTIFACT"`},
+	{"DeploymentService/CreateDeployment", refuses, `$FENCE app{project:"shop" app:"web" workspace:"pr-7"} plugin:"noop" artifact_id:"$ARTIFACT"`},
+	{"DeploymentService/FinishDeployment", refuses, `$FENCE id:"$DEPLOYMENT"`},
+	{"DeploymentService/CreateRelease", refuses, `$FENCE $APP plugin:"noop" deployment_id:"$DEPLOYMENT"`},
+	{"DeploymentService/FinishRelease", refuses, `$FENCE id:"$RELEASE"`},
+
+	{"InstanceService/Scale", refuses, `$FENCE deployment_id:"$DEPLOYMENT" instances:2`},
+	{"InstanceService/Restart", refuses, `deployment_id:"$DEPLOYMENT"`},
+
+	{"WatchService/Watch", refuses, `deployment_id:"$DEPLOYMENT"`},
+
+	{"Exec/Start", refuses, `open{instance_id:"$INSTANCE" argv:"true"}`},
+	{"Exec/Forward", refuses, `open{instance_id:"$INSTANCE" port:80}`},
+	{"Exec/ListSessions", exempt, byView},
+
+	{"HostnameService/ListHostnames", hides, ``},
+	{"HostnameService/GetURL", refuses, `deployment_id:"$PRIVATE"`},
+	{"HostnameService/ReserveURLs", refuses, `$FENCE $APP apps:"web"`},
+	{"HostnameService/Drain", refuses, `deployment_id:"$DEPLOYMENT"`},
+	{"HostnameService/AddHostname", refuses, `$APP name:"shop.example.com/api"`},
+	{"HostnameService/AddHostname", refuses, `$APP name:"new.example.com"`},
+	{"HostnameService/DeleteHostname", refuses, `name:"shop.example.com/api"`},
+	{"HostnameService/DeleteHostname", refuses, `name:"shop.example.com"`},
+
+	{"SiteService/SetRules", refuses, `$FENCE $APP`},
+	{"SiteService/SetMaintenance", refuses, `$APP off:true`},
+
+	{"JobService/List", hides, ``},
+	{"JobService/Get", hides, `id:"$JOB"`},
+	{"JobService/Submit", refuses, `spec{operation:OPERATION_DESTROY project:"shop"}`},
+	{"JobService/Submit", refuses, `spec{operation:OPERATION_DESTROY project:"shop" workspace:"pr-7" artifact_id:"$ARTIFACT"}`},
+	{"JobService/Submit", refuses, `spec{operation:OPERATION_DATABASE_RESTORE project:"shop" workspace:"pr-7" database{name:"db" from:"s3://b/default/db"}}`},
+	{"JobService/Cancel", refuses, `id:"$JOB"`},
+	{"JobService/Watch", refuses, `id:"$JOB"`},
+
+	{"Logs/Stream", refuses, `instance_id:"$INSTANCE"`},
+	{"Logs/Stream", refuses, `app{project:"shop"} deployment_id:"$DEPLOYMENT" since{seconds:1}`},
+	{"Logs/Volume", exempt, byView},
+
+	{"MachineService/GetSettings", exempt, ofCluster},
+	{"MachineService/List", hides, `check:true`},
+	{"MachineService/Check", hides, ``},
+
+	{"NotifyService/ListTargets", hides, ``},
+	{"NotifyService/AddTarget", refuses, `project:"shop" name:"other" url:"$INBOX"`},
+	{"NotifyService/TestTarget", refuses, `id:"$TARGET"`},
+	{"NotifyService/RemoveTarget", refuses, `id:"$TARGET"`},
+
+	{"PortService/List", exempt, byView},
+	{"PortService/Check", refuses, `$APP`},
+
+	{"PreviewService/List", hides, `project:"shop"`},
+	{"PreviewService/Configure", refuses, `project:"shop" settings{limit:9}`},
+	{"PreviewService/Open", refuses, `project:"shop" pull_request{number:8}`},
+	{"PreviewService/Destroy", refuses, `project:"shop" number:8`},
+	{"PreviewService/MarkPrepared", exempt, ofJob},
+
+	{"ProjectService/GetProject", hides, `name:"shop"`},
+	{"ProjectService/ListProjects", hides, ``},
+	{"ProjectService/ListWorkspaces", hides, ``},
+	{"ProjectService/GetFiles", hides, `name:"shop"`},
+	{"ProjectService/ApplyProject", hides, `name:"shop" apps:"web"`},
+	{"ProjectService/ApplyProject", refuses, `name:"new"`},
+	{"ProjectService/ApplyProject", refuses, `name:"shop" variables{key:"a" value:"b"}`},
+	{"ProjectService/ApplyProject", refuses, `name:"shop" delete_source:true`},
+	{"ProjectService/ApplyProject", refuses, `name:"shop" delete_files:true`},
+	{"ProjectService/DestroyApp", refuses, `project:"shop" app:"web"`},
+	{"ProjectService/DestroyProject", refuses, `name:"shop"`},
+	{"ProjectService/ListSecrets", hides, `project:"shop" workspace:"default"`},
+	{"ProjectService/GetSecrets", hides, `project:"shop" workspace:"default"`},
+	{"ProjectService/UpdateSecrets", refuses, `project:"shop" workspace:"default" updates{name:"other" text:"x"}`},
+	{"ProjectService/ChangeSecrets", refuses, `project:"shop" workspace:"default" names:"key" renew:true`},
+
+	{"RunnerService/List", exempt, ofCluster},
+	{"RunnerService/GetSwarm", exempt, ofCluster},
+	{"RunnerService/Session", exempt, "see TestOwnRunnerGetsNoMoreThanItsToken"},
+
+	{"ScheduleService/List", hides, ``},
+	{"ScheduleService/ListRuns", hides, `$APP name:"report"`},
+	{"ScheduleService/GetRun", hides, `$APP name:"report" sequence:1`},
+	{"ScheduleService/Start", refuses, `$APP name:"report"`},
+	{"ScheduleService/Stop", refuses, `$APP name:"report"`},
+
+	{"UploadService/Put", exempt, "an upload belongs to no workspace until a job names it"},
+	{"UploadService/Get", refuses, `id:"$UPLOAD"`},
+
+	{"UsageService/List", hides, ``},
+	{"UsageService/History", refuses, `$APP span{seconds:3600}`},
+	{"UsageService/TrafficHistory", refuses, `$APP span{seconds:3600}`},
+	{"UsageService/ListTraffic", hides, ``},
+
+	{"VolumeService/List", hides, ``},
+	{"VolumeService/GetPassword", refuses, `project:"shop" name:"uploads"`},
+	{"VolumeService/Observe", refuses, `project:"shop" recorded{workspace:"default" name:"uploads"}`},
+	{"VolumeService/Configure", refuses, `$FENCE $APP random:"$RANDOM"`},
+	{"VolumeService/GetStore", exempt, ofJob},
+	{"VolumeService/GetWork", exempt, ofJob},
+	{"VolumeService/Report", exempt, ofJob},
+	{"VolumeService/Connect", exempt, ofJob},
+
+	{"WorkspaceVolumeService/ListSources", otherJobs, ``},
+	{"WorkspaceVolumeService/Fork", otherJobs, `$FENCE name:"pictures"`},
+	{"WorkspaceVolumeService/GetLeftovers", otherJobs, ``},
+	{"WorkspaceVolumeService/Drop", otherJobs, `$FENCE`},
+
+	{"DeploymentService/DestroyDeployment", refuses, `$FENCE id:"$DEPLOYMENT"`},
+}
