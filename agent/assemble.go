@@ -56,6 +56,7 @@ import (
 	rpcusage "waypoint/rpc/usage"
 	rpcversion "waypoint/rpc/version"
 	rpcvolume "waypoint/rpc/volume"
+	rpcworkspace "waypoint/rpc/workspace"
 )
 
 // service is one of the services that a node offers.
@@ -235,6 +236,7 @@ func (a *Agent) stateServices(replicated *call.State) []service {
 		rpcauth.New(rpcauth.Config{State: replicated}),
 		a.newSSO(replicated),
 		rpcproject.New(rpcproject.Config{State: replicated, Sealer: keyring}),
+		rpcworkspace.New(rpcworkspace.Config{State: replicated, Keyring: keyring}),
 		rpcconfig.New(rpcconfig.Config{State: replicated, Sealer: keyring}),
 		rpcdeployment.New(rpcdeployment.Config{
 			State:         replicated,

@@ -194,6 +194,10 @@ func databaseFields(env *cli.Env, s *databasepb.Status) *output.Fields {
 	if db := s.GetDatabase(); db.FirstName() != db.Name() {
 		fields.Add("Created as", db.FirstName())
 	}
+	if spec.GetDisposable() {
+		fields.Add("Backups", "none in a fork or a preview")
+		return &fields
+	}
 	every := amount.Span(spec.GetBackupEvery().AsDuration())
 	kept := amount.Span(spec.GetBackupKeep().AsDuration())
 	fields.Add("Backups", fmt.Sprintf("every %s, kept %s, %s", every, kept, spec.Whereabouts()))

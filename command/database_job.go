@@ -19,8 +19,11 @@ import (
 
 // newDatabaseJobFlags is like newJobFlags, for the commands that create, replace or remove a database. Their jobs need
 // no project file.
-func newDatabaseJobFlags(f *cli.Flags) *jobFlags {
-	opts := &jobFlags{scope: cli.ProjectScopeFlags(f)}
+func newDatabaseJobFlags(f *cli.Flags) *jobFlags { return newDataJobFlags(f, cli.ProjectScopeFlags(f)) }
+
+// newDataJobFlags adds the flags of a job that runs where the data of its scope is.
+func newDataJobFlags(f *cli.Flags, scope *cli.Scope) *jobFlags {
+	opts := &jobFlags{scope: scope}
 	opts.placeFlags.add(f)
 	f.Bool(&opts.detach, "detach", "with -remote: print the job's ID and do not wait")
 	f.String(&opts.entrypoint, "entrypoint", "", complete.PredictFiles("*"),

@@ -1,6 +1,7 @@
 package command
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"path/filepath"
@@ -56,7 +57,7 @@ func (opts *jobFlags) chooseSource(ctx context.Context, cc cli.Conn, sel *cli.Se
 	sel.File = nil
 	spec.Source = &deploymentpb.Source{Url: source.GetUrl(), Path: source.GetPath(), Ref: opts.ref}
 	for _, b := range source.GetBranches() {
-		if opts.ref == "" && b.GetWorkspace() == sel.Workspace {
+		if opts.ref == "" && b.GetWorkspace() == cmp.Or(opts.branchOf, sel.Workspace) {
 			spec.Source.Ref = b.GetRef()
 		}
 	}

@@ -38,6 +38,7 @@ type jobFlags struct {
 	// The following fields are not flags. They are set while the job is prepared.
 	sendsFolder bool            // the project's directory is sent to the cluster for the job
 	neededFiles []string        // files that are sent with the directory even if they are ignored
+	branchOf    string          // the workspace whose branch the job takes, if that is not its own
 	project     *runner.Project // evaluated for the local runner; if it is nil, the job evaluates the project file
 	preview     uint64          // the pull request whose preview the job deploys, or 0
 	jobID       string          // is set once the job is submitted
@@ -75,10 +76,7 @@ func newJobFlags(f *cli.Flags) *jobFlags {
 // newJobFlagsIn is like newJobFlags, for a command that has added the flags of its scope itself.
 func newJobFlagsIn(f *cli.Flags, scope *cli.Scope) *jobFlags {
 	opts := &jobFlags{scope: scope}
-	f.List(&opts.scope.Vars, "var", complete.PredictAnything,
-		"`name=value` for a variable of the project file; may be repeated")
-	f.List(&opts.scope.VarFiles, "var-file", complete.PredictFiles("*"),
-		"`file` with name = value lines; may be repeated")
+	opts.addVariableFlags(f)
 	opts.placeFlags.add(f)
 	f.Bool(&opts.detach, "detach", "with -remote: print the job's ID and do not wait")
 	f.String(&opts.host, "host", "", complete.PredictAnything, "with -remote: use a runner on this `host`")
@@ -90,6 +88,13 @@ func newJobFlagsIn(f *cli.Flags, scope *cli.Scope) *jobFlags {
 	opts.log = cli.LogFlags(f, "error")
 	opts.conn = cli.CallFlags(f)
 	return opts
+}
+
+func (opts *jobFlags) addVariableFlags(f *cli.Flags) {
+	f.List(&opts.scope.Vars, "var", complete.PredictAnything,
+		"`name=value` for a variable of the project file; may be repeated")
+	f.List(&opts.scope.VarFiles, "var-file", complete.PredictFiles("*"),
+		"`file` with name = value lines; may be repeated")
 }
 
 // withShareDataFlag adds -share-data, for commands that start instances. It returns its receiver.

@@ -204,35 +204,3 @@ func describeApps(p *projectpb.Project) string {
 		return "apps " + strings.Join(names, ", ")
 	}
 }
-
-func workspaceListCommand() *cli.Command {
-	f := cli.NewFlags()
-	var project string
-	f.String(&project, "project", "", cli.CompleteProjects(f), "only workspaces of the project with this `name`")
-	f.Alias("p", "project")
-	conn := cli.ReadFlags(f)
-	return &cli.Command{
-		Synopsis: "List workspaces",
-		Help:     `The first operation in a workspace creates it: "waypoint up -workspace=staging".`,
-		Examples: `waypoint workspace list -project=hello`,
-		Flags:    f,
-		Run: func(ctx context.Context, env *cli.Env, args []string) error {
-			if err := cli.NoArgs(args); err != nil {
-				return err
-			}
-			return conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
-				request := &projectpb.ListWorkspacesRequest{Project: project}
-				reply, err := projectpb.NewProjectServiceClient(cc).ListWorkspaces(ctx, request)
-				if err != nil {
-					return fmt.Errorf("list workspaces: %w", err)
-				}
-				table := output.NewTable("NAME", "PROJECTS", "ACTIVE")
-				for _, w := range reply.GetWorkspaces() {
-					table.Row(w.GetName(), strings.Join(w.GetProjects(), ", "), output.Ago(env.Now(), w.GetActiveAt()))
-				}
-				const hint = `No workspaces. Run "waypoint up" to create the workspace "default".`
-				return conn.Show(env, reply, output.TableOrHint(table, hint))
-			})
-		},
-	}
-}

@@ -58,33 +58,40 @@ func (opts *jobFlags) run(op jobpb.Operation, complete specFunc) cli.RunFunc {
 			return err
 		}
 		return opts.connect(ctx, env, func(ctx context.Context, cc cli.Conn) error {
-			spec, err := opts.spec(env, op, sel)
-			if err != nil {
-				return err
-			}
-			if sel.File == nil {
-				if spec.Variables, err = opts.scope.Variables(env, ""); err != nil {
-					return err
-				}
-			}
-			if err := checkEnviron(env, sel.File, spec.GetVariables()); err != nil {
-				return err
-			}
-			if err := opts.chooseSource(ctx, cc, sel, spec); err != nil {
-				return err
-			}
-			if sel.MissingVariables, err = opts.checkFile(ctx, env, sel, spec); err != nil {
-				return err
-			}
-			if opts.project != nil {
-				defer opts.project.Close()
-			}
-			if err := complete(ctx, cc, sel, spec); err != nil {
-				return err
-			}
-			return opts.submit(ctx, env, cc, sel, spec)
+			return opts.submitWithFile(ctx, env, cc, sel, op, complete)
 		})
 	}
+}
+
+// submitWithFile finds and checks the project's files, and runs a job with them.
+func (opts *jobFlags) submitWithFile(
+	ctx context.Context, env *cli.Env, cc cli.Conn, sel *cli.Selection, op jobpb.Operation, complete specFunc,
+) error {
+	spec, err := opts.spec(env, op, sel)
+	if err != nil {
+		return err
+	}
+	if sel.File == nil {
+		if spec.Variables, err = opts.scope.Variables(env, ""); err != nil {
+			return err
+		}
+	}
+	if err := checkEnviron(env, sel.File, spec.GetVariables()); err != nil {
+		return err
+	}
+	if err := opts.chooseSource(ctx, cc, sel, spec); err != nil {
+		return err
+	}
+	if sel.MissingVariables, err = opts.checkFile(ctx, env, sel, spec); err != nil {
+		return err
+	}
+	if opts.project != nil {
+		defer opts.project.Close()
+	}
+	if err := complete(ctx, cc, sel, spec); err != nil {
+		return err
+	}
+	return opts.submit(ctx, env, cc, sel, spec)
 }
 
 func upCommand() *cli.Command {

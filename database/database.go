@@ -46,6 +46,9 @@ const (
 	// ActionAlone lets the last member of a database accept writes without a replica. It fails if the member may lack
 	// confirmed writes, unless its argument is "force". With Traits.Asynchronous, it takes effect at the next start.
 	ActionAlone = "alone"
+	// ActionReceive gives the first member of a database with a streamed origin its data. It is called three times:
+	// with "ready" until it succeeds, with "data" and the output of ActionExport as its input, and with "end".
+	ActionReceive = "receive"
 )
 
 // These actions of Script run on the primary.
@@ -54,6 +57,7 @@ const (
 	ActionBackup     = "backup"     // makes a backup; its argument is "full", or "diff" if the changes are enough
 	ActionArchiving  = "archiving"  // fails if changes do not reach the backups
 	ActionFlush      = "flush"      // waits until the backups have all changes
+	ActionExport     = "export"     // prints a consistent copy of all data, for ActionReceive
 	ActionSwitchover = "switchover" // hands the primary's role to a replica
 	ActionPassword   = "password"   // gives the apps the password that is its input
 	ActionEmpty      = "empty"      // prints "yes" if apps have stored nothing, else "no"

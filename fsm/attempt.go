@@ -103,7 +103,8 @@ func maxAttempts(spec *jobpb.Spec) uint32 {
 		return spec.GetMaxAttempts()
 	}
 	switch spec.GetOperation() {
-	case jobpb.Operation_OPERATION_NOOP, jobpb.Operation_OPERATION_BUILD:
+	case jobpb.Operation_OPERATION_NOOP, jobpb.Operation_OPERATION_BUILD,
+		jobpb.Operation_OPERATION_WORKSPACE_FORK, jobpb.Operation_OPERATION_WORKSPACE_DESTROY:
 		return 3
 	}
 	return 1

@@ -31,6 +31,9 @@ func databaseApply(o *op, c *commandpb.DatabaseApply) (*commandpb.Result, error)
 		return nil, err
 	}
 	given := c.GetDatabase()
+	if err := checkDisposable(o, given); err != nil {
+		return nil, err
+	}
 	old := o.Database(given.GetId())
 	if old == nil {
 		return databaseCreate(o, c)
@@ -178,6 +181,10 @@ func databaseRequest(o *op, c *commandpb.DatabaseRequest) (*commandpb.Result, er
 	if row.GetState() != databasepb.State_STATE_READY {
 		return nil, errs.New(errs.Conflict,
 			"database %s is being created or destroyed: see \"waypoint database status\"", row.Name())
+	}
+	if row.GetSpec().GetDisposable() {
+		return nil, errs.New(errs.Conflict, "database %s is in a fork or a preview, which has no backups: "+
+			`to keep its present data, use "waypoint workspace fork"`, row.Name())
 	}
 	if c.GetTest() {
 		row.Backups.TestsRequested++

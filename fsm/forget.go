@@ -80,8 +80,18 @@ func forget(o *op, ref *apppb.Ref) error {
 			deleteJob(o, job)
 		}
 	}
+	dropRecords(o, ref)
+	return nil
+}
+
+// dropRecords deletes the configuration, the history and the names of a project, or of its app or workspace in ref.
+func dropRecords(o *op, ref *apppb.Ref) {
+	isOther := func(app, workspace string) bool {
+		isOtherWorkspace := ref.GetWorkspace() != "" && workspace != ref.GetWorkspace()
+		return isOtherWorkspace || ref.GetApp() != "" && app != ref.GetApp()
+	}
 	variables := slices.DeleteFunc(o.ProjectVariables(ref.GetProject()), func(v *configpb.Variable) bool {
-		return isOtherApp(v.GetScope().GetApp())
+		return isOther(v.GetScope().GetApp(), v.GetScope().GetWorkspace())
 	})
 	deleteVariables(o, variables...)
 	drop(o, o.Builds(ref, 0))
@@ -91,14 +101,13 @@ func forget(o *op, ref *apppb.Ref) error {
 	drop(o, o.Instances(ref, "", true))
 	drop(o, o.Deployments(ref, true, 0))
 	counters := slices.DeleteFunc(o.ProjectCounters(ref.GetProject()), func(c *commandpb.Counters) bool {
-		return isOtherApp(c.GetApp().GetApp())
+		return isOther(c.GetApp().GetApp(), c.GetApp().GetWorkspace())
 	})
 	drop(o, counters)
 	drop(o, o.AppRuns(ref))
 	drop(o, o.Hostnames(ref))
 	sites := slices.DeleteFunc(o.Sites(ref.GetProject()), func(s *hostnamepb.Site) bool {
-		return isOtherApp(s.GetApp().GetApp())
+		return isOther(s.GetApp().GetApp(), s.GetApp().GetWorkspace())
 	})
 	drop(o, sites)
-	return nil
 }

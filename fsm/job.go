@@ -61,6 +61,7 @@ func submit(o *op, c *commandpb.JobSubmit, actor *actorpb.Actor) (*commandpb.Res
 		Actor:     actor,
 		Limited:   o.caller.isLimited(),
 	}
+	cancelForDestroy(o, row)
 	switch {
 	case o.caller.job != nil:
 		row.CreatedBy = o.caller.job.GetCreatedBy()

@@ -160,6 +160,7 @@ func projectDestroy(o *op, c *commandpb.ProjectDestroy) (*commandpb.Result, erro
 		return nil, err
 	}
 	forgetNotifications(o, c.GetName())
+	drop(o, o.Forks(c.GetName()))
 	if o.active(nodeVersion5) {
 		recordDestroyed(o, project)
 	}
@@ -195,6 +196,8 @@ func (o *op) nextSequence(ref *apppb.Ref, counter func(*commandpb.Counters) *uin
 	row := &commandpb.Counters{App: ref}
 	if old := o.Counters(ref); old != nil {
 		row = proto.CloneOf(old)
+	} else if o.active(nodeVersion5) {
+		row.CreatedAt = o.now
 	}
 	n := counter(row)
 	*n++

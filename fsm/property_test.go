@@ -38,6 +38,7 @@ func TestSameLogResultsInSameState(t *testing.T) {
 		steady, restored := newOldShop(t), emptyMachine(t)
 		if rapid.Bool().Draw(r, "upgraded") {
 			steady = newShop(t).withMachines("m0", "m1").withStores("m0", "m1")
+			steady.withWorkspaceJobs()
 		}
 		steady.withLocks().withVolume().serveSchedules("cron", reportSpec(pick[deploymentpb.Overlap](drawer{r, steady}, "overlap", 1, 2, 3)))
 		steady.restoreTo(restored)
@@ -135,6 +136,7 @@ func (d drawer) command(earlier []*commandpb.Command) *commandpb.Command {
 		*commandpb.Command_RestartGrant, *commandpb.Command_SourceReport:
 		command.Term = pick[uint64](d, "term", term, term, term, term, term-1, 0)
 	}
+	setWorkspaceCaller(command)
 	d.setMachineCaller(command)
 	d.setCopiesCaller(command)
 	return command
@@ -173,6 +175,9 @@ func (d drawer) kind() proto.Message {
 	}
 	if rapid.IntRange(0, 15).Draw(d.T, "of a database") == 15 {
 		return d.database()
+	}
+	if rapid.IntRange(0, 15).Draw(d.T, "of workspaces") == 15 {
+		return d.workspace()
 	}
 	if rapid.IntRange(0, 11).Draw(d.T, "of notifications") == 11 {
 		return d.notification()

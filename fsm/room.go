@@ -55,7 +55,7 @@ func needOf(command *commandpb.Command) need {
 	case *commandpb.Command_JobSubmit:
 		switch c.JobSubmit.GetSpec().GetOperation() {
 		case jobpb.Operation_OPERATION_BUILD, jobpb.Operation_OPERATION_DEPLOY, jobpb.Operation_OPERATION_UP,
-			jobpb.Operation_OPERATION_INIT:
+			jobpb.Operation_OPERATION_INIT, jobpb.Operation_OPERATION_WORKSPACE_FORK:
 			return needsRoom
 		case jobpb.Operation_OPERATION_VOLUME_PLACE: // Apps are down until this job has run.
 			return needsNothing
@@ -69,6 +69,8 @@ func needOf(command *commandpb.Command) need {
 		if c.PreviewReport.GetOpen() != nil {
 			return needsRoom
 		}
+	case *commandpb.Command_ForkBegin, *commandpb.Command_ForkCopy:
+		return needsRoom
 	case *commandpb.Command_SecretsUpdate, *commandpb.Command_PreviewOpen:
 		return needsRoom
 	case *commandpb.Command_ScheduleReport:

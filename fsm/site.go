@@ -25,12 +25,14 @@ func rulesSet(o *op, c *commandpb.RulesSet) (*commandpb.Result, error) {
 	if err := cmp.Or(o.checkRef(c.GetApp()), o.checkFence(c.GetFence()), checkDeployed(o, c.GetApp())); err != nil {
 		return nil, err
 	}
-	return putSite(o, &hostnamepb.Site{
+	row := &hostnamepb.Site{
 		App:            c.GetApp(),
 		Rules:          c.GetRules(),
 		SealedHtpasswd: c.GetSealedHtpasswd(),
 		Maintenance:    o.Site(c.GetApp()).GetMaintenance(),
-	}), nil
+	}
+	keepRestrictions(o, row)
+	return putSite(o, row), nil
 }
 
 // maintenanceSet begins or ends the maintenance of a site.
@@ -78,8 +80,11 @@ func putSite(o *op, row *hostnamepb.Site) *commandpb.Result {
 }
 
 // dropUnusedSite deletes the site of an app without deployments, because the next deployment brings its own rules.
-// A site in maintenance stays until the maintenance is ended.
+// A site in maintenance stays until the maintenance is ended, and a fork keeps the rules of its source.
 func dropUnusedSite(o *op, ref *apppb.Ref) {
+	if isPlainFork(o, ref) {
+		return
+	}
 	if row := o.Site(ref); row != nil && row.GetMaintenance() == nil && len(o.AppDeployments(ref, false, 1)) == 0 {
 		state.Delete(o.WriteTx, row)
 	}

@@ -132,7 +132,7 @@ func aboutNewJob(o *op, c *commandpb.JobSubmit) ([]subject, error) {
 	if c.GetSpec().GetOperation() == jobpb.Operation_OPERATION_SWARM {
 		return aboutRunners(o, c)
 	}
-	return changes(state.ObjectOf(&jobpb.Job{Spec: c.GetSpec()})), nil
+	return append(changes(state.ObjectOf(&jobpb.Job{Spec: c.GetSpec()})), forkSource(c.GetSpec())...), nil
 }
 
 // withID is a command about a row that must exist.

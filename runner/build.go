@@ -19,6 +19,9 @@ type buildStage struct{ appPipeline }
 
 // run records the build, makes the artifact, and records the result even if the build fails or is canceled.
 func (s buildStage) run(ctx context.Context) (*deploymentpb.Artifact, error) {
+	if existing, err := s.existingArtifact(ctx); existing != nil || err != nil {
+		return existing, err
+	}
 	name := pluginName(s.app.Build)
 	created, err := s.deployments.CreateBuild(ctx, &deploymentpb.CreateBuildRequest{
 		App:    s.ref(),

@@ -74,6 +74,9 @@ func (s leftoverStage) cleanOther(ctx context.Context, host *volumepb.Host) erro
 
 // runPart cleans this machine up for a job on another runner.
 func (s leftoverStage) runPart(ctx context.Context) error {
+	if err := workspaceStage(s).destroyHere(ctx); err != nil {
+		return err
+	}
 	left, err := s.api().GetLeftovers(ctx, &volumepb.GetLeftoversRequest{})
 	if err != nil {
 		return fmt.Errorf("ask what the workspace has left: %w", err)

@@ -88,6 +88,10 @@ func (o *operation) run(ctx context.Context) error {
 		return partStage{o}.run(ctx)
 	case jobpb.Operation_OPERATION_SWARM:
 		return swarmStage{o}.run(ctx)
+	case jobpb.Operation_OPERATION_WORKSPACE_FORK:
+		return workspaceStage{o}.fork(ctx)
+	case jobpb.Operation_OPERATION_WORKSPACE_DESTROY:
+		return workspaceStage{o}.destroy(ctx)
 	case jobpb.Operation_OPERATION_MACHINE:
 		return machineStage{o}.run(ctx)
 	case jobpb.Operation_OPERATION_VOLUME_PLACE:

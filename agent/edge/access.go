@@ -58,6 +58,10 @@ func (e *Edge) mac(purpose, host, expires string) (string, error) {
 	if generation > 0 {
 		mac.Write([]byte("\x00" + strconv.FormatUint(uint64(generation), 10)))
 	}
+	// The same holds for a new workspace.
+	if created := tx.Counters(hostname.GetApp()).GetCreatedAt(); created != nil {
+		mac.Write([]byte("\x00" + created.AsTime().Format(time.RFC3339Nano)))
+	}
 	return base64.RawURLEncoding.EncodeToString(mac.Sum(nil)), nil
 }
 

@@ -36,6 +36,9 @@ func due(status *databasepb.Status, draining string, now time.Time, checkArchive
 	if draining != "" && draining == primary.GetMember().GetName() && members.CanHandOver(status) {
 		return []work{{instance: primary.GetInstanceId(), action: database.ActionSwitchover}}
 	}
+	if status.GetDatabase().GetSpec().GetDisposable() {
+		return nil
+	}
 	return append(dueBackup(status.GetDatabase(), primary, now, checkArchive), dueTest(status, draining, now)...)
 }
 

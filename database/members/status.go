@@ -67,6 +67,9 @@ func FormerPrimary(tx *state.Tx, status *databasepb.Status) (int, time.Time) {
 // Alarm says what is wrong with a database's backups. Changes are archived all the time, so unlike with a volume,
 // each failure is an alarm until a backup has worked again.
 func Alarm(db *databasepb.Database, now time.Time) backup.Alarm {
+	if db.GetSpec().GetDisposable() {
+		return backup.Alarm{}
+	}
 	if db.GetState() == databasepb.State_STATE_CREATING { // no backup is due yet, however long a restore takes
 		return backup.Alarm{}
 	}

@@ -58,8 +58,24 @@ flush() {
 	maintenance pgbackrest check
 }
 
+# export_data prints a tar archive. The WAL comes last, so a slot keeps it for as long as this script runs.
+export_data() {
+	exec 7> >(sql >/dev/null)
+	echo "SELECT pg_create_physical_replication_slot('export_$$', true, true);" >&7
+	PGPASSWORD=$replication_password maintenance pg_basebackup --host=127.0.0.1 --username=replicator --no-password \
+		--pgdata=- --format=tar --wal-method=fetch --checkpoint=fast --no-manifest
+}
+
+# unpack DIRECTORY reads all of its input, also the padding after the archive.
+unpack() { tar --extract --ignore-zeros --directory="$1"; }
+
 # restore gives the first member of a new database the data of another one.
 restore() {
+	if [[ $streamed == true ]]; then
+		await_received
+		mv --no-target-directory $received "$data"
+		return
+	fi
 	local options=(--config="$config/origin.conf")
 	[[ -z $restore_target ]] || options+=(--type=time --target="$restore_target" --target-action=promote)
 	pgbackrest restore "${options[@]}"

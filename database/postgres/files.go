@@ -53,6 +53,7 @@ func (e Engine) Files(db *databasepb.Database, secrets *databasepb.Secrets, lock
 		"backup.sh":       backupScript,
 		"replica.sh":      replicaScript,
 		"import.sh":       importScript,
+		"transfer.sh":     database.TransferScript,
 		"import.sql":      importFunctions,
 		"dump_filter.py":  dumpFilter,
 		"sql_scanner.py":  sqlScanner,
@@ -63,7 +64,7 @@ func (e Engine) Files(db *databasepb.Database, secrets *databasepb.Secrets, lock
 		"lock-ca.pem":     lock.CA,
 		"lock-header":     "Authorization: " + secrets.GetLockToken() + "\n",
 		"pgbackrest.conf": pgBackRestConfig(spec, spec.GetStore(), secrets.GetStore(), database.BackupsDir),
-		"store-ca.pem":    spec.GetStore().GetCa(),
+		"store-ca.pem":    database.ReachedStore(spec).GetCa(),
 	}
 	maps.Copy(files, legacy.PostgresFiles())
 	if lock.ServerName != "" {
@@ -125,6 +126,7 @@ func (e Engine) scriptSettings(db *databasepb.Database, secrets *databasepb.Secr
 		{"members", strings.Join(members, " ")},
 		{"bucket", spec.GetStore().GetBucket()},
 		{"restore_target", target},
+		{"streamed", strconv.FormatBool(spec.GetOrigin().GetStreamed())},
 		{"creates", creates},
 	} {
 		fmt.Fprintf(&text, "%s=%s\n", pair[0], database.Quote(pair[1]))

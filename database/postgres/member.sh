@@ -8,13 +8,14 @@ data=$volume/postgres
 renewals=$config/renewals
 supervisor=/.waypoint/waypoint-member
 # The servers set these variables: see scriptSettings in files.go.
-declare listen port api_port members creates bucket restore_target app_password admin_password replication_password
+declare listen port api_port members creates bucket restore_target streamed app_password admin_password replication_password
 declare app_user app_database app_rights
 # shellcheck source=/dev/null
 source $config/settings
 source $config/sessions.sh
 source $config/backup.sh
 source $config/import.sh
+source $config/transfer.sh
 source $config/replica.sh
 
 export PGHOST=/tmp PGPORT=$port PGUSER=postgres PGDATABASE=postgres PGCONNECT_TIMEOUT=5
@@ -233,7 +234,8 @@ shell() {
 }
 
 case $1 in
-start | maintain | configure | switchover | alone | shell | archiving | flush | restore | import) "$@" ;;
+start | maintain | configure | switchover | alone | shell | archiving | flush | restore | import | receive) "$@" ;;
+export) export_data ;;
 backup)
 	# A backup goes on when the server that has started it is drained or lost, so the next one may have to wait for it.
 	# lower_limits in parameters.sh takes this lock too.

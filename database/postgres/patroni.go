@@ -42,6 +42,12 @@ func dynamicConfig(spec *databasepb.Spec, synchronous bool) object {
 		parameters[name] = value
 	}
 	maps.Copy(parameters, fixedParameters())
+	if spec.GetDisposable() {
+		parameters["archive_mode"] = "off"
+		parameters["archive_timeout"] = "0"
+		// A copied subscription would take changes away from the original, which uses the same slot of the publisher.
+		parameters["max_logical_replication_workers"] = "0"
+	}
 	maxLag := int64(1 << 20) // Patroni's default, in bytes
 	if synchronous {
 		// The synchronous replica has all confirmed writes, and must take over however many unconfirmed ones it lacks.

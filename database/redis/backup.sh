@@ -101,10 +101,29 @@ check_rdb() {
 
 moment() { date --date="@${1::-9}" '+%F %T UTC'; }
 
+# export_data prints an RDB file.
+export_data() {
+	exec 8>>/tmp/backup.lock
+	flock 8
+	trap 'rm -f $data/dump.rdb' EXIT
+	save
+	cat $data/dump.rdb
+}
+
+unpack() {
+	cat >"$1/dump.rdb"
+	check_rdb "$1/dump.rdb" "the copy is damaged"
+}
+
 # restore gives the first member of a new database the data of another one. Redis ignores dump.rdb if it is to keep an append-only
 # file, but takes a snapshot as the beginning of that.
 restore() {
 	local all chosen at snapshot repo
+	if [[ $streamed == true ]]; then
+		await_received
+		mv $received/dump.rdb $data/appendonly.aof
+		return
+	fi
 	all=$(snapshots "$origin_repository" /waypoint/origin)
 	[[ -n $all ]] || fail "$origin has no backups"
 	chosen=$(while read -r at snapshot; do [[ -n $restore_target ]] && ((at > restore_target)) || echo "$at $snapshot"; done <<<"$all" | tail -1)

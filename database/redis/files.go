@@ -63,14 +63,15 @@ func (e Engine) Files(db *databasepb.Database, secrets *databasepb.Secrets, lock
 		"member":        memberScript,
 		"backup.sh":     backupScript,
 		"import.sh":     importScript,
+		"transfer.sh":   database.TransferScript,
 		"settings":      e.scriptSettings(db, secrets, lock),
 		"redis.conf":    e.redisConfig(db, secrets),
 		"sentinel.conf": sentinelConfig(secrets),
 		"forwarder.cfg": forwarderConfig,
 		"lock-ca.pem":   lock.CA,
 		"lock-header":   "Authorization: " + secrets.GetLockToken() + "\n",
-		"store":         storeSettings(db.GetSpec().GetStore(), secrets.GetStore()),
-		"store-ca.pem":  db.GetSpec().GetStore().GetCa(),
+		"store":         storeSettings(database.ReachedStore(db.GetSpec()), secrets.GetStore()),
+		"store-ca.pem":  database.ReachedStore(db.GetSpec()).GetCa(),
 	}
 	maps.Copy(files, legacy.RedisFiles())
 	return files
@@ -119,6 +120,7 @@ func (e Engine) scriptSettings(db *databasepb.Database, secrets *databasepb.Secr
 		"origin":               origin.GetName(),
 		"origin_repository":    repository(origin.GetStore()),
 		"restore_target":       target,
+		"streamed":             strconv.FormatBool(origin.GetStreamed()),
 	})
 }
 

@@ -11,11 +11,12 @@ supervisor=/.waypoint/waypoint-member
 redis_ports=7000 rsync_ports=7020
 # The servers set these variables: see scriptSettings in files.go.
 declare id port members creating proxy_user lock_addrs lock_name app_password admin_password replication_password
-declare repository keep_hours origin origin_repository restore_target
+declare repository keep_hours origin origin_repository restore_target streamed
 # shellcheck source=/dev/null
 source $config/settings
 source $config/backup.sh
 source $config/import.sh
+source $config/transfer.sh
 
 # shellcheck disable=SC2031 # read_url changes it only for itself
 export REDISCLI_AUTH=$replication_password TZ=UTC
@@ -101,7 +102,8 @@ start | switchover)
 		exec $supervisor redis switchover
 	fi
 	;;
-maintain | alone | shell | backup | restore | restored | import) "$@" ;;
+maintain | alone | shell | backup | restore | restored | import | receive) "$@" ;;
+export) export_data ;;
 flush) backup ;;
 test) test_backups ;;
 empty) is_empty ;;

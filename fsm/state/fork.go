@@ -1,6 +1,11 @@
 package state
 
-import "waypoint/api/projectpb"
+import (
+	"slices"
+
+	"waypoint/api/apppb"
+	"waypoint/api/projectpb"
+)
 
 func forkTable() *table[*projectpb.Fork] {
 	return &table[*projectpb.Fork]{
@@ -18,4 +23,19 @@ func (tx *Tx) Fork(project, workspace string) *projectpb.Fork {
 // copy, and neither has backups.
 func (tx *Tx) IsDisposable(project, workspace string) bool {
 	return tx.Fork(project, workspace) != nil || tx.Preview(project, workspace) != nil
+}
+
+// Forks lists the forks of a project by workspace. An empty project stands for all projects.
+func (tx *Tx) Forks(project string) []*projectpb.Fork {
+	return slices.Collect(tx.tables.forks.ascend(tx, primary, refPrefix(&apppb.Ref{Project: project})))
+}
+
+// ForkMadeBy returns the fork that a job has begun and not finished, or nil. Only that job may read the fork's source.
+func (tx *Tx) ForkMadeBy(jobID string) *projectpb.Fork {
+	spec := tx.Job(jobID).GetSpec()
+	fork := tx.Fork(spec.GetProject(), spec.GetWorkspace())
+	if fork.GetJobId() != jobID || fork.GetComplete() {
+		return nil
+	}
+	return fork
 }

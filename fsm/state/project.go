@@ -96,6 +96,11 @@ func (tx *Tx) Workspaces(project string) []*projectpb.Workspace {
 			found.add(v.GetScope().GetWorkspace(), v.GetScope().GetProject(), v.GetUpdatedAt())
 		}
 	}
+	for _, fork := range tx.Forks(project) {
+		found.add(fork.GetWorkspace(), fork.GetProject(), fork.GetCreatedAt())
+		w := found[fork.GetWorkspace()]
+		w.Forks = append(w.Forks, fork)
+	}
 	return found.sorted()
 }
 

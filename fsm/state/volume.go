@@ -52,7 +52,7 @@ func Understands(runner *runnerpb.Runner, spec *jobpb.Spec) bool {
 // FirstRelease returns the first release whose runners can run a job, such as "0.2".
 func FirstRelease(spec *jobpb.Spec) string {
 	switch {
-	case spec.GetFilesVersion() != 0:
+	case spec.GetSkipBuild(), spec.GetFilesVersion() != 0:
 		return "0.3"
 	case spec.GetOperation() <= jobpb.Operation_OPERATION_SWARM:
 		return "0.1"

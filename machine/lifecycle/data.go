@@ -185,6 +185,10 @@ func (d departure) lostDatabase(status *databasepb.Status) Loss {
 	if d.alive {
 		loss.Avoid = `remove "members = 1" from its block, and run "waypoint up" while three machines are up`
 	}
+	if db.GetSpec().GetDisposable() {
+		loss.Avoid = fmt.Sprintf(`it is in a fork or a preview, which "waypoint workspace destroy %s -project=%s" removes`,
+			db.GetApp().GetWorkspace(), db.GetApp().GetProject())
+	}
 	return loss
 }
 

@@ -114,7 +114,8 @@ func (s *Service) Start(stream execpb.Exec_StartServer) error {
 	caller := call.From(stream.Context())
 	open.TokenId = caller.TokenID
 	open.Subject = caller.Subject
-	if caller.Caller == policypb.Caller_CALLER_JOB {
+	source := s.forkSource(stream.Context(), open)
+	if caller.Caller == policypb.Caller_CALLER_JOB && source == nil {
 		if err := s.checkJob(stream.Context(), open); err != nil {
 			return err
 		}
@@ -122,6 +123,9 @@ func (s *Service) Start(stream execpb.Exec_StartServer) error {
 	client := newCallerStream(stream)
 	ctx, cancel := client.context()
 	defer cancel(nil)
+	if source != nil {
+		ctx = reaching(ctx, source)
+	}
 	stop := context.AfterFunc(s.cfg.Local.Leaving(), func() { cancel(errLeaving) })
 	defer stop()
 	if open.GetResume() != nil {

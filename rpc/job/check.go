@@ -39,6 +39,9 @@ func checkSpec(ctx context.Context, given *jobpb.Spec) (*jobpb.Spec, error) {
 	if size := proto.Size(given); size > maxSpec {
 		return nil, errs.New(errs.Exhausted, "the job's spec has %d bytes and may have at most %d", size, maxSpec)
 	}
+	if err := checkWorkspaceJob(given); err != nil {
+		return nil, err
+	}
 	spec := proto.CloneOf(given)
 	if spec.Workspace == "" && spec.GetProject() != "" {
 		spec.Workspace = names.DefaultWorkspace
@@ -144,4 +147,24 @@ func checkSource(spec *jobpb.Spec) error {
 		}
 	}
 	return remote.CheckPath(from.GetPath())
+}
+
+// checkWorkspaceJob checks a job that forks or destroys a workspace. Such a job gets no default workspace.
+func checkWorkspaceJob(spec *jobpb.Spec) error {
+	isFork := spec.GetOperation() == jobpb.Operation_OPERATION_WORKSPACE_FORK
+	if !isFork && spec.GetOperation() != jobpb.Operation_OPERATION_WORKSPACE_DESTROY {
+		return nil
+	}
+	work := spec.GetFork()
+	switch {
+	case spec.GetWorkspace() == "" || spec.GetApp() != "":
+		return errs.New(errs.Invalid, "a job %q needs a workspace, and no app", spec.Verb())
+	case !isFork:
+		return nil
+	case work.GetFrom() == spec.GetWorkspace():
+		return errs.New(errs.Invalid, "a workspace cannot be a fork of itself: choose another name")
+	case work.GetAt() != nil && !work.GetAt().IsValid():
+		return errs.New(errs.Invalid, "the time of the fork is out of range")
+	}
+	return names.Check("workspace", work.GetFrom())
 }

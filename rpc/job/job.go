@@ -96,6 +96,10 @@ func (s *Service) Submit(ctx context.Context, req *jobpb.SubmitRequest) (*jobpb.
 		return nil, errs.New(errs.Unimplemented,
 			`checks of projects need release 0.3 on all servers: see "waypoint operator upgrade check"`)
 	}
+	if spec.HasParts() && s.cfg.State.ReadLocal(ctx).Meta().NodeVersion < 5 {
+		return nil, errs.New(errs.Unimplemented,
+			`%q needs release 0.3 on all servers: see "waypoint operator upgrade check"`, spec.Verb())
+	}
 	id := req.GetId()
 	if id == "" {
 		id = call.ID(ctx, 0)

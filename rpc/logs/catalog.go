@@ -53,8 +53,15 @@ func projectCreated(tx *state.Tx, project string) int64 {
 	return tx.Project(project).GetCreatedAt().AsTime().UnixNano()
 }
 
-// appCreated is like projectCreated, for an app.
+// appCreated is like projectCreated, for an app in a workspace. It returns -1 if the workspace has no such app any more.
 func appCreated(tx *state.Tx, ref *apppb.Ref) int64 {
+	counters := tx.Counters(ref)
+	if counters == nil {
+		return -1
+	}
+	if created := counters.GetCreatedAt(); created != nil { // Releases before 0.3 have not recorded it.
+		return created.AsTime().UnixNano()
+	}
 	for _, app := range tx.Project(ref.GetProject()).GetApps() {
 		if app.GetName() == ref.GetApp() {
 			return app.GetCreatedAt().AsTime().UnixNano()

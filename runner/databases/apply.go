@@ -107,6 +107,11 @@ func (j *Job) Apply(ctx context.Context, block *projectfile.Database, rebuild bo
 	if wanted == database.FullMembers && old.GetWantedMembers() == database.FullMembers {
 		wanted = 0 // A database that has lost machines must not keep its apps from being deployed.
 	}
+	if j.Disposable {
+		j.printf("in a fork or a preview, it has one member and no backups")
+		makeDisposable(spec)
+		wanted = 1
+	}
 	t.db.Spec = spec
 	if err := t.setLogin(block, old); err != nil {
 		return nil, err
@@ -155,7 +160,7 @@ func (j *Job) create(ctx context.Context, name string, engine database.Engine) (
 func (t *target) setStore(ctx context.Context, block projectfile.Backup, old *databasepb.Spec) error {
 	given := block.Store
 	spec := t.db.GetSpec()
-	if given.GetBucket() == "" {
+	if spec.Location() == "" {
 		t.secrets.Store = nil
 		return nil
 	}

@@ -35,6 +35,7 @@ type Job struct {
 	Programs           containers.Programs
 	Output             io.Writer
 	SkipStoreCheck     bool // keep a new key or new settings of a bucket without trying them
+	Disposable         bool // the workspace is a fork or a preview
 }
 
 func (j *Job) api() databasepb.DatabaseServiceClient {
@@ -230,6 +231,9 @@ func (j *Job) Destroy(ctx context.Context, name string, force bool) (string, err
 	}
 	if location := t.db.GetSpec().Location(); location != "" {
 		return "destroyed; its backups stay in " + location, nil
+	}
+	if t.db.GetSpec().GetDisposable() {
+		return "destroyed", nil
 	}
 	return "destroyed, with its backups", nil
 }

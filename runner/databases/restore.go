@@ -29,6 +29,10 @@ func (j *Job) Restore(ctx context.Context, work *jobpb.DatabaseWork) (*databasep
 	if !projectfile.ValidDatabaseName(work.GetAs()) {
 		return nil, errs.New(errs.Invalid, "the name %q %s", work.GetAs(), projectfile.DatabaseNameRule)
 	}
+	if j.Disposable {
+		return nil, errs.New(errs.Conflict,
+			`a fork or a preview has no backups: for earlier data, use "waypoint workspace fork -at" on its source`)
+	}
 	taken, err := j.Find(ctx, work.GetAs())
 	if err != nil {
 		return nil, err
@@ -57,11 +61,7 @@ func (j *Job) Restore(ctx context.Context, work *jobpb.DatabaseWork) (*databasep
 	}
 	status, err := t.converge(ctx)
 	if err != nil && t.db.GetState() == databasepb.State_STATE_CREATING {
-		cleanup, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
-		defer cancel()
-		if cleanupErr := t.destroy(cleanup); cleanupErr != nil {
-			t.printf(`remove what is left with "waypoint database destroy %s": %v`, work.GetAs(), cleanupErr)
-		}
+		t.discard(ctx)
 	}
 	if err == nil && t.engine.Traits().Snapshots {
 		if err := t.exec(ctx, status, nil, database.ActionRestored); err != nil {
@@ -69,6 +69,16 @@ func (j *Job) Restore(ctx context.Context, work *jobpb.DatabaseWork) (*databasep
 		}
 	}
 	return status, err
+}
+
+// discard removes a database that has not got its data, also in a job that was canceled.
+func (t *target) discard(ctx context.Context) {
+	cleanup, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
+	defer cancel()
+	if err := t.destroy(cleanup); err != nil {
+		t.printf(`remove what is left with "waypoint database destroy %s -workspace=%s": %v`,
+			t.db.Name(), t.Workspace, err)
+	}
 }
 
 // inherit sets the spec of a restored database.

@@ -38,6 +38,7 @@ import (
 	"waypoint/api/usagepb"
 	"waypoint/api/versionpb"
 	"waypoint/api/volumepb"
+	"waypoint/api/workspacepb"
 	"waypoint/errs"
 	"waypoint/test/must"
 )
@@ -81,6 +82,7 @@ func newFakeCluster(t *testing.T) *Cluster {
 	logspb.RegisterLogsServer(server, logspb.UnimplementedLogsServer{})
 	machinepb.RegisterMachineServiceServer(server, machinepb.UnimplementedMachineServiceServer{})
 	portpb.RegisterPortServiceServer(server, portpb.UnimplementedPortServiceServer{})
+	workspacepb.RegisterWorkspaceServiceServer(server, workspacepb.UnimplementedWorkspaceServiceServer{})
 	projectpb.RegisterProjectServiceServer(server, projectpb.UnimplementedProjectServiceServer{})
 	runnerpb.RegisterRunnerServiceServer(server, runnerpb.UnimplementedRunnerServiceServer{})
 	schedulepb.RegisterScheduleServiceServer(server, schedulepb.UnimplementedScheduleServiceServer{})

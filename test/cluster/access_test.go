@@ -50,6 +50,13 @@ var admitted = map[string]string{
 	"waypoint.project.ProjectService/ChangeSecrets":  "user",
 	"waypoint.project.ProjectService/ListWorkspaces": "user job",
 
+	"waypoint.workspace.WorkspaceService/Inspect":      "user job",
+	"waypoint.workspace.WorkspaceService/BeginFork":    "job",
+	"waypoint.workspace.WorkspaceService/CopySettings": "job",
+	"waypoint.workspace.WorkspaceService/GetSources":   "job",
+	"waypoint.workspace.WorkspaceService/FinishFork":   "job",
+	"waypoint.workspace.WorkspaceService/Forget":       "job",
+
 	"waypoint.config.Config/Set":       "user job",
 	"waypoint.config.Config/Get":       "user job",
 	"waypoint.config.Config/ListNames": "user job",

@@ -1,6 +1,7 @@
 package jobs
 
 import (
+	"cmp"
 	"iter"
 	"slices"
 
@@ -132,13 +133,13 @@ func (c capacity) best(job *jobpb.Job) (best string) {
 // any runner may.
 func (c capacity) candidates(job *jobpb.Job) []*runnerpb.Runner {
 	spec := job.GetSpec()
+	if home := c.besideData(job); len(home) > 0 {
+		return home
+	}
 	switch spec.GetOperation() {
 	case jobpb.Operation_OPERATION_UP, jobpb.Operation_OPERATION_DEPLOY, jobpb.Operation_OPERATION_RELEASE:
 	default:
 		return c.runners
-	}
-	if beside := c.besideForkedVolumes(job); len(beside) > 0 {
-		return beside
 	}
 	able := slices.DeleteFunc(slices.Clone(c.runners), func(r *runnerpb.Runner) bool {
 		isManager := r.GetSwarmRole() == runnerpb.SwarmRole_SWARM_ROLE_MANAGER
@@ -158,21 +159,26 @@ func (c capacity) candidates(job *jobpb.Job) []*runnerpb.Runner {
 	return c.runners
 }
 
-// besideForkedVolumes returns the runners that may take a job in a fork or a preview, on a machine with its plain
-// volumes. No user chooses the runner of a preview, and without a swarm no other runner reaches these volumes.
-func (c capacity) besideForkedVolumes(job *jobpb.Job) []*runnerpb.Runner {
+// besideData returns the runners that may take a job on the host to which the data of a fork, or of its source, is
+// bound. Without a swarm, no other runner reaches that data.
+func (c capacity) besideData(job *jobpb.Job) []*runnerpb.Runner {
 	spec := job.GetSpec()
-	if !c.tx.IsDisposable(spec.GetProject(), spec.GetWorkspace()) {
+	project, workspace := spec.GetProject(), spec.GetWorkspace()
+	from := cmp.Or(spec.GetFork().GetFrom(), c.tx.Fork(project, workspace).GetFrom())
+	if from == "" && !c.tx.IsDisposable(project, workspace) {
 		return nil
 	}
-	hosts := map[string]bool{}
-	for _, v := range c.tx.Project(spec.GetProject()).GetVolumes() {
-		if v.GetWorkspace() == spec.GetWorkspace() && !v.GetHasCopies() {
-			hosts[v.Agent()] = true
+	host := c.tx.WorkspaceHost(project, workspace)
+	for _, v := range c.tx.Project(project).GetVolumes() {
+		if v.GetWorkspace() == workspace && !v.GetHasCopies() {
+			host = cmp.Or(host, v.Agent())
 		}
 	}
+	if host == "" && from != "" {
+		host = c.tx.WorkspaceHost(project, from)
+	}
 	return slices.DeleteFunc(slices.Clone(c.runners), func(r *runnerpb.Runner) bool {
-		return !hosts[r.GetHost()] || !mayTake(r, job) || c.silent[r.GetId()] || c.tx.Drained(r.GetHost())
+		return r.GetHost() != host || !mayTake(r, job) || c.silent[r.GetId()] || c.tx.Drained(host)
 	})
 }
 

@@ -37,6 +37,9 @@ func backedUpIn(tx *state.Tx, now time.Time) []backedUp {
 		}
 	}
 	for _, db := range tx.Databases(nil) {
+		if db.GetSpec().GetDisposable() {
+			continue
+		}
 		all = append(all, backedUp{
 			project:   db.GetApp().GetProject(),
 			workspace: db.GetApp().GetWorkspace(),

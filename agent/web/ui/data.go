@@ -111,5 +111,8 @@ func databaseBackups(s *databasepb.Status) state {
 		return warning(s.GetBackupAlarm())
 	}
 	spec := s.GetDatabase().GetSpec()
+	if spec.GetDisposable() {
+		return usual("None in a fork or a preview")
+	}
 	return usual("Every " + amount.Span(spec.GetBackupEvery().AsDuration()) + ", " + spec.Whereabouts())
 }

@@ -69,7 +69,13 @@ func loadDatabase(v *view) (any, error) {
 	if s.GetBackupAlarm() != "" {
 		p.Problems = append(p.Problems, warning(capital(s.GetBackupAlarm())))
 	}
-	p.Actions = append(p.Actions, pageLink{"Restore to …", p.Path("restore")})
+	if spec.GetDisposable() {
+		p.CanBackUp = false
+		p.Every = ""
+		p.Location = "A fork or a preview has no backups."
+	} else {
+		p.Actions = append(p.Actions, pageLink{"Restore to …", p.Path("restore")})
+	}
 	if _, err := primary.Switchover(s); err == nil {
 		p.Actions = append(p.Actions, pageLink{"Switch over", p.Path("switchover")})
 	}

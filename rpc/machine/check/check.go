@@ -72,6 +72,7 @@ func Run(c *inventory.Cluster, statuses ...*machinepb.Status) *machinepb.CheckRe
 			k.predict(status)
 		}
 	}
+	k.dropDisposable()
 	Conclude(k.result)
 	return k.result
 }
@@ -111,6 +112,17 @@ func (k *checker) add(host string, f *machinepb.Finding) {
 
 // addGeneral records a finding that concerns no single machine.
 func (k *checker) addGeneral(f *machinepb.Finding) { k.result.Findings = append(k.result.Findings, f) }
+
+// dropDisposable removes the findings about forks and previews, which are meant to be on one machine.
+func (k *checker) dropDisposable() {
+	isDisposable := func(f *machinepb.Finding) bool {
+		return k.Disposable[f.GetApp().GetProject()+"/"+f.GetApp().GetWorkspace()]
+	}
+	k.result.Findings = slices.DeleteFunc(k.result.Findings, isDisposable)
+	for _, check := range k.result.GetMachines() {
+		check.Findings = slices.DeleteFunc(check.Findings, isDisposable)
+	}
+}
 
 // Conclude puts the gravest findings first, and sets Safe and Summary. Whoever adds findings calls it again.
 func Conclude(result *machinepb.CheckResponse) {

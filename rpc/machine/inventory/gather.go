@@ -27,7 +27,7 @@ import (
 func Gather(tx *state.Tx, servers []*clusterpb.Member, now time.Time) *Cluster {
 	g := &gatherer{
 		tx:        tx,
-		cluster:   &Cluster{Now: now},
+		cluster:   &Cluster{Now: now, Disposable: disposable(tx)},
 		byName:    map[string]*Machine{},
 		moving:    map[string][]*copiespb.Volume{},
 		obstacles: map[string]string{},
@@ -57,6 +57,17 @@ func Gather(tx *state.Tx, servers []*clusterpb.Member, now time.Time) *Cluster {
 		g.cluster.Domain = settings.GetDomain()
 	}
 	return g.cluster
+}
+
+func disposable(tx *state.Tx) map[string]bool {
+	found := map[string]bool{}
+	for _, fork := range tx.Forks("") {
+		found[fork.GetProject()+"/"+fork.GetWorkspace()] = true
+	}
+	for _, preview := range tx.Previews("") {
+		found[preview.GetProject()+"/"+preview.GetWorkspace()] = true
+	}
+	return found
 }
 
 type gatherer struct {

@@ -1,0 +1,166 @@
+package command
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"strings"
+
+	"github.com/posener/complete"
+	"google.golang.org/protobuf/proto"
+
+	"waypoint/api/jobpb"
+	"waypoint/api/projectpb"
+	"waypoint/api/workspacepb"
+	"waypoint/command/cli"
+	"waypoint/command/output"
+	"waypoint/errs"
+)
+
+func workspaceListCommand() *cli.Command {
+	f := cli.NewFlags()
+	var project string
+	f.String(&project, "project", "", cli.CompleteProjects(f), "only workspaces of the project with this `name`")
+	f.Alias("p", "project")
+	conn := cli.ReadFlags(f)
+	return &cli.Command{
+		Synopsis: "List workspaces",
+		Help:     `The first operation in a workspace creates it: "waypoint up -workspace=staging".`,
+		Examples: `waypoint workspace list -project=hello`,
+		Flags:    f,
+		Run: func(ctx context.Context, env *cli.Env, args []string) error {
+			if err := cli.NoArgs(args); err != nil {
+				return err
+			}
+			return conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
+				request := &projectpb.ListWorkspacesRequest{Project: project}
+				reply, err := projectpb.NewProjectServiceClient(cc).ListWorkspaces(ctx, request)
+				if err != nil {
+					return fmt.Errorf("list workspaces: %w", err)
+				}
+				table := output.NewTable("NAME", "PROJECTS", "ACTIVE", "FORK OF")
+				for _, w := range reply.GetWorkspaces() {
+					active := output.Ago(env.Now(), w.GetActiveAt())
+					table.Row(w.GetName(), strings.Join(w.GetProjects(), ", "), active, describeForks(w))
+				}
+				const hint = `No workspaces. Run "waypoint up" to create the workspace "default".`
+				return conn.Show(env, reply, output.TableOrHint(table, hint))
+			})
+		},
+	}
+}
+
+// describeForks says of what a workspace is a copy. It names the projects if several have such a workspace.
+func describeForks(w *projectpb.Workspace) string {
+	var parts []string
+	for _, fork := range w.GetForks() {
+		text := fork.GetFrom()
+		if len(w.GetProjects()) > 1 {
+			text += " in " + fork.GetProject()
+		}
+		if !fork.GetComplete() {
+			text += " (unfinished)"
+		}
+		parts = append(parts, text)
+	}
+	return strings.Join(parts, ", ")
+}
+
+// newWorkspaceJobFlags is like newDatabaseJobFlags, for commands whose arguments name the workspace.
+func newWorkspaceJobFlags(f *cli.Flags) *jobFlags {
+	return newDataJobFlags(f, cli.WholeProjectFlags(f))
+}
+
+// inspectWorkspace returns what a workspace has, or an error if it has nothing.
+func inspectWorkspace(ctx context.Context, cc cli.Conn, project, name string) (*workspacepb.InspectResponse, error) {
+	request := &workspacepb.InspectRequest{Project: project, Workspace: name}
+	reply, err := workspacepb.NewWorkspaceServiceClient(cc).Inspect(ctx, request)
+	switch {
+	case errs.Is(err, errs.Unimplemented):
+		return nil, errs.New(errs.Unimplemented, `this needs release 0.3 on all servers: see "waypoint operator upgrade check"`)
+	case err != nil:
+		return nil, fmt.Errorf("look up workspace %s: %w", name, err)
+	case reply.GetContents().IsEmpty():
+		return nil, errs.New(errs.NotFound, `project %s has no workspace %s: see "waypoint workspace list"`, project, name)
+	}
+	return reply, nil
+}
+
+// submitForWorkspace runs a job that forks or destroys the selected workspace. Such a job needs no project file.
+func (opts *jobFlags) submitForWorkspace(
+	ctx context.Context, env *cli.Env, cc cli.Conn, sel *cli.Selection, work *jobpb.Spec,
+) error {
+	withoutFile := &cli.Selection{Project: sel.Project, Workspace: sel.Workspace}
+	spec, err := opts.spec(env, work.GetOperation(), withoutFile)
+	if err != nil {
+		return err
+	}
+	proto.Merge(spec, work)
+	if !opts.remote {
+		spec.MaxAttempts = 1 // The runner ends with this command, so nobody would take a second attempt.
+	}
+	return opts.submit(ctx, env, cc, withoutFile, spec)
+}
+
+func workspaceDestroyCommand() *cli.Command {
+	f := cli.NewFlags()
+	var confirmed string
+	var force bool
+	f.Bool(&force, "force", "go on without machines that are not connected; what they have of the workspace stays there")
+	f.String(&confirmed, "confirm", "", complete.PredictNothing,
+		"the workspace's `name` again, instead of the question; required without a terminal")
+	opts := newWorkspaceJobFlags(f)
+	return &cli.Command{
+		Synopsis: "Destroy a workspace and its data",
+		Args:     "NAME",
+		Help: `It lists what the workspace has, and asks for its name. Then it cancels the workspace's jobs, and deletes
+its apps, databases, volumes, images, hostnames, variables, secrets and records. Backups in a bucket stay, and so
+do forks of the workspace.
+
+It fails while a machine is off. Repeat the command when that machine is back, or add -force if it is lost.`,
+		Examples: `waypoint workspace destroy rehearsal
+			waypoint workspace destroy rehearsal -confirm=rehearsal`,
+		Flags:    f,
+		Signals:  true,
+		Complete: f.FromCluster(cli.WorkspaceNames),
+		Run: func(ctx context.Context, env *cli.Env, args []string) error {
+			// An empty name, as from an unset variable in a script, must not stand for the default workspace.
+			if len(args) != 1 || args[0] == "" {
+				return cli.Usagef("name the workspace to destroy")
+			}
+			opts.scope.Workspace = args[0]
+			sel, err := opts.scope.Select(env)
+			if err != nil {
+				return err
+			}
+			return opts.connect(ctx, env, func(ctx context.Context, cc cli.Conn) error {
+				found, err := inspectWorkspace(ctx, cc, sel.Project, sel.Workspace)
+				if err != nil {
+					return err
+				}
+				showLosses(output.Escaping(env.Stderr), sel, found)
+				if err := confirmName(env, "This cannot be undone.", "workspace", sel.Workspace, confirmed); err != nil {
+					return err
+				}
+				work := &jobpb.Spec{Operation: jobpb.Operation_OPERATION_WORKSPACE_DESTROY, Force: force}
+				return opts.submitForWorkspace(ctx, env, cc, sel, work)
+			})
+		},
+	}
+}
+
+// showLosses lists what goes with a workspace, and the backups that stay.
+func showLosses(w io.Writer, sel *cli.Selection, found *workspacepb.InspectResponse) {
+	fmt.Fprintf(w, "This deletes workspace %s of project %s, with all data and all backups on its machines:\n",
+		sel.Workspace, sel.Project)
+	for _, phrase := range found.GetContents().Describe() {
+		fmt.Fprintf(w, "  %s\n", phrase)
+	}
+	for _, b := range found.GetBackups() {
+		fmt.Fprintf(w, "The backups of %s stay in %s.\n", b.GetName(), b.GetLocation())
+		if b.GetOfVolume() {
+			fmt.Fprintf(w, "  To read them later, save \"waypoint volume password %s -workspace=%s\" first.\n",
+				b.GetName(), sel.Workspace)
+		}
+	}
+}

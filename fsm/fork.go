@@ -1,0 +1,244 @@
+package fsm
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"google.golang.org/protobuf/proto"
+
+	"waypoint/api/apppb"
+	"waypoint/api/commandpb"
+	"waypoint/api/configpb"
+	"waypoint/api/databasepb"
+	"waypoint/api/deploymentpb"
+	"waypoint/api/hostnamepb"
+	"waypoint/api/jobpb"
+	"waypoint/api/policypb"
+	"waypoint/api/projectpb"
+	"waypoint/api/workspacepb"
+	"waypoint/errs"
+	"waypoint/fsm/state"
+	"waypoint/internal/access"
+)
+
+// This file records the steps of a job that forks a workspace. Each step can be repeated.
+
+// forkSource returns what the submitter of a fork must be allowed in its source. The fork shows all of the source's data
+// and secrets to whoever may run commands in it.
+func forkSource(spec *jobpb.Spec) []subject {
+	if spec.GetOperation() != jobpb.Operation_OPERATION_WORKSPACE_FORK {
+		return nil
+	}
+	source := access.Object{Project: spec.GetProject(), Workspace: spec.GetFork().GetFrom()}
+	return []subject{
+		{right: policypb.Right_RIGHT_READ_SECRETS, object: source},
+		{right: policypb.Right_RIGHT_EXEC, object: source},
+	}
+}
+
+// callingJob returns the spec of the job that has sent the command, which must have the given operation.
+func (o *op) callingJob(operation jobpb.Operation) (*jobpb.Spec, error) {
+	spec := o.caller.job.GetSpec()
+	if spec.GetOperation() != operation {
+		return nil, errs.New(errs.PermissionDenied, "only a job %q does this", (&jobpb.Spec{Operation: operation}).Verb())
+	}
+	return spec, nil
+}
+
+// forkBegin makes the workspace of the calling job a fork, or lets the job go on with a fork that was interrupted.
+func forkBegin(o *op, _ *commandpb.ForkBegin) (*commandpb.Result, error) {
+	spec, err := o.callingJob(jobpb.Operation_OPERATION_WORKSPACE_FORK)
+	if err != nil {
+		return nil, err
+	}
+	project, workspace := spec.GetProject(), spec.GetWorkspace()
+	old := o.Fork(project, workspace)
+	isRepeated := old.GetJobId() == o.caller.job.GetId() || o.Preview(project, workspace) != nil
+	if old.GetComplete() && isRepeated {
+		return unchanged(workspace), nil
+	}
+	if err := cmp.Or(checkForkSource(o, spec), checkForkTarget(o, spec)); err != nil {
+		return nil, err
+	}
+	state.Put(o.WriteTx, &projectpb.Fork{
+		Project:   project,
+		Workspace: workspace,
+		From:      spec.GetFork().GetFrom(),
+		At:        spec.GetFork().GetAt(),
+		CreatedAt: cmp.Or(old.GetCreatedAt(), o.now),
+		JobId:     o.caller.job.GetId(),
+	})
+	return done(workspace), nil
+}
+
+// checkForkSource refuses a source that has no data, or only a part of it.
+func checkForkSource(o *op, spec *jobpb.Spec) error {
+	project, from := spec.GetProject(), spec.GetFork().GetFrom()
+	if o.WorkspaceContents(project, from).IsEmpty() {
+		return errs.New(errs.NotFound, `project %s has no workspace %s: see "waypoint workspace list"`, project, from)
+	}
+	for _, job := range activeJobs(o, project, from) {
+		if job.GetSpec().GetOperation() == jobpb.Operation_OPERATION_WORKSPACE_DESTROY {
+			return errs.New(errs.Conflict, "job %s destroys workspace %s: fork another one", job.GetId(), from)
+		}
+	}
+	if spec.GetFork().GetAt() != nil && o.IsDisposable(project, from) {
+		return errs.New(errs.Invalid, "workspace %s is a fork or a preview, and so has no backups: leave out -at", from)
+	}
+	return checkForkComplete(o, project, from)
+}
+
+// checkForkTarget refuses a workspace that has anything but variables, unless it is the same fork, unfinished.
+func checkForkTarget(o *op, spec *jobpb.Spec) error {
+	work := spec.GetFork()
+	contents := o.WorkspaceContents(spec.GetProject(), spec.GetWorkspace())
+	if old := contents.GetFork(); old != nil && !old.GetComplete() {
+		if old.GetFrom() == work.GetFrom() && proto.Equal(old.GetAt(), work.GetAt()) {
+			return nil
+		}
+		return errUnfinishedFork(old)
+	}
+	contents.Variables = nil
+	if contents.IsEmpty() {
+		return nil
+	}
+	return errs.New(errs.AlreadyExists, "workspace %s exists, and a fork never replaces one: "+
+		`choose another name, or run "waypoint workspace destroy %[1]s". It has %s`,
+		spec.GetWorkspace(), strings.Join(contents.Describe(), "; "))
+}
+
+// checkForkComplete refuses to use a workspace that has only a part of its source's data.
+func checkForkComplete(o *op, project, workspace string) error {
+	if fork := o.Fork(project, workspace); fork != nil && !fork.GetComplete() {
+		return errUnfinishedFork(fork)
+	}
+	return nil
+}
+
+func errUnfinishedFork(fork *projectpb.Fork) error {
+	return errs.New(errs.Conflict, "%s", workspacepb.Unfinished(fork))
+}
+
+// forkOfJob returns a copy of the row of the fork that the calling job has begun.
+func forkOfJob(o *op) (*projectpb.Fork, error) {
+	spec := o.caller.job.GetSpec()
+	fork := o.Fork(spec.GetProject(), spec.GetWorkspace())
+	if fork.GetJobId() != o.caller.job.GetId() {
+		return nil, errs.New(errs.PermissionDenied, "only the job that has begun a fork does this")
+	}
+	return proto.CloneOf(fork), nil
+}
+
+// forkCopy gives a fork the rows that it lacks. So a variable that was set for it beforehand stays.
+func forkCopy(o *op, c *commandpb.ForkCopy) (*commandpb.Result, error) {
+	fork, err := forkOfJob(o)
+	if err != nil {
+		return nil, err
+	}
+	variables := slices.DeleteFunc(slices.Clone(c.GetVariables()), func(v *configpb.Change) bool {
+		// The copy for one app would override what the user has set for all apps of the fork.
+		wider := o.Variable(&configpb.Scope{Project: fork.GetProject(), Workspace: fork.GetWorkspace()}, v.GetName())
+		isPreset := wider != nil && wider.GetUpdatedAt().AsTime().Before(fork.GetCreatedAt().AsTime())
+		return isPreset || o.Variable(v.GetScope(), v.GetName()) != nil
+	})
+	if _, err := configSet(o, &commandpb.ConfigSet{Changes: variables}); err != nil {
+		return nil, err
+	}
+	own, _ := o.GeneratedSecrets(fork.GetProject(), fork.GetWorkspace())
+	secrets := &commandpb.SecretsUpdate{Project: fork.GetProject(), Workspace: fork.GetWorkspace()}
+	secrets.Updates = slices.DeleteFunc(slices.Clone(c.GetSecrets()), func(s *projectpb.SecretUpdate) bool {
+		return projectpb.SecretNamed(own, s.GetName()) != nil
+	})
+	if _, err := secretsUpdate(o, secrets); err != nil {
+		return nil, err
+	}
+	for _, site := range c.GetSites() {
+		putSite(o, site)
+	}
+	for _, wanted := range c.GetArtifacts() {
+		artifact := o.Artifact(wanted.GetFromId())
+		ref := &apppb.Ref{Project: fork.GetProject(), App: artifact.GetApp().GetApp(), Workspace: fork.GetWorkspace()}
+		if artifact != nil && o.LatestArtifact(ref) == nil {
+			putArtifactIn(o, ref, artifact, wanted.GetArtifactId(), wanted.GetBuildId())
+		}
+	}
+	return done(), nil
+}
+
+// putArtifactIn records an artifact and its build under these IDs, for the same app in another workspace.
+func putArtifactIn(o *op, ref *apppb.Ref, original *deploymentpb.Artifact, artifactID, buildID string) {
+	artifact := proto.CloneOf(original)
+	artifact.Id = artifactID
+	artifact.BuildId = buildID
+	artifact.App = ref
+	state.Put(o.WriteTx, artifact)
+
+	build := proto.CloneOf(o.Build(original.GetBuildId()))
+	if build == nil {
+		return
+	}
+	build.Id = buildID
+	build.ArtifactId = artifactID
+	build.App = ref
+	build.Fence = nil
+	build.Sequence = o.nextSequence(ref, buildCounter)
+	state.Put(o.WriteTx, build)
+}
+
+// forkFinish lets apps be deployed in a fork.
+func forkFinish(o *op, _ *commandpb.ForkFinish) (*commandpb.Result, error) {
+	fork, err := forkOfJob(o)
+	if err != nil {
+		return nil, err
+	}
+	// The source may have lost data while it was copied.
+	if err := checkForkSource(o, o.caller.job.GetSpec()); err != nil {
+		return nil, err
+	}
+	fork.Complete = true
+	state.Put(o.WriteTx, fork)
+	return done(fork.GetWorkspace()), nil
+}
+
+// checkDisposable keeps the databases of forks and previews, and no others, at one member and without backups. It also
+// keeps an empty database from taking the place of a copy that is still to be made.
+func checkDisposable(o *op, db *databasepb.Database) error {
+	if !o.active(nodeVersion5) || db.GetState() == databasepb.State_STATE_DESTROYING {
+		return nil
+	}
+	project, workspace := db.GetApp().GetProject(), db.GetApp().GetWorkspace()
+	spec := db.GetSpec()
+	isDisposable := o.IsDisposable(project, workspace)
+	isSmall := len(spec.GetPlacement().GetMembers()) == 1 && spec.Location() == ""
+	switch {
+	case spec.GetDisposable() && !isDisposable:
+		return errs.New(errs.Invalid, "workspace %s is no fork or preview, so its databases need backups", workspace)
+	case isDisposable && !(spec.GetDisposable() && isSmall):
+		return errs.New(errs.Conflict, "workspace %s is a fork or a preview, whose databases have one member "+
+			"and no backups: deploy with release 0.3 or newer", workspace)
+	case o.caller.job.GetSpec().GetOperation() == jobpb.Operation_OPERATION_WORKSPACE_FORK:
+		return nil
+	}
+	return checkForkComplete(o, project, workspace)
+}
+
+// keepRestrictions gives the new rules of an app in a fork its former password and networks, unless they restrict
+// access themselves. A project file that protects a workspace by its name would otherwise lay the copy open.
+func keepRestrictions(o *op, site *hostnamepb.Site) {
+	ref := site.GetApp()
+	old := o.Site(ref)
+	restricts := len(site.GetSealedHtpasswd()) > 0 || len(site.GetRules().GetAllow()) > 0
+	if restricts || old == nil || !isPlainFork(o, ref) {
+		return
+	}
+	rules := &hostnamepb.Rules{Allow: old.GetRules().GetAllow()}
+	proto.Merge(rules, site.GetRules())
+	site.Rules = rules
+	site.SealedHtpasswd = old.GetSealedHtpasswd()
+}
+
+// isPlainFork reports whether an app is in a fork that is no preview.
+func isPlainFork(o *op, ref *apppb.Ref) bool {
+	return o.Fork(ref.GetProject(), ref.GetWorkspace()) != nil && o.Preview(ref.GetProject(), ref.GetWorkspace()) == nil
+}

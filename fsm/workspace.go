@@ -1,0 +1,129 @@
+package fsm
+
+import (
+	"slices"
+	"strings"
+
+	"google.golang.org/protobuf/proto"
+
+	"waypoint/api/apppb"
+	"waypoint/api/commandpb"
+	"waypoint/api/gitpb"
+	"waypoint/api/jobpb"
+	"waypoint/api/notifypb"
+	"waypoint/api/projectpb"
+	"waypoint/api/workspacepb"
+	"waypoint/errs"
+	"waypoint/fsm/state"
+)
+
+// This file has the state machine's part in destroying a workspace.
+
+// activeJobs lists the jobs of a workspace that have not ended.
+func activeJobs(o *op, project, workspace string) []*jobpb.Job {
+	active := []jobpb.State{jobpb.State_STATE_QUEUED, jobpb.State_STATE_RUNNING}
+	return o.Jobs(state.JobFilter{Project: project, Workspace: workspace, States: active})
+}
+
+// cancelForDestroy cancels the other work in a workspace, if the job destroys that workspace.
+func cancelForDestroy(o *op, destroy *jobpb.Job) {
+	spec := destroy.GetSpec()
+	if spec.GetOperation() != jobpb.Operation_OPERATION_WORKSPACE_DESTROY || !o.active(nodeVersion5) {
+		return
+	}
+	for _, job := range activeJobs(o, spec.GetProject(), spec.GetWorkspace()) {
+		switch {
+		case job.GetSpec().GetOperation() == spec.GetOperation():
+		case job.GetSpec().GetPartOf() != nil: // A part ends with its job.
+		case job.GetState() == jobpb.State_STATE_QUEUED:
+			cancelQueued(o, job, "job "+destroy.GetId()+" destroys its workspace")
+		default:
+			row := proto.CloneOf(job)
+			row.CancelRequested = true
+			state.Put(o.WriteTx, row)
+		}
+	}
+}
+
+// workspaceForget deletes the rows of the workspace that the calling job has emptied. Schedules and ports have ended
+// with the deployments. The record of a preview stays.
+func workspaceForget(o *op, _ *commandpb.WorkspaceForget) (*commandpb.Result, error) {
+	spec, err := o.callingJob(jobpb.Operation_OPERATION_WORKSPACE_DESTROY)
+	if err != nil {
+		return nil, err
+	}
+	project, workspace := spec.GetProject(), spec.GetWorkspace()
+	has := o.WorkspaceContents(project, workspace)
+	left := &workspacepb.Contents{Apps: has.GetApps(), Databases: has.GetDatabases(), Volumes: has.GetVolumes()}
+	if !left.IsEmpty() {
+		return nil, errs.New(errs.Conflict, "workspace %s still has %s: repeat the command when their machines are up",
+			workspace, strings.Join(left.Describe(), "; "))
+	}
+	ref := &apppb.Ref{Project: project, Workspace: workspace}
+	forgetJobs(o, o.caller.job)
+	handOverArtifacts(o, ref)
+	dropOrderedCertificates(o, ref)
+	dropRecords(o, ref)
+	drop(o, slices.DeleteFunc(o.Alerts(), func(a *notifypb.Alert) bool {
+		app := a.GetEvent().GetApp()
+		return app.GetProject() != project || app.GetWorkspace() != workspace
+	}))
+	// The secrets of a destroyed project of the same name stay with its volumes, unless this project has inherited them.
+	since := o.Predecessor(project).GetInheritance().GetVolumesSince()
+	drop(o, slices.DeleteFunc(o.GeneratedSecretsEver(project), func(s *projectpb.GeneratedSecret) bool {
+		return s.GetWorkspace() != workspace || s.GetGeneration() < since
+	}))
+	if has.GetFollowsBranch() {
+		unfollow(o, project, workspace)
+	}
+	if has.GetFork() != nil {
+		state.Delete(o.WriteTx, has.GetFork())
+	}
+	return done(workspace), nil
+}
+
+// forgetJobs cancels what was queued while a job destroyed its workspace, such as the deployment of a new commit. It
+// deletes the jobs that had ended before. The others stay, because users may still be watching them.
+func forgetJobs(o *op, destroy *jobpb.Job) {
+	cancelForDestroy(o, destroy)
+	for _, job := range o.JobsOfProject(destroy.GetSpec().GetProject()) {
+		endedBefore := state.JobEnded(job) && job.GetEndedAt().AsTime().Before(destroy.GetCreatedAt().AsTime())
+		if endedBefore && job.GetSpec().GetWorkspace() == destroy.GetSpec().GetWorkspace() {
+			deleteJob(o, job)
+		}
+	}
+}
+
+// handOverArtifacts moves each artifact of a workspace that another workspace has deployed to that one.
+func handOverArtifacts(o *op, ref *apppb.Ref) {
+	for _, d := range o.AppDeployments(&apppb.Ref{Project: ref.GetProject()}, false, 0) {
+		artifact := o.Artifact(d.GetArtifactId())
+		if artifact.GetApp().GetWorkspace() == ref.GetWorkspace() {
+			putArtifactIn(o, d.GetApp(), artifact, artifact.GetId(), artifact.GetBuildId())
+		}
+	}
+}
+
+// dropOrderedCertificates deletes the certificates that the cluster has ordered for the hostnames of a workspace.
+func dropOrderedCertificates(o *op, ref *apppb.Ref) {
+	for _, h := range o.Hostnames(ref) {
+		host := h.GetName()
+		if state.IsLabel(host) {
+			host += "." + o.URLSettings().GetDomain()
+		}
+		if certificate := o.Certificate(host); certificate.GetOrdered() {
+			state.Delete(o.WriteTx, certificate)
+		}
+	}
+}
+
+// unfollow keeps the next commit from creating a workspace again.
+func unfollow(o *op, project, workspace string) {
+	row := proto.CloneOf(o.Project(project))
+	row.Source.Branches = slices.DeleteFunc(row.Source.Branches, func(b *gitpb.Branch) bool {
+		return b.GetWorkspace() == workspace
+	})
+	row.Version++
+	row.UpdatedAt = o.now
+	state.Put(o.WriteTx, row)
+}

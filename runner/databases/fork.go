@@ -1,0 +1,246 @@
+package databases
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"waypoint/api/backuppb"
+	"waypoint/api/databasepb"
+	"waypoint/api/workspacepb"
+	"waypoint/database"
+	"waypoint/database/engines"
+	"waypoint/errs"
+	"waypoint/internal/amount"
+	"waypoint/internal/task"
+	"waypoint/runner/databases/containers"
+)
+
+// Fork gives the job's workspace a copy of a database of another workspace, with one member, new passwords and no
+// backups. Without a time, the data comes from the running primary, and otherwise from the backups. A copy that an
+// earlier job has completed stays. Fork returns a message for users.
+func (j *Job) Fork(ctx context.Context, from *workspacepb.Source, at *timestamppb.Timestamp) (string, error) {
+	t, err := j.open(ctx, from.GetStatus().GetDatabase().Name())
+	if err == nil {
+		err = t.checkReach()
+	}
+	switch {
+	case errs.Is(err, errs.NotFound):
+	case err != nil:
+		return "", err
+	case t.db.GetState() == databasepb.State_STATE_READY:
+		j.printf("it was copied at %s", t.db.GetCreatedAt().AsTime().Format(time.RFC3339))
+		return t.finishCopy(ctx)
+	default:
+		j.printf("remove what an interrupted job has copied")
+		if err := t.destroy(ctx); err != nil {
+			return "", err
+		}
+	}
+
+	source, err := j.openSource(ctx, from)
+	if err != nil {
+		return "", err
+	}
+	if t, err = j.planCopy(ctx, source, at); err != nil {
+		return "", err
+	}
+	if err := t.record(ctx, true); err != nil {
+		return "", err
+	}
+	if at == nil {
+		err = t.receive(ctx, source)
+	} else {
+		err = t.bootstrap(ctx)
+	}
+	if err != nil {
+		t.discard(ctx)
+		return "", err
+	}
+	return t.finishCopy(ctx)
+}
+
+// original is a database of another workspace. Of its secrets, the job has at most those of the store.
+type original struct {
+	*target
+	status *databasepb.Status
+}
+
+func (j *Job) openSource(ctx context.Context, from *workspacepb.Source) (source original, err error) {
+	db := from.GetStatus().GetDatabase()
+	if db.GetState() != databasepb.State_STATE_READY || db.GetRename().GetPending() {
+		return source, errs.New(errs.Conflict, `it is being created or replaced: see "waypoint database status `+
+			`-workspace=%s", and repeat the command afterward`, db.GetApp().GetWorkspace())
+	}
+	source.status = from.GetStatus()
+	source.target = &target{
+		Job:        j,
+		db:         db,
+		secrets:    &databasepb.Secrets{Store: from.GetStore()},
+		wasRunning: source.status.Running(),
+	}
+	source.hideSecrets()
+	if source.engine, err = engines.Find(db.GetSpec().GetEngine()); err != nil {
+		return source, err
+	}
+	source.pool, err = containers.FindPool(ctx)
+	if err == nil && !source.hostIsLost() {
+		err = source.checkReach()
+	}
+	return source, err
+}
+
+// makeDisposable takes the replicas and the backups out of a spec.
+func makeDisposable(spec *databasepb.Spec) {
+	spec.Disposable = true
+	spec.WantedMembers = new(uint32(1))
+	spec.Store = &backuppb.Store{}
+}
+
+// planCopy returns the copy of a database, with its place and its image. It is not recorded yet.
+func (j *Job) planCopy(ctx context.Context, source original, at *timestamppb.Timestamp) (*target, error) {
+	t, err := j.create(ctx, source.db.Name(), source.engine)
+	if err != nil {
+		return nil, err
+	}
+	spec := proto.CloneOf(source.db.GetSpec())
+	makeDisposable(spec)
+	name := source.db.Name() + " in workspace " + source.db.GetApp().GetWorkspace()
+	spec.Origin = &databasepb.Origin{Name: name, At: at, Streamed: at == nil}
+	t.db.Spec = spec
+	if at != nil {
+		err = t.readFromBackups(ctx, source)
+	} else if source.status.With(databasepb.Role_ROLE_PRIMARY).GetInstanceId() == "" {
+		err = errs.New(errs.Unavailable, "%s cannot be copied now (%s): repeat the command when it runs",
+			name, source.status.GetSummary())
+	}
+	if err != nil {
+		return nil, err
+	}
+	if spec.Placement, err = t.place(nil, 1); err != nil {
+		return nil, err
+	}
+	return t, t.inheritImage(ctx, source.target, nil)
+}
+
+// readFromBackups lets a copy read the backups of its source, until finishCopy.
+func (t *target) readFromBackups(ctx context.Context, source original) error {
+	if !t.engine.Traits().Snapshots { // A new snapshot would be too late for any time in the past.
+		if err := source.completeArchive(ctx, source.status); err != nil {
+			return err
+		}
+	}
+	origin := t.db.GetSpec().GetOrigin()
+	origin.Store = source.db.GetSpec().GetStore()
+	t.secrets.Store = source.secrets.GetStore()
+	if source.db.GetSpec().Location() != "" {
+		return nil
+	}
+	origin.Volume = source.containers().Volume(backupsVolume)
+	return t.beginAt(source.target, source.status)
+}
+
+// finishCopy takes from a copy all means of reaching the backups of its source, and makes it reachable for apps.
+func (t *target) finishCopy(ctx context.Context) (string, error) {
+	origin := t.db.GetSpec().GetOrigin()
+	origin.Store = nil
+	origin.Volume = ""
+	t.secrets.Store = nil
+	if err := t.record(ctx, true); err != nil {
+		return "", err
+	}
+	status, err := t.converge(ctx)
+	if err == nil && origin.GetAt() != nil && t.engine.Traits().Snapshots {
+		err = t.exec(ctx, status, nil, database.ActionRestored)
+	}
+	return status.GetSummary(), err
+}
+
+// receive is bootstrap for a copy whose data comes from the primary of its source.
+func (t *target) receive(ctx context.Context, source original) error {
+	member := t.db.GetSpec().GetPlacement().GetMembers()[0]
+	started := []string{member.GetName()}
+	t.printf("start %s on %s", member.GetName(), member.GetHost())
+	if err := t.containers().Start(ctx, t.describe(member)); err != nil {
+		return err
+	}
+	var instance string
+	send := func(step string, input io.Reader, output io.Writer) error {
+		return t.execIn(ctx, instance, database.Command(database.ActionReceive, step), input, output, output)
+	}
+	_, err := t.await(ctx, member.GetName()+" can take the data", started, func(s *databasepb.Status) bool {
+		instance = s.Member(member.GetName()).GetInstanceId()
+		return instance != "" && send("ready", nil, io.Discard) == nil
+	})
+	if err != nil {
+		return err
+	}
+	if err := source.export(ctx, func(data io.Reader) error { return send("data", data, t.Output) }); err != nil {
+		return err
+	}
+	if err := send("end", nil, t.Output); err != nil {
+		return fmt.Errorf("store the data: %w", err)
+	}
+	_, err = t.await(ctx, member.GetName()+" can serve", started, func(s *databasepb.Status) bool {
+		return hasRole(s.Member(member.GetName()))
+	})
+	if err == nil {
+		t.db.State = databasepb.State_STATE_READY
+	}
+	return err
+}
+
+// export passes all data of the primary to store.
+func (o original) export(ctx context.Context, store func(io.Reader) error) error {
+	reader, writer := io.Pipe()
+	progress := &progressWriter{to: writer, printf: o.printf, shownAt: time.Now()}
+	ctx, fail := context.WithCancelCause(ctx)
+	defer fail(nil)
+	var reading task.WaitGroup
+	reading.Go(func() {
+		defer writer.Close()
+		primary := o.status.With(databasepb.Role_ROLE_PRIMARY).GetInstanceId()
+		if err := o.execIn(ctx, primary, database.Command(database.ActionExport), nil, progress, o.Output); err != nil {
+			fail(fmt.Errorf("read the data in workspace %s: %w", o.db.GetApp().GetWorkspace(), err))
+		}
+	})
+	if err := store(reader); err != nil {
+		fail(fmt.Errorf("store the data: %w", err))
+	}
+	reader.Close()
+	reading.Wait()
+	if err := context.Cause(ctx); err != nil {
+		return err
+	}
+	progress.show()
+	return nil
+}
+
+// progressEvery is the time between two lines about a copy that takes long.
+const progressEvery = 10 * time.Second
+
+// progressWriter tells users now and then how much has been written.
+type progressWriter struct {
+	to      io.Writer
+	printf  func(format string, args ...any)
+	written uint64
+	shownAt time.Time
+}
+
+func (w *progressWriter) Write(p []byte) (int, error) {
+	n, err := w.to.Write(p)
+	w.written += uint64(n)
+	if time.Since(w.shownAt) >= progressEvery {
+		w.show()
+	}
+	return n, err
+}
+
+func (w *progressWriter) show() {
+	w.printf("copied %s", amount.Bytes(w.written))
+	w.shownAt = time.Now()
+}

@@ -1,0 +1,57 @@
+package runner
+
+import (
+	"context"
+	"fmt"
+
+	"waypoint/api/deploymentpb"
+	"waypoint/api/workspacepb"
+	"waypoint/errs"
+)
+
+// isDisposable reports whether the job's workspace is a fork or a preview.
+func (o *operation) isDisposable() bool {
+	return o.attempt.registration.GetFork() != nil || o.attempt.registration.GetPreview() != nil
+}
+
+// checkForkComplete refuses to work in a fork that lacks data. Even evaluating the project file could generate a secret
+// in the place of one that is still to be copied.
+func (p *pipeline) checkForkComplete() error {
+	if fork := p.attempt.registration.GetFork(); fork != nil && !fork.GetComplete() {
+		return errs.New(errs.Conflict, "%s", workspacepb.Unfinished(fork))
+	}
+	return nil
+}
+
+// adaptToDisposable takes out of the project file what a fork or a preview does not get, and says so.
+func (p *pipeline) adaptToDisposable() {
+	if !p.isDisposable() {
+		return
+	}
+	for _, app := range p.project.Apps {
+		if len(app.Backups) > 0 {
+			p.printf("%s: the volumes of a fork or a preview have no backups\n", app.Name)
+		}
+		if len(app.Ports) > 0 {
+			p.printf("%s: a fork or a preview publishes no ports\n", app.Name)
+		}
+		app.Backups = nil
+		app.Ports = nil
+	}
+}
+
+// existingArtifact returns the app's newest artifact if the job is to do without a build, and otherwise nil.
+func (s buildStage) existingArtifact(ctx context.Context) (*deploymentpb.Artifact, error) {
+	if !s.spec.GetSkipBuild() {
+		return nil, nil
+	}
+	answer, err := s.deployments.GetArtifact(ctx, &deploymentpb.GetArtifactRequest{App: s.ref()})
+	if errs.Is(err, errs.NotFound) {
+		s.printf("%s has no artifact yet, so it is built\n", s.app.Name)
+		return nil, nil
+	}
+	if err != nil {
+		return nil, fmt.Errorf("find the artifact of %s: %w", s.app.Name, err)
+	}
+	return answer.GetArtifact(), s.skip("build", "using "+answer.GetArtifact().GetDescription())
+}
