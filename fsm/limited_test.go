@@ -27,7 +27,7 @@ func TestNobodyWidensALimitToWorkspaces(t *testing.T) {
 	m.ok(m.as("carol", session))
 	m.ok(m.as("session", limitedToken("child")))
 	for _, id := range []string{"carol", "session", "child"} {
-		if got := m.read().Token(id).GetWorkspaces(); !slices.Equal(got, []string{"pr-*", "staging"}) {
+		if got := m.store.Read().Token(id).GetWorkspaces(); !slices.Equal(got, []string{"pr-*", "staging"}) {
 			t.Errorf("%s is for %q", id, got)
 		}
 		for _, wider := range []string{"default", "pr*", "staging*", "staging2", "Staging", "staging default"} {

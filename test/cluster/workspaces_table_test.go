@@ -108,6 +108,8 @@ var confinements = []struct {
 	{"JobService/Submit", refuses, `spec{operation:OPERATION_DESTROY project:"shop"}`},
 	{"JobService/Submit", refuses, `spec{operation:OPERATION_DESTROY project:"shop" workspace:"pr-7" artifact_id:"$ARTIFACT"}`},
 	{"JobService/Submit", refuses, `spec{operation:OPERATION_DATABASE_RESTORE project:"shop" workspace:"pr-7" database{name:"db" from:"s3://b/default/db"}}`},
+	{"JobService/Submit", forbidden, `spec{operation:OPERATION_WORKSPACE_FORK project:"shop" workspace:"pr-70" fork{from:"default"}}`},
+	{"JobService/Submit", forbidden, `spec{operation:OPERATION_WORKSPACE_DESTROY project:"shop" workspace:"pr-8"}`},
 	{"JobService/Cancel", refuses, `id:"$JOB"`},
 	{"JobService/Watch", refuses, `id:"$JOB"`},
 
@@ -175,6 +177,13 @@ var confinements = []struct {
 	{"VolumeService/GetWork", exempt, ofJob},
 	{"VolumeService/Report", exempt, ofJob},
 	{"VolumeService/Connect", exempt, ofJob},
+
+	{"WorkspaceService/Inspect", hides, `project:"shop" workspace:"default"`},
+	{"WorkspaceService/BeginFork", otherJobs, ``},
+	{"WorkspaceService/CopySettings", otherJobs, ``},
+	{"WorkspaceService/GetSources", otherJobs, ``},
+	{"WorkspaceService/FinishFork", otherJobs, ``},
+	{"WorkspaceService/Forget", otherJobs, ``},
 
 	{"WorkspaceVolumeService/ListSources", otherJobs, ``},
 	{"WorkspaceVolumeService/Fork", otherJobs, `$FENCE name:"pictures"`},
