@@ -11,6 +11,7 @@ import (
 	"waypoint/api/gitpb"
 	"waypoint/api/jobpb"
 	"waypoint/api/notifypb"
+	"waypoint/api/previewpb"
 	"waypoint/api/projectpb"
 )
 
@@ -108,4 +109,39 @@ func TestAFullOutboxKeepsItsOldestAndNewestPosts(t *testing.T) {
 	if len(posts) != 500 || dropped != 2 || posts[0].GetStatus().GetCommit() != "0" || posts[499].GetStatus().GetCommit() != "501" {
 		t.Errorf("%d posts from %v on, and %d dropped", len(posts), posts[0], dropped)
 	}
+}
+
+func TestAPreviewsStatusFollowsItsCommit(t *testing.T) {
+	m := newHostedShop(t)
+	m.withRunner("r")
+	m.ok(m.do(&commandpb.PreviewConfigure{Project: "shop", Settings: &previewpb.Settings{Limit: 1}}))
+	push := func(commit string) {
+		open := &commandpb.PreviewReport_Open{Open: &previewpb.PullRequest{Number: 1, Commit: commit}}
+		version := m.store.Read().Project("shop").GetVersion()
+		m.ok(m.lead(&commandpb.PreviewReport{Project: "shop", ProjectVersion: version, JobId: commit, Finding: open}))
+	}
+	start := func(job string) { m.ok(m.lead(&commandpb.JobAssign{Id: job, RunnerId: "r"})) }
+	finish := func(job string, result jobpb.State, next, want string) {
+		t.Helper()
+		m.ok(m.do(&commandpb.JobFinish{Fence: fenceOf(job, 1), State: result}))
+		m.ok(m.lead(&commandpb.PreviewAdvance{Project: "shop", Workspace: "pr-1", JobId: next}))
+		var got []any
+		for _, post := range m.posts() {
+			if s := post.GetStatus(); s != nil {
+				got = append(got, s.GetCommit(), s.GetPhase())
+			}
+		}
+		if fmt.Sprint(got) != want {
+			t.Fatalf("got %v, want %s", got, want)
+		}
+	}
+	push("a")
+	start("a")
+	push("b")
+	finish("a", jobpb.State_STATE_SUCCEEDED, "b", "[a PHASE_SUPERSEDED b PHASE_DEPLOYING]")
+	start("b")
+	finish("b", jobpb.State_STATE_FAILED, "", "[a PHASE_SUPERSEDED b PHASE_FAILED]")
+	push("c")
+	start("c")
+	finish("c", jobpb.State_STATE_SUCCEEDED, "", "[a PHASE_SUPERSEDED b PHASE_FAILED c PHASE_DEPLOYED]")
 }
