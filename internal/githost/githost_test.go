@@ -194,6 +194,13 @@ func TestErrorsSayWhatToDo(t *testing.T) {
 	})
 }
 
+func TestAnUnknownCommitIsNoOutageOfGitea(t *testing.T) {
+	c := serve(t, func(w http.ResponseWriter, r *http.Request) {
+		w.WriteHeader(map[string]int{"POST": http.StatusInternalServerError, "GET": http.StatusNotFound}[r.Method])
+	})
+	wantError(t, c.SetStatus(t.Context(), commit, githost.Status{}), errs.NotFound, "not found")
+}
+
 func TestEachStateCanBeRepeated(t *testing.T) {
 	eachHost(t, func(t *testing.T, h *standin.Host, c *githost.Client) {
 		for _, state := range []githost.State{githost.Pending, githost.Failure, githost.Canceled, githost.Success} {

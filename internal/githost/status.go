@@ -7,6 +7,7 @@ import (
 	"net/url"
 
 	"waypoint/api/gitpb"
+	"waypoint/errs"
 	"waypoint/internal/git/remote"
 	"waypoint/internal/shorten"
 )
@@ -56,6 +57,13 @@ func (c *Client) SetStatus(ctx context.Context, commit string, s Status) error {
 	err := c.write(ctx, setStatus, http.MethodPost, c.repository+"/statuses/"+commit, content)
 	if errors.Is(err, errSameState) {
 		return nil
+	}
+	if c.isGitea() && errs.Is(err, errs.Unavailable) && RetryAfter(err) == 0 {
+		// Gitea answers 500 for a commit that it lacks, such as one that a user has not pushed.
+		path := c.repository + "/git/commits/" + commit + "?stat=false&files=false"
+		if lookupErr := c.get(ctx, setStatus, path, &struct{}{}); errs.Is(lookupErr, errs.NotFound) {
+			return lookupErr
+		}
 	}
 	return err
 }
