@@ -32,7 +32,7 @@ func TestRowsOfOtherProjectsAreHidden(t *testing.T) {
 		"outputs"} // read with their job only
 	ofProjects := []string{"projects", "counters", "config", "builds", "artifacts", "deployments", "releases", "instances", "jobs", "exec_sessions", "hostnames", "databases", "sites",
 		"port_claims", "schedules", "schedule_runs", "notify_targets", "predecessors", "generated_secrets", "copies",
-		"previews", "forks"}
+		"previews", "forks", "host_outboxes"}
 	shop := &Tx{scope: new(scopeFor("shop"))}
 	for name, table := range newTables().byRow {
 		if slices.Contains(ofCluster, table.tableName()) {
@@ -66,6 +66,8 @@ func rowOf(t *testing.T, name protoreflect.FullName, project string) proto.Messa
 		return &copiespb.Volume{Project: project}
 	case rowName[*configpb.Variable]():
 		return &configpb.Variable{Scope: &configpb.Scope{Project: project}}
+	case rowName[*notifypb.HostOutbox]():
+		return &notifypb.HostOutbox{Project: project}
 	case rowName[*notifypb.Target]():
 		return &notifypb.Target{Project: project}
 	case rowName[*jobpb.Job]():
