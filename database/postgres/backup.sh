@@ -62,8 +62,8 @@ flush() {
 export_data() {
 	exec 7> >(sql >/dev/null)
 	echo "SELECT pg_create_physical_replication_slot('export_$$', true, true);" >&7
-	PGPASSWORD=$replication_password maintenance unprivileged pg_basebackup \
-		--host=127.0.0.1 --username=replicator --no-password \
+	PGPASSWORD=$replication_password PGOPTIONS='-c statement_timeout=0 -c idle_session_timeout=0' \
+		pg_basebackup --host=127.0.0.1 --username=replicator --no-password \
 		--pgdata=- --format=tar --wal-method=fetch --checkpoint=fast --no-manifest
 }
 
