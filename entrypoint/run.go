@@ -21,9 +21,10 @@ import (
 )
 
 const (
-	logFlushWait = 200 * time.Millisecond // how long the exit waits for the entrypoint's own log
-	shutdownWait = 2 * time.Second        // how long the exit waits for goroutines to end
-	sessionWait  = exec.StopWait + time.Second
+	logFlushWait  = 200 * time.Millisecond // how long the exit waits for the entrypoint's own log
+	shutdownWait  = 2 * time.Second        // how long the exit waits for goroutines to end
+	maxSleepAlone = time.Minute            // how long an app sleeps on without a home node
+	sessionWait   = exec.StopWait + time.Second
 )
 
 // Run runs the command to its end and returns the exit status for the process. It
@@ -101,6 +102,7 @@ func connect(cfg Config, logger hclog.Logger) *uplink.Uplink {
 			LogBytes: cfg.LogBytes,
 			Logger:   logger,
 			Network:  cfg.Network.forUplink(),
+			CanSleep: cfg.Init.sidecar == nil,
 		})
 		if err == nil {
 			return up
@@ -127,6 +129,7 @@ func runAttached(
 	supervised.ChoosePort = !cfg.Network.NoPort
 	supervised.Configs, supervised.RestartGrants = up.Configs, up.RestartGrants
 	supervised.CanDrainRequests, supervised.RequestsDrained = up.CanDrainRequests, up.RequestsDrained
+	supervised.Sleep = child.SleepOptions{Orders: up.Sleep, Attached: up.Attached, MaxAlone: maxSleepAlone}
 	supervised.Log = func(message string) {
 		logger.Warn(message)
 		up.Log.Add(message)

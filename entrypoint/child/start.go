@@ -45,7 +45,9 @@ type pendingStart struct {
 // than none.
 func (s *supervisor) start() {
 	s.debounce.stop()
-	s.startWith(s.configs.latest, false)
+	if !s.sleep.holdsStart() {
+		s.startWith(s.configs.latest, false)
+	}
 }
 
 // startWith writes the files of some settings and then starts the child, or

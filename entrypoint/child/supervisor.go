@@ -38,6 +38,7 @@ type Config struct {
 	ChoosePort bool    // the child gets a free port in PORT if it has none
 
 	InitOptions
+	Sleep SleepOptions
 
 	Reaper        *Reaper
 	Files         *files.Set
@@ -68,6 +69,7 @@ const (
 	writingFiles                  // before the child starts
 	running
 	restarting       // waits for the process group to end, then starts the child again
+	asleep           // waits for the order to start the child again
 	drainingRequests // the child runs until it has no more requests
 	ending           // waits for the process group to end
 	ended
@@ -84,6 +86,7 @@ type supervisor struct {
 	paused  bool              // the child was last seen stopped, as by Ctrl-Z
 	group   processGroup
 	pending pendingStart
+	sleep   sleeper
 	starts  uint32 // how often a child has been started
 	port    uint32 // the port of the newest child, or 0
 	result  Result
@@ -107,7 +110,7 @@ func Run(cfg Config) Result {
 }
 
 func newSupervisor(cfg Config) *supervisor {
-	return &supervisor{
+	s := &supervisor{
 		cfg:      cfg,
 		configs:  newConfigTracker(cfg.Env),
 		files:    newFileWriter(cfg.Files),
@@ -115,6 +118,8 @@ func newSupervisor(cfg Config) *supervisor {
 		timer:    stoppedTimer(),
 		debounce: debounce{timer: stoppedTimer()},
 	}
+	s.sleep.s = s
+	return s
 }
 
 func (s *supervisor) run() Result {
@@ -129,7 +134,10 @@ func (s *supervisor) run() Result {
 		case sig := <-s.cfg.Signals:
 			s.handleSignal(sig.(syscall.Signal))
 		case config := <-s.cfg.Configs:
+			s.sleep.beforeConfig()
 			s.handleConfig(config)
+		case order := <-s.cfg.Sleep.Orders:
+			s.sleep.handleOrder(order)
 		case starts := <-s.cfg.RestartGrants:
 			s.handleRestartGrant(starts)
 		case <-s.cfg.RequestsDrained:
@@ -180,7 +188,7 @@ func (s *supervisor) report(state *entrypointpb.ChildState) {
 	state.Port = s.port
 	state.ExitCode = int32(s.result.ExitCode)
 	state.Stopping = s.result.Signaled
-	s.cfg.Report(s.configs.addTo(state))
+	s.cfg.Report(s.sleep.addTo(s.configs.addTo(state)))
 }
 
 // handleExit records the child's exit code and ends the rest of its process
@@ -211,6 +219,8 @@ func (s *supervisor) handleTimeout() {
 		s.handleRequestsDrained()
 	case s.phase == writingFiles || s.phase == running:
 		s.handleFilesLate()
+	case s.phase == asleep:
+		s.sleep.checkContact()
 	case s.phase != waitingForConfig:
 	case s.configs.received() || s.starts > 0 || s.pending.retries > 0:
 		s.start()
@@ -237,6 +247,8 @@ func (s *supervisor) handleSignal(sig syscall.Signal) {
 		} else if sig == syscall.SIGTSTP && shellWaits() {
 			stopSelf()
 		}
+	case s.phase == asleep:
+		s.sleep.handleSignal(sig)
 	case !ends:
 		s.forward(sig)
 	case s.phase == running:

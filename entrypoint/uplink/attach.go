@@ -88,6 +88,8 @@ func (a *attachment) Receive(down *entrypointpb.Down) {
 		a.uplink.handleConfig(kind.Config, a.stream.Generation)
 	case *entrypointpb.Down_Names:
 		a.uplink.handleNames(kind.Names, a.stream.Generation)
+	case *entrypointpb.Down_Sleep:
+		a.uplink.handleSleep(kind.Sleep, a.stream.Generation)
 	case *entrypointpb.Down_Restart:
 		a.uplink.handleRestartGrant(kind.Restart.GetStarts())
 	case *entrypointpb.Down_Exec:

@@ -32,6 +32,7 @@ type Config struct {
 	LogBytes int    // how many bytes of log lines are kept until they are sent
 	Logger   hclog.Logger
 	Network  Network
+	CanSleep bool // see entrypointpb.Hello
 }
 
 // Network says where the instance is.
@@ -64,6 +65,7 @@ type Uplink struct {
 	RestartGrants   chan uint32               // one slot that holds the newest
 	RequestsDrained chan struct{}             // one slot: a child that is stopping has no more requests
 	Names           chan *entrypointpb.Names  // one slot that holds the newest
+	Sleep           chan *entrypointpb.Sleep  // one slot that holds the newest
 
 	client     *client.Client
 	api        entrypointpb.EntrypointClient
@@ -85,6 +87,7 @@ type Uplink struct {
 
 // state is what the hello of the next attach says.
 type state struct {
+	canSleep        bool
 	attached        bool // the instance has been attached at least once
 	drainsRequests  bool // the last home node answers on Uplink.RequestsDrained
 	have            *entrypointpb.HaveConfig
@@ -119,15 +122,20 @@ func New(cfg Config) (*Uplink, error) {
 		RestartGrants:   make(chan uint32, 1),
 		RequestsDrained: make(chan struct{}, 1),
 		Names:           make(chan *entrypointpb.Names, 1),
+		Sleep:           make(chan *entrypointpb.Sleep, 1),
 		client:          c,
 		api:             entrypointpb.NewEntrypointClient(c.Conn()),
 		instanceID:      ids.New(),
 		hostname:        hostname,
 		network:         cfg.Network,
 		machine:         cfg.Machine,
-		state:           state{child: &entrypointpb.ChildState{}, childChanged: make(chan struct{})},
-		goodbye:         make(chan *entrypointpb.Goodbye, 1),
-		goodbyeTaken:    make(chan struct{}),
+		state: state{
+			canSleep:     cfg.CanSleep,
+			child:        &entrypointpb.ChildState{},
+			childChanged: make(chan struct{}),
+		},
+		goodbye:      make(chan *entrypointpb.Goodbye, 1),
+		goodbyeTaken: make(chan struct{}),
 	}
 	u.home = u.newAttachClient(cfg.Logger)
 	return u, nil
@@ -209,6 +217,7 @@ func (u *Uplink) hello(generation uint64) *entrypointpb.Hello {
 		LastSeq:    last,
 		Network:    u.network.Name,
 		Address:    u.network.Address,
+		CanSleep:   u.state.canSleep,
 	}
 }
 
@@ -245,6 +254,18 @@ func (u *Uplink) NamesCurrent() bool {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	return u.state.namesGeneration >= u.state.welcomed && u.home.Attached()
+}
+
+// Attached reports whether the instance has a home node now.
+func (u *Uplink) Attached() bool { return u.home.Attached() }
+
+// handleSleep passes on an order to sleep or to wake, unless it comes from a stream that is being replaced.
+func (u *Uplink) handleSleep(order *entrypointpb.Sleep, generation uint64) {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	if generation >= u.state.welcomed {
+		replace(u.Sleep, order)
+	}
 }
 
 func (u *Uplink) handleRestartGrant(starts uint32) {

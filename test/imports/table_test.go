@@ -198,6 +198,7 @@ func manyFields() map[string]string {
 		"fsm/state.tables":     "a field for each table",
 		"machine/setup.System": "a field for each fact that one script finds on a machine",
 
+		"entrypoint/child.Config":     "the command, and each channel and function that connects its supervisor",
 		"runner/plugin/docker.Body":   "a field for each attribute of its block",
 		"runner/plugin.DeployRequest": "all that a platform knows, because it may ask nobody",
 	}
