@@ -28,23 +28,13 @@ func locateBackends(o *op, d *deploymentpb.Deployment) []*deploymentpb.Backend {
 // locate returns where the released version of an app takes requests.
 func locate(o *op, ref *apppb.Ref) *deploymentpb.Backend {
 	backend := &deploymentpb.Backend{App: ref.GetApp(), DeploymentId: o.ServingDeployment(ref).GetId()}
-	for _, i := range attachedInstances(o, backend.GetDeploymentId()) {
-		if i.GetPhase() == deploymentpb.Phase_PHASE_READY {
+	for _, i := range o.AttachedInstances(backend.GetDeploymentId()) {
+		if i.GetPhase().Available() {
 			backend.Addresses = append(backend.Addresses, cmp.Or(i.GetAddress(), i.GetId()))
 		}
 	}
 	slices.Sort(backend.Addresses)
 	return backend
-}
-
-// attachedInstances returns the attached instances of a deployment, or nothing if the ID is empty.
-func attachedInstances(o *op, id string) []*deploymentpb.Instance {
-	if id == "" {
-		return nil
-	}
-	return slices.DeleteFunc(o.InstancesOfDeployment(id), func(i *deploymentpb.Instance) bool {
-		return i.GetState() != deploymentpb.InstanceState_INSTANCE_STATE_ATTACHED
-	})
 }
 
 // followBackend is called after a change of an app's instances or of its released version. If the app has moved, it
@@ -76,7 +66,7 @@ func hasMoved(o *op, known, now *deploymentpb.Backend) bool {
 	}
 	if known.GetDeploymentId() != now.GetDeploymentId() {
 		// While the old version runs, the proxy still works, and a new lookup could find the old version again.
-		return len(attachedInstances(o, known.GetDeploymentId())) == 0
+		return len(o.AttachedInstances(known.GetDeploymentId())) == 0
 	}
 	isNew := func(address string) bool { return !slices.Contains(known.GetAddresses(), address) }
 	if slices.ContainsFunc(now.GetAddresses(), isNew) {

@@ -47,6 +47,7 @@ func deploymentCreate(o *op, c *commandpb.DeploymentCreate) (*commandpb.Result, 
 		row.Backends = locateBackends(o, deployment)
 		row.Demands = deployment.GetDemands()
 		row.Uses = deployment.GetUses()
+		row.SleepSpec = deployment.GetSleepSpec()
 	}
 	if o.active(nodeVersion5) {
 		row.Ports = deployment.GetPorts()
@@ -196,6 +197,7 @@ func deploymentRestart(o *op, c *commandpb.DeploymentRestart) (*commandpb.Result
 	row := proto.CloneOf(deployment)
 	row.Restarts++
 	state.Put(o.WriteTx, row)
+	wake(o, row)
 	return &commandpb.Result{Ids: []string{c.GetId()}, Sequence: row.GetSequence()}, nil
 }
 

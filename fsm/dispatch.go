@@ -83,6 +83,8 @@ func addAppKinds(k kinds) {
 	add(k, 1, deploymentDestroy, aboutDeployment)
 	add(k, 1, deploymentRestart, aboutDeployment)
 	add(k, 1, deploymentScale, aboutDeployment)
+	add(k, nodeVersion5, deploymentsSleep, aboutCluster)
+	add(k, nodeVersion5, deploymentsWake, aboutCluster)
 	add(k, 1, releaseCreate, aboutNewRelease)
 	add(k, 1, releaseFinish, aboutRelease)
 	add(k, 1, instanceAttach, aboutNewInstance)

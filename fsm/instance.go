@@ -149,6 +149,10 @@ func instanceUpdate(o *op, c *commandpb.InstanceUpdate) (*commandpb.Result, erro
 		row.PhaseReason = c.GetPhaseReason()
 		row.Port = c.GetPort()
 		row.LastExitCode = c.GetLastExitCode()
+		if o.active(nodeVersion5) {
+			row.EndedNap = c.GetEndedNap()
+			row.Sleeps = c.GetSleeps()
+		}
 	case deploymentpb.InstanceState_INSTANCE_STATE_EXITED:
 		row.ChildPid = 0
 		row.ChildStarts = max(c.GetChildStarts(), old.GetChildStarts())

@@ -219,6 +219,7 @@ func jobAssign(o *op, c *commandpb.JobAssign) (*commandpb.Result, error) {
 	row.Credential = c.GetCredential()
 	state.Put(o.WriteTx, row)
 	announceJob(o, row)
+	wakeForJob(o, row.GetSpec())
 	return &commandpb.Result{Ids: []string{c.GetId()}, Version: uint64(row.GetAttempt())}, nil
 }
 

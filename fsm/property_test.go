@@ -133,7 +133,7 @@ func (d drawer) command(earlier []*commandpb.Command) *commandpb.Command {
 	case *commandpb.Command_SsoLogin, *commandpb.Command_ScheduleClaim, *commandpb.Command_ScheduleReport:
 		command.TokenId = pick(d, "node's token", node1, node1, node1, userToken)
 	case *commandpb.Command_ScheduleDue, *commandpb.Command_LockExpire, *commandpb.Command_JobAssign, *commandpb.Command_JobExpire, *commandpb.Command_Prune, *commandpb.Command_NodeVersionRaise,
-		*commandpb.Command_RestartGrant, *commandpb.Command_SourceReport:
+		*commandpb.Command_RestartGrant, *commandpb.Command_DeploymentsSleep, *commandpb.Command_SourceReport:
 		command.Term = pick[uint64](d, "term", term, term, term, term, term-1, 0)
 	}
 	setWorkspaceCaller(command)
@@ -358,7 +358,12 @@ func (d drawer) scope() *configpb.Scope {
 }
 
 func (d drawer) operation() proto.Message {
-	switch rapid.IntRange(0, 8).Draw(d.T, "operation") {
+	switch rapid.IntRange(0, 10).Draw(d.T, "operation") {
+	case 9:
+		step := &commandpb.DeploymentsSleep_Deployment{Id: d.id("d"), Version: rapid.Uint64Max(1).Draw(d.T, "version")}
+		return &commandpb.DeploymentsSleep{Deployments: []*commandpb.DeploymentsSleep_Deployment{step}}
+	case 10:
+		return &commandpb.DeploymentsWake{Ids: []string{d.id("d")}}
 	case 7:
 		return &commandpb.DeploymentRestart{Id: d.id("d")}
 	case 8:

@@ -8,6 +8,7 @@ import (
 func deploymentTable() *table[*deploymentpb.Deployment] {
 	t := historyTable[*deploymentpb.Deployment]("deployments")
 	t.indexes = append(t.indexes, index[*deploymentpb.Deployment]{name: "backends", key: withBackends}, portsIndex())
+	t.indexes = append(t.indexes, index[*deploymentpb.Deployment]{name: "sleep", key: withSleep})
 	return t
 }
 

@@ -29,7 +29,7 @@ func (tx *Tx) Replaced(instance *deploymentpb.Instance) bool {
 	var elsewhere uint32
 	for _, other := range tx.InstancesOfDeployment(instance.GetDeploymentId()) {
 		attached := other.GetState() == deploymentpb.InstanceState_INSTANCE_STATE_ATTACHED
-		ready := attached && other.GetPhase() == deploymentpb.Phase_PHASE_READY && !other.GetAskedToEnd()
+		ready := attached && other.GetPhase().Available() && !other.GetAskedToEnd()
 		if ready && other.GetMachine() != instance.GetMachine() {
 			elsewhere++
 		}

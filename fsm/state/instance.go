@@ -108,6 +108,16 @@ func (tx *Tx) InstancesOfDeployment(id string) []*deploymentpb.Instance {
 	return slices.Collect(tx.tables.instances.ascend(tx, "deployment", key{}.str(id)))
 }
 
+// AttachedInstances returns the attached instances of a deployment, or nothing if the ID is empty.
+func (tx *Tx) AttachedInstances(id string) []*deploymentpb.Instance {
+	if id == "" {
+		return nil
+	}
+	return slices.DeleteFunc(tx.InstancesOfDeployment(id), func(i *deploymentpb.Instance) bool {
+		return i.GetState() != deploymentpb.InstanceState_INSTANCE_STATE_ATTACHED
+	})
+}
+
 // DeploymentsWantingRestarts lists the ids of the deployments that have attached
 // instances which want to restart for a newer configuration. While the list is
 // empty, other changes of instances do not wake a watcher.

@@ -106,6 +106,9 @@ func (tx *Tx) RunInstances(run *schedulepb.Run) (list []*deploymentpb.Instance, 
 	if serving == nil {
 		return nil, "no version serves the app"
 	}
+	if !serving.IsAwake() || tx.Waking(serving) {
+		return nil, fmt.Sprintf("v%d has not woken yet", serving.GetSequence())
+	}
 	load := map[string]int{}
 	for _, other := range tx.ActiveRuns(run.GetApp(), "") {
 		load[other.GetInstanceId()]++
@@ -115,6 +118,7 @@ func (tx *Tx) RunInstances(run *schedulepb.Run) (list []*deploymentpb.Instance, 
 		attached := i.GetState() == deploymentpb.InstanceState_INSTANCE_STATE_ATTACHED
 		switch {
 		case !attached || i.GetPhase() <= deploymentpb.Phase_PHASE_STARTING:
+		case InstanceWakes(serving, i):
 		case serving.GetHost() == "" && tx.Emptied(i.GetMachine()):
 			obstacle = fmt.Sprintf("machine %s is being drained", i.GetMachine())
 		case load[i.GetId()] >= maxInstanceRuns:
