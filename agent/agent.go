@@ -33,6 +33,7 @@ import (
 	rpchostname "waypoint/rpc/hostname"
 	rpcimage "waypoint/rpc/image"
 	"waypoint/rpc/serve"
+	"waypoint/rpc/session/activity"
 	"waypoint/rpc/session/attach"
 	"waypoint/rpc/session/exec"
 	"waypoint/rpc/session/instance"
@@ -67,6 +68,7 @@ type Agent struct {
 	execs       *exec.Sessions
 	runners     *runner.Registry
 	tunnels     *tunnel.Tunnels
+	activity    *activity.Tracker
 	endSessions context.CancelCauseFunc
 
 	leaving atomic.Bool // the context of Run has ended
@@ -264,6 +266,7 @@ func (a *Agent) Run(ctx context.Context) error {
 	group.Go("archives", func(context.Context) error { return a.archives.Run(sessions) })
 	group.Go("databases", func(context.Context) error { return a.maintainDatabases(sessions) })
 	group.Go("schedules", func(context.Context) error { return a.runSchedules(sessions) })
+	group.Go("activity", func(context.Context) error { return unlessCanceled(a.activity.Run(sessions)) })
 	group.Go("images", func(context.Context) error { return a.images.Run(sessions) })
 	group.Go("runners", func(context.Context) error { return unlessCanceled(a.runners.Run(sessions)) })
 	group.Go("streams of users", func(context.Context) error {

@@ -68,6 +68,7 @@ type service interface {
 func (a *Agent) assemble(cfg Config, store *state.Store) (err error) {
 	c := a.cluster
 	a.appLogs = newCollector(cfg, c, store, a.logger.Named("logs"))
+	a.lookAfterSleep(store)
 	a.newSessions(store)
 	if a.edge, err = a.newEdge(store); err != nil {
 		return err
@@ -124,6 +125,7 @@ func (a *Agent) newSessions(store *state.Store) {
 		MemberConfig: memberConfig(keyring.Open),
 		Check:        checker.Check,
 		Collect:      a.appLogs.Add,
+		Quorum:       instance.Quorum{CaughtUp: c.Consensus.Clock.WhenSynced(), Lost: a.activity.QuorumLost},
 		// These two are closures because a.tunnels and a.hostnames do not exist yet.
 		Probe: func(id string, refused func(string)) error { return a.tunnels.Probe(id, refused) },
 		Drain: func(ctx context.Context, row *deploymentpb.Instance, stopping bool) {
@@ -329,6 +331,7 @@ func (a *Agent) forwardingServices(replicated *call.State, store *state.Store) [
 			Row:     a.instances.Row,
 			Peer:    peer,
 			Connect: a.tunnels.Connect,
+			Hold:    a.activity.Hold,
 			Now:     now,
 		}),
 	}
@@ -346,6 +349,7 @@ func (a *Agent) clusterServices(replicated *call.State, store *state.Store, data
 		Archives:  a.archives.Status,
 		Authority: c.Authority.Status,
 		Visited:   a.edge.Visits.Recent,
+		UnusedFor: a.activity.UnusedFor,
 		Logs:      a.appLogs.Status,
 		Vitals:    func() *nodepb.Vitals { return a.vitals(dataDir) },
 	}

@@ -80,6 +80,7 @@ func (a *Agent) newEdge(store *state.Store) (*edge.Edge, error) {
 			return a.tunnels.Connect(ctx, a.newestRow(instance), 0)
 		},
 		Confirm:  a.confirmWrites,
+		Activity: a.activity,
 		Webhooks: a.webhooks(store),
 		Collect:  a.appLogs.Add,
 		CaughtUp: a.cluster.Consensus.Clock.WhenSynced(),

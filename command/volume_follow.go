@@ -165,7 +165,7 @@ func (h *handovers) unreadyApps(ctx context.Context, volumes []*copiespb.Volume)
 			isWrittenThere := func(v *copiespb.Volume) bool { return v.GetWriter() == i.GetMachine() }
 			onWriter := slices.ContainsFunc(volumes, isWrittenThere)
 			attached := i.GetState() == deploymentpb.InstanceState_INSTANCE_STATE_ATTACHED
-			ready := attached && i.GetPhase() == deploymentpb.Phase_PHASE_READY
+			ready := attached && i.GetPhase().Available()
 			return ready && onWriter && i.GetDeploymentId() == a.GetDeployment().GetId()
 		}
 		if a.GetDeployment().GetEntrypoint() && !slices.ContainsFunc(reply.GetInstances(), isReady) {

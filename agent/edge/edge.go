@@ -68,6 +68,8 @@ type Config struct {
 
 	// Webhooks answers requests below WebhookPath, whatever their host. If it is nil, apps get these requests.
 	Webhooks http.Handler
+	// Activity may be nil if no app sleeps.
+	Activity Activity
 	// Collect is accesslog.Log.Collect.
 	Collect func(deploymentID, instanceID string, lines ...*logspb.Line)
 

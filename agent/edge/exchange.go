@@ -27,6 +27,7 @@ type exchange struct {
 	host     string   // the request's host, followed by the path if the path has a route of its own
 	route    *route   // the newest route of host
 	backend  *backend // the backend that has the request, or nil
+	using    string   // the ID of the deployment that the request keeps awake, or ""
 	answer   answer
 	failure  string // why no app has answered
 	sending  sending
@@ -114,7 +115,8 @@ func idempotent(r *http.Request) bool {
 	return r.Header.Get("Idempotency-Key") != ""
 }
 
-// choose finds a backend for the request. If none is ready, or while volumes change their writer, it waits.
+// choose finds a backend for the request. It waits if none is ready, while the app wakes, and while volumes change
+// their writer.
 func (x *exchange) choose(ctx context.Context, method string) error {
 	failed := x.backend
 	x.leave()
@@ -123,7 +125,8 @@ func (x *exchange) choose(ctx context.Context, method string) error {
 		if p := x.follow(r); p != nil {
 			return p
 		}
-		if hold := x.holdTime(r, method); hold > 0 {
+		r, waking := x.use(r)
+		if hold := max(waking, x.holdTime(r, method)); hold > 0 {
 			if err := x.wait(ctx, r, hold); err != nil {
 				return err
 			}

@@ -109,6 +109,7 @@ func (p *Ports) pass(ctx context.Context, l *portListener, client *portClient) (
 	defer release()
 
 	defer x.leave()
+	defer x.endUse()
 	app, err := p.connect(ctx, x, admits)
 	if errors.Is(err, errNotAllowed) {
 		return notAllowed

@@ -64,6 +64,7 @@ func (x *exchange) end(r *http.Request) {
 		instance = x.backend.id
 	}
 	x.leave()
+	x.endUse()
 	if x.route.app != nil {
 		x.route.app.metrics.observe(&x.answer, x.failure)
 	}

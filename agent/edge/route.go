@@ -30,6 +30,7 @@ type route struct {
 	private  bool                  // clients need a ticket
 	changed  *state.WatchSet       // fires when the route may be outdated
 	port     *portTarget           // nil unless this is the route of a TCP port
+	sleeper  *sleeper              // nil if the deployment never sleeps
 
 	volumes       volumes           // of the app's workspace, from the same view of the state as backends
 	boots         map[string]string // the boot IDs of their writers, by machine
@@ -134,11 +135,12 @@ func (e *Edge) addBackends(r *route, tx *state.Tx, d *deploymentpb.Deployment) {
 	r.volumes = volumesOf(tx, d.GetApp())
 	r.boots = r.volumes.boots(tx)
 	r.changingSince = r.volumes.changingSince()
+	r.sleeper = e.sleeperOf(tx, d, r.volumes)
 	instances := tx.InstancesOfDeployment(d.GetId())
 	// Each report of a machine outdates a route that has read the machine, so most routes do not read it.
 	hasSurplus := len(instances) > int(d.GetInstances())
 	for _, instance := range instances {
-		if r.volumes.depose(instance.GetMachine()) {
+		if r.volumes.depose(instance.GetMachine()) || !d.IsAwake() || !instance.HasWoken(d) {
 			continue
 		}
 		if ready(instance) && !(hasSurplus && tx.Replaced(instance)) {

@@ -68,6 +68,9 @@ func newDeployment(ctx context.Context, req *deploymentpb.CreateDeploymentReques
 	if err := checkDemands(req.GetDemands()); err != nil {
 		return nil, err
 	}
+	if err := checkSleep(req.GetSleepSpec()); err != nil {
+		return nil, err
+	}
 	if err := checkPorts(req); err != nil {
 		return nil, err
 	}
@@ -96,6 +99,7 @@ func newDeployment(ctx context.Context, req *deploymentpb.CreateDeploymentReques
 		Demands:    req.GetDemands(),
 		Ports:      req.GetPorts(),
 		Uses:       req.GetUses(),
+		SleepSpec:  req.GetSleepSpec(),
 	}
 	if err := addLifecycle(deployment, req); err != nil {
 		return nil, err

@@ -169,6 +169,7 @@ func appStatus(tx *state.Tx, ref *apppb.Ref) *deploymentpb.AppStatus {
 	status.Machines = machinesOf(status.GetDeployment(), instances)
 	status.Volumes = volumesOf(tx, status.GetDeployment())
 	summarize(status, instances)
+	addSleep(tx, status)
 	if status.GetDeployment() == nil {
 		status.Summary = notDeployed(status.GetBuild(), tx.Deployments(ref, true, 1))
 	}
@@ -301,6 +302,7 @@ func instanceText(deployment *deploymentpb.Deployment, instances []*deploymentpb
 		deploymentpb.Phase_PHASE_STARTING,
 		deploymentpb.Phase_PHASE_UNREADY,
 		deploymentpb.Phase_PHASE_RESTARTING,
+		deploymentpb.Phase_PHASE_ASLEEP,
 	}
 	for _, phase := range otherPhases {
 		if n := phases[phase]; n > 0 {

@@ -45,6 +45,8 @@ type Config struct {
 	Peer func(nodeID string) (grpc.ClientConnInterface, error)
 	// Connect connects to a port of an instance, see package tunnel.
 	Connect func(ctx context.Context, instance *deploymentpb.Instance, port uint32) (net.Conn, error)
+	// Hold is activity.Tracker.Hold. If it is nil, sessions wake no app.
+	Hold func(ctx context.Context, instance *deploymentpb.Instance) (release func())
 	// Now is the cluster's time. Default: time.Now.
 	Now func() time.Time
 }
@@ -216,13 +218,14 @@ func (s *Service) start(ctx context.Context, open *execpb.Open, client *callerSt
 		return errs.New(errs.Conflict,
 			"exec: there is a record of a session %s already: use another id", open.GetSessionId())
 	}
-	bounded, cancel := context.WithTimeout(ctx, moveWait)
-	defer cancel()
 	tried := map[*deploymentpb.Instance]bool{}
 	row, err := choose(tx, open, tried)
 	if err != nil {
 		return err
 	}
+	row = s.keepAwake(ctx, row)
+	bounded, cancel := context.WithTimeout(ctx, moveWait)
+	defer cancel()
 	for {
 		failed := s.runAtHome(ctx, row, open, client, answerWait)
 		if !canRetry(ctx, client, failed) {

@@ -69,6 +69,7 @@ func (s *Service) connect(stream execpb.Exec_ForwardServer, open *execpb.Forward
 		return nil, "", err
 	}
 	noteInstance(ctx, row)
+	row = s.keepAwake(ctx, row)
 	if home := s.home(row); home != row.GetNodeId() {
 		row = proto.CloneOf(row)
 		row.NodeId = home

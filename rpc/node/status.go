@@ -36,6 +36,7 @@ type Local struct {
 	Authority func() *clusterpb.NodeAuthority
 	Visited   func() bool // see nodepb.StatusResponse
 	Vitals    func() *nodepb.Vitals
+	UnusedFor func(context.Context, *nodepb.UseRequest) ([]int64, error)
 	Logs      func() *clusterpb.LogStatus // may be nil
 }
 
@@ -76,7 +77,11 @@ func (l Local) Status() *nodepb.StatusResponse {
 }
 
 // Status describes this node.
-func (s *Service) Status(_ context.Context, req *nodepb.StatusRequest) (*nodepb.StatusResponse, error) {
+func (s *Service) Status(ctx context.Context, req *nodepb.StatusRequest) (*nodepb.StatusResponse, error) {
+	if req.GetUse() != nil {
+		unused, err := s.cfg.Local.UnusedFor(ctx, req.GetUse())
+		return &nodepb.StatusResponse{UnusedFor: unused}, err
+	}
 	status := s.cfg.Local.Status()
 	if req.GetVitals() {
 		status.Vitals = s.cfg.Local.Vitals()

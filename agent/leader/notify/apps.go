@@ -22,6 +22,7 @@ const (
 // restarts tracks the restarts of the app in one instance.
 type restarts struct {
 	starts uint32      // the instance's child_starts at the last scan
+	wakes  uint32      // how many of those starts have followed a sleep
 	times  []time.Time // when the latest restarts were noticed
 }
 
@@ -66,6 +67,11 @@ func countReady(instances []*deploymentpb.Instance) (n int) {
 	return n
 }
 
+// sleeps reports whether a deployment is asleep, and has an instance that can be woken.
+func sleeps(d *deploymentpb.Deployment, instances []*deploymentpb.Instance) bool {
+	return d.IsAsleep() && slices.ContainsFunc(instances, attached)
+}
+
 // serving returns a sentence about what still works of an app, or of a project.
 func (s *scan) serving(ref *apppb.Ref) string {
 	if ref.GetApp() == "" {
@@ -77,6 +83,8 @@ func (s *scan) serving(ref *apppb.Ref) string {
 		return "No version is released."
 	case !d.GetEntrypoint():
 		return fmt.Sprintf("v%d is released.", d.GetSequence())
+	case sleeps(d, s.tx.InstancesOfDeployment(d.GetId())):
+		return fmt.Sprintf("v%d is released, and asleep.", d.GetSequence())
 	}
 	ready := countReady(s.tx.InstancesOfDeployment(d.GetId()))
 	wanted := amount.Count(d.GetInstances(), "instance")
@@ -108,7 +116,7 @@ func (s *scan) checkDown(d *deploymentpb.Deployment, instances []*deploymentpb.I
 	ref := d.GetApp()
 	key := appKey(notifypb.TypeApp, ref, "down")
 	switch {
-	case countReady(instances) > 0:
+	case countReady(instances) > 0, sleeps(d, instances):
 		s.reportHealthy(key, appName(ref)+" is up again", s.serving(ref))
 		return
 	case s.tx.Site(ref).Status().GetMaintenanceSince() != nil:
@@ -119,6 +127,9 @@ func (s *scan) checkDown(d *deploymentpb.Deployment, instances []*deploymentpb.I
 	newest := s.tx.Deployments(ref, false, 1)[0]
 	if newest.GetStatus() == deploymentpb.Status_STATUS_RUNNING {
 		hold = slowGrace // A deployment is in progress, and may have stopped the app for its successor.
+	}
+	if s.tx.StartsAfterSleep(d) {
+		hold = slowGrace // Its instances have their time to start.
 	}
 	s.reportSymptom(awaitedBy("app", ref), hold, &notifypb.Event{
 		Key:    key,
@@ -153,16 +164,24 @@ func whyNotReady(instances []*deploymentpb.Instance) string {
 	return which + " is " + i.GetPhase().Text()
 }
 
-// countRestarts adds an instance's restarts since the last scan, except for a restart that was granted.
+// countRestarts adds an instance's restarts since the last scan, except for a restart that was granted, and for
+// starts after sleep.
 func (s *scan) countRestarts(i *deploymentpb.Instance) restarts {
 	r, known := s.restarts[i.GetId()]
 	before := max(r.starts, 1) // The first start is no restart.
+	wakes := r.wakes
+	if i.GetChildPid() != 0 && i.GetPhase() != deploymentpb.Phase_PHASE_ASLEEP {
+		wakes = max(wakes, i.GetSleeps())
+	} else if i.GetSleeps() > 0 {
+		wakes = max(wakes, i.GetSleeps()-1) // No start may have followed the last sleep yet.
+	}
 	if known && i.GetChildStarts() > before {
 		added := i.GetChildStarts() - before
 		granted := i.GetRestartGrant().GetStarts()
 		if granted >= before && granted < i.GetChildStarts() {
 			added--
 		}
+		added -= min(added, wakes-r.wakes)
 		for range min(added, manyRestarts) {
 			r.times = append(r.times, s.now)
 		}
@@ -170,6 +189,7 @@ func (s *scan) countRestarts(i *deploymentpb.Instance) restarts {
 	latest := r.times[max(len(r.times)-manyRestarts, 0):]
 	r.times = slices.DeleteFunc(latest, func(t time.Time) bool { return s.now.Sub(t) > restartWindow })
 	r.starts = i.GetChildStarts()
+	r.wakes = wakes
 	return r
 }
 

@@ -182,7 +182,7 @@ func (w *world) instance(app string, change func(*deploymentpb.Instance)) {
 	old := w.Store.Read().Instance(app)
 	i := &deploymentpb.Instance{
 		Id: app, DeploymentId: app, NodeId: w.NodeID, NodeBoot: w.BootID, Generation: old.GetGeneration() + 1,
-		Phase: deploymentpb.Phase_PHASE_READY, ChildStarts: old.GetChildStarts(), Machine: w.machine,
+		Phase: deploymentpb.Phase_PHASE_READY, ChildStarts: old.GetChildStarts(), Sleeps: old.GetSleeps(), Machine: w.machine,
 	}
 	change(i)
 	w.Do(&commandpb.Command_InstanceAttach{InstanceAttach: &commandpb.InstanceAttach{Instance: i}})

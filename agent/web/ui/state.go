@@ -23,9 +23,11 @@ func appState(a *deploymentpb.AppStatus) state {
 	switch {
 	case deployment == nil:
 		return inactive(a.GetSummary())
+	case a.GetAsleep() && a.GetHealthy() && a.GetSite().GetMaintenanceSince() == nil:
+		return inactive(a.GetSummary())
 	case a.GetHealthy() && a.GetSite().GetMaintenanceSince() == nil:
 		return usual(a.GetSummary())
-	case deployment.GetStatus() == deploymentpb.Status_STATUS_RUNNING:
+	case deployment.GetStatus() == deploymentpb.Status_STATUS_RUNNING, a.GetWaking():
 		return busy(a.GetSummary())
 	case deployment.GetStatus() == deploymentpb.Status_STATUS_FAILED, a.GetConnected() == 0:
 		return failure(a.GetSummary())
@@ -73,6 +75,8 @@ func instanceState(i *deploymentpb.Instance) state {
 	switch i.GetPhase() {
 	case deploymentpb.Phase_PHASE_READY:
 		return usual("Ready")
+	case deploymentpb.Phase_PHASE_ASLEEP:
+		return inactive("Asleep")
 	case deploymentpb.Phase_PHASE_UNREADY:
 		return failure("Not ready: " + i.GetPhaseReason())
 	case deploymentpb.Phase_PHASE_RESTARTING:

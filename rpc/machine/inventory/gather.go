@@ -209,7 +209,7 @@ func (g *gatherer) addInstance(app *App, i *deploymentpb.Instance, serving bool)
 	app.Instances = append(app.Instances, Instance{
 		ID:      i.GetId(),
 		Machine: machine,
-		Serves:  serving && phase == deploymentpb.Phase_PHASE_READY,
+		Serves:  serving && phase.Available(),
 		Fails:   serving && (phase == deploymentpb.Phase_PHASE_UNREADY || phase == deploymentpb.Phase_PHASE_RESTARTING),
 	})
 }

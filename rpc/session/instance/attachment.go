@@ -38,6 +38,8 @@ type attachment struct {
 
 	stopping bool // the entrypoint is about to stop its child; guarded by Registry.mu
 
+	knowsSleep bool // the instance came asleep, or was sent an order about sleep; guarded by group.mu
+
 	checks checks
 	have   configVersion // the configuration that the instance has or was sent; guarded by group.mu
 }
@@ -191,6 +193,7 @@ func (r *Registry) admit(a *attachment, hello *entrypointpb.Hello, d *deployment
 	a.row = r.newRow(hello, d, known)
 	r.recordAttach(a.row)
 	a.network = hello.GetNetwork()
+	a.knowsSleep = hello.GetChild().GetAsleep()
 	a.checks.service = d.GetService()
 	a.checks.listening = hello.GetChild().GetListening()
 	r.restartChecks(a)

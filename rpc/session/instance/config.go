@@ -33,9 +33,10 @@ type group struct {
 
 	mu      sync.Mutex // taken after Registry.mu if both are needed
 	members map[*attachment]struct{}
-	current *encodedConfig     // the last configuration that could be built; nil if there is none
-	network string             // the network of the members; empty if they are in none
-	names   *entrypointpb.Down // the names that were sent last; nil until a member needs them
+	current *encodedConfig      // the last configuration that could be built; nil if there is none
+	network string              // the network of the members; empty if they are in none
+	names   *entrypointpb.Down  // the names that were sent last; nil until a member needs them
+	sleep   *entrypointpb.Sleep // the newest order; nil until there is one
 
 	// What current was built from.
 	vars     []*configpb.Variable
@@ -97,6 +98,7 @@ func (r *Registry) join(a *attachment, app *apppb.Ref) {
 	r.mu.Unlock()
 	g.members[a] = struct{}{}
 	g.joinNames(a)
+	g.joinSleep(a)
 	// The files of a database's members also depend on the version of the node protocol, which cannot be watched. They
 	// must be current when a member starts.
 	tx := r.cfg.Node.Store.Read()
@@ -127,15 +129,17 @@ func (r *Registry) unsubscribe(a *attachment) {
 	}
 }
 
-// watch sends every change of the configuration to the members.
+// watch sends every change of the configuration and of sleep to the members.
 func (g *group) watch(ctx context.Context) {
 	for {
 		changes := state.NewWatchSet()
-		tx := g.registry.cfg.Node.Store.Read().Watch(changes)
 		g.mu.Lock()
+		tx := g.registry.cfg.Node.Store.Read().Watch(changes)
 		g.refresh(tx)
+		recheck := g.refreshSleep(tx)
 		g.mu.Unlock()
-		if changes.Wait(ctx) != nil {
+		changes.WaitTimeout(ctx, recheck)
+		if ctx.Err() != nil {
 			return
 		}
 	}

@@ -46,6 +46,7 @@ type Config struct {
 	Drain func(ctx context.Context, instance *deploymentpb.Instance, stopping bool)
 	// Collect gets each new log line, and must not block. It may be nil.
 	Collect func(deploymentID, instanceID string, lines ...*logspb.Line)
+	Quorum  Quorum
 
 	// SpareInstances are how many instances of a deployment may be attached here in addition to four times
 	// the number that it declares. Default: 1,000.

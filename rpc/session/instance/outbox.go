@@ -10,13 +10,14 @@ import (
 const maxQueued = 1024
 
 // outbox holds what waits to be sent to an instance. Only the newest
-// names, configuration and restart grant wait, and never more than one pong.
+// names, configuration, restart grant and order about sleep wait, and never more than one pong.
 type outbox struct {
 	attach.Sender[entrypointpb.Down]
 	queue   []*entrypointpb.Down // welcome, exec, move: in order
 	config  *entrypointpb.Down
 	names   *entrypointpb.Down
 	restart *entrypointpb.Down
+	sleep   *entrypointpb.Down
 	pong    bool
 	ready   bool // the instance was offered its configuration, so commands may run in it
 }
@@ -38,13 +39,15 @@ func (o *outbox) setNames(message *entrypointpb.Down) { o.Update(func() { o.name
 
 func (o *outbox) setRestart(message *entrypointpb.Down) { o.Update(func() { o.restart = message }) }
 
+func (o *outbox) setSleep(message *entrypointpb.Down) { o.Update(func() { o.sleep = message }) }
+
 func (o *outbox) setReady() { o.Update(func() { o.ready = true }) }
 
 func (o *outbox) setPong() { o.Update(func() { o.pong = true }) }
 
 // next returns the next message to send. An exec session and a restart must use the newest
 // configuration, so both come after it. The app starts as soon as the first configuration
-// arrives, so the names come before it.
+// arrives, so the names and an order to sleep come before it. An order to wake comes after it.
 func (o *outbox) next() (message *entrypointpb.Down) {
 	queued := len(o.queue) > 0
 	execIsNext := queued && o.queue[0].GetExec() != nil
@@ -52,6 +55,8 @@ func (o *outbox) next() (message *entrypointpb.Down) {
 	switch {
 	case o.names != nil && !welcomeIsNext:
 		message, o.names = o.names, nil
+	case o.sleep != nil && !welcomeIsNext && (o.sleep.GetSleep().GetAsleep() || o.config == nil && o.ready):
+		message, o.sleep = o.sleep, nil
 	case o.config != nil && (!queued || execIsNext):
 		message, o.config = o.config, nil
 	case queued && (!execIsNext || o.ready):

@@ -42,10 +42,13 @@ func phaseOf(child *entrypointpb.ChildState, before *deploymentpb.Instance) (dep
 	exited := fmt.Sprintf("exited with code %d", child.GetExitCode())
 	sameChild := child.GetPid() == before.GetChildPid() && child.GetStarts() == before.GetChildStarts()
 	switch {
+	case child.GetAsleep():
+		return deploymentpb.Phase_PHASE_ASLEEP, ""
 	case child.GetRestarting():
 		return deploymentpb.Phase_PHASE_RESTARTING, exited
 	case child.GetExited():
 		return deploymentpb.Phase_PHASE_UNSPECIFIED, exited
+	case before.GetPhase() == deploymentpb.Phase_PHASE_ASLEEP:
 	case sameChild && before.GetPhase() != deploymentpb.Phase_PHASE_UNSPECIFIED:
 		return before.GetPhase(), before.GetPhaseReason()
 	}
@@ -162,7 +165,8 @@ func (r *Registry) probe(a *attachment, starts uint32) {
 // isCurrentChild reports whether the attachment is still the instance's stream, and the child that starts
 // identifies still runs. The caller holds mu.
 func (r *Registry) isCurrentChild(a *attachment, starts uint32) bool {
-	return r.streams.Get(a.inst.id) == a && a.row.GetChildPid() != 0 && a.row.GetChildStarts() == starts
+	runs := a.row.GetChildPid() != 0 && a.row.GetPhase() != deploymentpb.Phase_PHASE_ASLEEP
+	return r.streams.Get(a.inst.id) == a && runs && a.row.GetChildStarts() == starts
 }
 
 // applyCheckResult handles the result of a check. A check that could not be made changes nothing. The

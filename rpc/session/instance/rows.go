@@ -31,6 +31,7 @@ func (r *Registry) newRow(
 		Build:              hello.GetBuild(),
 		Network:            hello.GetNetwork(),
 		Address:            hello.GetAddress(),
+		CanSleep:           hello.GetCanSleep(),
 	}
 	setChild(row, hello.GetChild(), before)
 	return row
@@ -47,6 +48,8 @@ func setChild(row *deploymentpb.Instance, child *entrypointpb.ChildState, before
 	row.Phase, row.PhaseReason = phaseOf(child, before)
 	row.ChildConfig = child.GetConfigHash()
 	row.RestartWanted = child.GetRestartWanted()
+	row.EndedNap = child.GetEndedNap()
+	row.Sleeps = child.GetSleeps()
 }
 
 // updateRow changes the attachment's row, unless a newer stream has replaced the attachment. The
@@ -75,6 +78,8 @@ func (r *Registry) updateRow(a *attachment, change func(*deploymentpb.Instance))
 		PhaseReason:   row.GetPhaseReason(),
 		Port:          row.GetPort(),
 		LastExitCode:  row.GetLastExitCode(),
+		EndedNap:      row.GetEndedNap(),
+		Sleeps:        row.GetSleeps(),
 	}
 	cmd := &commandpb.Command{Kind: &commandpb.Command_InstanceUpdate{InstanceUpdate: update}}
 	r.recorder.Add(row.GetId(), cmd, func(err error) { r.recorded(row, err) })
@@ -143,7 +148,7 @@ func (r *Registry) repairRow(a *attachment) bool {
 
 func sameRow(a, b *deploymentpb.Instance) bool {
 	return a.GetNodeId() == b.GetNodeId() && a.GetNodeBoot() == b.GetNodeBoot() &&
-		a.GetGeneration() == b.GetGeneration() && a.GetState() == b.GetState() &&
+		a.GetGeneration() == b.GetGeneration() && a.GetState() == b.GetState() && a.GetEndedNap() == b.GetEndedNap() &&
 		a.GetChildPid() == b.GetChildPid() && a.GetChildStarts() == b.GetChildStarts() &&
 		a.GetPhase() == b.GetPhase() && a.GetPhaseReason() == b.GetPhaseReason() && a.GetPort() == b.GetPort() &&
 		bytes.Equal(a.GetChildConfig(), b.GetChildConfig()) && bytes.Equal(a.GetRestartWanted(), b.GetRestartWanted())
