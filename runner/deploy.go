@@ -154,6 +154,7 @@ func (s *deployStage) deployArtifact(
 		Lifetime:    s.app.Lifetime(),
 		RestartWith: s.app.RestartWith,
 		Uses:        s.project.Uses(s.app),
+		SleepSpec:   sleepRecord(s.app, plan),
 	}
 	if plan.HostBound {
 		create.Host = s.config.Host

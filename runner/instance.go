@@ -56,7 +56,7 @@ func fromRows(rows []*deploymentpb.Instance, wasReady map[string]bool) []instanc
 				i.failure = "is not ready: " + row.GetPhaseReason()
 			}
 			// The entrypoint restarts the app itself. Each start has ended, unless the app runs now.
-			exits = int(row.GetChildStarts())
+			exits = int(row.GetChildStarts()) - int(row.GetSleeps())
 			if row.GetChildPid() != 0 {
 				exits--
 			}

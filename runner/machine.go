@@ -41,7 +41,7 @@ func (s machineStage) Ready(ctx context.Context, deployment string) (map[string]
 	ready := map[string]int{}
 	for _, i := range instances {
 		attached := i.GetState() == deploymentpb.InstanceState_INSTANCE_STATE_ATTACHED
-		if attached && i.GetPhase() == deploymentpb.Phase_PHASE_READY && !i.GetAskedToEnd() {
+		if attached && i.GetPhase().Available() && !i.GetAskedToEnd() {
 			ready[i.GetMachine()]++
 		}
 	}

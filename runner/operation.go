@@ -71,6 +71,7 @@ func (o *operation) run(ctx context.Context) error {
 	if o.config.Local {
 		ctx = plugin.WithLocal(ctx)
 	}
+	awaitWoken(ctx, o)
 	switch o.spec.GetOperation() {
 	case jobpb.Operation_OPERATION_NOOP:
 		return nil

@@ -36,7 +36,7 @@ func checkLifetime(req *plugin.DeployRequest, plan *plugin.Plan) error {
 }
 
 // adaptToServers handles a deployment that servers before release 0.3 have recorded without its lifetime and backends.
-// Only a task is refused, because the other apps of Compose files have run on such servers before.
+// Only tasks and sleep are refused, because the other apps of Compose files have run on such servers before.
 func (s *deployStage) adaptToServers(req *plugin.DeployRequest, d *deploymentpb.Deployment) error {
 	const reason = `release 0.3 on all servers: see "waypoint operator upgrade check"`
 	if s.app.Task && !d.IsTask() {
@@ -45,6 +45,9 @@ func (s *deployStage) adaptToServers(req *plugin.DeployRequest, d *deploymentpb.
 	if s.app.MayExit && !d.MayEnd() {
 		s.printf("Warning: may_exit has no effect, because it needs %s\n", reason)
 		req.Lifetime = plugin.KeepsRunning
+	}
+	if s.app.Idle != nil && d.GetSleepSpec() == nil {
+		return errs.New(errs.Unimplemented, "idle needs %s", reason)
 	}
 	if len(d.GetBackends()) < len(s.app.RestartWith) {
 		s.printf("Warning: restart_with has no effect, because it needs %s\n", reason)

@@ -54,6 +54,9 @@ func (s *deployStage) unchanged(ctx context.Context, record *deploymentpb.Artifa
 	if err != nil || plan.Instances != int(d.GetInstances()) || !bytes.Equal(plan.Data, d.GetData()) {
 		return nil
 	}
+	if !sameSleep(d, s.app, plan) {
+		return nil
+	}
 	comparer, ok := platform.(plugin.Comparer)
 	if !ok {
 		return nil

@@ -165,6 +165,8 @@ type Plan struct {
 	PublishesUDP bool
 	// HonorsLifetime says that the platform does what DeployRequest.Lifetime says. It is then a StatusReporter.
 	HonorsLifetime bool
+	// SleepObstacle says why the entrypoint must not stop an idle app on this platform. It is empty if it may.
+	SleepObstacle string
 }
 
 // Entrypoint is the configuration of the entrypoint of an instance.

@@ -140,6 +140,10 @@ type partsBlock struct {
 	// addresses. There are none by default.
 	RestartWith      []string  `hcl:"restart_with,optional"`
 	RestartWithRange hcl.Range `hcl:"restart_with,attr_value_range"`
+	// Idle is the duration without use after which the app [sleeps](../guides/sleep.md) until its next request, such as
+	// `"30m"`. The default is `"never"`.
+	Idle      string    `hcl:"idle,optional"`
+	IdleRange hcl.Range `hcl:"idle,attr_value_range"`
 
 	URL    *urlBlock    `hcl:"url,block"`
 	Health *healthBlock `hcl:"health,block"`

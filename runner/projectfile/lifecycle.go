@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/hashicorp/hcl/v2"
+	"google.golang.org/protobuf/types/known/durationpb"
 
 	"waypoint/api/deploymentpb"
 	"waypoint/internal/hclfile"
@@ -23,6 +24,8 @@ type Lifecycle struct {
 	Dependencies []Dependency
 	// RestartWith has the sorted names of the apps after whose moves this app is restarted.
 	RestartWith []string
+	// Idle is the time without use after which the app sleeps, or nil.
+	Idle *durationpb.Duration
 
 	restartWithAt hcl.Range
 }
@@ -74,7 +77,13 @@ func (l *Lifecycle) applyLifecycle(parts *partsBlock, scope *hcl.EvalContext) hc
 		l.RestartWith = slices.Compact(l.RestartWith)
 		l.restartWithAt = parts.RestartWithRange
 	}
-	diags := l.setDependencies(parts.DependsOn, false, scope)
+	var diags hcl.Diagnostics
+	if parts.Idle == "never" {
+		l.Idle = nil
+	} else if parts.Idle != "" {
+		l.Idle, diags = duration("idle", parts.Idle, parts.IdleRange)
+	}
+	diags = append(diags, l.setDependencies(parts.DependsOn, false, scope)...)
 	return append(diags, l.setDependencies(parts.OptionalDependsOn, true, scope)...)
 }
 
@@ -115,6 +124,8 @@ func (a *App) finishLifecycle(at hcl.Range) hcl.Diagnostics {
 			"Remove disable_entrypoint, or task and may_exit.")
 	refuseIf(a.NoEntrypoint && len(a.RestartWith) > 0, "Restart without the entrypoint",
 		"The entrypoint restarts the app. Remove disable_entrypoint, or restart_with.")
+	refuseIf(a.NoEntrypoint && a.Idle != nil, "Sleep without the entrypoint",
+		"The entrypoint stops and starts an app that sleeps. Remove disable_entrypoint, or idle.")
 	refuseIf(len(a.RestartWith) > MaxRestartWith, "Too many apps",
 		fmt.Sprintf("restart_with can name at most %d apps.", MaxRestartWith))
 	if !a.Task {
@@ -122,6 +133,7 @@ func (a *App) finishLifecycle(at hcl.Range) hcl.Diagnostics {
 	}
 	const invalid = "Invalid task"
 	refuseIf(a.Deploy == nil, invalid, "A task needs a deploy block, which says how its command is run.")
+	refuseIf(a.Idle != nil, invalid, "A task ends by itself, so it cannot sleep. Remove idle.")
 	refuseIf(a.MayExit, invalid, "A task must exit, so it cannot have may_exit. Remove one of the two.")
 	refuseIf(a.Service.GetPort() != 0 || len(a.Ports) > 0, invalid, "A task takes no requests. Remove its ports.")
 	refuseIf(a.Service.GetHealth() != nil, invalid,

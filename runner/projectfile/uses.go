@@ -13,7 +13,7 @@ import (
 const maxUses = 64
 
 // Uses returns the sorted names of the other apps and the databases that an app depends on, or that are hosts in its
-// variables and files. It is a guess for display, because an app can also learn of a host in other ways.
+// variables and files. It is a guess, because an app can also learn of a host in other ways.
 func (p *Project) Uses(app *App) []string {
 	named := app.hosts()
 	for _, d := range slices.Concat(app.Dependencies, app.backends()) {

@@ -72,6 +72,7 @@ func (o options) benchmarks() []benchmark {
 		{name: urlName, run: o.inTurns(rounds, measureURL)},
 		{name: "burst", run: measureBurst},
 		{name: "release", run: measureRelease, long: true},
+		{name: sleepName, run: measureSleep, long: true},
 		{name: "visitor", run: measureVisitor, long: true},
 		{name: dockerName, run: measureDocker, long: true},
 		{name: dataName, run: o.measureData, long: true},
@@ -118,7 +119,8 @@ func main() {
 	if slices.Contains(flag.Args(), dataName) {
 		os.Exit(machines.Main(run))
 	}
-	if flag.NArg() == 0 || slices.Contains(flag.Args(), urlName) || slices.Contains(flag.Args(), dockerName) {
+	needsEngine := func(name string) bool { return name == urlName || name == dockerName || name == sleepName }
+	if flag.NArg() == 0 || slices.ContainsFunc(flag.Args(), needsEngine) {
 		os.Exit(dockerd.Main(run))
 	}
 	os.Exit(run())
@@ -164,7 +166,7 @@ func (o options) choose(names []string) ([]benchmark, error) {
 	if len(names) == 0 {
 		return slices.DeleteFunc(all, func(b benchmark) bool { return b.long }), nil
 	}
-	engines := slices.DeleteFunc([]string{dataName, dockerName, urlName}, func(name string) bool {
+	engines := slices.DeleteFunc([]string{dataName, dockerName, urlName, sleepName}, func(name string) bool {
 		return !slices.Contains(names, name)
 	})
 	if len(engines) > 1 {

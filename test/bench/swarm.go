@@ -51,6 +51,19 @@ const swarmApp = `app %q {
 // gets the IP address of "web", and finds the certificate in the cluster's WorkDir.
 func inSwarm(
 	ctx context.Context, shared *harness.Cluster, measure func(c *harness.Cluster, app string) ([]row, error),
+) ([]row, error) {
+	return withSwarm(ctx, shared, func(c *harness.Cluster) ([]row, error) {
+		app, err := deployServices(ctx, c)
+		if err != nil {
+			return nil, err
+		}
+		return measure(c, app)
+	})
+}
+
+// withSwarm measures on three new nodes, with a runner whose engine is a swarm. The cluster's WorkDir is empty.
+func withSwarm(
+	ctx context.Context, shared *harness.Cluster, measure func(*harness.Cluster) ([]row, error),
 ) (rows []row, err error) {
 	if _, err := dockerd.Dir(); err != nil {
 		return nil, err // The swarm and the addresses must not be made on the real machine.
@@ -85,11 +98,7 @@ func inSwarm(
 	}
 	defer stopRunner()
 	defer func() { _, _ = c.Run(context.WithoutCancel(ctx), "destroy", "-auto-approve") }() // the nodes end next
-	app, err := deployServices(ctx, c)
-	if err != nil {
-		return nil, err
-	}
-	return measure(c, app)
+	return measure(c)
 }
 
 // deployServices deploys the two apps, and returns the IP address of "web".

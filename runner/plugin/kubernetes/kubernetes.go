@@ -64,7 +64,13 @@ func (Platform) Plan(ctx context.Context, req *plugin.DeployRequest) (*plugin.Pl
 	if err != nil {
 		return nil, errs.New(errs.Internal, "encode the deployment's data: %w", err)
 	}
-	return &plugin.Plan{Instances: *l.body.Replicas, Entrypoint: l.entrypoint, Data: encoded}, nil
+	plan := &plugin.Plan{Instances: *l.body.Replicas, Entrypoint: l.entrypoint, Data: encoded}
+	for _, container := range l.containers {
+		if container.ProbePath != "" {
+			plan.SleepObstacle = "Kubernetes would restart it because of probe_path"
+		}
+	}
+	return plan, nil
 }
 
 // Deploy implements plugin.Platform. The Secret is created first, because the pods need it. Afterward it gets the
