@@ -20,13 +20,14 @@ import (
 
 // configScope holds the flags that select the scope of a variable.
 type configScope struct {
-	global bool
-	scope  *cli.Scope
+	global, onlyPreviews bool
+	scope                *cli.Scope
 }
 
 func configScopeFlags(f *cli.Flags) *configScope {
 	c := &configScope{}
 	f.Bool(&c.global, "global", "for all apps of all projects")
+	f.Bool(&c.onlyPreviews, "only-previews", "for all previews, and no other workspace")
 	c.scope = cli.ScopeFlags(f, "for this `app` only", "for this `workspace` only; default: all workspaces")
 	return c
 }
@@ -37,6 +38,26 @@ project) and -app (one app). The default is the project of this directory, or it
 value set for an app overrides the config block of the project file.`
 
 func (c *configScope) resolve(env *cli.Env) (*configpb.Scope, error) {
+	scope, err := c.find(env)
+	if err != nil {
+		return nil, err
+	}
+	return c.narrow(scope)
+}
+
+// narrow applies -only-previews to a scope.
+func (c *configScope) narrow(scope *configpb.Scope) (*configpb.Scope, error) {
+	if !c.onlyPreviews {
+		return scope, nil
+	}
+	if c.scope.Workspace != "" {
+		return nil, cli.Usagef("-only-previews cannot be combined with -workspace")
+	}
+	scope.Workspace = configpb.AllPreviews
+	return scope, nil
+}
+
+func (c *configScope) find(env *cli.Env) (*configpb.Scope, error) {
 	if c.global {
 		if c.scope.Project != "" || c.scope.App != "" {
 			return nil, cli.Usagef("-global cannot be combined with -project or -app")
@@ -77,6 +98,8 @@ func configSetCommand() *cli.Command {
 	scope := configScopeFlags(f)
 	target := configFileFlags(f)
 	files := envFileFlags(f)
+	var previews bool
+	f.Bool(&previews, "previews", "previews get the values too")
 	ifVersion := ifVersionFlag(f)
 	conn := cli.CallFlags(f)
 	return &cli.Command{
@@ -89,9 +112,11 @@ NAME=@FILE reads the value from a file and NAME=@- from standard input, without 
 of Windows and one trailing newline. NAME=@@x sets the text "@x". With -file, the instances write the unmodified
 value to a file instead of setting an environment variable. To undo that, set the variable again without -file.
 
-` + envFileHelp + "\n\n" + scopeHelp,
+` + configPreviewsHelp + "\n\n" + envFileHelp + "\n\n" + scopeHelp,
 		Examples: `waypoint config set GREETING=hello DEBUG=1
 			waypoint config set -env-file=.env
+			waypoint config set -previews LOG_LEVEL=info
+			waypoint config set -only-previews STRIPE_KEY=@test-key.txt
 			waypoint config set -app=web -workspace=staging DATABASE_URL=@url.txt
 			waypoint config set -file=/etc/app/key.pem -mode=0640 -owner=app:app TLS_KEY=@key.pem
 			waypoint config set -if-version=3 LIMIT=20`,
@@ -111,6 +136,12 @@ value to a file instead of setting an environment variable. To undo that, set th
 			if err != nil {
 				return err
 			}
+			if previews && to.GetWorkspace() != "" {
+				return cli.Usagef("-previews cannot be combined with -workspace or -only-previews")
+			}
+			if previews && areNames(args) && len(files.paths) == 0 && file == nil && !f.IsSet("if-version") {
+				return markForPreviews(ctx, env, conn, to, args)
+			}
 			request := &configpb.SetRequest{}
 			for _, arg := range args {
 				change, err := readChange(env, arg, file)
@@ -118,11 +149,12 @@ value to a file instead of setting an environment variable. To undo that, set th
 					return err
 				}
 				change.Scope = to
+				change.Previews = previews
 				ifVersion.apply(change)
 				request.Changes = append(request.Changes, change)
 			}
 			if len(files.paths) > 0 {
-				return files.run(ctx, env, conn, to, request.GetChanges())
+				return files.run(ctx, env, conn, to, request.GetChanges(), previews)
 			}
 			return changeConfig(ctx, env, conn, request)
 		},
@@ -211,6 +243,9 @@ func changeConfig(ctx context.Context, env *cli.Env, conn *cli.Connection, reque
 		if err != nil {
 			return fmt.Errorf("change %s: %w", changedNames(request), err)
 		}
+		if err := checkMarked(request, reply); err != nil {
+			return err
+		}
 		defer warnOverridden(ctx, env, cc, reply.GetVariables())
 		return conn.Show(env, reply, func(w io.Writer) error {
 			_, err := io.WriteString(w, describeChanges(request, reply, existed))
@@ -223,7 +258,7 @@ func changeConfig(ctx context.Context, env *cli.Env, conn *cli.Connection, reque
 func describeChanges(request *configpb.SetRequest, reply *configpb.SetResponse, existed map[string]bool) string {
 	var text strings.Builder
 	for _, v := range reply.GetVariables() {
-		where := output.ConfigScope(v.GetScope())
+		where := describeReach(v)
 		if v.GetFile() != nil {
 			where += " as file " + v.GetFile().GetPath()
 		}
@@ -342,7 +377,7 @@ func (c *configScope) read(env *cli.Env, effective bool) (*configpb.Scope, error
 	if err != nil {
 		return nil, err
 	}
-	return &configpb.Scope{Project: ref.GetProject(), App: ref.GetApp(), Workspace: ref.GetWorkspace()}, nil
+	return c.narrow(&configpb.Scope{Project: ref.GetProject(), App: ref.GetApp(), Workspace: ref.GetWorkspace()})
 }
 
 // variableTable lists variables, with their values if show is set. A value that does not fit into a cell is printed
@@ -362,7 +397,7 @@ func variableTable(env *cli.Env, variables []*configpb.Variable, show, withFiles
 		}
 		table.Row(
 			v.GetName(),
-			output.ConfigScope(v.GetScope()),
+			describeReach(v),
 			formatDestination(v.GetFile()),
 			from,
 			fmt.Sprint(v.GetVersion()),

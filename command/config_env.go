@@ -70,6 +70,7 @@ type envNote struct {
 // run sets the variables of the files and of the arguments, except for variables that already have their value.
 func (e *envFiles) run(
 	ctx context.Context, env *cli.Env, conn *cli.Connection, scope *configpb.Scope, args []*configpb.Change,
+	previews bool,
 ) error {
 	// JSON has empty lists, not null.
 	result := &envImport{
@@ -95,12 +96,15 @@ func (e *envFiles) run(
 		if err != nil {
 			return fmt.Errorf("get configuration of %s: %w", output.ConfigScope(scope), err)
 		}
-		request := result.compare(scope, values, current.GetVariables())
+		request := result.compare(scope, values, current.GetVariables(), previews)
 		if len(request.GetChanges()) > 0 && !e.dryRun {
 			reply, err := api.Set(ctx, request)
 			if err != nil {
 				return fmt.Errorf("change %s of %s: %w",
 					amount.Count(len(request.GetChanges()), "variable"), output.ConfigScope(scope), err)
+			}
+			if err := checkMarked(request, reply); err != nil {
+				return err
 			}
 			defer warnOverridden(ctx, env, cc, reply.GetVariables())
 			for _, v := range reply.GetVariables() {
@@ -174,7 +178,7 @@ func skipReason(entry envfile.Entry) string {
 // compare records which variables are added, changed and unchanged, and returns the request that sets the added and
 // changed ones.
 func (r *envImport) compare(
-	scope *configpb.Scope, values map[string]string, current []*configpb.Variable,
+	scope *configpb.Scope, values map[string]string, current []*configpb.Variable, previews bool,
 ) *configpb.SetRequest {
 	byName := map[string]*configpb.Variable{}
 	for _, v := range current {
@@ -186,13 +190,14 @@ func (r *envImport) compare(
 		switch {
 		case old == nil:
 			r.Added = append(r.Added, name)
-		case old.GetValue() != values[name] || old.GetFile() != nil:
+		case old.GetValue() != values[name] || old.GetFile() != nil || (previews && !old.GetPreviews()):
 			r.Changed = append(r.Changed, name)
 		default:
 			r.Unchanged = append(r.Unchanged, name)
 			continue
 		}
-		request.Changes = append(request.Changes, &configpb.Change{Scope: scope, Name: name, Value: values[name]})
+		change := &configpb.Change{Scope: scope, Name: name, Value: values[name], Previews: previews}
+		request.Changes = append(request.Changes, change)
 	}
 	return request
 }

@@ -82,7 +82,14 @@ func showProject(w io.Writer, env *cli.Env, p *projectpb.Project, predecessor *p
 	fields.Add("Apps", strings.Join(cli.AppNames(p), ", "))
 	var variables []string
 	for _, v := range p.GetVariables() {
-		variables = append(variables, v.GetName())
+		name := v.GetName()
+		if v.GetPreviews() {
+			name += " (also previews)"
+		}
+		variables = append(variables, name)
+	}
+	for _, v := range p.GetPreviewVariables() {
+		variables = append(variables, v.GetName()+" (only previews)")
 	}
 	fields.Add("Variables", strings.Join(variables, ", "))
 	fields.Add("Allowed", describeAllowances(p))

@@ -20,7 +20,8 @@ import (
 type applyFlags struct {
 	apps, vars, varFiles, deleted, inherit, files []string
 
-	isNew  bool
+	isNew, previews, onlyPreviews bool
+
 	source *sourceFlags
 	conn   *cli.Connection
 }
@@ -35,6 +36,8 @@ func projectApplyCommand() *cli.Command {
 		"`file` with name = value lines to store; may be repeated")
 	f.List(&opts.deleted, "delete-var", complete.PredictAnything,
 		"delete the stored value of the variable with this `name`; may be repeated")
+	f.Bool(&opts.previews, "previews", "previews get the values of -var and -var-file too")
+	f.Bool(&opts.onlyPreviews, "only-previews", "-var, -var-file and -delete-var change the values of previews only")
 	f.List(&opts.inherit, "inherit", complete.PredictSet("tokens", "volumes"),
 		"`what` to take over from the destroyed project of this name: tokens, volumes, or both")
 	f.List(&opts.files, "file", complete.PredictFiles("*"),
@@ -52,11 +55,14 @@ func projectApplyCommand() *cli.Command {
 
 The cluster keeps the values of -var and -var-file encrypted. Only runners get them, with each job of the
 project, and hide them in its output. All other sources of a variable override them, except its default.
+Previews get a value only if it was last stored with -previews. -only-previews stores a second value, such as a
+test key, which previews get instead.
 
 ` + inheritHelp + "\n\n" + sourceHelp + "\n\n" + filesHelp,
 		Examples: `waypoint project apply
 			waypoint project apply shop -app=web -app=worker
 			waypoint project apply -var-file=secrets.wpvars
+			waypoint project apply -only-previews -var stripe_key=sk_test_123
 			waypoint project apply blog -new -file=compose.yaml
 			waypoint project apply shop -inherit=tokens,volumes
 			waypoint project apply shop -git=https://git.example.com/acme/shop.git -poll=1m
@@ -69,7 +75,7 @@ project, and hide them in its output. All other sources of a variable override t
 }
 
 func (opts *applyFlags) run(ctx context.Context, env *cli.Env, args []string) error {
-	request := &projectpb.ApplyProjectRequest{Apps: opts.apps, DeleteVariables: opts.deleted}
+	request := &projectpb.ApplyProjectRequest{Apps: opts.apps}
 	if err := askToInherit(request, opts.inherit); err != nil {
 		return err
 	}
@@ -99,7 +105,9 @@ func (opts *applyFlags) run(ctx context.Context, env *cli.Env, args []string) er
 	if err != nil {
 		return err
 	}
-	request.Variables = variables
+	if err := opts.addVariables(request, variables); err != nil {
+		return err
+	}
 	return opts.conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
 		if err := opts.checkSupported(ctx, cc); err != nil {
 			return err
@@ -123,14 +131,36 @@ func (opts *applyFlags) run(ctx context.Context, env *cli.Env, args []string) er
 	})
 }
 
+// addVariables adds the values to store and the names to delete to a request.
+func (opts *applyFlags) addVariables(request *projectpb.ApplyProjectRequest, values map[string]string) error {
+	switch {
+	case opts.previews && opts.onlyPreviews:
+		return cli.Usagef("-previews cannot be combined with -only-previews")
+	case opts.previews && len(values) == 0, opts.onlyPreviews && len(values)+len(opts.deleted) == 0:
+		return cli.Usagef("-previews and -only-previews need -var or -var-file; a preview block turns previews on")
+	case opts.onlyPreviews:
+		request.PreviewVariables = values
+		request.DeletePreviewVariables = opts.deleted
+	default:
+		request.Variables = values
+		request.DeleteVariables = opts.deleted
+		request.MarkForPreviews = opts.previews
+	}
+	return nil
+}
+
 // checkSupported refuses flags that a server before release 0.3 would ignore. Such a server has no machine settings.
 func (opts *applyFlags) checkSupported(ctx context.Context, cc cli.Conn) error {
-	if !opts.isNew && len(opts.files) == 0 && !opts.source.autoInit && !opts.source.host.given() {
+	isForPreviews := opts.previews || opts.onlyPreviews
+	if !isForPreviews && !opts.isNew && len(opts.files) == 0 && !opts.source.autoInit && !opts.source.host.given() {
 		return nil
 	}
 	_, err := machinepb.NewMachineServiceClient(cc).GetSettings(ctx, &machinepb.GetSettingsRequest{})
 	if errs.Is(err, errs.Unimplemented) && opts.source.host.given() {
 		return errs.New(errs.Unimplemented, "-git-host, -git-api, -git-token and -ui-url need release 0.3 on all servers")
+	}
+	if errs.Is(err, errs.Unimplemented) && isForPreviews {
+		return errs.New(errs.Unimplemented, "values for previews need release 0.3 on all servers")
 	}
 	if errs.Is(err, errs.Unimplemented) {
 		return errs.New(errs.Unimplemented, "-new, -file and -auto-init need release 0.3 on all servers")

@@ -23,6 +23,7 @@ func configSet(o *op, c *commandpb.ConfigSet) (*commandpb.Result, error) {
 	named := make(map[variableID]bool, len(c.GetChanges()))
 	for _, change := range c.GetChanges() {
 		v := variableOf(change)
+		v.Previews = change.GetPreviews() && o.active(nodeVersion5)
 		if err := checkVariable(o, v, change); err != nil {
 			return nil, err
 		}
@@ -189,7 +190,7 @@ func changeVariable(o *op, v *configpb.Variable, change *configpb.Change, result
 		return nil
 	case change.GetDelete():
 		deleteVariables(o, old)
-	case old != nil && bytes.Equal(old.GetSealed(), v.GetSealed()) && proto.Equal(old.GetFile(), v.GetFile()):
+	case old != nil && isSameSetting(old, v):
 		result.Version = old.GetVersion()
 		return nil
 	default:
@@ -202,6 +203,12 @@ func changeVariable(o *op, v *configpb.Variable, change *configpb.Change, result
 	result.Unchanged = false
 	result.Ids = append(result.Ids, v.GetName())
 	return nil
+}
+
+// isSameSetting reports whether two variables give the same value to the same instances in the same way.
+func isSameSetting(a, b *configpb.Variable) bool {
+	sameUse := proto.Equal(a.GetFile(), b.GetFile()) && a.GetPreviews() == b.GetPreviews()
+	return sameUse && bytes.Equal(a.GetSealed(), b.GetSealed())
 }
 
 // nextVersion returns the version of a variable that is being set. A new variable begins above the
@@ -238,6 +245,9 @@ func versionText(version uint64) string {
 func configPolicySet(o *op, c *commandpb.ConfigPolicySet) (*commandpb.Result, error) {
 	if c.GetApp() == "" {
 		return nil, errs.New(errs.Invalid, "a policy is of an app")
+	}
+	if callingPreview(o) != "" {
+		return nil, errs.New(errs.PermissionDenied, "a preview cannot set a policy, which holds in all workspaces")
 	}
 	if err := o.checkApp(c.GetProject(), c.GetApp()); err != nil {
 		return nil, err

@@ -77,6 +77,9 @@ func checkDeployment(o *op, d *deploymentpb.Deployment) error {
 	if d.GetId() == "" || o.Deployment(d.GetId()) != nil {
 		return errs.New(errs.AlreadyExists, "deployment id %q is empty or already in use", d.GetId())
 	}
+	if err := checkConfinedDeployment(o, d); err != nil {
+		return err
+	}
 	if err := cmp.Or(checkAllowances(o, d), checkNewWithCopies(o, d), checkStorage(o, d)); err != nil {
 		return err
 	}

@@ -78,6 +78,10 @@ func putDomain(o *op, name string, app *apppb.Ref, redirect string) (*commandpb.
 	if err := o.checkRef(app); err != nil {
 		return nil, err
 	}
+	if o.IsPreview(app) {
+		return nil, errs.New(errs.Conflict, "%s is a preview, which has only the names that the cluster gives it: "+
+			`see "waypoint preview list"`, app.GetWorkspace())
+	}
 	if state.IsLabel(name) {
 		return nil, errs.New(errs.Invalid, "%q is not a domain: give one like shop.example.com", name)
 	}

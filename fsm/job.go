@@ -34,7 +34,7 @@ func submit(o *op, c *commandpb.JobSubmit, actor *actorpb.Actor) (*commandpb.Res
 	if err := checkSpec(o, c); err != nil {
 		return nil, err
 	}
-	if err := checkRunnersJob(o, c.GetSpec()); err != nil {
+	if err := cmp.Or(checkRunnersJob(o, c.GetSpec()), checkConfinedJob(o, c.GetSpec())); err != nil {
 		return nil, err
 	}
 	if err := checkJobStaysInside(o, c.GetSpec()); err != nil {

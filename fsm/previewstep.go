@@ -226,4 +226,6 @@ func deletePreview(o *op, row *previewpb.Preview) {
 	cancelPreviewJobs(o, row) // Without the row, they would not be confined.
 	state.Delete(o.WriteTx, row)
 	announcePreview(o, row)
+	forgetPreviewApps(o, row.GetProject(), row.GetWorkspace())
+	releaseGuard(o, row)
 }

@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"bytes"
+	"cmp"
 	"slices"
 	"strings"
 
@@ -54,7 +55,7 @@ func projectApply(o *op, c *commandpb.ProjectApply) (*commandpb.Result, error) {
 	if err := checkAppsOfConfined(o, old, row); err != nil {
 		return nil, err
 	}
-	if err := applyVariables(o, row, c); err != nil {
+	if err := cmp.Or(notePreviewApps(o, old, row, c.GetApps()), applyVariables(o, row, c)); err != nil {
 		return nil, err
 	}
 	if err := applySource(o, row, c); err != nil {
@@ -100,41 +101,46 @@ func checkProjectVersion(o *op, project *projectpb.Project, c *commandpb.Project
 
 // applyVariables changes the variables of a project's row.
 func applyVariables(o *op, row *projectpb.Project, c *commandpb.ProjectApply) error {
-	for _, name := range c.GetDeleteVariables() {
-		row.Variables = slices.DeleteFunc(row.Variables, func(v *projectpb.Variable) bool {
-			return v.GetName() == name
-		})
+	set := c.GetVariables()
+	row.Variables = withVariables(o, row.Variables, set, c.GetDeleteVariables())
+	if o.active(nodeVersion5) {
+		forPreviews := c.GetPreviewVariables()
+		row.PreviewVariables = withVariables(o, row.PreviewVariables, forPreviews, c.GetDeletePreviewVariables())
+		set = slices.Concat(set, forPreviews)
 	}
-	for _, v := range c.GetVariables() {
+	for _, v := range set {
 		if v.GetName() == "" || len(v.GetSealed()) == 0 {
 			return errs.New(errs.Invalid, "a variable of a project needs a name and a value")
 		}
-		at := slices.IndexFunc(row.Variables, func(old *projectpb.Variable) bool {
-			return old.GetName() == v.GetName()
-		})
-		if at >= 0 && bytes.Equal(row.Variables[at].GetSealed(), v.GetSealed()) {
-			continue
-		}
-		changed := &projectpb.Variable{Name: v.GetName(), Sealed: v.GetSealed(), UpdatedAt: o.now}
-		if at >= 0 {
-			row.Variables[at] = changed
-		} else {
-			row.Variables = append(row.Variables, changed)
-		}
 	}
-	slices.SortFunc(row.Variables, func(a, b *projectpb.Variable) int {
-		return strings.Compare(a.GetName(), b.GetName())
-	})
 	size := 0
-	for _, v := range row.GetVariables() {
+	for _, v := range slices.Concat(row.GetVariables(), row.GetPreviewVariables()) {
 		size += len(v.GetName()) + len(v.GetSealed())
 	}
-	if size > maxVariables && len(c.GetVariables()) > 0 {
+	if size > maxVariables && len(set) > 0 {
 		return errs.New(errs.Exhausted,
 			"the variables of project %q would have %d bytes and may have at most %d: delete some",
 			row.GetName(), size, maxVariables)
 	}
 	return nil
+}
+
+// withVariables deletes variables from a list, sets others, and returns the list sorted by name.
+func withVariables(o *op, list, set []*projectpb.Variable, deleted []string) []*projectpb.Variable {
+	list = slices.DeleteFunc(list, func(v *projectpb.Variable) bool { return slices.Contains(deleted, v.GetName()) })
+	for _, v := range set {
+		changed := &projectpb.Variable{Name: v.GetName(), Sealed: v.GetSealed(), UpdatedAt: o.now}
+		changed.Previews = v.GetPreviews() && o.active(nodeVersion5)
+		at := slices.IndexFunc(list, func(old *projectpb.Variable) bool { return old.GetName() == v.GetName() })
+		switch {
+		case at < 0:
+			list = append(list, changed)
+		case !bytes.Equal(list[at].GetSealed(), v.GetSealed()) || list[at].GetPreviews() != changed.GetPreviews():
+			list[at] = changed
+		}
+	}
+	slices.SortFunc(list, func(a, b *projectpb.Variable) int { return strings.Compare(a.GetName(), b.GetName()) })
+	return list
 }
 
 func hasApp(p *projectpb.Project, name string) bool {
@@ -187,7 +193,7 @@ func (o *op) checkRef(ref *apppb.Ref) error {
 	if ref.GetProject() == "" || ref.GetApp() == "" || ref.GetWorkspace() == "" {
 		return errs.New(errs.Invalid, "an operation needs a project, an app and a workspace")
 	}
-	return o.checkApp(ref.GetProject(), ref.GetApp())
+	return cmp.Or(o.checkApp(ref.GetProject(), ref.GetApp()), checkReserved(o, ref.GetProject(), ref.GetWorkspace()))
 }
 
 // nextSequence returns the next sequence number for an operation of the app in the

@@ -1,7 +1,6 @@
 package fsm
 
 import (
-	"bytes"
 	"fmt"
 	"slices"
 	"strings"
@@ -153,6 +152,9 @@ func differences(a, b *projectpb.Project) string {
 	if !slices.EqualFunc(a.GetVariables(), b.GetVariables(), sameVariable) {
 		parts = append(parts, "variables of the project file")
 	}
+	if !slices.EqualFunc(a.GetPreviewVariables(), b.GetPreviewVariables(), sameVariable) {
+		parts = append(parts, "variables for previews")
+	}
 	if !proto.Equal(a.GetSource(), b.GetSource()) {
 		parts = append(parts, "repository")
 	}
@@ -221,8 +223,9 @@ func (p *RestorePlan) variables() {
 	}
 	for _, v := range variablesIn(p.then) {
 		old := p.now.Variable(v.GetScope(), v.GetName())
-		if old == nil || !bytes.Equal(old.GetSealed(), v.GetSealed()) || !proto.Equal(old.GetFile(), v.GetFile()) {
+		if old == nil || !isSameSetting(old, v) {
 			change := &configpb.Change{Scope: v.GetScope(), Name: v.GetName(), Sealed: v.GetSealed(), File: v.GetFile()}
+			change.Previews = v.GetPreviews()
 			p.variable(action(old != nil), change)
 		}
 	}

@@ -95,6 +95,7 @@ func variablesOf(tx *state.Tx, changes []*configpb.Change) []*configpb.Variable 
 			Version:   v.GetVersion(),
 			UpdatedAt: v.GetUpdatedAt(),
 			File:      v.GetFile(),
+			Previews:  v.GetPreviews(),
 			Actor:     v.GetActor(),
 		})
 	}

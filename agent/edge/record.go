@@ -26,6 +26,7 @@ type answer struct {
 	bytes   uint64 // how much of the body has been written
 	// copyWait is how long the answer has waited for the copies of volumes.
 	copyWait time.Duration
+	noIndex  bool // the answer tells robots to stay away
 }
 
 // Unwrap is for http.ResponseController.
@@ -38,6 +39,9 @@ func (a *answer) WriteHeader(status int) {
 	}
 	if status >= http.StatusOK {
 		a.begin(status)
+		if a.noIndex {
+			a.Header().Set("X-Robots-Tag", "noindex, nofollow")
+		}
 		if a.last.Load() {
 			a.Header().Set("Connection", "close") // With HTTP/2, the client gets a GOAWAY frame instead.
 		}

@@ -104,6 +104,10 @@ func (e *Edge) findRoute(name string) *route {
 	r.redirect = hostname.GetRedirect()
 	r.numbered = sequence != 0
 	r.site = r.app.currentSite(tx, &e.cfg)
+	r.problem = e.guardPreview(r, tx)
+	if r.problem != nil {
+		return r
+	}
 	isMainRoute := !r.numbered && r.path == ""
 	if isMainRoute && len(hostname.GetPaths()) > 0 && tx.HostOf(hostname) != "" {
 		r.paths = hostname.GetPaths()

@@ -19,6 +19,9 @@ type site struct {
 	networks []netip.Prefix
 	users    *users // nil if visitors need no password
 	broken   bool   // the row could not be read, so nobody gets in
+
+	isPreview     bool
+	guardNetworks []netip.Prefix // a second allow list, which the visitors of a preview must be in too
 }
 
 // currentSite returns the app's site, or nil if the app has no rules. The caller has locked Edge.mu.
@@ -71,6 +74,9 @@ func (x *exchange) admit(w http.ResponseWriter, r *http.Request) bool {
 		x.redirect(w, r)
 		return false
 	}
+	if x.turnRobotsAway(w, r) {
+		return false
+	}
 	p := x.followPath(r)
 	if p == nil && x.route.site != nil {
 		p = x.check(w, r)
@@ -89,9 +95,12 @@ func (x *exchange) check(w http.ResponseWriter, r *http.Request) *problem {
 	if s.broken {
 		return unreadableRules(x.host)
 	}
-	if len(s.networks) > 0 {
+	for _, networks := range [][]netip.Prefix{s.networks, s.guardNetworks} {
+		if len(networks) == 0 {
+			continue
+		}
 		client, known := x.edge.clientAddr(r)
-		allowed := known && slices.ContainsFunc(s.networks, func(n netip.Prefix) bool { return n.Contains(client) })
+		allowed := known && slices.ContainsFunc(networks, func(n netip.Prefix) bool { return n.Contains(client) })
 		if !allowed {
 			return otherNetwork(x.host, client, known)
 		}
@@ -110,7 +119,7 @@ func (x *exchange) check(w http.ResponseWriter, r *http.Request) *problem {
 
 // restricts reports whether the site keeps anybody out.
 func (s *site) restricts() bool {
-	return s != nil && (s.broken || s.users != nil || len(s.networks) > 0)
+	return s != nil && (s.broken || s.users != nil || len(s.networks)+len(s.guardNetworks) > 0)
 }
 
 // follow changes an admitted request to the newest route, and returns why the request cannot take this route.

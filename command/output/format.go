@@ -17,6 +17,9 @@ func ConfigScope(s *configpb.Scope) string {
 	if s.GetProject() != "" {
 		words = AppPath(&apppb.Ref{Project: s.GetProject(), App: s.GetApp()})
 	}
+	if s.GetWorkspace() == configpb.AllPreviews {
+		return words + " in previews"
+	}
 	if s.GetWorkspace() != "" {
 		words += " in " + s.GetWorkspace()
 	}

@@ -44,6 +44,7 @@ func (tx *Tx) Variable(scope *configpb.Scope, name string) *configpb.Variable {
 // ConfigVariables lists the variables of the scope and, unless exact is set,
 // the variables of wider scopes that apply to it. They are sorted by name and then from the
 // widest scope to the narrowest, so of two variables with the same name the later one wins.
+// The wider scopes of a preview count only with the variables that are meant for previews.
 func (tx *Tx) ConfigVariables(scope *configpb.Scope, exact bool) []*configpb.Variable {
 	return tx.variables(scope, exact, func(s *configpb.Scope) key { return key{}.scope(s) })
 }
@@ -55,12 +56,16 @@ func (tx *Tx) ConfigVariablesNamed(scope *configpb.Scope, exact bool, name strin
 
 func (tx *Tx) variables(scope *configpb.Scope, exact bool, prefix func(*configpb.Scope) key) []*configpb.Variable {
 	scopes := []*configpb.Scope{scope}
+	isPreview := !exact && tx.isOfPreview(scope)
 	if !exact {
-		scopes = widening(scope)
+		scopes = widening(scope, isPreview)
 	}
 	var list []*configpb.Variable
 	for _, s := range scopes {
 		list = append(list, slices.Collect(tx.tables.config.ascend(tx, primary, prefix(s)))...)
+	}
+	if isPreview {
+		list = ForPreview(list, scope.GetWorkspace())
 	}
 	sortVariables(list)
 	return list
@@ -121,9 +126,14 @@ func (tx *Tx) ConfigVariablesWithin(scope *configpb.Scope) []*configpb.Variable 
 		list = append(list, tx.ProjectVariables(scope.GetProject())...)
 	}
 	excludes := func(wanted, name string) bool { return wanted != "" && name != "" && name != wanted }
+	workspace := scope.GetWorkspace()
+	if tx.isOfPreview(scope) {
+		list = ForPreview(list, workspace)
+		workspace = ""
+	}
 	list = slices.DeleteFunc(list, func(v *configpb.Variable) bool {
 		s := v.GetScope()
-		return excludes(scope.GetApp(), s.GetApp()) || excludes(scope.GetWorkspace(), s.GetWorkspace())
+		return excludes(scope.GetApp(), s.GetApp()) || excludes(workspace, s.GetWorkspace())
 	})
 	sortVariables(list)
 	return list
@@ -131,7 +141,7 @@ func (tx *Tx) ConfigVariablesWithin(scope *configpb.Scope) []*configpb.Variable 
 
 // widening lists the scopes whose variables apply to s: s itself and all wider scopes.
 // An app without a project is not a scope.
-func widening(s *configpb.Scope) []*configpb.Scope {
+func widening(s *configpb.Scope, isPreview bool) []*configpb.Scope {
 	levels := []*configpb.Scope{{}}
 	if s.GetProject() != "" {
 		levels = append(levels, &configpb.Scope{Project: s.GetProject()})
@@ -139,14 +149,21 @@ func widening(s *configpb.Scope) []*configpb.Scope {
 	if s.GetProject() != "" && s.GetApp() != "" {
 		levels = append(levels, &configpb.Scope{Project: s.GetProject(), App: s.GetApp()})
 	}
+	var workspaces []string
+	if isPreview && s.GetWorkspace() != configpb.AllPreviews {
+		workspaces = append(workspaces, configpb.AllPreviews)
+	}
+	if s.GetWorkspace() != "" {
+		workspaces = append(workspaces, s.GetWorkspace())
+	}
 	var list []*configpb.Scope
 	for _, level := range levels {
 		list = append(list, level)
-		if s.GetWorkspace() != "" {
+		for _, workspace := range workspaces {
 			list = append(list, &configpb.Scope{
 				Project:   level.GetProject(),
 				App:       level.GetApp(),
-				Workspace: s.GetWorkspace(),
+				Workspace: workspace,
 			})
 		}
 	}
@@ -158,7 +175,7 @@ func widening(s *configpb.Scope) []*configpb.Scope {
 
 // breadth orders the variables that apply to one deployment from the widest to the
 // narrowest: global, project, the deployment's own from its project file, app;
-// within each, a variable for the workspace is narrower.
+// within each, a variable for all previews is narrower, and one for the workspace is the narrowest.
 func breadth(v *configpb.Variable) int {
 	s := v.GetScope()
 	level := 0
@@ -170,8 +187,11 @@ func breadth(v *configpb.Variable) int {
 	case s.GetProject() != "":
 		level = 1
 	}
-	if s.GetWorkspace() != "" {
-		return 2*level + 1
+	switch s.GetWorkspace() {
+	case "":
+		return 3 * level
+	case configpb.AllPreviews:
+		return 3*level + 1
 	}
-	return 2 * level
+	return 3*level + 2
 }

@@ -60,7 +60,7 @@ func (tx *Tx) TooLargeConfig(project string) (scope *configpb.Scope, size int) {
 				Deployment: s.GetDeployment(),
 			}
 			size = 0
-			for _, wider := range widening(scope) {
+			for _, wider := range widening(scope, tx.isOfPreview(scope)) {
 				size += sizes[string(key{}.scope(wider))]
 			}
 			if size > MaxConfig {

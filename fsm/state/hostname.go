@@ -80,11 +80,15 @@ func (tx *Tx) FreeLabel(ref *apppb.Ref) string {
 	if tx.label(ref) != "" {
 		return ""
 	}
-	free := slices.IndexFunc(labels(ref), func(label string) bool { return tx.Hostname(label) == nil })
+	choices := labels(ref)
+	if tx.IsDisposable(ref.GetProject(), ref.GetWorkspace()) {
+		choices = disposableLabels(ref)
+	}
+	free := slices.IndexFunc(choices, func(label string) bool { return tx.Hostname(label) == nil })
 	if free < 0 {
 		return ""
 	}
-	return labels(ref)[free]
+	return choices[free]
 }
 
 // label returns the assigned label of an app in a workspace.

@@ -32,6 +32,23 @@ func labels(ref *apppb.Ref) []string {
 	return append(list, withHash(labelOf(strings.Join(parts, "-")), strings.Join(parts, "/")))
 }
 
+// disposableLabels is labels for a fork or a preview. Each label ends with the workspace, so that none looks like that
+// of production, or takes it away.
+func disposableLabels(ref *apppb.Ref) []string {
+	workspace := labelOf(ref.GetWorkspace())
+	workspace = strings.TrimRight(workspace[:min(len(workspace), maxLabel/2)], "-")
+	app := labelOf(ref.GetApp())
+	short := strings.TrimRight(app[:min(len(app), maxLabel-len(workspace)-labelHash-2)], "-")
+	unique := withHash(short, ref.GetApp()+"/"+ref.GetProject()+"/"+ref.GetWorkspace())
+	var list []string
+	for _, start := range []string{app, labelOf(app + "-" + ref.GetProject()), unique} {
+		if label := start + "-" + workspace; len(label) <= maxLabel {
+			list = append(list, label)
+		}
+	}
+	return list
+}
+
 func reservedLabels() []string { return []string{"www", "api", "waypoint"} }
 
 // labelOf returns a label for a name. The ends of long names are replaced by a hash.

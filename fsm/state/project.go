@@ -41,6 +41,11 @@ func ProjectVariableAAD(project, name string) []byte {
 	return []byte("project-variable/" + project + "/" + name)
 }
 
+// PreviewVariableAAD is ProjectVariableAAD for a value that only previews get.
+func PreviewVariableAAD(project, name string) []byte {
+	return []byte("preview-variable/" + project + "/" + name)
+}
+
 // SourceAAD returns the associated data that the credentials of a project's repository are sealed
 // with.
 func SourceAAD(project string) []byte { return []byte("git-credentials/" + project) }
@@ -92,7 +97,7 @@ func (tx *Tx) Workspaces(project string) []*projectpb.Workspace {
 		found.add(c.GetApp().GetWorkspace(), c.GetApp().GetProject(), c.GetActiveAt())
 	}
 	for v := range tx.tables.config.ascend(tx, primary, scopePrefix(&configpb.Scope{Project: project})) {
-		if v.GetScope().GetWorkspace() != "" {
+		if name := v.GetScope().GetWorkspace(); name != "" && name != configpb.AllPreviews {
 			found.add(v.GetScope().GetWorkspace(), v.GetScope().GetProject(), v.GetUpdatedAt())
 		}
 	}

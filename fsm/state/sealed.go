@@ -115,6 +115,9 @@ func eachSealed(row proto.Message, fn func(aad, sealed []byte) []byte) {
 		for _, v := range row.GetVariables() {
 			each(&v.Sealed, ProjectVariableAAD(row.GetName(), v.GetName()))
 		}
+		for _, v := range row.GetPreviewVariables() {
+			each(&v.Sealed, PreviewVariableAAD(row.GetName(), v.GetName()))
+		}
 		eachSealedOfBackups(row, each)
 		if files := row.GetFiles(); files != nil {
 			each(&files.Sealed, FilesAAD(row.GetName()))

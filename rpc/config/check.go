@@ -56,6 +56,10 @@ func checkChange(change *configpb.Change) error {
 		return errs.New(errs.Invalid,
 			"variable %s carries a sealed value: send the value itself, the server seals it", change.GetName())
 	}
+	if change.GetPreviews() && change.GetScope().GetWorkspace() != "" {
+		return errs.New(errs.Invalid, "variable %s is for one workspace, so it cannot be marked for previews: "+
+			"leave out the workspace", change.GetName())
+	}
 	return checkValue(change)
 }
 
@@ -100,6 +104,9 @@ func checkScope(scope *configpb.Scope) error {
 	}
 	if err := names.Optional("app", scope.GetApp()); err != nil {
 		return err
+	}
+	if scope.GetWorkspace() == configpb.AllPreviews {
+		return nil
 	}
 	return names.Optional("workspace", scope.GetWorkspace())
 }

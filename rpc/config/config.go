@@ -6,11 +6,13 @@ package config
 
 import (
 	"context"
+	"slices"
 
 	"google.golang.org/grpc"
 
 	"waypoint/api/commandpb"
 	"waypoint/api/configpb"
+	"waypoint/errs"
 	"waypoint/fsm/state"
 	"waypoint/rpc/call"
 )
@@ -45,6 +47,10 @@ func (s *Service) Set(ctx context.Context, req *configpb.SetRequest) (*configpb.
 	if err := checkSet(req); err != nil {
 		return nil, err
 	}
+	if slices.ContainsFunc(req.GetChanges(), isForPreviews) && s.cfg.State.ReadLocal(ctx).Meta().NodeVersion < 5 {
+		return nil, errs.New(errs.Unimplemented,
+			`values for previews need release 0.3 on all servers: see "waypoint operator upgrade check"`)
+	}
 	changes, err := s.seal(ctx, req.GetChanges())
 	if err != nil {
 		return nil, err
@@ -56,6 +62,10 @@ func (s *Service) Set(ctx context.Context, req *configpb.SetRequest) (*configpb.
 		return nil, err
 	}
 	return &configpb.SetResponse{Variables: rows.GetVariables()}, nil
+}
+
+func isForPreviews(change *configpb.Change) bool {
+	return change.GetPreviews() || change.GetScope().GetWorkspace() == configpb.AllPreviews
 }
 
 // seal returns the changes as they go into the command. The salt is the request
@@ -78,6 +88,7 @@ func (s *Service) seal(ctx context.Context, changes []*configpb.Change) ([]*conf
 			}
 			out.Sealed = envelope
 			out.File = fileOf(change)
+			out.Previews = change.GetPreviews()
 		}
 		sealed[i] = out
 	}
@@ -113,5 +124,6 @@ func bare(v *configpb.Variable) *configpb.Variable {
 		UpdatedAt: v.GetUpdatedAt(),
 		Actor:     v.GetActor(),
 		File:      v.GetFile(),
+		Previews:  v.GetPreviews(),
 	}
 }

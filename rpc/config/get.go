@@ -41,6 +41,10 @@ func (s *Service) list(ctx context.Context, req *configpb.GetRequest, withValues
 	rows := slices.DeleteFunc(selected(tx, req), func(v *configpb.Variable) bool {
 		return req.GetName() != "" && v.GetName() != req.GetName()
 	})
+	job := tx.Job(call.From(ctx).Attempt.GetJobId()).GetSpec()
+	if tx.Preview(job.GetProject(), job.GetWorkspace()) != nil {
+		rows = state.ForPreview(rows, job.GetWorkspace())
+	}
 	var unreadable error
 	answer := &configpb.GetResponse{}
 	answer.Variables, answer.NextPageToken, err = call.Page(req, rows, func(v *configpb.Variable) *configpb.Variable {

@@ -100,6 +100,9 @@ func appsIn(tx *state.Tx, filter *apppb.Ref, fallback string) ([]*apppb.Ref, err
 			}
 			known = true
 			for _, workspace := range matching(used[app.GetName()], filter.GetWorkspace(), fallback) {
+				if !app.IsIn(workspace) && !slices.Contains(used[app.GetName()], workspace) {
+					continue
+				}
 				if tx.SeesWorkspace(project.GetName(), workspace) {
 					refs = append(refs, &apppb.Ref{Project: project.GetName(), App: app.GetName(), Workspace: workspace})
 				}

@@ -26,7 +26,8 @@ var fileName = regexp.MustCompile(`^\.?\w[\w.-]{0,99}$`)
 func (s *Service) checkSupported(ctx context.Context, req *projectpb.ApplyProjectRequest) error {
 	isNew := req.GetFiles() != nil || req.IfVersion != nil || req.GetSource().GetAutoInit() ||
 		changesHost(req.GetSource())
-	if isNew && s.cfg.State.ReadLocal(ctx).Meta().NodeVersion < 5 {
+	isForPreviews := req.GetMarkForPreviews() || len(req.GetPreviewVariables()) > 0
+	if (isNew || isForPreviews) && s.cfg.State.ReadLocal(ctx).Meta().NodeVersion < 5 {
 		return errs.New(errs.Unimplemented,
 			`this change of a project needs release 0.3 on all servers: see "waypoint operator upgrade check"`)
 	}

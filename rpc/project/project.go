@@ -61,7 +61,7 @@ func (s *Service) ApplyProject(
 	if err != nil {
 		return nil, err
 	}
-	variables, err := s.seal(ctx, req)
+	variables, forPreviews, err := s.seal(ctx, req)
 	if err != nil {
 		return nil, err
 	}
@@ -91,6 +91,9 @@ func (s *Service) ApplyProject(
 			Files:           files,
 			DeleteFiles:     req.GetDeleteFiles(),
 			IfVersion:       req.IfVersion,
+
+			PreviewVariables:       forPreviews,
+			DeletePreviewVariables: req.GetDeletePreviewVariables(),
 		},
 	})
 	if err != nil {

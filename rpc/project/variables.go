@@ -30,8 +30,26 @@ func checkVariableName(name string) error {
 
 // seal returns the variables of a request as they go into the command. The salt is the request
 // ID: a retry seals to the same bytes and is recognized as the same command.
-func (s *Service) seal(ctx context.Context, req *projectpb.ApplyProjectRequest) ([]*projectpb.Variable, error) {
-	changed := slices.AppendSeq(slices.Clone(req.GetDeleteVariables()), maps.Keys(req.GetVariables()))
+func (s *Service) seal(
+	ctx context.Context, req *projectpb.ApplyProjectRequest,
+) (common, forPreviews []*projectpb.Variable, err error) {
+	common, err = s.sealList(ctx, req.GetName(), req.GetVariables(), req.GetDeleteVariables(), state.ProjectVariableAAD)
+	if err != nil {
+		return nil, nil, err
+	}
+	for _, v := range common {
+		v.Previews = req.GetMarkForPreviews()
+	}
+	forPreviews, err = s.sealList(ctx, req.GetName(), req.GetPreviewVariables(), req.GetDeletePreviewVariables(),
+		state.PreviewVariableAAD)
+	return common, forPreviews, err
+}
+
+// sealList checks the changes of one of a project's lists of variables, and seals the values.
+func (s *Service) sealList(
+	ctx context.Context, project string, values map[string]string, deleted []string, aad func(string, string) []byte,
+) ([]*projectpb.Variable, error) {
+	changed := slices.AppendSeq(slices.Clone(deleted), maps.Keys(values))
 	if len(changed) == 0 {
 		return nil, nil
 	}
@@ -44,9 +62,8 @@ func (s *Service) seal(ctx context.Context, req *projectpb.ApplyProjectRequest) 
 		}
 	}
 	var sealed []*projectpb.Variable
-	for _, name := range slices.Sorted(maps.Keys(req.GetVariables())) {
-		aad := state.ProjectVariableAAD(req.GetName(), name)
-		envelope, err := s.cfg.Sealer.Seal([]byte(req.GetVariables()[name]), aad, call.From(ctx).RequestID)
+	for _, name := range slices.Sorted(maps.Keys(values)) {
+		envelope, err := s.cfg.Sealer.Seal([]byte(values[name]), aad(project, name), call.From(ctx).RequestID)
 		if err != nil {
 			return nil, err
 		}
@@ -58,7 +75,8 @@ func (s *Service) seal(ctx context.Context, req *projectpb.ApplyProjectRequest) 
 // public returns a project without its secrets in any form.
 func public(project *projectpb.Project) *projectpb.Project {
 	hasOrigin := project.GetSource() != nil || project.GetFiles() != nil
-	if len(project.GetVariables()) == 0 && !hasOrigin && len(project.GetBackups()) == 0 {
+	hasValues := len(project.GetVariables())+len(project.GetPreviewVariables()) > 0
+	if !hasValues && !hasOrigin && len(project.GetBackups()) == 0 {
 		return project
 	}
 	project = proto.CloneOf(project)
@@ -73,7 +91,7 @@ func public(project *projectpb.Project) *projectpb.Project {
 	if host := project.GetSource().GetHost(); host != nil {
 		host.SealedToken = nil
 	}
-	for _, v := range project.GetVariables() {
+	for _, v := range slices.Concat(project.GetVariables(), project.GetPreviewVariables()) {
 		v.Sealed = nil
 	}
 	return project

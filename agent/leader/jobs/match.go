@@ -121,7 +121,7 @@ func (c capacity) best(job *jobpb.Job) (best string) {
 			better = c.free[id] > 0 && !c.silent[id]
 		}
 		allowed := mayTake(runner, job) || c.tx.RestoresHere(runner, job)
-		if better && allowed && !heldByDrain(c.tx, runner, job, c.runners) {
+		if better && allowed && c.tx.Confines(runner, job.GetSpec()) && !heldByDrain(c.tx, runner, job, c.runners) {
 			best = id
 		}
 	}

@@ -86,6 +86,10 @@ func waitingForRunner(tx *state.Tx, job *jobpb.Job) string {
 		return fmt.Sprintf(`waiting for a runner of release %s or newer: see "waypoint runner list"`,
 			state.FirstRelease(job.GetSpec()))
 	}
+	attached = slices.DeleteFunc(attached, func(r *runnerpb.Runner) bool { return !tx.Confines(r, job.GetSpec()) })
+	if len(attached) == 0 {
+		return `waiting for a runner of release 0.3 or newer, which previews need: see "waypoint runner list"`
+	}
 	if !job.GetSpec().NeedsSlot() {
 		return ""
 	}

@@ -229,8 +229,12 @@ func (s *scan) resolve(key, title, impact string, at time.Time) {
 	s.put(e, s.alerts[key].GetFlaps())
 }
 
-// put adds or replaces the alert of an event. It drops a new alert if the alert's group is full.
+// put adds or replaces the alert of an event. It drops a new alert if the alert's group is full. Previews have no
+// alerts: their pull requests show how they are.
 func (s *scan) put(e *notifypb.Event, flaps uint32) {
+	if s.tx.IsPreview(e.GetApp()) {
+		return
+	}
 	old := s.alerts[e.GetKey()]
 	if old == nil {
 		if s.counts[group(e)] >= maxGroupAlerts {

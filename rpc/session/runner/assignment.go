@@ -41,12 +41,8 @@ func (r *Registry) assignment(tx *state.Tx, job *jobpb.Job) (*runnerpb.Assign, e
 		}
 		assign.Token = token.Secret(plain).Text(commandpb.JobTokenID(job.GetId(), job.GetAttempt()))
 	}
-	for _, v := range tx.Project(job.GetSpec().GetProject()).GetVariables() {
-		value, err := r.cfg.Open(v.GetSealed(), state.ProjectVariableAAD(job.GetSpec().GetProject(), v.GetName()))
-		if err != nil {
-			return nil, fmt.Errorf("decrypt the project's variable %s: %w", v.GetName(), err)
-		}
-		assign.ProjectVariables[v.GetName()] = string(value)
+	if err := r.addVariables(assign, tx); err != nil {
+		return nil, err
 	}
 	if err := r.addRepository(assign, tx); err != nil {
 		return nil, err
@@ -106,7 +102,13 @@ func registration(tx *state.Tx, name, workspace string) *runnerpb.Registration {
 		Fork:             tx.Fork(name, workspace),
 	}
 	for _, app := range project.GetApps() {
-		known.Apps = append(known.Apps, app.GetName())
+		if app.IsIn(workspace) {
+			known.Apps = append(known.Apps, app.GetName())
+		}
+	}
+	if known.GetPreview() != nil {
+		known.Allowances = &projectpb.Allowances{}
+		known.WithheldConfig = withheldConfig(tx, name, workspace)
 	}
 	for _, b := range project.GetBackups() {
 		if b.On() {
@@ -130,7 +132,9 @@ func (r *Registry) addRepository(assign *runnerpb.Assign, tx *state.Tx) error {
 	assign.Git.SealedWebhook = nil
 	assign.Git.Host = nil
 	assign.Git.Branches = nil
-	if len(source.GetSealed()) == 0 {
+	// Whoever may deploy a preview can start a runner inside a command.
+	isCallersRunner := assign.GetRegistration().GetPreview() != nil && tx.Runner(assign.Job.GetRunnerId()).GetLocal()
+	if len(source.GetSealed()) == 0 || isCallersRunner {
 		return nil
 	}
 	plain, err := r.cfg.Open(source.GetSealed(), state.SourceAAD(spec.GetProject()))

@@ -1,0 +1,86 @@
+package fsm
+
+import (
+	"slices"
+	"strings"
+
+	"waypoint/api/apppb"
+	"waypoint/api/authpb"
+	"waypoint/api/commandpb"
+	"waypoint/api/deploymentpb"
+	"waypoint/api/jobpb"
+	"waypoint/api/previewpb"
+	"waypoint/errs"
+)
+
+// reservedPrefix begins the names that are kept for previews while a project has them on.
+const reservedPrefix = "pr-"
+
+// callingPreview returns the workspace of the preview whose job has sent the command, or "".
+func callingPreview(o *op) string {
+	spec := o.caller.job.GetSpec()
+	return o.Preview(spec.GetProject(), spec.GetWorkspace()).GetWorkspace()
+}
+
+// checkReserved keeps users from beginning an ordinary workspace with the name of a preview. That workspace would get
+// all secrets of the project, and tokens for "pr-*" could use it.
+func checkReserved(o *op, project, workspace string) error {
+	isReserved := strings.HasPrefix(workspace, reservedPrefix) && o.Project(project).GetPreviews() != nil
+	if !isReserved || o.caller.kind() != authpb.TokenKind_TOKEN_KIND_USER || o.IsDisposable(project, workspace) {
+		return nil
+	}
+	// Configuration does not make the workspace an existing one, because those tokens can set some.
+	isUsed := func(c *commandpb.Counters) bool { return c.GetApp().GetWorkspace() == workspace }
+	hasDatabases := len(o.Databases(&apppb.Ref{Project: project, Workspace: workspace})) > 0
+	if hasDatabases || slices.ContainsFunc(o.ProjectCounters(project), isUsed) {
+		return nil
+	}
+	return errs.New(errs.PermissionDenied, "project %s keeps workspaces that begin with %q for previews, and has no "+
+		`preview %s: use "waypoint preview up", or choose another name`, project, reservedPrefix, workspace)
+}
+
+// checkConfinedJob refuses a job with which a preview would get more than its own.
+func checkConfinedJob(o *op, spec *jobpb.Spec) error {
+	if spec.GetOperation() == jobpb.Operation_OPERATION_WORKSPACE_DESTROY {
+		return nil
+	}
+	preview := o.Preview(spec.GetProject(), spec.GetWorkspace())
+	runner := o.Runner(spec.GetTarget().GetRunnerId())
+	switch {
+	case preview == nil:
+		return checkReserved(o, spec.GetProject(), spec.GetWorkspace())
+	case spec.GetFilesVersion() != 0:
+		return errs.New(errs.PermissionDenied, "a preview does not get the stored files of its project, "+
+			`which may have secrets: run "waypoint preview up" in a directory with the files`)
+	case runner.GetBuild() != nil && !o.Confines(runner, spec):
+		return errs.New(errs.Unimplemented, "%s is a preview, whose jobs need release 0.3: "+
+			"upgrade the waypoint command or the runner", spec.GetWorkspace())
+	}
+	return nil
+}
+
+// checkConfinedDeployment refuses what a deployment of a preview must not have. Runners leave these things out.
+func checkConfinedDeployment(o *op, d *deploymentpb.Deployment) error {
+	reachesOut := len(d.GetPorts())+len(d.GetDemands().GetAllowances()) > 0
+	if reachesOut && o.IsPreview(d.GetApp()) {
+		return errs.New(errs.PermissionDenied, "%s is a preview, which has no published ports or "+
+			"allowances: deploy it without them", d.GetApp().GetWorkspace())
+	}
+	return nil
+}
+
+// guardsPreviews reports whether the passwords and allow lists of a workspace apply to any preview.
+func guardsPreviews(o *op, project, workspace string) bool {
+	return slices.ContainsFunc(o.Previews(project), func(p *previewpb.Preview) bool {
+		return o.GuardOf(p) == workspace
+	})
+}
+
+// releaseGuard deletes the sites that were kept only to guard a preview, whose row is gone.
+func releaseGuard(o *op, removed *previewpb.Preview) {
+	for _, site := range o.Sites(removed.GetProject()) {
+		if site.GetApp().GetWorkspace() == o.GuardOf(removed) {
+			dropUnusedSite(o, site.GetApp())
+		}
+	}
+}

@@ -1,0 +1,64 @@
+package state
+
+import (
+	"cmp"
+	"slices"
+
+	"waypoint/api/apppb"
+	"waypoint/api/configpb"
+	"waypoint/api/hostnamepb"
+	"waypoint/api/jobpb"
+	"waypoint/api/previewpb"
+	"waypoint/api/runnerpb"
+	"waypoint/protocol"
+)
+
+// IsPreview reports whether the workspace of an app is a preview.
+func (tx *Tx) IsPreview(ref *apppb.Ref) bool {
+	return tx.Preview(ref.GetProject(), ref.GetWorkspace()) != nil
+}
+
+// isOfPreview reports whether a scope is narrowed to one preview, or to all.
+func (tx *Tx) isOfPreview(s *configpb.Scope) bool {
+	return s.GetWorkspace() == configpb.AllPreviews || tx.Preview(s.GetProject(), s.GetWorkspace()) != nil
+}
+
+// ForPreview removes the variables that the preview with this workspace must not have.
+func ForPreview(list []*configpb.Variable, workspace string) []*configpb.Variable {
+	return slices.DeleteFunc(list, func(v *configpb.Variable) bool { return !v.ReachesPreview(workspace) })
+}
+
+// Confines reports whether a runner keeps a job within its preview, or need not. A runner before release 0.3 would
+// treat the preview as any other workspace.
+func (tx *Tx) Confines(runner *runnerpb.Runner, spec *jobpb.Spec) bool {
+	isPreview := tx.Preview(spec.GetProject(), spec.GetWorkspace()) != nil
+	return !isPreview || protocol.CompareReleases(runner.GetBuild().GetRelease(), "0.3.0") >= 0
+}
+
+// GuardOf returns the workspace whose passwords and allow lists apply to a preview: the one whose data it has.
+func (tx *Tx) GuardOf(p *previewpb.Preview) string {
+	return cmp.Or(tx.Fork(p.GetProject(), p.GetWorkspace()).GetFrom(), p.GetSettings().GetFrom(), "default")
+}
+
+// GuardSites returns the sites whose password and whose allow list apply to an app of a preview. Either may be nil.
+// They are those of the same app in the workspace of GuardOf. If the app has no URL there, they are those of the first
+// apps that have any, so that a pull request cannot show the data through a new app.
+func (tx *Tx) GuardSites(p *previewpb.Preview, app string) (password, allow *hostnamepb.Site) {
+	same := &apppb.Ref{Project: p.GetProject(), App: app, Workspace: tx.GuardOf(p)}
+	sites := []*hostnamepb.Site{tx.Site(same)}
+	if !slices.ContainsFunc(tx.HostnamesAndPaths(same), tx.serves) {
+		sites = append(sites, tx.Sites(p.GetProject())...)
+	}
+	for _, site := range sites {
+		if site.GetApp().GetWorkspace() != same.GetWorkspace() {
+			continue
+		}
+		if password == nil && len(site.GetSealedHtpasswd()) > 0 {
+			password = site
+		}
+		if allow == nil && len(site.GetRules().GetAllow()) > 0 {
+			allow = site
+		}
+	}
+	return password, allow
+}
