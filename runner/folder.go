@@ -16,6 +16,7 @@ import (
 	"waypoint/internal/subprocess"
 	"waypoint/internal/upload"
 	"waypoint/internal/upload/folder"
+	"waypoint/runner/confine"
 	"waypoint/runner/projectfile"
 	"waypoint/runner/projectfile/eval"
 )
@@ -30,6 +31,7 @@ type projectFolder struct {
 	temp      *statedir.Temp       // the temporary directory that has the folder; nil for a user's own folder
 	checkout  *checkout.Checkout   // the Git checkout that has the folder, or nil
 	unchanged bool                 // the commit that polling has found need not be deployed
+	isPreview bool                 // the files are those of a pull request
 
 	forcesName, isTemplate bool   // see projectfile.Options
 	dockerfile             string // the file for which the job has written a project file, if any
@@ -86,6 +88,10 @@ func (f *projectFolder) options(spec *jobpb.Spec, stored map[string]string, keep
 		IsTemplate:       f.isTemplate,
 		Confined:         spec.GetFilesVersion() != 0,
 	}
+	if f.isPreview {
+		options.Environ = subprocess.PublicEnviron(nil)
+		options.PreviewRoot = f.root()
+	}
 	if s := f.source; s != nil {
 		options.Commit = &eval.Commit{Hash: s.GetCommit(), Tag: s.GetRef(), URL: s.GetUrl(), Modified: s.GetModified()}
 		if f.checkout != nil {
@@ -95,12 +101,29 @@ func (f *projectFolder) options(spec *jobpb.Spec, stored map[string]string, keep
 	return options
 }
 
+// root returns the directory with all files that have come with the project file.
+func (f *projectFolder) root() string {
+	if f.temp != nil {
+		return f.temp.Path
+	}
+	return confine.Root(f.path)
+}
+
 // fetchStage gets the folder of a job.
 type fetchStage struct{ *operation }
 
 // run returns the job's folder: stored files, an uploaded copy, a checkout, or a user's own folder on this machine.
 // The caller passes it to remove afterward.
 func (s fetchStage) run(ctx context.Context) (*projectFolder, error) {
+	f, err := s.open(ctx)
+	if err != nil {
+		return nil, err
+	}
+	f.isPreview = s.attempt.registration.GetPreview() != nil
+	return f, nil
+}
+
+func (s fetchStage) open(ctx context.Context) (*projectFolder, error) {
 	switch {
 	case s.spec.GetFilesVersion() != 0:
 		return s.openStored()

@@ -16,6 +16,7 @@ import (
 	"waypoint/api/jobpb"
 	"waypoint/api/logspb"
 	"waypoint/api/projectpb"
+	"waypoint/internal/subprocess"
 	"waypoint/internal/token"
 	"waypoint/runner/plugin"
 )
@@ -72,6 +73,9 @@ func (o *operation) run(ctx context.Context) error {
 		ctx = plugin.WithLocal(ctx)
 	}
 	awaitWoken(ctx, o)
+	if o.attempt.registration.GetPreview() != nil {
+		ctx = subprocess.WithoutSecrets(ctx)
+	}
 	switch o.spec.GetOperation() {
 	case jobpb.Operation_OPERATION_NOOP:
 		return nil

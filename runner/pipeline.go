@@ -14,6 +14,7 @@ import (
 	"waypoint/internal/hclfile"
 	"waypoint/internal/subprocess"
 	"waypoint/runner/bucket"
+	"waypoint/runner/confine"
 	"waypoint/runner/plugin"
 	"waypoint/runner/projectfile"
 	"waypoint/runner/volumes"
@@ -28,6 +29,8 @@ type pipeline struct {
 	hosts   map[string]string                 // the addresses of the databases in a swarm, by their names
 	buckets map[string]bucket.Decision        // the buckets for the backups of volumes, by the volumes' names
 	built   map[string]*deploymentpb.Artifact // the artifacts by app, if buildAll has built them ahead
+
+	previews map[string]*plugin.Preview // by app; empty unless the workspace is a preview
 }
 
 // run gets and evaluates the project file, and runs the job's operation with it.
@@ -50,11 +53,18 @@ func (p *pipeline) run(ctx context.Context) error {
 	if p.folder.unchanged {
 		return nil
 	}
+	confine.WarnOfWithheld(p.output(), p.attempt.registration)
 	p.project, err = p.folder.load(p.spec, p.attempt.stored, p.keepsDirectories(), &valueProvider{ctx, p.operation})
 	if err != nil {
 		return err
 	}
 	defer p.project.Close()
+	if p.folder.isPreview {
+		p.previews, err = confine.Project(p.project, p.folder.temp != nil, p.output())
+		if err != nil {
+			return err
+		}
+	}
 	return p.runProject(ctx)
 }
 
@@ -339,6 +349,7 @@ func (p appPipeline) ref() *apppb.Ref {
 func (p appPipeline) pluginApp() plugin.App {
 	app := p.appOf(p.ref())
 	app.Dir = p.app.Dir
+	app.Preview = p.previews[p.app.Name]
 	app.Temporary = p.folder.temp != nil
 	app.KeepsDirectories = p.keepsDirectories()
 	if s := p.folder.source; s != nil {

@@ -71,7 +71,9 @@ func (s rollbackStage) apps(ctx context.Context) ([]string, error) {
 	}
 	var apps []string
 	for _, app := range answer.GetProject().GetApps() {
-		apps = append(apps, app.GetName())
+		if app.IsIn(s.spec.GetWorkspace()) {
+			apps = append(apps, app.GetName())
+		}
 	}
 	return apps, nil
 }

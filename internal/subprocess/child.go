@@ -40,6 +40,9 @@ func Run(ctx context.Context, c Command) error {
 	cmd := exec.CommandContext(ctx, c.Args[0], c.Args[1:]...)
 	cmd.Dir = c.Dir
 	cmd.Env = Environ(c.Env)
+	if ctx.Value(publicKey{}) != nil {
+		cmd.Env = PublicEnviron(c.Env)
+	}
 	cmd.Stdout, cmd.Stderr = c.Output, c.Output
 	if c.Errors != nil {
 		cmd.Stderr = c.Errors

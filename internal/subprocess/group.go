@@ -27,7 +27,7 @@ func newGroup() (*group, error) {
 	}
 	defer input.Close()
 	leader := exec.Command("/bin/sh", "-c", leaderScript)
-	leader.Env = Environ(nil)
+	leader.Env = PublicEnviron(nil) // The command can read it.
 	leader.Stdin = input
 	leader.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	if err := leader.Start(); err != nil {

@@ -73,6 +73,8 @@ type App struct {
 	Source *Source
 	// Secrets are the values of the project's sensitive variables, by name. They are masked in all output.
 	Secrets map[string]string
+	// Preview is nil unless the job has a project file and its workspace is a preview.
+	Preview *Preview
 }
 
 // Source is a commit of a Git repository.

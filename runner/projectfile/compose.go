@@ -110,7 +110,8 @@ func rangeAt(at compose.Position, r hcl.Range) hcl.Range {
 
 // LoadComposeOutline is like LoadOutline, for a directory with Compose files. Values is the result of ShellValues.
 func LoadComposeOutline(dir string, values map[string]string) (*Outline, error) {
-	t, err := translate(dir, compose.Options{Values: withAutoValues(dir, nil, values), Placeholders: true})
+	all := withAutoValues(dir, Options{Given: values})
+	t, err := translate(dir, compose.Options{Values: all, Placeholders: true})
 	if err != nil {
 		return nil, err
 	}
@@ -130,14 +131,15 @@ func LoadComposeOutline(dir string, values map[string]string) (*Outline, error) 
 
 // withAutoValues merges the stored values, those in the directory's *.auto.wpvars and the given values, in the same
 // order as for a project file. It ignores mistakes in these files: the evaluation of the translation reports them.
-func withAutoValues(dir string, stored, given map[string]string) map[string]string {
+func withAutoValues(dir string, options Options) map[string]string {
 	l := &loader{evaluator: eval.New(dir, nil), dir: dir}
+	l.evaluator.Confine(options.PreviewRoot)
 	var auto map[string]string
 	l.evaluator.Run(func() hcl.Diagnostics {
 		auto, _ = l.autoValues(nil)
 		return nil
 	})
-	return merged(stored, auto, given)
+	return merged(options.Stored, auto, options.Given)
 }
 
 // readCompose translates the Compose files in the loader's directory, and returns the text of a project file.
@@ -150,7 +152,7 @@ func (l *loader) readCompose() ([]byte, error) {
 		}
 		return original.RunsWithoutURL(CanonicalName(service))
 	}
-	values := withAutoValues(l.dir, original.Stored, original.Given)
+	values := withAutoValues(l.dir, original)
 	if original.Preview != 0 {
 		values[EnvPreview] = strconv.FormatUint(original.Preview, 10)
 	}
@@ -161,6 +163,7 @@ func (l *loader) readCompose() ([]byte, error) {
 		Values:       values,
 		IsTemplate:   original.IsTemplate,
 		Confined:     original.Confined,
+		Root:         original.PreviewRoot,
 		Name:         original.Name,
 		Temporary:    original.Temporary,
 		Placeholders: original.Placeholders,

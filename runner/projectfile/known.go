@@ -1,6 +1,7 @@
 package projectfile
 
 import (
+	"cmp"
 	"maps"
 	"reflect"
 	"slices"
@@ -25,7 +26,7 @@ func (u *Use) DecodeKnown(target any, unknown eval.Unknown) (incomplete []string
 	defer restore()
 	d := &knownDecoder{scope: scope}
 	err = u.run(func() hcl.Diagnostics { return d.body(u.body, reflect.ValueOf(target).Elem()) })
-	return d.incomplete, err
+	return d.incomplete, cmp.Or(err, u.applyRestriction(target))
 }
 
 // knownDecoder decodes the known values of a body into a struct with gohcl tags.

@@ -50,6 +50,7 @@ func newLoader(path string, options Options) (*loader, []byte, error) {
 	start := func(dir, path string) *loader {
 		evaluator := eval.New(dir, options.Commit)
 		evaluator.IsPreview = options.Preview != 0
+		evaluator.Confine(options.PreviewRoot)
 		project := &Project{
 			Path:      path,
 			Dir:       dir,
@@ -80,7 +81,8 @@ func newLoader(path string, options Options) (*loader, []byte, error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	return start(filepath.Dir(abs), abs), src, nil
+	l := start(filepath.Dir(abs), abs)
+	return l, src, l.project.CheckPath(abs)
 }
 
 // load evaluates the content of the project file into l.project.

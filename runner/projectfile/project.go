@@ -230,6 +230,9 @@ type Options struct {
 	ForcesName bool
 	// IsTemplate and Confined are those of compose.Options.
 	IsTemplate, Confined bool
+	// PreviewRoot is set for a preview, to the directory of its repository. No file outside of it is read, and the
+	// commands of variables do not run.
+	PreviewRoot string
 	// Temporary says that the directory is removed after the job, so that Compose files cannot mount its files.
 	Temporary bool
 	// KeepsDirectories says that they can mount its directories all the same, because the platform keeps these.

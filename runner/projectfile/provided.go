@@ -86,6 +86,10 @@ func (l *loader) provide(blocks []variableBlock, texts map[string]string) hcl.Di
 		if block.Command == nil || texts[block.Name] != "" {
 			continue
 		}
+		if l.options.PreviewRoot != "" {
+			err := errors.New("a preview does not run its command: " + PreviewRemedy(block.Name))
+			return hcl.Diagnostics{block.invalid("Missing value", err)}
+		}
 		text, err := l.options.Provider.Run(commands[block.Name], l.dir)
 		if err != nil {
 			return hcl.Diagnostics{block.invalid("Failed command", err)}

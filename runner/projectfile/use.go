@@ -1,6 +1,7 @@
 package projectfile
 
 import (
+	"cmp"
 	"reflect"
 	"strconv"
 	"strings"
@@ -23,6 +24,7 @@ type Use struct {
 	dir       string // the project's directory, to which positions are relative
 	scope     *hcl.EvalContext
 	evaluator *eval.Evaluator
+	restrict  func(target any) error // see Restrict
 }
 
 // newUse returns a use block whose plugin will decode body in the given scope.
@@ -51,7 +53,8 @@ func (u *Use) Decode(target any, objects map[string]map[string]string) error {
 		variables[name] = cty.ObjectVal(values)
 	}
 	scope := u.evaluator.Scope(u.scope, variables)
-	return u.run(func() hcl.Diagnostics { return gohcl.DecodeBody(u.body, scope, target) })
+	err := u.run(func() hcl.Diagnostics { return gohcl.DecodeBody(u.body, scope, target) })
+	return cmp.Or(err, u.applyRestriction(target))
 }
 
 func (u *Use) run(fn func() hcl.Diagnostics) error {

@@ -132,6 +132,7 @@ func (l *loader) autoValues(declared map[string]cty.Value) (map[string]string, h
 	for _, file := range files {
 		at := hcl.Range{Filename: file}
 		src, err := eval.ReadText(file, textfile.Normalize)
+		err = cmp.Or(l.evaluator.CheckPath(file), err)
 		if err != nil {
 			diags = append(diags, hclfile.Invalid(at, "Unreadable file", err.Error()+"."))
 			continue

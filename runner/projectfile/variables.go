@@ -182,6 +182,9 @@ func (l *loader) variable(block variableBlock, text string, isGiven bool) (eval.
 	}
 	advice := "Set it with -var " + block.Name + "=..., -var-file, " + EnvPrefix + block.Name +
 		` or "waypoint project apply -var".`
+	if l.options.PreviewRoot != "" {
+		advice = "A preview gets only values that are meant for previews: " + PreviewRemedy(block.Name) + "."
+	}
 	return variable, hcl.Diagnostics{hclfile.Invalid(block.Range, "Missing value",
 		"Variable "+strconv.Quote(block.Name)+" "+problem+". "+advice)}
 }
@@ -218,7 +221,8 @@ func (b *variableBlock) declared(scope *hcl.EvalContext) (def cty.Value, want ct
 
 // fromEnvFile returns the value that a variable has in its env_file, which need not exist.
 func (l *loader) fromEnvFile(block variableBlock) (text string, ok bool, diags hcl.Diagnostics) {
-	if block.EnvFile == "" {
+	// For a preview, a file of the runner's machine counts as missing.
+	if block.EnvFile == "" || l.evaluator.CheckPath(l.evaluator.Path(block.EnvFile)) != nil {
 		return "", false, nil
 	}
 	values, wasRead := l.envFiles[block.EnvFile]

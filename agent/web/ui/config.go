@@ -56,7 +56,7 @@ func loadConfig(v *view) (any, error) {
 		})
 		page.Variables = append(page.Variables, variable{
 			Row:        row,
-			For:        scopeName(row.GetScope()),
+			For:        reachName(row),
 			Path:       variablePath(ref, row),
 			Overridden: !applies,
 		})
@@ -78,9 +78,19 @@ func workspaces(v *view) ([]*apppb.Ref, error) {
 	return list, err
 }
 
+// reachName says who gets a variable.
+func reachName(v *configpb.Variable) string {
+	if v.GetPreviews() {
+		return scopeName(v.GetScope()) + " and previews"
+	}
+	return scopeName(v.GetScope())
+}
+
 // scopeName says which apps a variable is for.
 func scopeName(s *configpb.Scope) string {
 	switch {
+	case s.GetWorkspace() == configpb.AllPreviews:
+		return scopeName(&configpb.Scope{Project: s.GetProject(), App: s.GetApp()}) + " in previews"
 	case s.GetProject() != "":
 		return appName(&apppb.Ref{Project: s.GetProject(), App: s.GetApp(), Workspace: s.GetWorkspace()})
 	case s.GetWorkspace() != "":
@@ -100,6 +110,9 @@ func scopeKey(s *configpb.Scope) string {
 		key = "app"
 	case s.GetProject() != "":
 		key = "project"
+	}
+	if s.GetWorkspace() == configpb.AllPreviews {
+		return key + " previews"
 	}
 	if s.GetWorkspace() != "" {
 		key += " workspace"
@@ -125,7 +138,9 @@ func scopeOf(ref *apppb.Ref, key string) (*configpb.Scope, error) {
 	default:
 		return nil, errs.New(errs.Invalid, "choose whom the variable is for")
 	}
-	if rest != "" {
+	if rest == "previews" {
+		s.Workspace = configpb.AllPreviews
+	} else if rest != "" {
 		s.Workspace = ref.GetWorkspace()
 	}
 	return s, nil
@@ -147,7 +162,11 @@ type variablePage struct {
 
 	Name, Value, File, Mode, Owner string
 	Error                          string
+	Previews                       bool // previews get the value too
 }
+
+// CanReachPreviews reports whether the variable can be marked for previews, which one for a workspace cannot.
+func (p *variablePage) CanReachPreviews() bool { return !p.Exists || !strings.Contains(p.For, " ") }
 
 // scopeChoice is a scope that a variable can be set for.
 type scopeChoice struct{ Key, Name string }
@@ -159,13 +178,15 @@ func scopeChoices(v *view) []scopeChoice {
 		if width == "all" && !managesAllProjects {
 			break
 		}
-		for _, key := range []string{width, width + " workspace"} {
+		for _, key := range []string{width, width + " workspace", width + " previews"} {
 			s, _ := scopeOf(v.app(), key)
 			if !v.Limit().Has(s.GetWorkspace()) {
 				continue
 			}
 			name := scopeName(&configpb.Scope{Project: s.GetProject(), App: s.GetApp()})
-			if s.GetWorkspace() != "" {
+			if s.GetWorkspace() == configpb.AllPreviews {
+				name += ", only in previews"
+			} else if s.GetWorkspace() != "" {
 				name += ", only in the workspace " + s.GetWorkspace()
 			}
 			list = append(list, scopeChoice{key, name})
@@ -198,6 +219,7 @@ func loadVariable(v *view) (any, error) {
 	page.Exists = true
 	page.Version = found.GetVersion()
 	page.Value = found.GetValue()
+	page.Previews = found.GetPreviews()
 	page.Fixed = found.GetScope().GetDeployment() != ""
 	page.ForName = scopeName(found.GetScope())
 	if file := found.GetFile(); file != nil {
@@ -239,6 +261,7 @@ func submitVariable(v *view) (string, any, error) {
 		Mode:   v.PostFormValue("mode"),
 		Owner:  v.PostFormValue("owner"),
 	}
+	page.Previews = v.PostFormValue("previews") != ""
 	page.Version, _ = strconv.ParseUint(v.PostFormValue("version"), 10, 64)
 	scope, err := scopeOf(page.App, page.For)
 	if err == nil {
@@ -274,6 +297,7 @@ func (p *variablePage) save(v *view, scope *configpb.Scope) error {
 	}
 	if !change.Delete {
 		change.Value = p.Value
+		change.Previews = p.Previews
 	}
 	if p.File != "" && !change.Delete {
 		mode, err := strconv.ParseUint(p.Mode, 8, 32)

@@ -35,9 +35,7 @@ func (b *Body) Demands(app plugin.App) plugin.Demands {
 		need(exposesEngine(app, source), allowance.DockerSocket, "the Docker socket through its bind of "+source)
 	}
 	for _, name := range b.tuning().CapAdd {
-		plain := strings.TrimPrefix(strings.ToUpper(name), "CAP_")
-		isContained := slices.Contains(strings.Fields(containedCapabilities), plain)
-		need(!isContained, allowance.Capabilities, "the capability "+name)
+		need(reachesMachine(name), allowance.Capabilities, "the capability "+name)
 	}
 	need(len(a.SecurityOpt) > 0, allowance.Capabilities, "security_opt")
 	for _, text := range a.Devices {
@@ -50,6 +48,12 @@ func (b *Body) Demands(app plugin.App) plugin.Demands {
 	need(a.HostPID, allowance.Privileged, "the machine's processes")
 	need(a.HostIPC, allowance.Privileged, "the machine's shared memory")
 	return d
+}
+
+// reachesMachine reports whether a capability has an effect outside of its container.
+func reachesMachine(capability string) bool {
+	plain := strings.TrimPrefix(strings.ToUpper(capability), "CAP_")
+	return !slices.Contains(strings.Fields(containedCapabilities), plain)
 }
 
 // exposesEngine reports whether the source of a bind is the socket of a container engine, or a directory that contains

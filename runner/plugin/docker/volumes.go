@@ -259,6 +259,9 @@ func ownName(app plugin.App, name string) string {
 // chooseSource returns the engine's name for a volume that the cluster has not recorded. It chooses the name from
 // ownName, unless release 0.1 has created the volume under its name in the project file.
 func (l *locator) chooseSource(ctx context.Context, m mount.Mount) (string, error) {
+	if l.req.App.Preview != nil {
+		return l.previewSource(m.Source)
+	}
 	if !l.req.Known.Recorded {
 		return m.Source, nil // The servers are too old to record volumes.
 	}

@@ -102,3 +102,6 @@ func (Builder) Build(ctx context.Context, req *plugin.BuildRequest) (*plugin.Art
 		Values:      map[string]string{"path": path},
 	}, nil
 }
+
+// Confine implements plugin.Confinable.
+func (b *Body) Confine(app plugin.App) error { return app.ConfinePath(&b.Output) }

@@ -128,3 +128,10 @@ func (Platform) Destroy(_ context.Context, req *plugin.DestroyRequest) error {
 		req.Sequence)
 	return nil
 }
+
+// Confine implements plugin.Confinable. The instances of another workspace may read the file.
+func (b *Body) Confine(app plugin.App) error {
+	plugin.LeaveOut(app.Preview, "file", &b.File)
+	plugin.LeaveOut(app.Preview, "instances", &b.Instances)
+	return nil
+}

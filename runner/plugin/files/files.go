@@ -116,3 +116,6 @@ func newName(body *Body, app plugin.App) (name.Tag, error) {
 	}
 	return name.NewTag(repository + ":" + ids.New())
 }
+
+// Confine implements plugin.Confinable.
+func (b *Body) Confine(app plugin.App) error { return app.ConfinePath(&b.Path) }

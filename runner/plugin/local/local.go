@@ -245,3 +245,13 @@ func (p *Platform) Deploy(ctx context.Context, req *plugin.DeployRequest) (*plug
 
 // dir returns the directory of a deployment.
 func (p *Platform) dir(id string) string { return filepath.Join(p.config.StateDir, id) }
+
+// Confine implements plugin.Confinable. A fixed port is that of another workspace too.
+func (b *Body) Confine(app plugin.App) error {
+	app.Preview.Warn(`runs with use "local", so it can read and change all files of the runner's user`)
+	if _, isFixed := b.Env["PORT"]; isFixed {
+		app.Preview.Warn("gets a free port as PORT")
+		delete(b.Env, "PORT")
+	}
+	return nil
+}

@@ -33,3 +33,9 @@ func checkNames(env map[string]string) error {
 	}
 	return nil
 }
+
+// Confine implements plugin.Confinable. The paths of buildpacks are checked when they are opened.
+func (*Body) Confine(app plugin.App) error {
+	descriptor := descriptorFile
+	return app.ConfinePath(&descriptor)
+}

@@ -16,6 +16,7 @@ import (
 	"github.com/moby/moby/client"
 
 	"waypoint/errs"
+	"waypoint/internal/subprocess"
 )
 
 // These are paths in the container of the creator, the program of the lifecycle that runs a whole build.
@@ -93,7 +94,7 @@ func (b *build) creatorEnv() []string {
 		if !ok {
 			value = os.Getenv(lower)
 		}
-		if value != "" {
+		if value != "" && (b.app.Preview == nil || subprocess.IsPublic(upper, value)) {
 			env = append(env, upper+"="+value, lower+"="+value)
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"waypoint/errs"
+	"waypoint/runner/plugin"
 )
 
 // fromBuilder stands for all groups of the builder in a list of buildpacks.
@@ -32,6 +33,7 @@ type reference struct {
 
 // finder finds buildpacks by the forms that the pack CLI accepts.
 type finder struct {
+	preview *plugin.Preview // may be nil
 	engine  *engine
 	builder *builderImage
 	dir     string // the app's directory, to which the paths of buildpacks are relative
@@ -110,10 +112,10 @@ func (f finder) byURI(ctx context.Context, uri string) (buildpack, error) {
 	case "http", "https":
 		return download(ctx, uri)
 	case "file":
-		return inPath(f.path(strings.TrimPrefix(rest, "/")))
+		return f.inPath(strings.TrimPrefix(rest, "/"))
 	}
 	if _, err := os.Stat(f.path(uri)); err == nil || strings.HasPrefix(uri, ".") || filepath.IsAbs(uri) {
-		return inPath(f.path(uri))
+		return f.inPath(uri)
 	}
 	return f.byID(ctx, uri)
 }
@@ -144,6 +146,14 @@ func splitID(text string) (id, version string) {
 		version = ""
 	}
 	return id, version
+}
+
+func (f finder) inPath(name string) (buildpack, error) {
+	path := f.path(name)
+	if err := (plugin.App{Preview: f.preview}).ConfinePath(&path); err != nil {
+		return buildpack{}, err
+	}
+	return inPath(path)
 }
 
 func (f finder) path(name string) string {

@@ -42,6 +42,8 @@ type Options struct {
 	IsTemplate bool
 	// Confined refuses files that read anything outside of their directory. Their Values are not from a shell.
 	Confined bool
+	// Root, if it is set, is the repository of a preview. Files outside of it are not read.
+	Root string
 	// CheckDatabase, if it is set, turns services of PostgreSQL and Redis into database blocks. It returns an error for
 	// a block that would be refused, whose service then stays an app.
 	CheckDatabase func(Database) error

@@ -23,6 +23,7 @@ import (
 	"waypoint/internal/envfile"
 	"waypoint/internal/task"
 	"waypoint/internal/textfile"
+	"waypoint/internal/within"
 )
 
 // maxFile is the size of the largest file that is read, in bytes, as for project files.
@@ -71,8 +72,12 @@ func Exists(dir string, values map[string]string) bool {
 	return len(r.composeFiles()) > 0
 }
 
-// checkConfined refuses an absolute path that Options.Confined keeps the files from reading.
+// checkConfined refuses an absolute path that Options.Confined or Options.Root keeps the files from reading.
 func (in *input) checkConfined(path string) error {
+	if in.options.Root != "" && !within.Dir(in.options.Root, path) {
+		return errors.New("a preview cannot read this, because it leads out of its repository: " +
+			"add the file to the repository, or use variables")
+	}
 	if in.options.Confined && !filepath.IsLocal(in.relative(path)) {
 		return errors.New("stored files may not read this, because it is on the runner's machine: " +
 			"put its content into the Compose file, or into variables")

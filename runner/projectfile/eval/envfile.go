@@ -12,6 +12,9 @@ import (
 // ReadEnvFile returns the variables of a .env file, whose name may be relative to the project's directory.
 // The function outer looks up the variables from outside the file to which its values can refer.
 func (e *Evaluator) ReadEnvFile(name string, outer func(string) (string, bool)) (map[string]string, error) {
+	if err := e.CheckPath(e.Path(name)); err != nil {
+		return nil, err
+	}
 	raw, err := readRegular(e.Path(name))
 	if err != nil {
 		return nil, err

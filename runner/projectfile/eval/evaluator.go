@@ -26,6 +26,7 @@ type Evaluator struct {
 	IsPreview bool
 
 	dir      string // the directory of the project file
+	root     string // see Confine
 	commit   *Commit
 	now      time.Time
 	meter    *meter

@@ -66,6 +66,9 @@ func decodeUnlessUTF8(raw []byte) ([]byte, error) {
 // fileFunction returns the function "file", which converts the bytes of a file with decode.
 func (e *Evaluator) fileFunction(decode func([]byte) ([]byte, error)) function.Function {
 	read := func(args []string) (string, error) {
+		if err := e.CheckPath(e.Path(args[0])); err != nil {
+			return "", err
+		}
 		src, err := ReadText(e.Path(args[0]), decode)
 		e.meter.spend(int64(len(src)))
 		var problem *textfile.Error
@@ -107,6 +110,9 @@ func (e *Evaluator) keepDeliveredBytes(body *hclsyntax.Body) {
 func (e *Evaluator) addFileFunctions(all map[string]function.Function) {
 	all["file"] = e.fileFunction(textfile.Decode)
 	readBase64 := func(args []string) (string, error) {
+		if err := e.CheckPath(e.Path(args[0])); err != nil {
+			return "", err
+		}
 		src, err := readRegular(e.Path(args[0]))
 		e.meter.spend(int64(len(src)))
 		return base64.StdEncoding.EncodeToString(src), err
@@ -117,8 +123,9 @@ func (e *Evaluator) addFileFunctions(all map[string]function.Function) {
 		Params:      []function.Parameter{{Name: "path", Type: cty.String}},
 		Type:        function.StaticReturnType(cty.Bool),
 		Impl: func(args []cty.Value, _ cty.Type) (cty.Value, error) {
-			info, err := os.Stat(e.Path(args[0].AsString()))
-			return cty.BoolVal(err == nil && info.Mode().IsRegular()), nil
+			path := e.Path(args[0].AsString())
+			info, err := os.Stat(path)
+			return cty.BoolVal(err == nil && info.Mode().IsRegular() && e.CheckPath(path) == nil), nil
 		},
 	})
 	all["envfile"] = e.envFileFunction()

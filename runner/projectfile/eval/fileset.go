@@ -35,6 +35,9 @@ func (e *Evaluator) fileSet() function.Function {
 // matchingFiles returns the relative paths of the files below a directory that match a pattern.
 // Directories that do not exist or cannot be read count as empty.
 func (e *Evaluator) matchingFiles(dir, pattern string) []cty.Value {
+	if e.CheckPath(dir) != nil {
+		return nil
+	}
 	// Once its alternatives are expanded, the pattern means the same as a line of .gitignore that begins with a slash.
 	rules := ignore.ParseGit("/"+strings.Join(e.alternatives(pattern), "\n/"), false)
 	deepest := strings.Count(pattern, "/")

@@ -102,6 +102,9 @@ func (e *Evaluator) modified() bool {
 
 // git runs the git program in the project's directory.
 func (e *Evaluator) git(args ...string) (string, error) {
+	if e.root != "" { // The settings of a repository can have passwords, and commands that git runs.
+		return "", errors.New("a preview knows only the commit and the repository that it is built from")
+	}
 	var stdout, stderr bytes.Buffer
 	cmd := exec.Command("git", args...)
 	cmd.Dir = e.dir

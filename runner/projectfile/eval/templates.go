@@ -77,6 +77,9 @@ func (e *Evaluator) templateFile(path string, scope *hcl.EvalContext) (cty.Value
 
 func (e *Evaluator) templateDir(path string, scope *hcl.EvalContext) (cty.Value, error) {
 	dir := e.Path(path)
+	if err := e.CheckPath(dir); err != nil {
+		return cty.NilVal, err
+	}
 	files, err := filesIn(dir)
 	if err != nil {
 		return cty.NilVal, err
@@ -126,6 +129,9 @@ func (e *Evaluator) render(src []byte, name string, scope *hcl.EvalContext) (cty
 func (e *Evaluator) renderFiles(files []string, dir string, scope *hcl.EvalContext, name string) (cty.Value, error) {
 	results := make(map[string]string, len(files))
 	for _, file := range files {
+		if err := e.CheckPath(file); err != nil {
+			return cty.NilVal, err
+		}
 		src, err := ReadText(file, textfile.Decode)
 		if err != nil {
 			return cty.NilVal, err

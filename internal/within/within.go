@@ -1,0 +1,36 @@
+// Package within decides whether a path stays in a directory when its symbolic links are followed.
+//
+// It must not know what the files are for. It does not guard against a process that changes links at the same time.
+package within
+
+import (
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+)
+
+// Dir reports whether an absolute path leads to a directory or to something below it. The path need not exist, but a
+// link that leads nowhere is not within. Callers must then use the path as filepath.Clean returns it, because the
+// system reads ".." after a link in another way.
+func Dir(dir, path string) bool {
+	dir, err := filepath.EvalSymlinks(dir)
+	if err != nil || !filepath.IsAbs(path) {
+		return false
+	}
+	path = filepath.Clean(path)
+	for isMissing(path) && path != filepath.Dir(path) {
+		path = filepath.Dir(path)
+	}
+	path, err = filepath.EvalSymlinks(path)
+	if err != nil {
+		return false
+	}
+	relative, err := filepath.Rel(dir, path)
+	return err == nil && filepath.IsLocal(relative)
+}
+
+func isMissing(path string) bool {
+	_, err := os.Lstat(path)
+	return errors.Is(err, fs.ErrNotExist)
+}

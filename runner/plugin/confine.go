@@ -1,0 +1,47 @@
+package plugin
+
+import (
+	"path/filepath"
+	"reflect"
+)
+
+// Confinable is a body that a preview can use. The bodies of all built-in plugins are Confinable.
+type Confinable interface {
+	// Confine changes the body so that it reaches nothing of other workspaces or of the runner's machine. A body that
+	// is written for production should still work, so Confine returns an error only if it can neither leave a setting
+	// out nor replace it. It is called each time that the body has been decoded, and values may be missing.
+	Confine(app App) error
+}
+
+// Preview has what plugins need to keep an app within its preview.
+type Preview struct {
+	// ProjectDir is as in KnownVolumes.
+	ProjectDir string
+	// CheckPath returns an error unless a clean, absolute path stays in the repository.
+	CheckPath func(path string) error
+	// Warn tells the user, once, what is different in the preview. The text follows the name of the app.
+	Warn func(text string)
+}
+
+// LeaveOut gives a setting its zero value, with a warning if it had another.
+func LeaveOut[T any](p *Preview, name string, setting *T) {
+	value := reflect.ValueOf(setting).Elem()
+	isEmpty := (value.Kind() == reflect.Slice || value.Kind() == reflect.Map) && value.Len() == 0
+	if !isEmpty && !value.IsZero() {
+		p.Warn("goes without " + name)
+	}
+	value.SetZero()
+}
+
+// ConfinePath returns an error if the app is of a preview, and a path leads out of its repository. The path may be
+// relative to the app's directory. It is cleaned, so that other programs read it in the same way.
+func (a App) ConfinePath(path *string) error {
+	if a.Preview == nil || *path == "" {
+		return nil
+	}
+	*path = filepath.Clean(*path)
+	if filepath.IsAbs(*path) {
+		return a.Preview.CheckPath(*path)
+	}
+	return a.Preview.CheckPath(filepath.Join(a.Dir, *path))
+}

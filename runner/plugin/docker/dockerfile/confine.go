@@ -1,0 +1,72 @@
+package dockerfile
+
+import (
+	"cmp"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+
+	"waypoint/errs"
+	"waypoint/runner/plugin"
+)
+
+// imageCache matches the caches that are images. All others need the runner's files or environment.
+var imageCache = regexp.MustCompile(`^(type=registry,ref=)?[^=,]+$`)
+
+// Confine implements plugin.Confinable.
+func (b *Body) Confine(app plugin.App) error {
+	p := app.Preview
+	plugin.LeaveOut(p, "ssh", &b.SSH)
+	plugin.LeaveOut(p, "cache_to", &b.CacheTo)
+	if b.Network == "host" {
+		plugin.LeaveOut(p, "the machine's network in its build", &b.Network)
+	}
+	isRunners := func(cache string) bool { return !imageCache.MatchString(cache) }
+	if slices.ContainsFunc(b.CacheFrom, isRunners) {
+		p.Warn("takes only images from cache_from")
+		b.CacheFrom = slices.DeleteFunc(b.CacheFrom, isRunners)
+	}
+	// The Docker CLI would read the rest of such a name as further options, such as the path of a secret's file.
+	for _, values := range []map[string]string{b.Secrets, b.BuildArgs} {
+		for name := range values {
+			if strings.ContainsAny(name, ",=\"\r\n") {
+				return errs.New(errs.Invalid, `use "docker": %q cannot name a secret or an argument: rename it`, name)
+			}
+		}
+	}
+	if b.BuildArgs == nil {
+		b.BuildArgs = map[string]string{}
+	}
+	// Without it, "RUN --mount=type=cache" would write to the caches from which production is built.
+	b.BuildArgs["BUILDKIT_CACHE_MOUNT_NS"] = "previews-" + app.Project
+	return b.confineFiles(app)
+}
+
+// confineFiles refuses a context or a Dockerfile that is neither in the repository nor public.
+func (b *Body) confineFiles(app plugin.App) error {
+	scheme, _, _ := strings.Cut(b.Context, "//")
+	// The Docker CLI prefers a directory that is named like the URL.
+	if (scheme == "https:" || scheme == "http:") && !mayExist(filepath.Join(app.Dir, scheme)) {
+		if b.Dockerfile != "" && !filepath.IsLocal(b.Dockerfile) {
+			return errs.New(errs.Invalid, `use "docker": in a preview, dockerfile must be a path in the context`)
+		}
+		return app.ConfinePath(&b.Dockerfile)
+	}
+	if notAPath.MatchString(b.Context) || notAPath.MatchString(b.Dockerfile) {
+		return errs.New(errs.PermissionDenied, `use "docker": a preview cannot use the runner's SSH keys: `+
+			"give the context as a directory, or as a URL with https://")
+	}
+	// Absolute paths cannot be taken for options, and mean the same if the app's directory is a link.
+	context, dockerfiles := b.localFiles(app.Dir)
+	b.Context = context
+	if b.Dockerfile != "" {
+		b.Dockerfile = dockerfiles[max(slices.IndexFunc(dockerfiles, mayExist), 0)]
+		return cmp.Or(app.ConfinePath(&b.Context), app.ConfinePath(&b.Dockerfile))
+	}
+	err := app.ConfinePath(&b.Context)
+	for _, path := range dockerfiles {
+		err = cmp.Or(err, app.ConfinePath(&path))
+	}
+	return err
+}

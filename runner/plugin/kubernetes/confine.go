@@ -1,0 +1,53 @@
+package kubernetes
+
+import "waypoint/runner/plugin"
+
+// previewContext is the context of the runner's kubeconfig that says where previews run. The project file has no say in
+// that, because a pod can use the service accounts and Services of its namespace.
+const previewContext = "waypoint-previews"
+
+// Confine implements plugin.Confinable. Labels and annotations can attract traffic, and make operators add secrets.
+func (b *Body) Confine(app plugin.App) error {
+	p := app.Preview
+	p.Warn("runs in the namespace of the context " + previewContext + ", which the runner's kubeconfig must have")
+	b.Kubeconfig = ""
+	b.Context = previewContext
+	b.Namespace = ""
+	plugin.LeaveOut(p, "service_account", &b.ServiceAccount)
+	plugin.LeaveOut(p, "labels", &b.Labels)
+	plugin.LeaveOut(p, "annotations", &b.Annotations)
+	if b.Pod == nil {
+		return nil
+	}
+	b.Pod.Container.closeHostPorts(p)
+	for _, sidecar := range b.Pod.Sidecars {
+		sidecar.Container.closeHostPorts(p)
+	}
+	return nil
+}
+
+func (c *Container) closeHostPorts(p *plugin.Preview) {
+	if c == nil {
+		return
+	}
+	for i := range c.Ports {
+		plugin.LeaveOut(p, "host_port", &c.Ports[i].HostPort)
+		c.Ports[i].HostIP = ""
+	}
+}
+
+// Confine implements plugin.Confinable. The Service stays inside the cluster, so that visitors pass the URL service.
+func (b *ReleaseBody) Confine(app plugin.App) error {
+	p := app.Preview
+	b.Kubeconfig = ""
+	b.Context = ""
+	b.Namespace = ""
+	plugin.LeaveOut(p, "load_balancer", &b.LoadBalancer)
+	plugin.LeaveOut(p, "node_port", &b.NodePort)
+	plugin.LeaveOut(p, "annotations", &b.Annotations)
+	plugin.LeaveOut(p, "ingress", &b.Ingress)
+	for _, port := range b.Ports {
+		delete(port, "node_port")
+	}
+	return nil
+}

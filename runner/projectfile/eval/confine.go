@@ -1,0 +1,25 @@
+package eval
+
+import (
+	"fmt"
+
+	"waypoint/internal/within"
+)
+
+// Confine lets expressions read only the files below the root of a preview's repository, and the results of templates.
+func (e *Evaluator) Confine(root string) { e.root = root }
+
+// CheckPath returns an error if Confine forbids an absolute path.
+func (e *Evaluator) CheckPath(path string) error {
+	if e.root == "" || within.Dir(e.root, path) || e.rendered.contains(path) {
+		return nil
+	}
+	return fmt.Errorf("a preview cannot read %s, which leads out of its repository: "+
+		"add the file to the repository, or use a variable", path)
+}
+
+func (r *renderedFiles) contains(path string) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.dir != nil && within.Dir(r.dir.Path, path)
+}
