@@ -20,7 +20,7 @@ type Draft struct {
 // FromCompose translates the Compose files in an absolute directory. If parts of the files are refused, the error lists
 // all such parts.
 func FromCompose(dir string, options compose.Options) (*Draft, error) {
-	options.Values = withAutoValues(dir, nil, options.Values)
+	options.Values = withAutoValues(dir, Options{Given: options.Values})
 	t, err := translate(dir, options)
 	if err != nil {
 		return nil, err

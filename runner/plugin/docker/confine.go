@@ -13,7 +13,9 @@ import (
 // Confine implements plugin.Confinable.
 func (b *Body) Confine(app plugin.App) error {
 	p := app.Preview
-	b.ProjectNetwork = true // In the machine's network, the app would reach the loopback ports of other workspaces.
+	// If the servers have only loopback addresses, an app may get the machine's network, in which even the contained
+	// capabilities reach the machine.
+	b.ProjectNetwork = b.ProjectNetwork || len(b.Networks)+len(b.tuning().CapAdd) > 0
 	plugin.LeaveOut(p, "networks", &b.Networks)
 	plugin.LeaveOut(p, "labels", &b.Labels) // A proxy such as Traefik would send it the requests for production.
 	if t := b.tuning(); slices.ContainsFunc(t.CapAdd, reachesMachine) {

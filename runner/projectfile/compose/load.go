@@ -52,6 +52,8 @@ type reader struct {
 	*input
 	// noted is the set of included and extended files that have been read.
 	noted map[string]bool
+	// includeDirs are the directories that project_directory may have named. They are kept only with Options.Root.
+	includeDirs []string
 }
 
 func newReader(dir string, options Options) *reader {
@@ -356,15 +358,41 @@ func (r *reader) configure(o *loader.Options, workingDir string) {
 			return dir, fileProblem(absolute(r.dir, dir), err)
 		}
 		_, err := r.noteEnvFile(filepath.Join(dir, dotEnv))
-		return dir, err
+		return dir, cmp.Or(err, r.noteIncludeDir(dir))
 	}
+}
+
+// baseDirs returns the directories at which a relative path may begin.
+func (r *reader) baseDirs() (dirs []string) {
+	for _, file := range r.files {
+		dirs = append(dirs, filepath.Dir(file.path))
+	}
+	return append(dirs, r.includeDirs...)
+}
+
+// noteIncludeDir lets candidates look in the project_directory of a preview's include, whose links may lead anywhere.
+func (r *reader) noteIncludeDir(name string) error {
+	const maxDirs = 100
+	if r.options.Root == "" {
+		return nil
+	}
+	for _, base := range r.baseDirs() {
+		dir := absolute(base, name)
+		if _, err := os.Stat(dir); err == nil && !slices.Contains(r.includeDirs, dir) {
+			r.includeDirs = append(r.includeDirs, dir)
+		}
+	}
+	if len(r.includeDirs) > maxDirs {
+		return fmt.Errorf("project_directory names more than %d directories: include fewer files", maxDirs)
+	}
+	return nil
 }
 
 // candidates returns the existing files that a path may mean. A cast does not learn which Compose file it is called
 // for, so a relative path is tried next to each of them.
 func (r *reader) candidates(path string) (found []string) {
-	for _, file := range r.files {
-		candidate := absolute(filepath.Dir(file.path), path)
+	for _, dir := range r.baseDirs() {
+		candidate := absolute(dir, path)
 		if info, err := os.Stat(candidate); err == nil && !info.IsDir() && !slices.Contains(found, candidate) {
 			found = append(found, candidate)
 		}
