@@ -74,7 +74,7 @@ func scheduleDue(o *op, c *commandpb.ScheduleDue) (*commandpb.Result, error) {
 	}
 	old := o.Schedule(c.GetApp(), c.GetName())
 	due := c.GetDueAt().AsTime()
-	if old == nil || !due.After(old.GetHandledUntil().AsTime()) {
+	if old == nil || !o.RunsByClock(old) || !due.After(old.GetHandledUntil().AsTime()) {
 		return unchanged(), nil
 	}
 	run, err := newRun(o, old, c.GetId())

@@ -67,6 +67,9 @@ func (p *planner) plan(tx *state.Tx, now time.Time) (due []commandpb.Kind, wait 
 	known := p.parsed
 	p.parsed = map[cronKey]*cron.Times{}
 	for _, schedule := range tx.Schedules(nil) {
+		if !tx.RunsByClock(schedule) {
+			continue
+		}
 		key := cronKey{schedule.GetSpec().GetCron(), schedule.GetSpec().GetTimeZone()}
 		times := known[key]
 		if times == nil {

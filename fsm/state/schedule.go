@@ -58,6 +58,12 @@ func (tx *Tx) Schedules(ref *apppb.Ref) []*schedulepb.Schedule {
 	return first(rows, 0, func(s *schedulepb.Schedule) bool { return matches(ref, s.GetApp()) })
 }
 
+// RunsByClock reports whether a schedule gets runs at its times. Those of forks and previews run only when a user asks,
+// because they would repeat the work of the original, such as sending mail.
+func (tx *Tx) RunsByClock(s *schedulepb.Schedule) bool {
+	return !tx.IsDisposable(s.GetApp().GetProject(), s.GetApp().GetWorkspace())
+}
+
 // ScheduleRun returns a run.
 func (tx *Tx) ScheduleRun(id string) *schedulepb.Run {
 	return tx.tables.runs.get(tx, key{}.str(id))

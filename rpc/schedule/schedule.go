@@ -68,7 +68,7 @@ func status(tx *state.Tx, row *schedulepb.Schedule, now time.Time) *schedulepb.S
 	}
 	if times, err := cron.Parse(spec.GetCron(), spec.GetTimeZone()); err != nil {
 		status.Problem = err.Error()
-	} else if next := times.Next(row.GetHandledUntil().AsTime()); !next.IsZero() {
+	} else if next := times.Next(row.GetHandledUntil().AsTime()); !next.IsZero() && tx.RunsByClock(row) {
 		status.NextAt = timestamppb.New(next)
 	}
 	if runs := tx.ScheduleRuns(row.GetApp(), spec.GetName()); len(runs) > 0 {

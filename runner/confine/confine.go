@@ -78,7 +78,9 @@ func warner(output io.Writer, app *projectfile.App) func(string) {
 }
 
 func leaveOutBlocks(app *projectfile.App, preview *plugin.Preview) {
-	plugin.LeaveOut(preview, "its schedules", &app.Schedules)
+	if len(app.Schedules) > 0 {
+		preview.Warn(`runs its schedules only with "waypoint schedule run"`)
+	}
 	plugin.LeaveOut(preview, "its published ports", &app.Ports)
 	app.Backups = nil
 	app.Policy = nil // A policy holds in all workspaces, so the preview has that of the others.
