@@ -17,7 +17,7 @@ func withoutValue(missing []string, project *projectpb.Project) []string {
 	var messages []string
 	for _, name := range missing {
 		hasName := func(v *projectpb.Variable) bool { return v.GetName() == name }
-		if !slices.ContainsFunc(slices.Concat(project.GetVariables(), project.GetPreviewVariables()), hasName) {
+		if !slices.ContainsFunc(project.GetVariables(), hasName) {
 			messages = append(messages, fmt.Sprintf(
 				`variable %s has no value: set it with -var %s=..., -var-file, %s%s or "waypoint project apply -var"`,
 				name, name, projectfile.EnvPrefix, name))

@@ -246,9 +246,6 @@ func configPolicySet(o *op, c *commandpb.ConfigPolicySet) (*commandpb.Result, er
 	if c.GetApp() == "" {
 		return nil, errs.New(errs.Invalid, "a policy is of an app")
 	}
-	if callingPreview(o) != "" {
-		return nil, errs.New(errs.PermissionDenied, "a preview cannot set a policy, which holds in all workspaces")
-	}
 	if err := o.checkApp(c.GetProject(), c.GetApp()); err != nil {
 		return nil, err
 	}

@@ -8,6 +8,7 @@ import (
 	"waypoint/api/authpb"
 	"waypoint/api/commandpb"
 	"waypoint/api/deploymentpb"
+	"waypoint/api/hostnamepb"
 	"waypoint/api/jobpb"
 	"waypoint/api/previewpb"
 	"waypoint/errs"
@@ -74,6 +75,17 @@ func guardsPreviews(o *op, project, workspace string) bool {
 	return slices.ContainsFunc(o.Previews(project), func(p *previewpb.Preview) bool {
 		return o.GuardOf(p) == workspace
 	})
+}
+
+// guardingSites returns the rules of a workspace's apps if they apply to any preview.
+func guardingSites(o *op, project, workspace string) (list []*hostnamepb.Site) {
+	for _, s := range o.Sites(project) {
+		if s.GetApp().GetWorkspace() == workspace && s.HasRules() && guardsPreviews(o, project, workspace) {
+			rules := &hostnamepb.Site{App: s.GetApp(), Rules: s.GetRules(), SealedHtpasswd: s.GetSealedHtpasswd()}
+			list = append(list, rules)
+		}
+	}
+	return list
 }
 
 // releaseGuard deletes the sites that were kept only to guard a preview, whose row is gone.

@@ -31,6 +31,9 @@ func databaseApply(o *op, c *commandpb.DatabaseApply) (*commandpb.Result, error)
 		return nil, err
 	}
 	given := c.GetDatabase()
+	if err := checkReserved(o, given.GetApp().GetProject(), given.GetApp().GetWorkspace()); err != nil {
+		return nil, err
+	}
 	if err := checkDisposable(o, given); err != nil {
 		return nil, err
 	}

@@ -63,7 +63,11 @@ func workspaceForget(o *op, _ *commandpb.WorkspaceForget) (*commandpb.Result, er
 	forgetJobs(o, o.caller.job)
 	handOverArtifacts(o, ref)
 	dropOrderedCertificates(o, ref)
+	guards := guardingSites(o, project, workspace)
 	dropRecords(o, ref)
+	for _, site := range guards { // The previews still have copies of the workspace's data.
+		state.Put(o.WriteTx, site)
+	}
 	drop(o, slices.DeleteFunc(o.Alerts(), func(a *notifypb.Alert) bool {
 		app := a.GetEvent().GetApp()
 		return app.GetProject() != project || app.GetWorkspace() != workspace

@@ -100,7 +100,19 @@ func (c *copier) variables() []*configpb.Variable {
 			list = append(list, v)
 		}
 	}
-	return list
+	return slices.DeleteFunc(list, c.isReplacedInPreview)
+}
+
+// isReplacedInPreview reports whether the fork is a preview, and an app that would get the variable has a value that is
+// only for previews, such as a test key. The preview must then not have the source's value at all.
+func (c *copier) isReplacedInPreview(v *configpb.Variable) bool {
+	if c.tx.Preview(c.fork.GetProject(), c.fork.GetWorkspace()) == nil {
+		return false
+	}
+	scope := &configpb.Scope{Project: c.fork.GetProject(), App: v.GetScope().GetApp(), Workspace: configpb.AllPreviews}
+	return slices.ContainsFunc(c.tx.ConfigVariablesWithin(scope), func(own *configpb.Variable) bool {
+		return own.GetName() == v.GetName() && own.GetScope().GetWorkspace() == configpb.AllPreviews
+	})
 }
 
 func (c *copier) addVariable(v *configpb.Variable) error {

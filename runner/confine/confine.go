@@ -54,7 +54,7 @@ func Project(project *projectfile.Project, temporary bool, output io.Writer) (ma
 		}
 		preview := &plugin.Preview{ProjectDir: project.Dir, CheckPath: project.CheckPath, Warn: warner(output, app)}
 		previews[app.Name] = preview
-		leaveOutBlocks(app, preview)
+		adaptApp(app, preview)
 		restrictStages(app, plugin.App{
 			Project:   project.Name,
 			Name:      app.Name,
@@ -77,13 +77,10 @@ func warner(output io.Writer, app *projectfile.App) func(string) {
 	}
 }
 
-func leaveOutBlocks(app *projectfile.App, preview *plugin.Preview) {
+func adaptApp(app *projectfile.App, preview *plugin.Preview) {
 	if len(app.Schedules) > 0 {
 		preview.Warn(`runs its schedules only with "waypoint schedule run"`)
 	}
-	plugin.LeaveOut(preview, "its published ports", &app.Ports)
-	app.Backups = nil
-	app.Policy = nil // A policy holds in all workspaces, so the preview has that of the others.
 	if app.Deploy != nil && app.Deploy.Use != nil && app.Deploy.Use.Plugin == "local" {
 		// The processes of all workspaces share the ports of their machine.
 		plugin.LeaveOut(preview, "its fixed port, and must listen on PORT", &app.Service.Port)
