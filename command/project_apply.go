@@ -157,7 +157,8 @@ func (opts *applyFlags) checkSupported(ctx context.Context, cc cli.Conn) error {
 	}
 	_, err := machinepb.NewMachineServiceClient(cc).GetSettings(ctx, &machinepb.GetSettingsRequest{})
 	if errs.Is(err, errs.Unimplemented) && opts.source.host.given() {
-		return errs.New(errs.Unimplemented, "-git-host, -git-api, -git-token and -ui-url need release 0.3 on all servers")
+		return errs.New(errs.Unimplemented,
+			"-git-host, -git-api, -git-token and -ui-url need release 0.3 on all servers")
 	}
 	if errs.Is(err, errs.Unimplemented) && isForPreviews {
 		return errs.New(errs.Unimplemented, "values for previews need release 0.3 on all servers")

@@ -176,7 +176,9 @@ func endPreviewStatus(box *notifypb.HostOutbox, workspace string, phase notifypb
 }
 
 func previewStatusIndex(box *notifypb.HostOutbox, workspace string) int {
-	return slices.IndexFunc(box.GetPreviews(), func(s *notifypb.CommitStatus) bool { return s.GetWorkspace() == workspace })
+	return slices.IndexFunc(box.GetPreviews(), func(s *notifypb.CommitStatus) bool {
+		return s.GetWorkspace() == workspace
+	})
 }
 
 func isPending(s *notifypb.CommitStatus) bool {

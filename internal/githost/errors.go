@@ -55,7 +55,8 @@ func (c *Client) fail(kind errs.Kind, a action, format string, args ...any) erro
 }
 
 func (c *Client) malformed(a action) error {
-	return c.fail(errs.Unavailable, a, "the answer is not what the API of %s sends: check -git-host and -git-api", c.kind)
+	return c.fail(errs.Unavailable, a,
+		"the answer is not what the API of %s sends: check -git-host and -git-api", c.kind)
 }
 
 // refused returns the error for an answer whose status is no success.
@@ -114,7 +115,7 @@ func (c *Client) permission(a action) string {
 			readRepository: `the permission "Metadata: read" or the scope "repo"`,
 			readPulls:      `the permission "Pull requests: read" or the scope "repo"`,
 			readUser:       `to belong to a user, not to an app`,
-			setStatus:      `the permission "Commit statuses: write" or the scope "repo:status", and a user who may push`,
+			setStatus:      `the permission "Commit statuses: write" or the scope "repo:status", and push access`,
 			writeComment:   `the permission "Pull requests: write" or the scope "repo"`,
 		}[a]
 	case gitpb.GitLab:

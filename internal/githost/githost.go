@@ -42,8 +42,8 @@ func Open(source *gitpb.Source, secrets *gitpb.Credentials) (*Client, error) {
 		c.authorization = "Bearer " + secrets.GetApiToken()
 	case secrets.GetPassword() == "":
 	case !at.sameOrigin:
-		return nil, errs.New(errs.Invalid, "the password of the repository is not sent to %s, which is another server: %s",
-			at.api.Host, passToken)
+		return nil, errs.New(errs.Invalid,
+			"the password of the repository is not sent to %s, which is another server: %s", at.api.Host, passToken)
 	case c.isGitea(): // This form takes a real password as well as a token.
 		login := cmp.Or(source.GetUsername(), "waypoint") + ":" + secrets.GetPassword()
 		c.authorization = "Basic " + base64.StdEncoding.EncodeToString([]byte(login))

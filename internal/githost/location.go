@@ -36,7 +36,8 @@ func locate(source *gitpb.Source) (*location, error) {
 		return nil, errs.New(errs.Invalid, "the kind of the Git host %s is not set: "+
 			`name it with "waypoint project apply -git-host=github|gitlab|gitea|forgejo"`, repository.Host)
 	default:
-		return nil, errs.New(errs.Invalid, "%.40q is no kind of Git host: use github, gitlab, gitea, forgejo or none", kind)
+		return nil, errs.New(errs.Invalid,
+			"%.40q is no kind of Git host: use github, gitlab, gitea, forgejo or none", kind)
 	}
 	name := strings.TrimSuffix(strings.Trim(repository.Path, "/"), ".git")
 	segments := strings.Split(name, "/")

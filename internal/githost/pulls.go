@@ -94,7 +94,8 @@ func (c *Client) PullRequests(ctx context.Context) ([]PullRequest, error) {
 		query = url.Values{"state": {"opened"}, "order_by": {"created_at"}, "sort": {"asc"}}
 	}
 	key := func(p pull) string { return fmt.Sprint(p.Number, p.IID) }
-	pulls, err := listing[pull]{action: readPulls, path: c.pullsPath(), query: query, key: key, counted: true}.all(ctx, c)
+	list := listing[pull]{action: readPulls, path: c.pullsPath(), query: query, key: key, counted: true}
+	pulls, err := list.all(ctx, c)
 	if err != nil {
 		return nil, err
 	}

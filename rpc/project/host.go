@@ -35,7 +35,8 @@ func (s *Service) sealHost(ctx context.Context, req *projectpb.ApplyProjectReque
 	}
 	token := source.GetCredentials().GetApiToken()
 	if strings.ContainsFunc(token, func(r rune) bool { return r <= ' ' || r > '~' }) {
-		return nil, errs.New(errs.Invalid, "the token for the Git host has a space, a line break or a special character")
+		return nil, errs.New(errs.Invalid,
+			"the token for the Git host has a space, a line break or a special character")
 	}
 	if host.GetKind() == gitpb.NoHost && token != "" {
 		return nil, errs.New(errs.Invalid, "a token is of no use with -git-host=none: name the kind of the host")

@@ -142,7 +142,8 @@ func (e exchange) sendPage(all []object) {
 	page, _ := strconv.Atoi(cmp.Or(query.Get("page"), "1"))
 	if page*size < len(all) {
 		query.Set("page", fmt.Sprint(page+1))
-		e.w.Header().Set("Link", fmt.Sprintf(`<http://%s%s?%s>; rel="next"`, e.r.Host, e.r.URL.EscapedPath(), query.Encode()))
+		next := "http://" + e.r.Host + e.r.URL.EscapedPath() + "?" + query.Encode()
+		e.w.Header().Set("Link", "<"+next+`>; rel="next"`)
 	}
 	items := all[min((page-1)*size, len(all)):min(page*size, len(all))]
 	e.send(http.StatusOK, append([]object{}, items...))
