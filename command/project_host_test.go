@@ -14,7 +14,7 @@ import (
 )
 
 func TestProjectApplyConfiguresTheGitHost(t *testing.T) {
-	const getSettings = machinepb.MachineService_GetSettings_FullMethodName
+	const getSettings = "waypoint.machine.MachineService/GetSettings"
 	w := newTestEnv(t)
 	w.WriteFile("token", "secret\r\n")
 	host := &gitpb.Host{Kind: gitpb.GitLab, Api: "https://example.com/lab/api/v4", Restricted: true}
