@@ -19,10 +19,9 @@ func (s leftoverStage) api() volumepb.WorkspaceVolumeServiceClient {
 	return volumepb.NewWorkspaceVolumeServiceClient(s.config.Client.Conn())
 }
 
-// removeLeftovers removes the volumes of the job's workspace, and all else that it has left on any machine. The records
+// run removes the volumes of the job's workspace, and all else that it has left on any machine. The records
 // of the volumes end last, so that the next job knows where to look if this one fails.
-func (o *operation) removeLeftovers(ctx context.Context) error {
-	s := leftoverStage{o}
+func (s leftoverStage) run(ctx context.Context) error {
 	left, err := s.api().GetLeftovers(ctx, &volumepb.GetLeftoversRequest{})
 	if err != nil {
 		return fmt.Errorf("ask what the workspace has left: %w", err)
@@ -42,11 +41,6 @@ func (o *operation) removeLeftovers(ctx context.Context) error {
 	}
 	if _, err := s.api().Drop(ctx, &volumepb.DropRequest{Fence: s.fence, Forget: true}); err != nil {
 		return fmt.Errorf("remove the records of the volumes: %w", err)
-	}
-	for _, v := range left.GetVolumes() {
-		if v.GetBackups().GetStatus().GetBackedUpAt() != nil {
-			s.printf("Warning: the backups of volume %s stay (%s).\n", v.GetVolume().GetName(), v.GetBackups().Location())
-		}
 	}
 	return nil
 }
@@ -68,7 +62,7 @@ func (s leftoverStage) cleanOther(ctx context.Context, host *volumepb.Host) erro
 		if !host.GetConnected() {
 			return "", errNoRunner(host.GetName())
 		}
-		return s.runPartOn(ctx, &jobpb.Target{Host: host.GetName()}, "", s.progressOf(name))
+		return partStage(s).runOn(ctx, &jobpb.Target{Host: host.GetName()}, "", progressOf(s.operation, name))
 	})
 }
 
@@ -88,7 +82,8 @@ func (s leftoverStage) cleanHere(ctx context.Context, left *volumepb.Leftovers) 
 	return s.stage("clean up "+s.config.Host, "", func() (string, error) {
 		archives, archivesErr := stateDir("images")
 		outputs, outputsErr := stateDir("artifacts")
-		if err := errors.Join(archivesErr, outputsErr); err != nil {
+		backups, backupsErr := stateDir("backups")
+		if err := errors.Join(archivesErr, outputsErr, backupsErr); err != nil {
 			return "", err
 		}
 		isHereWithEngine := func(h *volumepb.Host) bool { return h.GetName() == s.config.Host && h.GetHasEngine() }
@@ -101,6 +96,7 @@ func (s leftoverStage) cleanHere(ctx context.Context, left *volumepb.Leftovers) 
 			Registry:    s.attempt.runner.registry,
 			ArchivesDir: archives,
 			OutputsDir:  outputs,
+			BackupsDir:  backups,
 		})
 	})
 }

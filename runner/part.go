@@ -2,6 +2,7 @@ package runner
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -22,32 +23,33 @@ func (s partStage) run(ctx context.Context) error {
 		return leftoverStage{s.operation}.runPart(ctx)
 	}
 	name := "volume " + s.spec.GetVolume()
-	return s.stage(name, "", func() (string, error) { return s.volumeJob(name).ForkHere(ctx) })
+	err := s.stage(name, "", func() (string, error) { return volumeFork(s.operation, name).Here(ctx) })
+	return errors.Unwrap(err) // The waiting job has a stage of the same name.
 }
 
-// runPartOn submits a part of this job, and returns the message of its last stage. The part forks a volume or, without
+// runOn submits a part of this job, and returns the message of its last stage. The part forks a volume or, without
 // one, removes leftovers. Progress gets the messages of the part while it runs.
-func (o *operation) runPartOn(
+func (s partStage) runOn(
 	ctx context.Context, target *jobpb.Target, volume string, progress func(string),
 ) (string, error) {
 	spec := &jobpb.Spec{
 		Operation: jobpb.Operation_OPERATION_WORKSPACE_PART,
-		Project:   o.spec.GetProject(),
-		Workspace: o.spec.GetWorkspace(),
+		Project:   s.spec.GetProject(),
+		Workspace: s.spec.GetWorkspace(),
 		Target:    target,
-		PartOf:    o.fence,
+		PartOf:    s.fence,
 		Volume:    volume,
-		Fork:      o.spec.GetFork(),
+		Fork:      s.spec.GetFork(),
 	}
 	id := ids.New()
-	if _, err := o.jobs.Submit(ctx, &jobpb.SubmitRequest{Id: id, Spec: spec}); err != nil {
+	if _, err := s.jobs.Submit(ctx, &jobpb.SubmitRequest{Id: id, Spec: spec}); err != nil {
 		return "", fmt.Errorf("queue a job for %s: %w", target.GetHost(), err)
 	}
 	queuedAt := time.Now()
 	pause := backoff.New(20*time.Millisecond, 500*time.Millisecond)
 	var shown string
 	for pause.Wait(ctx) == nil {
-		answer, err := o.jobs.Get(ctx, &jobpb.GetRequest{Id: id})
+		answer, err := s.jobs.Get(ctx, &jobpb.GetRequest{Id: id})
 		if err != nil {
 			return "", fmt.Errorf("follow job %s on %s: %w", id, target.GetHost(), err)
 		}
@@ -81,6 +83,6 @@ func errNoRunner(host string) error {
 }
 
 // progressOf returns a function that shows what a running stage is doing.
-func (o *operation) progressOf(stage string) func(message string) {
+func progressOf(o *operation, stage string) func(message string) {
 	return func(message string) { o.updateStage(stage, "", jobpb.StageState_STAGE_STATE_RUNNING, message) }
 }

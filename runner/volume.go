@@ -24,13 +24,13 @@ func (s volumeStage) run(ctx context.Context) error {
 		verb, run = "test", (*volumes.Job).Test
 	}
 	name := verb + " " + s.spec.GetVolume()
-	err := s.stage(name, "", func() (string, error) { return run(s.volumeJob(name), ctx) })
+	err := s.stage(name, "", func() (string, error) { return run(volumeJob(s.operation, name), ctx) })
 	// The status of the volume shows the error next to the volume's name, so the stage's name is removed from it.
 	return errors.Unwrap(err)
 }
 
 // volumeJob describes the job to package volumes, which shows its progress in a stage.
-func (o *operation) volumeJob(stage string) *volumes.Job {
+func volumeJob(o *operation, stage string) *volumes.Job {
 	return &volumes.Job{
 		Conn:       o.config.Client.Conn(),
 		Fence:      o.fence,
@@ -42,7 +42,7 @@ func (o *operation) volumeJob(stage string) *volumes.Job {
 		Entrypoint: o.config.findEntrypoint,
 		Output:     o.attempt,
 		Hide:       o.hide,
-		Progress:   o.progressOf(stage),
+		Progress:   progressOf(o, stage),
 	}
 }
 

@@ -29,7 +29,7 @@ func (s workspaceStage) fork(ctx context.Context) error {
 		s.printf("an earlier attempt has copied everything\n")
 		return nil
 	}
-	if _, err := s.volumeJob("").Sources(ctx); err != nil {
+	if _, err := volumeFork(s.operation, "").Sources(ctx); err != nil {
 		return err // A volume has nothing of that time, which is better said before the databases are copied.
 	}
 	if err := s.stage("copy settings", "", func() (string, error) { return s.copySettings(ctx) }); err != nil {
@@ -97,7 +97,7 @@ func (s workspaceStage) destroy(ctx context.Context) error {
 	if err := s.awaitBackups(ctx); err != nil {
 		return err
 	}
-	if err := s.removeLeftovers(ctx); err != nil {
+	if err := leftoverStage(s).run(ctx); err != nil {
 		return err
 	}
 	if s.spec.GetForce() {

@@ -109,7 +109,7 @@ func (h *holder) open(ctx context.Context, files *btrfs.Volume, v *copiespb.Volu
 		return nil, errLacking
 	}
 	if v.GetFill().GetOrigin() != nil {
-		return stored, h.fork(ctx, files, v)
+		return stored, h.keeper.fork(ctx, files, v)
 	}
 	if err := files.MakeLive(v.GetGeneration(), base.name()); err != nil {
 		return nil, fmt.Errorf("make the writable files: %w", err)
@@ -118,9 +118,9 @@ func (h *holder) open(ctx context.Context, files *btrfs.Volume, v *copiespb.Volu
 }
 
 // fork makes the first files of a volume from those of another volume in the store.
-func (h *holder) fork(ctx context.Context, files *btrfs.Volume, v *copiespb.Volume) error {
+func (k *Keeper) fork(ctx context.Context, files *btrfs.Volume, v *copiespb.Volume) error {
 	origin := v.GetFill().GetOrigin()
-	other, err := h.keeper.files(ctx, origin.GetId())
+	other, err := k.files(ctx, origin.GetId())
 	if err != nil {
 		return err
 	}

@@ -105,6 +105,14 @@ func hostsOf(tx *state.Tx, ref *apppb.Ref) []*volumepb.Host {
 			}
 		}
 	}
+	for _, b := range project.GetBackups() {
+		for _, keeper := range b.GetKeepers() {
+			// In a cluster of machines, a keeper that is not listed yet has been removed.
+			if b.GetApp().GetWorkspace() == ref.GetWorkspace() && len(tx.Machines()) == 0 {
+				add(keeper.GetHost(), false)
+			}
+		}
+	}
 	for _, db := range tx.Databases(ref) {
 		add(db.GetSpec().GetPlacement().GetRunnerHost(), true)
 	}

@@ -1,6 +1,6 @@
 // Package leftovers removes from one machine what a workspace has left there after its deployments and databases were
-// destroyed: containers, volumes, networks, images and the files of builds. It goes by labels and IDs, because the names
-// of different projects and workspaces can be equal.
+// destroyed: containers, volumes, networks, images, backups and the files of builds. It goes by labels and IDs, because
+// the names of different projects and workspaces can be equal.
 //
 // It must not know the cluster's services, nor how the other machines are reached.
 package leftovers
@@ -45,6 +45,8 @@ type Config struct {
 	Registry  *images.Registry // nil if the runner serves no images
 	// ArchivesDir is that of the builder "files", and OutputsDir has a directory for each build of other files.
 	ArchivesDir, OutputsDir string
+	// BackupsDir has the repositories that this machine keeps for the volumes of other machines.
+	BackupsDir string
 	// Patience is how long the engine may take to let go of something. The default is 30 seconds.
 	Patience time.Duration
 }
@@ -61,7 +63,7 @@ type sweep struct {
 func Remove(ctx context.Context, cfg Config) (string, error) {
 	s := &sweep{Config: cfg, removed: map[string]int{}}
 	if err := s.removeFiles(); err != nil {
-		return "", errs.New(errs.Internal, "remove the files of builds: %w", err)
+		return "", errs.New(errs.Internal, "remove the workspace's files: %w", err)
 	}
 	var err error
 	s.engine, err = engine.Connect(ctx)
@@ -81,7 +83,7 @@ func Remove(ctx context.Context, cfg Config) (string, error) {
 
 func (s *sweep) summary() string {
 	var counts []string
-	for _, kind := range []string{"container", "volume", "network", "image", "build"} {
+	for _, kind := range []string{"container", "volume", "network", "image", "build", "backup folder"} {
 		if s.removed[kind] > 0 {
 			counts = append(counts, amount.Count(s.removed[kind], kind))
 		}
@@ -120,21 +122,36 @@ func (s *sweep) isOwn(labels map[string]string) bool {
 }
 
 func (s *sweep) removeFiles() error {
-	outputs, err := os.ReadDir(s.OutputsDir)
-	if err != nil && !errors.Is(err, os.ErrNotExist) {
-		return err
-	}
-	for _, output := range outputs {
-		if slices.Contains(s.Known.GetBuilds(), output.Name()) {
-			if err := statedir.RemoveAll(filepath.Join(s.OutputsDir, output.Name())); err != nil {
-				return err
-			}
-			s.removed["build"]++
+	var repositories []string
+	for _, v := range s.Known.GetVolumes() {
+		if v.GetBackups() != nil {
+			repositories = append(repositories, v.GetBackups().Folder())
 		}
 	}
 	archives, err := files.RemoveArchives(s.ArchivesDir, s.App, s.isLeftImage)
 	s.removed["build"] += archives
-	return err
+	return errors.Join(
+		err,
+		s.removeEntries("build", s.OutputsDir, s.Known.GetBuilds()),
+		s.removeEntries("backup folder", s.BackupsDir, repositories),
+	)
+}
+
+// removeEntries removes those entries of a directory that have one of the names, and counts them as objects of a kind.
+func (s *sweep) removeEntries(kind, dir string, names []string) error {
+	entries, err := os.ReadDir(dir)
+	if err != nil && !errors.Is(err, os.ErrNotExist) {
+		return err
+	}
+	for _, entry := range entries {
+		if slices.Contains(names, entry.Name()) {
+			if err := statedir.RemoveAll(filepath.Join(dir, entry.Name())); err != nil {
+				return err
+			}
+			s.removed[kind]++
+		}
+	}
+	return nil
 }
 
 func (s *sweep) removeContainers(ctx context.Context) error {

@@ -30,7 +30,7 @@ type Source struct {
 // Name returns what the project file calls the volume.
 func (s Source) Name() string { return s.GetVolume().GetName() }
 
-// NeedsEngine reports whether the copy is made by Job.ForkHere on the volume's machine, and not by Job.ForkCopies.
+// NeedsEngine reports whether the copy is made by Fork.Here on the volume's machine, and not by Fork.BySnapshot.
 func (s Source) NeedsEngine() bool { return s.TriesBackups || s.GetCopies() == nil }
 
 // chooseSource decides what a volume is copied from. The zero time stands for now.
@@ -59,12 +59,15 @@ func chooseSource(v *volumepb.Volume, at time.Time) (Source, error) {
 	return s, nil
 }
 
-func (j *Job) workspaceAPI() volumepb.WorkspaceVolumeServiceClient {
+// Fork is a job that forks a workspace, or a part of such a job.
+type Fork struct{ *Job }
+
+func (j Fork) workspaceAPI() volumepb.WorkspaceVolumeServiceClient {
 	return volumepb.NewWorkspaceVolumeServiceClient(j.Conn)
 }
 
 // Sources returns the volumes that a job which forks a workspace has not copied yet. It fails if any cannot be copied.
-func (j *Job) Sources(ctx context.Context) ([]Source, error) {
+func (j Fork) Sources(ctx context.Context) ([]Source, error) {
 	answer, err := j.workspaceAPI().ListSources(ctx, &volumepb.ListSourcesRequest{})
 	if err != nil {
 		return nil, fmt.Errorf("list the volumes of workspace %s: %w", j.Spec.GetFork().GetFrom(), err)
@@ -84,8 +87,8 @@ func (j *Job) Sources(ctx context.Context) ([]Source, error) {
 	return sources, nil
 }
 
-// ForkCopies lets the writer of a volume with copies make a snapshot of it, which becomes a volume of the job's workspace.
-func (j *Job) ForkCopies(ctx context.Context, s Source) (string, error) {
+// BySnapshot lets the writer of a volume with copies make a snapshot of it, which becomes a volume of the job's workspace.
+func (j Fork) BySnapshot(ctx context.Context, s Source) (string, error) {
 	if err := j.beginFork(ctx, s); err != nil {
 		return "", err
 	}
@@ -111,7 +114,7 @@ func (j *Job) ForkCopies(ctx context.Context, s Source) (string, error) {
 }
 
 // beginFork asks for the fork of a volume with copies, and outlasts a move or a takeover of that volume.
-func (j *Job) beginFork(ctx context.Context, s Source) error {
+func (j Fork) beginFork(ctx context.Context, s Source) error {
 	request := &volumepb.ForkRequest{Fence: j.Fence, Name: s.Name(), SnapshotId: s.Snapshot.GetId()}
 	deadline := time.Now().Add(handoverLimit)
 	for {
@@ -133,8 +136,8 @@ func describeSnapshot(s *copiespb.Snapshot) string {
 	return fmt.Sprintf("the snapshot of %s (before %s)", TimeText(s.GetCreatedAt().AsTime()), occasion)
 }
 
-// ForkHere copies the job's volume, or one of its backups, in the engine of this machine.
-func (j *Job) ForkHere(ctx context.Context) (string, error) {
+// Here copies the job's volume, or one of its backups, in the engine of this machine.
+func (j Fork) Here(ctx context.Context) (string, error) {
 	sources, err := j.Sources(ctx)
 	if err != nil {
 		return "", err
@@ -146,7 +149,7 @@ func (j *Job) ForkHere(ctx context.Context) (string, error) {
 	s := sources[at]
 	switch {
 	case !s.NeedsEngine():
-		return j.ForkCopies(ctx, s)
+		return j.BySnapshot(ctx, s)
 	case s.TriesBackups:
 		return j.run(ctx, func(open *openJob, ctx context.Context) (string, error) { return open.forkBackup(ctx, s) })
 	}
@@ -170,7 +173,7 @@ func (j *openJob) forkBackup(ctx context.Context, s Source) (string, error) {
 			return "", err
 		}
 		if !backedUpAt.After(s.Snapshot.GetCreatedAt().AsTime()) {
-			return j.ForkCopies(ctx, s)
+			return Fork{j.Job}.BySnapshot(ctx, s)
 		}
 	}
 	toolbox, restored, err := j.fetch(ctx)
@@ -179,7 +182,7 @@ func (j *openJob) forkBackup(ctx context.Context, s Source) (string, error) {
 	}
 	defer toolbox.Close(ctx)
 	message := fmt.Sprintf("on %s, from the backup of %s", j.volume.Host, TimeText(restored.Time))
-	return message, j.copyFiles(ctx, s, j.volume, toolbox)
+	return message, Fork{j.Job}.copyFiles(ctx, s, j.volume, toolbox)
 }
 
 // lastBackup returns the time of the backup that fetch would get, or the zero time if there is none.
@@ -200,7 +203,7 @@ func (j *openJob) lastBackup(ctx context.Context) (time.Time, error) {
 }
 
 // copyFiles gives the job's workspace a volume of the source's kind, with the files of a toolbox or else of the volume.
-func (j *Job) copyFiles(ctx context.Context, s Source, volume *dockervolume.Volume, from *dockervolume.Toolbox) error {
+func (j Fork) copyFiles(ctx context.Context, s Source, volume *dockervolume.Volume, from *dockervolume.Toolbox) error {
 	j.Progress("copying the files")
 	made, err := volume.Fork(ctx, dockervolume.Fork{Name: s.Name(), From: from, Entrypoint: j.Entrypoint})
 	if err != nil {

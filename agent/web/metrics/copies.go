@@ -14,7 +14,8 @@ func (c Config) copies() []family {
 		return gauges(name, help, func(emit emit) {
 			tx := c.Store.Read()
 			for _, v := range tx.AllCopies() {
-				if c.leads() && !v.GetRemoved() && v.GetFill() == nil && !tx.CopiesLeft(v) {
+				matters := !tx.CopiesLeft(v) && !tx.IsDisposable(v.GetProject(), v.GetWorkspace())
+				if c.leads() && !v.GetRemoved() && v.GetFill() == nil && matters {
 					emit(value(tx, v), v.GetProject(), v.GetWorkspace(), v.GetName())
 				}
 			}
