@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"waypoint/internal/ids"
 	"waypoint/runner/images"
 	"waypoint/runner/plugin/docker/engine"
 	"waypoint/runner/plugin/image"
@@ -87,26 +88,26 @@ func (s *sweep) isOfProject(name string) bool {
 
 // leftNames returns the names to remove of an image in the engine. Needed has names and digests that others use.
 func (s *sweep) leftNames(i engine.ListedImage, needed []string) (names []string) {
-	if i.InUse {
-		return nil
-	}
 	buildID := i.Labels[image.BuildLabel]
 	for _, tag := range i.Tags {
 		// A user's own image has the label too, if it was built on top of the workspace's.
-		isGiven := slices.Contains(s.Known.GetImages(), tag) ||
-			strings.HasPrefix(tag, image.Repository(s.App)+"-") && !isOfOtherDatabase(tag, s.Known.GetDeployments())
-		if isGiven && s.isLeftImage(buildID, tag) && !slices.Contains(needed, tag) {
+		isGiven := slices.Contains(s.Known.GetImages(), tag) || strings.HasPrefix(tag, image.Repository(s.App)+"-")
+		isOfOthers := slices.Contains(needed, tag) || isOfOtherDatabase(tag, s.Known.GetDeployments())
+		if isGiven && !isOfOthers && s.isLeftImage(buildID, tag) {
 			names = append(names, tag)
 		}
 	}
+	if len(names) < len(i.Tags) {
+		return names // The image stays under its other tags.
+	}
 	isNeeded := func(name string) bool { return slices.Contains(needed, digestOrName(name)) }
-	if isNeeded(i.ID) || slices.ContainsFunc(i.Digests, isNeeded) {
+	if i.InUse || isNeeded(i.ID) || slices.ContainsFunc(i.Digests, isNeeded) {
 		return nil
 	}
 	// Nothing says for which workspace the swarm has pulled an image that was not built for it. But no service needs
 	// this one, and the engine could pull it again.
 	isPulled := slices.ContainsFunc(i.Digests, s.isOfProject)
-	if len(names) == len(i.Tags) && (s.isOwnBuild(buildID) || isPulled) {
+	if s.isOwnBuild(buildID) || isPulled {
 		return slices.Concat(names, i.Digests, []string{i.ID})
 	}
 	return names
@@ -116,8 +117,9 @@ func (s *sweep) leftNames(i engine.ListedImage, needed []string) (names []string
 // among the deployments. A database in a fork gives such a name to the image of the database that it is a copy of.
 func isOfOtherDatabase(name string, deployments []string) bool {
 	_, tag, _ := strings.Cut(name, ":")
-	database, _, isOfDatabase := strings.Cut(tag, "-")
-	return isOfDatabase && !slices.Contains(deployments, database)
+	database, _, hasTwoParts := strings.Cut(tag, "-")
+	_, err := ids.Time(database)
+	return hasTwoParts && err == nil && !slices.Contains(deployments, database)
 }
 
 // digestOrName returns the digest in the name of an image, or the name if it has none.

@@ -48,6 +48,9 @@ func TestOnlyWhatIsProvablyAWorkspacesIsRemoved(t *testing.T) {
 		dockerd.Docker(t, "commit", "--change=LABEL waypoint.build=left/web/"+workspace, stranger, "waypoint/left-web:"+tag)
 	}
 	t.Cleanup(func() { dockerd.Docker(t, "rmi", "waypoint/left-web:forked", "waypoint/left-web:source") })
+	// Two builds of the same files are one image.
+	dockerd.Docker(t, "tag", "waypoint/left-web:forked", "waypoint/left-web:earlier")
+	forkedID := dockerd.Docker(t, "inspect", "--format={{.Id}}", "waypoint/left-web:forked")
 	adopted := &deploymentpb.Volume{Source: "left-adopted", Host: dockerd.Docker(t, "info", "--format={{.Name}}")}
 	cfg := leftovers.Config{
 		App: plugin.App{Project: "left", Workspace: "pr-1"}, Since: 1, NeedsEngine: true, Patience: time.Nanosecond,
@@ -55,7 +58,7 @@ func TestOnlyWhatIsProvablyAWorkspacesIsRemoved(t *testing.T) {
 			Volumes:        []*volumepb.Volume{{Volume: adopted}},
 			ForeignVolumes: []string{"left-pr-1_taken"},
 			Images:         []string{"waypoint/left-web:forked", "waypoint/left-web:source"},
-			ForeignImages:  []string{"waypoint/left-web:forked", "waypoint/left-web:source"},
+			ForeignImages:  []string{forkedID, "waypoint/left-web:forked", "waypoint/left-web:source"},
 		},
 	}
 
