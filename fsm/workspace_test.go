@@ -14,6 +14,7 @@ import (
 	"waypoint/api/hostnamepb"
 	"waypoint/api/jobpb"
 	"waypoint/api/projectpb"
+	"waypoint/api/volumepb"
 	"waypoint/errs"
 	"waypoint/internal/ids"
 )
@@ -60,14 +61,19 @@ func (d drawer) workspace() proto.Message {
 		Secrets:   []*projectpb.SecretUpdate{{Name: d.id("s"), Sealed: []byte("v")}},
 		Artifacts: []*commandpb.ArtifactCopy{{FromId: d.id("art"), ArtifactId: "copy", BuildId: "copy"}},
 	}
-	return pick[proto.Message](d, "step", &commandpb.ForkBegin{}, copied, &commandpb.ForkFinish{}, &commandpb.WorkspaceForget{})
+	volume := &commandpb.VolumeFork{Id: d.id("forked"), Request: &volumepb.ForkRequest{
+		Fence: fenceOf("fork", 1), Name: d.id("v"), SnapshotId: pick(d, "snapshot", "", "s0"),
+		Plain: pick(d, "plain", nil, &deploymentpb.Volume{Source: "copy", Host: "m0", Machine: "m0", Id: "copy"}),
+	}}
+	drop := &commandpb.VolumesDrop{Request: &volumepb.DropRequest{Fence: fenceOf("destroy", 1), Forget: pick(d, "forget", false, true)}}
+	return pick[proto.Message](d, "step", &commandpb.ForkBegin{}, copied, volume, drop, &commandpb.ForkFinish{}, &commandpb.WorkspaceForget{})
 }
 
 func setWorkspaceCaller(command *commandpb.Command) {
 	switch command.GetKind().(type) {
-	case *commandpb.Command_ForkBegin, *commandpb.Command_ForkCopy, *commandpb.Command_ForkFinish:
+	case *commandpb.Command_ForkBegin, *commandpb.Command_ForkCopy, *commandpb.Command_ForkFinish, *commandpb.Command_VolumeFork:
 		command.TokenId = commandpb.JobTokenID("fork", 1)
-	case *commandpb.Command_WorkspaceForget:
+	case *commandpb.Command_WorkspaceForget, *commandpb.Command_VolumesDrop:
 		command.TokenId = commandpb.JobTokenID("destroy", 1)
 	}
 }
