@@ -137,10 +137,7 @@ func forkCopy(o *op, c *commandpb.ForkCopy) (*commandpb.Result, error) {
 		return nil, err
 	}
 	variables := slices.DeleteFunc(slices.Clone(c.GetVariables()), func(v *configpb.Change) bool {
-		// The copy for one app would override what the user has set for all apps of the fork.
-		wider := o.Variable(&configpb.Scope{Project: fork.GetProject(), Workspace: fork.GetWorkspace()}, v.GetName())
-		isPreset := wider != nil && wider.GetUpdatedAt().AsTime().Before(fork.GetCreatedAt().AsTime())
-		return isPreset || o.Variable(v.GetScope(), v.GetName()) != nil
+		return hasOwnValue(o, fork, v)
 	})
 	if _, err := configSet(o, &commandpb.ConfigSet{Changes: variables}); err != nil {
 		return nil, err
@@ -164,6 +161,16 @@ func forkCopy(o *op, c *commandpb.ForkCopy) (*commandpb.Result, error) {
 		}
 	}
 	return done(), nil
+}
+
+// hasOwnValue reports whether the copy of a variable would override a value that is meant for the fork.
+func hasOwnValue(o *op, fork *projectpb.Fork, copied *configpb.Change) bool {
+	applying := o.ConfigVariablesNamed(copied.GetScope(), false, copied.GetName())
+	return slices.ContainsFunc(applying, func(v *configpb.Variable) bool {
+		// A newer variable of a wider scope is a copy itself.
+		isPreset := v.GetScope().GetWorkspace() != "" && v.GetUpdatedAt().AsTime().Before(fork.GetCreatedAt().AsTime())
+		return isPreset || proto.Equal(v.GetScope(), copied.GetScope())
+	})
 }
 
 // putArtifactIn records an artifact and its build under these IDs, for the same app in another workspace.

@@ -78,6 +78,9 @@ func (s *Service) secrets(
 // hasData reports whether a workspace may have data. Any deployment counts, even a destroyed one, because it may have
 // written to places that the cluster does not know, such as a directory of its machine.
 func hasData(tx *state.Tx, project, workspace string) bool {
+	if tx.Preview(project, workspace) != nil {
+		return false // Its data is only a copy, and a pull request that adds a secret has nobody to confirm that.
+	}
 	hasVolumes := slices.ContainsFunc(tx.Project(project).GetVolumes(), func(v *deploymentpb.Volume) bool {
 		return v.GetWorkspace() == workspace
 	})

@@ -23,8 +23,8 @@ func (s forkShop) goesBack() {
 	s.hasColor("past", "blue")
 	s.hasColor("default", "red")
 	for _, name := range []string{"db", "cache"} {
-		const find = `grep -rlE 'a passphrase for tests|s3-key-secret=.|SECRET_ACCESS_KEY=.[[:alnum:]]' /waypoint/; ls /waypoint/origin 2>/dev/null; true`
-		if found := s.shell("past", name, find); found != "" {
+		const find = `grep -srlE 'a passphrase for tests|s3-key-secret=.|SECRET_ACCESS_KEY=.[[:alnum:]]' /waypoint/; ls /waypoint/origin 2>/dev/null`
+		if found := s.inMember("past", name, find); found != "" {
 			s.Errorf("%s still reaches the backups of its source:\n%s", name, found)
 		}
 	}

@@ -64,10 +64,17 @@ func (s forkShop) says(want string, args ...string) {
 	}
 }
 
-// shell runs a script in an app or a member.
+// shell runs a script in an app.
 func (s forkShop) shell(workspace, app, script string) string {
 	s.Helper()
 	return strings.TrimSpace(s.must("exec", "-workspace="+workspace, "-app="+app, "--", "sh", "-c", script))
+}
+
+// inMember runs a script in the member of a database, and returns all that it prints.
+func (s forkShop) inMember(workspace, name, script string) string {
+	s.Helper()
+	id := dockerd.Docker(s, "ps", "--quiet", "--filter=label=waypoint.workspace="+workspace, "--filter=label=waypoint.member="+name+"-1")
+	return dockerd.Docker(s, "exec", id, "sh", "-c", "exec 2>&1; "+script+"; true")
 }
 
 func (s forkShop) sql(workspace, command string) string {
@@ -126,7 +133,9 @@ func TestForkHasItsOwnCopyAndOutlivesItsSource(t *testing.T) {
 		t.Errorf("the fork's app has %q, want %q", got, want)
 	}
 	original := s.shell("default", "web", "echo $DATABASE_URL")
-	s.refuses("password authentication failed", "exec", "-workspace=try", "-app=db", "--", "psql", original, "-c", "SELECT")
+	if out := s.inMember("try", "db", "psql '"+original+"' -c SELECT"); !strings.Contains(out, "password authentication failed") {
+		t.Errorf("with the password of its source, the copy says: %s", out)
+	}
 	s.says("none in a fork", "database", "status", "-workspace=try")
 	s.refuses("has no backups", "database", "backup", "db", "-workspace=try")
 	s.refuses("workspace default exists", "workspace", "fork", "try", "default")
@@ -134,6 +143,7 @@ func TestForkHasItsOwnCopyAndOutlivesItsSource(t *testing.T) {
 	t.Log(s.destroy("default"))
 	s.must("deploy", "-workspace=try")
 	s.hasColor("try", "red")
+	s.says("Redis", "logs", "-workspace=try", "-app=web", "-since=1h")
 	s.destroy("try")
 	if out, _ := s.run(t.Context(), "logs", "-workspace=try", "-app=web", "-since=1h"); strings.Contains(out, "Redis") {
 		t.Errorf("the logs are still there:\n%s", out)

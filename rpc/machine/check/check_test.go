@@ -312,3 +312,16 @@ func TestManyFindingsHideNoBlocker(t *testing.T) {
 		t.Error("the pinned app does not block the drain")
 	}
 }
+
+func TestForksMayStopWithTheirMachine(t *testing.T) {
+	c := healthy("a", "b", "c")
+	c.Databases[0].Members = c.Databases[0].Members[:1]
+	c.Databases[0].Backup = inventory.Backup{}
+	if Run(c).GetSafe() {
+		t.Fatal("a database with one member is safe")
+	}
+	c.Disposable = map[string]bool{"shop/default": true}
+	if result := Run(c); !result.GetSafe() || len(brief(result)) > 0 {
+		t.Errorf("the findings are %q", brief(result))
+	}
+}
