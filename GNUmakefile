@@ -127,6 +127,11 @@ test-compose: setup-compose ## as root: run the same files with Docker Compose a
 	@test/compose/setup
 	$(go_test) -count=1 -v -parallel=4 -tags=compose -run="$${RUN:-}" ./test/compose
 
+.PHONY: test-previews
+test-previews: setup-test ## as root: test previews with a real Gitea (RUN=Leader: only some; OUTAGE=1h: Gitea is down so long)
+	@test/previews/setup
+	go test -vet=off -count=1 -v -timeout=2h -parallel=2 -tags=previews -run="$${RUN:-}" ./test/previews -outage="$${OUTAGE:-1m}"
+
 .PHONY: fail-open
 fail-open: ## show how the entrypoint handles failures of network, server and token
 	go test -count=1 -v -timeout=5m -run='^TestFailOpen' ./test/entrypoint
@@ -140,7 +145,7 @@ exit-statuses: ## show the entrypoint's exit status for each way in which its ch
 	go test -count=1 -v -timeout=5m -run='^TestExitStatuses' ./test/entrypoint
 
 # These tags add files, and leave out only two stubs of one line. So one run of each linter is enough.
-lint_tags := faults,kubernetes,current,hosts,compose,pprof
+lint_tags := faults,kubernetes,current,hosts,compose,previews,pprof
 
 .PHONY: lint
 lint: shellcheck ## gofmt, go mod tidy, go vet, staticcheck, shellcheck
