@@ -241,6 +241,17 @@ func adoptPreviewDeployment(row *previewpb.Preview, spec *jobpb.Spec) {
 	row.Prepared = row.GetPrepared() || len(row.GetSettings().GetPrepare()) == 0
 }
 
+// checkNoPreviewFollows refuses to let a preview follow a branch, whose jobs would not wait for the preview's steps.
+func checkNoPreviewFollows(o *op, c *commandpb.ProjectApply) error {
+	for _, b := range c.GetSource().GetBranches() {
+		if o.Preview(c.GetName(), b.GetWorkspace()) != nil {
+			return errs.New(errs.Conflict,
+				"workspace %s is a preview, and cannot follow a branch: choose another workspace", b.GetWorkspace())
+		}
+	}
+	return nil
+}
+
 // checkNoPreviews refuses to forget a project that has previews, because only their jobs remove their data.
 func checkNoPreviews(o *op, project string) error {
 	if left := o.Previews(project); len(left) > 0 {

@@ -58,6 +58,9 @@ func projectApply(o *op, c *commandpb.ProjectApply) (*commandpb.Result, error) {
 	if err := cmp.Or(notePreviewApps(o, old, row, c.GetApps()), applyVariables(o, row, c)); err != nil {
 		return nil, err
 	}
+	if err := checkNoPreviewFollows(o, c); err != nil {
+		return nil, err
+	}
 	if err := applySource(o, row, c); err != nil {
 		return nil, err
 	}

@@ -39,6 +39,7 @@ func TestSameLogResultsInSameState(t *testing.T) {
 		if rapid.Bool().Draw(r, "upgraded") {
 			steady = newShop(t).withMachines("m0", "m1").withStores("m0", "m1")
 			steady.withWorkspaceJobs()
+			steady.ok(steady.do(previewsFrom("")))
 		}
 		steady.withLocks().withVolume().serveSchedules("cron", reportSpec(pick[deploymentpb.Overlap](drawer{r, steady}, "overlap", 1, 2, 3)))
 		steady.restoreTo(restored)
@@ -133,7 +134,7 @@ func (d drawer) command(earlier []*commandpb.Command) *commandpb.Command {
 	case *commandpb.Command_SsoLogin, *commandpb.Command_ScheduleClaim, *commandpb.Command_ScheduleReport:
 		command.TokenId = pick(d, "node's token", node1, node1, node1, userToken)
 	case *commandpb.Command_ScheduleDue, *commandpb.Command_LockExpire, *commandpb.Command_JobAssign, *commandpb.Command_JobExpire, *commandpb.Command_Prune, *commandpb.Command_NodeVersionRaise,
-		*commandpb.Command_RestartGrant, *commandpb.Command_DeploymentsSleep, *commandpb.Command_SourceReport:
+		*commandpb.Command_RestartGrant, *commandpb.Command_DeploymentsSleep, *commandpb.Command_SourceReport, *commandpb.Command_PreviewReport, *commandpb.Command_PreviewAdvance:
 		command.Term = pick[uint64](d, "term", term, term, term, term, term-1, 0)
 	}
 	setWorkspaceCaller(command)
@@ -184,6 +185,9 @@ func (d drawer) kind() proto.Message {
 	}
 	if rapid.IntRange(0, 15).Draw(d.T, "of Git hosts") == 15 {
 		return d.post()
+	}
+	if rapid.IntRange(0, 11).Draw(d.T, "of previews") == 11 {
+		return d.previewCommand()
 	}
 	if rapid.IntRange(0, 9).Draw(d.T, "of schedules") == 9 {
 		return d.schedule()

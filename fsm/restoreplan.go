@@ -45,7 +45,8 @@ type RestorePlan struct {
 //
 //   - what describes the world outside: members, machines with their settings, tokens, jobs, deployments,
 //     and all that is connected, because a snapshot cannot undo these;
-//   - projects, apps and workspaces that are newer, with their configuration, because they may be running.
+//   - projects, apps and workspaces that are newer, with their configuration, because they may be running;
+//   - previews, because what came back of a removed one would look like a workspace that a user has made.
 //
 // The error is of kind Invalid if the snapshot refers to objects that are not in it.
 func PlanRestore(now, then *state.Tx) (*RestorePlan, error) {
@@ -63,6 +64,9 @@ func PlanRestore(now, then *state.Tx) (*RestorePlan, error) {
 func (p *RestorePlan) add(
 	action, kind, name string, app *apppb.Ref, part *commandpb.Restore,
 ) *clusterpb.RestoreChange {
+	if p.inPreview(app) {
+		return &clusterpb.RestoreChange{}
+	}
 	p.addPart(part)
 	if action != deleted && !p.inSnapshot(app.GetProject(), app.GetApp(), "") {
 		p.err = errs.New(errs.Invalid, "%s %q belongs to app %q of project %q, which is not in the snapshot",
@@ -71,6 +75,12 @@ func (p *RestorePlan) add(
 	change := &clusterpb.RestoreChange{Action: action, Kind: kind, Name: name, App: app}
 	p.Changes = append(p.Changes, change)
 	return change
+}
+
+// inPreview reports whether the workspace of an app is a preview, or was one in the snapshot.
+func (p *RestorePlan) inPreview(app *apppb.Ref) bool {
+	project, workspace := app.GetProject(), app.GetWorkspace()
+	return p.now.Preview(project, workspace) != nil || p.then.Preview(project, workspace) != nil
 }
 
 // addPart adds a part to the last command, or to a new command if the last one would become too large.
@@ -263,13 +273,13 @@ func (p *RestorePlan) operations() {
 	builds := map[string]int{} // by project
 	for _, b := range p.then.Builds(nil, 0) {
 		project := b.GetApp().GetProject()
-		if p.now.Project(project) == nil && b.GetStatus() != deploymentpb.Status_STATUS_RUNNING {
+		if p.now.Project(project) == nil && b.GetStatus() != deploymentpb.Status_STATUS_RUNNING && !p.inPreview(b.GetApp()) {
 			builds[project]++
 			p.addPart(&commandpb.Restore{Builds: []*deploymentpb.Build{b}})
 		}
 	}
 	for _, a := range p.then.Artifacts(nil, 0) {
-		if p.now.Project(a.GetApp().GetProject()) == nil {
+		if p.now.Project(a.GetApp().GetProject()) == nil && !p.inPreview(a.GetApp()) {
 			p.addPart(&commandpb.Restore{Artifacts: []*deploymentpb.Artifact{a}})
 		}
 	}
@@ -278,7 +288,9 @@ func (p *RestorePlan) operations() {
 			continue
 		}
 		for _, c := range p.then.ProjectCounters(change.GetName()) {
-			p.addPart(&commandpb.Restore{Counters: []*commandpb.Counters{c}})
+			if !p.inPreview(c.GetApp()) {
+				p.addPart(&commandpb.Restore{Counters: []*commandpb.Counters{c}})
+			}
 		}
 		if n := builds[change.GetName()]; n > 0 {
 			change.Detail = fmt.Sprintf("builds: %d", n)

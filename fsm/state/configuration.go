@@ -19,7 +19,7 @@ const rowOverhead = 1 << 10
 func (t *tables) configuration() []rows {
 	return []rows{
 		t.meta, t.projects, t.counters, t.config, t.builds, t.artifacts,
-		t.hostnames, t.urlSettings, t.certificates, t.generated,
+		t.hostnames, t.urlSettings, t.certificates, t.generated, t.previews,
 	}
 }
 

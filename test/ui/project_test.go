@@ -48,7 +48,7 @@ func deployStore(t *testing.T) {
 	self, err := filepath.Abs(os.Args[0])
 	must.NoError(t, err)
 	repo := gittest.New(t)
-	repo.Commit(map[string]string{"waypoint.hcl": `project = "store"` +
+	repo.Commit(map[string]string{"waypoint.hcl": "project = \"store\"\npreview {}\n" +
 		fmt.Sprintf(storeApp, "api", "", self, storeCommand) +
 		fmt.Sprintf(storeApp, "web", `config { env = { API = "http://api:3000" } }`, self, storeCommand)})
 	run := func(args ...string) {
@@ -59,14 +59,14 @@ func deployStore(t *testing.T) {
 		}
 	}
 	t.Cleanup(func() {
-		run("destroy", "-auto-approve", "-workspace=pr-7")
+		run("preview", "destroy", "-auto-approve", "7")
 		run("destroy", "-auto-approve")
 		run("project", "destroy", "-auto-approve", "store")
 	})
 	run("up")
 	repo.Git("commit", "--allow-empty", "--author=Ann Lee <ann@example.com>", "-m", "Show prices with <tax>")
 	run("up", "-app=web", "-force")
-	run("up", "-app=web", "-workspace=pr-7")
+	run("preview", "up", "7", "-title=A <b>bold</b> cart", "-branch=cart<i>", "-link=https://git.example.com/store/pulls/7")
 }
 
 func TestFromAProjectToTheRequestsOfItsApp(t *testing.T) {
@@ -90,6 +90,8 @@ func TestFromAProjectToTheRequestsOfItsApp(t *testing.T) {
 	mouse{}.press(b, "default")
 	b.poll(`document.getElementById("app-web").innerText.includes("Uses api")`)
 	b.shows("Preview of #7")
+	b.shows("A <b>bold</b> cart")
+	b.shows("cart<i>")
 	inspect(b, "project")
 
 	keyboard{}.press(b, "web")

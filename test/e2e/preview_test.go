@@ -1,0 +1,104 @@
+package e2e
+
+import (
+	"context"
+	"fmt"
+	"net/url"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"google.golang.org/protobuf/encoding/protojson"
+
+	"waypoint/api/previewpb"
+	"waypoint/test/harness"
+	"waypoint/test/must"
+)
+
+const previewedProject = `project = "shop"
+preview {
+  from    = "default"
+  prepare = ["sh", "-c", "test $STATE = mended && echo prepared $WAYPOINT_PREVIEW with $SEED"]
+}
+app %q {
+  config { env = { STATE = workspace.preview ? %q : "none" } }
+  build {
+    use "noop" {}
+  }
+  deploy {
+    use "local" { command = [%q, %q] }
+  }
+}
+`
+
+func TestCIMakesAndRemovesAPreview(t *testing.T) {
+	ctx := testContext(t)
+	c := startCluster(t, 1)
+	c.WorkDir = t.TempDir()
+	startRunner(t, ctx, c)
+	self, err := os.Executable()
+	must.NoError(t, err)
+	commit := func(app, state string) {
+		text := fmt.Sprintf(previewedProject, app, state, self, appCommand)
+		must.NoError(t, os.WriteFile(filepath.Join(c.WorkDir, "waypoint.hcl"), []byte(text), 0o600))
+	}
+	commit("web", "broken")
+	harness.Prints(t, c.Command(ctx, "project", "apply"), 0, "Previews are on")
+	t.Cleanup(func() {
+		ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+		defer cancel()
+		mustRun(t, c, ctx, "preview", "destroy", "-all", "-auto-approve")
+	})
+	login := mustRun(t, c, ctx, "token", "create", "-subject=ci", "-project=shop", "-workspace=pr-*", "-format=env")
+	ci := func(code int, text string, args ...string) string {
+		t.Helper()
+		cmd := c.Command(ctx, args...)
+		cmd.Env = append(cmd.Env, strings.Fields(login)...)
+		out := harness.Prints(t, cmd, code, text)
+		t.Logf("%v:\n%s", args, out)
+		return out
+	}
+
+	ci(2, "not the number of a pull request", "preview", "up", "main")
+	ci(1, "no workspace default to copy", "preview", "up", "42", "-remote", "-title=New \x1b[2Jcart")
+	mustRun(t, c, ctx, "config", "set", "-workspace=default", "SEED=rows")
+	commit("renamed", "mended")
+	ci(1, `"prepare" runs in app web`, "preview", "up", "42", "-remote")
+	commit("web", "broken")
+	ci(1, "exited with code 1", "preview", "up", "42", "-remote")
+	if out := ci(0, "failed", "preview", "list"); strings.Contains(out, "http") || strings.Contains(out, "\x1b") {
+		t.Errorf("the list has a URL or an escape code:\n%s", out)
+	}
+	own := strings.TrimSpace(mustRun(t, c, ctx, "exec", "-workspace=pr-42", "--", "printenv", "WAYPOINT_PREVIEW_URL"))
+	address, err := url.Parse(own)
+	must.NoError(t, err)
+	visit := func() error { _, err := c.Nodes[0].Get(ctx, address.Host); return err }
+	if visit() == nil {
+		t.Error("the preview is served before it is prepared")
+	}
+
+	commit("web", "mended")
+	if out := ci(0, "prepared 42 with rows", "preview", "up", "42", "-remote"); !strings.Contains(out, own) {
+		t.Errorf("the output lacks %s", own)
+	}
+	must.NoError(t, harness.Until(ctx, time.Minute, visit))
+
+	commit("web", "broken") // The command would fail if it ran again.
+	lines := strings.Split(strings.TrimSpace(ci(0, "STATE_READY", "preview", "up", "42", "-json")), "\n")
+	var preview previewpb.Preview
+	must.NoError(t, protojson.Unmarshal([]byte(lines[len(lines)-1]), &preview))
+	if got := strings.Join(preview.GetUrls(), " "); got != own+"/" {
+		t.Errorf("the URLs are %q, want %s/", got, own)
+	}
+
+	ci(0, "Destroyed preview pr-42.", "preview", "destroy", "42", "-auto-approve")
+	ci(0, "has no preview pr-42", "preview", "destroy", "42", "-auto-approve")
+	if out := mustRun(t, c, ctx, "workspace", "list"); strings.Contains(out, "pr-42") || visit() == nil {
+		t.Errorf("something is left:\n%s", out)
+	}
+	ci(0, "no previews", "preview", "destroy", "-all")
+	commit("web", "mended")
+	ci(0, "prepared 42 with rows", "preview", "up", "42", "-remote")
+}
