@@ -1,7 +1,6 @@
 package fsm_test
 
 import (
-	"bytes"
 	"testing"
 
 	"google.golang.org/protobuf/proto"
@@ -14,8 +13,6 @@ import (
 	"waypoint/api/jobpb"
 	"waypoint/api/previewpb"
 	"waypoint/errs"
-	"waypoint/fsm"
-	"waypoint/test/must"
 )
 
 // The steps of previews are tested with the leader's tasks, in agent/leader/previews.
@@ -24,7 +21,7 @@ import (
 func (d drawer) previewCommand() proto.Message {
 	pull := &previewpb.PullRequest{Number: pick[uint64](d, "number", 1, 1, 2), Commit: d.id("c")}
 	job := d.id("j")
-	report := &commandpb.PreviewReport{Project: "shop", ProjectVersion: d.m.read().Project("shop").GetVersion(), JobId: job}
+	report := &commandpb.PreviewReport{Project: "shop", ProjectVersion: d.m.store.Read().Project("shop").GetVersion(), JobId: job}
 	switch pick(d, "of a preview", "on", "open", "push", "advance", "gone", "destroy", "off", "prepared", "problem") {
 	case "on":
 		return previewsFrom(pick(d, "from", "", "default", "prod"))
@@ -140,15 +137,12 @@ func TestARestoreBringsBackNothingOfPreviews(t *testing.T) {
 	m.ok(m.do(previewsFrom("")))
 	m.ok(m.do(openPull(1)))
 	m.ok(m.do(variableOfWorkspace("pr-1", false)))
-	saved := m.snapshot()
+	saved := m.saved()
 	m.ok(m.do(variableOfWorkspace("pr-1", true)))
 	m.ok(m.do(&commandpb.PreviewDestroy{Project: "shop", Number: 1, JobId: "destroy"}))
 	m.ok(m.do(&commandpb.PreviewConfigure{Project: "shop"}))
 
-	then, err := m.read().Configuration(bytes.NewReader(saved), 1<<20)
-	must.NoError(t, err)
-	plan, err := fsm.PlanRestore(m.read(), then)
-	must.NoError(t, err)
+	plan := m.planRestore(saved)
 	if len(plan.Changes) > 0 {
 		t.Errorf("the restore changes %v", plan.Changes)
 	}

@@ -201,6 +201,7 @@ func manyFields() map[string]string {
 		"entrypoint/child.Config":     "the command, and each channel and function that connects its supervisor",
 		"runner/plugin/docker.Body":   "a field for each attribute of its block",
 		"runner/plugin.DeployRequest": "all that a platform knows, because it may ask nobody",
+		"runner/projectfile.Project":  "a field for each kind of block, and for each finding about the file",
 	}
 }
 
