@@ -1,6 +1,7 @@
 package fsm_test
 
 import (
+	"bytes"
 	"testing"
 
 	"google.golang.org/protobuf/proto"
@@ -13,6 +14,7 @@ import (
 	"waypoint/api/jobpb"
 	"waypoint/api/previewpb"
 	"waypoint/errs"
+	"waypoint/test/must"
 )
 
 // The steps of previews are tested with the leader's tasks, in agent/leader/previews.
@@ -137,7 +139,8 @@ func TestARestoreBringsBackNothingOfPreviews(t *testing.T) {
 	m.ok(m.do(previewsFrom("")))
 	m.ok(m.do(openPull(1)))
 	m.ok(m.do(variableOfWorkspace("pr-1", false)))
-	saved := m.saved()
+	saved, err := m.store.Read().Configuration(bytes.NewReader(m.snapshot()), 1<<20)
+	must.NoError(t, err)
 	m.ok(m.do(variableOfWorkspace("pr-1", true)))
 	m.ok(m.do(&commandpb.PreviewDestroy{Project: "shop", Number: 1, JobId: "destroy"}))
 	m.ok(m.do(&commandpb.PreviewConfigure{Project: "shop"}))

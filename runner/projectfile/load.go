@@ -1,6 +1,7 @@
 package projectfile
 
 import (
+	"fmt"
 	"maps"
 	"path/filepath"
 	"slices"
@@ -46,6 +47,9 @@ type loader struct {
 func newLoader(path string, options Options) (*loader, []byte, error) {
 	if options.Workspace == "" {
 		options.Workspace = DefaultWorkspace
+	}
+	if options.Preview != 0 { // A project file that was made from Compose files looks for the variable there.
+		options.Environ = append(slices.Clone(options.Environ), fmt.Sprintf("%s=%d", EnvPreview, options.Preview))
 	}
 	start := func(dir, path string) *loader {
 		evaluator := eval.New(dir, options.Commit)

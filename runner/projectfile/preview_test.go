@@ -22,8 +22,12 @@ preview {
   limit   = 3
   idle    = "30m"
 }
+variable "number" {
+  env     = ["WAYPOINT_PREVIEW"]
+  default = ""
+}
 app "web" {
-  config { env = { MAIL = workspace.preview ? "off" : "" } }
+  config { env = { MAIL = workspace.preview && var.number == "7" ? "off" : "" } }
 }`,
 		"compose.yaml": `name: p
 x-waypoint:
@@ -45,7 +49,7 @@ services:
 			}
 			for number, mail := range map[uint64]string{0: "", 7: "off"} {
 				p := loadFile(t, path, Options{Workspace: "pr-7", Preview: number})
-				if got := p.App("web").Env["MAIL"]; got != mail || !proto.Equal(p.Previews, want) || len(p.Warnings) > 0 {
+				if got := p.App("web").Env["MAIL"] + p.App("web").staticEnvironment()["MAIL"]; got != mail || !proto.Equal(p.Previews, want) || len(p.Warnings) > 0 {
 					t.Errorf("with the number %d: MAIL is %q, the block %v, the warnings %v", number, got, p.Previews, p.Warnings)
 				}
 			}
