@@ -6,7 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"waypoint/api/apppb"
 	"waypoint/api/deploymentpb"
 	"waypoint/api/gitpb"
 	"waypoint/api/jobpb"
@@ -94,21 +93,9 @@ func (tx *Tx) UnfinishedJobs(project, workspace string) []*jobpb.Job {
 
 // IsWorkspaceInUse reports whether a workspace has records, configuration, data, a job or a branch.
 func (tx *Tx) IsWorkspaceInUse(project, workspace string) bool {
-	row := tx.Project(project)
-	for _, b := range row.GetSource().GetBranches() {
-		if b.GetWorkspace() == workspace {
-			return true
-		}
-	}
-	isNamed := func(w *projectpb.Workspace) bool { return w.GetName() == workspace }
-	isInside := func(v *deploymentpb.Volume) bool { return v.GetWorkspace() == workspace }
-	secrets, _ := tx.GeneratedSecrets(project, workspace)
-	return len(secrets) > 0 ||
-		tx.Fork(project, workspace) != nil ||
-		slices.ContainsFunc(tx.Workspaces(project), isNamed) ||
-		slices.ContainsFunc(row.GetVolumes(), isInside) ||
-		len(tx.CopiesEverOfWorkspace(project, workspace)) > 0 ||
-		len(tx.Databases(&apppb.Ref{Project: project, Workspace: workspace})) > 0 ||
+	has := tx.WorkspaceContents(project, workspace)
+	return !has.IsEmpty() || has.GetFork() != nil || has.GetFollowsBranch() ||
+		len(tx.CopiesOfWorkspace(project, workspace)) > 0 ||
 		len(tx.UnfinishedJobs(project, workspace)) > 0
 }
 

@@ -56,9 +56,7 @@ func TestCIMakesAndRemovesAPreview(t *testing.T) {
 		t.Helper()
 		cmd := c.Command(ctx, args...)
 		cmd.Env = append(cmd.Env, strings.Fields(login)...)
-		out := harness.Prints(t, cmd, code, text)
-		t.Logf("%v:\n%s", args, out)
-		return out
+		return harness.Prints(t, cmd, code, text)
 	}
 
 	ci(2, "not the number of a pull request", "preview", "up", "main")
