@@ -127,13 +127,16 @@ func pullRequestArg(args []string) (uint64, error) {
 }
 
 // applyPreviews records the "preview" block of a project's file, or that it has none, and updates the project.
-func applyPreviews(ctx context.Context, env *cli.Env, cc cli.Conn, p *projectpb.Project, file *projectfile.Outline) error {
+func applyPreviews(
+	ctx context.Context, env *cli.Env, cc cli.Conn, p *projectpb.Project, file *projectfile.Outline,
+) error {
 	settings, err := projectfile.LoadPreviews(file.Path, projectfile.Options{Name: file.Name, Given: file.Shell})
 	if err != nil || proto.Equal(settings, p.GetPreviews()) {
 		return err
 	}
 	if main := p.GetSource().MainBranch(); main != nil {
-		fmt.Fprintf(env.Stderr, "The preview block counts as it is deployed from the branch that workspace %s follows.\n",
+		fmt.Fprintf(env.Stderr,
+			"The preview block counts as it is deployed from the branch that workspace %s follows.\n",
 			main.GetWorkspace())
 		return nil
 	}

@@ -37,7 +37,7 @@ func previewUpCommand() *cli.Command {
 	return &cli.Command{
 		Synopsis: "Make or update the preview of a pull request",
 		Args:     "NUMBER",
-		Help: `It is for CI, and for Git hosts whose pull requests the cluster cannot read. It makes the workspace pr-NUMBER,
+		Help: `It is for CI, and works with any Git host. It makes the workspace pr-NUMBER,
 waits until that has its copy of the data, deploys the project there as "waypoint up" does, and prints the URLs. Run
 it again for each push: the data stays. While the project is at its limit of previews, the command waits.
 

@@ -255,7 +255,8 @@ func checkNoPreviewFollows(o *op, c *commandpb.ProjectApply) error {
 // checkNoPreviews refuses to forget a project that has previews, because only their jobs remove their data.
 func checkNoPreviews(o *op, project string) error {
 	if left := o.Previews(project); len(left) > 0 {
-		return errs.New(errs.Conflict, `the project has the preview %s: run "waypoint preview destroy -all -project=%s" first`,
+		return errs.New(errs.Conflict,
+			`the project has the preview %s: run "waypoint preview destroy -all -project=%s" first`,
 			left[0].GetWorkspace(), project)
 	}
 	return nil

@@ -273,7 +273,8 @@ func (p *RestorePlan) operations() {
 	builds := map[string]int{} // by project
 	for _, b := range p.then.Builds(nil, 0) {
 		project := b.GetApp().GetProject()
-		if p.now.Project(project) == nil && b.GetStatus() != deploymentpb.Status_STATUS_RUNNING && !p.inPreview(b.GetApp()) {
+		hasEnded := b.GetStatus() != deploymentpb.Status_STATUS_RUNNING
+		if p.now.Project(project) == nil && hasEnded && !p.inPreview(b.GetApp()) {
 			builds[project]++
 			p.addPart(&commandpb.Restore{Builds: []*deploymentpb.Build{b}})
 		}

@@ -25,24 +25,24 @@ func (s releaseStage) beforeRelease(ctx context.Context, d *deploymentpb.Deploym
 		return nil
 	}
 	s.printf("before_release: %q\n", s.app.BeforeRelease)
-	if err := s.runInInstance(ctx, d, s.app.BeforeRelease); err != nil {
+	if err := s.deployment(d).runCommand(ctx, s.app.BeforeRelease); err != nil {
 		return fmt.Errorf("before_release: %w", err)
 	}
 	return nil
 }
 
-// runInInstance runs a command in an instance of a deployment, and returns an error unless it exits with code 0.
-func (p *pipeline) runInInstance(ctx context.Context, d *deploymentpb.Deployment, argv []string) error {
-	code, err := exec.Run(ctx, execpb.NewExecClient(p.config.Client.Conn()), exec.Config{
+// runCommand runs a command in an instance of the deployment, and returns an error unless it exits with code 0.
+func (d deployment) runCommand(ctx context.Context, argv []string) error {
+	code, err := exec.Run(ctx, execpb.NewExecClient(d.config.Client.Conn()), exec.Config{
 		Open: &execpb.Open{
-			App:          d.GetApp(),
-			DeploymentId: d.GetId(),
+			App:          d.row.GetApp(),
+			DeploymentId: d.row.GetId(),
 			Argv:         argv,
-			JobId:        p.fence.GetJobId(),
-			JobAttempt:   p.fence.GetAttempt(),
+			JobId:        d.fence.GetJobId(),
+			JobAttempt:   d.fence.GetAttempt(),
 		},
-		Stdout: p.output(),
-		Stderr: p.output(),
+		Stdout: d.output(),
+		Stderr: d.output(),
 	})
 	if err != nil {
 		return err

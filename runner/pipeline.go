@@ -91,7 +91,7 @@ func (p *pipeline) runProject(ctx context.Context) error {
 		return err
 	}
 	if op == jobpb.Operation_OPERATION_UP || op == jobpb.Operation_OPERATION_DEPLOY {
-		if err := (previewStage{p}).begin(ctx, apps); err != nil {
+		if err := (previewStage{p.operation, p.project}).begin(ctx, apps); err != nil {
 			return err
 		}
 		return p.deployApps(ctx, apps)
@@ -276,7 +276,7 @@ func (p appPipeline) run(ctx context.Context) error {
 		if err := p.up(ctx); err != nil || p.app.Deploy == nil {
 			return err
 		}
-		if err := (previewStage{p.pipeline}).prepare(ctx, p.app.Name); err != nil {
+		if err := (previewStage{p.operation, p.project}).prepare(ctx, p.app.Name); err != nil {
 			return err
 		}
 		return backupStage{p}.run(ctx)

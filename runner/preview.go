@@ -18,7 +18,10 @@ import (
 const envPreviewURL = "WAYPOINT_PREVIEW_URL"
 
 // previewStage records the "preview" block, and does what a job in a preview has to do besides deploying.
-type previewStage struct{ *pipeline }
+type previewStage struct {
+	*operation
+	project *projectfile.Project
+}
 
 func (s previewStage) api() previewpb.PreviewServiceClient {
 	return previewpb.NewPreviewServiceClient(s.config.Client.Conn())
@@ -66,8 +69,9 @@ func (s previewStage) checkPrepareApp(preview *previewpb.Preview) error {
 		return nil
 	}
 	if app := s.project.App(name); app == nil || app.Deploy == nil || app.NoEntrypoint {
-		return errs.New(errs.Invalid, `"prepare" runs in app %s, which this commit does not deploy with the entrypoint, `+
-			`so the preview gets no URL: keep that app, or first change the preview block outside of the pull request`, name)
+		return errs.New(errs.Invalid, `"prepare" runs in app %s, which this commit does not deploy `+
+			`with the entrypoint, so the preview gets no URL: `+
+			`keep that app, or first change the preview block outside of the pull request`, name)
 	}
 	return nil
 }
@@ -114,7 +118,7 @@ func (s previewStage) prepare(ctx context.Context, app string) error {
 		if err != nil {
 			return "", err
 		}
-		if err := s.runInInstance(ctx, d, preview.GetSettings().GetPrepare()); err != nil {
+		if err := s.deployment(d).runCommand(ctx, preview.GetSettings().GetPrepare()); err != nil {
 			return "", err
 		}
 		ctx, cancel := recordContext(ctx)

@@ -7,9 +7,10 @@ import (
 )
 
 const (
-	// DefaultLimit and MaxLimit are the default and the highest value of Settings.Limit.
+	// DefaultLimit is Settings.Limit if the block has none.
 	DefaultLimit = 5
-	MaxLimit     = 100
+	// MaxLimit is the highest value of Settings.Limit.
+	MaxLimit = 100
 	// MaxPreviews is how many previews a project may have, with those that wait.
 	MaxPreviews = 200
 )
@@ -28,7 +29,8 @@ func (x *Settings) Describe() string {
 	case x.GetFrom() == "":
 		return fmt.Sprintf("Previews are on: at most %d, which start without data.", x.GetLimit())
 	}
-	return fmt.Sprintf("Previews are on: at most %d, which start with a copy of workspace %s.", x.GetLimit(), x.GetFrom())
+	return fmt.Sprintf("Previews are on: at most %d, which start with a copy of workspace %s.",
+		x.GetLimit(), x.GetFrom())
 }
 
 // Warnings says why pull requests have no preview.

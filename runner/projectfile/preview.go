@@ -5,13 +5,10 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/hashicorp/hcl/v2"
-	"google.golang.org/protobuf/types/known/durationpb"
 
 	"waypoint/api/previewpb"
-	"waypoint/internal/amount"
 	"waypoint/internal/hclfile"
 )
 
@@ -80,12 +77,9 @@ func (l *loader) addPreviews(root *rootBlock) hcl.Diagnostics {
 		s.Limit = uint32(*block.Limit)
 	}
 	if block.Idle != "" {
-		idle, err := amount.ParseDuration(block.Idle)
-		if err != nil || idle < time.Second {
-			diags = append(diags, hclfile.Invalid(block.IdleRange, "Invalid duration",
-				"The idle time "+strconv.Quote(block.Idle)+` must be a duration of at least a second, such as "30m".`))
-		}
-		s.Idle = durationpb.New(idle)
+		idle, d := duration("idle", block.Idle, block.IdleRange)
+		diags = append(diags, d...)
+		s.Idle = idle
 	}
 	l.project.Previews = s
 	return diags

@@ -60,7 +60,7 @@ services:
 func TestMistakesInThePreviewBlock(t *testing.T) {
 	for body, want := range map[string]string{
 		`limit = 0`:                        "1 to 100 previews",
-		`idle = "soon"`:                    `"30m"`,
+		`idle = "soon"`:                    "duration",
 		`from = "a b"`:                     "must begin with a letter",
 		`from = var.x`:                     "Variables",
 		`prepare = ["x"]`:                  "web, api",
