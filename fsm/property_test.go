@@ -250,8 +250,9 @@ func (d drawer) administration() proto.Message {
 	case 6:
 		return &commandpb.ProjectApply{Name: d.id("p"), Apps: []string{pick(d, "app", "web", "api"), d.id("a")},
 			Files: pick(d, "files", nil, &projectpb.StoredFiles{Sealed: []byte("f")}), DeleteFiles: pick(d, "delete", false, true),
-			IfVersion:     pick(d, "version", nil, nil, proto.Uint64(0), proto.Uint64(1)),
-			InheritTokens: pick(d, "tokens", false, false, true), InheritVolumes: pick(d, "volumes", false, false, true)}
+			PreviewVariables: pick(d, "for previews", nil, []*projectpb.Variable{{Name: "key", Sealed: []byte("v")}}),
+			IfVersion:        pick(d, "version", nil, nil, proto.Uint64(0), proto.Uint64(1)),
+			InheritTokens:    pick(d, "tokens", false, false, true), InheritVolumes: pick(d, "volumes", false, false, true)}
 	case 15, 16:
 		return d.source()
 	case 7:
@@ -343,6 +344,7 @@ func (d drawer) configSet() proto.Message {
 			Sealed: []byte(d.id("v")),
 			Delete: rapid.IntRange(0, 4).Draw(d.T, "delete") == 0,
 		}
+		change.Previews = rapid.Bool().Draw(d.T, "previews")
 		if path := pick(d, "path", "", "", "/x", "/x/y", "/z"); path != "" {
 			change.File = &configpb.File{Path: path, Mode: 0o600}
 		}

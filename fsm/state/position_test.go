@@ -33,7 +33,7 @@ func TestListsAreSortedByPosition(t *testing.T) {
 					Put(w, &runnerpb.Runner{Id: id, Name: name})
 					Put(w, &hostnamepb.Hostname{Name: id, App: ref})
 					Put(w, &hostnamepb.Hostname{Name: id + ".example.com", App: ref})
-					for _, scope := range widening(DeploymentScope(ref, id)) {
+					for _, scope := range widening(DeploymentScope(ref, id), false) {
 						Put(w, &configpb.Variable{Scope: scope, Name: fmt.Sprint("V", sequence)})
 					}
 				}

@@ -186,3 +186,16 @@ func TestOldDataGetsTheSecretOfItsTime(t *testing.T) {
 		}
 	}
 }
+
+func TestAValueForPreviewsTakesThePlaceOfTheSources(t *testing.T) {
+	s := newShop(t)
+	s.set("shop", "web", "staging", "KEY", "live")
+	s.set("shop", "", configpb.AllPreviews, "KEY", "test")
+	s.f.EmptyPreview("shop", 7)
+	for workspace, key := range map[string]string{"pr-7": "test", "try": "live"} {
+		s.fork(workspace, nil)
+		if got := s.environment(workspace); !maps.Equal(got, map[string]string{"THEME": "dark", "KEY": key}) {
+			t.Errorf("%s gets %v", workspace, got)
+		}
+	}
+}

@@ -11,7 +11,7 @@ import (
 func TestNamesOfVolumes(t *testing.T) {
 	b := newFixture(t)
 	project := b.app.Project
-	for _, name := range []string{"by-hand", project + "_compose"} {
+	for _, name := range []string{"by-hand", project + "_compose", project + "-pr-7_taken"} {
 		dockerd.Docker(t, "volume", "create", name)
 		t.Cleanup(func() { dockerd.Docker(t, "volume", "rm", name) })
 	}
@@ -26,6 +26,8 @@ func TestNamesOfVolumes(t *testing.T) {
 		"new":                      {set: withVolumes("data:/data"), want: project + "_data"},
 		"new in another workspace": {set: withVolumes("data:/data"), workspace: "staging", want: project + "-staging_data"},
 		"existing":                 {set: withVolumes("by-hand:/data"), want: "by-hand"},
+		"existing, in a preview":   {set: withVolumes("by-hand:/data"), workspace: "pr-7", want: project + "-pr-7_by-hand"},
+		"taken, in a preview":      {set: withVolumes("taken:/data"), workspace: "pr-7", wrong: "does not belong to this preview"},
 		"of somebody else":         {set: withVolumes("compose:/data"), wrong: `external_volumes = ["` + project + `_compose:/data"]`},
 		"external":                 {set: withExternal("by-hand:/data"), want: "by-hand"},
 		"external and missing":     {set: withExternal("nosuch:/data"), wrong: "docker volume create nosuch"},
@@ -38,6 +40,9 @@ func TestNamesOfVolumes(t *testing.T) {
 			req.Known.Recorded = true
 			if test.workspace != "" {
 				req.App.Workspace = test.workspace
+			}
+			if test.workspace == "pr-7" {
+				req.App.Preview = &plugin.Preview{}
 			}
 			plan, err := Platform{}.Plan(t.Context(), req)
 			switch {
