@@ -1,8 +1,11 @@
 package fsm
 
 import (
+	"slices"
+
 	"waypoint/api/copiespb"
 	"waypoint/api/deploymentpb"
+	"waypoint/api/gitpb"
 	"waypoint/api/jobpb"
 	"waypoint/api/projectpb"
 	"waypoint/errs"
@@ -51,7 +54,12 @@ func checkJobStaysInside(o *op, spec *jobpb.Spec) error {
 		return nil
 	}
 	hasFiles := spec.GetFolder()+spec.GetUploadId() != "" || spec.GetSource() != nil || spec.GetFilesVersion() != 0
+	follows := func(b *gitpb.Branch) bool { return b.GetWorkspace() == spec.GetWorkspace() }
+	followsBranch := slices.ContainsFunc(o.Project(spec.GetProject()).GetSource().GetBranches(), follows)
 	switch {
+	case followsBranch && spec.GetOperation() == jobpb.Operation_OPERATION_WORKSPACE_DESTROY:
+		return errs.New(errs.PermissionDenied, "workspace %s follows a branch, so destroying it changes the project's "+
+			"source: ask somebody whose token is for the whole project", spec.GetWorkspace())
 	case byJob && hasFiles:
 		return errs.New(errs.PermissionDenied, "a job may not submit a job that reads a project's files")
 	case spec.GetArtifactId() != "" && !o.mayDeploy(o.Artifact(spec.GetArtifactId())):

@@ -7,6 +7,8 @@ import (
 
 	"waypoint/api/authpb"
 	"waypoint/api/commandpb"
+	"waypoint/api/gitpb"
+	"waypoint/api/jobpb"
 	"waypoint/errs"
 )
 
@@ -38,4 +40,17 @@ func TestNobodyWidensALimitToWorkspaces(t *testing.T) {
 	admin := limitedToken("limited-admin", "staging")
 	admin.Token.Role = authpb.Role_ROLE_ADMIN
 	m.refused(errs.Invalid, m.do(admin))
+}
+
+func TestLimitedTokenLeavesTheFollowedBranches(t *testing.T) {
+	m := newShop(t)
+	m.ok(m.do(limitedToken("carol", "staging", "trial")))
+	m.ok(m.applySource(&gitpb.Source{Url: repoURL, Branches: []*gitpb.Branch{follows("staging", "beta")}}))
+	destroy := func(workspace string) *commandpb.Result {
+		return m.as("carol", &commandpb.JobSubmit{Id: workspace, Spec: &jobpb.Spec{
+			Operation: jobpb.Operation_OPERATION_WORKSPACE_DESTROY, Project: "shop", Workspace: workspace,
+		}})
+	}
+	m.refused(errs.PermissionDenied, destroy("staging"))
+	m.ok(destroy("trial"))
 }

@@ -110,6 +110,7 @@ var confinements = []struct {
 	{"JobService/Submit", refuses, `spec{operation:OPERATION_DATABASE_RESTORE project:"shop" workspace:"pr-7" database{name:"db" from:"s3://b/default/db"}}`},
 	{"JobService/Submit", forbidden, `spec{operation:OPERATION_WORKSPACE_FORK project:"shop" workspace:"pr-70" fork{from:"default"}}`},
 	{"JobService/Submit", forbidden, `spec{operation:OPERATION_WORKSPACE_DESTROY project:"shop" workspace:"pr-8"}`},
+	{"JobService/Submit", forbidden, `spec{operation:OPERATION_NOOP project:"shop" workspace:"pr-7x"}`},
 	{"JobService/Cancel", refuses, `id:"$JOB"`},
 	{"JobService/Watch", refuses, `id:"$JOB"`},
 
@@ -144,6 +145,7 @@ var confinements = []struct {
 	{"ProjectService/ApplyProject", refuses, `name:"shop" variables{key:"a" value:"b"}`},
 	{"ProjectService/ApplyProject", refuses, `name:"shop" delete_source:true`},
 	{"ProjectService/ApplyProject", refuses, `name:"shop" delete_files:true`},
+	{"ProjectService/ApplyProject", refuses, `name:"shop" preview_variables{key:"a" value:"b"}`},
 	{"ProjectService/DestroyApp", refuses, `project:"shop" app:"web"`},
 	{"ProjectService/DestroyProject", refuses, `name:"shop"`},
 	{"ProjectService/ListSecrets", hides, `project:"shop" workspace:"default"`},
@@ -153,6 +155,7 @@ var confinements = []struct {
 
 	{"RunnerService/List", exempt, ofCluster},
 	{"RunnerService/GetSwarm", exempt, ofCluster},
+	{"RunnerService/SetSwarm", otherJobs, `$FENCE swarm{id:"s" managers:"a" join_token:"t"}`},
 	{"RunnerService/Session", exempt, "see TestOwnRunnerGetsNoMoreThanItsToken"},
 
 	{"ScheduleService/List", hides, ``},

@@ -23,6 +23,9 @@ app "NAME" {
   url {
     enabled = false
   }
+  health {
+    command = ["true"]
+  }
   config {
     max_unavailable = workspace.name == "default" ? "1" : "2"
   }
@@ -61,6 +64,18 @@ func TestDeveloperWorksInStagingOnly(t *testing.T) {
 	for _, command := range []string{"up", "logs", "exec true", "rollback", "config set A=b", "project apply -var=a=b shop"} {
 		carol(1, "the token is limited to staging", command)
 	}
+	w := newWebUser(t, c, "-token="+token)
+	for _, path := range []string{
+		"/", "/p/shop", "/jobs", "/data", "/cluster", "/access", "/p/shop/web?workspace=staging",
+		"/p/shop/web/v1?workspace=staging", "/p/shop/web/history?workspace=staging", "/projects/shop/domains?workspace=staging",
+	} {
+		w.open(path)
+		if strings.Contains(w.page, `role="alert"`) || strings.Contains(w.page, `href="/p/shop/web"`) {
+			t.Errorf("%s fails, or leads to production:\n%s", path, w.page)
+		}
+	}
+	w.open("/p/shop/web")
+	w.find("limited to staging")
 
 	startRunner(t, ctx, c)
 	addApp("worker")

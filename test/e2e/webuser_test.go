@@ -26,8 +26,8 @@ type webUser struct {
 	page    string
 }
 
-func newWebUser(t *testing.T, c *harness.Cluster) *webUser {
-	cmd := c.Command(t.Context(), "ui", "-no-open")
+func newWebUser(t *testing.T, c *harness.Cluster, flags ...string) *webUser {
+	cmd := c.Command(t.Context(), append([]string{"ui", "-no-open"}, flags...)...)
 	out, err := cmd.StdoutPipe()
 	must.NoError(t, err)
 	must.NoError(t, cmd.Start())

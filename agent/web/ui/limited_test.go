@@ -17,7 +17,6 @@ func TestPagesOfferALimitedDeveloperOnlyTheirWorkspaces(t *testing.T) {
 	admin.has(admin.get("/access", http.StatusOK), true, "All, only in pr-*, staging")
 
 	carol := n.open(regexp.MustCompile(`wp1_[\w-]+`).FindString(made))
-	carol.has(carol.get("/p/shop", http.StatusOK), true, "workspace=staging")
 	carol.has(carol.get(variable, http.StatusOK), false, `value="app"`, `value="project"`)
 	carol.post(variable, url.Values{"name": {"OWN"}, "for": {"app workspace"}, "value": {"mine"}}, http.StatusSeeOther)
 	carol.has(carol.get("/p/shop/web/config?workspace=staging", http.StatusOK), true, "Show or change OWN", "SHARED", "Hidden")
