@@ -40,7 +40,7 @@ var confinements = []struct {
 	{"Cluster/Members", exempt, ofCluster},
 
 	{"Config/Get", hides, `scope{project:"shop"} include_narrower:true`},
-	{"Config/Get", hides, `scope{project:"shop" app:"web" workspace:"pr-7"}`},
+	{"Config/Get", hides, `scope{project:"shop"} exact:true`},
 	{"Config/ListNames", hides, `scope{project:"shop" app:"web"} effective:true`},
 	{"Config/Set", refuses, `changes{scope{project:"shop" workspace:"default"} name:"A"}`},
 	{"Config/Set", refuses, `changes{scope{project:"shop" app:"web"} name:"A"}`},

@@ -46,6 +46,10 @@ func (p *appPage) Current() uint64 {
 func loadApp(v *view) (any, error) {
 	api := deploymentpb.NewDeploymentServiceClient(v.conn)
 	page := &appPage{App: v.app()}
+	if !v.Limit().Has(page.App.GetWorkspace()) {
+		return nil, errs.New(errs.PermissionDenied, "this page is about workspace %s, and your token is limited to %s",
+			page.App.GetWorkspace(), v.Limit())
+	}
 	inAllWorkspaces := &apppb.Ref{Project: page.App.GetProject(), App: page.App.GetApp()}
 	status, err := api.Status(v.ctx, &deploymentpb.StatusRequest{App: inAllWorkspaces})
 	if err != nil {
