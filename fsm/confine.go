@@ -14,7 +14,7 @@ import (
 	"waypoint/errs"
 )
 
-// reservedPrefix begins the names that are kept for previews while a project has them on.
+// reservedPrefix begins the names that are kept for previews.
 const reservedPrefix = "pr-"
 
 // callingPreview returns the workspace of the preview whose job has sent the command, or "".
@@ -24,9 +24,11 @@ func callingPreview(o *op) string {
 }
 
 // checkReserved keeps users from beginning an ordinary workspace with the name of a preview. That workspace would get
-// all secrets of the project, and tokens for "pr-*" could use it.
+// all secrets of the project, and tokens for "pr-*" could use it. Only tokens for the whole project may begin one, and
+// only while previews are off.
 func checkReserved(o *op, project, workspace string) error {
-	isReserved := strings.HasPrefix(workspace, reservedPrefix) && o.Project(project).GetPreviews() != nil
+	applies := o.Project(project).GetPreviews() != nil || o.caller.isLimited()
+	isReserved := applies && strings.HasPrefix(workspace, reservedPrefix)
 	if !isReserved || o.caller.kind() != authpb.TokenKind_TOKEN_KIND_USER || o.IsDisposable(project, workspace) {
 		return nil
 	}

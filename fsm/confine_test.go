@@ -68,6 +68,14 @@ func TestNewWorkspacesWithTheNamesOfPreviewsAreRefused(t *testing.T) {
 	}
 }
 
+func TestATokenForPreviewsBeginsNoWorkspaceWhilePreviewsAreOff(t *testing.T) {
+	m := newShop(t)
+	m.ok(m.do(limitedToken("ci", "pr-*")))
+	up := &commandpb.JobSubmit{Id: "j", Spec: &jobpb.Spec{Operation: jobpb.Operation_OPERATION_UP, Project: "shop", Workspace: "pr-8"}}
+	m.refused(errs.PermissionDenied, m.as("ci", up))
+	m.ok(m.do(up))
+}
+
 func TestAPreviewHasNoAllowancesPortsDomainsOrStoredFiles(t *testing.T) {
 	m := newShop(t).withEmptyPreviews(7)
 	ref := webOfWorkspace("pr-7")
