@@ -1,7 +1,6 @@
 package e2e
 
 import (
-	"context"
 	"fmt"
 	"net/url"
 	"os"
@@ -46,11 +45,7 @@ func TestCIMakesAndRemovesAPreview(t *testing.T) {
 	}
 	commit("web", "broken")
 	harness.Prints(t, c.Command(ctx, "project", "apply"), 0, "Previews are on")
-	t.Cleanup(func() {
-		ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
-		defer cancel()
-		mustRun(t, c, ctx, "preview", "destroy", "-all", "-auto-approve")
-	})
+	defer mustRun(t, c, ctx, "preview", "destroy", "-all", "-auto-approve") // In t.Cleanup, the runner would be gone.
 	login := mustRun(t, c, ctx, "token", "create", "-subject=ci", "-project=shop", "-workspace=pr-*", "-format=env")
 	ci := func(code int, text string, args ...string) string {
 		t.Helper()
