@@ -165,7 +165,9 @@ func (tx *Tx) Waking(d *deploymentpb.Deployment) bool {
 	group := tx.WithCallees(d)
 	return slices.ContainsFunc(group, func(callee *deploymentpb.Deployment) bool {
 		isChecked := !callee.GetService().GetWorker() || callee.GetService().GetHealth() != nil
-		isNamed := slices.ContainsFunc(group, func(caller *deploymentpb.Deployment) bool { return namesApp(caller, callee) })
+		isNamed := slices.ContainsFunc(group, func(caller *deploymentpb.Deployment) bool {
+			return namesApp(caller, callee)
+		})
 		return (callee == d || isChecked || isNamed) && tx.StartsAfterSleep(callee)
 	})
 }

@@ -13,7 +13,8 @@ import (
 // checkSleep checks what a new deployment says about its sleep.
 func checkSleep(spec *deploymentpb.SleepSpec) error {
 	if idle := spec.GetIdle(); idle != nil && idle.AsDuration() < time.Second {
-		return errs.New(errs.Invalid, "an app must be idle for at least a second before it sleeps, not %s", idle.AsDuration())
+		return errs.New(errs.Invalid,
+			"an app must be idle for at least a second before it sleeps, not %s", idle.AsDuration())
 	}
 	for _, app := range spec.GetAfter() {
 		if err := names.Check("app", app); err != nil {
