@@ -57,7 +57,7 @@ const (
 	ActionBackup     = "backup"     // makes a backup; its argument is "full", or "diff" if the changes are enough
 	ActionArchiving  = "archiving"  // fails if changes do not reach the backups
 	ActionFlush      = "flush"      // waits until the backups have all changes
-	ActionExport     = "export"     // prints a consistent copy of all data, for ActionReceive
+	ActionExport     = "export"     // prints a consistent, compressed copy of all data, for ActionReceive
 	ActionSwitchover = "switchover" // hands the primary's role to a replica
 	ActionPassword   = "password"   // gives the apps the password that is its input
 	ActionEmpty      = "empty"      // prints "yes" if apps have stored nothing, else "no"

@@ -10,7 +10,7 @@ receive() {
 	data)
 		rm -rf $received.part
 		mkdir --mode=700 $received.part
-		unpack $received.part
+		gzip --decompress | unpack $received.part
 		;;
 	end)
 		sync --file-system $received.part

@@ -235,7 +235,7 @@ shell() {
 
 case $1 in
 start | maintain | configure | switchover | alone | shell | archiving | flush | restore | import | receive) "$@" ;;
-export) export_data ;;
+export) export_data | gzip --fast ;;
 backup)
 	# A backup goes on when the server that has started it is drained or lost, so the next one may have to wait for it.
 	# lower_limits in parameters.sh takes this lock too.

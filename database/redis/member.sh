@@ -103,7 +103,7 @@ start | switchover)
 	fi
 	;;
 maintain | alone | shell | backup | restore | restored | import | receive) "$@" ;;
-export) export_data ;;
+export) export_data | gzip --fast ;;
 flush) backup ;;
 test) test_backups ;;
 empty) is_empty ;;

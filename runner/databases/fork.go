@@ -241,6 +241,6 @@ func (w *progressWriter) Write(p []byte) (int, error) {
 }
 
 func (w *progressWriter) show() {
-	w.printf("copied %s", amount.Bytes(w.written))
+	w.printf("copied %s of compressed data", amount.Bytes(w.written))
 	w.shownAt = time.Now()
 }
