@@ -46,7 +46,7 @@ type RestorePlan struct {
 //   - what describes the world outside: members, machines with their settings, tokens, jobs, deployments,
 //     and all that is connected, because a snapshot cannot undo these;
 //   - projects, apps and workspaces that are newer, with their configuration, because they may be running;
-//   - previews, because what came back of a removed one would look like a workspace that a user has made.
+//   - previews and destroyed forks, because what came back of them would look like a workspace that a user has made.
 //
 // The error is of kind Invalid if the snapshot refers to objects that are not in it.
 func PlanRestore(now, then *state.Tx) (*RestorePlan, error) {
@@ -64,7 +64,7 @@ func PlanRestore(now, then *state.Tx) (*RestorePlan, error) {
 func (p *RestorePlan) add(
 	action, kind, name string, app *apppb.Ref, part *commandpb.Restore,
 ) *clusterpb.RestoreChange {
-	if p.inPreview(app) {
+	if p.isLeftAlone(app) {
 		return &clusterpb.RestoreChange{}
 	}
 	p.addPart(part)
@@ -77,10 +77,12 @@ func (p *RestorePlan) add(
 	return change
 }
 
-// inPreview reports whether the workspace of an app is a preview, or was one in the snapshot.
-func (p *RestorePlan) inPreview(app *apppb.Ref) bool {
+// isLeftAlone reports whether the workspace of an app is or was a preview, or a fork that only one of the states has.
+func (p *RestorePlan) isLeftAlone(app *apppb.Ref) bool {
 	project, workspace := app.GetProject(), app.GetWorkspace()
-	return p.now.Preview(project, workspace) != nil || p.then.Preview(project, workspace) != nil
+	now, then := p.now.Fork(project, workspace), p.then.Fork(project, workspace)
+	isSameFork := proto.Equal(now.GetCreatedAt(), then.GetCreatedAt())
+	return !isSameFork || p.now.Preview(project, workspace) != nil || p.then.Preview(project, workspace) != nil
 }
 
 // addPart adds a part to the last command, or to a new command if the last one would become too large.
@@ -274,13 +276,13 @@ func (p *RestorePlan) operations() {
 	for _, b := range p.then.Builds(nil, 0) {
 		project := b.GetApp().GetProject()
 		hasEnded := b.GetStatus() != deploymentpb.Status_STATUS_RUNNING
-		if p.now.Project(project) == nil && hasEnded && !p.inPreview(b.GetApp()) {
+		if p.now.Project(project) == nil && hasEnded && !p.isLeftAlone(b.GetApp()) {
 			builds[project]++
 			p.addPart(&commandpb.Restore{Builds: []*deploymentpb.Build{b}})
 		}
 	}
 	for _, a := range p.then.Artifacts(nil, 0) {
-		if p.now.Project(a.GetApp().GetProject()) == nil && !p.inPreview(a.GetApp()) {
+		if p.now.Project(a.GetApp().GetProject()) == nil && !p.isLeftAlone(a.GetApp()) {
 			p.addPart(&commandpb.Restore{Artifacts: []*deploymentpb.Artifact{a}})
 		}
 	}
@@ -289,7 +291,7 @@ func (p *RestorePlan) operations() {
 			continue
 		}
 		for _, c := range p.then.ProjectCounters(change.GetName()) {
-			if !p.inPreview(c.GetApp()) {
+			if !p.isLeftAlone(c.GetApp()) {
 				p.addPart(&commandpb.Restore{Counters: []*commandpb.Counters{c}})
 			}
 		}

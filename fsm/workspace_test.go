@@ -184,3 +184,16 @@ func TestDestroyedWorkspaceLeavesOnlyWhatOthersUse(t *testing.T) {
 		}
 	}
 }
+
+func TestSnapshotBringsNoDestroyedForkBack(t *testing.T) {
+	m := newShop(t).withWorkspaceJobs()
+	m.deployed("d")
+	m.ok(m.as(commandpb.JobTokenID("fork", 1), &commandpb.ForkBegin{}))
+	m.failJob("fork")
+	m.set(&configpb.Scope{Project: "shop", Workspace: "try"}, "A", "a")
+	then := m.saved()
+	m.ok(m.as(m.startAlone("end", destroySpec("try")), &commandpb.WorkspaceForget{}))
+	if got := m.restoreFrom(then); got != "" {
+		t.Errorf("the changes are:\n%s", got)
+	}
+}
