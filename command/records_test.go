@@ -63,8 +63,8 @@ x     -            1s ago   -        -
 		{"workspace list", projects + "ListWorkspaces", &projectpb.ListWorkspacesResponse{Workspaces: []*projectpb.Workspace{
 			{Name: "default", Projects: []string{"shop", "x"}, ActiveAt: clitest.Ago(time.Hour)},
 		}}, `
-NAME     PROJECTS  ACTIVE
-default  shop, x   1h ago
+NAME     PROJECTS  ACTIVE  FORK OF
+default  shop, x   1h ago  -
 `, &projectpb.ListWorkspacesResponse{}, "No workspaces"},
 		{"build list", deployments + "ListBuilds", &deploymentpb.ListBuildsResponse{Builds: []*deploymentpb.Build{
 			{Id: idB, App: web(), Sequence: 2, Plugin: "exec", Status: deploymentpb.Status_STATUS_FAILED, Error: "make: no rule\nto make", CreatedAt: clitest.Ago(time.Minute)},

@@ -30,7 +30,7 @@ func (s databaseStage) job() *databases.Job {
 		Programs:       containers.Programs{Entrypoint: s.config.findEntrypoint, Supervisor: s.config.findSupervisor},
 		Output:         s.attempt,
 		SkipStoreCheck: s.spec.GetSkipStoreCheck(),
-		Disposable:     s.isDisposable(),
+		Disposable:     s.attempt.isDisposable(),
 	}
 }
 

@@ -10,22 +10,22 @@ import (
 )
 
 // isDisposable reports whether the job's workspace is a fork or a preview.
-func (o *operation) isDisposable() bool {
-	return o.attempt.registration.GetFork() != nil || o.attempt.registration.GetPreview() != nil
+func (a *attempt) isDisposable() bool {
+	return a.registration.GetFork() != nil || a.registration.GetPreview() != nil
 }
 
 // checkForkComplete refuses to work in a fork that lacks data. Even evaluating the project file could generate a secret
 // in the place of one that is still to be copied.
-func (p *pipeline) checkForkComplete() error {
-	if fork := p.attempt.registration.GetFork(); fork != nil && !fork.GetComplete() {
+func (a *attempt) checkForkComplete() error {
+	if fork := a.registration.GetFork(); fork != nil && !fork.GetComplete() {
 		return errs.New(errs.Conflict, "%s", workspacepb.Unfinished(fork))
 	}
 	return nil
 }
 
 // adaptToDisposable takes out of the project file what a fork or a preview does not get, and says so.
-func (p *pipeline) adaptToDisposable() {
-	if !p.isDisposable() {
+func adaptToDisposable(p *pipeline) {
+	if !p.attempt.isDisposable() {
 		return
 	}
 	for _, app := range p.project.Apps {

@@ -35,7 +35,7 @@ type pipeline struct {
 
 // run gets and evaluates the project file, and runs the job's operation with it.
 func (p *pipeline) run(ctx context.Context) error {
-	if err := p.checkForkComplete(); err != nil {
+	if err := p.attempt.checkForkComplete(); err != nil {
 		return err
 	}
 	if loaded := p.config.Project; loaded.validFor(p.attempt) {
@@ -102,7 +102,7 @@ func (p *pipeline) runProject(ctx context.Context) error {
 // deployApps runs the operations "up" and "deploy". Before it deploys the apps, it provides the databases and, if the
 // user asks for that, removes the apps that the project file no longer has.
 func (p *pipeline) deployApps(ctx context.Context, apps []*projectfile.App) error {
-	p.adaptToDisposable()
+	adaptToDisposable(p)
 	if err := p.checkDemands(ctx, apps); err != nil {
 		return err
 	}

@@ -38,6 +38,7 @@ import (
 	_ "waypoint/api/usagepb"
 	_ "waypoint/api/versionpb"
 	_ "waypoint/api/volumepb"
+	_ "waypoint/api/workspacepb"
 	"waypoint/rpc/limit"
 	"waypoint/rpc/policy"
 	"waypoint/test/must"

@@ -221,6 +221,7 @@ func manyMethods() map[string]string {
 		"rpc/node.Service":              "a method for each call that nodes make to each other",
 		"rpc/rpctest.Fixture":           "what the tests of all services need of a node",
 		"rpc/session/instance.Registry": "one mutex guards all that a node knows of its instances; each job has its own file",
+		"runner/databases.original":     "databases.target, for the database that a fork copies",
 		"runner/databases.target":       "the steps that all jobs take on one database; each kind of job has its own file",
 		"test/clitest.Fixture":          "what the tests of all commands need, with the cli.Env that it embeds",
 		"test/sessiontest.Node":         "what a node does with instances, and with their exec sessions",
