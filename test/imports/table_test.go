@@ -184,9 +184,7 @@ func longFiles() map[string]string {
 // longFunctions are functions that may have more lines than others, and why.
 // They are named folder.Function or folder.Type.Method.
 func longFunctions() map[string]string {
-	return map[string]string{
-		"fsm/state.newTables": "two lines for each table",
-	}
+	return map[string]string{}
 }
 
 // manyFields are types that may have more fields than others, and why.
