@@ -105,8 +105,10 @@ func (s *sweep) leftNames(i engine.ListedImage, needed []string) (names []string
 		return nil
 	}
 	// Nothing says for which workspace the swarm has pulled an image that was not built for it. But no service needs
-	// this one, and the engine could pull it again.
-	isPulled := slices.ContainsFunc(i.Digests, s.isOfProject)
+	// this one, and the engine could pull it again. The names of project "shop-admin" look like those of "shop".
+	project, _ := image.ParseBuildID(buildID)
+	isOfOtherProject := project != "" && project != s.App.Project
+	isPulled := !isOfOtherProject && slices.ContainsFunc(i.Digests, s.isOfProject)
 	if s.isOwnBuild(buildID) || isPulled {
 		return slices.Concat(names, i.Digests, []string{i.ID})
 	}

@@ -1,0 +1,24 @@
+package leftovers
+
+import (
+	"testing"
+
+	"waypoint/runner/plugin"
+	"waypoint/runner/plugin/docker/engine"
+	"waypoint/runner/plugin/image"
+	"waypoint/runner/plugin/registry"
+)
+
+func TestThePulledImageOfAProjectWithALongerNameStays(t *testing.T) {
+	s := &sweep{Config: Config{App: plugin.App{Project: "shop", Workspace: "pr-1"}}}
+	for buildID, stays := range map[string]bool{"shop-admin/web/default": true, "shop/admin-web/pr-1": false} {
+		pulled := engine.ListedImage{
+			ID:      "sha256:1",
+			Digests: []string{registry.LoopbackAddr + "/waypoint/shop-admin-web@sha256:2"},
+			Labels:  map[string]string{image.BuildLabel: buildID},
+		}
+		if names := s.leftNames(pulled, nil); (len(names) == 0) != stays {
+			t.Errorf("of the image of %s, the names %q are removed", buildID, names)
+		}
+	}
+}
