@@ -53,6 +53,9 @@ func recordPlainFork(o *op, spec *jobpb.Spec, request *volumepb.ForkRequest) (*c
 	if slices.Contains([]string{made.GetSource(), made.GetHost(), made.GetMachine(), made.GetId()}, "") {
 		return nil, errs.New(errs.Invalid, "the copy of a volume needs its source, ID, host and machine")
 	}
+	if err := checkNotRestoredMeanwhile(o, spec, request.GetName()); err != nil {
+		return nil, err
+	}
 	record := &deploymentpb.Volume{
 		Workspace: spec.GetWorkspace(),
 		Name:      request.GetName(),
@@ -75,6 +78,26 @@ func recordPlainFork(o *op, spec *jobpb.Spec, request *volumepb.ForkRequest) (*c
 	sortVolumes(row.Volumes)
 	state.Put(o.WriteTx, row)
 	return done(), nil
+}
+
+// checkNotRestoredMeanwhile refuses the copy of a plain volume whose files a restore may have been replacing while the
+// calling job read them. Such a copy can lack any of them.
+func checkNotRestoredMeanwhile(o *op, spec *jobpb.Spec, volume string) error {
+	if spec.GetFork().GetAt() != nil {
+		return nil // The files are from a backup.
+	}
+	from := spec.GetFork().GetFrom()
+	began := o.caller.job.GetAssignedAt().AsTime()
+	for _, job := range o.Jobs(state.JobFilter{Project: spec.GetProject(), Workspace: from}) {
+		other := job.GetSpec()
+		restores := other.GetOperation() == jobpb.Operation_OPERATION_VOLUME_RESTORE && other.GetVolume() == volume
+		overlaps := job.GetState() == jobpb.State_STATE_RUNNING || job.GetEndedAt().AsTime().After(began)
+		if restores && overlaps {
+			return errs.New(errs.Conflict, "job %s was restoring volume %s of workspace %s during the copy: "+
+				"repeat the command when that job has ended", job.GetId(), volume, from)
+		}
+	}
+	return nil
 }
 
 // forkCopies makes a volume on the writer of another one, whose row does not change.

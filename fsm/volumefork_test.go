@@ -2,6 +2,7 @@ package fsm_test
 
 import (
 	"testing"
+	"time"
 
 	"google.golang.org/protobuf/proto"
 
@@ -65,6 +66,22 @@ func TestAForkedVolumeCountsOnlyWhenItIsWhole(t *testing.T) {
 	if record() != nil || m.copies("copy") != nil || m.data() == nil || !proto.Equal(m.copies("data"), source) {
 		t.Errorf("the volumes are %v", m.store.Read().AllCopies())
 	}
+}
+
+func TestACopyDuringARestoreOfItsSourceDoesNotCount(t *testing.T) {
+	m := newBackedUp(t)
+	m.reported("backup", jobpb.Operation_OPERATION_VOLUME_BACKUP, &volumepb.ReportRequest{})
+	m.running("restore", "r", volumeSpec(jobpb.Operation_OPERATION_VOLUME_RESTORE))
+	made := &deploymentpb.Volume{Source: "shop-trial_data-1", Host: "a", Machine: "node", Id: "copy"}
+	m.ok(m.as(m.startAlone("early", forkSpec("default", "trial")), &commandpb.ForkBegin{}))
+	m.refused(errs.Conflict, m.forkData("early", "", made))
+	m.pass(time.Second)
+	m.ok(m.do(&commandpb.JobFinish{Fence: fenceOf("restore", 1), State: jobpb.State_STATE_SUCCEEDED}))
+	m.refused(errs.Conflict, m.forkData("early", "", made))
+	m.failJob("early")
+
+	m.ok(m.as(m.startAlone("again", forkSpec("default", "trial")), &commandpb.ForkBegin{}))
+	m.ok(m.forkData("again", "", made))
 }
 
 func TestPartsStayWithinTheirJobAndEndWithIt(t *testing.T) {
