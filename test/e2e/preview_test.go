@@ -12,6 +12,7 @@ import (
 	"google.golang.org/protobuf/encoding/protojson"
 
 	"waypoint/api/previewpb"
+	"waypoint/internal/wait"
 	"waypoint/test/harness"
 	"waypoint/test/must"
 )
@@ -61,6 +62,8 @@ func TestCIMakesAndRemovesAPreview(t *testing.T) {
 	ci(1, `"prepare" runs in app web`, "preview", "up", "42", "-remote")
 	commit("web", "broken")
 	ci(1, "exited with code 1", "preview", "up", "42", "-remote")
+	// The leader notes the failure some time after the job has ended.
+	wait.For(t, time.Minute, "the failure", func() bool { return strings.Contains(ci(0, "", "preview", "list"), "failed") })
 	if out := ci(0, "failed", "preview", "list"); strings.Contains(out, "http") || strings.Contains(out, "\x1b") {
 		t.Errorf("the list has a URL or an escape code:\n%s", out)
 	}
