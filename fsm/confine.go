@@ -44,7 +44,8 @@ func checkReserved(o *op, project, workspace string) error {
 
 // checkConfinedJob refuses a job with which a preview would get more than its own.
 func checkConfinedJob(o *op, spec *jobpb.Spec) error {
-	if spec.GetOperation() == jobpb.Operation_OPERATION_WORKSPACE_DESTROY {
+	// A job that destroys gets the project's variables and a credential too, and may run on its submitter's computer.
+	if spec.GetOperation() == jobpb.Operation_OPERATION_WORKSPACE_DESTROY && !o.caller.isLimited() {
 		return nil
 	}
 	preview := o.Preview(spec.GetProject(), spec.GetWorkspace())

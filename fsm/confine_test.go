@@ -76,6 +76,18 @@ func TestATokenForPreviewsBeginsNoWorkspaceWhilePreviewsAreOff(t *testing.T) {
 	m.ok(m.do(up))
 }
 
+func TestATokenForPreviewsGetsNoJobByDestroyingWhatIsNoPreview(t *testing.T) {
+	m := newShop(t).withEmptyPreviews(7)
+	m.ok(m.do(limitedToken("ci", "pr-*")))
+	destroy := func(workspace string) *commandpb.JobSubmit {
+		spec := &jobpb.Spec{Operation: jobpb.Operation_OPERATION_WORKSPACE_DESTROY, Project: "shop", Workspace: workspace}
+		return &commandpb.JobSubmit{Id: workspace, Spec: spec}
+	}
+	m.refused(errs.PermissionDenied, m.as("ci", destroy("pr-8")))
+	m.ok(m.do(destroy("pr-8")))
+	m.ok(m.as("ci", destroy("pr-7")))
+}
+
 func TestAPreviewHasNoAllowancesPortsDomainsOrStoredFiles(t *testing.T) {
 	m := newShop(t).withEmptyPreviews(7)
 	ref := webOfWorkspace("pr-7")
