@@ -50,12 +50,17 @@ func checkConfinedJob(o *op, spec *jobpb.Spec) error {
 	}
 	preview := o.Preview(spec.GetProject(), spec.GetWorkspace())
 	runner := o.Runner(spec.GetTarget().GetRunnerId())
+	// The runner inside a command may attach after its job was submitted.
+	isShared := spec.GetTarget().GetRunnerId() == "" || (runner != nil && !runner.GetLocal())
 	switch {
 	case preview == nil:
 		return checkReserved(o, spec.GetProject(), spec.GetWorkspace())
 	case spec.GetFilesVersion() != 0:
 		return errs.New(errs.PermissionDenied, "a preview does not get the stored files of its project, "+
 			`which may have secrets: run "waypoint preview up" in a directory with the files`)
+	case spec.GetFolder() != "" && isShared && o.caller.isLimited():
+		return errs.New(errs.PermissionDenied, "a token that is limited to workspaces cannot give a preview "+
+			"a directory of a runner's machine, which may have secrets: leave out -folder")
 	case runner.GetBuild() != nil && !o.Confines(runner, spec):
 		return errs.New(errs.Unimplemented, "%s is a preview, whose jobs need release 0.3: "+
 			"upgrade the waypoint command or the runner", spec.GetWorkspace())

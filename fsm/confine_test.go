@@ -88,6 +88,20 @@ func TestATokenForPreviewsGetsNoJobByDestroyingWhatIsNoPreview(t *testing.T) {
 	m.ok(m.as("ci", destroy("pr-7")))
 }
 
+func TestATokenForPreviewsDeploysNoDirectoryOfASharedRunner(t *testing.T) {
+	m := newShop(t).withEmptyPreviews(7)
+	m.ok(m.do(limitedToken("ci", "pr-*")))
+	upOn := func(runner string) *commandpb.Result {
+		return m.as("ci", &commandpb.JobSubmit{Id: "j", Spec: &jobpb.Spec{
+			Operation: jobpb.Operation_OPERATION_UP, Project: "shop", Workspace: "pr-7",
+			Folder: "/srv/shop", Target: &jobpb.Target{RunnerId: runner},
+		}})
+	}
+	m.refused(errs.PermissionDenied, upOn(""))
+	m.refused(errs.PermissionDenied, upOn("shared"))
+	m.ok(upOn("own"))
+}
+
 func TestAPreviewHasNoAllowancesPortsDomainsOrStoredFiles(t *testing.T) {
 	m := newShop(t).withEmptyPreviews(7)
 	ref := webOfWorkspace("pr-7")
