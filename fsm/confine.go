@@ -78,6 +78,15 @@ func checkConfinedDeployment(o *op, d *deploymentpb.Deployment) error {
 	return nil
 }
 
+// needsConfinement reports whether a preview has anything that would get the project's secrets if its row were deleted.
+// The success of a removal does not rule that out, because a user's own runner can report it.
+func needsConfinement(o *op, p *previewpb.Preview) bool {
+	has := o.WorkspaceContents(p.GetProject(), p.GetWorkspace())
+	isRunning := func(job *jobpb.Job) bool { return job.GetState() == jobpb.State_STATE_RUNNING }
+	return has.GetHasHistory() || has.GetFork() != nil || len(has.GetDatabases()) > 0 ||
+		slices.ContainsFunc(o.UnfinishedJobs(p.GetProject(), p.GetWorkspace()), isRunning)
+}
+
 // guardsPreviews reports whether the passwords and allow lists of a workspace apply to any preview.
 func guardsPreviews(o *op, project, workspace string) bool {
 	return slices.ContainsFunc(o.Previews(project), func(p *previewpb.Preview) bool {

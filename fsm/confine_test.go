@@ -102,6 +102,29 @@ func TestATokenForPreviewsDeploysNoDirectoryOfASharedRunner(t *testing.T) {
 	m.ok(upOn("own"))
 }
 
+func TestNothingOutlivesThePreviewThatConfinesIt(t *testing.T) {
+	m := newShop(t).withEmptyPreviews(7)
+	staysFor := func(what string) {
+		t.Helper()
+		if m.store.Read().Preview("shop", "pr-7").GetDueAt() == nil {
+			t.Fatalf("the removal is not repeated, although the preview has %s", what)
+		}
+	}
+	m.duringJob(jobpb.Operation_OPERATION_NOOP, "pr-7", func(string) {
+		m.removeEmptyWorkspace("pr-7")
+		staysFor("a running job")
+	})
+	m.deploy("late", webOfWorkspace("pr-7"), nil)
+	m.duringJob(jobpb.Operation_OPERATION_WORKSPACE_DESTROY, "pr-7", func(string) {})
+	m.lead(&commandpb.PreviewAdvance{Project: "shop", Workspace: "pr-7", JobId: "unused"})
+	staysFor("a deployment")
+	m.ok(m.do(&commandpb.DeploymentDestroy{Id: "late"}))
+	m.removeEmptyWorkspace("pr-7")
+	if left := m.store.Read().Preview("shop", "pr-7"); left != nil {
+		t.Errorf("%v is left", left)
+	}
+}
+
 func TestAPreviewHasNoAllowancesPortsDomainsOrStoredFiles(t *testing.T) {
 	m := newShop(t).withEmptyPreviews(7)
 	ref := webOfWorkspace("pr-7")

@@ -53,11 +53,16 @@ func advancePreview(o *op, row *previewpb.Preview, jobID string) {
 	}
 	if row.GetWorking() && isDue() {
 		job := o.Job(row.GetJobId())
-		if row.GetState() == previewpb.State_STATE_REMOVING && job.GetState() == jobpb.State_STATE_SUCCEEDED {
+		switch {
+		case row.GetState() != previewpb.State_STATE_REMOVING || job.GetState() != jobpb.State_STATE_SUCCEEDED:
+			notePreviewResult(o, row, job)
+		case needsConfinement(o, row):
+			row.Working = false
+			failPreview(o, row, "its workspace still has records or a running job, so the removal is repeated", true)
+		default:
 			deletePreview(o, row)
 			return
 		}
-		notePreviewResult(o, row, job)
 	}
 	if o.IsPreviewObsolete(row) {
 		beginPreviewRemoval(o, row)
