@@ -257,9 +257,6 @@ func (opts *jobFlags) submit(
 // register registers the project and its apps. For a local job, it also checks that the cluster has a value for each
 // variable that has none here. A remote job may get such values from its runner's environment.
 func (opts *jobFlags) register(ctx context.Context, cc cli.Conn, sel *cli.Selection) error {
-	if opts.preview != 0 {
-		return nil // The job adds the apps as those of a preview, and knows which values a preview gets.
-	}
 	request := &projectpb.ApplyProjectRequest{Name: sel.Project, Apps: sel.File.Apps}
 	reply, err := projectpb.NewProjectServiceClient(cc).ApplyProject(ctx, request)
 	if err != nil {
