@@ -25,6 +25,7 @@ import (
 	_ "waypoint/api/ssopb"
 	_ "waypoint/api/uploadpb"
 	_ "waypoint/api/usagepb"
+	_ "waypoint/api/workspacepb"
 	"waypoint/internal/access"
 	"waypoint/rpc/policy"
 	"waypoint/test/must"
