@@ -78,7 +78,7 @@ func checkForkSource(o *op, spec *jobpb.Spec) error {
 	if o.WorkspaceContents(project, from).IsEmpty() {
 		return errs.New(errs.NotFound, `project %s has no workspace %s: see "waypoint workspace list"`, project, from)
 	}
-	for _, job := range activeJobs(o, project, from) {
+	for _, job := range o.UnfinishedJobs(project, from) {
 		if job.GetSpec().GetOperation() == jobpb.Operation_OPERATION_WORKSPACE_DESTROY {
 			return errs.New(errs.Conflict, "job %s destroys workspace %s: fork another one", job.GetId(), from)
 		}

@@ -101,6 +101,17 @@ func includesWork(spec, old *jobpb.Spec) bool {
 	return false
 }
 
+// cancelJob ends a queued job for a reason, and asks the runner of a running job to stop it.
+func cancelJob(o *op, job *jobpb.Job, reason string) {
+	if job.GetState() == jobpb.State_STATE_QUEUED {
+		cancelQueued(o, job, reason)
+		return
+	}
+	row := proto.CloneOf(job)
+	row.CancelRequested = true
+	state.Put(o.WriteTx, row)
+}
+
 func cancelQueued(o *op, job *jobpb.Job, reason string) {
 	row := proto.CloneOf(job)
 	row.State = jobpb.State_STATE_CANCELED
@@ -338,13 +349,8 @@ func jobCancel(o *op, c *commandpb.JobCancel) (*commandpb.Result, error) {
 		return nil, errs.New(errs.Conflict, "job %s has ended already", c.GetId())
 	case job.GetCancelRequested():
 		return unchanged(c.GetId()), nil
-	case job.GetState() == jobpb.State_STATE_QUEUED:
-		cancelQueued(o, job, "canceled before it started")
-		return done(c.GetId()), nil
 	}
-	row := proto.CloneOf(job)
-	row.CancelRequested = true
-	state.Put(o.WriteTx, row)
+	cancelJob(o, job, "canceled before it started")
 	return done(c.GetId()), nil
 }
 

@@ -40,14 +40,8 @@ func cancelParts(o *op, whole *jobpb.Job) {
 		return
 	}
 	for _, job := range o.JobsOfProject(spec.GetProject()) {
-		switch {
-		case job.GetSpec().GetPartOf().GetJobId() != whole.GetId() || state.JobEnded(job):
-		case job.GetState() == jobpb.State_STATE_QUEUED:
-			cancelQueued(o, job, "job "+whole.GetId()+" no longer waits for it")
-		default:
-			row := proto.CloneOf(job)
-			row.CancelRequested = true
-			state.Put(o.WriteTx, row)
+		if job.GetSpec().GetPartOf().GetJobId() == whole.GetId() && !state.JobEnded(job) {
+			cancelJob(o, job, "job "+whole.GetId()+" no longer waits for it")
 		}
 	}
 }

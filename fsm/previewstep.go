@@ -207,13 +207,7 @@ func beginPreviewRemoval(o *op, row *previewpb.Preview) {
 
 func cancelPreviewJobs(o *op, row *previewpb.Preview) {
 	for _, job := range o.UnfinishedJobs(row.GetProject(), row.GetWorkspace()) {
-		if job.GetState() == jobpb.State_STATE_QUEUED {
-			cancelQueued(o, job, "the preview is removed")
-		} else if !job.GetCancelRequested() {
-			job = proto.CloneOf(job)
-			job.CancelRequested = true
-			state.Put(o.WriteTx, job)
-		}
+		cancelJob(o, job, "the preview is removed")
 	}
 }
 

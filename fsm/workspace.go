@@ -19,28 +19,18 @@ import (
 
 // This file has the state machine's part in destroying a workspace.
 
-// activeJobs lists the jobs of a workspace that have not ended.
-func activeJobs(o *op, project, workspace string) []*jobpb.Job {
-	active := []jobpb.State{jobpb.State_STATE_QUEUED, jobpb.State_STATE_RUNNING}
-	return o.Jobs(state.JobFilter{Project: project, Workspace: workspace, States: active})
-}
-
 // cancelForDestroy cancels the other work in a workspace, if the job destroys that workspace.
 func cancelForDestroy(o *op, destroy *jobpb.Job) {
 	spec := destroy.GetSpec()
 	if spec.GetOperation() != jobpb.Operation_OPERATION_WORKSPACE_DESTROY || !o.active(nodeVersion5) {
 		return
 	}
-	for _, job := range activeJobs(o, spec.GetProject(), spec.GetWorkspace()) {
+	for _, job := range o.UnfinishedJobs(spec.GetProject(), spec.GetWorkspace()) {
 		switch {
 		case job.GetSpec().GetOperation() == spec.GetOperation():
 		case job.GetSpec().GetPartOf() != nil: // A part ends with its job.
-		case job.GetState() == jobpb.State_STATE_QUEUED:
-			cancelQueued(o, job, "job "+destroy.GetId()+" destroys its workspace")
 		default:
-			row := proto.CloneOf(job)
-			row.CancelRequested = true
-			state.Put(o.WriteTx, row)
+			cancelJob(o, job, "job "+destroy.GetId()+" destroys its workspace")
 		}
 	}
 }
