@@ -51,6 +51,10 @@ func (tx *Tx) IsPreviewObsolete(p *previewpb.Preview) bool {
 func (tx *Tx) isWithinLimit(p *previewpb.Preview) bool {
 	var ahead uint32
 	for _, other := range tx.Previews(p.GetProject()) {
+		// A removal fails for as long as any machine is off, and that must not stop new previews.
+		if other.GetState() == previewpb.State_STATE_REMOVING && other.GetFailures() > 0 {
+			continue
+		}
 		order := cmp.Or(
 			other.GetCreatedAt().AsTime().Compare(p.GetCreatedAt().AsTime()),
 			cmp.Compare(other.GetNumber(), p.GetNumber()),

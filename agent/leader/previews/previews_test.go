@@ -66,6 +66,18 @@ func TestPreviewsAboveTheLimitWaitInOrder(t *testing.T) {
 	})
 }
 
+func TestAFailingRemovalHoldsUpNoOtherPreview(t *testing.T) {
+	onBench(t, gitpb.GitHub, func(b *bench) {
+		b.open(1)
+		b.open(2)
+		b.push(3, 1)
+		b.close(1)
+		b.has("1 removing, 2 ready, 3 waiting")
+		b.finish(b.start(1, destroyJob), failed(false))
+		b.has("1 removing, 2 ready, 3 copying")
+	})
+}
+
 func TestOnlyFailuresThatMayMendAreTriedAgain(t *testing.T) {
 	onBench(t, gitpb.GitHub, func(b *bench) {
 		b.setSource(func(s *gitpb.Source) { s.Poll = nil })
