@@ -10,6 +10,7 @@ import (
 	"waypoint/api/jobpb"
 	"waypoint/api/uploadpb"
 	"waypoint/errs"
+	"waypoint/internal/amount"
 	"waypoint/internal/git/checkout"
 	"waypoint/internal/resume"
 	"waypoint/internal/statedir"
@@ -175,7 +176,7 @@ func (s fetchStage) download(ctx context.Context, to *statedir.Temp) error {
 		}
 		files, err := receiveFolder(ctx, client, s.spec.GetUploadId(), to.Path)
 		if err == nil {
-			s.printf("the project's folder has %d files\n", files)
+			s.printf("the project's folder has %s\n", amount.Count(files, "file"))
 		}
 		return err
 	})

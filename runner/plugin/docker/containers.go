@@ -14,6 +14,7 @@ import (
 	"github.com/moby/moby/client"
 
 	"waypoint/errs"
+	"waypoint/internal/amount"
 	"waypoint/runner/plugin"
 	"waypoint/runner/plugin/docker/engine"
 )
@@ -24,7 +25,7 @@ type containerSet struct {
 	list   []container.Summary
 }
 
-func (s containerSet) String() string { return fmt.Sprintf("%d containers", len(s.list)) }
+func (s containerSet) String() string { return amount.Count(len(s.list), "container") }
 
 // findContainers returns the containers of a deployment, or nil. It is an error if the deployment is in another engine,
 // because its containers may be running there.
