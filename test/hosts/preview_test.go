@@ -40,7 +40,9 @@ func TestPreviewOfWordPress(t *testing.T) {
 		return err
 	}
 	awaitSleep := func() {
-		l.Until(recovery, func() error { return l.wantOutput(`(?s)asleep.*asleep`, "status", "-project=wordpress", "-workspace=pr-7") })
+		l.Until(recovery, func() error {
+			return l.wantOutput(`(?s)asleep.*asleep`, "status", "-project=wordpress", "-workspace=pr-7")
+		})
 	}
 	writer := awaitVolumes(l, p.name, isWhole).GetWriter()
 	before := objectsOf(l)
