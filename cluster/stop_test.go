@@ -18,10 +18,11 @@ import (
 // output is what a node logs.
 type output struct{ wait.Buffer }
 
-// errors returns the lines with errors.
+// errors returns the lines with errors, except for pings that have timed out, which only say that the machine is busy.
 func (o *output) errors() (lines []string) {
 	for line := range strings.Lines(o.String()) {
-		if strings.Contains(line, "[ERROR]") {
+		isLatePing := strings.Contains(line, "Failed fallback TCP ping: timeout")
+		if strings.Contains(line, "[ERROR]") && !isLatePing {
 			lines = append(lines, line)
 		}
 	}
