@@ -69,6 +69,7 @@ func startGitea(t *testing.T) *gitea {
 func (g *gitea) command(args ...string) *exec.Cmd {
 	cache := cmp.Or(os.Getenv("WAYPOINT_TEST_CACHE"), "/var/cache/waypoint-test")
 	cmd := exec.Command(filepath.Join(cache, "gitea/bin/gitea"), args...)
+	cmd.Dir = g.dir
 	cmd.Env = append(os.Environ(), "GITEA_WORK_DIR="+g.dir, "HOME="+g.dir, "USER=root",
 		"GITEA_I_AM_BEING_UNSAFE_RUNNING_AS_ROOT=true")
 	return cmd
