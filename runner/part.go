@@ -20,7 +20,7 @@ type partStage struct{ *operation }
 
 func (s partStage) run(ctx context.Context) error {
 	if s.spec.GetVolume() == "" {
-		return leftoverStage{s.operation}.runPart(ctx)
+		return leftoverStage(s).runPart(ctx)
 	}
 	name := "volume " + s.spec.GetVolume()
 	err := s.stage(name, "", func() (string, error) { return volumeFork(s.operation, name).Here(ctx) })
