@@ -328,7 +328,6 @@ func (g *group) everyCaller() []caller {
 	conn, nodeConn := g.rawConn(plain), g.rawConn(nodeTLS)
 	return []caller{
 		{"nobody", "anonymous", conn, ""},
-		{"a user", "user", conn, user},
 		{"a runner", "runner", conn, runner},
 		{"an entrypoint", "entrypoint", conn, g.entrypointToken("held")},
 		{"a machine service", "machine", conn, g.machineToken("a", "192.0.2.1")},
@@ -337,6 +336,8 @@ func (g *group) everyCaller() []caller {
 		{"a user of another cluster", "nobody", conn, foreign},
 		{"a malformed token", "nobody", conn, "wp1_nonsense"},
 		{"a user with a changed signature", "nobody", conn, user[:len(user)-4] + "AAAA"},
+		// The user comes last, because its call of ReplaceAuthority closes the connection of the node.
+		{"a user", "user", conn, user},
 	}
 }
 
