@@ -29,6 +29,7 @@ const (
 	nodeVersion3 = 3 // came with release 0.2
 	nodeVersion4 = 4 // came with release 0.2
 	nodeVersion5 = 5 // came with release 0.3
+	nodeVersion6 = 6 // came with release 0.4
 )
 
 // active reports whether the cluster has activated a version of the node protocol. Until it has, some node may

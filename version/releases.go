@@ -34,5 +34,13 @@ func Releases() []ReleaseRow {
 				"volumes carry an identity, the cluster knows its machines and drains them, and " +
 				"a new project inherits nothing from a destroyed project of the same name.",
 		},
+		{
+			Name:       "0.4",
+			API:        Span{1, 1},
+			Entrypoint: Span{1, 1},
+			Node:       Span{1, 6},
+			Changes: "With node version 6, damaged copies of volumes are rebuilt, " +
+				"and a site chooses which of its answers wait for a copy.",
+		},
 	}, linkedReleases()...)
 }
