@@ -104,8 +104,11 @@ type Rules struct {
 	Compress        bool                   `protobuf:"varint,3,opt,name=compress,proto3" json:"compress,omitempty"`
 	ErrorPage       string                 `protobuf:"bytes,4,opt,name=error_page,json=errorPage,proto3" json:"error_page,omitempty"`                   // HTML
 	MaintenancePage string                 `protobuf:"bytes,5,opt,name=maintenance_page,json=maintenancePage,proto3" json:"maintenance_page,omitempty"` // HTML
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// These two say what waits for the copies of volumes. They exist since node version 6.
+	SynchronousReads       bool `protobuf:"varint,6,opt,name=synchronous_reads,json=synchronousReads,proto3" json:"synchronous_reads,omitempty"`                   // the answers to safe methods wait too
+	AsynchronousWebsockets bool `protobuf:"varint,7,opt,name=asynchronous_websockets,json=asynchronousWebsockets,proto3" json:"asynchronous_websockets,omitempty"` // what an app sends after a switch of protocols does not wait
+	unknownFields          protoimpl.UnknownFields
+	sizeCache              protoimpl.SizeCache
 }
 
 func (x *Rules) Reset() {
@@ -171,6 +174,20 @@ func (x *Rules) GetMaintenancePage() string {
 		return x.MaintenancePage
 	}
 	return ""
+}
+
+func (x *Rules) GetSynchronousReads() bool {
+	if x != nil {
+		return x.SynchronousReads
+	}
+	return false
+}
+
+func (x *Rules) GetAsynchronousWebsockets() bool {
+	if x != nil {
+		return x.AsynchronousWebsockets
+	}
+	return false
 }
 
 // Maintenance says that visitors get status 503 in place of an app's answers.
@@ -427,14 +444,16 @@ const file_api_hostnamepb_site_proto_rawDesc = "" +
 	"\x03app\x18\x01 \x01(\v2\x11.waypoint.app.RefR\x03app\x12.\n" +
 	"\x05rules\x18\x02 \x01(\v2\x18.waypoint.hostname.RulesR\x05rules\x12'\n" +
 	"\x0fsealed_htpasswd\x18\x03 \x01(\fR\x0esealedHtpasswd\x12@\n" +
-	"\vmaintenance\x18\x04 \x01(\v2\x1e.waypoint.hostname.MaintenanceR\vmaintenance\"\xbe\x01\n" +
+	"\vmaintenance\x18\x04 \x01(\v2\x1e.waypoint.hostname.MaintenanceR\vmaintenance\"\xa4\x02\n" +
 	"\x05Rules\x12\"\n" +
 	"\bhtpasswd\x18\x01 \x01(\tB\x06\xf8\xe0\x18\x80\x80\x04R\bhtpasswd\x12\x1b\n" +
 	"\x05allow\x18\x02 \x03(\tB\x05\x80\xe1\x18\xe8\aR\x05allow\x12\x1a\n" +
 	"\bcompress\x18\x03 \x01(\bR\bcompress\x12%\n" +
 	"\n" +
 	"error_page\x18\x04 \x01(\tB\x06\xf8\xe0\x18\x80\x80\bR\terrorPage\x121\n" +
-	"\x10maintenance_page\x18\x05 \x01(\tB\x06\xf8\xe0\x18\x80\x80\bR\x0fmaintenancePage\"{\n" +
+	"\x10maintenance_page\x18\x05 \x01(\tB\x06\xf8\xe0\x18\x80\x80\bR\x0fmaintenancePage\x12+\n" +
+	"\x11synchronous_reads\x18\x06 \x01(\bR\x10synchronousReads\x127\n" +
+	"\x17asynchronous_websockets\x18\a \x01(\bR\x16asynchronousWebsockets\"{\n" +
 	"\vMaintenance\x120\n" +
 	"\x05since\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x05since\x12:\n" +
 	"\vretry_after\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\n" +
