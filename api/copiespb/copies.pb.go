@@ -140,7 +140,7 @@ func (x Handover_Reason) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Handover_Reason.Descriptor instead.
 func (Handover_Reason) EnumDescriptor() ([]byte, []int) {
-	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{7, 0}
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{9, 0}
 }
 
 type Snapshot_Kind int32
@@ -192,7 +192,7 @@ func (x Snapshot_Kind) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Snapshot_Kind.Descriptor instead.
 func (Snapshot_Kind) EnumDescriptor() ([]byte, []int) {
-	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{8, 0}
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{10, 0}
 }
 
 // Volume is a volume in the stores of machines. Its project's record of it has the same ID.
@@ -624,6 +624,8 @@ type Holding struct {
 	Problem string `protobuf:"bytes,6,opt,name=problem,proto3" json:"problem,omitempty"`
 	// asides are what only this machine had when it was deposed.
 	Asides []*Aside `protobuf:"bytes,7,rep,name=asides,proto3" json:"asides,omitempty"`
+	// integrity is unset if the machine knows of no damage. Decisions ignore it before version 6 of the node protocol.
+	Integrity *Integrity `protobuf:"bytes,20,opt,name=integrity,proto3" json:"integrity,omitempty"`
 	// lags has the copies that have been behind for more than some seconds.
 	Lags []*Lag `protobuf:"bytes,8,rep,name=lags,proto3" json:"lags,omitempty"`
 	// bytes is the size of the volume's files. It can be some minutes old.
@@ -717,6 +719,13 @@ func (x *Holding) GetAsides() []*Aside {
 	return nil
 }
 
+func (x *Holding) GetIntegrity() *Integrity {
+	if x != nil {
+		return x.Integrity
+	}
+	return nil
+}
+
 func (x *Holding) GetLags() []*Lag {
 	if x != nil {
 		return x.Lags
@@ -752,6 +761,152 @@ func (x *Holding) GetLostSnapshots() []string {
 	return nil
 }
 
+// Integrity is what a machine has found wrong with its files of a volume.
+type Integrity struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// damage is set until the machine's files are sound again.
+	Damage *Damage `protobuf:"bytes,1,opt,name=damage,proto3" json:"damage,omitempty"`
+	// repaired is set for some time after the copy was rebuilt, and says why it was.
+	Repaired *Damage `protobuf:"bytes,2,opt,name=repaired,proto3" json:"repaired,omitempty"`
+	// differing_path is a directory with the files that the copy had when it differed from its writer. No checksum says
+	// which of the two was right, so only a user deletes it. differing_file is the first file that differed.
+	DifferingPath string `protobuf:"bytes,3,opt,name=differing_path,json=differingPath,proto3" json:"differing_path,omitempty"`
+	DifferingFile string `protobuf:"bytes,4,opt,name=differing_file,json=differingFile,proto3" json:"differing_file,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Integrity) Reset() {
+	*x = Integrity{}
+	mi := &file_api_copiespb_copies_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Integrity) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Integrity) ProtoMessage() {}
+
+func (x *Integrity) ProtoReflect() protoreflect.Message {
+	mi := &file_api_copiespb_copies_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Integrity.ProtoReflect.Descriptor instead.
+func (*Integrity) Descriptor() ([]byte, []int) {
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *Integrity) GetDamage() *Damage {
+	if x != nil {
+		return x.Damage
+	}
+	return nil
+}
+
+func (x *Integrity) GetRepaired() *Damage {
+	if x != nil {
+		return x.Repaired
+	}
+	return nil
+}
+
+func (x *Integrity) GetDifferingPath() string {
+	if x != nil {
+		return x.DifferingPath
+	}
+	return ""
+}
+
+func (x *Integrity) GetDifferingFile() string {
+	if x != nil {
+		return x.DifferingFile
+	}
+	return ""
+}
+
+// Damage names files that a machine cannot read, or that differ from the writer's.
+type Damage struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// files has the first paths, relative to the volume. Long ones are shortened.
+	Files []string `protobuf:"bytes,1,rep,name=files,proto3" json:"files,omitempty"`
+	// more is the number of the files that are not listed.
+	More uint32 `protobuf:"varint,2,opt,name=more,proto3" json:"more,omitempty"`
+	// differs is true if the files can be read, but are not the writer's.
+	Differs bool `protobuf:"varint,3,opt,name=differs,proto3" json:"differs,omitempty"`
+	// only_snapshots is true if the present files are sound, and the damage is in snapshots.
+	OnlySnapshots bool `protobuf:"varint,4,opt,name=only_snapshots,json=onlySnapshots,proto3" json:"only_snapshots,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Damage) Reset() {
+	*x = Damage{}
+	mi := &file_api_copiespb_copies_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Damage) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Damage) ProtoMessage() {}
+
+func (x *Damage) ProtoReflect() protoreflect.Message {
+	mi := &file_api_copiespb_copies_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Damage.ProtoReflect.Descriptor instead.
+func (*Damage) Descriptor() ([]byte, []int) {
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *Damage) GetFiles() []string {
+	if x != nil {
+		return x.Files
+	}
+	return nil
+}
+
+func (x *Damage) GetMore() uint32 {
+	if x != nil {
+		return x.More
+	}
+	return 0
+}
+
+func (x *Damage) GetDiffers() bool {
+	if x != nil {
+		return x.Differs
+	}
+	return false
+}
+
+func (x *Damage) GetOnlySnapshots() bool {
+	if x != nil {
+		return x.OnlySnapshots
+	}
+	return false
+}
+
 // Lag says that a copy lacks changes.
 type Lag struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
@@ -765,7 +920,7 @@ type Lag struct {
 
 func (x *Lag) Reset() {
 	*x = Lag{}
-	mi := &file_api_copiespb_copies_proto_msgTypes[5]
+	mi := &file_api_copiespb_copies_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -777,7 +932,7 @@ func (x *Lag) String() string {
 func (*Lag) ProtoMessage() {}
 
 func (x *Lag) ProtoReflect() protoreflect.Message {
-	mi := &file_api_copiespb_copies_proto_msgTypes[5]
+	mi := &file_api_copiespb_copies_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -790,7 +945,7 @@ func (x *Lag) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Lag.ProtoReflect.Descriptor instead.
 func (*Lag) Descriptor() ([]byte, []int) {
-	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{5}
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Lag) GetMachine() string {
@@ -825,7 +980,7 @@ type Aside struct {
 
 func (x *Aside) Reset() {
 	*x = Aside{}
-	mi := &file_api_copiespb_copies_proto_msgTypes[6]
+	mi := &file_api_copiespb_copies_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -837,7 +992,7 @@ func (x *Aside) String() string {
 func (*Aside) ProtoMessage() {}
 
 func (x *Aside) ProtoReflect() protoreflect.Message {
-	mi := &file_api_copiespb_copies_proto_msgTypes[6]
+	mi := &file_api_copiespb_copies_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -850,7 +1005,7 @@ func (x *Aside) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Aside.ProtoReflect.Descriptor instead.
 func (*Aside) Descriptor() ([]byte, []int) {
-	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{6}
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Aside) GetPath() string {
@@ -886,7 +1041,7 @@ type Handover struct {
 
 func (x *Handover) Reset() {
 	*x = Handover{}
-	mi := &file_api_copiespb_copies_proto_msgTypes[7]
+	mi := &file_api_copiespb_copies_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -898,7 +1053,7 @@ func (x *Handover) String() string {
 func (*Handover) ProtoMessage() {}
 
 func (x *Handover) ProtoReflect() protoreflect.Message {
-	mi := &file_api_copiespb_copies_proto_msgTypes[7]
+	mi := &file_api_copiespb_copies_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -911,7 +1066,7 @@ func (x *Handover) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Handover.ProtoReflect.Descriptor instead.
 func (*Handover) Descriptor() ([]byte, []int) {
-	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{7}
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Handover) GetReason() Handover_Reason {
@@ -982,7 +1137,7 @@ type Snapshot struct {
 
 func (x *Snapshot) Reset() {
 	*x = Snapshot{}
-	mi := &file_api_copiespb_copies_proto_msgTypes[8]
+	mi := &file_api_copiespb_copies_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -994,7 +1149,7 @@ func (x *Snapshot) String() string {
 func (*Snapshot) ProtoMessage() {}
 
 func (x *Snapshot) ProtoReflect() protoreflect.Message {
-	mi := &file_api_copiespb_copies_proto_msgTypes[8]
+	mi := &file_api_copiespb_copies_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1007,7 +1162,7 @@ func (x *Snapshot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Snapshot.ProtoReflect.Descriptor instead.
 func (*Snapshot) Descriptor() ([]byte, []int) {
-	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{8}
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Snapshot) GetId() string {
@@ -1074,7 +1229,7 @@ type Fill struct {
 
 func (x *Fill) Reset() {
 	*x = Fill{}
-	mi := &file_api_copiespb_copies_proto_msgTypes[9]
+	mi := &file_api_copiespb_copies_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1086,7 +1241,7 @@ func (x *Fill) String() string {
 func (*Fill) ProtoMessage() {}
 
 func (x *Fill) ProtoReflect() protoreflect.Message {
-	mi := &file_api_copiespb_copies_proto_msgTypes[9]
+	mi := &file_api_copiespb_copies_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1099,7 +1254,7 @@ func (x *Fill) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Fill.ProtoReflect.Descriptor instead.
 func (*Fill) Descriptor() ([]byte, []int) {
-	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{9}
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Fill) GetSource() string {
@@ -1136,7 +1291,7 @@ type Origin struct {
 
 func (x *Origin) Reset() {
 	*x = Origin{}
-	mi := &file_api_copiespb_copies_proto_msgTypes[10]
+	mi := &file_api_copiespb_copies_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1148,7 +1303,7 @@ func (x *Origin) String() string {
 func (*Origin) ProtoMessage() {}
 
 func (x *Origin) ProtoReflect() protoreflect.Message {
-	mi := &file_api_copiespb_copies_proto_msgTypes[10]
+	mi := &file_api_copiespb_copies_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1161,7 +1316,7 @@ func (x *Origin) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Origin.ProtoReflect.Descriptor instead.
 func (*Origin) Descriptor() ([]byte, []int) {
-	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{10}
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Origin) GetId() string {
@@ -1205,7 +1360,7 @@ type StoreFacts struct {
 
 func (x *StoreFacts) Reset() {
 	*x = StoreFacts{}
-	mi := &file_api_copiespb_copies_proto_msgTypes[11]
+	mi := &file_api_copiespb_copies_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1217,7 +1372,7 @@ func (x *StoreFacts) String() string {
 func (*StoreFacts) ProtoMessage() {}
 
 func (x *StoreFacts) ProtoReflect() protoreflect.Message {
-	mi := &file_api_copiespb_copies_proto_msgTypes[11]
+	mi := &file_api_copiespb_copies_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1230,7 +1385,7 @@ func (x *StoreFacts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoreFacts.ProtoReflect.Descriptor instead.
 func (*StoreFacts) Descriptor() ([]byte, []int) {
-	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{11}
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *StoreFacts) GetKey() []byte {
@@ -1284,7 +1439,7 @@ type GetRequest struct {
 
 func (x *GetRequest) Reset() {
 	*x = GetRequest{}
-	mi := &file_api_copiespb_copies_proto_msgTypes[12]
+	mi := &file_api_copiespb_copies_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1296,7 +1451,7 @@ func (x *GetRequest) String() string {
 func (*GetRequest) ProtoMessage() {}
 
 func (x *GetRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_copiespb_copies_proto_msgTypes[12]
+	mi := &file_api_copiespb_copies_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1309,7 +1464,7 @@ func (x *GetRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRequest.ProtoReflect.Descriptor instead.
 func (*GetRequest) Descriptor() ([]byte, []int) {
-	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{12}
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *GetRequest) GetId() string {
@@ -1329,7 +1484,7 @@ type VolumeResponse struct {
 
 func (x *VolumeResponse) Reset() {
 	*x = VolumeResponse{}
-	mi := &file_api_copiespb_copies_proto_msgTypes[13]
+	mi := &file_api_copiespb_copies_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1341,7 +1496,7 @@ func (x *VolumeResponse) String() string {
 func (*VolumeResponse) ProtoMessage() {}
 
 func (x *VolumeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_copiespb_copies_proto_msgTypes[13]
+	mi := &file_api_copiespb_copies_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1354,7 +1509,7 @@ func (x *VolumeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeResponse.ProtoReflect.Descriptor instead.
 func (*VolumeResponse) Descriptor() ([]byte, []int) {
-	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{13}
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *VolumeResponse) GetVolume() *Volume {
@@ -1374,7 +1529,7 @@ type ReportRequest struct {
 
 func (x *ReportRequest) Reset() {
 	*x = ReportRequest{}
-	mi := &file_api_copiespb_copies_proto_msgTypes[14]
+	mi := &file_api_copiespb_copies_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1386,7 +1541,7 @@ func (x *ReportRequest) String() string {
 func (*ReportRequest) ProtoMessage() {}
 
 func (x *ReportRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_copiespb_copies_proto_msgTypes[14]
+	mi := &file_api_copiespb_copies_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1399,7 +1554,7 @@ func (x *ReportRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportRequest.ProtoReflect.Descriptor instead.
 func (*ReportRequest) Descriptor() ([]byte, []int) {
-	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{14}
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *ReportRequest) GetId() string {
@@ -1424,7 +1579,7 @@ type ReportResponse struct {
 
 func (x *ReportResponse) Reset() {
 	*x = ReportResponse{}
-	mi := &file_api_copiespb_copies_proto_msgTypes[15]
+	mi := &file_api_copiespb_copies_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1436,7 +1591,7 @@ func (x *ReportResponse) String() string {
 func (*ReportResponse) ProtoMessage() {}
 
 func (x *ReportResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_copiespb_copies_proto_msgTypes[15]
+	mi := &file_api_copiespb_copies_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1449,7 +1604,7 @@ func (x *ReportResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportResponse.ProtoReflect.Descriptor instead.
 func (*ReportResponse) Descriptor() ([]byte, []int) {
-	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{15}
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{17}
 }
 
 // SetConfirmersRequest is refused unless the caller writes in this generation. It changes nothing, and is no error,
@@ -1466,7 +1621,7 @@ type SetConfirmersRequest struct {
 
 func (x *SetConfirmersRequest) Reset() {
 	*x = SetConfirmersRequest{}
-	mi := &file_api_copiespb_copies_proto_msgTypes[16]
+	mi := &file_api_copiespb_copies_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1478,7 +1633,7 @@ func (x *SetConfirmersRequest) String() string {
 func (*SetConfirmersRequest) ProtoMessage() {}
 
 func (x *SetConfirmersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_copiespb_copies_proto_msgTypes[16]
+	mi := &file_api_copiespb_copies_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1491,7 +1646,7 @@ func (x *SetConfirmersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetConfirmersRequest.ProtoReflect.Descriptor instead.
 func (*SetConfirmersRequest) Descriptor() ([]byte, []int) {
-	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{16}
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *SetConfirmersRequest) GetId() string {
@@ -1543,7 +1698,7 @@ type ProvideRequest struct {
 
 func (x *ProvideRequest) Reset() {
 	*x = ProvideRequest{}
-	mi := &file_api_copiespb_copies_proto_msgTypes[17]
+	mi := &file_api_copiespb_copies_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1555,7 +1710,7 @@ func (x *ProvideRequest) String() string {
 func (*ProvideRequest) ProtoMessage() {}
 
 func (x *ProvideRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_copiespb_copies_proto_msgTypes[17]
+	mi := &file_api_copiespb_copies_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1568,7 +1723,7 @@ func (x *ProvideRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProvideRequest.ProtoReflect.Descriptor instead.
 func (*ProvideRequest) Descriptor() ([]byte, []int) {
-	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{17}
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *ProvideRequest) GetFence() *deploymentpb.Fence {
@@ -1633,7 +1788,7 @@ type TakeSnapshotRequest struct {
 
 func (x *TakeSnapshotRequest) Reset() {
 	*x = TakeSnapshotRequest{}
-	mi := &file_api_copiespb_copies_proto_msgTypes[18]
+	mi := &file_api_copiespb_copies_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1645,7 +1800,7 @@ func (x *TakeSnapshotRequest) String() string {
 func (*TakeSnapshotRequest) ProtoMessage() {}
 
 func (x *TakeSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_copiespb_copies_proto_msgTypes[18]
+	mi := &file_api_copiespb_copies_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1658,7 +1813,7 @@ func (x *TakeSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TakeSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*TakeSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{18}
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *TakeSnapshotRequest) GetFence() *deploymentpb.Fence {
@@ -1695,7 +1850,7 @@ type PlacedRequest struct {
 
 func (x *PlacedRequest) Reset() {
 	*x = PlacedRequest{}
-	mi := &file_api_copiespb_copies_proto_msgTypes[19]
+	mi := &file_api_copiespb_copies_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1707,7 +1862,7 @@ func (x *PlacedRequest) String() string {
 func (*PlacedRequest) ProtoMessage() {}
 
 func (x *PlacedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_copiespb_copies_proto_msgTypes[19]
+	mi := &file_api_copiespb_copies_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1720,7 +1875,7 @@ func (x *PlacedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlacedRequest.ProtoReflect.Descriptor instead.
 func (*PlacedRequest) Descriptor() ([]byte, []int) {
-	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{19}
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *PlacedRequest) GetFence() *deploymentpb.Fence {
@@ -1769,7 +1924,7 @@ type MoveRequest struct {
 
 func (x *MoveRequest) Reset() {
 	*x = MoveRequest{}
-	mi := &file_api_copiespb_copies_proto_msgTypes[20]
+	mi := &file_api_copiespb_copies_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1781,7 +1936,7 @@ func (x *MoveRequest) String() string {
 func (*MoveRequest) ProtoMessage() {}
 
 func (x *MoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_copiespb_copies_proto_msgTypes[20]
+	mi := &file_api_copiespb_copies_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1794,7 +1949,7 @@ func (x *MoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveRequest.ProtoReflect.Descriptor instead.
 func (*MoveRequest) Descriptor() ([]byte, []int) {
-	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{20}
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *MoveRequest) GetProject() string {
@@ -1841,7 +1996,7 @@ type MoveResponse struct {
 
 func (x *MoveResponse) Reset() {
 	*x = MoveResponse{}
-	mi := &file_api_copiespb_copies_proto_msgTypes[21]
+	mi := &file_api_copiespb_copies_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1853,7 +2008,7 @@ func (x *MoveResponse) String() string {
 func (*MoveResponse) ProtoMessage() {}
 
 func (x *MoveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_copiespb_copies_proto_msgTypes[21]
+	mi := &file_api_copiespb_copies_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1866,7 +2021,7 @@ func (x *MoveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveResponse.ProtoReflect.Descriptor instead.
 func (*MoveResponse) Descriptor() ([]byte, []int) {
-	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{21}
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *MoveResponse) GetVolumes() []*Volume {
@@ -1890,7 +2045,7 @@ type RestoreRequest struct {
 
 func (x *RestoreRequest) Reset() {
 	*x = RestoreRequest{}
-	mi := &file_api_copiespb_copies_proto_msgTypes[22]
+	mi := &file_api_copiespb_copies_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1902,7 +2057,7 @@ func (x *RestoreRequest) String() string {
 func (*RestoreRequest) ProtoMessage() {}
 
 func (x *RestoreRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_copiespb_copies_proto_msgTypes[22]
+	mi := &file_api_copiespb_copies_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1915,7 +2070,7 @@ func (x *RestoreRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreRequest.ProtoReflect.Descriptor instead.
 func (*RestoreRequest) Descriptor() ([]byte, []int) {
-	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{22}
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *RestoreRequest) GetProject() string {
@@ -1957,7 +2112,7 @@ type RemoveRequest struct {
 
 func (x *RemoveRequest) Reset() {
 	*x = RemoveRequest{}
-	mi := &file_api_copiespb_copies_proto_msgTypes[23]
+	mi := &file_api_copiespb_copies_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1969,7 +2124,7 @@ func (x *RemoveRequest) String() string {
 func (*RemoveRequest) ProtoMessage() {}
 
 func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_copiespb_copies_proto_msgTypes[23]
+	mi := &file_api_copiespb_copies_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1982,7 +2137,7 @@ func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveRequest.ProtoReflect.Descriptor instead.
 func (*RemoveRequest) Descriptor() ([]byte, []int) {
-	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{23}
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *RemoveRequest) GetProject() string {
@@ -2012,7 +2167,7 @@ type ListRequest struct {
 
 func (x *ListRequest) Reset() {
 	*x = ListRequest{}
-	mi := &file_api_copiespb_copies_proto_msgTypes[24]
+	mi := &file_api_copiespb_copies_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2024,7 +2179,7 @@ func (x *ListRequest) String() string {
 func (*ListRequest) ProtoMessage() {}
 
 func (x *ListRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_copiespb_copies_proto_msgTypes[24]
+	mi := &file_api_copiespb_copies_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2037,7 +2192,7 @@ func (x *ListRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRequest.ProtoReflect.Descriptor instead.
 func (*ListRequest) Descriptor() ([]byte, []int) {
-	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{24}
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *ListRequest) GetProject() string {
@@ -2079,7 +2234,7 @@ type ListResponse struct {
 
 func (x *ListResponse) Reset() {
 	*x = ListResponse{}
-	mi := &file_api_copiespb_copies_proto_msgTypes[25]
+	mi := &file_api_copiespb_copies_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2091,7 +2246,7 @@ func (x *ListResponse) String() string {
 func (*ListResponse) ProtoMessage() {}
 
 func (x *ListResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_copiespb_copies_proto_msgTypes[25]
+	mi := &file_api_copiespb_copies_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2104,7 +2259,7 @@ func (x *ListResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListResponse.ProtoReflect.Descriptor instead.
 func (*ListResponse) Descriptor() ([]byte, []int) {
-	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{25}
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *ListResponse) GetVolumes() []*Volume {
@@ -2175,7 +2330,7 @@ const file_api_copiespb_copies_proto_rawDesc = "" +
 	"\x06Holder\x12\x18\n" +
 	"\amachine\x18\x01 \x01(\tR\amachine\x122\n" +
 	"\aholding\x18\x02 \x01(\v2\x18.waypoint.copies.HoldingR\aholding\x12\x18\n" +
-	"\aleaving\x18\x03 \x01(\bR\aleaving\"\xc6\x03\n" +
+	"\aleaving\x18\x03 \x01(\bR\aleaving\"\x80\x04\n" +
 	"\aHolding\x12\x1e\n" +
 	"\n" +
 	"generation\x18\x01 \x01(\x04R\n" +
@@ -2185,14 +2340,25 @@ const file_api_copiespb_copies_proto_rawDesc = "" +
 	"\x06broken\x18\x04 \x01(\bR\x06broken\x12\x18\n" +
 	"\adeleted\x18\x05 \x01(\bR\adeleted\x12\x1f\n" +
 	"\aproblem\x18\x06 \x01(\tB\x05\xf8\xe0\x18\x80\bR\aproblem\x124\n" +
-	"\x06asides\x18\a \x03(\v2\x16.waypoint.copies.AsideB\x04\x80\xe1\x18@R\x06asides\x12.\n" +
+	"\x06asides\x18\a \x03(\v2\x16.waypoint.copies.AsideB\x04\x80\xe1\x18@R\x06asides\x128\n" +
+	"\tintegrity\x18\x14 \x01(\v2\x1a.waypoint.copies.IntegrityR\tintegrity\x12.\n" +
 	"\x04lags\x18\b \x03(\v2\x14.waypoint.copies.LagB\x04\x80\xe1\x18\x10R\x04lags\x12\x14\n" +
 	"\x05bytes\x18\t \x01(\x04R\x05bytes\x125\n" +
 	"\x05taken\x18\n" +
 	" \x03(\v2\x19.waypoint.copies.SnapshotB\x04\x80\xe1\x18@R\x05taken\x12\x1f\n" +
 	"\vfilled_pass\x18\v \x01(\rR\n" +
 	"filledPass\x12,\n" +
-	"\x0elost_snapshots\x18\f \x03(\tB\x05\x80\xe1\x18\x80\x02R\rlostSnapshots\"r\n" +
+	"\x0elost_snapshots\x18\f \x03(\tB\x05\x80\xe1\x18\x80\x02R\rlostSnapshots\"\xc6\x01\n" +
+	"\tIntegrity\x12/\n" +
+	"\x06damage\x18\x01 \x01(\v2\x17.waypoint.copies.DamageR\x06damage\x123\n" +
+	"\brepaired\x18\x02 \x01(\v2\x17.waypoint.copies.DamageR\brepaired\x12,\n" +
+	"\x0ediffering_path\x18\x03 \x01(\tB\x05\xf8\xe0\x18\x80\bR\rdifferingPath\x12%\n" +
+	"\x0ediffering_file\x18\x04 \x01(\tR\rdifferingFile\"y\n" +
+	"\x06Damage\x12\x1a\n" +
+	"\x05files\x18\x01 \x03(\tB\x04\x80\xe1\x18\x10R\x05files\x12\x12\n" +
+	"\x04more\x18\x02 \x01(\rR\x04more\x12\x18\n" +
+	"\adiffers\x18\x03 \x01(\bR\adiffers\x12%\n" +
+	"\x0eonly_snapshots\x18\x04 \x01(\bR\ronlySnapshots\"r\n" +
 	"\x03Lag\x12\x18\n" +
 	"\amachine\x18\x01 \x01(\tR\amachine\x120\n" +
 	"\x05since\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x05since\x12\x1f\n" +
@@ -2356,7 +2522,7 @@ func file_api_copiespb_copies_proto_rawDescGZIP() []byte {
 }
 
 var file_api_copiespb_copies_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_api_copiespb_copies_proto_msgTypes = make([]protoimpl.MessageInfo, 26)
+var file_api_copiespb_copies_proto_msgTypes = make([]protoimpl.MessageInfo, 28)
 var file_api_copiespb_copies_proto_goTypes = []any{
 	(Volume_Phase)(0),             // 0: waypoint.copies.Volume.Phase
 	(Handover_Reason)(0),          // 1: waypoint.copies.Handover.Reason
@@ -2366,91 +2532,96 @@ var file_api_copiespb_copies_proto_goTypes = []any{
 	(*Round)(nil),                 // 5: waypoint.copies.Round
 	(*Holder)(nil),                // 6: waypoint.copies.Holder
 	(*Holding)(nil),               // 7: waypoint.copies.Holding
-	(*Lag)(nil),                   // 8: waypoint.copies.Lag
-	(*Aside)(nil),                 // 9: waypoint.copies.Aside
-	(*Handover)(nil),              // 10: waypoint.copies.Handover
-	(*Snapshot)(nil),              // 11: waypoint.copies.Snapshot
-	(*Fill)(nil),                  // 12: waypoint.copies.Fill
-	(*Origin)(nil),                // 13: waypoint.copies.Origin
-	(*StoreFacts)(nil),            // 14: waypoint.copies.StoreFacts
-	(*GetRequest)(nil),            // 15: waypoint.copies.GetRequest
-	(*VolumeResponse)(nil),        // 16: waypoint.copies.VolumeResponse
-	(*ReportRequest)(nil),         // 17: waypoint.copies.ReportRequest
-	(*ReportResponse)(nil),        // 18: waypoint.copies.ReportResponse
-	(*SetConfirmersRequest)(nil),  // 19: waypoint.copies.SetConfirmersRequest
-	(*ProvideRequest)(nil),        // 20: waypoint.copies.ProvideRequest
-	(*TakeSnapshotRequest)(nil),   // 21: waypoint.copies.TakeSnapshotRequest
-	(*PlacedRequest)(nil),         // 22: waypoint.copies.PlacedRequest
-	(*MoveRequest)(nil),           // 23: waypoint.copies.MoveRequest
-	(*MoveResponse)(nil),          // 24: waypoint.copies.MoveResponse
-	(*RestoreRequest)(nil),        // 25: waypoint.copies.RestoreRequest
-	(*RemoveRequest)(nil),         // 26: waypoint.copies.RemoveRequest
-	(*ListRequest)(nil),           // 27: waypoint.copies.ListRequest
-	(*ListResponse)(nil),          // 28: waypoint.copies.ListResponse
-	(*timestamppb.Timestamp)(nil), // 29: google.protobuf.Timestamp
-	(*deploymentpb.Fence)(nil),    // 30: waypoint.deployment.Fence
+	(*Integrity)(nil),             // 8: waypoint.copies.Integrity
+	(*Damage)(nil),                // 9: waypoint.copies.Damage
+	(*Lag)(nil),                   // 10: waypoint.copies.Lag
+	(*Aside)(nil),                 // 11: waypoint.copies.Aside
+	(*Handover)(nil),              // 12: waypoint.copies.Handover
+	(*Snapshot)(nil),              // 13: waypoint.copies.Snapshot
+	(*Fill)(nil),                  // 14: waypoint.copies.Fill
+	(*Origin)(nil),                // 15: waypoint.copies.Origin
+	(*StoreFacts)(nil),            // 16: waypoint.copies.StoreFacts
+	(*GetRequest)(nil),            // 17: waypoint.copies.GetRequest
+	(*VolumeResponse)(nil),        // 18: waypoint.copies.VolumeResponse
+	(*ReportRequest)(nil),         // 19: waypoint.copies.ReportRequest
+	(*ReportResponse)(nil),        // 20: waypoint.copies.ReportResponse
+	(*SetConfirmersRequest)(nil),  // 21: waypoint.copies.SetConfirmersRequest
+	(*ProvideRequest)(nil),        // 22: waypoint.copies.ProvideRequest
+	(*TakeSnapshotRequest)(nil),   // 23: waypoint.copies.TakeSnapshotRequest
+	(*PlacedRequest)(nil),         // 24: waypoint.copies.PlacedRequest
+	(*MoveRequest)(nil),           // 25: waypoint.copies.MoveRequest
+	(*MoveResponse)(nil),          // 26: waypoint.copies.MoveResponse
+	(*RestoreRequest)(nil),        // 27: waypoint.copies.RestoreRequest
+	(*RemoveRequest)(nil),         // 28: waypoint.copies.RemoveRequest
+	(*ListRequest)(nil),           // 29: waypoint.copies.ListRequest
+	(*ListResponse)(nil),          // 30: waypoint.copies.ListResponse
+	(*timestamppb.Timestamp)(nil), // 31: google.protobuf.Timestamp
+	(*deploymentpb.Fence)(nil),    // 32: waypoint.deployment.Fence
 }
 var file_api_copiespb_copies_proto_depIdxs = []int32{
 	4,  // 0: waypoint.copies.Volume.options:type_name -> waypoint.copies.Options
-	29, // 1: waypoint.copies.Volume.created_at:type_name -> google.protobuf.Timestamp
+	31, // 1: waypoint.copies.Volume.created_at:type_name -> google.protobuf.Timestamp
 	0,  // 2: waypoint.copies.Volume.phase:type_name -> waypoint.copies.Volume.Phase
-	29, // 3: waypoint.copies.Volume.phase_at:type_name -> google.protobuf.Timestamp
+	31, // 3: waypoint.copies.Volume.phase_at:type_name -> google.protobuf.Timestamp
 	5,  // 4: waypoint.copies.Volume.base:type_name -> waypoint.copies.Round
 	6,  // 5: waypoint.copies.Volume.holders:type_name -> waypoint.copies.Holder
-	10, // 6: waypoint.copies.Volume.handover:type_name -> waypoint.copies.Handover
-	11, // 7: waypoint.copies.Volume.snapshots:type_name -> waypoint.copies.Snapshot
-	12, // 8: waypoint.copies.Volume.fill:type_name -> waypoint.copies.Fill
+	12, // 6: waypoint.copies.Volume.handover:type_name -> waypoint.copies.Handover
+	13, // 7: waypoint.copies.Volume.snapshots:type_name -> waypoint.copies.Snapshot
+	14, // 8: waypoint.copies.Volume.fill:type_name -> waypoint.copies.Fill
 	7,  // 9: waypoint.copies.Holder.holding:type_name -> waypoint.copies.Holding
 	5,  // 10: waypoint.copies.Holding.round:type_name -> waypoint.copies.Round
-	9,  // 11: waypoint.copies.Holding.asides:type_name -> waypoint.copies.Aside
-	8,  // 12: waypoint.copies.Holding.lags:type_name -> waypoint.copies.Lag
-	11, // 13: waypoint.copies.Holding.taken:type_name -> waypoint.copies.Snapshot
-	29, // 14: waypoint.copies.Lag.since:type_name -> google.protobuf.Timestamp
-	29, // 15: waypoint.copies.Aside.kept_until:type_name -> google.protobuf.Timestamp
-	1,  // 16: waypoint.copies.Handover.reason:type_name -> waypoint.copies.Handover.Reason
-	29, // 17: waypoint.copies.Handover.started_at:type_name -> google.protobuf.Timestamp
-	5,  // 18: waypoint.copies.Handover.round:type_name -> waypoint.copies.Round
-	2,  // 19: waypoint.copies.Snapshot.kind:type_name -> waypoint.copies.Snapshot.Kind
-	5,  // 20: waypoint.copies.Snapshot.round:type_name -> waypoint.copies.Round
-	29, // 21: waypoint.copies.Snapshot.created_at:type_name -> google.protobuf.Timestamp
-	13, // 22: waypoint.copies.Fill.origin:type_name -> waypoint.copies.Origin
-	5,  // 23: waypoint.copies.Origin.round:type_name -> waypoint.copies.Round
-	3,  // 24: waypoint.copies.VolumeResponse.volume:type_name -> waypoint.copies.Volume
-	7,  // 25: waypoint.copies.ReportRequest.holding:type_name -> waypoint.copies.Holding
-	30, // 26: waypoint.copies.ProvideRequest.fence:type_name -> waypoint.deployment.Fence
-	4,  // 27: waypoint.copies.ProvideRequest.options:type_name -> waypoint.copies.Options
-	30, // 28: waypoint.copies.TakeSnapshotRequest.fence:type_name -> waypoint.deployment.Fence
-	11, // 29: waypoint.copies.TakeSnapshotRequest.snapshot:type_name -> waypoint.copies.Snapshot
-	30, // 30: waypoint.copies.PlacedRequest.fence:type_name -> waypoint.deployment.Fence
-	3,  // 31: waypoint.copies.MoveResponse.volumes:type_name -> waypoint.copies.Volume
-	3,  // 32: waypoint.copies.ListResponse.volumes:type_name -> waypoint.copies.Volume
-	15, // 33: waypoint.copies.CopiesService.Get:input_type -> waypoint.copies.GetRequest
-	27, // 34: waypoint.copies.CopiesService.List:input_type -> waypoint.copies.ListRequest
-	23, // 35: waypoint.copies.CopiesService.Move:input_type -> waypoint.copies.MoveRequest
-	25, // 36: waypoint.copies.CopiesService.Restore:input_type -> waypoint.copies.RestoreRequest
-	26, // 37: waypoint.copies.CopiesService.Remove:input_type -> waypoint.copies.RemoveRequest
-	20, // 38: waypoint.copies.CopiesService.Provide:input_type -> waypoint.copies.ProvideRequest
-	21, // 39: waypoint.copies.CopiesService.TakeSnapshot:input_type -> waypoint.copies.TakeSnapshotRequest
-	22, // 40: waypoint.copies.CopiesService.Placed:input_type -> waypoint.copies.PlacedRequest
-	15, // 41: waypoint.copies.CopiesService.GetHeld:input_type -> waypoint.copies.GetRequest
-	17, // 42: waypoint.copies.CopiesService.Report:input_type -> waypoint.copies.ReportRequest
-	19, // 43: waypoint.copies.CopiesService.SetConfirmers:input_type -> waypoint.copies.SetConfirmersRequest
-	16, // 44: waypoint.copies.CopiesService.Get:output_type -> waypoint.copies.VolumeResponse
-	28, // 45: waypoint.copies.CopiesService.List:output_type -> waypoint.copies.ListResponse
-	24, // 46: waypoint.copies.CopiesService.Move:output_type -> waypoint.copies.MoveResponse
-	16, // 47: waypoint.copies.CopiesService.Restore:output_type -> waypoint.copies.VolumeResponse
-	16, // 48: waypoint.copies.CopiesService.Remove:output_type -> waypoint.copies.VolumeResponse
-	16, // 49: waypoint.copies.CopiesService.Provide:output_type -> waypoint.copies.VolumeResponse
-	16, // 50: waypoint.copies.CopiesService.TakeSnapshot:output_type -> waypoint.copies.VolumeResponse
-	16, // 51: waypoint.copies.CopiesService.Placed:output_type -> waypoint.copies.VolumeResponse
-	16, // 52: waypoint.copies.CopiesService.GetHeld:output_type -> waypoint.copies.VolumeResponse
-	18, // 53: waypoint.copies.CopiesService.Report:output_type -> waypoint.copies.ReportResponse
-	16, // 54: waypoint.copies.CopiesService.SetConfirmers:output_type -> waypoint.copies.VolumeResponse
-	44, // [44:55] is the sub-list for method output_type
-	33, // [33:44] is the sub-list for method input_type
-	33, // [33:33] is the sub-list for extension type_name
-	33, // [33:33] is the sub-list for extension extendee
-	0,  // [0:33] is the sub-list for field type_name
+	11, // 11: waypoint.copies.Holding.asides:type_name -> waypoint.copies.Aside
+	8,  // 12: waypoint.copies.Holding.integrity:type_name -> waypoint.copies.Integrity
+	10, // 13: waypoint.copies.Holding.lags:type_name -> waypoint.copies.Lag
+	13, // 14: waypoint.copies.Holding.taken:type_name -> waypoint.copies.Snapshot
+	9,  // 15: waypoint.copies.Integrity.damage:type_name -> waypoint.copies.Damage
+	9,  // 16: waypoint.copies.Integrity.repaired:type_name -> waypoint.copies.Damage
+	31, // 17: waypoint.copies.Lag.since:type_name -> google.protobuf.Timestamp
+	31, // 18: waypoint.copies.Aside.kept_until:type_name -> google.protobuf.Timestamp
+	1,  // 19: waypoint.copies.Handover.reason:type_name -> waypoint.copies.Handover.Reason
+	31, // 20: waypoint.copies.Handover.started_at:type_name -> google.protobuf.Timestamp
+	5,  // 21: waypoint.copies.Handover.round:type_name -> waypoint.copies.Round
+	2,  // 22: waypoint.copies.Snapshot.kind:type_name -> waypoint.copies.Snapshot.Kind
+	5,  // 23: waypoint.copies.Snapshot.round:type_name -> waypoint.copies.Round
+	31, // 24: waypoint.copies.Snapshot.created_at:type_name -> google.protobuf.Timestamp
+	15, // 25: waypoint.copies.Fill.origin:type_name -> waypoint.copies.Origin
+	5,  // 26: waypoint.copies.Origin.round:type_name -> waypoint.copies.Round
+	3,  // 27: waypoint.copies.VolumeResponse.volume:type_name -> waypoint.copies.Volume
+	7,  // 28: waypoint.copies.ReportRequest.holding:type_name -> waypoint.copies.Holding
+	32, // 29: waypoint.copies.ProvideRequest.fence:type_name -> waypoint.deployment.Fence
+	4,  // 30: waypoint.copies.ProvideRequest.options:type_name -> waypoint.copies.Options
+	32, // 31: waypoint.copies.TakeSnapshotRequest.fence:type_name -> waypoint.deployment.Fence
+	13, // 32: waypoint.copies.TakeSnapshotRequest.snapshot:type_name -> waypoint.copies.Snapshot
+	32, // 33: waypoint.copies.PlacedRequest.fence:type_name -> waypoint.deployment.Fence
+	3,  // 34: waypoint.copies.MoveResponse.volumes:type_name -> waypoint.copies.Volume
+	3,  // 35: waypoint.copies.ListResponse.volumes:type_name -> waypoint.copies.Volume
+	17, // 36: waypoint.copies.CopiesService.Get:input_type -> waypoint.copies.GetRequest
+	29, // 37: waypoint.copies.CopiesService.List:input_type -> waypoint.copies.ListRequest
+	25, // 38: waypoint.copies.CopiesService.Move:input_type -> waypoint.copies.MoveRequest
+	27, // 39: waypoint.copies.CopiesService.Restore:input_type -> waypoint.copies.RestoreRequest
+	28, // 40: waypoint.copies.CopiesService.Remove:input_type -> waypoint.copies.RemoveRequest
+	22, // 41: waypoint.copies.CopiesService.Provide:input_type -> waypoint.copies.ProvideRequest
+	23, // 42: waypoint.copies.CopiesService.TakeSnapshot:input_type -> waypoint.copies.TakeSnapshotRequest
+	24, // 43: waypoint.copies.CopiesService.Placed:input_type -> waypoint.copies.PlacedRequest
+	17, // 44: waypoint.copies.CopiesService.GetHeld:input_type -> waypoint.copies.GetRequest
+	19, // 45: waypoint.copies.CopiesService.Report:input_type -> waypoint.copies.ReportRequest
+	21, // 46: waypoint.copies.CopiesService.SetConfirmers:input_type -> waypoint.copies.SetConfirmersRequest
+	18, // 47: waypoint.copies.CopiesService.Get:output_type -> waypoint.copies.VolumeResponse
+	30, // 48: waypoint.copies.CopiesService.List:output_type -> waypoint.copies.ListResponse
+	26, // 49: waypoint.copies.CopiesService.Move:output_type -> waypoint.copies.MoveResponse
+	18, // 50: waypoint.copies.CopiesService.Restore:output_type -> waypoint.copies.VolumeResponse
+	18, // 51: waypoint.copies.CopiesService.Remove:output_type -> waypoint.copies.VolumeResponse
+	18, // 52: waypoint.copies.CopiesService.Provide:output_type -> waypoint.copies.VolumeResponse
+	18, // 53: waypoint.copies.CopiesService.TakeSnapshot:output_type -> waypoint.copies.VolumeResponse
+	18, // 54: waypoint.copies.CopiesService.Placed:output_type -> waypoint.copies.VolumeResponse
+	18, // 55: waypoint.copies.CopiesService.GetHeld:output_type -> waypoint.copies.VolumeResponse
+	20, // 56: waypoint.copies.CopiesService.Report:output_type -> waypoint.copies.ReportResponse
+	18, // 57: waypoint.copies.CopiesService.SetConfirmers:output_type -> waypoint.copies.VolumeResponse
+	47, // [47:58] is the sub-list for method output_type
+	36, // [36:47] is the sub-list for method input_type
+	36, // [36:36] is the sub-list for extension type_name
+	36, // [36:36] is the sub-list for extension extendee
+	0,  // [0:36] is the sub-list for field type_name
 }
 
 func init() { file_api_copiespb_copies_proto_init() }
@@ -2464,7 +2635,7 @@ func file_api_copiespb_copies_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_copiespb_copies_proto_rawDesc), len(file_api_copiespb_copies_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   26,
+			NumMessages:   28,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -24,6 +24,8 @@ func (v *Volume) Bytes() uint64 { return v.Holder(v.GetWriter()).GetHolding().Ge
 func (v *Volume) DescribeWriter() string {
 	restoring := v.GetHandover().GetReason() == Handover_REASON_RESTORE
 	switch {
+	case v.GetPhase() == Volume_PHASE_ACTIVE && v.Damage(v.GetWriter()) != nil:
+		return v.GetWriter() + " (damaged)"
 	case v.GetPhase() == Volume_PHASE_ACTIVE:
 		return v.GetWriter()
 	case restoring:
@@ -48,6 +50,8 @@ func (v *Volume) DescribeCopies(now time.Time, span func(time.Duration) string) 
 			continue
 		case holder.GetLeaving():
 			machine += " (leaving)"
+		case v.Damage(machine) != nil:
+			machine += " (damaged)"
 		case lag != nil:
 			machine += " (" + span(max(now.Sub(lag.GetSince().AsTime()), time.Second)) + " behind)"
 		case !slices.Contains(v.GetConfirmers(), machine):

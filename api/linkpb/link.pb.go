@@ -33,7 +33,10 @@ type Ref struct {
 	Generation uint64                 `protobuf:"varint,2,opt,name=generation,proto3" json:"generation,omitempty"`
 	// boot_id is only for Confirm. It is the writer's boot from before the write began, since a power loss drops what
 	// the writer has not synced yet.
-	BootId        string `protobuf:"bytes,3,opt,name=boot_id,json=bootId,proto3" json:"boot_id,omitempty"`
+	BootId string `protobuf:"bytes,3,opt,name=boot_id,json=bootId,proto3" json:"boot_id,omitempty"`
+	// rebuild is only for Receive. The round has all files, and replaces all rounds of a damaged copy. The writer has
+	// just read its own files and snapshots without an error.
+	Rebuild       bool `protobuf:"varint,4,opt,name=rebuild,proto3" json:"rebuild,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -87,6 +90,13 @@ func (x *Ref) GetBootId() string {
 		return x.BootId
 	}
 	return ""
+}
+
+func (x *Ref) GetRebuild() bool {
+	if x != nil {
+		return x.Rebuild
+	}
+	return false
 }
 
 // Piece is a part of a round. Only the first piece has a header.
@@ -293,17 +303,124 @@ func (*ConfirmResponse) Descriptor() ([]byte, []int) {
 	return file_api_linkpb_link_proto_rawDescGZIP(), []int{4}
 }
 
+// CompareRequest is a part of a comparison. The first one has only volume and round. Each other one describes a file
+// of that round: a directory comes before its entries, and these are sorted by name.
+type CompareRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Volume        *Ref                   `protobuf:"bytes,1,opt,name=volume,proto3" json:"volume,omitempty"`
+	Round         *copiespb.Round        `protobuf:"bytes,2,opt,name=round,proto3" json:"round,omitempty"`
+	Path          []byte                 `protobuf:"bytes,3,opt,name=path,proto3" json:"path,omitempty"`
+	Digest        []byte                 `protobuf:"bytes,4,opt,name=digest,proto3" json:"digest,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CompareRequest) Reset() {
+	*x = CompareRequest{}
+	mi := &file_api_linkpb_link_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CompareRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CompareRequest) ProtoMessage() {}
+
+func (x *CompareRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_api_linkpb_link_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CompareRequest.ProtoReflect.Descriptor instead.
+func (*CompareRequest) Descriptor() ([]byte, []int) {
+	return file_api_linkpb_link_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *CompareRequest) GetVolume() *Ref {
+	if x != nil {
+		return x.Volume
+	}
+	return nil
+}
+
+func (x *CompareRequest) GetRound() *copiespb.Round {
+	if x != nil {
+		return x.Round
+	}
+	return nil
+}
+
+func (x *CompareRequest) GetPath() []byte {
+	if x != nil {
+		return x.Path
+	}
+	return nil
+}
+
+func (x *CompareRequest) GetDigest() []byte {
+	if x != nil {
+		return x.Digest
+	}
+	return nil
+}
+
+type CompareResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CompareResponse) Reset() {
+	*x = CompareResponse{}
+	mi := &file_api_linkpb_link_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CompareResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CompareResponse) ProtoMessage() {}
+
+func (x *CompareResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_api_linkpb_link_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CompareResponse.ProtoReflect.Descriptor instead.
+func (*CompareResponse) Descriptor() ([]byte, []int) {
+	return file_api_linkpb_link_proto_rawDescGZIP(), []int{6}
+}
+
 var File_api_linkpb_link_proto protoreflect.FileDescriptor
 
 const file_api_linkpb_link_proto_rawDesc = "" +
 	"\n" +
-	"\x15api/linkpb/link.proto\x12\vmachinelink\x1a\x19api/copiespb/copies.proto\"N\n" +
+	"\x15api/linkpb/link.proto\x12\vmachinelink\x1a\x19api/copiespb/copies.proto\"h\n" +
 	"\x03Ref\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1e\n" +
 	"\n" +
 	"generation\x18\x02 \x01(\x04R\n" +
 	"generation\x12\x17\n" +
-	"\aboot_id\x18\x03 \x01(\tR\x06bootId\"H\n" +
+	"\aboot_id\x18\x03 \x01(\tR\x06bootId\x12\x18\n" +
+	"\arebuild\x18\x04 \x01(\bR\arebuild\"H\n" +
 	"\x05Piece\x12+\n" +
 	"\x06header\x18\x01 \x01(\v2\x13.machinelink.HeaderR\x06header\x12\x12\n" +
 	"\x04data\x18\x02 \x01(\fR\x04data\"\xbc\x01\n" +
@@ -314,10 +431,17 @@ const file_api_linkpb_link_proto_rawDesc = "" +
 	"\x04keep\x18\x04 \x03(\v2\x16.waypoint.copies.RoundR\x04keep\"@\n" +
 	"\x0eRoundsResponse\x12.\n" +
 	"\x06rounds\x18\x01 \x03(\v2\x16.waypoint.copies.RoundR\x06rounds\"\x11\n" +
-	"\x0fConfirmResponse2\xbf\x01\n" +
+	"\x0fConfirmResponse\"\x94\x01\n" +
+	"\x0eCompareRequest\x12(\n" +
+	"\x06volume\x18\x01 \x01(\v2\x10.machinelink.RefR\x06volume\x12,\n" +
+	"\x05round\x18\x02 \x01(\v2\x16.waypoint.copies.RoundR\x05round\x12\x12\n" +
+	"\x04path\x18\x03 \x01(\fR\x04path\x12\x16\n" +
+	"\x06digest\x18\x04 \x01(\fR\x06digest\"\x11\n" +
+	"\x0fCompareResponse2\x87\x02\n" +
 	"\vLinkService\x127\n" +
 	"\x06Rounds\x12\x10.machinelink.Ref\x1a\x1b.machinelink.RoundsResponse\x12<\n" +
-	"\aReceive\x12\x12.machinelink.Piece\x1a\x1b.machinelink.RoundsResponse(\x01\x129\n" +
+	"\aReceive\x12\x12.machinelink.Piece\x1a\x1b.machinelink.RoundsResponse(\x01\x12F\n" +
+	"\aCompare\x12\x1b.machinelink.CompareRequest\x1a\x1c.machinelink.CompareResponse(\x01\x129\n" +
 	"\aConfirm\x12\x10.machinelink.Ref\x1a\x1c.machinelink.ConfirmResponseB\x15Z\x13waypoint/api/linkpbb\x06proto3"
 
 var (
@@ -332,33 +456,39 @@ func file_api_linkpb_link_proto_rawDescGZIP() []byte {
 	return file_api_linkpb_link_proto_rawDescData
 }
 
-var file_api_linkpb_link_proto_msgTypes = make([]protoimpl.MessageInfo, 5)
+var file_api_linkpb_link_proto_msgTypes = make([]protoimpl.MessageInfo, 7)
 var file_api_linkpb_link_proto_goTypes = []any{
 	(*Ref)(nil),             // 0: machinelink.Ref
 	(*Piece)(nil),           // 1: machinelink.Piece
 	(*Header)(nil),          // 2: machinelink.Header
 	(*RoundsResponse)(nil),  // 3: machinelink.RoundsResponse
 	(*ConfirmResponse)(nil), // 4: machinelink.ConfirmResponse
-	(*copiespb.Round)(nil),  // 5: waypoint.copies.Round
+	(*CompareRequest)(nil),  // 5: machinelink.CompareRequest
+	(*CompareResponse)(nil), // 6: machinelink.CompareResponse
+	(*copiespb.Round)(nil),  // 7: waypoint.copies.Round
 }
 var file_api_linkpb_link_proto_depIdxs = []int32{
-	2, // 0: machinelink.Piece.header:type_name -> machinelink.Header
-	0, // 1: machinelink.Header.volume:type_name -> machinelink.Ref
-	5, // 2: machinelink.Header.round:type_name -> waypoint.copies.Round
-	5, // 3: machinelink.Header.parent:type_name -> waypoint.copies.Round
-	5, // 4: machinelink.Header.keep:type_name -> waypoint.copies.Round
-	5, // 5: machinelink.RoundsResponse.rounds:type_name -> waypoint.copies.Round
-	0, // 6: machinelink.LinkService.Rounds:input_type -> machinelink.Ref
-	1, // 7: machinelink.LinkService.Receive:input_type -> machinelink.Piece
-	0, // 8: machinelink.LinkService.Confirm:input_type -> machinelink.Ref
-	3, // 9: machinelink.LinkService.Rounds:output_type -> machinelink.RoundsResponse
-	3, // 10: machinelink.LinkService.Receive:output_type -> machinelink.RoundsResponse
-	4, // 11: machinelink.LinkService.Confirm:output_type -> machinelink.ConfirmResponse
-	9, // [9:12] is the sub-list for method output_type
-	6, // [6:9] is the sub-list for method input_type
-	6, // [6:6] is the sub-list for extension type_name
-	6, // [6:6] is the sub-list for extension extendee
-	0, // [0:6] is the sub-list for field type_name
+	2,  // 0: machinelink.Piece.header:type_name -> machinelink.Header
+	0,  // 1: machinelink.Header.volume:type_name -> machinelink.Ref
+	7,  // 2: machinelink.Header.round:type_name -> waypoint.copies.Round
+	7,  // 3: machinelink.Header.parent:type_name -> waypoint.copies.Round
+	7,  // 4: machinelink.Header.keep:type_name -> waypoint.copies.Round
+	7,  // 5: machinelink.RoundsResponse.rounds:type_name -> waypoint.copies.Round
+	0,  // 6: machinelink.CompareRequest.volume:type_name -> machinelink.Ref
+	7,  // 7: machinelink.CompareRequest.round:type_name -> waypoint.copies.Round
+	0,  // 8: machinelink.LinkService.Rounds:input_type -> machinelink.Ref
+	1,  // 9: machinelink.LinkService.Receive:input_type -> machinelink.Piece
+	5,  // 10: machinelink.LinkService.Compare:input_type -> machinelink.CompareRequest
+	0,  // 11: machinelink.LinkService.Confirm:input_type -> machinelink.Ref
+	3,  // 12: machinelink.LinkService.Rounds:output_type -> machinelink.RoundsResponse
+	3,  // 13: machinelink.LinkService.Receive:output_type -> machinelink.RoundsResponse
+	6,  // 14: machinelink.LinkService.Compare:output_type -> machinelink.CompareResponse
+	4,  // 15: machinelink.LinkService.Confirm:output_type -> machinelink.ConfirmResponse
+	12, // [12:16] is the sub-list for method output_type
+	8,  // [8:12] is the sub-list for method input_type
+	8,  // [8:8] is the sub-list for extension type_name
+	8,  // [8:8] is the sub-list for extension extendee
+	0,  // [0:8] is the sub-list for field type_name
 }
 
 func init() { file_api_linkpb_link_proto_init() }
@@ -372,7 +502,7 @@ func file_api_linkpb_link_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_linkpb_link_proto_rawDesc), len(file_api_linkpb_link_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   5,
+			NumMessages:   7,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -25,6 +25,7 @@ const _ = grpc.SupportPackageIsVersion9
 const (
 	LinkService_Rounds_FullMethodName  = "/machinelink.LinkService/Rounds"
 	LinkService_Receive_FullMethodName = "/machinelink.LinkService/Receive"
+	LinkService_Compare_FullMethodName = "/machinelink.LinkService/Compare"
 	LinkService_Confirm_FullMethodName = "/machinelink.LinkService/Confirm"
 )
 
@@ -37,6 +38,8 @@ type LinkServiceClient interface {
 	Rounds(ctx context.Context, in *Ref, opts ...grpc.CallOption) (*RoundsResponse, error)
 	// Receive answers when the round is on the disk.
 	Receive(ctx context.Context, opts ...grpc.CallOption) (grpc.ClientStreamingClient[Piece, RoundsResponse], error)
+	// Compare is for the writer. A copy whose files differ reports that to the servers. Release 0.3 lacks the method.
+	Compare(ctx context.Context, opts ...grpc.CallOption) (grpc.ClientStreamingClient[CompareRequest, CompareResponse], error)
 	// Confirm is for servers. The writer answers when all that was written before the call is safe from a takeover.
 	Confirm(ctx context.Context, in *Ref, opts ...grpc.CallOption) (*ConfirmResponse, error)
 }
@@ -72,6 +75,19 @@ func (c *linkServiceClient) Receive(ctx context.Context, opts ...grpc.CallOption
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type LinkService_ReceiveClient = grpc.ClientStreamingClient[Piece, RoundsResponse]
 
+func (c *linkServiceClient) Compare(ctx context.Context, opts ...grpc.CallOption) (grpc.ClientStreamingClient[CompareRequest, CompareResponse], error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	stream, err := c.cc.NewStream(ctx, &LinkService_ServiceDesc.Streams[1], LinkService_Compare_FullMethodName, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	x := &grpc.GenericClientStream[CompareRequest, CompareResponse]{ClientStream: stream}
+	return x, nil
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type LinkService_CompareClient = grpc.ClientStreamingClient[CompareRequest, CompareResponse]
+
 func (c *linkServiceClient) Confirm(ctx context.Context, in *Ref, opts ...grpc.CallOption) (*ConfirmResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(ConfirmResponse)
@@ -91,6 +107,8 @@ type LinkServiceServer interface {
 	Rounds(context.Context, *Ref) (*RoundsResponse, error)
 	// Receive answers when the round is on the disk.
 	Receive(grpc.ClientStreamingServer[Piece, RoundsResponse]) error
+	// Compare is for the writer. A copy whose files differ reports that to the servers. Release 0.3 lacks the method.
+	Compare(grpc.ClientStreamingServer[CompareRequest, CompareResponse]) error
 	// Confirm is for servers. The writer answers when all that was written before the call is safe from a takeover.
 	Confirm(context.Context, *Ref) (*ConfirmResponse, error)
 	mustEmbedUnimplementedLinkServiceServer()
@@ -108,6 +126,9 @@ func (UnimplementedLinkServiceServer) Rounds(context.Context, *Ref) (*RoundsResp
 }
 func (UnimplementedLinkServiceServer) Receive(grpc.ClientStreamingServer[Piece, RoundsResponse]) error {
 	return status.Error(codes.Unimplemented, "method Receive not implemented")
+}
+func (UnimplementedLinkServiceServer) Compare(grpc.ClientStreamingServer[CompareRequest, CompareResponse]) error {
+	return status.Error(codes.Unimplemented, "method Compare not implemented")
 }
 func (UnimplementedLinkServiceServer) Confirm(context.Context, *Ref) (*ConfirmResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Confirm not implemented")
@@ -158,6 +179,13 @@ func _LinkService_Receive_Handler(srv interface{}, stream grpc.ServerStream) err
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type LinkService_ReceiveServer = grpc.ClientStreamingServer[Piece, RoundsResponse]
 
+func _LinkService_Compare_Handler(srv interface{}, stream grpc.ServerStream) error {
+	return srv.(LinkServiceServer).Compare(&grpc.GenericServerStream[CompareRequest, CompareResponse]{ServerStream: stream})
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type LinkService_CompareServer = grpc.ClientStreamingServer[CompareRequest, CompareResponse]
+
 func _LinkService_Confirm_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(Ref)
 	if err := dec(in); err != nil {
@@ -196,6 +224,11 @@ var LinkService_ServiceDesc = grpc.ServiceDesc{
 		{
 			StreamName:    "Receive",
 			Handler:       _LinkService_Receive_Handler,
+			ClientStreams: true,
+		},
+		{
+			StreamName:    "Compare",
+			Handler:       _LinkService_Compare_Handler,
 			ClientStreams: true,
 		},
 	},
