@@ -150,6 +150,7 @@ const (
 	Snapshot_KIND_DEPLOYMENT  Snapshot_Kind = 1 // It was taken before a deployment. All holders keep it.
 	Snapshot_KIND_RESTORE     Snapshot_Kind = 2 // It was taken before a restore. All holders keep it.
 	Snapshot_KIND_BACKUP      Snapshot_Kind = 3 // A job reads it. Only the writer keeps it, and it ends with the job.
+	Snapshot_KIND_TAKEOVER    Snapshot_Kind = 4 // It is one of the last rounds before that of a takeover. All holders keep it.
 )
 
 // Enum value maps for Snapshot_Kind.
@@ -159,12 +160,14 @@ var (
 		1: "KIND_DEPLOYMENT",
 		2: "KIND_RESTORE",
 		3: "KIND_BACKUP",
+		4: "KIND_TAKEOVER",
 	}
 	Snapshot_Kind_value = map[string]int32{
 		"KIND_UNSPECIFIED": 0,
 		"KIND_DEPLOYMENT":  1,
 		"KIND_RESTORE":     2,
 		"KIND_BACKUP":      3,
+		"KIND_TAKEOVER":    4,
 	}
 )
 
@@ -626,6 +629,11 @@ type Holding struct {
 	Asides []*Aside `protobuf:"bytes,7,rep,name=asides,proto3" json:"asides,omitempty"`
 	// integrity is unset if the machine knows of no damage. Decisions ignore it before version 6 of the node protocol.
 	Integrity *Integrity `protobuf:"bytes,20,opt,name=integrity,proto3" json:"integrity,omitempty"`
+	// hung is true while the machine's store hangs. From version 6 of the node protocol, the machine then counts as lost
+	// for this volume.
+	Hung bool `protobuf:"varint,21,opt,name=hung,proto3" json:"hung,omitempty"`
+	// earlier has the machine's last rounds before round, oldest first. It is set only during a handover.
+	Earlier []*Round `protobuf:"bytes,22,rep,name=earlier,proto3" json:"earlier,omitempty"`
 	// lags has the copies that have been behind for more than some seconds.
 	Lags []*Lag `protobuf:"bytes,8,rep,name=lags,proto3" json:"lags,omitempty"`
 	// bytes is the size of the volume's files. It can be some minutes old.
@@ -722,6 +730,20 @@ func (x *Holding) GetAsides() []*Aside {
 func (x *Holding) GetIntegrity() *Integrity {
 	if x != nil {
 		return x.Integrity
+	}
+	return nil
+}
+
+func (x *Holding) GetHung() bool {
+	if x != nil {
+		return x.Hung
+	}
+	return false
+}
+
+func (x *Holding) GetEarlier() []*Round {
+	if x != nil {
+		return x.Earlier
 	}
 	return nil
 }
@@ -2330,7 +2352,7 @@ const file_api_copiespb_copies_proto_rawDesc = "" +
 	"\x06Holder\x12\x18\n" +
 	"\amachine\x18\x01 \x01(\tR\amachine\x122\n" +
 	"\aholding\x18\x02 \x01(\v2\x18.waypoint.copies.HoldingR\aholding\x12\x18\n" +
-	"\aleaving\x18\x03 \x01(\bR\aleaving\"\x80\x04\n" +
+	"\aleaving\x18\x03 \x01(\bR\aleaving\"\xcc\x04\n" +
 	"\aHolding\x12\x1e\n" +
 	"\n" +
 	"generation\x18\x01 \x01(\x04R\n" +
@@ -2341,7 +2363,9 @@ const file_api_copiespb_copies_proto_rawDesc = "" +
 	"\adeleted\x18\x05 \x01(\bR\adeleted\x12\x1f\n" +
 	"\aproblem\x18\x06 \x01(\tB\x05\xf8\xe0\x18\x80\bR\aproblem\x124\n" +
 	"\x06asides\x18\a \x03(\v2\x16.waypoint.copies.AsideB\x04\x80\xe1\x18@R\x06asides\x128\n" +
-	"\tintegrity\x18\x14 \x01(\v2\x1a.waypoint.copies.IntegrityR\tintegrity\x12.\n" +
+	"\tintegrity\x18\x14 \x01(\v2\x1a.waypoint.copies.IntegrityR\tintegrity\x12\x12\n" +
+	"\x04hung\x18\x15 \x01(\bR\x04hung\x126\n" +
+	"\aearlier\x18\x16 \x03(\v2\x16.waypoint.copies.RoundB\x04\x80\xe1\x18\bR\aearlier\x12.\n" +
 	"\x04lags\x18\b \x03(\v2\x14.waypoint.copies.LagB\x04\x80\xe1\x18\x10R\x04lags\x12\x14\n" +
 	"\x05bytes\x18\t \x01(\x04R\x05bytes\x125\n" +
 	"\x05taken\x18\n" +
@@ -2383,7 +2407,7 @@ const file_api_copiespb_copies_proto_rawDesc = "" +
 	"\x0fREASON_TAKEOVER\x10\x02\x12\x11\n" +
 	"\rREASON_FORCED\x10\x03\x12\x12\n" +
 	"\x0eREASON_RESTORE\x10\x04\x12\x13\n" +
-	"\x0fREASON_RECOVERY\x10\x05\"\xd0\x02\n" +
+	"\x0fREASON_RECOVERY\x10\x05\"\xe3\x02\n" +
 	"\bSnapshot\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x122\n" +
 	"\x04kind\x18\x02 \x01(\x0e2\x1e.waypoint.copies.Snapshot.KindR\x04kind\x12\x10\n" +
@@ -2392,12 +2416,13 @@ const file_api_copiespb_copies_proto_rawDesc = "" +
 	"\x06job_id\x18\x05 \x01(\tR\x05jobId\x12,\n" +
 	"\x05round\x18\x06 \x01(\v2\x16.waypoint.copies.RoundR\x05round\x129\n" +
 	"\n" +
-	"created_at\x18\a \x01(\v2\x1a.google.protobuf.TimestampR\tcreatedAt\"T\n" +
+	"created_at\x18\a \x01(\v2\x1a.google.protobuf.TimestampR\tcreatedAt\"g\n" +
 	"\x04Kind\x12\x14\n" +
 	"\x10KIND_UNSPECIFIED\x10\x00\x12\x13\n" +
 	"\x0fKIND_DEPLOYMENT\x10\x01\x12\x10\n" +
 	"\fKIND_RESTORE\x10\x02\x12\x0f\n" +
-	"\vKIND_BACKUP\x10\x03\"d\n" +
+	"\vKIND_BACKUP\x10\x03\x12\x11\n" +
+	"\rKIND_TAKEOVER\x10\x04\"d\n" +
 	"\x04Fill\x12\x16\n" +
 	"\x06source\x18\x01 \x01(\tR\x06source\x12\x12\n" +
 	"\x04pass\x18\x02 \x01(\rR\x04pass\x120\n" +
@@ -2572,56 +2597,57 @@ var file_api_copiespb_copies_proto_depIdxs = []int32{
 	5,  // 10: waypoint.copies.Holding.round:type_name -> waypoint.copies.Round
 	11, // 11: waypoint.copies.Holding.asides:type_name -> waypoint.copies.Aside
 	8,  // 12: waypoint.copies.Holding.integrity:type_name -> waypoint.copies.Integrity
-	10, // 13: waypoint.copies.Holding.lags:type_name -> waypoint.copies.Lag
-	13, // 14: waypoint.copies.Holding.taken:type_name -> waypoint.copies.Snapshot
-	9,  // 15: waypoint.copies.Integrity.damage:type_name -> waypoint.copies.Damage
-	9,  // 16: waypoint.copies.Integrity.repaired:type_name -> waypoint.copies.Damage
-	31, // 17: waypoint.copies.Lag.since:type_name -> google.protobuf.Timestamp
-	31, // 18: waypoint.copies.Aside.kept_until:type_name -> google.protobuf.Timestamp
-	1,  // 19: waypoint.copies.Handover.reason:type_name -> waypoint.copies.Handover.Reason
-	31, // 20: waypoint.copies.Handover.started_at:type_name -> google.protobuf.Timestamp
-	5,  // 21: waypoint.copies.Handover.round:type_name -> waypoint.copies.Round
-	2,  // 22: waypoint.copies.Snapshot.kind:type_name -> waypoint.copies.Snapshot.Kind
-	5,  // 23: waypoint.copies.Snapshot.round:type_name -> waypoint.copies.Round
-	31, // 24: waypoint.copies.Snapshot.created_at:type_name -> google.protobuf.Timestamp
-	15, // 25: waypoint.copies.Fill.origin:type_name -> waypoint.copies.Origin
-	5,  // 26: waypoint.copies.Origin.round:type_name -> waypoint.copies.Round
-	3,  // 27: waypoint.copies.VolumeResponse.volume:type_name -> waypoint.copies.Volume
-	7,  // 28: waypoint.copies.ReportRequest.holding:type_name -> waypoint.copies.Holding
-	32, // 29: waypoint.copies.ProvideRequest.fence:type_name -> waypoint.deployment.Fence
-	4,  // 30: waypoint.copies.ProvideRequest.options:type_name -> waypoint.copies.Options
-	32, // 31: waypoint.copies.TakeSnapshotRequest.fence:type_name -> waypoint.deployment.Fence
-	13, // 32: waypoint.copies.TakeSnapshotRequest.snapshot:type_name -> waypoint.copies.Snapshot
-	32, // 33: waypoint.copies.PlacedRequest.fence:type_name -> waypoint.deployment.Fence
-	3,  // 34: waypoint.copies.MoveResponse.volumes:type_name -> waypoint.copies.Volume
-	3,  // 35: waypoint.copies.ListResponse.volumes:type_name -> waypoint.copies.Volume
-	17, // 36: waypoint.copies.CopiesService.Get:input_type -> waypoint.copies.GetRequest
-	29, // 37: waypoint.copies.CopiesService.List:input_type -> waypoint.copies.ListRequest
-	25, // 38: waypoint.copies.CopiesService.Move:input_type -> waypoint.copies.MoveRequest
-	27, // 39: waypoint.copies.CopiesService.Restore:input_type -> waypoint.copies.RestoreRequest
-	28, // 40: waypoint.copies.CopiesService.Remove:input_type -> waypoint.copies.RemoveRequest
-	22, // 41: waypoint.copies.CopiesService.Provide:input_type -> waypoint.copies.ProvideRequest
-	23, // 42: waypoint.copies.CopiesService.TakeSnapshot:input_type -> waypoint.copies.TakeSnapshotRequest
-	24, // 43: waypoint.copies.CopiesService.Placed:input_type -> waypoint.copies.PlacedRequest
-	17, // 44: waypoint.copies.CopiesService.GetHeld:input_type -> waypoint.copies.GetRequest
-	19, // 45: waypoint.copies.CopiesService.Report:input_type -> waypoint.copies.ReportRequest
-	21, // 46: waypoint.copies.CopiesService.SetConfirmers:input_type -> waypoint.copies.SetConfirmersRequest
-	18, // 47: waypoint.copies.CopiesService.Get:output_type -> waypoint.copies.VolumeResponse
-	30, // 48: waypoint.copies.CopiesService.List:output_type -> waypoint.copies.ListResponse
-	26, // 49: waypoint.copies.CopiesService.Move:output_type -> waypoint.copies.MoveResponse
-	18, // 50: waypoint.copies.CopiesService.Restore:output_type -> waypoint.copies.VolumeResponse
-	18, // 51: waypoint.copies.CopiesService.Remove:output_type -> waypoint.copies.VolumeResponse
-	18, // 52: waypoint.copies.CopiesService.Provide:output_type -> waypoint.copies.VolumeResponse
-	18, // 53: waypoint.copies.CopiesService.TakeSnapshot:output_type -> waypoint.copies.VolumeResponse
-	18, // 54: waypoint.copies.CopiesService.Placed:output_type -> waypoint.copies.VolumeResponse
-	18, // 55: waypoint.copies.CopiesService.GetHeld:output_type -> waypoint.copies.VolumeResponse
-	20, // 56: waypoint.copies.CopiesService.Report:output_type -> waypoint.copies.ReportResponse
-	18, // 57: waypoint.copies.CopiesService.SetConfirmers:output_type -> waypoint.copies.VolumeResponse
-	47, // [47:58] is the sub-list for method output_type
-	36, // [36:47] is the sub-list for method input_type
-	36, // [36:36] is the sub-list for extension type_name
-	36, // [36:36] is the sub-list for extension extendee
-	0,  // [0:36] is the sub-list for field type_name
+	5,  // 13: waypoint.copies.Holding.earlier:type_name -> waypoint.copies.Round
+	10, // 14: waypoint.copies.Holding.lags:type_name -> waypoint.copies.Lag
+	13, // 15: waypoint.copies.Holding.taken:type_name -> waypoint.copies.Snapshot
+	9,  // 16: waypoint.copies.Integrity.damage:type_name -> waypoint.copies.Damage
+	9,  // 17: waypoint.copies.Integrity.repaired:type_name -> waypoint.copies.Damage
+	31, // 18: waypoint.copies.Lag.since:type_name -> google.protobuf.Timestamp
+	31, // 19: waypoint.copies.Aside.kept_until:type_name -> google.protobuf.Timestamp
+	1,  // 20: waypoint.copies.Handover.reason:type_name -> waypoint.copies.Handover.Reason
+	31, // 21: waypoint.copies.Handover.started_at:type_name -> google.protobuf.Timestamp
+	5,  // 22: waypoint.copies.Handover.round:type_name -> waypoint.copies.Round
+	2,  // 23: waypoint.copies.Snapshot.kind:type_name -> waypoint.copies.Snapshot.Kind
+	5,  // 24: waypoint.copies.Snapshot.round:type_name -> waypoint.copies.Round
+	31, // 25: waypoint.copies.Snapshot.created_at:type_name -> google.protobuf.Timestamp
+	15, // 26: waypoint.copies.Fill.origin:type_name -> waypoint.copies.Origin
+	5,  // 27: waypoint.copies.Origin.round:type_name -> waypoint.copies.Round
+	3,  // 28: waypoint.copies.VolumeResponse.volume:type_name -> waypoint.copies.Volume
+	7,  // 29: waypoint.copies.ReportRequest.holding:type_name -> waypoint.copies.Holding
+	32, // 30: waypoint.copies.ProvideRequest.fence:type_name -> waypoint.deployment.Fence
+	4,  // 31: waypoint.copies.ProvideRequest.options:type_name -> waypoint.copies.Options
+	32, // 32: waypoint.copies.TakeSnapshotRequest.fence:type_name -> waypoint.deployment.Fence
+	13, // 33: waypoint.copies.TakeSnapshotRequest.snapshot:type_name -> waypoint.copies.Snapshot
+	32, // 34: waypoint.copies.PlacedRequest.fence:type_name -> waypoint.deployment.Fence
+	3,  // 35: waypoint.copies.MoveResponse.volumes:type_name -> waypoint.copies.Volume
+	3,  // 36: waypoint.copies.ListResponse.volumes:type_name -> waypoint.copies.Volume
+	17, // 37: waypoint.copies.CopiesService.Get:input_type -> waypoint.copies.GetRequest
+	29, // 38: waypoint.copies.CopiesService.List:input_type -> waypoint.copies.ListRequest
+	25, // 39: waypoint.copies.CopiesService.Move:input_type -> waypoint.copies.MoveRequest
+	27, // 40: waypoint.copies.CopiesService.Restore:input_type -> waypoint.copies.RestoreRequest
+	28, // 41: waypoint.copies.CopiesService.Remove:input_type -> waypoint.copies.RemoveRequest
+	22, // 42: waypoint.copies.CopiesService.Provide:input_type -> waypoint.copies.ProvideRequest
+	23, // 43: waypoint.copies.CopiesService.TakeSnapshot:input_type -> waypoint.copies.TakeSnapshotRequest
+	24, // 44: waypoint.copies.CopiesService.Placed:input_type -> waypoint.copies.PlacedRequest
+	17, // 45: waypoint.copies.CopiesService.GetHeld:input_type -> waypoint.copies.GetRequest
+	19, // 46: waypoint.copies.CopiesService.Report:input_type -> waypoint.copies.ReportRequest
+	21, // 47: waypoint.copies.CopiesService.SetConfirmers:input_type -> waypoint.copies.SetConfirmersRequest
+	18, // 48: waypoint.copies.CopiesService.Get:output_type -> waypoint.copies.VolumeResponse
+	30, // 49: waypoint.copies.CopiesService.List:output_type -> waypoint.copies.ListResponse
+	26, // 50: waypoint.copies.CopiesService.Move:output_type -> waypoint.copies.MoveResponse
+	18, // 51: waypoint.copies.CopiesService.Restore:output_type -> waypoint.copies.VolumeResponse
+	18, // 52: waypoint.copies.CopiesService.Remove:output_type -> waypoint.copies.VolumeResponse
+	18, // 53: waypoint.copies.CopiesService.Provide:output_type -> waypoint.copies.VolumeResponse
+	18, // 54: waypoint.copies.CopiesService.TakeSnapshot:output_type -> waypoint.copies.VolumeResponse
+	18, // 55: waypoint.copies.CopiesService.Placed:output_type -> waypoint.copies.VolumeResponse
+	18, // 56: waypoint.copies.CopiesService.GetHeld:output_type -> waypoint.copies.VolumeResponse
+	20, // 57: waypoint.copies.CopiesService.Report:output_type -> waypoint.copies.ReportResponse
+	18, // 58: waypoint.copies.CopiesService.SetConfirmers:output_type -> waypoint.copies.VolumeResponse
+	48, // [48:59] is the sub-list for method output_type
+	37, // [37:48] is the sub-list for method input_type
+	37, // [37:37] is the sub-list for extension type_name
+	37, // [37:37] is the sub-list for extension extendee
+	0,  // [0:37] is the sub-list for field type_name
 }
 
 func init() { file_api_copiespb_copies_proto_init() }

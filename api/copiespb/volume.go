@@ -10,6 +10,9 @@ import (
 // Dir is the directory in which a machine shows the volumes that it writes to. It is empty after a boot.
 const Dir = "/run/waypoint-volumes"
 
+// EarlierRounds is how many rounds a copy keeps before its newest one. A takeover makes snapshots of them.
+const EarlierRounds = 3
+
 // Path returns where containers find the files of the volume with an ID. The path exists only on the writer.
 func Path(id string) string { return Dir + "/" + id }
 
@@ -36,6 +39,9 @@ func (v *Volume) Holder(machine string) *Holder {
 	}
 	return v.GetHolders()[at]
 }
+
+// Hangs reports whether a machine has said that its store hangs.
+func (v *Volume) Hangs(machine string) bool { return v.Holder(machine).GetHolding().GetHung() }
 
 // Compare orders rounds from old to new. A nil round is older than all others.
 func (r *Round) Compare(other *Round) int {
