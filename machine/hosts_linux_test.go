@@ -9,7 +9,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"runtime"
 	"strings"
 	"sync"
 	"syscall"
@@ -26,6 +25,7 @@ import (
 	"waypoint/internal/task"
 	"waypoint/internal/wait"
 	"waypoint/test/must"
+	"waypoint/test/netns"
 )
 
 const (
@@ -69,70 +69,13 @@ func runService(dir string) error {
 	return s.Run(ctx)
 }
 
-// namespace is a network namespace that leads nowhere but to others of the same test.
+// namespace is a network namespace from which a test calls ports.
 type namespace struct {
-	t    *testing.T
-	file *os.File
+	*netns.Namespace
+	t *testing.T
 }
 
-func newNamespace(t *testing.T) *namespace {
-	t.Helper()
-	hasPrograms := exec.Command("sh", "-c", "PATH=$PATH:/usr/sbin:/sbin; command -v ip && command -v nft").Run() == nil
-	if os.Geteuid() != 0 || !hasPrograms {
-		t.Skip(`this test needs root, ip and nft, as "make test" has them`)
-	}
-	n := &namespace{t: t}
-	must.NoError(t, onOwnThread(func() (err error) {
-		if err := unix.Unshare(unix.CLONE_NEWNET); err != nil {
-			return err
-		}
-		n.file, err = os.Open("/proc/thread-self/ns/net")
-		return err
-	}))
-	t.Cleanup(func() { n.file.Close() })
-	return n
-}
-
-// onOwnThread calls fn on a thread that nothing else ever uses, so fn may change the thread's namespaces.
-func onOwnThread(fn func() error) error {
-	done := make(chan error)
-	go func() {
-		runtime.LockOSThread()
-		done <- fn()
-	}()
-	return <-done
-}
-
-// do calls fn in the namespace. The sockets and processes that fn creates stay there.
-func (n *namespace) do(fn func() error) error {
-	return onOwnThread(func() error {
-		if err := unix.Setns(int(n.file.Fd()), unix.CLONE_NEWNET); err != nil {
-			return err
-		}
-		return fn()
-	})
-}
-
-// sh runs a script in the namespace, and returns its output.
-func (n *namespace) sh(format string, args ...any) string {
-	n.t.Helper()
-	script := fmt.Sprintf(format, args...)
-	var output []byte
-	err := n.do(func() (err error) {
-		output, err = exec.Command("sh", "-ec", "PATH=$PATH:/usr/sbin:/sbin; "+script).CombinedOutput()
-		return err
-	})
-	if err != nil {
-		n.t.Fatalf("%s: %v\n%s", script, err, output)
-	}
-	return string(output)
-}
-
-// plug connects the interface eth0 of another namespace to a new interface of this one.
-func (n *namespace) plug(name string, other *namespace) {
-	n.t.Helper()
-	n.sh("ip link add %s up type veth peer name eth0 netns /proc/%d/fd/%d", name, os.Getpid(), other.file.Fd())
-}
+func newNamespace(t *testing.T) *namespace { return &namespace{netns.New(t), t} }
 
 // host is a machine on a test's link. Host n has the addresses 192.0.2.n, 2001:db8::n and, in the mesh, 10.197.0.n.
 type host struct {
@@ -164,7 +107,7 @@ type fakeCluster struct {
 func newCluster(t *testing.T, network machinepb.Network) *fakeCluster {
 	c := &fakeCluster{t: t, link: newNamespace(t), settings: meshWish().GetSettings()}
 	c.settings.Network = network
-	c.link.sh("ip link add lan up type bridge")
+	c.link.Sh("ip link add lan up type bridge")
 	return c
 }
 
@@ -178,9 +121,9 @@ func (c *fakeCluster) change(fn func()) {
 // connect adds a host to the link, without a service.
 func (c *fakeCluster) connect(number int) *host {
 	h := &host{namespace: newNamespace(c.t), number: number, cluster: c}
-	c.link.plug(h.name(), h.namespace)
-	c.link.sh("ip link set %s master lan", h.name())
-	h.sh("ip link set lo up; ip link set eth0 up mtu 1400; ip address add 192.0.2.%[1]d/24 dev eth0; "+
+	c.link.Plug(h.name(), h.Namespace)
+	c.link.Sh("ip link set %s master lan", h.name())
+	h.Sh("ip link set lo up; ip link set eth0 up mtu 1400; ip address add 192.0.2.%[1]d/24 dev eth0; "+
 		"ip address add 2001:db8::%[1]d/64 dev eth0 nodad", number)
 	return h
 }
@@ -225,7 +168,7 @@ func (h *host) start() {
 	cmd.Stdout, cmd.Stderr = &h.log, &h.log
 	input, err := cmd.StdinPipe()
 	must.NoError(h.t, err)
-	must.NoError(h.t, h.do(cmd.Start))
+	must.NoError(h.t, h.Do(cmd.Start))
 	h.stop = sync.OnceFunc(func() {
 		input.Close()
 		kill := time.AfterFunc(patience, func() { _ = cmd.Process.Kill() })
@@ -314,7 +257,7 @@ func otherPort() port { return port{"tcp", "9701"} }
 func (h *host) echo() {
 	h.t.Helper()
 	for _, p := range append(swarmPorts(), otherPort()) {
-		must.NoError(h.t, h.do(func() error {
+		must.NoError(h.t, h.Do(func() error {
 			if p.network == "udp" {
 				return h.echoPackets(p)
 			}
@@ -367,7 +310,7 @@ func (h *host) echoStreams(p port) error {
 const probeTime = 300 * time.Millisecond
 
 func (n *namespace) dial(addr string, p port, timeout time.Duration) (conn net.Conn, err error) {
-	err = n.do(func() error {
+	err = n.Do(func() error {
 		conn, err = net.DialTimeout(p.network, net.JoinHostPort(addr, p.number), timeout)
 		return err
 	})

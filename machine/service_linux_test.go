@@ -37,12 +37,12 @@ func TestTheSwarmsPortsAreOpenOnlyInTheMesh(t *testing.T) {
 	must.NoError(t, err)
 	defer conn.Close()
 	must.NoError(t, exchange(conn, strings.Repeat("full packets ", 20_000), patience))
-	if link := a.sh("ip link show waypoint0"); !strings.Contains(link, "mtu 1320") {
+	if link := a.Sh("ip link show waypoint0"); !strings.Contains(link, "mtu 1320") {
 		t.Errorf("on a link with the MTU 1400, the interface is %s", link)
 	}
 
 	stranger := c.connect(9)
-	stranger.sh("ip route add 10.197.0.0/24 via %s", a.addr())
+	stranger.Sh("ip route add 10.197.0.0/24 via %s", a.addr())
 	stranger.wantOpen(a.addr(), otherPort())
 	stranger.wantOpen(a.addr6(), otherPort())
 	stranger.wantClosed(swarmPorts(), a.addr(), a.addr6())
@@ -66,10 +66,10 @@ func TestWithoutAMeshThePortsAreOpenOnlyToMembers(t *testing.T) {
 	must.NoError(t, os.WriteFile(filepath.Join(a.dir, membersFile), []byte(`["2001:db8::3"]`), 0o600))
 	// A container of a has a's address on the link.
 	container := newNamespace(t)
-	a.plug("gateway", container)
-	a.sh(`ip address add 172.18.0.1/24 dev gateway; echo 1 >/proc/sys/net/ipv4/ip_forward
+	a.Plug("gateway", container.Namespace)
+	a.Sh(`ip address add 172.18.0.1/24 dev gateway; echo 1 >/proc/sys/net/ipv4/ip_forward
 		nft 'table ip docker { chain nat { type nat hook postrouting priority srcnat; oifname eth0 masquerade; }; }'`)
-	container.sh("ip link set eth0 up; ip address add 172.18.0.2/24 dev eth0; ip route add default via 172.18.0.1")
+	container.Sh("ip link set eth0 up; ip address add 172.18.0.2/24 dev eth0; ip route add default via 172.18.0.1")
 	stranger.wantOpen(a.addr(), swarmPorts()...)
 	stranger.wantOpen(a.addr6(), swarmPorts()...)
 	container.wantOpen(b.addr(), swarmPorts()...)
@@ -101,7 +101,7 @@ func TestADeposedPeerLosesOnlyTheOverlayNetworks(t *testing.T) {
 			b.wantOpen(addrOf(a), overlay)
 
 			c.change(func() { b.deposed = true })
-			wait.For(t, patience, "the rules", func() bool { return strings.Contains(a.sh("nft list ruleset"), "deposed") })
+			wait.For(t, patience, "the rules", func() bool { return strings.Contains(a.Sh("nft list ruleset"), "deposed") })
 			b.wantClosed([]port{overlay}, addrOf(a))
 			a.wantClosed([]port{overlay}, addrOf(b))
 			b.wantOpen(addrOf(a), port{"tcp", "2377"}, port{"udp", "7946"})
@@ -118,10 +118,10 @@ func TestRulesAndInterfaceComeBack(t *testing.T) {
 	t.Parallel()
 	_, hosts := startMesh(t, 2)
 	a, b := hosts[0], hosts[1]
-	rules := a.sh("nft --stateless list ruleset")
+	rules := a.Sh("nft --stateless list ruleset")
 	for _, damage := range []string{"nft flush ruleset", "nft flush chain inet waypoint swarm", "ip link delete waypoint0; nft flush ruleset"} {
-		a.sh("%s", damage)
-		wait.For(t, patience, "the rules after "+damage, func() bool { return a.sh("nft --stateless list ruleset || true") == rules })
+		a.Sh("%s", damage)
+		wait.For(t, patience, "the rules after "+damage, func() bool { return a.Sh("nft --stateless list ruleset || true") == rules })
 	}
 	b.wantOpen(a.meshAddr(), swarmPorts()...)
 }
@@ -144,7 +144,7 @@ func TestTheMeshReturnsWithoutAServer(t *testing.T) {
 
 	// The handshake comes before any traffic. Otherwise the peer would use the lost session for 15 seconds.
 	a.stop()
-	a.sh("ip link delete waypoint0; nft flush ruleset")
+	a.Sh("ip link delete waypoint0; nft flush ruleset")
 	before := len(a.log.String())
 	a.start()
 	wait.For(t, patience, "a handshake", func() bool { return strings.Contains(a.log.String()[before:], "reached=m2") })
