@@ -58,6 +58,7 @@ func runService(dir string) error {
 	}
 	system := fakeSystem{reboot: func() error { return errors.New("this test does not reboot") }}
 	s := New(Config{Dir: dir, Cluster: connection{conn}, System: system, Volumes: &fakeVolumes{}, Logger: hclog.Default()})
+	s.reaper = printingReaper()
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
 	go func() {

@@ -1,6 +1,7 @@
 // Package machine is the machine service, which runs as root on each machine. It does what a server and a runner must
 // not be able to do: it keeps the mesh, the firewall rules and the volumes with copies as the cluster wants them, and
-// reboots its machine when that is drained for a reboot. It also reports facts about the machine.
+// reboots its machine when that is drained for a reboot. It aborts the connections of containers to lost machines, and
+// reports facts about the machine.
 //
 // The service takes no orders but the answers to its own calls. It must not know how the cluster decides what it wants.
 package machine
@@ -20,6 +21,8 @@ import (
 	"waypoint/api/copiespb"
 	"waypoint/api/machinepb"
 	"waypoint/internal/task"
+	"waypoint/machine/deadconn"
+	"waypoint/machine/docker"
 	"waypoint/machine/firewall"
 	"waypoint/machine/mesh"
 )
@@ -70,13 +73,15 @@ const (
 
 // Service is the machine service.
 type Service struct {
-	cfg   Config
-	api   machinepb.MachineServiceClient
-	store store
-	ready chan struct{}
+	cfg    Config
+	api    machinepb.MachineServiceClient
+	store  store
+	ready  chan struct{}
+	reaper *deadconn.Reaper
 
 	// The goroutines of Run tell each other the latest news through these channels.
 	wishes       latest[*machinepb.WatchResponse]
+	accepted     latest[*machinepb.WatchResponse]
 	surveys      latest[survey]
 	rulesChanged latest[struct{}]
 	facts        latest[*machinepb.Facts]
@@ -111,12 +116,16 @@ type keeper struct {
 
 // New returns a service. It changes nothing yet.
 func New(cfg Config) *Service {
+	overlays := &docker.Overlays{}
+	reaping := deadconn.Config{Namespaces: overlays.Namespaces, Timing: deadconn.DefaultTiming(), Logger: cfg.Logger}
 	return &Service{
 		cfg:          cfg,
 		api:          machinepb.NewMachineServiceClient(cfg.Cluster.Conn()),
 		store:        store{dir: cfg.Dir},
 		ready:        make(chan struct{}),
+		reaper:       deadconn.New(reaping),
 		wishes:       newLatest[*machinepb.WatchResponse](),
+		accepted:     newLatest[*machinepb.WatchResponse](),
 		surveys:      newLatest[survey](),
 		rulesChanged: newLatest[struct{}](),
 		facts:        newLatest[*machinepb.Facts](),
@@ -136,7 +145,8 @@ func (s *Service) Run(ctx context.Context) error {
 	s.restore()
 	s.repair(ctx)
 	close(s.ready)
-	return task.Run(ctx, s.keep, s.follow, s.report, s.watchEngine, s.watchRules, s.openPorts, s.cfg.Volumes.Run)
+	return task.Run(ctx, s.keep, s.follow, s.report, s.watchEngine, s.watchRules, s.openPorts,
+		s.watchContacts, s.reaper.Run, s.cfg.Volumes.Run)
 }
 
 // restore reads what the service has kept on disk. If that is lost, the cluster and the engine tell it again.
@@ -192,6 +202,7 @@ func (s *Service) accept(wish *machinepb.WatchResponse) {
 		k.refusal = fmt.Errorf("the network stays as it is, because its new configuration is invalid: %w", err)
 		return
 	}
+	s.accepted.put(wish)
 	wish = lasting(wish)
 	if !proto.Equal(wish, k.wish) {
 		s.cfg.Logger.Info("applying the configuration", "network", next.network, "peers", len(wish.GetPeers()))

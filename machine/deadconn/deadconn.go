@@ -1,0 +1,195 @@
+// Package deadconn aborts the TCP connections of containers whose other end is gone. A machine that loses power closes
+// no connection. Linux then retransmits for a quarter of an hour, and never ends an idle connection, so an app without
+// timeouts hangs although its database runs again elsewhere.
+//
+// Each connection is judged only by whether its own packets are answered, and an idle one gets keepalives so that it
+// has packets. Addresses prove nothing: the swarm gives those of a lost machine to new containers, and a virtual
+// address leads to several machines. A kernel also answers for an app that is slow or paused.
+//
+// The package must not know machines, the cluster or Docker.
+package deadconn
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+
+	"waypoint/internal/logonce"
+	"waypoint/internal/task"
+)
+
+// Namespace is the network namespace of a container.
+type Namespace struct {
+	// Name names the container in the log.
+	Name string
+	// Path is a file that refers to the namespace.
+	Path string
+	// Subnets have the remote addresses whose connections are checked. All other connections are left alone.
+	Subnets []netip.Prefix
+}
+
+// Timing says how often connections are checked, and when they are dead.
+type Timing struct {
+	// Interval is the pause between two checks, and Span is how long they go on after an alert.
+	Interval, Span time.Duration
+	// Silence is how long the packets of a connection may go unanswered, and Connect is the same for its handshake.
+	Silence, Connect time.Duration
+	// Idle is the time without a packet after which a connection gets a keepalive, and Probe is the time after which
+	// that is repeated. Both are whole seconds.
+	Idle, Probe time.Duration
+}
+
+// DefaultTiming returns a timing with which dead connections end at about the time of a takeover.
+func DefaultTiming() Timing {
+	return Timing{
+		Interval: 2 * time.Second,
+		Span:     5 * time.Minute,
+		Silence:  15 * time.Second,
+		Connect:  7 * time.Second,
+		Idle:     5 * time.Second,
+		Probe:    2 * time.Second,
+	}
+}
+
+// Config is what a Reaper needs.
+type Config struct {
+	// Namespaces returns the namespaces to check. With an error, it returns those that it knows.
+	Namespaces func(context.Context) ([]Namespace, error)
+	Timing     Timing
+	Logger     hclog.Logger
+}
+
+// Reaper aborts dead connections. It needs CAP_NET_ADMIN, CAP_SYS_ADMIN and CAP_SYS_PTRACE.
+type Reaper struct {
+	cfg      Config
+	alerts   chan struct{}
+	failures logonce.Filter
+	// destroy is replaced by tests that stand in for another kernel.
+	destroy func(path string, s socket) error
+}
+
+// New returns a reaper.
+func New(cfg Config) *Reaper {
+	return &Reaper{cfg: cfg, alerts: make(chan struct{}, 1), destroy: destroy}
+}
+
+// Alert says that connections may have died. A false alert aborts nothing. Alert does not block.
+func (r *Reaper) Alert() {
+	select {
+	case r.alerts <- struct{}{}:
+	default:
+	}
+}
+
+// Run checks the connections for a while after each alert, until ctx ends. It rests in between, because the kernel
+// walks through the connections of the whole machine to list those of one namespace. Failures are only logged.
+func (r *Reaper) Run(ctx context.Context) error {
+	for {
+		select {
+		case <-r.alerts:
+			r.watch(ctx)
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+}
+
+// watch checks the connections until the span after the last alert has passed.
+func (r *Reaper) watch(ctx context.Context) {
+	r.failures.Reset()
+	var known map[string]records
+	for alertAt := time.Now(); time.Since(alertAt) < r.cfg.Timing.Span; {
+		known = r.checkAll(ctx, known)
+		if task.Sleep(ctx, r.cfg.Timing.Interval) != nil {
+			return
+		}
+		select {
+		case <-r.alerts:
+			alertAt = time.Now()
+		default:
+		}
+	}
+}
+
+// checkAll checks all namespaces once. It takes and returns their records, by their paths.
+func (r *Reaper) checkAll(ctx context.Context, known map[string]records) map[string]records {
+	namespaces, err := r.cfg.Namespaces(ctx)
+	if ctx.Err() != nil {
+		return nil
+	}
+	r.warn(err)
+	next := map[string]records{}
+	for _, n := range namespaces {
+		next[n.Path] = r.check(n, known[n.Path])
+	}
+	return next
+}
+
+// check aborts the dead connections of a namespace, and gives keepalives to the idle ones. It returns the new records.
+func (r *Reaper) check(n Namespace, known records) records {
+	now := time.Now()
+	sockets, err := listSockets(n.Path)
+	if err != nil {
+		r.warn(err, "container", n.Name)
+		return known
+	}
+	next := records{}
+	var dead, idle []socket
+	for _, s := range sockets {
+		hasRemote := func(subnet netip.Prefix) bool { return subnet.Contains(s.remote) }
+		if !slices.ContainsFunc(n.Subnets, hasRemote) {
+			continue
+		}
+		record := known[s.id].update(s, now)
+		switch {
+		case record.isDead(s, now, r.cfg.Timing):
+			dead = append(dead, s)
+		case !record.wasIdle && !s.isConnecting && s.silence >= r.cfg.Timing.Idle:
+			idle = append(idle, s)
+			record.wasIdle = true
+		}
+		next[s.id] = record
+	}
+	r.warn(r.abort(n, dead), "container", n.Name)
+	if err := enableKeepalive(n.Path, idle, r.cfg.Timing); err != nil {
+		r.warn(fmt.Errorf("turn on keepalives: %w", err), "container", n.Name)
+	}
+	return next
+}
+
+// abort makes the calls of the sockets' owners fail.
+func (r *Reaper) abort(n Namespace, dead []socket) error {
+	if len(dead) == 0 {
+		return nil
+	}
+	var remotes []string
+	var left []socket
+	for _, s := range dead {
+		remotes = append(remotes, s.remote.String())
+		if r.destroy(n.Path, s) != nil {
+			left = append(left, s)
+		}
+	}
+	if err := disconnect(n.Path, left); err != nil {
+		return fmt.Errorf("abort connections: %w", err)
+	}
+	slices.Sort(remotes)
+	r.cfg.Logger.Info("aborted connections that got no answers",
+		"container", n.Name, "count", len(dead), "to", slices.Compact(remotes))
+	return nil
+}
+
+// warn logs each cause of failure once. A container that has just ended is no failure.
+func (r *Reaper) warn(err error, args ...any) {
+	if err == nil || errors.Is(err, fs.ErrNotExist) || !r.failures.First(err.Error()) {
+		return
+	}
+	r.cfg.Logger.Warn("apps may hang on their connections to a lost machine; restart those that do",
+		append(args, "error", err)...)
+}
