@@ -34,7 +34,7 @@ func volumeMoveCommand() *cli.Command {
 		Args:     "VOLUME",
 		Help: `It is for volumes with copies. The apps stop, the last changes are copied, and the apps start on the
 other machine. Nothing is lost, and requests wait meanwhile. All volumes of the workspace that are written on the
-same machine move together.
+same machine move together, except for those that no app mounts, and those of other apps that cannot move.
 
 If the volume's machine is lost, the cluster moves the volume by itself, unless no copy is known to have every
 confirmed write. In that case, -accept-loss takes the newest copy that answers. It first says what is lost, and asks.

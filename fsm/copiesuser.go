@@ -64,7 +64,7 @@ func groupNamed(tx *state.Tx, project, workspace, name string) ([]*copiespb.Volu
 	if err != nil {
 		return nil, err
 	}
-	return handover.Group(tx.CopiesOfWorkspace(project, workspace), v), nil
+	return tx.CopiesWorld(project, workspace, tx.Meta().Time).Group(tx.CopiesOfWorkspace(project, workspace), v), nil
 }
 
 // copiesMove starts the handover of a volume and of those that move with it.

@@ -8,7 +8,6 @@ import (
 
 	"waypoint/api/apppb"
 	"waypoint/api/copiespb"
-	"waypoint/api/deploymentpb"
 	"waypoint/fsm/state/handover"
 )
 
@@ -16,6 +15,7 @@ import (
 func (tx *Tx) CopiesWorld(project, workspace string, now time.Time) handover.World {
 	world := handover.World{Now: now, Mounted: map[string]bool{}, TiedBy: map[string]string{}}
 	world.Placement = map[string][]string{}
+	world.SplitsGroups = tx.Meta().NodeVersion >= 6
 	holds, writes := map[string]int{}, map[string]int{}
 	for v := range tx.tables.copies.ascend(tx, primary, nil) {
 		writes[handover.Home(v)]++
@@ -39,22 +39,23 @@ func (tx *Tx) CopiesWorld(project, workspace string, now time.Time) handover.Wor
 		})
 	}
 	for _, app := range tx.Project(project).GetApps() {
-		tx.addMounts(world, &apppb.Ref{Project: project, App: app.GetName(), Workspace: workspace})
+		tx.addMounts(&world, &apppb.Ref{Project: project, App: app.GetName(), Workspace: workspace})
 	}
 	return world
 }
 
 // addMounts notes which volumes the deployments of an app mount. Only the serving deployment and the newest one that
 // has not failed tie or place volumes, because the older ones are stopped.
-func (tx *Tx) addMounts(world handover.World, app *apppb.Ref) {
+func (tx *Tx) addMounts(world *handover.World, app *apppb.Ref) {
 	deployments := tx.Deployments(app, false, 0)
-	newest := slices.IndexFunc(deployments, func(d *deploymentpb.Deployment) bool {
-		return d.GetStatus() != deploymentpb.Status_STATUS_FAILED
-	})
-	for i, d := range deployments {
+	current := tx.currentDeployments(app, deployments)
+	for _, d := range deployments {
 		tie := d.GetStorage().GetTiedBy()
 		rules := d.GetDemands().GetPlacement()
-		counts := (tie != "" || len(rules) > 0) && (i == newest || d == tx.ServingDeployment(app))
+		counts := slices.Contains(current, d)
+		if counts {
+			world.Needs = append(world.Needs, d.GetStorage().GetMountedCopies())
+		}
 		for _, id := range d.GetStorage().GetMountedCopies() {
 			world.Mounted[id] = true
 			if counts {
@@ -68,7 +69,8 @@ func (tx *Tx) addMounts(world handover.World, app *apppb.Ref) {
 // groupOf returns the volumes that move together with v, and what decisions about them depend on.
 func (tx *Tx) groupOf(v *copiespb.Volume, now time.Time) ([]*copiespb.Volume, handover.World) {
 	volumes := tx.CopiesEverOfWorkspace(v.GetProject(), v.GetWorkspace())
-	return handover.Group(volumes, v), tx.CopiesWorld(v.GetProject(), v.GetWorkspace(), now)
+	world := tx.CopiesWorld(v.GetProject(), v.GetWorkspace(), now)
+	return world.Group(volumes, v), world
 }
 
 // TiedBy returns the plain volume or directory that keeps a volume with copies on its machine, or "". It may belong to

@@ -84,7 +84,8 @@ func (p *placement) writers(ctx context.Context) (map[string]string, error) {
 	writers := map[string]string{}
 	for _, v := range all {
 		p.volumes[v.GetId()] = v
-		if canBeMounted(v) {
+		// A volume may have stayed behind on a machine that was removed, and whose node has left the swarm.
+		if canBeMounted(v) && v.Holder(v.GetWriter()) != nil {
 			writers[v.GetId()] = v.GetWriter()
 		}
 	}
@@ -94,16 +95,18 @@ func (p *placement) writers(ctx context.Context) (map[string]string, error) {
 // waiting describes the volumes and the apps that are not ready yet.
 func (p *placement) waiting(ctx context.Context) ([]string, error) {
 	isStarting := func(id string) bool { return p.volumes[id].GetPhase() == copiespb.Volume_PHASE_STARTING }
-	var waiting []string
-	for _, v := range p.volumes {
-		if v.GetPhase() == copiespb.Volume_PHASE_OPENING && v.GetGeneration() > 1 {
-			waiting = append(waiting, "volume "+v.GetName())
-		}
-	}
 	labels := engine.WorkspaceLabels(plugin.App{Project: p.Project, Workspace: p.Workspace})
 	services, err := p.engine.Services(ctx, labels)
 	if err != nil {
 		return nil, err
+	}
+	var waiting []string
+	for id, v := range p.volumes {
+		mountsIt := func(s *engine.Service) bool { return s.Replicas() > 0 && slices.Contains(s.Copies(), id) }
+		isArriving := v.GetPhase() == copiespb.Volume_PHASE_OPENING && v.GetGeneration() > 1
+		if isArriving && slices.ContainsFunc(services, mountsIt) {
+			waiting = append(waiting, "volume "+v.GetName())
+		}
 	}
 	for _, s := range services {
 		if s.Replicas() == 0 || !slices.ContainsFunc(s.Copies(), isStarting) {
@@ -134,8 +137,11 @@ func (p *placement) start(ctx context.Context, s *engine.Service) (ready bool, e
 	volumeIDs := s.Copies()
 	node := p.nodes[volumeIDs[0]]
 	isElsewhere := func(id string) bool { return p.nodes[id] == nil || p.nodes[id].ID != node.ID }
+	hasStayed := func(id string) bool { return p.volumes[id].GetPhase() == copiespb.Volume_PHASE_ACTIVE }
 	if node == nil || slices.ContainsFunc(volumeIDs, isElsewhere) {
-		return false, nil // Another volume of the service is still on its way.
+		// Another volume of the service is still on its way, unless this is an older version whose volume has stayed
+		// behind. Such a version cannot start, so nobody waits for it.
+		return slices.ContainsFunc(volumeIDs, hasStayed), nil
 	}
 	if p.finished[s.ID+node.ID] {
 		return true, nil

@@ -78,7 +78,7 @@ func unplacedSince(
 	case !world.Mounted[v.GetId()] || isOnItsWay(v) || world.Down(v, v.GetWriter()):
 		return time.Time{}
 	case v.GetPhase() == copiespb.Volume_PHASE_STARTING:
-		if slices.ContainsFunc(handover.Group(workspace, v), isOnItsWay) && world.Now.Sub(phaseAt) < groupWait {
+		if slices.ContainsFunc(world.Group(workspace, v), isOnItsWay) && world.Now.Sub(phaseAt) < groupWait {
 			return time.Time{}
 		}
 		return phaseAt

@@ -87,7 +87,7 @@ func (w World) byPreference(v *copiespb.Volume, workspace []*copiespb.Volume) []
 		}
 		return count
 	}
-	rules := w.rules(append(Group(workspace, v), v))
+	rules := w.rules(append(w.Group(workspace, v), v))
 	list := slices.Clone(w.Machines)
 	slices.SortStableFunc(list, func(a, b Machine) int {
 		return cmp.Or(

@@ -22,7 +22,7 @@ func Next(w World, volumes []*copiespb.Volume) []*copiespb.Volume {
 		w.chooseRound(v)
 	}
 	for _, v := range living {
-		group := Group(living, v)
+		group := w.Group(living, v)
 		if len(group) > 0 && group[0] == v {
 			w.relocateIfDue(group)
 		}

@@ -46,6 +46,7 @@ func (w World) firstWriter(v *copiespb.Volume, others []*copiespb.Volume) string
 	others = slices.DeleteFunc(slices.Clone(others), func(other *copiespb.Volume) bool {
 		return !suits(w.machine(Home(other)))
 	})
+	others = w.joinable(others)
 	mounted := slices.IndexFunc(others, func(other *copiespb.Volume) bool { return w.Mounted[other.GetId()] })
 	if len(others) > 0 {
 		return Home(others[max(mounted, 0)])

@@ -40,6 +40,10 @@ type World struct {
 	Machines []Machine
 	// Mounted has the IDs of the volumes that a deployment mounts.
 	Mounted map[string]bool
+	// Needs has, for each deployment that serves or is about to, the IDs of the volumes that it mounts.
+	Needs [][]string
+	// SplitsGroups is false before version 6 of the node protocol, where all volumes with one home are one group.
+	SplitsGroups bool
 	// TiedBy says by volume ID which plain volume or directory keeps an app of that volume on its machine.
 	TiedBy map[string]string
 	// Placement has by volume ID the rules that the apps of that volume have for their machine.
@@ -95,19 +99,6 @@ func Home(v *copiespb.Volume) string {
 		return v.GetHandover().GetTo()
 	}
 	return v.GetWriter()
-}
-
-// Group returns the volumes that move together with v, including v. The list must have the volumes of v's workspace.
-// A volume that is being filled or removed is in no group.
-func Group(volumes []*copiespb.Volume, v *copiespb.Volume) []*copiespb.Volume {
-	movable := func(v *copiespb.Volume) bool { return v.GetFill() == nil && !v.GetRemoved() }
-	if !movable(v) {
-		return nil
-	}
-	return slices.DeleteFunc(slices.Clone(volumes), func(other *copiespb.Volume) bool {
-		sameProject := other.GetProjectGeneration() == v.GetProjectGeneration()
-		return !movable(other) || !sameProject || Home(other) != Home(v)
-	})
 }
 
 // Tie returns what keeps a group on its machine, or "".
