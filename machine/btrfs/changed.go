@@ -13,6 +13,7 @@ import (
 //
 // The answer is exact if since was taken from this subvolume or is its base. For other snapshots it is true.
 func (v *Volume) Changed(generation uint64, since string) (bool, error) {
+	defer v.store.watchdog.begin()()
 	if err := v.check(since); err != nil {
 		return false, err
 	}

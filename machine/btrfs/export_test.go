@@ -38,3 +38,8 @@ func encode(commands ...command) []byte {
 
 // AwaitWrite waits as the store does while it is idle.
 func (s *Store) AwaitWrite(ctx context.Context) error { return s.awaitWrite(ctx) }
+
+// Supervise runs work in the place of a probe.
+func (s *Store) Supervise(ctx context.Context, work func() error) error {
+	return s.supervise(ctx, work)
+}

@@ -20,7 +20,7 @@ import (
 const (
 	// With compress-force, no extent is larger than 512 KiB, so an overwritten part of a file is soon freed. A discard
 	// would punch holes into the image.
-	mountOptions = "compress-force=zstd:1,nodiscard"
+	mountOptions = "compress-force=zstd:1,nodiscard," + flushOption
 	// With nodev, a received stream cannot reach a disk through a device node.
 	mountFlags = unix.MS_NOATIME | unix.MS_NODEV
 

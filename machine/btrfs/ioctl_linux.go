@@ -2,6 +2,7 @@ package btrfs
 
 import (
 	"errors"
+	"fmt"
 	"io/fs"
 	"os"
 	"runtime"
@@ -22,6 +23,7 @@ const (
 	iocStartSync      = 0x80089418
 	iocSubvolSetFlags = 0x4008941a
 	iocDevInfo        = 0xd000941e
+	iocFSInfo         = 0x8400941f
 	iocSetReceived    = 0xc0c89425
 	iocSend           = 0x40489426
 	iocGetSubvolInfo  = 0x81f8943c
@@ -84,6 +86,12 @@ type deviceArgs struct {
 	assigned, size uint64
 	_              [379]uint64
 	path           [1024]byte
+}
+
+type fileSystemArgs struct {
+	_  [2]uint64
+	id uuid
+	_  [124]uint64
 }
 
 func ioctl[T any](file *os.File, operation string, request uintptr, args *T) error {
@@ -180,6 +188,28 @@ func compress(dir string) error {
 	return os.NewSyscallError("setxattr", unix.Setxattr(dir, compressionAttribute, []byte("zstd"), 0))
 }
 
+// defaultACL returns the default ACL of a directory, or nil if it has none.
+func defaultACL(dir string) ([]byte, error) {
+	size, err := unix.Getxattr(dir, defaultACLAttribute, nil)
+	if errors.Is(err, unix.ENODATA) || errors.Is(err, unix.ENOTSUP) {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, os.NewSyscallError("getxattr", err)
+	}
+	acl := make([]byte, size)
+	_, err = unix.Getxattr(dir, defaultACLAttribute, acl)
+	return acl, os.NewSyscallError("getxattr", err)
+}
+
+// disksOf returns the directory in which the kernel lists the block devices of a file system.
+func disksOf(file *os.File) (string, error) {
+	var args fileSystemArgs
+	err := ioctl(file, "describe the file system of", iocFSInfo, &args)
+	id := args.id
+	return fmt.Sprintf("/sys/fs/btrfs/%x-%x-%x-%x-%x/devices", id[:4], id[4:6], id[6:8], id[8:10], id[10:]), err
+}
+
 // device is the only device of a file system. Of its size, btrfs has assigned some bytes to data or metadata.
 type device struct {
 	path           string
@@ -247,7 +277,7 @@ func nextData(file *os.File, offset, size uint64) (uint64, error) {
 func inodeOf(info fs.FileInfo) inode {
 	stat := info.Sys().(*syscall.Stat_t)
 	return inode{
-		number: stat.Ino, allocated: uint64(stat.Blocks) * 512,
+		number: stat.Ino, allocated: uint64(stat.Blocks) * 512, permissions: stat.Mode &^ unix.S_IFMT,
 		hasLinks: stat.Nlink > 1, isSubvolume: info.IsDir() && stat.Ino == rootInode,
 	}
 }

@@ -22,6 +22,9 @@ func (*image) grow(*os.File) error                         { return Supported() 
 func (*image) rescue(*os.File) error                       { return Supported() }
 func (*image) close() error                                { return Supported() }
 func checkOperatorsDir(Config) error                       { return Supported() }
+func flushOnCommit(Config) error                           { return Supported() }
+func disksOf(*os.File) (string, error)                     { return "", Supported() }
+func defaultACL(string) ([]byte, error)                    { return nil, Supported() }
 func createSubvolume(*os.File, string) error               { return Supported() }
 func destroySubvolume(*os.File, string) error              { return Supported() }
 func createSnapshot(_, _ *os.File, _ string, _ bool) error { return Supported() }

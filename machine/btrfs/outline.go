@@ -48,10 +48,32 @@ func readOutline(ctx context.Context, dir string, parent uint64) (*outline, erro
 	return newOutline(commands), nil
 }
 
-// newOutline finds the files of the commands. A command has the path that its file has at that point of the stream,
-// and later commands may rename the file or a directory above it. It returns nil if a file loses its path.
+// newOutline finds the files of the commands. It returns nil if a file loses its path.
 func newOutline(commands []command) *outline {
+	moves := newMoves(commands)
+	o := &outline{commands: commands, files: map[int]string{}}
+	for i, c := range commands {
+		if c.kind != cmdUpdateExtent {
+			continue
+		}
+		file, isKept := moves.follow(c.text(attrPath), i)
+		if !isKept {
+			return nil
+		}
+		o.files[i] = file
+	}
+	return o
+}
+
+// moves finds the files of a stream in its snapshot. A command has the path that its file has at that point of the
+// stream, and later commands may rename the file or a directory above it.
+type moves struct {
+	commands []command
 	// changes has the indexes of the commands that take a path away from what has it.
+	changes map[string][]int
+}
+
+func newMoves(commands []command) *moves {
 	changes := map[string][]int{}
 	for i, c := range commands {
 		if c.kind == cmdRename || c.kind == cmdUnlink {
@@ -61,23 +83,20 @@ func newOutline(commands []command) *outline {
 			changes[c.text(attrPathTo)] = append(changes[c.text(attrPathTo)], i)
 		}
 	}
-	o := &outline{commands: commands, files: map[int]string{}}
-	for i, c := range commands {
-		if c.kind != cmdUpdateExtent {
-			continue
+	return &moves{commands: commands, changes: changes}
+}
+
+// follow returns the last path of the file that has a path after the command with an index, unless it loses that path.
+func (m *moves) follow(file string, after int) (last string, isKept bool) {
+	for next := nextChange(m.changes, file, after); next >= 0; next = nextChange(m.changes, file, next) {
+		change := m.commands[next]
+		below, isMoved := strings.CutPrefix(file+"/", change.text(attrPath)+"/")
+		if change.kind != cmdRename || !isMoved {
+			return "", false
 		}
-		file := c.text(attrPath)
-		for next := nextChange(changes, file, i); next >= 0; next = nextChange(changes, file, next) {
-			change := commands[next]
-			below, isMoved := strings.CutPrefix(file+"/", change.text(attrPath)+"/")
-			if change.kind != cmdRename || !isMoved {
-				return nil
-			}
-			file = path.Join(change.text(attrPathTo), below)
-		}
-		o.files[i] = file
+		file = path.Join(change.text(attrPathTo), below)
 	}
-	return o
+	return file, true
 }
 
 // nextChange returns the first index after the given one that changes a file's path, or -1.
@@ -93,19 +112,14 @@ func nextChange(changes map[string][]int, file string, after int) int {
 	return first
 }
 
-// fill writes the stream with the data from the snapshot at dir.
-func (o *outline) fill(ctx context.Context, dir string, out *holeWriter) error {
-	root, err := os.OpenRoot(dir)
-	if err != nil {
-		return err
-	}
-	defer root.Close()
+// fill writes the stream with the data from the snapshot.
+func (o *outline) fill(ctx context.Context, a *amender) (err error) {
 	buffer := make([]byte, maxData)
 	for i, c := range o.commands {
-		if c.kind == cmdUpdateExtent {
-			err = inRoot(root, o.files[i], func(file *os.File) error { return fillExtent(ctx, c, file, buffer, out) })
+		if c.kind == cmdUpdateExtent && !hasLongPath(c) {
+			err = inRoot(a.root, o.files[i], func(file *os.File) error { return fillExtent(ctx, c, file, buffer, a.out) })
 		} else {
-			err = out.write(c)
+			err = a.pass(ctx, c)
 		}
 		if err != nil {
 			return err

@@ -33,6 +33,7 @@ const (
 // It fails with errs.NotFound if the volume lacks the stream's parent, with errs.Exhausted if the store is nearly
 // full, and with errs.Invalid if the stream is damaged. It cannot interrupt a read of r.
 func (v *Volume) Receive(ctx context.Context, name string, r io.Reader) error {
+	defer v.store.watchdog.begin()()
 	if err := v.check(name); err != nil {
 		return err
 	}
@@ -62,6 +63,7 @@ type reception struct {
 	isRepeated       bool // whether the volume has the snapshot already
 	identity, parent uuid
 	unchecked        uint64 // the bytes since the store's room was checked
+	topACL           []byte // the default ACL that the top directory gets at the end, or nil
 
 	openPath   string // the path under which the program has opened a file for writing
 	hasRenamed bool   // whether that path may lead to another file by now
@@ -127,6 +129,13 @@ func (in *reception) pass(c command) error {
 		if c.text(attrXattrName) == compressionAttribute {
 			return nil
 		}
+		if in.deferTopACL(c) {
+			return nil
+		}
+	case cmdEnd:
+		if err := in.restoreTopACL(); err != nil {
+			return err
+		}
 	case cmdClone:
 		source := c.uuid(attrCloneUUID)
 		if source != in.identity && source != in.parent {
@@ -161,7 +170,10 @@ func (in *reception) begin(c command) error {
 			return err
 		}
 	}
-	return in.write(c.with(attrPath, []byte(in.unfinished)))
+	if err := in.write(c.with(attrPath, []byte(in.unfinished))); err != nil {
+		return err
+	}
+	return in.suspendTopACL()
 }
 
 // findParent makes sure that the program will find the parent among the volume's snapshots.
@@ -175,6 +187,10 @@ func (in *reception) findParent() error {
 		candidate, err := withDir(path, describe)
 		if err != nil || candidate.identity() != in.parent {
 			continue
+		}
+		in.topACL, err = defaultACL(path)
+		if err != nil {
+			return err
 		}
 		if candidate.original == in.parent {
 			return nil

@@ -8,6 +8,7 @@ import (
 	"io"
 	"os"
 
+	"waypoint/errs"
 	"waypoint/internal/task"
 )
 
@@ -16,19 +17,44 @@ const blockSize = 4096
 
 // Send writes the difference between the snapshot name and its parent to w, or all files if parent is empty. The parent
 // may be any snapshot of the volume that the receiver has. Runs of zeros take no room in the stream.
+//
+// It fails with errs.Conflict if a path is too long, and with errs.Invalid if only all files can be sent.
 func (v *Volume) Send(ctx context.Context, name, parent string, w io.Writer) error {
+	return v.send(ctx, name, parent, false, w)
+}
+
+// SendWithoutClones is like Send, but the stream also has the data that a file shares with another one. A receiver
+// cannot always share that data, as when only one of its two files has checksums.
+func (v *Volume) SendWithoutClones(ctx context.Context, name, parent string, w io.Writer) error {
+	return v.send(ctx, name, parent, true, w)
+}
+
+func errNeedsAllFiles(cause error) error {
+	return errs.New(errs.Invalid, "the difference cannot be sent: %w", cause)
+}
+
+func (v *Volume) send(ctx context.Context, name, parent string, withoutClones bool, w io.Writer) error {
+	defer v.store.watchdog.begin()()
 	if err := v.check(name); err != nil {
 		return err
 	}
-	if err := v.send(ctx, v.SnapshotPath(name), parent, &holeWriter{stream: newStreamWriter(w)}); err != nil {
+	root, err := os.OpenRoot(v.SnapshotPath(name))
+	if err != nil {
 		return fmt.Errorf("send the snapshot %s: %w", name, err)
+	}
+	defer root.Close()
+	out := &amender{root: root, withoutClones: withoutClones, out: &holeWriter{stream: newStreamWriter(w)}}
+	if err := v.writeStream(ctx, parent, out); err != nil {
+		return fmt.Errorf("send the snapshot %s: %w", name, v.explainLongPath(ctx, name, parent, err))
 	}
 	return nil
 }
 
-func (v *Volume) send(ctx context.Context, path, parent string, out *holeWriter) error {
+func (v *Volume) writeStream(ctx context.Context, parent string, out *amender) error {
+	path := out.root.Name()
+	pass := func(c command) error { return out.pass(ctx, c) }
 	if parent == "" {
-		return kernelStream(ctx, path, 0, true, out.write)
+		return kernelStream(ctx, path, 0, true, pass)
 	}
 	if err := v.check(parent); err != nil {
 		return err
@@ -37,14 +63,15 @@ func (v *Volume) send(ctx context.Context, path, parent string, out *holeWriter)
 	if err != nil {
 		return err
 	}
+	out.parent = older.id
 	outline, err := readOutline(ctx, path, older.id)
 	if err != nil {
 		return err
 	}
 	if outline == nil {
-		return kernelStream(ctx, path, older.id, true, out.write)
+		return kernelStream(ctx, path, older.id, true, pass)
 	}
-	return outline.fill(ctx, path, out)
+	return outline.fill(ctx, out)
 }
 
 // kernelStream visits the commands that the kernel sends for the snapshot at path. See sendSnapshot.

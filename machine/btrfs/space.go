@@ -34,6 +34,9 @@ type Usage struct {
 	Problem string
 }
 
+// IsTight reports whether the store is filling up.
+func (u Usage) IsTight() bool { return u.Used >= u.Limit/100*warnPercent }
+
 // Usage measures the store. It is cheap.
 func (s *Store) Usage() Usage {
 	inner, err := diskspace.Measure(s.cfg.Dir)
@@ -58,9 +61,12 @@ func (s *Store) Usage() Usage {
 			"and then reboot the machine", s.cfg.Dir)
 	case growError != nil:
 		usage.Problem = "the store cannot grow: " + growError.Error()
-	case usage.Used >= usage.Limit/100*warnPercent:
+	case usage.IsTight():
 		usage.Problem = fmt.Sprintf("the store is over %d%% full, and writes to its volumes fail when it is full: "+
 			"delete files, or make room on the disk of %s", warnPercent, disk)
+	case s.flushError != nil:
+		usage.Problem = fmt.Sprintf("the store in %s cannot get the mount option flushoncommit (%v), so a takeover "+
+			"can empty files: mount it with that option, and restart waypoint-machine", s.cfg.Dir, s.flushError)
 	}
 	return usage
 }

@@ -24,6 +24,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/hashicorp/go-hclog"
 )
@@ -41,6 +42,11 @@ type Config struct {
 	// Limit is the size in bytes up to which File grows for files. With 0, only the host's disk limits it.
 	Limit  uint64
 	Logger hclog.Logger
+
+	// OnHang may be nil. During Open and Run, it is called when the store begins and ceases to hang. It must not block.
+	OnHang func(isHung bool)
+	// HangLimit is how long the store's disks may do nothing while a write waits. With 0, it is 30 seconds.
+	HangLimit time.Duration
 }
 
 func (c Config) volumes() string { return filepath.Join(c.Dir, "volumes") }
@@ -58,6 +64,10 @@ type Store struct {
 	flushesOne bool
 	// openedIn is the last transaction before the store was opened.
 	openedIn uint64
+	// flushError says why the file system could not get the option flushoncommit.
+	flushError error
+
+	watchdog watchdog
 
 	deleted chan struct{} // has a value if the kernel's cleaner has new work
 
@@ -81,8 +91,12 @@ func Open(ctx context.Context, cfg Config) (*Store, error) {
 	if cfg.Logger == nil {
 		cfg.Logger = hclog.NewNullLogger()
 	}
+	if cfg.OnHang == nil {
+		cfg.OnHang = func(bool) {}
+	}
 	s := &Store{cfg: cfg, deleted: make(chan struct{}, 1)}
-	if err := s.open(ctx); err != nil {
+	s.watchdog.alarm = make(chan struct{}, 1)
+	if err := s.supervise(ctx, func() error { return s.open(ctx) }); err != nil {
 		return nil, errors.Join(fmt.Errorf("open the store in %s: %w", cfg.Dir, err), s.Close())
 	}
 	return s, nil
@@ -111,11 +125,19 @@ func (s *Store) open(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
+	disks, err := disksOf(s.top)
+	if err != nil {
+		return err
+	}
+	s.watchdog.disks.Store(&disks)
 	s.grow()
 	if err := s.removeUnfinished(); err != nil {
 		return err
 	}
 	s.flushesOne = s.canFlushOne()
+	if !isReadOnly(s.top) {
+		s.flushError = flushOnCommit(s.cfg)
+	}
 	s.openedIn, err = commit(s.top)
 	return err
 }

@@ -29,12 +29,16 @@ const (
 const (
 	cmdSubvolume    = 1
 	cmdSnapshot     = 2
+	cmdMakeFile     = 3
 	cmdRename       = 9
+	cmdLink         = 10
 	cmdUnlink       = 11
 	cmdSetXattr     = 13
 	cmdRemoveXattr  = 14
 	cmdWrite        = 15
 	cmdClone        = 16
+	cmdChmod        = 18
+	cmdChown        = 19
 	cmdEnd          = 21
 	cmdUpdateExtent = 22
 	cmdFallocate    = 23
@@ -44,12 +48,16 @@ const (
 const (
 	attrUUID          = 1
 	attrSize          = 4
+	attrMode          = 5
 	attrXattrName     = 13
+	attrXattrData     = 14
 	attrPath          = 15
 	attrPathTo        = 16
+	attrPathLink      = 17
 	attrOffset        = 18
 	attrData          = 19
 	attrCloneUUID     = 20
+	attrCloneSize     = 24
 	attrFallocateMode = 25
 )
 

@@ -44,6 +44,7 @@ func (s subvolume) identity() uuid {
 type inode struct {
 	number      uint64
 	allocated   uint64 // bytes, before compression
+	permissions uint32 // as for chmod
 	hasLinks    bool
 	isSubvolume bool
 }
@@ -83,6 +84,7 @@ func (s *Store) snapshot(from, to string, readOnly bool) error {
 
 // remove removes a subvolume or a directory with all that is in it. It may be missing.
 func (s *Store) remove(path string) error {
+	defer s.watchdog.begin()()
 	defer s.noteDeletion()
 	parent, err := os.OpenRoot(filepath.Dir(path))
 	if errors.Is(err, fs.ErrNotExist) {

@@ -25,13 +25,13 @@ func UntilNextLook() time.Duration {
 	return time.Second - time.Duration(clock.Now().Nanosecond())
 }
 
-// Run grows the image ahead of need, and has the kernel free deleted snapshots. It returns when ctx ends, and the
-// store stays mounted.
+// Run grows the image ahead of need, has the kernel free deleted snapshots, and notices when the store hangs. It returns
+// when ctx ends, and the store stays mounted.
 func (s *Store) Run(ctx context.Context) error {
 	if s.image == nil {
-		return s.keepCleaning(ctx)
+		return task.Run(ctx, s.keepCleaning, s.keepProbing)
 	}
-	return task.Run(ctx, s.keepGrowing, s.keepCleaning)
+	return task.Run(ctx, s.keepGrowing, s.keepCleaning, s.keepProbing)
 }
 
 // keepGrowing looks at the store's room often while something writes to it, and seldom otherwise.

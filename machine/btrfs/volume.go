@@ -90,6 +90,7 @@ func (s *Store) askToCompress(dir string) {
 
 // Live returns the generation of the writable subvolume, or 0 if there is none.
 func (v *Volume) Live() (generation uint64, err error) {
+	defer v.store.watchdog.begin()()
 	if err := v.check(); err != nil {
 		return 0, err
 	}
@@ -105,6 +106,7 @@ func (v *Volume) Live() (generation uint64, err error) {
 // MakeLive makes the writable subvolume from the snapshot base, or an empty one if base is empty, and returns when it
 // is durable. It keeps a subvolume that the generation has already. That of another generation is errs.Conflict.
 func (v *Volume) MakeLive(generation uint64, base string) error {
+	defer v.store.watchdog.begin()()
 	live, err := v.Live()
 	switch {
 	case err != nil:
@@ -127,6 +129,7 @@ func (v *Volume) MakeLive(generation uint64, base string) error {
 // Fork makes the first writable subvolume of a volume from the LivePath or a SnapshotPath of another volume, and returns
 // when it is durable. The two share their blocks, but either can be changed or removed without the other.
 func Fork(origin string, v *Volume, generation uint64) error {
+	defer v.store.watchdog.begin()()
 	if err := cmp.Or(v.check(), checkNotNested(origin)); err != nil {
 		return err
 	}
@@ -157,6 +160,7 @@ func (v *Volume) makeEmpty(generation uint64) (err error) {
 }
 
 func (s *Store) commit() error {
+	defer s.watchdog.begin()()
 	_, err := commit(s.top)
 	return err
 }
@@ -164,6 +168,7 @@ func (s *Store) commit() error {
 // Snapshot makes a read-only snapshot of the writable subvolume, and returns when it is durable. It has all that was
 // written before the call, synced or not. Of later writes, it has what a power cut at one instant could leave.
 func (v *Volume) Snapshot(generation uint64, name string) error {
+	defer v.store.watchdog.begin()()
 	if err := v.check(name); err != nil {
 		return err
 	}
@@ -190,6 +195,7 @@ func checkNotNested(live string) error {
 
 // Snapshots returns the names of the snapshots, sorted. Each is complete and durable.
 func (v *Volume) Snapshots() ([]string, error) {
+	defer v.store.watchdog.begin()()
 	if err := v.check(); err != nil {
 		return nil, err
 	}
@@ -211,6 +217,7 @@ func (v *Volume) Delete(names ...string) error {
 
 // SetAside turns the writable subvolume into a read-only Aside. It does nothing if the generation has none.
 func (v *Volume) SetAside(generation uint64) error {
+	defer v.store.watchdog.begin()()
 	live, err := v.Live()
 	if err != nil || live != generation || live == 0 {
 		return err

@@ -1,0 +1,112 @@
+package btrfs
+
+import (
+	"cmp"
+	"context"
+	"encoding/binary"
+	"fmt"
+	"io/fs"
+	"os"
+	"syscall"
+)
+
+// amender passes on the kernel's stream for a snapshot, with corrections that it reads from that snapshot.
+type amender struct {
+	root          *os.Root // the snapshot
+	parent        uint64   // the ID of the parent, or 0
+	withoutClones bool
+	out           *holeWriter
+
+	// moves has the commands of the whole stream that take a path away. It is nil until a file has to be found.
+	moves   *moves
+	passed  moveCounter
+	chowned string // the path of the last command, if that has changed an owner
+}
+
+func (a *amender) pass(ctx context.Context, c command) error {
+	if hasLongPath(c) {
+		return syscall.ENAMETOOLONG
+	}
+	// A change of the owner clears the setuid and setgid bits, but the kernel sends a mode only if that has changed.
+	if a.chowned != "" && c.kind != cmdChmod {
+		if err := a.restoreMode(ctx, a.chowned); err != nil {
+			return err
+		}
+	}
+	a.chowned = ""
+	a.passed.count(c)
+	switch {
+	case c.kind == cmdChown && a.parent != 0:
+		a.chowned = c.text(attrPath)
+	case c.kind == cmdClone && a.withoutClones:
+		return a.replaceClone(ctx, c)
+	}
+	return a.out.write(c)
+}
+
+func (a *amender) restoreMode(ctx context.Context, path string) error {
+	name, err := a.find(ctx, path)
+	if err != nil {
+		return err
+	}
+	info, err := a.root.Lstat(name)
+	if err != nil || info.Mode()&(fs.ModeSetuid|fs.ModeSetgid) == 0 {
+		return err
+	}
+	mode := binary.LittleEndian.AppendUint64(nil, uint64(inodeOf(info).permissions))
+	return a.out.write(command{cmdChmod, []attribute{{attrPath, []byte(path)}, {attrMode, mode}}})
+}
+
+// replaceClone writes the data that a command would take from another file.
+func (a *amender) replaceClone(ctx context.Context, c command) error {
+	name, err := a.find(ctx, c.text(attrPath))
+	if err != nil {
+		return err
+	}
+	extent := c.with(attrSize, c.get(attrCloneSize))
+	buffer := make([]byte, maxData)
+	return inRoot(a.root, name, func(file *os.File) error { return fillExtent(ctx, extent, file, buffer, a.out) })
+}
+
+// find returns where the snapshot has the file that has a path at this point of the stream.
+func (a *amender) find(ctx context.Context, path string) (string, error) {
+	if a.moves == nil {
+		var commands []command
+		var counter moveCounter
+		err := kernelStream(ctx, a.root.Name(), a.parent, false, func(c command) error {
+			if counter.count(c) {
+				commands = append(commands, c.clone())
+			}
+			return nil
+		})
+		if err != nil {
+			return "", err
+		}
+		a.moves = newMoves(commands)
+	}
+	name, isKept := a.moves.follow(path, a.passed.total-1)
+	if !isKept {
+		return "", errNeedsAllFiles(fmt.Errorf("the file %q loses its path", path))
+	}
+	return cmp.Or(name, "."), nil
+}
+
+// moveCounter counts the commands that take a path away. It leaves out the rename that gives a new file its first
+// name, so that a million new files take no memory.
+type moveCounter struct {
+	total int
+	made  string // the path of the last command, if that has made a regular file
+}
+
+// count reports whether the next command of a stream counts.
+func (m *moveCounter) count(c command) bool {
+	counts := c.kind == cmdUnlink || c.kind == cmdRename && c.text(attrPath) != m.made
+	if counts {
+		m.total++
+	}
+	m.made = ""
+	if c.kind == cmdMakeFile {
+		m.made = c.text(attrPath)
+	}
+	return counts
+}
