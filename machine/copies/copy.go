@@ -34,7 +34,11 @@ func (h *holder) copy(ctx context.Context, files *btrfs.Volume, v *copiespb.Volu
 	if err != nil {
 		return err
 	}
-	h.resetReport(&copiespb.Holding{Generation: r.generation, Round: r.offer(stored).proto()})
+	first := &copiespb.Holding{Generation: r.generation, Round: r.offer(stored).proto()}
+	if r.isHandover {
+		first.Earlier = stored.before(r.offer(stored)).proto()
+	}
+	h.resetReport(first)
 	self := h.keeper.cluster.get().self
 	switch {
 	case stored.newest().generation > r.generation:
@@ -116,6 +120,9 @@ func (r *receiver) receive(ctx context.Context, first *linkpb.Piece, stream link
 	}
 	// Old rounds go first, or a full store would never get room again.
 	keep := roundsOf(header.GetKeep()).with(stored.newest(), parent, arriving)
+	if !r.keeper.own.get().store.Usage().IsTight() {
+		keep = keep.with(stored.before(stored.with(arriving).newest())...)
+	}
 	if surplus := stored.without(keep); len(surplus) > 0 && !r.role.isHandover {
 		r.warn(ctx, "failed to delete old rounds", r.files.Delete(surplus.names()...))
 	}
@@ -149,8 +156,9 @@ func (h *holder) handOver(ctx context.Context, files *btrfs.Volume, v *copiespb.
 	for _, machine := range otherHolders(v, r.sender) {
 		group.Go(machine, func(ctx context.Context) error {
 			pause := backoff.New(retryPause/5, maxRetryPause)
+			var refused refusals
 			for {
-				err := sendAll(ctx, h.remote(machine, r.generation), files, stored, wanted)
+				err := sendAll(ctx, h.remote(machine, r.generation), files, stored, wanted, &refused)
 				if err == nil {
 					return nil
 				}
@@ -169,11 +177,12 @@ func (h *holder) handOver(ctx context.Context, files *btrfs.Volume, v *copiespb.
 }
 
 // sendAll sends those of the wanted rounds that a copy lacks, in their order.
-func sendAll(ctx context.Context, to remote, files *btrfs.Volume, stored rounds, wanted []round) error {
+func sendAll(ctx context.Context, to remote, files *btrfs.Volume, stored rounds, wanted []round, n *refusals) error {
 	has, err := to.rounds(ctx)
 	for _, r := range wanted {
 		if err == nil && !has.has(r) {
-			has, err = to.send(ctx, files, transfer{round: r, parent: stored.shared(has).newest()})
+			has, err = to.send(ctx, files, n.adapt(transfer{round: r, parent: stored.shared(has).newest()}))
+			n.note(err)
 		}
 	}
 	return err

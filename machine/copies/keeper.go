@@ -63,6 +63,10 @@ type Keeper struct {
 
 	opening sync.Mutex // held while the store is opened
 	own     shared[own]
+	isHung  shared[bool]
+
+	measuring sync.Mutex                   // held while the store is measured
+	facts     shared[*copiespb.StoreFacts] // the last measurement; a value is never changed
 }
 
 // own is what a keeper has got hold of on its machine.
@@ -77,7 +81,9 @@ type own struct {
 func New(cfg Config) *Keeper {
 	k := &Keeper{cfg: cfg, paths: paths(cfg.Links)}
 	k.pool = link.NewPool(func() *tls.Certificate { return k.own.get().certificate })
+	k.cfg.Store.OnHang = k.isHung.set
 	k.loadCertificate()
+	k.facts.set(k.measureStore())
 	return k
 }
 
@@ -96,8 +102,8 @@ func (k *Keeper) Run(ctx context.Context) error {
 	return err
 }
 
-// Facts returns what the cluster should know of the machine's store.
-func (k *Keeper) Facts() *copiespb.StoreFacts {
+// measureStore may wait for the store's disk.
+func (k *Keeper) measureStore() *copiespb.StoreFacts {
 	o := k.own.get()
 	facts := &copiespb.StoreFacts{Problem: describe(errors.Join(o.linkError, o.storeError))}
 	if o.certificate != nil {

@@ -48,7 +48,10 @@ func (h *holder) resetReport(first *copiespb.Holding) {
 			first.FilledPass = recorded.GetFilledPass()
 		}
 	}
-	h.holding.set(first)
+	h.holding.update(func(holding **copiespb.Holding) {
+		first.Hung = (*holding).GetHung()
+		*holding = first
+	})
 }
 
 // sendReports sends each new report, and repeats one that the cluster does not have.
@@ -86,6 +89,7 @@ func (h *holder) sendReports(ctx context.Context) error {
 // agrees reports whether two reports are equal in all that the cluster's decisions depend on.
 func agrees(a, b *copiespb.Holding) bool {
 	return a.GetGeneration() == b.GetGeneration() && a.GetRound().Compare(b.GetRound()) == 0 &&
+		a.GetHung() == b.GetHung() &&
 		a.GetWriting() == b.GetWriting() && a.GetBroken() == b.GetBroken() && a.GetDeleted() == b.GetDeleted()
 }
 

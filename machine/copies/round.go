@@ -117,6 +117,14 @@ func (s rounds) newestIn(generation uint64) round {
 	return slices.DeleteFunc(slices.Clone(s), func(r round) bool { return r.generation != generation }).newest()
 }
 
+// before returns the last few rounds of a round's generation that are older than it. A round can catch a file while an
+// app overwrites it, and these then have what the file was before.
+func (s rounds) before(r round) rounds {
+	isOther := func(other round) bool { return other.generation != r.generation || other.sequence >= r.sequence }
+	older := slices.DeleteFunc(slices.Clone(s), isOther)
+	return older[max(0, len(older)-copiespb.EarlierRounds):]
+}
+
 // next returns the name for a round that is taken now, in a generation.
 func (s rounds) next(generation uint64, now time.Time) round {
 	return round{generation: generation, sequence: max(uint64(now.UnixMicro()), s.newestIn(generation).sequence+1)}

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"waypoint/errs"
 	"waypoint/internal/backoff"
 	"waypoint/internal/task"
 )
@@ -14,8 +13,6 @@ import (
 const (
 	// recheckInterval is how often an idle copy is asked whether it still has its rounds.
 	recheckInterval = time.Minute
-	// maxRefusals is how often a copy may fail to apply differences before it gets all files again.
-	maxRefusals = 5
 	// maxRetryPause is the longest pause between two attempts to reach a copy.
 	maxRetryPause = 2 * time.Second
 )
@@ -34,7 +31,8 @@ func (w *writer) runSenders(ctx context.Context) error {
 				delete(stops, machine)
 			}
 		}
-		w.note(func(l *ledger) { l.setCopies(machines, wish.isDown, time.Now()) })
+		isDown := func(machine string) bool { return wish.isDown(machine) || wish.volumes[w.id].Hangs(machine) }
+		w.note(func(l *ledger) { l.setCopies(machines, isDown, time.Now()) })
 		for _, machine := range machines {
 			if stops[machine] == nil {
 				s := &sender{writer: w, copy: w.remote(machine, w.generation)}
@@ -80,7 +78,7 @@ type sender struct {
 	writer     *writer
 	copy       remote
 	answeredAt time.Time // when the copy last said what it has; zero after a failure
-	refusals   int       // rounds in a row that have arrived, and that the copy could not apply
+	refusals   refusals
 }
 
 func (s *sender) run(ctx context.Context) {
@@ -167,16 +165,9 @@ func (s *sender) ask(ctx context.Context) error {
 func (s *sender) send(ctx context.Context, r round) error {
 	t, release := s.writer.history.plan(s.copy.machine, r)
 	defer release()
-	if s.refusals >= maxRefusals {
-		s.refusals = 0
-		t.parent = round{} // The copy's own parent may be damaged.
-	}
-	has, err := s.copy.send(ctx, s.writer.files, t)
-	if errs.Is(err, errs.Invalid) {
-		s.refusals++
-	}
+	has, err := s.copy.send(ctx, s.writer.files, s.refusals.adapt(t))
+	s.refusals.note(err)
 	if err == nil {
-		s.refusals = 0
 		s.learn(has)
 	}
 	return err

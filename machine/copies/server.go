@@ -85,6 +85,9 @@ func (s server) receiver(ctx context.Context, ref *linkpb.Ref) (*receiver, error
 	if caller == "" {
 		return nil, errs.New(errs.PermissionDenied, "only machines may send rounds")
 	}
+	if s.keeper.isHung.get() {
+		return nil, errs.New(errs.Unavailable, "%w", s.keeper.errHung())
+	}
 	ctx, cancel := context.WithTimeout(ctx, callTimeout/2)
 	defer cancel()
 	var r *receiver

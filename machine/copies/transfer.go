@@ -21,6 +21,36 @@ type transfer struct {
 	round  round
 	parent round  // both sides have it; without one, all files are sent
 	keep   rounds // the copy deletes all other old rounds
+
+	withoutClones bool
+}
+
+// maxRefusals is how often a copy may fail to apply differences before it gets all files again.
+const maxRefusals = 5
+
+// refusals counts the transfers in a row that a copy could not apply, and chooses the form of the next one.
+type refusals int
+
+// adapt first gives up the clones of a transfer, which costs little. Then it gives up the parent, which may be damaged
+// in the copy, and at last both.
+func (n *refusals) adapt(t transfer) transfer {
+	t.withoutClones = *n != 0 && *n != maxRefusals
+	if *n >= maxRefusals {
+		t.parent = round{}
+	}
+	return t
+}
+
+// note takes the result of a transfer.
+func (n *refusals) note(err error) {
+	// The copy may have room for the round in another form.
+	isTooLarge := *n > 0 && errs.Is(err, errs.Exhausted)
+	switch {
+	case err == nil:
+		*n = 0
+	case errs.Is(err, errs.Invalid) || isTooLarge:
+		*n = (*n + 1) % (maxRefusals + 2)
+	}
 }
 
 // remote is the copy of a volume on another machine, as a sender of one generation reaches it.
@@ -59,7 +89,11 @@ func (r remote) send(ctx context.Context, files *btrfs.Volume, t transfer) (roun
 		header: &linkpb.Header{Volume: r.ref, Round: t.round.proto(), Parent: t.parent.proto(), Keep: t.keep.proto()},
 	}
 	buffer := bufio.NewWriterSize(pieces, pieceSize)
-	err = files.Send(ctx, t.round.name(), t.parent.name(), buffer)
+	send := files.Send
+	if t.withoutClones {
+		send = files.SendWithoutClones
+	}
+	err = send(ctx, t.round.name(), t.parent.name(), buffer)
 	if err == nil {
 		err = buffer.Flush()
 	}

@@ -228,6 +228,10 @@ func (w *writer) keepConfirmers(ctx context.Context) error {
 
 // propose asks the cluster to record a set of confirmers, once these have all confirmed writes.
 func (w *writer) propose(ctx context.Context, set []string) {
+	if len(set) == 0 && len(w.ledger.get().confirmers) > 0 {
+		// The copies are late too if this store hangs. The call then waits, and they can take over.
+		_ = w.keeper.own.get().store.Probe()
+	}
 	if len(set) == 0 && !w.canTakeRounds() {
 		_ = task.Sleep(ctx, pollInterval) // The fault is the writer's own, and the copies may have to take over.
 		return

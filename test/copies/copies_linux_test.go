@@ -161,7 +161,7 @@ func TestOldRoundsAndRemovedVolumesAreDeleted(t *testing.T) {
 		c.post(fmt.Sprint(i))
 	}
 	for _, m := range c.machines {
-		hasFew := func(*copiespb.Volume) bool { return len(m.rounds()) > 0 && len(m.rounds()) <= 5 }
+		hasFew := func(*copiespb.Volume) bool { return len(m.rounds()) > 0 && len(m.rounds()) <= 5+copiespb.EarlierRounds }
 		c.await("few rounds on "+m.name, hasFew)
 	}
 	c.do(func(handover.World) { c.volume.Removed = true })
