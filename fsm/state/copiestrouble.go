@@ -96,6 +96,8 @@ func (tx *Tx) stopped(v *copiespb.Volume, world handover.World) []Trouble {
 		if v.Holder(writer) == nil {
 			trouble.Text = "its writer " + writer + " was removed"
 			trouble.Next = force
+		} else if v.Hangs(writer) {
+			trouble.Text = "the store of its writer " + writer + " hangs"
 		} else if !world.Down(v, writer) {
 			trouble.Text = fmt.Sprintf("its writer %s cannot write%s", writer, problemOf(v, writer))
 		}

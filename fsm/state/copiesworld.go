@@ -14,6 +14,7 @@ import (
 // CopiesWorld returns what the decisions about the volumes with copies of a workspace depend on.
 func (tx *Tx) CopiesWorld(project, workspace string, now time.Time) handover.World {
 	world := handover.World{Now: now, Mounted: map[string]bool{}, TiedBy: map[string]string{}}
+	world.BeforeVersion6 = tx.Meta().NodeVersion < 6
 	world.Placement = map[string][]string{}
 	world.SplitsGroups = tx.Meta().NodeVersion >= 6
 	holds, writes := map[string]int{}, map[string]int{}
@@ -141,5 +142,6 @@ func isChanging(v *copiespb.Volume) bool { return v.GetPhase() != copiespb.Volum
 func (tx *Tx) IsInUse(v *copiespb.Volume) bool {
 	writer := tx.Machine(v.GetWriter())
 	isUp := writer != nil && writer.GetDownSince() == nil && v.Holder(v.GetWriter()) != nil
-	return isUp && !isChanging(v) && !handover.Broken(v)
+	hangs := tx.Meta().NodeVersion >= 6 && v.Hangs(v.GetWriter())
+	return isUp && !hangs && !isChanging(v) && !handover.Broken(v)
 }

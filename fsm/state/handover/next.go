@@ -81,6 +81,9 @@ func (w World) chooseRound(v *copiespb.Volume) {
 	if reason == forRestore {
 		restoreRound(v)
 	}
+	if source != v.GetWriter() && reason != forRecovery && !w.BeforeVersion6 {
+		keepEarlierRounds(v, Current(v, source).GetEarlier())
+	}
 	// Only a writer that has stopped in an orderly way has all unconfirmed writes in its last round.
 	if reason != forMove {
 		v.WholeSince = v.GetGeneration()

@@ -112,7 +112,7 @@ func (w World) mayWrite(group []*copiespb.Volume, name string) bool {
 	m := w.machine(name)
 	excludes := func(v *copiespb.Volume) bool {
 		return isNameTaken(v, name) || v.Holder(name).GetLeaving() || slices.Contains(v.GetDeposed(), name) ||
-			Current(v, name).GetBroken()
+			Current(v, name).GetBroken() || w.hangs(v, name)
 	}
 	return m.Storable && !m.Down && m.Traits.Matches(w.rules(group)) && !slices.ContainsFunc(group, excludes)
 }

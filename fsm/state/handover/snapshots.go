@@ -1,9 +1,13 @@
 package handover
 
 import (
+	"fmt"
 	"slices"
 
+	"google.golang.org/protobuf/types/known/timestamppb"
+
 	"waypoint/api/copiespb"
+	"waypoint/internal/ids"
 )
 
 const (
@@ -13,6 +17,8 @@ const (
 	restoreSnapshots = 2
 	// keptSnapshots bounds both kinds together, because an app leaves its snapshots behind when it is renamed.
 	keptSnapshots = 48
+	// takeoverSnapshots is how many rounds from before takeovers a volume keeps beside those.
+	takeoverSnapshots = 2 * copiespb.EarlierRounds
 )
 
 // FindSnapshot returns the snapshot of a volume that has the ID, or nil.
@@ -31,7 +37,7 @@ func pruneSnapshots(v *copiespb.Volume) {
 		return
 	}
 	var kept []*copiespb.Snapshot
-	var restores, total int
+	var restores, takeovers, total int
 	byApp := map[string]int{}
 	for _, s := range slices.Backward(v.GetSnapshots()) {
 		keep := true
@@ -40,6 +46,9 @@ func pruneSnapshots(v *copiespb.Volume) {
 		case s.GetKind() == copiespb.Snapshot_KIND_RESTORE:
 			restores++
 			keep = restores <= restoreSnapshots
+		case s.GetKind() == copiespb.Snapshot_KIND_TAKEOVER:
+			takeovers++
+			keep = takeovers <= takeoverSnapshots
 		default:
 			byApp[s.GetApp()]++
 			keep = byApp[s.GetApp()] <= deploymentSnapshots && total < keptSnapshots-restoreSnapshots
@@ -53,6 +62,30 @@ func pruneSnapshots(v *copiespb.Volume) {
 	}
 	slices.Reverse(kept)
 	v.Snapshots = kept
+}
+
+// keepEarlierRounds makes snapshots of the rounds before that of a takeover. No app has stopped for the takeover's
+// round, so it can have a file that was being overwritten.
+func keepEarlierRounds(v *copiespb.Volume, earlier []*copiespb.Round) {
+	for _, round := range earlier {
+		isKept := func(s *copiespb.Snapshot) bool {
+			return s.GetRound().Compare(round) == 0 && s.GetKind() != copiespb.Snapshot_KIND_BACKUP
+		}
+		takenAt := timestamppb.New(round.Time())
+		if !takenAt.IsValid() || slices.ContainsFunc(v.GetSnapshots(), isKept) {
+			continue
+		}
+		at := slices.IndexFunc(v.GetSnapshots(), func(s *copiespb.Snapshot) bool { return s.GetRound().Compare(round) > 0 })
+		if at < 0 {
+			at = len(v.GetSnapshots())
+		}
+		v.Snapshots = slices.Insert(v.Snapshots, at, &copiespb.Snapshot{
+			Id:        ids.Derive(fmt.Sprintf("%s/%d", v.GetId(), round.GetGeneration()), int(round.GetSequence())),
+			Kind:      copiespb.Snapshot_KIND_TAKEOVER,
+			Round:     round,
+			CreatedAt: takenAt,
+		})
+	}
 }
 
 // awaitsLastRound reports whether a snapshot is the one that gets the writer's last round before a restore.

@@ -36,6 +36,9 @@ const (
 // World is what the decisions depend on besides the volumes.
 type World struct {
 	Now time.Time
+	// BeforeVersion6 is true until version 6 of the node protocol is active. Until then, all decisions must be those of
+	// release 0.3.
+	BeforeVersion6 bool
 	// Machines are the registered machines, sorted by name.
 	Machines []Machine
 	// Mounted has the IDs of the volumes that a deployment mounts.
@@ -75,13 +78,15 @@ func (w World) machine(name string) Machine {
 // Down reports whether a machine cannot answer for a volume. A machine that is no holder never can, even if it has the
 // name of a removed holder.
 func (w World) Down(v *copiespb.Volume, name string) bool {
-	return v.Holder(name) == nil || w.machine(name).Down
+	return v.Holder(name) == nil || w.machine(name).Down || w.hangs(v, name)
 }
 
 // Lost reports whether nobody waits any longer for a machine to answer for a volume.
 func (w World) Lost(v *copiespb.Volume, name string) bool {
-	return v.Holder(name) == nil || w.machine(name).Lost
+	return v.Holder(name) == nil || w.machine(name).Lost || w.hangs(v, name)
 }
+
+func (w World) hangs(v *copiespb.Volume, name string) bool { return !w.BeforeVersion6 && v.Hangs(name) }
 
 func (w World) now() *timestamppb.Timestamp { return timestamppb.New(w.Now) }
 
