@@ -159,7 +159,8 @@ type Runner struct {
 	AttachedAt    *timestamppb.Timestamp `protobuf:"bytes,13,opt,name=attached_at,json=attachedAt,proto3" json:"attached_at,omitempty"`
 	ChangedAt     *timestamppb.Timestamp `protobuf:"bytes,14,opt,name=changed_at,json=changedAt,proto3" json:"changed_at,omitempty"`
 	SwarmRole     SwarmRole              `protobuf:"varint,15,opt,name=swarm_role,json=swarmRole,proto3,enum=waypoint.runner.SwarmRole" json:"swarm_role,omitempty"`
-	Ca            string                 `protobuf:"bytes,16,opt,name=ca,proto3" json:"ca,omitempty"` // fingerprint of the certificate authority that it pins; empty: not known
+	Ca            string                 `protobuf:"bytes,16,opt,name=ca,proto3" json:"ca,omitempty"`             // fingerprint of the certificate authority that it pins; empty: not known
+	Services      *ServiceReport         `protobuf:"bytes,17,opt,name=services,proto3" json:"services,omitempty"` // unset: it leaves its engine alone, or does not say; since node version 6
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -306,6 +307,129 @@ func (x *Runner) GetCa() string {
 	return ""
 }
 
+func (x *Runner) GetServices() *ServiceReport {
+	if x != nil {
+		return x.Services
+	}
+	return nil
+}
+
+// ServiceReport says what would keep the services of the swarm from starting. A database counts as a deployment.
+type ServiceReport struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// complete is true if the runner has listed the services, which only a manager can, and missing_images has room for all.
+	Complete bool `protobuf:"varint,1,opt,name=complete,proto3" json:"complete,omitempty"`
+	// missing_images are the sorted IDs of the deployments with an image that the runner's registry lacks.
+	MissingImages []string        `protobuf:"bytes,2,rep,name=missing_images,json=missingImages,proto3" json:"missing_images,omitempty"`
+	FixedServers  []*FixedServers `protobuf:"bytes,3,rep,name=fixed_servers,json=fixedServers,proto3" json:"fixed_servers,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ServiceReport) Reset() {
+	*x = ServiceReport{}
+	mi := &file_api_runnerpb_runner_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ServiceReport) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ServiceReport) ProtoMessage() {}
+
+func (x *ServiceReport) ProtoReflect() protoreflect.Message {
+	mi := &file_api_runnerpb_runner_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ServiceReport.ProtoReflect.Descriptor instead.
+func (*ServiceReport) Descriptor() ([]byte, []int) {
+	return file_api_runnerpb_runner_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *ServiceReport) GetComplete() bool {
+	if x != nil {
+		return x.Complete
+	}
+	return false
+}
+
+func (x *ServiceReport) GetMissingImages() []string {
+	if x != nil {
+		return x.MissingImages
+	}
+	return nil
+}
+
+func (x *ServiceReport) GetFixedServers() []*FixedServers {
+	if x != nil {
+		return x.FixedServers
+	}
+	return nil
+}
+
+// FixedServers describes a service from before release 0.4, whose new instances know only the servers that it names.
+type FixedServers struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	DeploymentId  string                 `protobuf:"bytes,1,opt,name=deployment_id,json=deploymentId,proto3" json:"deployment_id,omitempty"`
+	ServerAddrs   []string               `protobuf:"bytes,2,rep,name=server_addrs,json=serverAddrs,proto3" json:"server_addrs,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FixedServers) Reset() {
+	*x = FixedServers{}
+	mi := &file_api_runnerpb_runner_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FixedServers) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FixedServers) ProtoMessage() {}
+
+func (x *FixedServers) ProtoReflect() protoreflect.Message {
+	mi := &file_api_runnerpb_runner_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FixedServers.ProtoReflect.Descriptor instead.
+func (*FixedServers) Descriptor() ([]byte, []int) {
+	return file_api_runnerpb_runner_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *FixedServers) GetDeploymentId() string {
+	if x != nil {
+		return x.DeploymentId
+	}
+	return ""
+}
+
+func (x *FixedServers) GetServerAddrs() []string {
+	if x != nil {
+		return x.ServerAddrs
+	}
+	return nil
+}
+
 // Swarm is the Docker swarm of the cluster's machines.
 type Swarm struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -319,7 +443,7 @@ type Swarm struct {
 
 func (x *Swarm) Reset() {
 	*x = Swarm{}
-	mi := &file_api_runnerpb_runner_proto_msgTypes[1]
+	mi := &file_api_runnerpb_runner_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -331,7 +455,7 @@ func (x *Swarm) String() string {
 func (*Swarm) ProtoMessage() {}
 
 func (x *Swarm) ProtoReflect() protoreflect.Message {
-	mi := &file_api_runnerpb_runner_proto_msgTypes[1]
+	mi := &file_api_runnerpb_runner_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -344,7 +468,7 @@ func (x *Swarm) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Swarm.ProtoReflect.Descriptor instead.
 func (*Swarm) Descriptor() ([]byte, []int) {
-	return file_api_runnerpb_runner_proto_rawDescGZIP(), []int{1}
+	return file_api_runnerpb_runner_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *Swarm) GetId() string {
@@ -384,7 +508,7 @@ type GetSwarmRequest struct {
 
 func (x *GetSwarmRequest) Reset() {
 	*x = GetSwarmRequest{}
-	mi := &file_api_runnerpb_runner_proto_msgTypes[2]
+	mi := &file_api_runnerpb_runner_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -396,7 +520,7 @@ func (x *GetSwarmRequest) String() string {
 func (*GetSwarmRequest) ProtoMessage() {}
 
 func (x *GetSwarmRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_runnerpb_runner_proto_msgTypes[2]
+	mi := &file_api_runnerpb_runner_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -409,7 +533,7 @@ func (x *GetSwarmRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSwarmRequest.ProtoReflect.Descriptor instead.
 func (*GetSwarmRequest) Descriptor() ([]byte, []int) {
-	return file_api_runnerpb_runner_proto_rawDescGZIP(), []int{2}
+	return file_api_runnerpb_runner_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *GetSwarmRequest) GetFence() *deploymentpb.Fence {
@@ -421,17 +545,18 @@ func (x *GetSwarmRequest) GetFence() *deploymentpb.Fence {
 
 type GetSwarmResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Swarm         *Swarm                 `protobuf:"bytes,1,opt,name=swarm,proto3" json:"swarm,omitempty"`       // unset: there is none yet
-	Servers       uint32                 `protobuf:"varint,2,opt,name=servers,proto3" json:"servers,omitempty"`  // members of the cluster
-	Managers      []string               `protobuf:"bytes,3,rep,name=managers,proto3" json:"managers,omitempty"` // hosts of the connected runners whose engines manage the swarm
-	Labels        []*machinepb.Labels    `protobuf:"bytes,4,rep,name=labels,proto3" json:"labels,omitempty"`     // of the machines that have some
+	Swarm         *Swarm                 `protobuf:"bytes,1,opt,name=swarm,proto3" json:"swarm,omitempty"`                                // unset: there is none yet
+	Servers       uint32                 `protobuf:"varint,2,opt,name=servers,proto3" json:"servers,omitempty"`                           // members of the cluster
+	Managers      []string               `protobuf:"bytes,3,rep,name=managers,proto3" json:"managers,omitempty"`                          // hosts of the connected runners whose engines manage the swarm
+	Labels        []*machinepb.Labels    `protobuf:"bytes,4,rep,name=labels,proto3" json:"labels,omitempty"`                              // of the machines that have some
+	ServerAddrs   []string               `protobuf:"bytes,5,rep,name=server_addrs,json=serverAddrs,proto3" json:"server_addrs,omitempty"` // of all members, sorted; nodes before release 0.4 send none
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *GetSwarmResponse) Reset() {
 	*x = GetSwarmResponse{}
-	mi := &file_api_runnerpb_runner_proto_msgTypes[3]
+	mi := &file_api_runnerpb_runner_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -443,7 +568,7 @@ func (x *GetSwarmResponse) String() string {
 func (*GetSwarmResponse) ProtoMessage() {}
 
 func (x *GetSwarmResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_runnerpb_runner_proto_msgTypes[3]
+	mi := &file_api_runnerpb_runner_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -456,7 +581,7 @@ func (x *GetSwarmResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSwarmResponse.ProtoReflect.Descriptor instead.
 func (*GetSwarmResponse) Descriptor() ([]byte, []int) {
-	return file_api_runnerpb_runner_proto_rawDescGZIP(), []int{3}
+	return file_api_runnerpb_runner_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *GetSwarmResponse) GetSwarm() *Swarm {
@@ -487,6 +612,13 @@ func (x *GetSwarmResponse) GetLabels() []*machinepb.Labels {
 	return nil
 }
 
+func (x *GetSwarmResponse) GetServerAddrs() []string {
+	if x != nil {
+		return x.ServerAddrs
+	}
+	return nil
+}
+
 type SetSwarmRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Fence         *deploymentpb.Fence    `protobuf:"bytes,1,opt,name=fence,proto3" json:"fence,omitempty"` // of a swarm job that the caller's runner works on
@@ -497,7 +629,7 @@ type SetSwarmRequest struct {
 
 func (x *SetSwarmRequest) Reset() {
 	*x = SetSwarmRequest{}
-	mi := &file_api_runnerpb_runner_proto_msgTypes[4]
+	mi := &file_api_runnerpb_runner_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -509,7 +641,7 @@ func (x *SetSwarmRequest) String() string {
 func (*SetSwarmRequest) ProtoMessage() {}
 
 func (x *SetSwarmRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_runnerpb_runner_proto_msgTypes[4]
+	mi := &file_api_runnerpb_runner_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -522,7 +654,7 @@ func (x *SetSwarmRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetSwarmRequest.ProtoReflect.Descriptor instead.
 func (*SetSwarmRequest) Descriptor() ([]byte, []int) {
-	return file_api_runnerpb_runner_proto_rawDescGZIP(), []int{4}
+	return file_api_runnerpb_runner_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *SetSwarmRequest) GetFence() *deploymentpb.Fence {
@@ -547,7 +679,7 @@ type SetSwarmResponse struct {
 
 func (x *SetSwarmResponse) Reset() {
 	*x = SetSwarmResponse{}
-	mi := &file_api_runnerpb_runner_proto_msgTypes[5]
+	mi := &file_api_runnerpb_runner_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -559,7 +691,7 @@ func (x *SetSwarmResponse) String() string {
 func (*SetSwarmResponse) ProtoMessage() {}
 
 func (x *SetSwarmResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_runnerpb_runner_proto_msgTypes[5]
+	mi := &file_api_runnerpb_runner_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -572,7 +704,7 @@ func (x *SetSwarmResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetSwarmResponse.ProtoReflect.Descriptor instead.
 func (*SetSwarmResponse) Descriptor() ([]byte, []int) {
-	return file_api_runnerpb_runner_proto_rawDescGZIP(), []int{5}
+	return file_api_runnerpb_runner_proto_rawDescGZIP(), []int{7}
 }
 
 type ListRequest struct {
@@ -586,7 +718,7 @@ type ListRequest struct {
 
 func (x *ListRequest) Reset() {
 	*x = ListRequest{}
-	mi := &file_api_runnerpb_runner_proto_msgTypes[6]
+	mi := &file_api_runnerpb_runner_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -598,7 +730,7 @@ func (x *ListRequest) String() string {
 func (*ListRequest) ProtoMessage() {}
 
 func (x *ListRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_runnerpb_runner_proto_msgTypes[6]
+	mi := &file_api_runnerpb_runner_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -611,7 +743,7 @@ func (x *ListRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRequest.ProtoReflect.Descriptor instead.
 func (*ListRequest) Descriptor() ([]byte, []int) {
-	return file_api_runnerpb_runner_proto_rawDescGZIP(), []int{6}
+	return file_api_runnerpb_runner_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *ListRequest) GetAll() bool {
@@ -645,7 +777,7 @@ type ListResponse struct {
 
 func (x *ListResponse) Reset() {
 	*x = ListResponse{}
-	mi := &file_api_runnerpb_runner_proto_msgTypes[7]
+	mi := &file_api_runnerpb_runner_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -657,7 +789,7 @@ func (x *ListResponse) String() string {
 func (*ListResponse) ProtoMessage() {}
 
 func (x *ListResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_runnerpb_runner_proto_msgTypes[7]
+	mi := &file_api_runnerpb_runner_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -670,7 +802,7 @@ func (x *ListResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListResponse.ProtoReflect.Descriptor instead.
 func (*ListResponse) Descriptor() ([]byte, []int) {
-	return file_api_runnerpb_runner_proto_rawDescGZIP(), []int{7}
+	return file_api_runnerpb_runner_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *ListResponse) GetRunners() []*Runner {
@@ -707,7 +839,7 @@ type Up struct {
 
 func (x *Up) Reset() {
 	*x = Up{}
-	mi := &file_api_runnerpb_runner_proto_msgTypes[8]
+	mi := &file_api_runnerpb_runner_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -719,7 +851,7 @@ func (x *Up) String() string {
 func (*Up) ProtoMessage() {}
 
 func (x *Up) ProtoReflect() protoreflect.Message {
-	mi := &file_api_runnerpb_runner_proto_msgTypes[8]
+	mi := &file_api_runnerpb_runner_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -732,7 +864,7 @@ func (x *Up) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Up.ProtoReflect.Descriptor instead.
 func (*Up) Descriptor() ([]byte, []int) {
-	return file_api_runnerpb_runner_proto_rawDescGZIP(), []int{8}
+	return file_api_runnerpb_runner_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Up) GetKind() isUp_Kind {
@@ -876,7 +1008,7 @@ type Hello struct {
 
 func (x *Hello) Reset() {
 	*x = Hello{}
-	mi := &file_api_runnerpb_runner_proto_msgTypes[9]
+	mi := &file_api_runnerpb_runner_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -888,7 +1020,7 @@ func (x *Hello) String() string {
 func (*Hello) ProtoMessage() {}
 
 func (x *Hello) ProtoReflect() protoreflect.Message {
-	mi := &file_api_runnerpb_runner_proto_msgTypes[9]
+	mi := &file_api_runnerpb_runner_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -901,7 +1033,7 @@ func (x *Hello) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Hello.ProtoReflect.Descriptor instead.
 func (*Hello) Descriptor() ([]byte, []int) {
-	return file_api_runnerpb_runner_proto_rawDescGZIP(), []int{9}
+	return file_api_runnerpb_runner_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Hello) GetRunner() *Runner {
@@ -929,7 +1061,7 @@ type Work struct {
 
 func (x *Work) Reset() {
 	*x = Work{}
-	mi := &file_api_runnerpb_runner_proto_msgTypes[10]
+	mi := &file_api_runnerpb_runner_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -941,7 +1073,7 @@ func (x *Work) String() string {
 func (*Work) ProtoMessage() {}
 
 func (x *Work) ProtoReflect() protoreflect.Message {
-	mi := &file_api_runnerpb_runner_proto_msgTypes[10]
+	mi := &file_api_runnerpb_runner_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -954,7 +1086,7 @@ func (x *Work) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Work.ProtoReflect.Descriptor instead.
 func (*Work) Descriptor() ([]byte, []int) {
-	return file_api_runnerpb_runner_proto_rawDescGZIP(), []int{10}
+	return file_api_runnerpb_runner_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Work) GetFence() *deploymentpb.Fence {
@@ -982,7 +1114,7 @@ type Output struct {
 
 func (x *Output) Reset() {
 	*x = Output{}
-	mi := &file_api_runnerpb_runner_proto_msgTypes[11]
+	mi := &file_api_runnerpb_runner_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -994,7 +1126,7 @@ func (x *Output) String() string {
 func (*Output) ProtoMessage() {}
 
 func (x *Output) ProtoReflect() protoreflect.Message {
-	mi := &file_api_runnerpb_runner_proto_msgTypes[11]
+	mi := &file_api_runnerpb_runner_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1007,7 +1139,7 @@ func (x *Output) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Output.ProtoReflect.Descriptor instead.
 func (*Output) Descriptor() ([]byte, []int) {
-	return file_api_runnerpb_runner_proto_rawDescGZIP(), []int{11}
+	return file_api_runnerpb_runner_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Output) GetFence() *deploymentpb.Fence {
@@ -1043,7 +1175,7 @@ type Renew struct {
 
 func (x *Renew) Reset() {
 	*x = Renew{}
-	mi := &file_api_runnerpb_runner_proto_msgTypes[12]
+	mi := &file_api_runnerpb_runner_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1055,7 +1187,7 @@ func (x *Renew) String() string {
 func (*Renew) ProtoMessage() {}
 
 func (x *Renew) ProtoReflect() protoreflect.Message {
-	mi := &file_api_runnerpb_runner_proto_msgTypes[12]
+	mi := &file_api_runnerpb_runner_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1068,7 +1200,7 @@ func (x *Renew) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Renew.ProtoReflect.Descriptor instead.
 func (*Renew) Descriptor() ([]byte, []int) {
-	return file_api_runnerpb_runner_proto_rawDescGZIP(), []int{12}
+	return file_api_runnerpb_runner_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Renew) GetId() uint64 {
@@ -1095,7 +1227,7 @@ type Stage struct {
 
 func (x *Stage) Reset() {
 	*x = Stage{}
-	mi := &file_api_runnerpb_runner_proto_msgTypes[13]
+	mi := &file_api_runnerpb_runner_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1107,7 +1239,7 @@ func (x *Stage) String() string {
 func (*Stage) ProtoMessage() {}
 
 func (x *Stage) ProtoReflect() protoreflect.Message {
-	mi := &file_api_runnerpb_runner_proto_msgTypes[13]
+	mi := &file_api_runnerpb_runner_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1120,7 +1252,7 @@ func (x *Stage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Stage.ProtoReflect.Descriptor instead.
 func (*Stage) Descriptor() ([]byte, []int) {
-	return file_api_runnerpb_runner_proto_rawDescGZIP(), []int{13}
+	return file_api_runnerpb_runner_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Stage) GetFence() *deploymentpb.Fence {
@@ -1155,7 +1287,7 @@ type Finish struct {
 
 func (x *Finish) Reset() {
 	*x = Finish{}
-	mi := &file_api_runnerpb_runner_proto_msgTypes[14]
+	mi := &file_api_runnerpb_runner_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1167,7 +1299,7 @@ func (x *Finish) String() string {
 func (*Finish) ProtoMessage() {}
 
 func (x *Finish) ProtoReflect() protoreflect.Message {
-	mi := &file_api_runnerpb_runner_proto_msgTypes[14]
+	mi := &file_api_runnerpb_runner_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1180,7 +1312,7 @@ func (x *Finish) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Finish.ProtoReflect.Descriptor instead.
 func (*Finish) Descriptor() ([]byte, []int) {
-	return file_api_runnerpb_runner_proto_rawDescGZIP(), []int{14}
+	return file_api_runnerpb_runner_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Finish) GetFence() *deploymentpb.Fence {
@@ -1247,7 +1379,7 @@ type Goodbye struct {
 
 func (x *Goodbye) Reset() {
 	*x = Goodbye{}
-	mi := &file_api_runnerpb_runner_proto_msgTypes[15]
+	mi := &file_api_runnerpb_runner_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1259,7 +1391,7 @@ func (x *Goodbye) String() string {
 func (*Goodbye) ProtoMessage() {}
 
 func (x *Goodbye) ProtoReflect() protoreflect.Message {
-	mi := &file_api_runnerpb_runner_proto_msgTypes[15]
+	mi := &file_api_runnerpb_runner_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1272,7 +1404,7 @@ func (x *Goodbye) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Goodbye.ProtoReflect.Descriptor instead.
 func (*Goodbye) Descriptor() ([]byte, []int) {
-	return file_api_runnerpb_runner_proto_rawDescGZIP(), []int{15}
+	return file_api_runnerpb_runner_proto_rawDescGZIP(), []int{17}
 }
 
 // Disks are file systems of a machine.
@@ -1286,7 +1418,7 @@ type Disks struct {
 
 func (x *Disks) Reset() {
 	*x = Disks{}
-	mi := &file_api_runnerpb_runner_proto_msgTypes[16]
+	mi := &file_api_runnerpb_runner_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1298,7 +1430,7 @@ func (x *Disks) String() string {
 func (*Disks) ProtoMessage() {}
 
 func (x *Disks) ProtoReflect() protoreflect.Message {
-	mi := &file_api_runnerpb_runner_proto_msgTypes[16]
+	mi := &file_api_runnerpb_runner_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1311,7 +1443,7 @@ func (x *Disks) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Disks.ProtoReflect.Descriptor instead.
 func (*Disks) Descriptor() ([]byte, []int) {
-	return file_api_runnerpb_runner_proto_rawDescGZIP(), []int{16}
+	return file_api_runnerpb_runner_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Disks) GetHost() string {
@@ -1339,7 +1471,7 @@ type Disk struct {
 
 func (x *Disk) Reset() {
 	*x = Disk{}
-	mi := &file_api_runnerpb_runner_proto_msgTypes[17]
+	mi := &file_api_runnerpb_runner_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1351,7 +1483,7 @@ func (x *Disk) String() string {
 func (*Disk) ProtoMessage() {}
 
 func (x *Disk) ProtoReflect() protoreflect.Message {
-	mi := &file_api_runnerpb_runner_proto_msgTypes[17]
+	mi := &file_api_runnerpb_runner_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1364,7 +1496,7 @@ func (x *Disk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Disk.ProtoReflect.Descriptor instead.
 func (*Disk) Descriptor() ([]byte, []int) {
-	return file_api_runnerpb_runner_proto_rawDescGZIP(), []int{17}
+	return file_api_runnerpb_runner_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Disk) GetPath() string {
@@ -1409,7 +1541,7 @@ type Down struct {
 
 func (x *Down) Reset() {
 	*x = Down{}
-	mi := &file_api_runnerpb_runner_proto_msgTypes[18]
+	mi := &file_api_runnerpb_runner_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1421,7 +1553,7 @@ func (x *Down) String() string {
 func (*Down) ProtoMessage() {}
 
 func (x *Down) ProtoReflect() protoreflect.Message {
-	mi := &file_api_runnerpb_runner_proto_msgTypes[18]
+	mi := &file_api_runnerpb_runner_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1434,7 +1566,7 @@ func (x *Down) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Down.ProtoReflect.Descriptor instead.
 func (*Down) Descriptor() ([]byte, []int) {
-	return file_api_runnerpb_runner_proto_rawDescGZIP(), []int{18}
+	return file_api_runnerpb_runner_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Down) GetKind() isDown_Kind {
@@ -1594,7 +1726,7 @@ type Keep struct {
 
 func (x *Keep) Reset() {
 	*x = Keep{}
-	mi := &file_api_runnerpb_runner_proto_msgTypes[19]
+	mi := &file_api_runnerpb_runner_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1606,7 +1738,7 @@ func (x *Keep) String() string {
 func (*Keep) ProtoMessage() {}
 
 func (x *Keep) ProtoReflect() protoreflect.Message {
-	mi := &file_api_runnerpb_runner_proto_msgTypes[19]
+	mi := &file_api_runnerpb_runner_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1619,7 +1751,7 @@ func (x *Keep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Keep.ProtoReflect.Descriptor instead.
 func (*Keep) Descriptor() ([]byte, []int) {
-	return file_api_runnerpb_runner_proto_rawDescGZIP(), []int{19}
+	return file_api_runnerpb_runner_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Keep) GetTicket() string {
@@ -1647,7 +1779,7 @@ type Welcome struct {
 
 func (x *Welcome) Reset() {
 	*x = Welcome{}
-	mi := &file_api_runnerpb_runner_proto_msgTypes[20]
+	mi := &file_api_runnerpb_runner_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1659,7 +1791,7 @@ func (x *Welcome) String() string {
 func (*Welcome) ProtoMessage() {}
 
 func (x *Welcome) ProtoReflect() protoreflect.Message {
-	mi := &file_api_runnerpb_runner_proto_msgTypes[20]
+	mi := &file_api_runnerpb_runner_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1672,7 +1804,7 @@ func (x *Welcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Welcome.ProtoReflect.Descriptor instead.
 func (*Welcome) Descriptor() ([]byte, []int) {
-	return file_api_runnerpb_runner_proto_rawDescGZIP(), []int{20}
+	return file_api_runnerpb_runner_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Welcome) GetNodeId() string {
@@ -1706,7 +1838,7 @@ type Resume struct {
 
 func (x *Resume) Reset() {
 	*x = Resume{}
-	mi := &file_api_runnerpb_runner_proto_msgTypes[21]
+	mi := &file_api_runnerpb_runner_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1718,7 +1850,7 @@ func (x *Resume) String() string {
 func (*Resume) ProtoMessage() {}
 
 func (x *Resume) ProtoReflect() protoreflect.Message {
-	mi := &file_api_runnerpb_runner_proto_msgTypes[21]
+	mi := &file_api_runnerpb_runner_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1731,7 +1863,7 @@ func (x *Resume) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Resume.ProtoReflect.Descriptor instead.
 func (*Resume) Descriptor() ([]byte, []int) {
-	return file_api_runnerpb_runner_proto_rawDescGZIP(), []int{21}
+	return file_api_runnerpb_runner_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Resume) GetFence() *deploymentpb.Fence {
@@ -1764,7 +1896,7 @@ type Assign struct {
 
 func (x *Assign) Reset() {
 	*x = Assign{}
-	mi := &file_api_runnerpb_runner_proto_msgTypes[22]
+	mi := &file_api_runnerpb_runner_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1776,7 +1908,7 @@ func (x *Assign) String() string {
 func (*Assign) ProtoMessage() {}
 
 func (x *Assign) ProtoReflect() protoreflect.Message {
-	mi := &file_api_runnerpb_runner_proto_msgTypes[22]
+	mi := &file_api_runnerpb_runner_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1789,7 +1921,7 @@ func (x *Assign) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Assign.ProtoReflect.Descriptor instead.
 func (*Assign) Descriptor() ([]byte, []int) {
-	return file_api_runnerpb_runner_proto_rawDescGZIP(), []int{22}
+	return file_api_runnerpb_runner_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Assign) GetJob() *jobpb.Job {
@@ -1872,7 +2004,7 @@ type Registration struct {
 
 func (x *Registration) Reset() {
 	*x = Registration{}
-	mi := &file_api_runnerpb_runner_proto_msgTypes[23]
+	mi := &file_api_runnerpb_runner_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1884,7 +2016,7 @@ func (x *Registration) String() string {
 func (*Registration) ProtoMessage() {}
 
 func (x *Registration) ProtoReflect() protoreflect.Message {
-	mi := &file_api_runnerpb_runner_proto_msgTypes[23]
+	mi := &file_api_runnerpb_runner_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1897,7 +2029,7 @@ func (x *Registration) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Registration.ProtoReflect.Descriptor instead.
 func (*Registration) Descriptor() ([]byte, []int) {
-	return file_api_runnerpb_runner_proto_rawDescGZIP(), []int{23}
+	return file_api_runnerpb_runner_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Registration) GetApps() []string {
@@ -2016,7 +2148,7 @@ type Deployed struct {
 
 func (x *Deployed) Reset() {
 	*x = Deployed{}
-	mi := &file_api_runnerpb_runner_proto_msgTypes[24]
+	mi := &file_api_runnerpb_runner_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2028,7 +2160,7 @@ func (x *Deployed) String() string {
 func (*Deployed) ProtoMessage() {}
 
 func (x *Deployed) ProtoReflect() protoreflect.Message {
-	mi := &file_api_runnerpb_runner_proto_msgTypes[24]
+	mi := &file_api_runnerpb_runner_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2041,7 +2173,7 @@ func (x *Deployed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Deployed.ProtoReflect.Descriptor instead.
 func (*Deployed) Descriptor() ([]byte, []int) {
-	return file_api_runnerpb_runner_proto_rawDescGZIP(), []int{24}
+	return file_api_runnerpb_runner_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Deployed) GetApps() []*DeployedApp {
@@ -2070,7 +2202,7 @@ type DeployedApp struct {
 
 func (x *DeployedApp) Reset() {
 	*x = DeployedApp{}
-	mi := &file_api_runnerpb_runner_proto_msgTypes[25]
+	mi := &file_api_runnerpb_runner_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2082,7 +2214,7 @@ func (x *DeployedApp) String() string {
 func (*DeployedApp) ProtoMessage() {}
 
 func (x *DeployedApp) ProtoReflect() protoreflect.Message {
-	mi := &file_api_runnerpb_runner_proto_msgTypes[25]
+	mi := &file_api_runnerpb_runner_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2095,7 +2227,7 @@ func (x *DeployedApp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeployedApp.ProtoReflect.Descriptor instead.
 func (*DeployedApp) Descriptor() ([]byte, []int) {
-	return file_api_runnerpb_runner_proto_rawDescGZIP(), []int{25}
+	return file_api_runnerpb_runner_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *DeployedApp) GetName() string {
@@ -2129,7 +2261,7 @@ type Cancel struct {
 
 func (x *Cancel) Reset() {
 	*x = Cancel{}
-	mi := &file_api_runnerpb_runner_proto_msgTypes[26]
+	mi := &file_api_runnerpb_runner_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2141,7 +2273,7 @@ func (x *Cancel) String() string {
 func (*Cancel) ProtoMessage() {}
 
 func (x *Cancel) ProtoReflect() protoreflect.Message {
-	mi := &file_api_runnerpb_runner_proto_msgTypes[26]
+	mi := &file_api_runnerpb_runner_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2154,7 +2286,7 @@ func (x *Cancel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Cancel.ProtoReflect.Descriptor instead.
 func (*Cancel) Descriptor() ([]byte, []int) {
-	return file_api_runnerpb_runner_proto_rawDescGZIP(), []int{26}
+	return file_api_runnerpb_runner_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *Cancel) GetFence() *deploymentpb.Fence {
@@ -2182,7 +2314,7 @@ type Renewed struct {
 
 func (x *Renewed) Reset() {
 	*x = Renewed{}
-	mi := &file_api_runnerpb_runner_proto_msgTypes[27]
+	mi := &file_api_runnerpb_runner_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2194,7 +2326,7 @@ func (x *Renewed) String() string {
 func (*Renewed) ProtoMessage() {}
 
 func (x *Renewed) ProtoReflect() protoreflect.Message {
-	mi := &file_api_runnerpb_runner_proto_msgTypes[27]
+	mi := &file_api_runnerpb_runner_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2207,7 +2339,7 @@ func (x *Renewed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Renewed.ProtoReflect.Descriptor instead.
 func (*Renewed) Descriptor() ([]byte, []int) {
-	return file_api_runnerpb_runner_proto_rawDescGZIP(), []int{27}
+	return file_api_runnerpb_runner_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *Renewed) GetId() uint64 {
@@ -2241,7 +2373,7 @@ type Finished struct {
 
 func (x *Finished) Reset() {
 	*x = Finished{}
-	mi := &file_api_runnerpb_runner_proto_msgTypes[28]
+	mi := &file_api_runnerpb_runner_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2253,7 +2385,7 @@ func (x *Finished) String() string {
 func (*Finished) ProtoMessage() {}
 
 func (x *Finished) ProtoReflect() protoreflect.Message {
-	mi := &file_api_runnerpb_runner_proto_msgTypes[28]
+	mi := &file_api_runnerpb_runner_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2266,7 +2398,7 @@ func (x *Finished) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Finished.ProtoReflect.Descriptor instead.
 func (*Finished) Descriptor() ([]byte, []int) {
-	return file_api_runnerpb_runner_proto_rawDescGZIP(), []int{28}
+	return file_api_runnerpb_runner_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Finished) GetFence() *deploymentpb.Fence {
@@ -2293,7 +2425,7 @@ type Move struct {
 
 func (x *Move) Reset() {
 	*x = Move{}
-	mi := &file_api_runnerpb_runner_proto_msgTypes[29]
+	mi := &file_api_runnerpb_runner_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2305,7 +2437,7 @@ func (x *Move) String() string {
 func (*Move) ProtoMessage() {}
 
 func (x *Move) ProtoReflect() protoreflect.Message {
-	mi := &file_api_runnerpb_runner_proto_msgTypes[29]
+	mi := &file_api_runnerpb_runner_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2318,7 +2450,7 @@ func (x *Move) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Move.ProtoReflect.Descriptor instead.
 func (*Move) Descriptor() ([]byte, []int) {
-	return file_api_runnerpb_runner_proto_rawDescGZIP(), []int{29}
+	return file_api_runnerpb_runner_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *Move) GetReason() string {
@@ -2339,7 +2471,7 @@ var File_api_runnerpb_runner_proto protoreflect.FileDescriptor
 
 const file_api_runnerpb_runner_proto_rawDesc = "" +
 	"\n" +
-	"\x19api/runnerpb/runner.proto\x12\x0fwaypoint.runner\x1a\x13api/apppb/app.proto\x1a!api/deploymentpb/deployment.proto\x1a\x13api/gitpb/git.proto\x1a\x13api/jobpb/job.proto\x1a\x1bapi/machinepb/machine.proto\x1a\x19api/policypb/policy.proto\x1a\x1bapi/previewpb/preview.proto\x1a\x1bapi/projectpb/project.proto\x1a\x1bapi/versionpb/version.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xfb\x04\n" +
+	"\x19api/runnerpb/runner.proto\x12\x0fwaypoint.runner\x1a\x13api/apppb/app.proto\x1a!api/deploymentpb/deployment.proto\x1a\x13api/gitpb/git.proto\x1a\x13api/jobpb/job.proto\x1a\x1bapi/machinepb/machine.proto\x1a\x19api/policypb/policy.proto\x1a\x1bapi/previewpb/preview.proto\x1a\x1bapi/projectpb/project.proto\x1a\x1bapi/versionpb/version.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xb7\x05\n" +
 	"\x06Runner\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
@@ -2362,10 +2494,18 @@ const file_api_runnerpb_runner_proto_rawDesc = "" +
 	"changed_at\x18\x0e \x01(\v2\x1a.google.protobuf.TimestampR\tchangedAt\x129\n" +
 	"\n" +
 	"swarm_role\x18\x0f \x01(\x0e2\x1a.waypoint.runner.SwarmRoleR\tswarmRole\x12\x0e\n" +
-	"\x02ca\x18\x10 \x01(\tR\x02ca\x1a9\n" +
+	"\x02ca\x18\x10 \x01(\tR\x02ca\x12:\n" +
+	"\bservices\x18\x11 \x01(\v2\x1e.waypoint.runner.ServiceReportR\bservices\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x86\x01\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xa4\x01\n" +
+	"\rServiceReport\x12\x1a\n" +
+	"\bcomplete\x18\x01 \x01(\bR\bcomplete\x12,\n" +
+	"\x0emissing_images\x18\x02 \x03(\tB\x05\x80\xe1\x18\x80\x02R\rmissingImages\x12I\n" +
+	"\rfixed_servers\x18\x03 \x03(\v2\x1d.waypoint.runner.FixedServersB\x05\x80\xe1\x18\x80\x02R\ffixedServers\"\\\n" +
+	"\fFixedServers\x12#\n" +
+	"\rdeployment_id\x18\x01 \x01(\tR\fdeploymentId\x12'\n" +
+	"\fserver_addrs\x18\x02 \x03(\tB\x04\x80\xe1\x18\x10R\vserverAddrs\"\x86\x01\n" +
 	"\x05Swarm\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12 \n" +
 	"\bmanagers\x18\x02 \x03(\tB\x04\x80\xe1\x18@R\bmanagers\x12\x1d\n" +
@@ -2373,12 +2513,13 @@ const file_api_runnerpb_runner_proto_rawDesc = "" +
 	"join_token\x18\x03 \x01(\tR\tjoinToken\x12,\n" +
 	"\x0fjoin_token_hash\x18\x04 \x01(\fB\x04\xf8\xe0\x18@R\rjoinTokenHash\"C\n" +
 	"\x0fGetSwarmRequest\x120\n" +
-	"\x05fence\x18\x01 \x01(\v2\x1a.waypoint.deployment.FenceR\x05fence\"\xa8\x01\n" +
+	"\x05fence\x18\x01 \x01(\v2\x1a.waypoint.deployment.FenceR\x05fence\"\xcb\x01\n" +
 	"\x10GetSwarmResponse\x12,\n" +
 	"\x05swarm\x18\x01 \x01(\v2\x16.waypoint.runner.SwarmR\x05swarm\x12\x18\n" +
 	"\aservers\x18\x02 \x01(\rR\aservers\x12\x1a\n" +
 	"\bmanagers\x18\x03 \x03(\tR\bmanagers\x120\n" +
-	"\x06labels\x18\x04 \x03(\v2\x18.waypoint.machine.LabelsR\x06labels\"q\n" +
+	"\x06labels\x18\x04 \x03(\v2\x18.waypoint.machine.LabelsR\x06labels\x12!\n" +
+	"\fserver_addrs\x18\x05 \x03(\tR\vserverAddrs\"q\n" +
 	"\x0fSetSwarmRequest\x120\n" +
 	"\x05fence\x18\x01 \x01(\v2\x1a.waypoint.deployment.FenceR\x05fence\x12,\n" +
 	"\x05swarm\x18\x02 \x01(\v2\x16.waypoint.runner.SwarmR\x05swarm\"\x12\n" +
@@ -2545,133 +2686,137 @@ func file_api_runnerpb_runner_proto_rawDescGZIP() []byte {
 }
 
 var file_api_runnerpb_runner_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_api_runnerpb_runner_proto_msgTypes = make([]protoimpl.MessageInfo, 32)
+var file_api_runnerpb_runner_proto_msgTypes = make([]protoimpl.MessageInfo, 34)
 var file_api_runnerpb_runner_proto_goTypes = []any{
 	(State)(0),                    // 0: waypoint.runner.State
 	(SwarmRole)(0),                // 1: waypoint.runner.SwarmRole
 	(*Runner)(nil),                // 2: waypoint.runner.Runner
-	(*Swarm)(nil),                 // 3: waypoint.runner.Swarm
-	(*GetSwarmRequest)(nil),       // 4: waypoint.runner.GetSwarmRequest
-	(*GetSwarmResponse)(nil),      // 5: waypoint.runner.GetSwarmResponse
-	(*SetSwarmRequest)(nil),       // 6: waypoint.runner.SetSwarmRequest
-	(*SetSwarmResponse)(nil),      // 7: waypoint.runner.SetSwarmResponse
-	(*ListRequest)(nil),           // 8: waypoint.runner.ListRequest
-	(*ListResponse)(nil),          // 9: waypoint.runner.ListResponse
-	(*Up)(nil),                    // 10: waypoint.runner.Up
-	(*Hello)(nil),                 // 11: waypoint.runner.Hello
-	(*Work)(nil),                  // 12: waypoint.runner.Work
-	(*Output)(nil),                // 13: waypoint.runner.Output
-	(*Renew)(nil),                 // 14: waypoint.runner.Renew
-	(*Stage)(nil),                 // 15: waypoint.runner.Stage
-	(*Finish)(nil),                // 16: waypoint.runner.Finish
-	(*Goodbye)(nil),               // 17: waypoint.runner.Goodbye
-	(*Disks)(nil),                 // 18: waypoint.runner.Disks
-	(*Disk)(nil),                  // 19: waypoint.runner.Disk
-	(*Down)(nil),                  // 20: waypoint.runner.Down
-	(*Keep)(nil),                  // 21: waypoint.runner.Keep
-	(*Welcome)(nil),               // 22: waypoint.runner.Welcome
-	(*Resume)(nil),                // 23: waypoint.runner.Resume
-	(*Assign)(nil),                // 24: waypoint.runner.Assign
-	(*Registration)(nil),          // 25: waypoint.runner.Registration
-	(*Deployed)(nil),              // 26: waypoint.runner.Deployed
-	(*DeployedApp)(nil),           // 27: waypoint.runner.DeployedApp
-	(*Cancel)(nil),                // 28: waypoint.runner.Cancel
-	(*Renewed)(nil),               // 29: waypoint.runner.Renewed
-	(*Finished)(nil),              // 30: waypoint.runner.Finished
-	(*Move)(nil),                  // 31: waypoint.runner.Move
-	nil,                           // 32: waypoint.runner.Runner.LabelsEntry
-	nil,                           // 33: waypoint.runner.Assign.ProjectVariablesEntry
-	(*versionpb.Build)(nil),       // 34: waypoint.version.Build
-	(*timestamppb.Timestamp)(nil), // 35: google.protobuf.Timestamp
-	(*deploymentpb.Fence)(nil),    // 36: waypoint.deployment.Fence
-	(*machinepb.Labels)(nil),      // 37: waypoint.machine.Labels
-	(*jobpb.Stage)(nil),           // 38: waypoint.job.Stage
-	(jobpb.State)(0),              // 39: waypoint.job.State
-	(*jobpb.Report)(nil),          // 40: waypoint.job.Report
-	(*jobpb.Job)(nil),             // 41: waypoint.job.Job
-	(*durationpb.Duration)(nil),   // 42: google.protobuf.Duration
-	(*gitpb.Source)(nil),          // 43: waypoint.git.Source
-	(*projectpb.Files)(nil),       // 44: waypoint.project.Files
-	(*deploymentpb.Volume)(nil),   // 45: waypoint.deployment.Volume
-	(*apppb.Ref)(nil),             // 46: waypoint.app.Ref
-	(*projectpb.Predecessor)(nil), // 47: waypoint.project.Predecessor
-	(*projectpb.Allowances)(nil),  // 48: waypoint.project.Allowances
-	(*previewpb.Preview)(nil),     // 49: waypoint.preview.Preview
-	(*previewpb.Settings)(nil),    // 50: waypoint.preview.Settings
-	(*projectpb.Fork)(nil),        // 51: waypoint.project.Fork
+	(*ServiceReport)(nil),         // 3: waypoint.runner.ServiceReport
+	(*FixedServers)(nil),          // 4: waypoint.runner.FixedServers
+	(*Swarm)(nil),                 // 5: waypoint.runner.Swarm
+	(*GetSwarmRequest)(nil),       // 6: waypoint.runner.GetSwarmRequest
+	(*GetSwarmResponse)(nil),      // 7: waypoint.runner.GetSwarmResponse
+	(*SetSwarmRequest)(nil),       // 8: waypoint.runner.SetSwarmRequest
+	(*SetSwarmResponse)(nil),      // 9: waypoint.runner.SetSwarmResponse
+	(*ListRequest)(nil),           // 10: waypoint.runner.ListRequest
+	(*ListResponse)(nil),          // 11: waypoint.runner.ListResponse
+	(*Up)(nil),                    // 12: waypoint.runner.Up
+	(*Hello)(nil),                 // 13: waypoint.runner.Hello
+	(*Work)(nil),                  // 14: waypoint.runner.Work
+	(*Output)(nil),                // 15: waypoint.runner.Output
+	(*Renew)(nil),                 // 16: waypoint.runner.Renew
+	(*Stage)(nil),                 // 17: waypoint.runner.Stage
+	(*Finish)(nil),                // 18: waypoint.runner.Finish
+	(*Goodbye)(nil),               // 19: waypoint.runner.Goodbye
+	(*Disks)(nil),                 // 20: waypoint.runner.Disks
+	(*Disk)(nil),                  // 21: waypoint.runner.Disk
+	(*Down)(nil),                  // 22: waypoint.runner.Down
+	(*Keep)(nil),                  // 23: waypoint.runner.Keep
+	(*Welcome)(nil),               // 24: waypoint.runner.Welcome
+	(*Resume)(nil),                // 25: waypoint.runner.Resume
+	(*Assign)(nil),                // 26: waypoint.runner.Assign
+	(*Registration)(nil),          // 27: waypoint.runner.Registration
+	(*Deployed)(nil),              // 28: waypoint.runner.Deployed
+	(*DeployedApp)(nil),           // 29: waypoint.runner.DeployedApp
+	(*Cancel)(nil),                // 30: waypoint.runner.Cancel
+	(*Renewed)(nil),               // 31: waypoint.runner.Renewed
+	(*Finished)(nil),              // 32: waypoint.runner.Finished
+	(*Move)(nil),                  // 33: waypoint.runner.Move
+	nil,                           // 34: waypoint.runner.Runner.LabelsEntry
+	nil,                           // 35: waypoint.runner.Assign.ProjectVariablesEntry
+	(*versionpb.Build)(nil),       // 36: waypoint.version.Build
+	(*timestamppb.Timestamp)(nil), // 37: google.protobuf.Timestamp
+	(*deploymentpb.Fence)(nil),    // 38: waypoint.deployment.Fence
+	(*machinepb.Labels)(nil),      // 39: waypoint.machine.Labels
+	(*jobpb.Stage)(nil),           // 40: waypoint.job.Stage
+	(jobpb.State)(0),              // 41: waypoint.job.State
+	(*jobpb.Report)(nil),          // 42: waypoint.job.Report
+	(*jobpb.Job)(nil),             // 43: waypoint.job.Job
+	(*durationpb.Duration)(nil),   // 44: google.protobuf.Duration
+	(*gitpb.Source)(nil),          // 45: waypoint.git.Source
+	(*projectpb.Files)(nil),       // 46: waypoint.project.Files
+	(*deploymentpb.Volume)(nil),   // 47: waypoint.deployment.Volume
+	(*apppb.Ref)(nil),             // 48: waypoint.app.Ref
+	(*projectpb.Predecessor)(nil), // 49: waypoint.project.Predecessor
+	(*projectpb.Allowances)(nil),  // 50: waypoint.project.Allowances
+	(*previewpb.Preview)(nil),     // 51: waypoint.preview.Preview
+	(*previewpb.Settings)(nil),    // 52: waypoint.preview.Settings
+	(*projectpb.Fork)(nil),        // 53: waypoint.project.Fork
 }
 var file_api_runnerpb_runner_proto_depIdxs = []int32{
-	32, // 0: waypoint.runner.Runner.labels:type_name -> waypoint.runner.Runner.LabelsEntry
+	34, // 0: waypoint.runner.Runner.labels:type_name -> waypoint.runner.Runner.LabelsEntry
 	0,  // 1: waypoint.runner.Runner.state:type_name -> waypoint.runner.State
-	34, // 2: waypoint.runner.Runner.build:type_name -> waypoint.version.Build
-	35, // 3: waypoint.runner.Runner.attached_at:type_name -> google.protobuf.Timestamp
-	35, // 4: waypoint.runner.Runner.changed_at:type_name -> google.protobuf.Timestamp
+	36, // 2: waypoint.runner.Runner.build:type_name -> waypoint.version.Build
+	37, // 3: waypoint.runner.Runner.attached_at:type_name -> google.protobuf.Timestamp
+	37, // 4: waypoint.runner.Runner.changed_at:type_name -> google.protobuf.Timestamp
 	1,  // 5: waypoint.runner.Runner.swarm_role:type_name -> waypoint.runner.SwarmRole
-	36, // 6: waypoint.runner.GetSwarmRequest.fence:type_name -> waypoint.deployment.Fence
-	3,  // 7: waypoint.runner.GetSwarmResponse.swarm:type_name -> waypoint.runner.Swarm
-	37, // 8: waypoint.runner.GetSwarmResponse.labels:type_name -> waypoint.machine.Labels
-	36, // 9: waypoint.runner.SetSwarmRequest.fence:type_name -> waypoint.deployment.Fence
-	3,  // 10: waypoint.runner.SetSwarmRequest.swarm:type_name -> waypoint.runner.Swarm
-	2,  // 11: waypoint.runner.ListResponse.runners:type_name -> waypoint.runner.Runner
-	11, // 12: waypoint.runner.Up.hello:type_name -> waypoint.runner.Hello
-	13, // 13: waypoint.runner.Up.output:type_name -> waypoint.runner.Output
-	14, // 14: waypoint.runner.Up.renew:type_name -> waypoint.runner.Renew
-	15, // 15: waypoint.runner.Up.stage:type_name -> waypoint.runner.Stage
-	16, // 16: waypoint.runner.Up.finish:type_name -> waypoint.runner.Finish
-	17, // 17: waypoint.runner.Up.goodbye:type_name -> waypoint.runner.Goodbye
-	18, // 18: waypoint.runner.Up.disks:type_name -> waypoint.runner.Disks
-	2,  // 19: waypoint.runner.Hello.runner:type_name -> waypoint.runner.Runner
-	12, // 20: waypoint.runner.Hello.work:type_name -> waypoint.runner.Work
-	36, // 21: waypoint.runner.Work.fence:type_name -> waypoint.deployment.Fence
-	36, // 22: waypoint.runner.Output.fence:type_name -> waypoint.deployment.Fence
-	36, // 23: waypoint.runner.Renew.fences:type_name -> waypoint.deployment.Fence
-	36, // 24: waypoint.runner.Stage.fence:type_name -> waypoint.deployment.Fence
-	38, // 25: waypoint.runner.Stage.stage:type_name -> waypoint.job.Stage
-	36, // 26: waypoint.runner.Finish.fence:type_name -> waypoint.deployment.Fence
-	39, // 27: waypoint.runner.Finish.state:type_name -> waypoint.job.State
-	40, // 28: waypoint.runner.Finish.report:type_name -> waypoint.job.Report
-	19, // 29: waypoint.runner.Disks.disks:type_name -> waypoint.runner.Disk
-	22, // 30: waypoint.runner.Down.welcome:type_name -> waypoint.runner.Welcome
-	24, // 31: waypoint.runner.Down.assign:type_name -> waypoint.runner.Assign
-	28, // 32: waypoint.runner.Down.cancel:type_name -> waypoint.runner.Cancel
-	29, // 33: waypoint.runner.Down.renewed:type_name -> waypoint.runner.Renewed
-	30, // 34: waypoint.runner.Down.finished:type_name -> waypoint.runner.Finished
-	31, // 35: waypoint.runner.Down.move:type_name -> waypoint.runner.Move
-	21, // 36: waypoint.runner.Down.keep:type_name -> waypoint.runner.Keep
-	23, // 37: waypoint.runner.Welcome.resume:type_name -> waypoint.runner.Resume
-	36, // 38: waypoint.runner.Resume.fence:type_name -> waypoint.deployment.Fence
-	41, // 39: waypoint.runner.Assign.job:type_name -> waypoint.job.Job
-	42, // 40: waypoint.runner.Assign.lease:type_name -> google.protobuf.Duration
-	33, // 41: waypoint.runner.Assign.project_variables:type_name -> waypoint.runner.Assign.ProjectVariablesEntry
-	43, // 42: waypoint.runner.Assign.git:type_name -> waypoint.git.Source
-	25, // 43: waypoint.runner.Assign.registration:type_name -> waypoint.runner.Registration
-	44, // 44: waypoint.runner.Assign.files:type_name -> waypoint.project.Files
-	45, // 45: waypoint.runner.Registration.volumes:type_name -> waypoint.deployment.Volume
-	46, // 46: waypoint.runner.Registration.backed_up:type_name -> waypoint.app.Ref
-	47, // 47: waypoint.runner.Registration.predecessor:type_name -> waypoint.project.Predecessor
-	26, // 48: waypoint.runner.Registration.deployed:type_name -> waypoint.runner.Deployed
-	48, // 49: waypoint.runner.Registration.allowances:type_name -> waypoint.project.Allowances
-	49, // 50: waypoint.runner.Registration.preview:type_name -> waypoint.preview.Preview
-	50, // 51: waypoint.runner.Registration.previews:type_name -> waypoint.preview.Settings
-	51, // 52: waypoint.runner.Registration.fork:type_name -> waypoint.project.Fork
-	27, // 53: waypoint.runner.Deployed.apps:type_name -> waypoint.runner.DeployedApp
-	36, // 54: waypoint.runner.Cancel.fence:type_name -> waypoint.deployment.Fence
-	36, // 55: waypoint.runner.Renewed.fences:type_name -> waypoint.deployment.Fence
-	36, // 56: waypoint.runner.Renewed.refused:type_name -> waypoint.deployment.Fence
-	36, // 57: waypoint.runner.Finished.fence:type_name -> waypoint.deployment.Fence
-	8,  // 58: waypoint.runner.RunnerService.List:input_type -> waypoint.runner.ListRequest
-	4,  // 59: waypoint.runner.RunnerService.GetSwarm:input_type -> waypoint.runner.GetSwarmRequest
-	6,  // 60: waypoint.runner.RunnerService.SetSwarm:input_type -> waypoint.runner.SetSwarmRequest
-	10, // 61: waypoint.runner.RunnerService.Session:input_type -> waypoint.runner.Up
-	9,  // 62: waypoint.runner.RunnerService.List:output_type -> waypoint.runner.ListResponse
-	5,  // 63: waypoint.runner.RunnerService.GetSwarm:output_type -> waypoint.runner.GetSwarmResponse
-	7,  // 64: waypoint.runner.RunnerService.SetSwarm:output_type -> waypoint.runner.SetSwarmResponse
-	20, // 65: waypoint.runner.RunnerService.Session:output_type -> waypoint.runner.Down
-	62, // [62:66] is the sub-list for method output_type
-	58, // [58:62] is the sub-list for method input_type
-	58, // [58:58] is the sub-list for extension type_name
-	58, // [58:58] is the sub-list for extension extendee
-	0,  // [0:58] is the sub-list for field type_name
+	3,  // 6: waypoint.runner.Runner.services:type_name -> waypoint.runner.ServiceReport
+	4,  // 7: waypoint.runner.ServiceReport.fixed_servers:type_name -> waypoint.runner.FixedServers
+	38, // 8: waypoint.runner.GetSwarmRequest.fence:type_name -> waypoint.deployment.Fence
+	5,  // 9: waypoint.runner.GetSwarmResponse.swarm:type_name -> waypoint.runner.Swarm
+	39, // 10: waypoint.runner.GetSwarmResponse.labels:type_name -> waypoint.machine.Labels
+	38, // 11: waypoint.runner.SetSwarmRequest.fence:type_name -> waypoint.deployment.Fence
+	5,  // 12: waypoint.runner.SetSwarmRequest.swarm:type_name -> waypoint.runner.Swarm
+	2,  // 13: waypoint.runner.ListResponse.runners:type_name -> waypoint.runner.Runner
+	13, // 14: waypoint.runner.Up.hello:type_name -> waypoint.runner.Hello
+	15, // 15: waypoint.runner.Up.output:type_name -> waypoint.runner.Output
+	16, // 16: waypoint.runner.Up.renew:type_name -> waypoint.runner.Renew
+	17, // 17: waypoint.runner.Up.stage:type_name -> waypoint.runner.Stage
+	18, // 18: waypoint.runner.Up.finish:type_name -> waypoint.runner.Finish
+	19, // 19: waypoint.runner.Up.goodbye:type_name -> waypoint.runner.Goodbye
+	20, // 20: waypoint.runner.Up.disks:type_name -> waypoint.runner.Disks
+	2,  // 21: waypoint.runner.Hello.runner:type_name -> waypoint.runner.Runner
+	14, // 22: waypoint.runner.Hello.work:type_name -> waypoint.runner.Work
+	38, // 23: waypoint.runner.Work.fence:type_name -> waypoint.deployment.Fence
+	38, // 24: waypoint.runner.Output.fence:type_name -> waypoint.deployment.Fence
+	38, // 25: waypoint.runner.Renew.fences:type_name -> waypoint.deployment.Fence
+	38, // 26: waypoint.runner.Stage.fence:type_name -> waypoint.deployment.Fence
+	40, // 27: waypoint.runner.Stage.stage:type_name -> waypoint.job.Stage
+	38, // 28: waypoint.runner.Finish.fence:type_name -> waypoint.deployment.Fence
+	41, // 29: waypoint.runner.Finish.state:type_name -> waypoint.job.State
+	42, // 30: waypoint.runner.Finish.report:type_name -> waypoint.job.Report
+	21, // 31: waypoint.runner.Disks.disks:type_name -> waypoint.runner.Disk
+	24, // 32: waypoint.runner.Down.welcome:type_name -> waypoint.runner.Welcome
+	26, // 33: waypoint.runner.Down.assign:type_name -> waypoint.runner.Assign
+	30, // 34: waypoint.runner.Down.cancel:type_name -> waypoint.runner.Cancel
+	31, // 35: waypoint.runner.Down.renewed:type_name -> waypoint.runner.Renewed
+	32, // 36: waypoint.runner.Down.finished:type_name -> waypoint.runner.Finished
+	33, // 37: waypoint.runner.Down.move:type_name -> waypoint.runner.Move
+	23, // 38: waypoint.runner.Down.keep:type_name -> waypoint.runner.Keep
+	25, // 39: waypoint.runner.Welcome.resume:type_name -> waypoint.runner.Resume
+	38, // 40: waypoint.runner.Resume.fence:type_name -> waypoint.deployment.Fence
+	43, // 41: waypoint.runner.Assign.job:type_name -> waypoint.job.Job
+	44, // 42: waypoint.runner.Assign.lease:type_name -> google.protobuf.Duration
+	35, // 43: waypoint.runner.Assign.project_variables:type_name -> waypoint.runner.Assign.ProjectVariablesEntry
+	45, // 44: waypoint.runner.Assign.git:type_name -> waypoint.git.Source
+	27, // 45: waypoint.runner.Assign.registration:type_name -> waypoint.runner.Registration
+	46, // 46: waypoint.runner.Assign.files:type_name -> waypoint.project.Files
+	47, // 47: waypoint.runner.Registration.volumes:type_name -> waypoint.deployment.Volume
+	48, // 48: waypoint.runner.Registration.backed_up:type_name -> waypoint.app.Ref
+	49, // 49: waypoint.runner.Registration.predecessor:type_name -> waypoint.project.Predecessor
+	28, // 50: waypoint.runner.Registration.deployed:type_name -> waypoint.runner.Deployed
+	50, // 51: waypoint.runner.Registration.allowances:type_name -> waypoint.project.Allowances
+	51, // 52: waypoint.runner.Registration.preview:type_name -> waypoint.preview.Preview
+	52, // 53: waypoint.runner.Registration.previews:type_name -> waypoint.preview.Settings
+	53, // 54: waypoint.runner.Registration.fork:type_name -> waypoint.project.Fork
+	29, // 55: waypoint.runner.Deployed.apps:type_name -> waypoint.runner.DeployedApp
+	38, // 56: waypoint.runner.Cancel.fence:type_name -> waypoint.deployment.Fence
+	38, // 57: waypoint.runner.Renewed.fences:type_name -> waypoint.deployment.Fence
+	38, // 58: waypoint.runner.Renewed.refused:type_name -> waypoint.deployment.Fence
+	38, // 59: waypoint.runner.Finished.fence:type_name -> waypoint.deployment.Fence
+	10, // 60: waypoint.runner.RunnerService.List:input_type -> waypoint.runner.ListRequest
+	6,  // 61: waypoint.runner.RunnerService.GetSwarm:input_type -> waypoint.runner.GetSwarmRequest
+	8,  // 62: waypoint.runner.RunnerService.SetSwarm:input_type -> waypoint.runner.SetSwarmRequest
+	12, // 63: waypoint.runner.RunnerService.Session:input_type -> waypoint.runner.Up
+	11, // 64: waypoint.runner.RunnerService.List:output_type -> waypoint.runner.ListResponse
+	7,  // 65: waypoint.runner.RunnerService.GetSwarm:output_type -> waypoint.runner.GetSwarmResponse
+	9,  // 66: waypoint.runner.RunnerService.SetSwarm:output_type -> waypoint.runner.SetSwarmResponse
+	22, // 67: waypoint.runner.RunnerService.Session:output_type -> waypoint.runner.Down
+	64, // [64:68] is the sub-list for method output_type
+	60, // [60:64] is the sub-list for method input_type
+	60, // [60:60] is the sub-list for extension type_name
+	60, // [60:60] is the sub-list for extension extendee
+	0,  // [0:60] is the sub-list for field type_name
 }
 
 func init() { file_api_runnerpb_runner_proto_init() }
@@ -2679,7 +2824,7 @@ func file_api_runnerpb_runner_proto_init() {
 	if File_api_runnerpb_runner_proto != nil {
 		return
 	}
-	file_api_runnerpb_runner_proto_msgTypes[8].OneofWrappers = []any{
+	file_api_runnerpb_runner_proto_msgTypes[10].OneofWrappers = []any{
 		(*Up_Hello)(nil),
 		(*Up_Output)(nil),
 		(*Up_Renew)(nil),
@@ -2689,7 +2834,7 @@ func file_api_runnerpb_runner_proto_init() {
 		(*Up_Goodbye)(nil),
 		(*Up_Disks)(nil),
 	}
-	file_api_runnerpb_runner_proto_msgTypes[18].OneofWrappers = []any{
+	file_api_runnerpb_runner_proto_msgTypes[20].OneofWrappers = []any{
 		(*Down_Welcome)(nil),
 		(*Down_Assign)(nil),
 		(*Down_Cancel)(nil),
@@ -2706,7 +2851,7 @@ func file_api_runnerpb_runner_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_runnerpb_runner_proto_rawDesc), len(file_api_runnerpb_runner_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   32,
+			NumMessages:   34,
 			NumExtensions: 0,
 			NumServices:   1,
 		},
