@@ -45,7 +45,7 @@ func (e *encoders) put(encoder *gzip.Writer) {
 
 // compresses reports whether the answer to a request has to pass encoders.compress.
 func (r *route) compresses(request *http.Request) bool {
-	enabled := r.site != nil && r.site.row.GetRules().GetCompress()
+	enabled := r.rules().GetCompress()
 	return enabled && !isGRPC(request) && request.Header.Get("Upgrade") == ""
 }
 

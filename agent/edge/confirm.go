@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"waypoint/api/copiespb"
@@ -37,23 +36,23 @@ type claim struct {
 	boot   string // the ID of that writer's boot
 }
 
-// claimsOf returns what an answer needs. The request was sent while the workspace had the volumes noted, whose
-// writers had the boots, and now the workspace has the volumes current.
-func claimsOf(noted volumes, boots map[string]string, current volumes) []claim {
+// claimsOf returns what an answer needs. The storage was as noted before the request was sent, and is as current now.
+func claimsOf(noted, current storage) []claim {
 	var claims []claim
-	for _, v := range current {
-		if !synchronous(v) {
+	for _, v := range current.all {
+		wasReached := current.reached.find(v.GetId()) != nil || noted.reached.find(v.GetId()) != nil
+		if !wasReached || !synchronous(v) {
 			continue
 		}
 		c := claim{id: v.GetId(), since: 1} // A volume that has appeared meanwhile counts from its beginning.
-		at := slices.IndexFunc(noted, func(n *copiespb.Volume) bool { return n.GetId() == c.id })
-		if at >= 0 {
-			c.since = noted[at].GetGeneration()
-			c.writer = noted[at].GetWriter()
-			c.boot = boots[c.writer]
+		before := noted.all.find(c.id)
+		if before != nil {
+			c.since = before.GetGeneration()
+			c.writer = before.GetWriter()
+			c.boot = noted.boots[c.writer]
 		}
-		if at >= 0 && noted[at].GetPhase() == copiespb.Volume_PHASE_HANDOVER {
-			c.since = 0 // The volume was not synchronous yet, and a former writer may have taken the write.
+		if before.GetPhase() == copiespb.Volume_PHASE_HANDOVER {
+			c.since = 0 // The request did not wait for the handover, and a former writer may have taken the write.
 		}
 		claims = append(claims, c)
 	}
@@ -100,30 +99,48 @@ func (c claim) movesAsPlanned(v *copiespb.Volume) bool {
 	return moving && v.GetHandover().GetReason() == copiespb.Handover_REASON_MOVE
 }
 
-// currentVolumes returns the volumes that the request's workspace has now.
-func (x *exchange) currentVolumes() volumes {
-	if !x.route.changed.Fired() {
-		return x.route.volumes
+// currentStorage returns the storage that the request's app has now.
+func (x *exchange) currentStorage() *storage {
+	if !x.noted.changed.Fired() {
+		return x.noted
 	}
-	return volumesOf(x.edge.cfg.Store.Read(), x.route.app.ref)
+	changed := state.NewWatchSet()
+	current := storageOf(x.edge.cfg.Store.Read().Watch(changed), x.route.app.ref, changed)
+	return &current
 }
 
-// confirm returns nil when all that the app has written until now is safe from a takeover. The request's route is the
-// one by which its instance was chosen, so the route's volumes are those from before the request was sent.
+// confirm is confirmSoFar for a part of an answer, whose wait is recorded.
 func (x *exchange) confirm(ctx context.Context) error {
-	claims := claimsOf(x.route.volumes, x.route.boots, x.currentVolumes())
-	if len(claims) == 0 {
-		return nil
-	}
+	waited, err := x.confirmSoFar(ctx)
+	x.answer.copyWait += waited
+	return err
+}
+
+// confirmSoFar returns no error when all that the app has written until now is safe from a takeover.
+func (x *exchange) confirmSoFar(ctx context.Context) (waited time.Duration, err error) {
 	began := time.Now()
-	arrived := x.edge.cfg.Now().Add(-began.Sub(x.answer.started)) // by the cluster's clock
+	current := x.currentStorage()
+	if claims := claimsOf(*x.noted, *current); len(claims) > 0 {
+		err = x.awaitClaims(ctx, claims)
+		waited = time.Since(began)
+	}
+	if err == nil && !current.reached.lackWriter() {
+		// The earlier writes are safe, so a long connection no longer depends on the machines that took them.
+		x.noted = current
+		x.notedAt = began
+	}
+	return waited, err
+}
+
+// awaitClaims returns nil when all claims are confirmed. Otherwise it records the failure.
+func (x *exchange) awaitClaims(ctx context.Context, claims []claim) error {
+	arrived := x.edge.cfg.Now().Add(-time.Since(x.notedAt)) // by the cluster's clock
 	asking := task.NewGroup(ctx)
 	for _, c := range claims {
 		asking.Go("volume "+c.id, func(ctx context.Context) error { return c.await(ctx, &x.edge.cfg, arrived) })
 	}
 	err := asking.Wait()
-	x.answer.copyWait += time.Since(began)
-	if err == nil && x.currentVolumes().depose(x.backend.instance.Load().GetMachine()) {
+	if err == nil && x.currentStorage().all.depose(x.backend.instance.Load().GetMachine()) {
 		err = errDeposed
 	}
 	if err == nil {

@@ -36,11 +36,11 @@ func TestOnlyAnswersToWritingMethodsWait(t *testing.T) {
 	refuses := func(w http.ResponseWriter, r *http.Request) { http.Error(w, "no", http.StatusConflict) }
 	inBubble(t, refuses, func(t *testing.T, b *bubble) {
 		b.putVolume("data", nil)
-		for _, method := range []string{"GET", "HEAD", "OPTIONS", "PROPFIND"} {
+		for _, method := range []string{"GET", "HEAD", "OPTIONS", "PROPFIND", "REPORT", "QUERY"} {
 			b.has(b.send(method), "409 [complete]")
 			b.askedNothing()
 		}
-		for _, method := range []string{"POST", "PUT", "PATCH", "DELETE"} {
+		for _, method := range []string{"POST", "PUT", "PATCH", "DELETE", "MOVE", "LOCK", "FROBNICATE", "get"} {
 			v := b.send(method)
 			<-time.After(time.Second)
 			b.has(v, nothing)
@@ -48,13 +48,46 @@ func TestOnlyAnswersToWritingMethodsWait(t *testing.T) {
 			b.has(v, "409 [complete] no\n$")
 			b.askedNothing() // The app had ended its answer before the first question.
 		}
-		requests := b.logged("d1", 8)
-		if get, post := requests[0], requests[4]; get.GetCopyWaitNs() != 0 || post.GetCopyWaitNs() != int64(time.Second) {
+		requests := b.logged("d1", 14)
+		if get, post := requests[0], requests[6]; get.GetCopyWaitNs() != 0 || post.GetCopyWaitNs() != int64(time.Second) {
 			t.Errorf("logged %v and %v", get, post)
 		}
-		const want = `waypoint_url_copy_wait_seconds_sum{app="web",project="shop",workspace="default"} 4` + "\n"
+		const want = `waypoint_url_copy_wait_seconds_sum{app="web",project="shop",workspace="default"} 8` + "\n"
 		if got := b.metrics(); !strings.Contains(got, want) {
 			t.Errorf("%s is missing in\n%s", want, got)
+		}
+	})
+}
+
+func TestRedirectsThatFollowAWriteWait(t *testing.T) {
+	for status, waits := range map[int]bool{301: false, 302: true, 303: true, 304: false, 307: false} {
+		app := func(w http.ResponseWriter, r *http.Request) { w.WriteHeader(status) }
+		inBubble(t, app, func(t *testing.T, b *bubble) {
+			b.putVolume("data", nil)
+			v := b.send(http.MethodGet)
+			if waits {
+				b.has(v, nothing)
+				b.asked("data 1 on a") <- nil
+			}
+			b.has(v, fmt.Sprint(status, " [complete]"))
+		})
+	}
+}
+
+func TestASiteCanAskForAllAnswersToWait(t *testing.T) {
+	inBubble(t, says("saved"), func(t *testing.T, b *bubble) {
+		b.rules(web, &hostnamepb.Rules{SynchronousReads: true}, "")
+		b.putVolume("data", nil)
+		v := b.send(http.MethodGet)
+		b.has(v, nothing)
+		b.asked("data 1 on a") <- nil
+		b.has(v, saved)
+
+		b.putVolume("data", beginHandover(copiespb.Handover_REASON_MOVE))
+		<-time.After(time.Hour)
+		b.has(b.send(http.MethodGet), nothing)
+		if n := b.handled.Load(); n != 1 {
+			t.Errorf("the app has got %d requests, although nobody can confirm the second", n)
 		}
 	})
 }
@@ -64,6 +97,7 @@ func TestAnswersDoNotWaitForOtherVolumes(t *testing.T) {
 		b.has(b.send(http.MethodPost), saved)
 		for id, change := range map[string]func(*copiespb.Volume){
 			"asynchronous": func(v *copiespb.Volume) { v.Options.Asynchronous = true },
+			"one copy":     func(v *copiespb.Volume) { v.Options.Copies = 1 },
 			"filling":      func(v *copiespb.Volume) { v.Fill = &copiespb.Fill{Pass: 1} },
 			"removed":      func(v *copiespb.Volume) { v.Removed = true },
 			"being made":   func(v *copiespb.Volume) { v.Phase = copiespb.Volume_PHASE_OPENING },
@@ -380,7 +414,7 @@ func TestNoWriterIsAskedForAWriteThatItLacks(t *testing.T) {
 				noted = volumes{proto.CloneOf(v)}
 			}
 			written = written || now == writtenAt
-			if written && lost && claimsOf(noted, nil, volumes{v})[0].next(v) == askWriter {
+			if written && lost && claimsOf(storage{all: noted}, storage{all: volumes{v}, reached: volumes{v}})[0].next(v) == askWriter {
 				t.Fatalf("seed %d: sent with %v, and asked with %v", seed, noted, v)
 			}
 			if v.GetPhase() != copiespb.Volume_PHASE_HANDOVER || random.IntN(4) == 0 {

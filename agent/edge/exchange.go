@@ -33,6 +33,10 @@ type exchange struct {
 	sending  sending
 	deadline time.Time // when the request stops waiting for a ready instance
 	length   int64     // the length of the answer's body, which decides the size of its buffer
+
+	noted   *storage    // from before the app's first write that may be unconfirmed
+	notedAt time.Time   // a time before that write
+	socket  *heldSocket // set after a switch of protocols, if what the app sends waits for copies
 }
 
 // sending is how the last attempt to send a request has failed.
@@ -50,13 +54,13 @@ func (x *exchange) RoundTrip(out *http.Request) (*http.Response, error) {
 	sends := 0 // attempts that count toward maxSends
 	stale := 0 // attempts on idle connections that had ended
 	for {
-		if err := x.choose(ctx, out.Method); err != nil {
+		if err := x.choose(ctx, x.route.mayWrite(out)); err != nil {
 			return nil, err
 		}
 		response, err := x.send(out, body)
 		if err == nil {
 			x.length = response.ContentLength
-			if awaitsCopies(out.Method) {
+			if x.route.awaitsCopies(out, response) {
 				return x.hold(out, response)
 			}
 			return response, nil
@@ -117,7 +121,7 @@ func idempotent(r *http.Request) bool {
 
 // choose finds a backend for the request. It waits if none is ready, while the app wakes, and while volumes change
 // their writer.
-func (x *exchange) choose(ctx context.Context, method string) error {
+func (x *exchange) choose(ctx context.Context, mayWrite bool) error {
 	failed := x.backend
 	x.leave()
 	for {
@@ -126,7 +130,7 @@ func (x *exchange) choose(ctx context.Context, method string) error {
 			return p
 		}
 		r, waking := x.use(r)
-		if hold := max(waking, x.holdTime(r, method)); hold > 0 {
+		if hold := max(waking, x.holdTime(r, mayWrite)); hold > 0 {
 			if err := x.wait(ctx, r, hold); err != nil {
 				return err
 			}
@@ -146,6 +150,8 @@ func (x *exchange) choose(ctx context.Context, method string) error {
 		b.requests.Add(1)
 		if !r.changed.Fired() && !b.stopping.Load() {
 			x.backend = b
+			x.noted = &r.storage
+			x.notedAt = x.answer.started
 			return nil
 		}
 		// DrainRequests may have counted this backend's requests before the increment, so choose again.

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"io"
 	"net/http"
-	"slices"
 	"time"
 
 	"waypoint/internal/task"
@@ -14,13 +13,37 @@ import (
 // writes nothing more for the request, so one confirmation is then enough.
 const readAheadTime = 5 * time.Millisecond
 
+// isSafe reports whether IANA's HTTP Method Registry lists a method as safe. An unknown method may write.
+func isSafe(method string) bool {
+	switch method {
+	case "GET", "HEAD", "OPTIONS", "PRI", "PROPFIND", "QUERY", "REPORT", "SEARCH", "TRACE":
+		return true
+	}
+	return false
+}
+
+// mayWrite reports whether the answer to a request waits for copies, whatever its status is.
+func (r *route) mayWrite(request *http.Request) bool {
+	rules := r.rules()
+	opensSocket := request.Header.Get("Upgrade") != "" && !rules.GetAsynchronousWebsockets()
+	return waitsForCopies && (!isSafe(request.Method) || opensSocket || rules.GetSynchronousReads())
+}
+
+// awaitsCopies reports whether an answer waits for copies. A link that changes something, such as one that confirms an
+// address or ends a login, is usually answered with a temporary redirect.
+func (r *route) awaitsCopies(request *http.Request, response *http.Response) bool {
+	redirects := response.StatusCode == http.StatusFound || response.StatusCode == http.StatusSeeOther
+	return r.mayWrite(request) || (waitsForCopies && redirects)
+}
+
 // hold returns the app's answer when a copy has all that the app has written so far. Unless the app had ended its
 // answer by then, the end of the returned body waits for a second confirmation. After an error, nothing of the answer
 // may reach the client, and the request must not be sent again.
 func (x *exchange) hold(out *http.Request, response *http.Response) (*http.Response, error) {
-	needsCopies := slices.ContainsFunc(x.currentVolumes(), synchronous)
+	needsCopies := x.noted.needsCopies() || x.currentStorage().needsCopies()
+	app, hasSwitched := response.Body.(switched)
 	// A stream can last so long that the workspace gets its first volume meanwhile.
-	isStream := response.ContentLength < 0
+	isStream := response.ContentLength < 0 || hasSwitched
 	if !needsCopies && !isStream {
 		return response, nil
 	}
@@ -35,6 +58,9 @@ func (x *exchange) hold(out *http.Request, response *http.Response) (*http.Respo
 	if err := x.confirm(out.Context()); err != nil {
 		held.Body.Close()
 		return nil, err
+	}
+	if hasSwitched && !x.route.rules().GetAsynchronousWebsockets() {
+		held.Body = x.holdSocket(out.Context(), app)
 	}
 	return held, nil
 }

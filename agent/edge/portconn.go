@@ -5,9 +5,7 @@ import (
 	"errors"
 	"io"
 	"net"
-	"net/http"
 	"net/netip"
-	"slices"
 	"time"
 
 	"github.com/pires/go-proxyproto"
@@ -132,7 +130,7 @@ func (p *Ports) connect(ctx context.Context, x *exchange, admits func(*route) bo
 	timeout := firstDialTimeout
 	for {
 		// Any connection may write, so it waits for the writer of a volume as a POST request does.
-		if err := x.choose(ctx, http.MethodPost); err != nil {
+		if err := x.choose(ctx, waitsForCopies); err != nil {
 			return nil, err
 		}
 		if !admits(x.route) {
@@ -187,8 +185,8 @@ func (x *exchange) join(ctx context.Context, client *portClient, app splice.Conn
 		}
 	}
 	output := &appOutput{Conn: app, from: app, client: client}
-	if waitsForCopies && slices.ContainsFunc(x.route.volumes, synchronous) {
-		held := holdStream(ctx, app, x.confirm)
+	if waitsForCopies {
+		held := x.holdOutput(ctx, app)
 		defer held.Close()
 		output.from = held
 	}

@@ -15,6 +15,34 @@ const (
 	heldChunks    = 32
 )
 
+// holdOutput returns what an app sends over a connection, delayed until it is confirmed. The caller must close it.
+func (x *exchange) holdOutput(ctx context.Context, app io.ReadCloser) io.ReadCloser {
+	confirm := func(ctx context.Context) error {
+		_, err := x.confirmSoFar(ctx)
+		return err
+	}
+	if x.noted.needsCopies() {
+		return holdStream(ctx, app, confirm)
+	}
+	return checkedStream{app, func() error { return confirm(ctx) }}
+}
+
+// checkedStream is like heldStream, but saves the cost of reading ahead. It is for a connection that has nothing to
+// wait for, unless a volume is mounted while it is open.
+type checkedStream struct {
+	io.ReadCloser
+	confirm func() error
+}
+
+// Read implements io.Reader.
+func (s checkedStream) Read(p []byte) (int, error) {
+	n, readErr := s.ReadCloser.Read(p)
+	if err := s.confirm(); err != nil {
+		return 0, err
+	}
+	return n, readErr
+}
+
 // heldStream is what an app sends over a TCP connection, delayed until a copy has all that the app had written to its
 // volumes by then. The edge does not know the protocol, so any byte, and also the end, may tell the client that a write
 // is safe. What arrives during one confirmation shares the next one.
@@ -102,8 +130,8 @@ func (s *heldStream) confirmNext() {
 }
 
 // Close ends the reading, and closes the connection to the app.
-func (s *heldStream) Close() {
+func (s *heldStream) Close() error {
 	s.cancel()
-	s.from.Close()
-	s.reading.Wait()
+	defer s.reading.Wait()
+	return s.from.Close()
 }

@@ -292,3 +292,16 @@ func TestWhatAnAppSendsWaitsForCopies(t *testing.T) {
 	(<-questions).answer <- nil
 	second.hears("i2")
 }
+
+func TestAnOpenConnectionWaitsForAVolumeThatAppears(t *testing.T) {
+	questions := make(writers, 10)
+	c := newPortCluster(t, func(cfg *Config) { cfg.Confirm = questions.confirm })
+	c.Machine("a", "192.0.2.1")
+	c.serve(&deploymentpb.PortSpec{})
+	client := c.call()
+	client.hears("i1")
+	c.putVolume("data", restore)
+	fmt.Fprint(client.conn, "saved")
+	must.NoError(t, client.conn.CloseWrite())
+	client.fails(syscall.ECONNRESET)
+}

@@ -63,6 +63,9 @@ func (a *answer) begin(status int) {
 
 // end releases the request's backend and records how the request was answered.
 func (x *exchange) end(r *http.Request) {
+	if x.socket != nil {
+		x.socket.Close()
+	}
 	instance := ""
 	if x.backend != nil {
 		instance = x.backend.id

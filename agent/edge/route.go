@@ -32,9 +32,8 @@ type route struct {
 	port     *portTarget           // nil unless this is the route of a TCP port
 	sleeper  *sleeper              // nil if the deployment never sleeps
 
-	volumes       volumes           // of the app's workspace, from the same view of the state as backends
-	boots         map[string]string // the boot IDs of their writers, by machine
-	changingSince time.Time         // the result of volumes.changingSince
+	storage       storage   // from the same view of the state as backends
+	changingSince time.Time // the result of volumes.changingSince
 }
 
 // app is what an edge remembers of an app in a workspace.
@@ -136,15 +135,14 @@ func (e *Edge) findRoute(name string) *route {
 // addBackends gives a new route the ready instances of a deployment, and the volumes that they may write to.
 // The caller has locked e.mu.
 func (e *Edge) addBackends(r *route, tx *state.Tx, d *deploymentpb.Deployment) {
-	r.volumes = volumesOf(tx, d.GetApp())
-	r.boots = r.volumes.boots(tx)
-	r.changingSince = r.volumes.changingSince()
-	r.sleeper = e.sleeperOf(tx, d, r.volumes)
+	r.storage = storageOf(tx, d.GetApp(), r.changed)
+	r.changingSince = r.storage.reached.changingSince()
+	r.sleeper = e.sleeperOf(tx, d, r.storage.all)
 	instances := tx.InstancesOfDeployment(d.GetId())
 	// Each report of a machine outdates a route that has read the machine, so most routes do not read it.
 	hasSurplus := len(instances) > int(d.GetInstances())
 	for _, instance := range instances {
-		if r.volumes.depose(instance.GetMachine()) || !d.IsAwake() || !instance.HasWoken(d) {
+		if r.storage.all.depose(instance.GetMachine()) || !d.IsAwake() || !instance.HasWoken(d) {
 			continue
 		}
 		if ready(instance) && !(hasSurplus && tx.Replaced(instance)) {

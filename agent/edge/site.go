@@ -62,6 +62,14 @@ func readSite(row *hostnamepb.Site, cfg *Config) (*site, error) {
 	return s, err
 }
 
+// rules returns the rules of the route's site, or nil.
+func (r *route) rules() *hostnamepb.Rules {
+	if r.site == nil {
+		return nil
+	}
+	return r.site.row.GetRules()
+}
+
 // plain reports whether all requests go to the route's instances, with nothing to check.
 func (r *route) plain() bool {
 	return r.site == nil && !r.private && r.redirect == "" && r.path == "" && len(r.paths) == 0

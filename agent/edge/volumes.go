@@ -3,7 +3,6 @@ package edge
 import (
 	"context"
 	"net"
-	"net/http"
 	"slices"
 	"sync"
 	"time"
@@ -14,27 +13,42 @@ import (
 	"waypoint/internal/task"
 )
 
-// volumes are the volumes with copies of one workspace, as one view of the state has them. All of them count for each
-// app of the workspace, because an app may write through another one, such as its database.
+// volumes are volumes with copies of one workspace.
 type volumes []*copiespb.Volume
 
-func volumesOf(tx *state.Tx, ref *apppb.Ref) volumes {
-	return tx.CopiesOfWorkspace(ref.GetProject(), ref.GetWorkspace())
+// storage is what one view of the state says about the volumes with copies of an app's workspace. It never changes.
+type storage struct {
+	all volumes
+	// reached are those to which the app can write. That includes the volumes of other apps, such as its database.
+	reached volumes
+	boots   map[string]string // the boot IDs of the writers, by machine
+	changed *state.WatchSet   // fires when this may be outdated
 }
 
-// awaitsCopies reports whether the answer to a request with this method waits for copies.
-func awaitsCopies(method string) bool {
-	switch method {
-	case http.MethodPost, http.MethodPut, http.MethodPatch, http.MethodDelete:
-		return waitsForCopies
+// storageOf reads the storage of an app from a transaction that is watched by changed.
+func storageOf(tx *state.Tx, ref *apppb.Ref, changed *state.WatchSet) storage {
+	all := volumes(tx.CopiesOfWorkspace(ref.GetProject(), ref.GetWorkspace()))
+	return storage{all: all, reached: tx.CopiesReachedBy(ref), boots: all.boots(tx), changed: changed}
+}
+
+// needsCopies reports whether answers wait for one of the volumes.
+func (s storage) needsCopies() bool { return slices.ContainsFunc(s.reached, synchronous) }
+
+// find returns the volume with an ID, or nil.
+func (vs volumes) find(id string) *copiespb.Volume {
+	for _, v := range vs {
+		if v.GetId() == id {
+			return v
+		}
 	}
-	return false
+	return nil
 }
 
 // synchronous reports whether answers wait for a volume. They do not wait for a new volume that no app can mount yet.
 func synchronous(v *copiespb.Volume) bool {
 	beingMade := v.GetGeneration() == 1 && v.GetPhase() == copiespb.Volume_PHASE_OPENING
-	return !v.GetOptions().GetAsynchronous() && v.GetFill() == nil && !v.GetRemoved() && !beingMade
+	wantsCopy := !v.GetOptions().GetAsynchronous() && v.GetOptions().GetCopies() != 1
+	return wantsCopy && v.GetFill() == nil && !v.GetRemoved() && !beingMade
 }
 
 // boots returns the boot IDs of the writers of the volumes, by machine.
@@ -76,11 +90,11 @@ func (vs volumes) lackWriter() bool {
 
 // holdTime returns for how long at most a request must stay away from the route's instances, because volumes change
 // their writer. The request may go now if the result is not positive.
-func (x *exchange) holdTime(r *route, method string) time.Duration {
+func (x *exchange) holdTime(r *route, mayWrite bool) time.Duration {
 	if r.changingSince.IsZero() {
 		return 0
 	}
-	if awaitsCopies(method) && r.volumes.lackWriter() {
+	if mayWrite && r.storage.reached.lackWriter() {
 		// A former writer may still take the write, which nobody could confirm. So the request is not sent at all.
 		return state.NoTimeout
 	}

@@ -16,6 +16,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"waypoint/api/apppb"
 	"waypoint/api/copiespb"
 	"waypoint/api/deploymentpb"
 	"waypoint/api/linkpb"
@@ -24,8 +25,11 @@ import (
 	"waypoint/test/must"
 )
 
-// putVolume changes a volume of the app's workspace. A new volume is active on the machine a.
+// putVolume changes a volume of the app's workspace. A new volume is active on the machine a, and another app mounts it.
 func (c *cluster) putVolume(id string, change func(*copiespb.Volume)) {
+	if c.Store.Read().Copies(id) == nil {
+		c.mount(id, 1, &deploymentpb.Storage{MountedCopies: []string{id}})
+	}
 	v := proto.CloneOf(c.Store.Read().Copies(id))
 	if v == nil {
 		v = &copiespb.Volume{
@@ -36,9 +40,21 @@ func (c *cluster) putVolume(id string, change func(*copiespb.Volume)) {
 	if change != nil {
 		change(v)
 	}
+	put(c, v)
+}
+
+// mount records a version of another app of the workspace. The ID of the deployment is APP-VERSION.
+func (c *cluster) mount(app string, version uint64, storage *deploymentpb.Storage) {
+	put(c, &deploymentpb.Deployment{
+		Id: fmt.Sprint(app, "-", version), Sequence: version, Entrypoint: true, Storage: storage,
+		App: &apppb.Ref{Project: "shop", App: app, Workspace: "default"},
+	})
+}
+
+func put[M state.Row](c *cluster, row M) {
 	_, index := c.Store.Index()
 	entry := c.Store.Begin()
-	state.Put(entry.Command(), v)
+	state.Put(entry.Command(), row)
 	entry.Commit(index, time.Now())
 }
 
@@ -190,6 +206,10 @@ func (v *visit) Write(p []byte) (int, error) {
 func (b *bubble) send(method string) *visit {
 	request, err := http.NewRequestWithContext(b.t.Context(), method, "http://web.localhost/", strings.NewReader("x"))
 	must.NoError(b.t, err)
+	return b.do(request)
+}
+
+func (b *bubble) do(request *http.Request) *visit {
 	v := &visit{}
 	go func() {
 		answer, err := b.browser.Do(request)
