@@ -40,6 +40,11 @@ func (s *Sites) SetRules(ctx context.Context, req *hostnamepb.SetRulesRequest) (
 	if req.GetFence() == nil && call.From(ctx).Caller == policypb.Caller_CALLER_JOB {
 		return nil, errs.New(errs.Invalid, "the rules name no job: send the job's id and attempt with them")
 	}
+	changesWaiting := req.GetRules().GetSynchronousReads() || req.GetRules().GetAsynchronousWebsockets()
+	if changesWaiting && s.cfg.State.ReadLocal(ctx).Meta().NodeVersion < 6 {
+		return nil, errs.New(errs.Conflict, "synchronous_reads and synchronous_websockets need release 0.4 "+
+			"on all servers: see \"waypoint operator upgrade check\"")
+	}
 	set := &commandpb.RulesSet{App: ref, Fence: req.GetFence(), Rules: proto.CloneOf(req.GetRules())}
 	for i, text := range set.GetRules().GetAllow() {
 		network, err := hostnamepb.ParseNetwork(text)

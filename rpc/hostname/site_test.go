@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"waypoint/api/apppb"
 	"waypoint/api/hostnamepb"
@@ -78,4 +79,17 @@ func TestHashesAreSealedAndNotShown(t *testing.T) {
 	rpctest.WantError(t, set(&hostnamepb.Rules{ErrorPage: strings.Repeat("x", hostnamepb.MaxPage+1)}), errs.Exhausted, "error_page")
 	_, err = f.sites.SetMaintenance(t.Context(), &hostnamepb.SetMaintenanceRequest{App: web})
 	rpctest.WantError(t, err, errs.Invalid, "retry after")
+}
+
+func TestRulesAboutCopiesNeedServersThatKnowThem(t *testing.T) {
+	f := start(t)
+	request := &hostnamepb.SetRulesRequest{App: web, Rules: &hostnamepb.Rules{SynchronousReads: true}}
+	_, err := f.sites.SetRules(t.Context(), request)
+	must.NoError(t, err)
+	_, index := f.Store.Index()
+	entry := f.Store.Begin()
+	entry.Command().SetNodeVersion(5)
+	entry.Commit(index, time.Now())
+	_, err = f.sites.SetRules(t.Context(), request)
+	rpctest.WantError(t, err, errs.Conflict, "release 0.4")
 }

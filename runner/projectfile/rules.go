@@ -19,6 +19,9 @@ func (b *urlBlock) rules() (*hostnamepb.Rules, hcl.Diagnostics) {
 		Compress:        b.Compress,
 		ErrorPage:       b.ErrorPage,
 		MaintenancePage: b.MaintenancePage,
+
+		SynchronousReads:       b.SynchronousReads,
+		AsynchronousWebsockets: b.SynchronousWebsockets != nil && !*b.SynchronousWebsockets,
 	}
 	diags := checkPage(b.ErrorPage, b.ErrorPageRange)
 	diags = append(diags, checkPage(b.MaintenancePage, b.MaintenancePageRange)...)

@@ -47,6 +47,12 @@ type urlBlock struct {
 	// built-in message.
 	MaintenancePage      string    `hcl:"maintenance_page,optional"`
 	MaintenancePageRange hcl.Range `hcl:"maintenance_page,attr_value_range"`
+	// SynchronousReads makes all answers [wait for the copies of volumes](../guides/copies.md#what-holds), also those
+	// to GET requests. The default is false.
+	SynchronousReads bool `hcl:"synchronous_reads,optional"`
+	// SynchronousWebsockets can be set to false so that the app's WebSocket messages do not wait for the copies of
+	// volumes. The default is true.
+	SynchronousWebsockets *bool `hcl:"synchronous_websockets,optional"`
 }
 
 // healthBlock says when an instance is ready. Set at most one of `http`, `tcp` and `command`. Without any of them,

@@ -51,7 +51,10 @@ func (s *service) write(w *writer) {
 	w.at = s.at()
 	w.block("app "+quote(s.config.Name), func() {
 		s.writeLifecycle(w, port != nil)
-		w.block("url", func() { s.writeURL(w, port) })
+		w.block("url", func() {
+			s.writeURL(w, port)
+			s.writeWaiting(w)
+		})
 		s.writePorts(w, port)
 		w.at = s.at("healthcheck")
 		w.block("health", func() { s.writeHealth(w, port != nil) })

@@ -56,14 +56,32 @@ func (t *translator) writeVolume(w *writer, name string, settings any, path ...s
 				t.refuseAt("", w.at, "volume "+name+" has no setting "+key+": use copies, synchronous or shared")
 				continue
 			}
-			switch value := values[key].(type) {
-			case bool, int:
-				w.set(key, fmt.Sprint(value))
-			default:
-				w.set(key, quote(t.vars.value(fmt.Sprint(value))))
-			}
+			w.set(key, t.scalar(values[key]))
 		}
 	})
+}
+
+// writeWaiting writes the attributes of the url block that say what waits for copies, from the service's extension.
+func (s *service) writeWaiting(w *writer) {
+	values := s.mapping(s.config.Extensions[extension], "services", s.config.Name, extension)
+	for _, key := range slices.Sorted(maps.Keys(values)) {
+		if key != "synchronous_reads" && key != "synchronous_websockets" {
+			// This is no refusal, because release 0.3 has ignored the extension of a service.
+			s.warn(extension+" has no setting "+key+": use synchronous_reads or synchronous_websockets", extension, key)
+			continue
+		}
+		w.at = s.at(extension, key)
+		w.set(key, s.scalar(values[key]))
+	}
+}
+
+// scalar returns the expression for a setting of the extension.
+func (t *translator) scalar(value any) string {
+	switch value.(type) {
+	case bool, int:
+		return fmt.Sprint(value)
+	}
+	return quote(t.vars.value(fmt.Sprint(value)))
 }
 
 // mapping returns the entries of the value at a path of the Compose files. It refuses a value that is no mapping.

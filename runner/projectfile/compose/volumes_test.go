@@ -54,3 +54,26 @@ func TestARunnerMountsDirectoriesOnlyIfItKeepsThem(t *testing.T) {
 		equal(t, "accepted", len(p.App("web").Unsupported) == 0, keeps)
 	}
 }
+
+func TestAServiceSaysWhatWaitsForCopies(t *testing.T) {
+	const text = `services:
+  game:
+    image: game
+    ports: ["8080:80"]
+    x-waypoint: { synchronous_reads: "${STRICT:-true}", synchronous_websockets: false }
+  chat:
+    image: chat
+    ports: ["8081:80"]
+`
+	bothWays(t, files{"compose.yaml": text}, nil, func(t *testing.T, p *projectfile.Project) {
+		for app, isSet := range map[string]bool{"game": true, "chat": false} {
+			equal(t, "reads of "+app, p.App(app).Rules.GetSynchronousReads(), isSet)
+			equal(t, "WebSockets of "+app, p.App(app).Rules.GetAsynchronousWebsockets(), isSet)
+		}
+	})
+	dir := folder(t, files{"compose.yaml": strings.Replace(text, "false", "never", 1)})
+	_, err := projectfile.LoadProject(dir, projectfile.Options{})
+	if err == nil || !strings.Contains(err.Error(), "compose.yaml:5") {
+		t.Errorf("the error for a wrong value is %v", err)
+	}
+}
