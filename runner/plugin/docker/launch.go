@@ -149,7 +149,8 @@ func (l *launch) setCommand(body *Body, underEntrypoint bool) error {
 		l.command = body.Command
 	}
 	argv := slices.Concat(l.entrypoint, l.command)
-	if len(argv) == 0 {
+	// A push adds the entrypoint also to an image that has no command.
+	if len(argv) == 0 || slices.Equal(argv, []string{image.EntrypointPath}) {
 		return errs.New(errs.Invalid, `use "docker": set command: the image has neither ENTRYPOINT nor CMD`)
 	}
 	if underEntrypoint && !image.StartsEntrypoint(argv) {

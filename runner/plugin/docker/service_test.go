@@ -65,6 +65,7 @@ func TestServices(t *testing.T) {
 	t.Run("deploy", func(t *testing.T) { testService(newFixture(t)) })
 	t.Run("health check without the entrypoint", func(t *testing.T) { testServiceOutlivesItsHealthcheck(newFixture(t)) })
 	t.Run("member of a database", func(t *testing.T) { testMemberIgnoresItsHealthcheck(newFixture(t)) })
+	t.Run("image without a command", func(t *testing.T) { testServiceOfABareImage(newFixture(t)) })
 	t.Run("crash", func(t *testing.T) { testCrashingService(newFixture(t)) })
 	t.Run("missing directory", func(t *testing.T) { testMissingDirectory(newFixture(t), image, true) })
 	t.Run("volumes of another machine", func(t *testing.T) { testProbe(newFixture(t)) })
@@ -166,6 +167,17 @@ func checkGoIsNoticed(b *fixture, d plugin.Deployment, list []inspected) {
 	if checkRereadsHosts(b.Context(), e, "elsewhere") == nil {
 		b.Error("a deployment without containers here counts as known")
 	}
+}
+
+func testServiceOfABareImage(b *fixture) {
+	bare := b.build("FROM scratch\nCOPY --from=busybox / /", nil)
+	d, _ := b.deploy(b.request(bare, func(body *Body) { body.Command = []string{"sleep", "600"} }))
+	b.await(d, 1, "ready", func(s plugin.InstanceStatus) bool { return s.State == plugin.InstanceReady })
+	command := dockerd.Docker(b, "inspect", "--format={{.Path}} {{.Args}}", b.containers(d.ID)[0].ID)
+	if command != "/.waypoint/waypoint-entrypoint [sleep 600]" {
+		b.Errorf("the container runs %s", command)
+	}
+	checkRefused(b.T, b.request(bare, nil), "set command")
 }
 
 func testService(b *fixture) {

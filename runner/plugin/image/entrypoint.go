@@ -29,7 +29,8 @@ func command(c *v1.ConfigFile) []string { return slices.Concat(c.Config.Entrypoi
 
 // WithEntrypoint returns the base image with one more layer, which has the entrypoint. Its containers start the
 // entrypoint, which starts the base's command. If the base already starts the entrypoint, the base itself is returned.
-// The same base and entrypoint result in the same digest.
+// The same base and entrypoint result in the same digest. The base need not have a command, because a deployment
+// can give it one.
 func WithEntrypoint(base v1.Image, find plugin.Binary) (v1.Image, error) {
 	config, err := base.ConfigFile()
 	if err != nil {
@@ -37,11 +38,6 @@ func WithEntrypoint(base v1.Image, find plugin.Binary) (v1.Image, error) {
 	}
 	if StartsEntrypoint(command(config)) {
 		return base, nil
-	}
-	if len(command(config)) == 0 {
-		return nil, errs.New(errs.Invalid,
-			"the image has neither ENTRYPOINT nor CMD, so the entrypoint has nothing to start: "+
-				"set one of them where the image is built")
 	}
 	binary, err := find(config.OS, config.Architecture)
 	if err != nil {

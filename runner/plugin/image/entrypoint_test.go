@@ -56,6 +56,7 @@ func TestContainersStartTheEntrypointAndTheirCommand(t *testing.T) {
 		"ENTRYPOINT and CMD":        {[]string{"/app"}, []string{"serve"}, []string{EntrypointPath, "/app"}},
 		"only ENTRYPOINT":           {shell, nil, append([]string{EntrypointPath}, shell...)},
 		"only CMD, as a string":     {nil, shell, []string{EntrypointPath}},
+		"neither":                   {nil, nil, []string{EntrypointPath}},
 		"installed as ENTRYPOINT":   {hand, []string{"/app"}, hand},
 		"installed as CMD":          {nil, append(hand, "/app"), nil},
 		"already added by Waypoint": {[]string{EntrypointPath, "/app"}, nil, []string{EntrypointPath, "/app"}},
@@ -80,13 +81,6 @@ func TestContainersStartTheEntrypointAndTheirCommand(t *testing.T) {
 				t.Errorf("the image is unchanged: %v", made == old)
 			}
 		})
-	}
-}
-
-func TestImageWithoutCommandIsAnError(t *testing.T) {
-	_, err := WithEntrypoint(base(t, "amd64", nil, nil), binaries(t))
-	if !errs.Is(err, errs.Invalid) || !strings.Contains(err.Error(), "ENTRYPOINT") {
-		t.Error(err)
 	}
 }
 
