@@ -62,21 +62,18 @@ demo-upgrade: setup-demo build ## the same, but upgrade the servers one after th
 	@exec bin/tools/demo upgrade
 
 .PHONY: demo-machines
-demo-machines: setup-hosts build ## as root: three machines run an app with a database and a volume, and the one that writes is switched off
-	@test/hosts/setup
+demo-machines: prepare-hosts build ## as root: three machines run an app with a database and a volume, and the one that writes is switched off
 	@go build -o bin/tools/demo ./scripts/demo
 	@exec bin/tools/demo machines
 
 .PHONY: record
-record: setup-hosts build ## as root: record "make demo-machines" for the README
-	test/hosts/setup
+record: prepare-hosts build ## as root: record "make demo-machines" for the README
 	go build -o bin/tools/demo ./scripts/demo
 	go run ./scripts/record bin/tools/demo machines >bin/demo.svg
 	mv bin/demo.svg docs/images/demo.svg
 
 .PHONY: picture
-picture: setup-test setup-hosts build ## as root: take the README's picture of the web UI, with a machine off
-	test/hosts/setup
+picture: setup-test prepare-hosts build ## as root: take the README's picture of the web UI, with a machine off
 	go build -o bin/tools/demo ./scripts/demo
 	bin/tools/demo picture
 
@@ -91,6 +88,15 @@ test: setup-test generated lint alerts ## as root: all that a change must pass, 
 	@$(go_test_race) -count=1 -p=4 -parallel=8 $(unit_packages)
 	@$(go_test_race) -count=1 -p=3 -parallel=4 $(suite_packages)
 	@$(go_test_race) -count=1 -p=1 $(alone_packages)
+
+.PHONY: test-all
+test-all: export PATH := $(PATH):$(CURDIR)/bin/kubernetes/bin
+test-all: testall ## as root, for hours: all tests that "test" leaves out; continues the last run (FRESH=1, SUITES=hosts, RUN=Redis, TABLE=1)
+	@exec bin/tools/testall -suites="$${SUITES:-}" -run="$${RUN:-}" $(if $(FRESH),-fresh) $(if $(TABLE),-table)
+
+.PHONY: testall
+testall:
+	@go build -o bin/tools/ ./scripts/testall
 
 .PHONY: race
 race: setup-test ## only tests, with the race detector: make race PKG=./fsm/...
@@ -107,29 +113,24 @@ test-kubernetes:
 	go test -count=1 -v -timeout=20m -run='^TestCluster' ./runner/plugin/kubernetes
 else
 test-kubernetes: export PATH := $(PATH):$(CURDIR)/bin/kubernetes/bin
-test-kubernetes: setup-kubernetes build ## as root: start a real Kubernetes cluster and test its plugins (TEST_KUBECONFIG=path: in yours)
+test-kubernetes: prepare-kubernetes ## as root: start a real Kubernetes cluster and test its plugins (TEST_KUBECONFIG=path: in yours)
 	go test -count=1 -v -timeout=30m -tags=kubernetes ./runner/plugin/kubernetes
 endif
 
 .PHONY: test-current
-test-current: setup-current ## as root: test databases, backups and containers with the programs of Debian 13 (RUN=Redis: only some)
-	@test/current/setup
-	@go mod download # the tests have no network
-	@test/current/enter test/current/run "$${RUN:-}"
+test-current: testall ## as root: test databases, backups and containers with the programs of Debian 13 (RUN=Redis: only some)
+	@exec bin/tools/testall -fresh -suites=current-17,current-18 -run="$${RUN:-}"
 
 .PHONY: test-machines
-test-machines: setup-hosts ## as root: test "waypoint machine" on machines with their own systemd, sshd and Docker (RUN=Reboot: only some)
-	@test/hosts/setup
+test-machines: prepare-hosts ## as root: test "waypoint machine" on machines with their own systemd, sshd and Docker (RUN=Reboot: only some)
 	go test -vet=off -count=1 -v -timeout=3h -tags=hosts -run="$${RUN:-}" ./test/hosts
 
 .PHONY: test-compose
-test-compose: setup-compose ## as root: run the same files with Docker Compose and with Waypoint, and compare (RUN=Ports: only some)
-	@test/compose/setup
+test-compose: prepare-compose ## as root: run the same files with Docker Compose and with Waypoint, and compare (RUN=Ports: only some)
 	$(go_test) -count=1 -v -parallel=4 -tags=compose -run="$${RUN:-}" ./test/compose
 
 .PHONY: test-previews
-test-previews: setup-test ## as root: test previews with a real Gitea (RUN=Leader: only some; OUTAGE=1h: Gitea is down so long)
-	@test/previews/setup
+test-previews: prepare-previews ## as root: test previews with a real Gitea (RUN=Leader: only some; OUTAGE=1h: Gitea is down so long)
 	go test -vet=off -count=1 -v -timeout=2h -parallel=2 -tags=previews -run="$${RUN:-}" ./test/previews -outage="$${OUTAGE:-1m}"
 
 .PHONY: fail-open
@@ -211,8 +212,7 @@ bench-data: setup-machines build
 # It needs machines with their own systemd, and no peer. MariaDB writes for WRITING.
 WRITING ?= 1h
 .PHONY: bench-volume
-bench-volume: setup-hosts setup-faults
-	@test/hosts/setup
+bench-volume: prepare-hosts setup-faults
 	go test -vet=off -count=1 -v -timeout=30m -tags=hosts -run='^TestCostOfCopies$$' ./test/hosts
 	go test -vet=off -count=1 -v -timeout=0 -tags=faults -run='ARoundFollows|ALargeFile|RoundsStayQuick' ./machine/btrfs \
 		-writing=$(WRITING)
@@ -244,8 +244,7 @@ long_tests = $(shell grep -hoP '^func \KTest\w+' $(long_files) | paste -sd'|')
 faults: export FAULTS_SEED := $(SEED)
 faults: export FAULTS_DURATION := $(DURATION)
 faults: export FAULTS_NODES := $(NODES)
-faults: setup-test setup-internet setup-hosts setup-faults build ## as root, for two and a half hours: inject faults, run long tests, fuzz. SEED=n repeats a run, DURATION=5m, NODES=5, FAULTS=kill,loss
-	@scripts/build-released 0.2 >/dev/null # the test that upgrades from it has no network
+faults: prepare-faults ## as root, for two and a half hours: inject faults, run long tests, fuzz. SEED=n repeats a run, DURATION=5m, NODES=5, FAULTS=kill,loss
 	FAULTS="$(FAULTS)" go test -count=1 -p=1 -v -timeout=3h -tags=faults $(if $(SEED),-run='^TestLongRuns$$') ./test/faults$(if $(SEED),,/...)
 	$(if $(SEED)$(FAULTS),,$(go_test) -timeout=2h -count=1 -tags=faults -run='^($(long_tests))$$' $(sort $(dir $(long_files))))
 	$(if $(SEED)$(FAULTS),,$(MAKE) test-machines RUN=TestVolumeFaults)
@@ -253,6 +252,22 @@ faults: setup-test setup-internet setup-hosts setup-faults build ## as root, for
 
 .PHONY: setup
 setup: setup-test ## install the Debian packages that the tests need (SETUP=no: only list them)
+
+# These install and build what the tests with a build tag need. The tests themselves have no network.
+.PHONY: prepare-compose prepare-current prepare-faults prepare-hosts prepare-kubernetes prepare-previews
+prepare-compose: setup-compose
+	@test/compose/setup
+prepare-current: setup-current
+	@test/current/setup
+	@go mod download
+prepare-faults: setup-test setup-internet setup-faults build
+	@scripts/build-released 0.2 >/dev/null
+	@scripts/build-released 0.3 >/dev/null
+prepare-hosts: setup-hosts
+	@test/hosts/setup
+prepare-kubernetes: setup-kubernetes build
+prepare-previews: setup-test
+	@test/previews/setup
 
 setup-%:
 	@scripts/setup $*

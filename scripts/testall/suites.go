@@ -1,0 +1,136 @@
+package main
+
+import (
+	"fmt"
+	"go/build"
+	"io/fs"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+// module begins the import path of each package.
+const module = "waypoint/"
+
+// suite is a group of tests that need the same setup.
+type suite struct {
+	name    string
+	tags    string   // build tags, separated by commas
+	prepare []string // the command that installs and builds what the tests need
+	flags   []string // of "go test"
+
+	// list prints a package and a test on each line. Without it, the suite has all tests that need its tags.
+	list []string
+	// wrapper gets "go test" as its further arguments. It may be empty.
+	wrapper []string
+}
+
+// test is a top-level test function. Several suites may run the same function.
+type test struct {
+	suite *suite
+	pkg   string // its directory, from the repository's root
+	name  string
+}
+
+// allSuites lists the short suites first.
+func allSuites() []*suite {
+	tagged := func(tag string, flags ...string) *suite {
+		return &suite{name: tag, tags: tag, prepare: []string{"make", "prepare-" + tag}, flags: flags}
+	}
+	current := func(postgres string) *suite {
+		return &suite{
+			name:    "current-" + postgres,
+			tags:    "faults,current",
+			prepare: []string{"make", "prepare-current"},
+			flags:   []string{"-p=3", "-parallel=3"},
+			list:    []string{"test/current/list", postgres},
+			wrapper: []string{"test/current/enter", "env", "WAYPOINT_TEST_POSTGRES=" + postgres},
+		}
+	}
+	return []*suite{
+		tagged("compose", "-parallel=4"),
+		tagged("kubernetes"),
+		tagged("previews", "-parallel=2"),
+		current("18"),
+		current("17"),
+		tagged("hosts"),
+		tagged("faults", "-p=1"), // Many of these tests measure pauses.
+	}
+}
+
+// suitesNamed returns the suites in a list that is separated by commas, or all if it is empty.
+func suitesNamed(list string) ([]*suite, error) {
+	all := allSuites()
+	if list == "" {
+		return all, nil
+	}
+	var names []string
+	for _, s := range all {
+		names = append(names, s.name)
+	}
+	var chosen []*suite
+	for name := range strings.SplitSeq(list, ",") {
+		i := slices.Index(names, name)
+		if i < 0 {
+			return nil, fmt.Errorf("there is no suite %q: choose among %s", name, strings.Join(names, ", "))
+		}
+		chosen = append(chosen, all[i])
+	}
+	return chosen, nil
+}
+
+func (s *suite) tests() ([]test, error) {
+	if s.list == nil {
+		return s.taggedTests()
+	}
+	cmd := exec.Command(s.list[0], s.list[1:]...)
+	cmd.Stderr = os.Stderr
+	listed, err := cmd.Output()
+	var tests []test
+	for line := range strings.Lines(string(listed)) {
+		pkg, name, _ := strings.Cut(strings.TrimSpace(line), " ")
+		tests = append(tests, test{suite: s, pkg: pkg, name: name})
+	}
+	return tests, err
+}
+
+var testFunction = regexp.MustCompile(`(?m)^func (Test\w*)\(\w+ \*testing\.T\)`)
+
+// taggedTests finds the tests below the current directory that are compiled only with the suite's tags.
+func (s *suite) taggedTests() (tests []test, err error) {
+	err = filepath.WalkDir(".", func(path string, entry fs.DirEntry, err error) error {
+		if err != nil {
+			return err
+		}
+		if entry.IsDir() && slices.Contains([]string{".git", "bin", "testdata"}, entry.Name()) {
+			return filepath.SkipDir
+		}
+		if !strings.HasSuffix(path, "_test.go") {
+			return nil
+		}
+		needed, err := s.needsTags(path)
+		if err != nil || !needed {
+			return err
+		}
+		source, err := os.ReadFile(path)
+		for _, match := range testFunction.FindAllSubmatch(source, -1) {
+			tests = append(tests, test{suite: s, pkg: filepath.Dir(path), name: string(match[1])})
+		}
+		return err
+	})
+	return tests, err
+}
+
+// needsTags reports whether a file is compiled with the suite's tags, and not without them.
+func (s *suite) needsTags(path string) (bool, error) {
+	always, err := build.Default.MatchFile(filepath.Split(path))
+	if err != nil || always {
+		return false, err
+	}
+	tagged := build.Default
+	tagged.BuildTags = strings.Split(s.tags, ",")
+	return tagged.MatchFile(filepath.Split(path))
+}
