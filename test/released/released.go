@@ -8,6 +8,7 @@
 //	queries        the commands that printed what those contain
 //	*.sh           scripts that worked with it, see TestScriptsStillWork
 //	machines/      scripts that need a database and a volume, see TestUpgradeKeepsData in test/machines
+//	hosts/         scripts that need whole machines, see TestUpgradeKeepsDatabasesCopiesAndPreviews in test/hosts
 //
 // The packages command and runner/projectfile test the lists that only they can make.
 package released

@@ -38,7 +38,7 @@ var commandWithJSON = regexp.MustCompile(`(?m)^waypoint (.+) -json$`)
 
 func TestScriptsRunEveryCommandThatPrintsJSON(t *testing.T) {
 	scripts := ""
-	for _, script := range slices.Concat(files(t, "testdata/*/json.sh"), files(t, "testdata/*/machines/json.sh")) {
+	for _, script := range slices.Concat(files(t, "testdata/*/json.sh"), files(t, "testdata/*/*/json.sh")) {
 		scripts += read(t, script) + "\n"
 	}
 	for _, list := range files(t, "testdata/*/commands.txt") {
