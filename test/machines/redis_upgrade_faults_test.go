@@ -16,9 +16,9 @@ import (
 )
 
 // TestRedisIsUpgradedServersFirst follows docs/operations/upgrade.md. Until the first "up" of this build, the members
-// have the image of the last release, which lacks the supervisor.
+// have the image of the old release, which lacks the supervisor.
 func TestRedisIsUpgradedServersFirst(t *testing.T) {
-	r := startRedisOfLastRelease(t)
+	r := startRedisOfOldRelease(t)
 	r.measure("servers upgraded", 0, func(int) { r.upgradeServers() }, func(int) {})
 	r.sees("3 of 3 members", "up") // by the old command line
 	r.killPrimary("restarted with the old image")
@@ -45,22 +45,22 @@ func TestRedisIsUpgradedServersFirst(t *testing.T) {
 // TestRedisIsUpgradedRunnersFirst gives the members an image with the supervisor while the servers still send the old
 // scripts.
 func TestRedisIsUpgradedRunnersFirst(t *testing.T) {
-	r := startRedisOfLastRelease(t)
+	r := startRedisOfOldRelease(t)
 	r.upgradeRunners()
 	r.measure("up with old servers", 0, func(int) { r.sees("add waypoint-member to the image", "up") }, func(int) {})
 	r.expectSupervisors(0)
 
 	r.upgradeServers()
-	// The supervisor's switchover now runs beside scripts that were started under the last release.
+	// The supervisor's switchover now runs beside scripts that were started under the old release.
 	r.measure("switchover", 0, func(int) { r.sees("is the primary of cache", "database", "switchover") }, func(int) {})
 	r.measure("up with new servers", 0, func(int) { r.sees("start cache-", "up") }, func(int) {})
 	r.expectSupervisors(3)
 }
 
-func startRedisOfLastRelease(t *testing.T) *redisTest {
+func startRedisOfOldRelease(t *testing.T) *redisTest {
 	ctx, cancel := context.WithTimeout(t.Context(), 25*time.Minute)
 	t.Cleanup(cancel)
-	s := startServersOf(t, ctx, buildLastRelease(t, ctx))
+	s := startServersOf(t, ctx, buildRelease(t, ctx, oldRelease))
 	s.OwnState = true
 	startRunners(t, ctx, s)
 	r := &redisTest{t, ctx, s}
@@ -70,10 +70,12 @@ func startRedisOfLastRelease(t *testing.T) *redisTest {
 
 func (r *redisTest) upgradeServers() {
 	r.t.Helper()
-	for _, node := range r.Cluster.Nodes {
-		r.sees("", "operator", "upgrade", "drain", node.Name)
-		node.Bin = binDir
-		must.NoError(r.t, node.Restart(r.ctx))
+	for _, programs := range upgradePath(r.t, r.ctx) {
+		for _, node := range r.Cluster.Nodes {
+			r.sees("", "operator", "upgrade", "drain", node.Name)
+			node.Bin = programs
+			must.NoError(r.t, node.Restart(r.ctx))
+		}
 	}
 	r.primary()
 }

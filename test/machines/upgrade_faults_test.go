@@ -20,8 +20,9 @@ import (
 	"waypoint/test/s3"
 )
 
-// lastRelease is the release that TestUpgradeKeepsData starts from.
-const lastRelease = "0.2"
+// oldRelease is the release that the upgrades start from. It is the first one with databases, whose members had no
+// supervisor. Package hosts tests the upgrade from the newest release.
+const oldRelease = "0.2"
 
 // filesApp is a second app of the guestbook. It has a volume with backups on the other machines.
 const filesApp = `
@@ -49,12 +50,12 @@ type upgradedSite struct {
 	guest *harness.Guest
 }
 
-// TestUpgradeKeepsData runs a database and a volume with the programs of the last release, which also back them up. It upgrades
+// TestUpgradeKeepsData runs a database and a volume with the programs of the old release, which also back them up. It upgrades
 // one machine after the other, and restores those backups, before and after the first "up" of this build.
 func TestUpgradeKeepsData(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 25*time.Minute)
 	t.Cleanup(cancel)
-	site := startLastRelease(t, ctx)
+	site := startOldRelease(t, ctx)
 	site.inVolume("echo precious >index.html")
 	site.sees("to n", "volume", "backup")
 	site.sees("Backed up db", "database", "backup")
@@ -77,24 +78,30 @@ func TestUpgradeKeepsData(t *testing.T) {
 	site.restoresDatabase("after-up", backedUp)
 	site.restoresVolume(backedUp)
 
-	site.runScript(filepath.Join("../released/testdata", lastRelease, "machines/json.sh"))
+	site.runScript(filepath.Join("../released/testdata", oldRelease, "machines/json.sh"))
 	site.keepsAll("the script of the release", "precious")
 }
 
-// buildLastRelease returns the directory with the programs of the last release.
-func buildLastRelease(t *testing.T, ctx context.Context) string {
+// upgradePath returns the directories with the programs of each release after the old one, up to this build.
+func upgradePath(t *testing.T, ctx context.Context) []string {
 	t.Helper()
-	build := exec.CommandContext(ctx, "../../scripts/build-released", lastRelease)
+	return []string{buildRelease(t, ctx, "0.3"), binDir}
+}
+
+// buildRelease returns the directory with the programs of a release.
+func buildRelease(t *testing.T, ctx context.Context, release string) string {
+	t.Helper()
+	build := exec.CommandContext(ctx, "../../scripts/build-released", release)
 	build.Stderr = os.Stderr
 	released, err := build.Output()
 	must.NoError(t, err)
 	return strings.TrimSpace(string(released))
 }
 
-// startLastRelease deploys the site with the programs of the last release. The database's backups go to a bucket.
-func startLastRelease(t *testing.T, ctx context.Context) *upgradedSite {
+// startOldRelease deploys the site with the programs of the old release. The database's backups go to a bucket.
+func startOldRelease(t *testing.T, ctx context.Context) *upgradedSite {
 	t.Helper()
-	s := startServersOf(t, ctx, buildLastRelease(t, ctx))
+	s := startServersOf(t, ctx, buildRelease(t, ctx, oldRelease))
 	s.OwnState = true
 	must.NoError(t, s.User.Load(ctx, dockerd.Patroni()))
 	must.NoError(t, s.Load(ctx, dockerd.Restic))
@@ -151,12 +158,14 @@ func (u *upgradedSite) nextSecond() string {
 func (u *upgradedSite) upgradeMachines() {
 	u.t.Helper()
 	c := u.swarm.Cluster
-	u.sees("Safe: 3 servers", "operator", "upgrade", "check", "-target="+filepath.Join(binDir, "waypoint"))
-	for _, node := range c.Nodes {
-		u.sees("", "operator", "upgrade", "drain", node.Name)
-		node.Bin = binDir
-		must.NoError(u.t, node.Restart(u.ctx))
-		u.guest.Through(c.Nodes...)
+	for _, programs := range upgradePath(u.t, u.ctx) {
+		u.sees("Safe: 3 servers", "operator", "upgrade", "check", "-target="+filepath.Join(programs, "waypoint"))
+		for _, node := range c.Nodes {
+			u.sees("", "operator", "upgrade", "drain", node.Name)
+			node.Bin = programs
+			must.NoError(u.t, node.Restart(u.ctx))
+			u.guest.Through(c.Nodes...)
+		}
 	}
 	u.sees("Backed up db", "database", "backup") // The old command line works with the new servers.
 	c.Bin = binDir
@@ -214,7 +223,7 @@ func (u *upgradedSite) keepsAll(event, file string) {
 	u.guest.Mark()
 }
 
-// restoresDatabase restores the database as it was under the last release, as a copy with this name.
+// restoresDatabase restores the database as it was under the old release, as a copy with this name.
 func (u *upgradedSite) restoresDatabase(name, at string) {
 	u.t.Helper()
 	u.sees("restore "+name, "database", "restore", "db", "-as="+name, "-at="+at)
@@ -224,7 +233,7 @@ func (u *upgradedSite) restoresDatabase(name, at string) {
 	u.sees("", "database", "destroy", name, "-confirm="+name)
 }
 
-// restoresVolume restores the backup of the volume that the last release has made.
+// restoresVolume restores the backup of the volume that the old release has made.
 func (u *upgradedSite) restoresVolume(at string) {
 	u.t.Helper()
 	u.sees("start files", "volume", "restore", "-auto-approve", "-at="+at, "uploads")
