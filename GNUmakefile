@@ -88,6 +88,14 @@ test: setup-test generated lint alerts ## as root: all that a change must pass, 
 	@$(go_test_race) -count=1 -p=4 -parallel=8 $(unit_packages)
 	@$(go_test_race) -count=1 -p=3 -parallel=4 $(suite_packages)
 	@$(go_test_race) -count=1 -p=1 $(alone_packages)
+	@if reason=$$(test/hosts/supported); then $(MAKE) --no-print-directory test-power-cut; \
+	else printf '\nNOT RUN: the test that cuts the power of a machine, because %s.\n' "$$reason"; fi
+
+# The part of "test" that needs a lab.
+.PHONY: test-power-cut
+test-power-cut: setup-hosts
+	@test/hosts/setup --minimal
+	@$(go_test_race) -count=1 -timeout=30m -tags=hosts -run='^TestConfirmedWritesOutliveTheirWriter$$' ./test/hosts
 
 .PHONY: test-all
 test-all: export PATH := $(PATH):$(CURDIR)/bin/kubernetes/bin

@@ -15,7 +15,7 @@ import (
 	"sync"
 )
 
-// notes is the app in testdata/notes, at a URL.
+// notes is the app in testdata/notes, or another one with the same requests, at a URL.
 type notes string
 
 func (n notes) Write(ctx context.Context, client *http.Client, name string) error {

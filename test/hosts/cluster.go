@@ -3,7 +3,6 @@
 package hosts
 
 import (
-	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
@@ -13,9 +12,6 @@ import (
 	"waypoint/test/harness"
 	"waypoint/test/must"
 )
-
-// envReleased names a folder with the programs of release 0.2. StartReleased builds them if it is not set.
-const envReleased = "WAYPOINT_TEST_RELEASED"
 
 // StartCluster starts a lab, makes a cluster of its three machines, and deploys the guestbook.
 func StartCluster(t *testing.T) *Lab {
@@ -57,16 +53,19 @@ func (l *Lab) Until(limit time.Duration, check func() error) {
 	must.NoError(l.t, harness.Until(l.t.Context(), limit, check))
 }
 
+// Released returns the folder with the programs of an earlier release, such as "0.3", and builds them if necessary.
+func Released(t *testing.T, release string) string {
+	t.Helper()
+	programs, err := Output(exec.CommandContext(t.Context(), "../../scripts/build-released", release))
+	must.NoError(t, err)
+	return programs
+}
+
 // StartReleased starts a lab, sets up a cluster of release 0.2 on its three machines as the manual of that release
 // says, and deploys the guestbook. The laptop is logged in, and then has the programs under test.
 func StartReleased(t *testing.T) *Lab {
 	t.Helper()
-	released := os.Getenv(envReleased)
-	if released == "" {
-		var err error
-		released, err = Output(exec.CommandContext(t.Context(), "../../scripts/build-released", "0.2"))
-		must.NoError(t, err)
-	}
+	released := Released(t, "0.2")
 	byHand, err := filepath.Abs("by-hand")
 	must.NoError(t, err)
 

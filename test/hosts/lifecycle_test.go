@@ -19,27 +19,31 @@ import (
 
 const approve = "-auto-approve"
 
+// TestUpgradeFromReleasedIsUnnoticed takes a cluster that was set up by hand through each later release.
 func TestUpgradeFromReleasedIsUnnoticed(t *testing.T) {
+	from := "-from=" + Released(t, "0.3")
 	l := StartReleased(t)
 	harness.Prints(t, l.Laptop("waypoint", "machine", "upgrade", approve), 1, "waypoint machine init")
 	l.Waypoint("machine", "init", "root@a", "root@b", "ubuntu@c")
 
 	stop := l.Visit()
-	failUpgradeAndGoBack(t, l)
-	l.interruptAt("restarting waypoint-server", "machine", "upgrade", approve)
+	wantAll(t, refused(t, l, "machine", "upgrade", approve), "0.3 first")
+	failUpgradeAndGoBack(t, l, from)
+	l.interruptAt("restarting waypoint-server", "machine", "upgrade", from, approve)
+	l.Waypoint("machine", "upgrade", from, approve)
 	l.Waypoint("machine", "upgrade", approve)
 	stop().WantUnnoticed(t)
 
 	for _, name := range []string{"a", "b", "c"} {
 		m := l.Machine(name)
 		m.Run("systemctl is-active waypoint-server waypoint-runner waypoint-machine")
-		harness.Prints(t, m.Command("/var/lib/waypoint-previous/bin/waypoint version -client"), 0, "0.2.")
+		harness.Prints(t, m.Command("/var/lib/waypoint-previous/bin/waypoint version -client"), 0, "0.3.")
 	}
 	harness.Prints(t, l.Laptop("waypoint", "machine", "upgrade"), 0, "already")
 }
 
 // failUpgradeAndGoBack lets the upgrade meet a server that does not come back, and takes the way back that it prints.
-func failUpgradeAndGoBack(t *testing.T, l *Lab) {
+func failUpgradeAndGoBack(t *testing.T, l *Lab, from string) {
 	const dropIn, restore = "/etc/systemd/system/waypoint-server.service.d", "/var/lib/waypoint-previous/restore"
 	for _, m := range l.Machines {
 		m.Run(`dir=` + dropIn + `
@@ -47,7 +51,7 @@ func failUpgradeAndGoBack(t *testing.T, l *Lab) {
 			printf '[Service]\nExecStartPre=/bin/sh -c "waypoint version -client | grep -qF 0.2."\n' >$dir/only-old.conf
 			systemctl daemon-reload`)
 	}
-	printed := refused(t, l, "machine", "upgrade", approve)
+	printed := refused(t, l, "machine", "upgrade", from, approve)
 	wantAll(t, printed, restore)
 	if n := strings.Count(printed, ": installing "); n != 1 {
 		t.Fatalf("%d machines were changed", n)
@@ -158,11 +162,16 @@ func (l *Lab) wantOutput(pattern string, args ...string) error {
 	return err
 }
 
-// wantWhole waits until exactly these machines have a server that votes, manage the swarm, and have a member of the
-// guestbook's database.
+// wantWhole is like awaitCluster, and also waits for the three members of the guestbook's database.
 func (l *Lab) wantWhole(names ...string) {
 	l.t.Helper()
 	l.Until(5*time.Minute, func() error { return l.wantOutput(`^\+ .* 3 of 3 members`, "database", "status") })
+	l.awaitCluster(names...)
+}
+
+// awaitCluster waits until exactly these machines have a server that votes, and manage the swarm.
+func (l *Lab) awaitCluster(names ...string) {
+	l.t.Helper()
 	servers := `^.*\n. +` + strings.Join(names, ` .* alive +voter .*\n. +`) + ` .* alive +voter .*(\n\n|\s*$)`
 	l.Until(time.Minute, func() error { return l.wantOutput(servers, "operator", "members") })
 	l.Until(2*time.Minute, func() error {

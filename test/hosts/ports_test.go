@@ -3,7 +3,6 @@
 package hosts
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -73,17 +72,7 @@ func TestGiteaTakesPushesBySSH(t *testing.T) {
 
 // deployGitea deploys Gitea with a user who has the laptop's key, and returns a clone of that user's empty repository.
 func deployGitea(l *Lab) *giteaClone {
-	cache := cmp.Or(os.Getenv("WAYPOINT_TEST_CACHE"), "/var/cache/waypoint-test")
-	files, err := os.Open(filepath.Join(cache, "hosts", "gitea.tar"))
-	if err != nil {
-		l.t.Fatalf("Gitea comes from conda-forge: put micromamba in PATH, and try again: %v", err)
-	}
-	defer files.Close()
-	load := l.Machine("a").Command(`docker import --change='ENV PATH=/usr/local/bin:/usr/bin' ` +
-		`--change='CMD ["run-gitea", "web"]' - gitea/gitea:1.25`)
-	load.Stdin = files
-	_, err = Output(load)
-	must.NoError(l.t, err)
+	importImage(l, "gitea.tar", "gitea/gitea:1.25", `["run-gitea", "web"]`)
 
 	printed := upIn(l, "gitea", map[string]string{"compose.yaml": giteaCompose}, "-host=a")
 	wantAll(l.t, printed, "gitea."+Domain+":2222")

@@ -3,6 +3,7 @@
 package hosts
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -74,6 +75,26 @@ func filesOf(l *Lab, folder string) map[string]string {
 	return files
 }
 
+// cached returns the path of a file that the script "setup" has made.
+func cached(name string) string {
+	return filepath.Join(cmp.Or(os.Getenv("WAYPOINT_TEST_CACHE"), "/var/cache/waypoint-test"), "hosts", name)
+}
+
+// importImage gives machine a an image with the files of a cached archive, and with a command in JSON.
+func importImage(l *Lab, archive, image, command string) {
+	l.t.Helper()
+	files, err := os.Open(cached(archive))
+	if err != nil {
+		l.t.Fatalf("run test/hosts/setup with micromamba in PATH, and try again: %v", err)
+	}
+	defer files.Close()
+	const script = `docker import --change='ENV PATH=/usr/local/bin:/usr/bin' --change='CMD %s' - %s`
+	load := l.Machine("a").Command(fmt.Sprintf(script, command, image))
+	load.Stdin = files
+	_, err = Output(load)
+	must.NoError(l.t, err)
+}
+
 // deployWordPress deploys an ordinary Compose file, and installs the site as its owner would.
 func deployWordPress(l *Lab) *site {
 	l.t.Helper()
@@ -98,15 +119,21 @@ func deployNotes(l *Lab, project, volume, blocks string, flags ...string) *site 
 	files := filesOf(l, "notes")
 	files["waypoint.hcl"] = fmt.Sprintf(notesProject, project, volume, blocks)
 	upIn(l, project, files, flags...)
+	return notesAt(l, project, urlOf(project))
+}
+
+// notesAt waits until the app on SQLite answers at a URL.
+func notesAt(l *Lab, project, url string) *site {
+	l.t.Helper()
 	check := func(l *Lab) error {
-		result, err := l.Get(urlOf(project) + "?check")
+		result, err := l.Get(url + "?check")
 		if err == nil && result != "ok" {
 			err = fmt.Errorf("the integrity check of SQLite says: %s", result)
 		}
 		return err
 	}
 	l.Until(time.Minute, func() error { return check(l) })
-	return &site{Ledger: NewLedger(notes(urlOf(project)), l.Dial), project: project, pause: 2 * pace, check: check}
+	return &site{Ledger: NewLedger(notes(url), l.Dial), project: project, pause: 2 * pace, check: check}
 }
 
 // visitAll starts a visitor of each site at each machine, and returns when they have written. The function that it

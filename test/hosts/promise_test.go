@@ -1,0 +1,159 @@
+//go:build hosts
+
+package hosts
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"os"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/coder/websocket"
+
+	"waypoint/api/copiespb"
+	"waypoint/test/must"
+)
+
+// TestConfirmedWritesOutliveTheirWriter is part of "make test", which runs on busy machines too. So it counts losses,
+// and does not measure pauses. It fails with FAULTS_TAGS=break_waiting.
+func TestConfirmedWritesOutliveTheirWriter(t *testing.T) {
+	l := Start(t, Ready)
+	l.Init()
+	shop := deployShop(l)
+	lost := awaitVolumes(l, shop.project, isWhole).GetWriter()
+
+	t.Logf("The writer %s loses power.", lost)
+	verify := visitAll(l, shop)
+	_, err := shop.Await(t.Context(), 100, time.Now(), recovery)
+	must.NoError(t, err)
+	l.PowerOff(lost)
+	awaitVolumes(l, shop.project, func(v *copiespb.Volume) bool { return v.GetWriter() != lost })
+	verify()
+
+	l.PowerOn(lost)
+	writer := l.Machine(awaitVolumes(l, shop.project, isWhole).GetWriter())
+	l.awaitCluster("a", "b", "c")
+
+	t.Logf("The new writer %s reboots.", writer.Name)
+	verify = visitAll(l, shop)
+	boot := writer.BootID()
+	l.Waypoint("machine", "reboot", writer.Name)
+	if writer.BootID() == boot {
+		t.Error("the machine has not rebooted")
+	}
+	verify()
+}
+
+// deployShop deploys a Compose file with a stateless app, a database service and a service for uploads.
+func deployShop(l *Lab) *site {
+	l.t.Helper()
+	upIn(l, "shop", filesOf(l, "shop"))
+	check := func(l *Lab) error {
+		return l.wantOutput(`^shop\.products +OK$`, "exec", "-project=shop", "-app=db", "--",
+			"mariadb-check", "--user=root", "--password=example-root-password", "--check", "--extended", "shop")
+	}
+	return &site{Ledger: NewLedger(notes(urlOf("shop")), l.Dial), project: "shop", pause: pace, check: check}
+}
+
+// TestSitesCarryOnWithoutAnyOneMachine deploys the sites while the cluster has one machine, and never again.
+func TestSitesCarryOnWithoutAnyOneMachine(t *testing.T) {
+	l := Start(t, Ready)
+	l.Waypoint("machine", "init", "root@a", "-domain="+Domain)
+	sites := append(deployOrders(l), deployWordPress(l))
+	l.Waypoint("machine", "add", "root@b", "ubuntu@c")
+
+	for _, name := range []string{"a", "b", "c"} {
+		subtest(l, name+" loses power", func(l *Lab) {
+			l.awaitCluster("a", "b", "c")
+			for _, s := range sites {
+				moveTo(l, s.project, name)
+			}
+			l.Until(recovery, func() error { return l.wantOutput(``, "machine", "check") })
+			verify := visitAll(l, sites...)
+
+			cut := time.Now()
+			l.PowerOff(name)
+			defer l.PowerOn(name)
+			pause := time.Since(cut)
+			pause += awaitWrites(l, sites...)
+			l.t.Logf("all sites confirm writes again after %s", pause.Round(time.Second))
+			if pause > time.Minute {
+				l.t.Error("the sites must carry on within a minute")
+			}
+			verify()
+		})
+	}
+}
+
+// deployOrders deploys the Node app with PostgreSQL and Redis as plain services. It returns one site whose visitors
+// send forms, and one whose visitors keep a WebSocket open.
+func deployOrders(l *Lab) []*site {
+	l.t.Helper()
+	importImage(l, "node.tar", "node:18", `["node"]`)
+	postgres, err := os.ReadFile(cached("docker/postgres"))
+	must.NoError(l.t, err)
+	files := filesOf(l, "orders")
+	files[".env"] = "POSTGRES=" + string(postgres)
+	upIn(l, "orders", files)
+
+	forms := notes(urlOf("orders"))
+	// The requests go to both instances, so this fails if one of them hangs.
+	check := func(l *Lab) error {
+		for range 10 {
+			if _, err := l.Get(string(forms) + "?list"); err != nil {
+				return err
+			}
+		}
+		return nil
+	}
+	l.Until(time.Minute, func() error { return check(l) })
+	return []*site{
+		{Ledger: NewLedger(forms, l.Dial), project: "orders", pause: 5 * pace, check: check},
+		{Ledger: NewLedger(&sockets{notes: forms}, l.Dial), project: "orders", pause: 5 * pace, check: check},
+	}
+}
+
+// sockets writes records as messages, which the app confirms by sending them back.
+type sockets struct {
+	notes
+	open sync.Map // each client's WebSocket, until it fails
+}
+
+func (s *sockets) Write(ctx context.Context, client *http.Client, name string) error {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	conn, err := s.take(ctx, client)
+	if err != nil {
+		return err
+	}
+	if err := echo(ctx, conn, name); err != nil {
+		_ = conn.CloseNow() // It has failed already.
+		return err
+	}
+	s.open.Store(client, conn)
+	return nil
+}
+
+func (s *sockets) take(ctx context.Context, client *http.Client) (*websocket.Conn, error) {
+	if conn, found := s.open.LoadAndDelete(client); found {
+		return conn.(*websocket.Conn), nil
+	}
+	address := strings.Replace(string(s.notes), "http", "ws", 1)
+	conn, _, err := websocket.Dial(ctx, address, &websocket.DialOptions{HTTPClient: client})
+	return conn, err
+}
+
+func echo(ctx context.Context, conn *websocket.Conn, message string) error {
+	if err := conn.Write(ctx, websocket.MessageText, []byte(message)); err != nil {
+		return err
+	}
+	_, answer, err := conn.Read(ctx)
+	if err == nil && string(answer) != message {
+		err = fmt.Errorf("the app has answered %q", answer)
+	}
+	return err
+}
