@@ -68,7 +68,7 @@ func volumeRestoreCommand() *cli.Command {
 	f.String(&host, "host", "", f.FromCluster(agentHostNames),
 		"move the volume to this `host`, as when its machine is lost")
 	f.String(&before, "before", "", f.FromCluster(snapshotNames),
-		"use the snapshot from before this `version`, or from before the last \"restore\", instead of a backup")
+		"use the snapshot from before this `version`, or the last \"restore\" or \"takeover\", instead of a backup")
 	approve := cli.AutoApproveFlag(f)
 	opts := newVolumeJobFlags(f)
 	return &cli.Command{

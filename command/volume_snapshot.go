@@ -20,8 +20,11 @@ import (
 	"waypoint/errs"
 )
 
-// beforeRestore is the value of -before for the files from before the last restore.
-const beforeRestore = "restore"
+// These are the values of -before for the files from before the last restore, and from before the last takeover.
+const (
+	beforeRestore  = "restore"
+	beforeTakeover = "takeover"
+)
 
 func volumeSnapshotsCommand() *cli.Command {
 	f := cli.NewFlags()
@@ -31,6 +34,7 @@ func volumeSnapshotsCommand() *cli.Command {
 		Synopsis: "List the snapshots of a volume",
 		Args:     "VOLUME",
 		Help: `A volume with copies gets a snapshot before each deployment that mounts it, and before each restore.
+When a copy takes over from a lost machine, its last states before the newest one become snapshots too.
 The last few are kept, and the list begins with the newest. "waypoint volume restore -before" takes a value of the
 column BEFORE, or an ID.`,
 		Examples: `waypoint volume snapshots uploads`,
@@ -63,10 +67,13 @@ column BEFORE, or an ID.`,
 	}
 }
 
-// snapshotName returns the value of -before for a snapshot: "web/v12", or "restore".
+// snapshotName returns the value of -before for a snapshot: "web/v12", "restore" or "takeover".
 func snapshotName(s *copiespb.Snapshot) string {
-	if s.GetKind() == copiespb.Snapshot_KIND_RESTORE {
+	switch s.GetKind() {
+	case copiespb.Snapshot_KIND_RESTORE:
 		return beforeRestore
+	case copiespb.Snapshot_KIND_TAKEOVER:
+		return beforeTakeover
 	}
 	return s.GetApp() + "/" + output.Version(s.GetVersion())
 }
@@ -183,8 +190,8 @@ func (h *handovers) restore(ctx context.Context, names []string, before string, 
 
 func describeRestore(v *copiespb.Volume, s *copiespb.Snapshot, now time.Time) string {
 	event := snapshotName(s)
-	if event == beforeRestore {
-		event = "a restore"
+	if event == beforeRestore || event == beforeTakeover {
+		event = "a " + event
 	}
 	return fmt.Sprintf("Volume %s goes back to its files of %s (%s), from before %s. ",
 		v.GetName(), prepare.LocalTime(s.GetCreatedAt().AsTime(), now), output.Ago(now, s.GetCreatedAt()), event)

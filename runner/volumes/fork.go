@@ -130,7 +130,10 @@ func describeSnapshot(s *copiespb.Snapshot) string {
 		return "a snapshot of its present files"
 	}
 	occasion := "a restore"
-	if s.GetKind() == copiespb.Snapshot_KIND_DEPLOYMENT {
+	switch s.GetKind() {
+	case copiespb.Snapshot_KIND_TAKEOVER:
+		occasion = "a takeover"
+	case copiespb.Snapshot_KIND_DEPLOYMENT:
 		occasion = fmt.Sprintf("v%d of %s", s.GetVersion(), s.GetApp())
 	}
 	return fmt.Sprintf("the snapshot of %s (before %s)", TimeText(s.GetCreatedAt().AsTime()), occasion)

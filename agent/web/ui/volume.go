@@ -105,8 +105,11 @@ func (p *storagePage) addCopies(copies *copiespb.Volume, now time.Time) {
 }
 
 func snapshotOccasion(s *copiespb.Snapshot) string {
-	if s.GetKind() == copiespb.Snapshot_KIND_RESTORE {
+	switch s.GetKind() {
+	case copiespb.Snapshot_KIND_RESTORE:
 		return "a restore"
+	case copiespb.Snapshot_KIND_TAKEOVER:
+		return "a takeover"
 	}
 	return s.GetApp() + " " + version(s.GetVersion())
 }
@@ -119,6 +122,8 @@ func holderPlace(copies *copiespb.Volume, holder *copiespb.Holder, now time.Time
 	}
 	lag := copies.Lag(place.Machine)
 	switch {
+	case holder.GetHolding().GetHung():
+		place.State = failure("The store hangs")
 	case holder.GetHolding().GetBroken():
 		place.State = failure("Cannot write")
 	case copies.GetPhase() != copiespb.Volume_PHASE_ACTIVE:

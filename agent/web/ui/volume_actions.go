@@ -168,7 +168,7 @@ func moveVolumeDialog(v *view) (*dialog, error) {
 		}
 	}
 	isDown := prepare.StatusOfMachine(machines.GetMachines(), writer).GetMachine().GetDownSince() != nil
-	acceptLoss := isDown || copies.Holder(writer).GetHolding().GetBroken()
+	acceptLoss := isDown || copies.Hangs(writer) || copies.Holder(writer).GetHolding().GetBroken()
 	d := volumeDialog(v, "Move")
 	d.Subject = fmt.Sprintf("%s %t", copiesSubject(copies), acceptLoss)
 	d.Fields = []dialogField{to}
