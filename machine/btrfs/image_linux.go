@@ -160,7 +160,7 @@ func makeImage(ctx context.Context, cfg Config) error {
 		return err
 	}
 	format := exec.CommandContext(ctx, mkfs,
-		"--quiet", "--nodiscard", "--metadata=single", "--label=waypoint", unfinished)
+		"--quiet", "--nodiscard", "--metadata=dup", "--label=waypoint", unfinished)
 	output, err := format.CombinedOutput()
 	if err != nil {
 		return fmt.Errorf("mkfs.btrfs: %w: %s", err, bytes.TrimSpace(output))

@@ -89,9 +89,9 @@ type deviceArgs struct {
 }
 
 type fileSystemArgs struct {
-	_  [2]uint64
-	id uuid
-	_  [124]uint64
+	lastDevice, _ uint64
+	id            uuid
+	_             [124]uint64
 }
 
 func ioctl[T any](file *os.File, operation string, request uintptr, args *T) error {
@@ -250,7 +250,13 @@ func sendSnapshot(snapshot *os.File, parent uint64, withData bool, pipe *os.File
 	if !withData {
 		args.flags = flagNoFileData
 	}
+	defer runtime.KeepAlive(pipe)
 	// After a signal, such as that of a child's exit, the kernel would begin the stream again in its middle.
+	return withoutSignals(func() error { return ioctl(snapshot, "send", iocSend, args) })
+}
+
+// withoutSignals makes a call on a thread that no signal interrupts.
+func withoutSignals(call func() error) error {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
 	var all, before unix.Sigset_t
@@ -260,8 +266,7 @@ func sendSnapshot(snapshot *os.File, parent uint64, withData bool, pipe *os.File
 	if err := unix.PthreadSigmask(unix.SIG_SETMASK, &all, &before); err != nil {
 		return err
 	}
-	err := ioctl(snapshot, "send", iocSend, args)
-	runtime.KeepAlive(pipe)
+	err := call()
 	return errors.Join(err, unix.PthreadSigmask(unix.SIG_SETMASK, &before, nil))
 }
 

@@ -133,6 +133,7 @@ func TestTheImageGrowsAndStaysAllocated(t *testing.T) {
 	store := open(t, cfg)
 	p := pairOf(t, store, store, "v")
 	must.NoError(t, unix.Fallocate(int(p.open("large", 0).Fd()), 0, 0, 330*mib))
+	command(t, "sync", "--file-system", cfg.Dir) // Btrfs may count new extents only at its next commit.
 	if usage := store.Usage(); usage.Limit != cfg.Limit || usage.Used < 330*mib {
 		t.Errorf("the usage is %+v", usage)
 	}
@@ -191,6 +192,9 @@ func TestAFullStoreRefusesWritesAndRecovers(t *testing.T) {
 	}
 	if problem := full.Usage().Problem; !strings.Contains(problem, "full") {
 		t.Errorf("a full store has the problem %q", problem)
+	}
+	if _, _, err := full.Scrub(t.Context(), btrfs.Position{}); !errs.Is(err, errs.Exhausted) {
+		t.Errorf("the scrub of a full store returned %v", err)
 	}
 	p.send()
 
