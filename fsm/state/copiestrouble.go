@@ -16,6 +16,8 @@ const (
 	TroubleStopped = "stopped" // nobody writes, and that does not end by itself soon
 	TroubleAlone   = "alone"   // the writer confirms without a copy
 	TroubleBehind  = "behind"  // a copy lacks changes
+	TroubleDamaged = "damaged" // a holder cannot read files, or has other ones than the writer
+	TroubleRebuilt = "rebuilt" // a copy was damaged, and a user should look into that
 	TroubleStore   = "store"   // the store of a holder fails or is nearly full
 	TroubleAside   = "aside"   // a former writer keeps files that the volume lacks
 )
@@ -55,6 +57,7 @@ func (tx *Tx) CopiesTroubles(v *copiespb.Volume, now time.Time) (troubles []Trou
 	} else {
 		troubles = lagging(v, world)
 	}
+	troubles = slices.Concat(troubles, damagedHolders(v), rebuiltCopies(v))
 	for _, h := range v.GetHolders() {
 		name := h.GetMachine()
 		if problem := StoreProblem(tx.Machine(name).GetFacts().GetStore()); problem != "" {
@@ -65,7 +68,7 @@ func (tx *Tx) CopiesTroubles(v *copiespb.Volume, now time.Time) (troubles []Trou
 }
 
 // StoreRemedy says what to do about a StoreProblem.
-const StoreRemedy = `see "waypoint machine check"; make room on that machine's disk, or remove volumes`
+const StoreRemedy = `see "waypoint machine check"; if it is full, make room on that machine's disk, or remove volumes`
 
 // StoreProblem completes a sentence about a store that fails or is nearly full, or returns "".
 func StoreProblem(store *copiespb.StoreFacts) string {

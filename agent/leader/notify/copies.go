@@ -55,6 +55,10 @@ func (s *scan) checkVolumeWithCopies(v *copiespb.Volume) {
 			" has a current copy again", grace},
 		{state.TroubleBehind, " has a copy that is behind", "Its apps run, but may not survive another failure.",
 			" has all its copies again", slowGrace},
+		{state.TroubleDamaged, " has damaged files", "Its apps cannot use the files that are damaged on their machine.",
+			" has no damaged files any more", grace},
+		{state.TroubleRebuilt, " had a bad copy", "Its apps run, but a disk may be failing.",
+			" has had no more bad copies", 0},
 	} {
 		at := slices.IndexFunc(troubles, func(t state.Trouble) bool { return t.Kind == c.kind })
 		switch {

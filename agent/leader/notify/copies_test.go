@@ -46,3 +46,16 @@ func TestAStoreThatFillsIsTold(t *testing.T) {
 		w.says(w.hears(soon, "The store of volumes on b needs attention")[0], "nearly full")
 	})
 }
+
+func TestDamageIsToldWithItsFile(t *testing.T) {
+	simulate(t, func(w *world) {
+		id := w.addCopies()
+		w.addTarget("good")
+		w.hears(soon)
+		damage := &copiespb.Damage{Files: []string{"2024/scan.pdf"}}
+		rpctest.Hold(w.Fixture, id, "b", &copiespb.Holding{Generation: 1, Integrity: &copiespb.Integrity{Damage: damage}})
+		w.says(w.hears(soon, "Volume data of shop has damaged files")[0], "the copy on b", "2024/scan.pdf")
+		rpctest.Hold(w.Fixture, id, "c", &copiespb.Holding{Generation: 1, Integrity: &copiespb.Integrity{Repaired: damage}})
+		w.says(w.hears(soon, "Volume data of shop had a bad copy")[0], "the copy on c", "2024/scan.pdf")
+	})
+}

@@ -58,6 +58,9 @@ func (w World) dismissHolders(v *copiespb.Volume, workspace []*copiespb.Volume) 
 	if v.GetPhase() != active || len(keepers(v)) <= copies || w.Down(v, v.GetWriter()) || Broken(v) {
 		return
 	}
+	if w.mayNeedEachCopy(v) {
+		return
+	}
 	staying := []string{v.GetWriter()}
 	for _, m := range w.byPreference(v, workspace) {
 		confirms := slices.Contains(v.GetConfirmers(), m.Name) && slices.Contains(w.answering(v), m.Name)

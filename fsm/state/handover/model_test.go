@@ -71,6 +71,8 @@ type model struct {
 	cut     map[[2]string]bool // from and to; "" stands for the servers
 	network []message
 
+	integrity map[string]*copiespb.Integrity // what each machine reports
+
 	sequence  uint64
 	writes    int
 	confirmed map[uint64]files // by generation
@@ -86,6 +88,7 @@ func newModel(seed uint64, without rule) *model {
 		without:   without,
 		world:     handover.World{Now: time.Unix(1e9, 0), Mounted: map[string]bool{"v": true}},
 		cut:       map[[2]string]bool{},
+		integrity: map[string]*copiespb.Integrity{},
 		confirmed: map[uint64]files{},
 		bases:     map[uint64]files{},
 		writers:   map[uint64]*node{},
@@ -207,7 +210,7 @@ func (m *model) report(n *node) {
 	if v.Holder(n.name) == nil {
 		return
 	}
-	holding := &copiespb.Holding{Generation: v.GetGeneration(), Writing: n.writes}
+	holding := &copiespb.Holding{Generation: v.GetGeneration(), Writing: n.writes, Integrity: m.integrity[n.name]}
 	_, hasHanded := n.find(v.GetHandover().GetRound())
 	switch inHandover := v.GetPhase() == copiespb.Volume_PHASE_HANDOVER; {
 	case inHandover && hasHanded:

@@ -186,7 +186,8 @@ func (w World) open(v *copiespb.Volume) {
 	v.Base = h.GetRound()
 	v.Confirmers = nil
 	for _, name := range keepers(v) {
-		if !restores && name != v.GetWriter() && hasRound(v, name) && !w.Down(v, name) {
+		isUnfit := !w.BeforeVersion6 && v.NeedsRebuild(name)
+		if !restores && !isUnfit && name != v.GetWriter() && hasRound(v, name) && !w.Down(v, name) {
 			v.Confirmers = append(v.Confirmers, name)
 		}
 	}

@@ -18,7 +18,7 @@ const (
 	brokenPause = 10 * time.Second
 )
 
-// relocateIfDue moves a group off a machine that is lost, broken or being emptied, if that loses nothing.
+// relocateIfDue moves a group off a machine that is lost, broken, damaged or being emptied, if that loses nothing.
 func (w World) relocateIfDue(group []*copiespb.Volume) {
 	home := Home(group[0])
 	isRemoved := func(v *copiespb.Volume) bool { return v.Holder(home) == nil }
@@ -40,6 +40,8 @@ func (w World) relocateIfDue(group []*copiespb.Volume) {
 		}
 	case w.machine(home).Emptied && !w.machine(home).Down && allActive(group):
 		to = w.Heir(group)
+	default:
+		to = w.sounderHome(group)
 	}
 	if to != "" {
 		for _, v := range group {
@@ -131,7 +133,7 @@ func (w World) successor(group []*copiespb.Volume) string {
 func (w World) Heir(group []*copiespb.Volume) string {
 	for _, m := range w.writers(group) {
 		lags := func(v *copiespb.Volume) bool { return !slices.Contains(v.GetConfirmers(), m.Name) }
-		if m.Working && !slices.ContainsFunc(group, lags) {
+		if m.Working && !slices.ContainsFunc(group, lags) && !w.isWorseThanAnother(group, m.Name) {
 			return m.Name
 		}
 	}
@@ -156,6 +158,7 @@ func (w World) writers(group []*copiespb.Volume) []Machine {
 	slices.SortStableFunc(list, func(a, b Machine) int {
 		return cmp.Or(
 			trueFirst(!a.Emptied, !b.Emptied),
+			cmp.Compare(w.damage(group, a.Name), w.damage(group, b.Name)),
 			cmp.Compare(lacking(a), lacking(b)),
 			trueFirst(a.Working, b.Working),
 			cmp.Compare(a.Writes, b.Writes),

@@ -121,6 +121,9 @@ func (w World) checkHeir(group []*copiespb.Volume, to string) error {
 				"or raise copies in the volume's block", to, v.GetName(), strings.Join(keepers(v), ", "))
 		case !w.mayWrite(group, to) || !w.machine(to).Working:
 			return errs.New(errs.Conflict, "machine %s cannot take work now: see \"waypoint machine list\"", to)
+		case v.Damage(to) != nil && w.isWorseThanAnother(group, to):
+			return errs.New(errs.Conflict, "the copy of volume %s on %s is damaged: "+
+				"wait until \"waypoint volume list\" shows that it was rebuilt", v.GetName(), to)
 		case !slices.Contains(v.GetConfirmers(), to):
 			return errs.New(errs.Conflict, "the copy of volume %s on %s is behind: "+
 				"wait until \"waypoint volume list\" shows that it has caught up", v.GetName(), to)
