@@ -140,12 +140,13 @@ func (s *machineSettings) newKeeper(env *cli.Env, cluster *client.Client, logger
 		store = btrfs.Config{Dir: env.Path(s.volumeDir), Logger: logger}
 	}
 	return copies.New(copies.Config{
-		Store:   store,
-		KeyFile: filepath.Join(env.Path(s.dataDir), "link.key"),
-		BootID:  machine.BootID(),
-		Links:   copiespb.Dir,
-		API:     copiespb.NewCopiesServiceClient(cluster.Conn()),
-		Engine:  docker.Engine{},
+		Store:      store,
+		KeyFile:    filepath.Join(env.Path(s.dataDir), "link.key"),
+		HealthFile: filepath.Join(env.Path(s.dataDir), "store-health.json"),
+		BootID:     machine.BootID(),
+		Links:      copiespb.Dir,
+		API:        copiespb.NewCopiesServiceClient(cluster.Conn()),
+		Engine:     docker.Engine{},
 		// Behind NAT, the address at which the others reach the machine is none of its own.
 		Listen: func() (net.Listener, error) { return net.Listen("tcp", fmt.Sprintf(":%d", link.Port)) },
 		Logger: logger,

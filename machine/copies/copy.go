@@ -106,6 +106,9 @@ func (r *receiver) serve(ctx context.Context, fn func(context.Context) error) (*
 // receive stores the round of a stream, and deletes the rounds that no holder needs any more.
 func (r *receiver) receive(ctx context.Context, first *linkpb.Piece, stream linkpb.LinkService_ReceiveServer) error {
 	header := first.GetHeader()
+	if header.GetVolume().GetRebuild() {
+		return r.rebuild(ctx, first, stream)
+	}
 	arriving := roundOf(header.GetRound())
 	if arriving.isZero() || arriving.generation > r.role.generation {
 		return errs.New(errs.Conflict, "the round is not one of this generation")
@@ -129,13 +132,20 @@ func (r *receiver) receive(ctx context.Context, first *linkpb.Piece, stream link
 	if stored.has(arriving) {
 		return nil
 	}
+	return r.store(ctx, first, stream, func(in io.Reader) error { return r.files.Receive(ctx, arriving.name(), in) })
+}
+
+// store passes the data of a stream to save, and reports how that ends.
+func (r *receiver) store(
+	ctx context.Context, first *linkpb.Piece, stream linkpb.LinkService_ReceiveServer, save func(io.Reader) error,
+) error {
 	in, out := io.Pipe()
 	defer in.Close()
 	defer context.AfterFunc(ctx, func() { _ = out.CloseWithError(ctx.Err()) })()
 	// The goroutine ends with the call, since only that ends its wait for a piece.
 	fail := func(err error) { _ = out.CloseWithError(err) }
 	task.Start(func() { fail(copyPieces(out, first, stream)) }, fail)
-	err = r.files.Receive(ctx, arriving.name(), in)
+	err := save(in)
 	if ctx.Err() == nil {
 		r.report(func(h *copiespb.Holding) { h.Problem = describe(err) })
 	}

@@ -78,7 +78,7 @@ func (h *holder) remote(machine string, generation uint64) remote {
 
 // run plays one role after the other until ctx ends.
 func (h *holder) run(ctx context.Context) {
-	_ = task.Run(ctx, h.sendReports, h.reportHangs, h.stepDownWhileHung, func(ctx context.Context) error {
+	_ = task.Run(ctx, h.sendReports, h.reportDamage, h.reportHangs, h.stepDownWhileHung, func(ctx context.Context) error {
 		for ctx.Err() == nil {
 			self := h.keeper.cluster.get().self
 			v := h.volume()
@@ -147,6 +147,7 @@ func (h *holder) play(ctx context.Context, v *copiespb.Volume, r role) error {
 	if err := files.Remove(); err != nil {
 		return fmt.Errorf("delete the volume: %w", err)
 	}
+	h.keeper.health.changeVolume(h.id, func(v *volumeHealth) { *v = volumeHealth{} })
 	h.logger.Info("deleted this machine's copy of the volume")
 	h.resetReport(&copiespb.Holding{Generation: r.generation, Deleted: true})
 	<-ctx.Done()

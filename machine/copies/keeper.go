@@ -6,6 +6,7 @@
 package copies
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
@@ -32,6 +33,10 @@ type Config struct {
 	Store btrfs.Config
 	// KeyFile has the key by which servers and other machines know this one. It is made if it is missing.
 	KeyFile string
+	// HealthFile has the results and the times of the checks for damage. It must be outside of the store.
+	HealthFile string
+	// CheckInterval is the time between two scrubs, and between two comparisons with a copy. Zero means a week.
+	CheckInterval time.Duration
 	// BootID is the kernel's ID of the running boot, as the machine's facts have it.
 	BootID string
 	// Links is copiespb.Dir.
@@ -61,6 +66,9 @@ type Keeper struct {
 	cluster shared[cluster]
 	pool    *link.Pool
 
+	health    *healthFile
+	comparing chan struct{} // has a value while a volume is compared with a copy
+
 	opening sync.Mutex // held while the store is opened
 	own     shared[own]
 	isHung  shared[bool]
@@ -79,7 +87,9 @@ type own struct {
 
 // New returns a keeper. It changes nothing but its key file.
 func New(cfg Config) *Keeper {
-	k := &Keeper{cfg: cfg, paths: paths(cfg.Links)}
+	cfg.CheckInterval = cmp.Or(cfg.CheckInterval, defaultCheckInterval)
+	k := &Keeper{cfg: cfg, paths: paths(cfg.Links), comparing: make(chan struct{}, 1)}
+	k.health = loadHealth(cfg.HealthFile, cfg.Logger)
 	k.pool = link.NewPool(func() *tls.Certificate { return k.own.get().certificate })
 	k.cfg.Store.OnHang = k.isHung.set
 	k.loadCertificate()
@@ -95,7 +105,7 @@ func (k *Keeper) Follow(wish *machinepb.WatchResponse) {
 // Run keeps the volumes until ctx ends. No failure ends it. Apps keep their files when it returns.
 func (k *Keeper) Run(ctx context.Context) error {
 	defer k.pool.Close()
-	err := task.Run(ctx, k.serve, k.runHolders, k.runStore)
+	err := task.Run(ctx, k.serve, k.runHolders, k.runStore, k.checkStore)
 	if store := k.own.get().store; store != nil {
 		err = errors.Join(err, store.Close())
 	}
@@ -116,8 +126,9 @@ func (k *Keeper) measureStore() *copiespb.StoreFacts {
 	usage := o.store.Usage()
 	facts.UsedBytes = usage.Used
 	facts.LimitBytes = usage.Limit
-	if facts.Problem == "" && usage.Problem != "" {
-		facts.Problem = describe(errors.New(usage.Problem))
+	problem := cmp.Or(usage.Problem, k.countersProblem())
+	if facts.Problem == "" && problem != "" {
+		facts.Problem = describe(errors.New(problem))
 	}
 	ids, _ := o.store.Volumes() // A store that cannot be read fails its volumes, which report that.
 	c := k.cluster.get()

@@ -47,7 +47,7 @@ type ledger struct {
 
 // copyState is what a writer knows of one copy.
 type copyState struct {
-	isDown    bool // the cluster has no contact with the copy's machine
+	isDown    bool // the copy should not confirm: its machine is out of contact, or it hangs or is damaged
 	covered   ticket
 	owesSince time.Time // since when the writer waits for an answer; zero if it has got all answers
 	isPrompt  bool      // the last answer came within promptLimit

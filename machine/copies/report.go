@@ -25,6 +25,7 @@ func (h *holder) report(change func(*copiespb.Holding)) {
 		next := &copiespb.Holding{Generation: recorded.GetGeneration()} // for a failure before the first role begins
 		proto.Merge(next, *holding)
 		change(next)
+		next.Integrity = h.integrity()
 		if !proto.Equal(next, *holding) {
 			*holding = next
 		}
@@ -50,8 +51,22 @@ func (h *holder) resetReport(first *copiespb.Holding) {
 	}
 	h.holding.update(func(holding **copiespb.Holding) {
 		first.Hung = (*holding).GetHung()
+		first.Integrity = h.integrity()
 		*holding = first
 	})
+}
+
+func (h *holder) integrity() *copiespb.Integrity { return h.keeper.health.get().of(h.id).integrity() }
+
+// reportDamage renews the report whenever the machine learns something about damage of the volume.
+func (h *holder) reportDamage(ctx context.Context) error {
+	h.holding.await(ctx, func(holding **copiespb.Holding) bool { return *holding != nil })
+	for ctx.Err() == nil {
+		known := h.keeper.health.get().Volumes[h.id]
+		h.report(func(*copiespb.Holding) {})
+		h.keeper.health.await(ctx, func(now *health) bool { return now.Volumes[h.id] != known })
+	}
+	return ctx.Err()
 }
 
 // sendReports sends each new report, and repeats one that the cluster does not have.
@@ -89,7 +104,7 @@ func (h *holder) sendReports(ctx context.Context) error {
 // agrees reports whether two reports are equal in all that the cluster's decisions depend on.
 func agrees(a, b *copiespb.Holding) bool {
 	return a.GetGeneration() == b.GetGeneration() && a.GetRound().Compare(b.GetRound()) == 0 &&
-		a.GetHung() == b.GetHung() &&
+		a.GetHung() == b.GetHung() && proto.Equal(a.GetIntegrity(), b.GetIntegrity()) &&
 		a.GetWriting() == b.GetWriting() && a.GetBroken() == b.GetBroken() && a.GetDeleted() == b.GetDeleted()
 }
 

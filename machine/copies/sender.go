@@ -31,7 +31,8 @@ func (w *writer) runSenders(ctx context.Context) error {
 				delete(stops, machine)
 			}
 		}
-		isDown := func(machine string) bool { return wish.isDown(machine) || wish.volumes[w.id].Hangs(machine) }
+		v := wish.volumes[w.id]
+		isDown := func(machine string) bool { return wish.isDown(machine) || v.Hangs(machine) || v.NeedsRebuild(machine) }
 		w.note(func(l *ledger) { l.setCopies(machines, isDown, time.Now()) })
 		for _, machine := range machines {
 			if stops[machine] == nil {
@@ -75,10 +76,12 @@ func start(ctx context.Context, group *task.Group, fn func(context.Context)) (st
 
 // sender keeps one copy up to date, with one round at a time.
 type sender struct {
-	writer     *writer
-	copy       remote
-	answeredAt time.Time // when the copy last said what it has; zero after a failure
-	refusals   refusals
+	writer          *writer
+	copy            remote
+	answeredAt      time.Time // when the copy last said what it has; zero after a failure
+	refusals        refusals
+	rebuildAt       time.Time // the earliest time for the next rebuild
+	rebuildRefusals refusals
 }
 
 func (s *sender) run(ctx context.Context) {
@@ -88,6 +91,7 @@ func (s *sender) run(ctx context.Context) {
 		began := time.Now()
 		known := momentOf(s.writer)
 		s.writer.note(func(l *ledger) { l.ask(machine, began) })
+		s.rebuildIfDue(ctx)
 		if err := s.update(ctx); err != nil {
 			s.answeredAt = time.Time{}
 			s.writer.note(func(l *ledger) { l.copies[machine].problem = describe(err) })
@@ -107,7 +111,11 @@ func (s *sender) run(ctx context.Context) {
 // awaitWork returns when the copy may need another update.
 func (s *sender) awaitWork(ctx context.Context, since moment) {
 	machine := s.copy.machine
-	ctx, cancel := context.WithTimeout(ctx, recheckInterval-time.Since(s.answeredAt))
+	limit := recheckInterval - time.Since(s.answeredAt)
+	if since.volume.NeedsRebuild(machine) {
+		limit = min(limit, time.Until(s.rebuildAt))
+	}
+	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	s.writer.rest(ctx, since, func(l *ledger) bool {
 		// After a long round or a snapshot, only another update shows that the copy has caught up.

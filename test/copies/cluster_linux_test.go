@@ -84,7 +84,8 @@ func newCluster(t *testing.T) *cluster {
 		m := &machine{cluster: c, name: name}
 		m.config = copies.Config{
 			Store: btrfstest.New(t), KeyFile: filepath.Join(dir, "key"), Links: filepath.Join(dir, "run"),
-			BootID: bootID, API: m, Engine: m, Logger: hclog.New(&hclog.LoggerOptions{Name: name, Output: t.Output()}),
+			HealthFile: filepath.Join(dir, "health"),
+			BootID:     bootID, API: m, Engine: m, Logger: hclog.New(&hclog.LoggerOptions{Name: name, Output: t.Output()}),
 		}
 		c.machines = append(c.machines, m)
 	}
