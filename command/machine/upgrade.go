@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -88,9 +89,14 @@ func (u *upgrader) upgradeAll(ctx context.Context) error {
 	summary := lifecycle.DescribeUpgrade(c, plan, release)
 	result := fmt.Sprintf("All machines run %s already.", release)
 	if len(plan) > 0 {
+		for _, name := range u.lackingBuilder() {
+			step := fmt.Sprintf("Install %s on %s.", u.hosts[name].System.BuilderPackages(), name)
+			summary.Steps = slices.Insert(summary.Steps, 0, step)
+		}
 		if err := u.confirm(ctx, summary, fmt.Sprintf("Upgrade to %s?", release)); err != nil {
 			return err
 		}
+		u.installBuilders(ctx)
 		result = fmt.Sprintf(`All machines run %s. Apps and databases get its entrypoint and its supervisor with `+
 			`their next "waypoint up". Upgrade "waypoint" on your colleagues' computers and in CI too.`, release)
 	}
@@ -107,6 +113,28 @@ func (u *upgrader) upgradeAll(ctx context.Context) error {
 		return unfinished(err)
 	}
 	return u.finish(summary, result)
+}
+
+// lackingBuilder returns the machines whose runners cannot build a Dockerfile. Release 0.3 has left Ubuntu that way.
+func (u *upgrader) lackingBuilder() []string {
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(u.hosts)), func(name string) bool {
+		system := u.hosts[name].System
+		return !system.Runner.Enabled || system.BuilderPackages() == ""
+	})
+}
+
+// installBuilders lets all runners build. A failure is left to the user, because the upgrade does not depend on it.
+func (u *upgrader) installBuilders(ctx context.Context) {
+	for _, name := range u.lackingBuilder() {
+		h := u.hosts[name]
+		u.progress(name, "preparing Docker for builds")
+		if err := h.InstallBuilder(ctx); err != nil {
+			u.todos = append(u.todos, &lifecycle.Todo{
+				Text:     fmt.Sprintf("%s: %v. On that machine, run:", name, err),
+				Commands: []string{"apt-get install " + h.System.BuilderPackages()},
+			})
+		}
+	}
 }
 
 // stage connects to all machines, copies the programs to a temporary directory on each, and sets the target.

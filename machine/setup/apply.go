@@ -79,6 +79,12 @@ func (s *Setup) prepareMachines(ctx context.Context) error {
 				return err
 			}
 		}
+		if f.BuilderPackages() != "" || slices.Contains(m.packages, "docker.io") {
+			s.options.Progress(m.Name, "preparing Docker for builds")
+			if err := h.InstallBuilder(ctx); err != nil {
+				return err
+			}
+		}
 		if !f.inUse() {
 			s.options.Progress(m.Name, "installing Waypoint "+f.newRelease)
 			if err := h.Install(ctx); err != nil {

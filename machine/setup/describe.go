@@ -62,6 +62,7 @@ func (p *Plan) stepsOf(s *survey, m *Machine) []string {
 	}
 	step(f.platform.unfinishedPackages, "finish an interrupted installation of packages")
 	step(len(m.packages) > 0 && f.platform.has("apt-get"), "install %s", strings.Join(m.packages, ", "))
+	step(f.BuilderPackages() != "", "install %s", f.BuilderPackages())
 	step(!f.inUse(), "install Waypoint %s", f.newRelease)
 	step(f.platform.firewall != "" && p.addsTo(s, m), "open its ports in %s", f.platform.firewall)
 	step(m.firstStart == bootstrap, "create the cluster")
@@ -97,6 +98,8 @@ func (p *Plan) notes(s *survey) (notes []string) {
 		if m.firstStart != "" && (s.cluster.node(m.Server) == nil || m.Server == s.replacedServer()) {
 			servers++
 		}
+		note(len(f.docker.lacks) > 0 && !f.platform.has("apt-get"),
+			"%s cannot build a Dockerfile until you install Docker's plugin buildx.", m.Name)
 		note(len(m.packages) > 0 && !f.platform.has("apt-get") && !p.AwaitsUpgrade,
 			"%s lacks %s, which some builds and volumes need.", m.Name, strings.Join(m.packages, " and "))
 		note(f.platform.lacksBtrfs && s.registered(m.Name) == nil,

@@ -247,10 +247,6 @@ func (h *Host) installPackages(ctx context.Context, names []string) error {
 # What these two leave undone, the installation repairs or reports.
 logged dpkg --force-confold --configure -a 2>/dev/null || true
 logged apt-get update 2>/dev/null || true
-# Since Debian 13, the command "docker" has a package of its own.
-case " $* " in *" docker.io "*)
-	if apt-cache show docker-cli 2>/dev/null | grep -q '^Package:'; then set -- "$@" docker-cli; fi ;;
-esac
 optional=$1
 shift
 for name do

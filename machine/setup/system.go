@@ -74,6 +74,7 @@ type engine struct {
 	substitute string // what provides the command "docker", if that is Podman or a snap
 	swarmFiles bool   // the engine has the files of a member of a swarm
 	info       engineInfo
+	lacks      []string // the packages without which it builds no Dockerfile
 }
 
 // engineInfo is a part of the output of "docker info".
@@ -122,7 +123,7 @@ file() { [ ! -f "$2" ] || show "$1" <"$2"; }
 `
 
 // inspectScript prints lines of the form KEY=VALUE. It assumes nothing about the machine.
-const inspectScript = showFunction + `
+const inspectScript = showFunction + builderFunction + `
 set +e
 exec 2>/dev/null
 unit() { systemctl show -p LoadState -p ActiveState -p UnitFileState "$2" | show "$1"; }
@@ -161,6 +162,7 @@ free freeForPrograms /usr/local
 unit docker docker.service
 docker --version | grep -qi podman && echo dockerSubstitute=Podman
 [ -e /snap/bin/docker ] && echo "dockerSubstitute=a snap"
+builder_packages | show dockerLacks
 [ -f /var/lib/docker/swarm/docker-state.json ] && echo swarmFiles=yes
 systemctl is-active --quiet docker.service && timeout 30 docker info --format '{{json .}}' | show dockerInfo
 
@@ -273,6 +275,9 @@ func parseSystem(output string) (*System, error) {
 		Store:        v.text("store"),
 	}
 	v.decode("dockerInfo", &s.docker.info)
+	if s.docker.unit.Installed && s.docker.substitute == "" {
+		s.docker.lacks = strings.Fields(v.text("dockerLacks"))
+	}
 	var build struct{ Release string }
 	v.decode("build", &build)
 	s.Release = build.Release

@@ -105,7 +105,8 @@ func (Builder) Build(ctx context.Context, req *plugin.BuildRequest) (*plugin.Art
 	}, nil
 }
 
-const buildxRemedy = "install docker-buildx-plugin (docker-buildx on Debian), or put another docker first in PATH"
+const buildxRemedy = "install docker-buildx on Debian and Ubuntu, or docker-buildx-plugin if Docker is from its own " +
+	"repository, or put another docker first in PATH"
 
 // Run runs "docker build" in the directory of the request's app, and gives the image a name. It ignores the request's
 // own body.
@@ -180,7 +181,7 @@ func buildCommand(ctx context.Context, flavor engine.Flavor, at engine.Endpoint)
 			return []string{podman, "--url=" + at.Host, "build", "--format=docker"}, nil
 		}
 	}
-	remedy := plugin.Remedy(ctx, "install docker-ce-cli, or docker.io on Debian")
+	remedy := plugin.Remedy(ctx, "install docker-ce-cli, or docker.io on Debian 12 and Ubuntu, or docker-cli on Debian 13")
 	return nil, errs.New(errs.Invalid, "find the Docker CLI, which builds images: %w; %s", err, remedy)
 }
 
