@@ -90,6 +90,9 @@ func (f *findings) print(w io.Writer) {
 	list("With the variables and files that are here, these parts would fail:", errors.Join(f.Values...))
 	list("These parts do not work with this version (see "+originalPage+"):", errors.Join(f.Lacking...))
 	list("These parts have no effect:", f.ignored)
+	for _, warning := range f.Warnings {
+		fmt.Fprintf(w, "Warning: %s\n", output.Escape(warning))
+	}
 }
 
 // next returns what the user can do next. unset means that some variables have no value, neither here nor in the

@@ -23,6 +23,8 @@ type initReport struct {
 	Survives []string `json:"survives"`
 	// NoBackup are the names of the volumes and the paths of the directories that have no backup.
 	NoBackup []string `json:"no_backup"`
+	// Warnings name the settings without which apps can lose confirmed writes.
+	Warnings []string `json:"warnings"`
 	// Refused says what "waypoint up" would refuse now.
 	Refused []string `json:"refused"`
 	Next    string   `json:"next"`
@@ -44,6 +46,7 @@ func (f *findings) report(project *projectpb.Project, workspace string) *initRep
 		Reach:          []string{},
 		Survives:       append([]string{}, f.Survives...),
 		NoBackup:       append([]string{}, f.NoBackup...),
+		Warnings:       append([]string{}, f.Warnings...),
 		Refused:        []string{},
 		registered:     project,
 		unset:          withoutValue(f.missing, project),

@@ -84,3 +84,14 @@ func TestInterruptExitsWhileFilesAreRead(t *testing.T) {
 		t.Errorf("exit code %d, cleaned: %v", code, cleaned)
 	}
 }
+
+func TestInitNamesTheSettingThatMongoDBNeeds(t *testing.T) {
+	w := newTestEnv(t)
+	w.WriteFile("compose.yaml", "name: shop\nservices:\n  db: { image: mongo }\n")
+	for _, args := range [][]string{{"init"}, {"init", "-json"}} {
+		w.Cluster.Answer(projects+"ApplyProject", &projectpb.ApplyProjectResponse{Project: &projectpb.Project{Name: "shop"}})
+		if stdout, _ := w.Exits(cli.ExitSuccess, args...); !strings.Contains(stdout, "add journal=true") {
+			t.Errorf("%s printed\n%s", args, stdout)
+		}
+	}
+}

@@ -83,7 +83,7 @@ func (s initStage) report(review *Review) *jobpb.Report {
 		Apps:     apps[:min(len(apps), maxReportNames)],
 		Survives: s.sentences(review.Survives),
 		Backups:  s.sentences(review.Backups),
-		Warnings: s.sentences(warnings),
+		Warnings: s.sentences(slices.Concat(review.Warnings, warnings)),
 		Refused:  s.sentences(refused),
 		Inputs:   reportedInputs(p.project.Inputs),
 		Commit:   p.folder.source.GetCommit(),

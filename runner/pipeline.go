@@ -103,6 +103,11 @@ func (p *pipeline) runProject(ctx context.Context) error {
 // user asks for that, removes the apps that the project file no longer has.
 func (p *pipeline) deployApps(ctx context.Context, apps []*projectfile.App) error {
 	adaptToDisposable(p)
+	if !p.attempt.isDisposable() {
+		for _, warning := range bufferedWrites(p.project, apps, p.config.Plugins) {
+			p.printf("Warning: %s\n", warning)
+		}
+	}
 	if err := p.checkDemands(ctx, apps); err != nil {
 		return err
 	}

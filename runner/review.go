@@ -15,6 +15,8 @@ import (
 type Review struct {
 	Outlook
 	Demands map[string]plugin.Demands // by app
+	// Warnings name the settings without which apps confirm writes that are not in their volumes yet.
+	Warnings []string
 
 	Runnable []string // the apps that need nothing that this version lacks
 	Lacking  []error  // what the other apps need and this version lacks
@@ -61,5 +63,6 @@ func ReviewProject(project *projectfile.Project, plugins *plugin.Table, options 
 	r.Values = check(eval.Unknown{Variables: unknown})
 	r.Demands = DemandsOf(project, project.Apps, plugins)
 	r.Outlook = outlookOf(project, DurabilityOf(project, plugins), r.Demands)
+	r.Warnings = bufferedWrites(project, apps, plugins)
 	return r, nil
 }

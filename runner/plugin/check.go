@@ -14,6 +14,11 @@ type Producer interface {
 	Produces(req *CheckRequest) ArtifactKind
 }
 
+// ImageNamer is the body of a builder that takes an existing image.
+type ImageNamer interface {
+	ImageName() string
+}
+
 // ArtifactKind is what a build makes.
 type ArtifactKind int
 
@@ -71,6 +76,11 @@ type Keeper interface {
 type Durability struct {
 	Restarts bool
 	Data     []Data
+	// ImageVolumes is how the names of the volumes that the image declares begin. It is empty if they keep no data.
+	ImageVolumes string
+	// Command, which begins with the entrypoint, and Env can tell when the app writes its data.
+	Command []string
+	Env     map[string]string
 }
 
 // Data is a volume or a directory to which an app writes.
@@ -79,4 +89,6 @@ type Data struct {
 	Name string
 	// Volume is its name as a volume of the project. It is empty if it can only be on one machine.
 	Volume string
+	// Target is the path at which the app finds it.
+	Target string
 }

@@ -16,7 +16,7 @@ func (b *Body) Durability(app plugin.App, projectDir string) plugin.Durability {
 		if err != nil || m.ReadOnly {
 			continue
 		}
-		data := plugin.Data{Name: m.Source}
+		data := plugin.Data{Name: m.Source, Target: m.Target}
 		if i < len(b.Volumes) {
 			data.Volume = m.Source
 		}
@@ -27,7 +27,7 @@ func (b *Body) Durability(app plugin.App, projectDir string) plugin.Durability {
 		if err != nil || m.ReadOnly || isSystemPath(m.Source) {
 			continue
 		}
-		data := plugin.Data{Name: m.Source}
+		data := plugin.Data{Name: m.Source, Target: m.Target}
 		if binds := projectBinds(app, projectDir, []string{text}); len(binds) > 0 {
 			if binds[0].isFile {
 				continue // It is a part of the project's sources.
@@ -38,7 +38,17 @@ func (b *Body) Durability(app plugin.App, projectDir string) plugin.Durability {
 		}
 		all = append(all, data)
 	}
-	return plugin.Durability{Restarts: b.Restart != "never", Data: all}
+	lasting := plugin.Durability{
+		Restarts: b.Restart != "never",
+		Data:     all,
+		Command:  slices.Concat(b.Entrypoint, b.Command),
+		Env:      b.StaticEnvironment,
+	}
+	isForData := func(dir string) bool { return strings.HasPrefix(dir, "/data") || strings.HasPrefix(dir, "/var/lib/") }
+	if b.KeepImageVolumes && !slices.ContainsFunc(b.ScratchPath, isForData) {
+		lasting.ImageVolumes = notInName.ReplaceAllString(app.Name+"/", "-")
+	}
+	return lasting
 }
 
 // isSystemPath reports whether a path is in a directory in which each machine has its own settings, devices or sockets.

@@ -40,6 +40,12 @@ func (*PullBody) Produces(*plugin.CheckRequest) plugin.ArtifactKind { return plu
 // Produces implements plugin.Producer.
 func (*RefBody) Produces(*plugin.CheckRequest) plugin.ArtifactKind { return plugin.ImageArtifact }
 
+// ImageName implements plugin.ImageNamer.
+func (b *PullBody) ImageName() string { return join(b.Image, b.Tag, b.Digest) }
+
+// ImageName implements plugin.ImageNamer.
+func (b *RefBody) ImageName() string { return join(b.Image, b.Tag, "") }
+
 // CheckName returns an error if no image can have this name. Use is the plugin, for the message.
 func CheckName(use, image string) error {
 	_, err := parse(use, image)

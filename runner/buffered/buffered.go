@@ -1,0 +1,137 @@
+// Package buffered knows the programs that confirm a write while it is still in their own memory, where no copy of a
+// volume can get it, and the settings that stop them. A program that only leaves out fsync is not among them, because
+// a snapshot has all that was written to a file.
+//
+// It must not know project files or platforms.
+package buffered
+
+import (
+	"path"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+// App is what a project says about an app that keeps data.
+type App struct {
+	Name string
+	// Image is empty if the project builds it.
+	Image string
+	// Command has the entrypoint and its arguments, as far as the project sets them.
+	Command []string
+	// Settings are the values of the app's variables, and the contents of the files that the project gives it.
+	Settings []string
+	// NamesVolume is false if the app's data is only in the volumes that its image declares.
+	NamesVolume bool
+}
+
+// Advice says which setting an app lacks, in words that can follow "app NAME runs". It returns "" if none is known.
+// Clients are the commands and the settings of all apps of the project. The result quotes none of them.
+func Advice(app App, clients []string) string {
+	options := wordsOf(slices.Concat(app.Settings, app.Command))
+	switch {
+	case app.runs("mongod", "mongo", "mongodb", "mongodb-community-server", "percona-server-mongodb"):
+		return forMongoDB(app, options, clients)
+	case app.runs("valkey-server", "valkey"):
+		return forRedis("Valkey", app, options)
+	case app.runs("redis-server", "redis", "redis-stack", "redis-stack-server"):
+		return forRedis("Redis", app, options)
+	case options.last("innodb-flush-log-at-trx-commit") == "0":
+		return "InnoDB with a log that is written only once a second: set innodb_flush_log_at_trx_commit to 1"
+	case slices.Contains([]string{"off", "false", "no", "0"}, options.last("synchronous-commit")):
+		return "PostgreSQL with asynchronous commits: set synchronous_commit to on"
+	}
+	return ""
+}
+
+// runs reports whether the app's command names a server, or leaves the choice to one of that server's images.
+func (a App) runs(server string, images ...string) bool {
+	command := wordsOf(a.Command)
+	if slices.ContainsFunc(command, func(word string) bool { return path.Base(word) == server }) {
+		return true
+	}
+	name, _ := a.nameAndTag()
+	onlyOptions := len(a.Command) == 0 || strings.HasPrefix(a.Command[0], "-")
+	return onlyOptions && slices.Contains(images, name)
+}
+
+// nameAndTag returns the image without its registry, its owner and its digest.
+func (a App) nameAndTag() (name, tag string) {
+	name, _, _ = strings.Cut(path.Base(a.Image), "@")
+	name, tag, _ = strings.Cut(name, ":")
+	return name, tag
+}
+
+var (
+	mongoURI = regexp.MustCompile(`mongodb://(?:\S*@)?([^\s:/?,]*)\S*`)
+	// A majority also waits for the journal, even on a single server.
+	journaled    = regexp.MustCompile(`(?i)(^|[?&;\s])(journal=true|w=majority)\b`)
+	beforeMongo5 = regexp.MustCompile(`^[2-4]\b`)
+)
+
+func forMongoDB(app App, options words, clients []string) string {
+	_, tag := app.nameAndTag()
+	if options.last("replset") != "" && !beforeMongo5.MatchString(tag) {
+		return "" // Since MongoDB 5, the default of a replica set is w=majority.
+	}
+	var own []string
+	for _, match := range mongoURI.FindAllStringSubmatch(strings.Join(clients, "\n"), -1) {
+		if match[1] == app.Name {
+			own = append(own, match[0])
+		}
+	}
+	if len(own) > 0 {
+		clients = own
+	}
+	// One client with the setting is enough, because the others may be tools that only read.
+	if slices.ContainsFunc(clients, journaled.MatchString) {
+		return ""
+	}
+	return "MongoDB, which confirms before it has written its journal: " +
+		"add journal=true to the connection string of each client, as in mongodb://" + app.Name + "/NAME?journal=true"
+}
+
+func forRedis(program string, app App, options words) string {
+	isFile := func(word string) bool { return strings.HasSuffix(word, ".conf") }
+	// Bitnami's images have a file of their own, which switches the log on.
+	hasUnknownFile := slices.ContainsFunc(wordsOf(app.Command), isFile) || strings.Contains(app.Image, "bitnami")
+	appends := options.last("appendonly")
+	syncs := options.last("appendfsync")
+	isCache := !app.NamesVolume || (slices.Contains(options, "save") && !isNumber(options.last("save")))
+	switch {
+	case appends == "yes" && (syncs == "everysec" || (syncs == "" && !hasUnknownFile)):
+		return program + ", which delays writes to its log while the disk is busy: start it with --appendfsync always"
+	case appends == "yes", isCache, appends == "" && hasUnknownFile:
+		return ""
+	}
+	return program + ", which saves only now and then: start it with --appendonly yes --appendfsync always. " +
+		`If it has data, first run "CONFIG SET appendonly yes" in it and let that finish, or it starts empty`
+}
+
+func isNumber(word string) bool { return word != "" && strings.Trim(word, "0123456789") == "" }
+
+// words are the names and values of options, whether they come from arguments, a shell's command or a file.
+type words []string
+
+var comment = regexp.MustCompile(`(?m)(^|\s)#.*$`)
+
+// wordsOf splits texts into words in lower case, with dashes for underscores, and without leading dashes.
+func wordsOf(texts []string) (all words) {
+	text := comment.ReplaceAllString(strings.Join(texts, "\n"), "\n")
+	text = strings.ReplaceAll(strings.ToLower(text), "_", "-")
+	separates := func(r rune) bool { return strings.ContainsRune(" \t\r\n=;\"'\\", r) }
+	for word := range strings.FieldsFuncSeq(text, separates) {
+		all = append(all, strings.TrimLeft(word, "-"))
+	}
+	return all
+}
+
+// last returns the last value of an option, or "".
+func (w words) last(name string) string {
+	for i := len(w) - 1; i > 0; i-- {
+		if w[i-1] == name {
+			return w[i]
+		}
+	}
+	return ""
+}

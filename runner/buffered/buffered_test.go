@@ -1,0 +1,61 @@
+package buffered_test
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"strings"
+	"testing"
+
+	"waypoint/runner/buffered"
+)
+
+func TestAdviceNamesOnlyASettingThatIsMissing(t *testing.T) {
+	for _, tc := range []struct{ image, command, client, want string }{
+		{"registry.test:5000/mongo:8@sha256:00", "--auth", "mongodb://ann:secret@db/shop", "journal=true"},
+		{"", "/usr/bin/mongod", "", "journal=true"},
+		{"mongo", "", "mongodb://ann:secret@db:27017/shop?authSource=admin&journal=true", ""},
+		{"mongo", "", "mongodb://alias/shop?w=majority", ""},
+		{"mongo", "", "mongodb://db/shop mongodb://other/shop?journal=true", "journal=true"},
+		{"mongo:7", "--replSet rs0", "", ""},
+		{"mongo:4.4", "--replSet rs0", "", "journal=true"},
+		{"mongo", "mongodump --host db", "", ""},
+		{"mongo-express", "", "", ""},
+		{"redis:7", "--save 60 1 --requirepass secret", "", "--appendonly yes"},
+		{"valkey/valkey", "", "", "Valkey"},
+		{"redis", "--appendonly yes", "", "with --appendfsync always"},
+		{"redis", `sh -c "redis-server --appendonly yes --appendfsync always"`, "", ""},
+		{"redis", `--save "" --appendonly no`, "", ""},
+		{"redis", "redis-server /etc/redis.conf", "", ""},
+		{"mariadb", "--innodb_flush_log_at_trx_commit=0", "", "innodb_flush_log_at_trx_commit to 1"},
+		{"mysql", "--innodb-flush-log-at-trx-commit=2", "", ""},
+		{"postgres", "-c fsync=off", "", ""},
+	} {
+		app := buffered.App{Name: "db", Image: tc.image, Command: strings.Fields(tc.command), NamesVolume: true}
+		got := buffered.Advice(app, []string{tc.client})
+		if !strings.Contains(got, tc.want) || (tc.want == "" && got != "") || strings.Contains(got, "secret") {
+			t.Errorf("%+v: got %q", tc, got)
+		}
+	}
+}
+
+func TestTheLastValueCountsHoweverItIsWritten(t *testing.T) {
+	forms := []string{"-c synchronous_commit=%s", "--synchronous-commit=%s", "Synchronous_Commit = '%s' # why"}
+	for seed := range uint64(300) {
+		random := rand.New(rand.NewPCG(seed, 0))
+		var app buffered.App
+		last := "on"
+		for range random.IntN(5) {
+			value := []string{"on", "off", "local"}[random.IntN(3)]
+			line := fmt.Sprintf(forms[random.IntN(len(forms))], value)
+			if random.IntN(3) == 0 {
+				line = "#" + line
+			} else {
+				last = value
+			}
+			app.Settings = append(app.Settings, line)
+		}
+		if got := buffered.Advice(app, nil); (got != "") != (last == "off") {
+			t.Fatalf("seed %d: %q gets %q", seed, app.Settings, got)
+		}
+	}
+}

@@ -1,0 +1,51 @@
+package runner_test
+
+import (
+	"regexp"
+	"strings"
+	"testing"
+
+	"waypoint/api/jobpb"
+)
+
+func TestInitWarnsOnlyOfBufferedWritesThatMatter(t *testing.T) {
+	b := newInitFixture(t)
+	report := b.report(b.paste(map[string]string{"compose.yaml": `services:
+  web:
+    image: shop
+    environment: ["ORDERS=mongodb://orders/shop", "USERS=mongodb://ann:${DB_PASSWORD}@users/shop?journal=true"]
+  orders: { image: "mongo:8" }
+  users: { image: "mongo:8", volumes: ["users:/data/db"] }
+  trial: { image: "mongo:8", tmpfs: /data/db }
+  queue: { image: redis, volumes: ["queue:/data"] }
+  carts: { image: redis, volumes: ["carts:/data"], command: redis-server --appendonly yes --appendfsync always }
+  cache: { image: redis }
+  hits: { image: redis, volumes: ["hits:/data"] }
+volumes:
+  users:
+  queue:
+  carts:
+  hits: { x-waypoint: { synchronous: false } }
+`}))
+	warned := regexp.MustCompile(`\w+ can lose`).FindAllString(strings.Join(report.GetWarnings(), "\n"), -1)
+	if got := strings.Join(warned, ", "); got != "orders can lose, queue can lose" {
+		t.Errorf("the warnings are %q", report.GetWarnings())
+	}
+}
+
+func TestUpWarnsOfBufferedWritesBeforeItBuilds(t *testing.T) {
+	b := newInitFixture(t)
+	b.project(`build {
+		use "docker-ref" { image = "mongo" }
+		hook {
+			when    = "before"
+			command = ["false"]
+		}
+	}
+	` + stage("deploy", "docker", `volumes = ["data:/data/db"]`))
+	id := b.submit(b.spec(jobpb.Operation_OPERATION_UP))
+	job := b.ended(id, jobpb.State_STATE_FAILED)
+	if text := b.watch(0, id, nil).text; !strings.Contains(text, "journal=true") {
+		t.Errorf("the job fails with %q after:\n%s", job.GetError(), text)
+	}
+}
