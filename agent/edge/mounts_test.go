@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"waypoint/api/commandpb"
 	"waypoint/api/copiespb"
@@ -56,13 +57,17 @@ func TestAnOlderVersionThatStartsAgainMountsItsVolume(t *testing.T) {
 func TestAnAppThatStaysOnALostMachineDelaysNoOtherApp(t *testing.T) {
 	inBubble(t, says("saved"), func(t *testing.T, b *bubble) {
 		b.Do(&commandpb.Command_ProjectApply{ProjectApply: &commandpb.ProjectApply{Name: "shop", Apps: []string{"web", "index"}}})
-		b.putVolume("index", func(v *copiespb.Volume) { v.Writer = "c" })
+		b.putVolume("index", func(v *copiespb.Volume) {
+			v.Writer = "c"
+			v.Holders = []*copiespb.Holder{{Machine: "c"}}
+		})
 		for _, tc := range []struct {
 			tiedBy      string
 			lost, waits bool
 		}{{"volume cache", false, true}, {"volume cache", true, false}, {"", true, true}} {
 			b.mount("index", 1, &deploymentpb.Storage{MountedCopies: []string{"index"}, TiedBy: tc.tiedBy})
 			machine := proto.CloneOf(b.Store.Read().Machine("c"))
+			machine.DownSince = timestamppb.Now()
 			machine.Lost = tc.lost
 			put(b.cluster, machine)
 			v := b.send(http.MethodPost)

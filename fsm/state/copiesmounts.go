@@ -7,6 +7,7 @@ import (
 	"waypoint/api/apppb"
 	"waypoint/api/copiespb"
 	"waypoint/api/deploymentpb"
+	"waypoint/fsm/state/handover"
 )
 
 // currentDeployments returns those of an app's deployments that serve or are about to: the serving one, and the newest
@@ -25,7 +26,7 @@ func (tx *Tx) currentDeployments(app *apppb.Ref, all []*deploymentpb.Deployment)
 }
 
 // CopiesReachedBy returns the volumes among CopiesOfWorkspace to which a request for an app can write, also through
-// other apps. It leaves out those that nothing mounts, and those of other apps that stay down with a lost machine.
+// other apps. It leaves out those that nothing mounts, and those of other apps that stay down with a failed writer.
 func (tx *Tx) CopiesReachedBy(app *apppb.Ref) []*copiespb.Volume {
 	project, workspace := app.GetProject(), app.GetWorkspace()
 	volumes := tx.CopiesOfWorkspace(project, workspace)
@@ -49,9 +50,12 @@ func (tx *Tx) CopiesReachedBy(app *apppb.Ref) []*copiespb.Volume {
 			return false
 		case !slices.Contains(mounted, v.GetId()):
 			return true
+		case isChanging(v) || tx.IsInUse(v):
+			return false
 		}
-		staysOnLostMachine := !isChanging(v) && tx.Machine(v.GetWriter()).GetLost()
-		return staysOnLostMachine && tx.CopiesWorld(project, workspace, time.Time{}).IsPinned(volumes, v)
+		world := tx.CopiesWorld(project, workspace, time.Time{})
+		hasFailed := world.Lost(v, v.GetWriter()) || handover.Broken(v)
+		return hasFailed && world.IsPinned(volumes, v)
 	})
 }
 

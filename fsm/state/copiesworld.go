@@ -16,7 +16,6 @@ func (tx *Tx) CopiesWorld(project, workspace string, now time.Time) handover.Wor
 	world := handover.World{Now: now, Mounted: map[string]bool{}, TiedBy: map[string]string{}}
 	world.BeforeVersion6 = tx.Meta().NodeVersion < 6
 	world.Placement = map[string][]string{}
-	world.SplitsGroups = tx.Meta().NodeVersion >= 6
 	holds, writes := map[string]int{}, map[string]int{}
 	for v := range tx.tables.copies.ascend(tx, primary, nil) {
 		writes[handover.Home(v)]++

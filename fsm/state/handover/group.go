@@ -13,7 +13,7 @@ import (
 // app needs is a group of its own. So are the volumes of apps that cannot leave their machine.
 func (w World) Group(volumes []*copiespb.Volume, v *copiespb.Volume) []*copiespb.Volume {
 	all := neighbors(volumes, v)
-	if !w.SplitsGroups || len(all) == 0 {
+	if w.BeforeVersion6 || len(all) == 0 {
 		return all
 	}
 	pinned := w.pinned(all)
@@ -79,7 +79,7 @@ func (w World) linked(volumes []*copiespb.Volume, matches func(*copiespb.Volume)
 // joinable returns the volumes of a workspace whose machine a new volume may share. A volume that has stayed behind on
 // a machine that is down or being emptied is not among them.
 func (w World) joinable(volumes []*copiespb.Volume) []*copiespb.Volume {
-	if !w.SplitsGroups {
+	if w.BeforeVersion6 {
 		return volumes
 	}
 	movable := slices.DeleteFunc(slices.Clone(volumes), func(v *copiespb.Volume) bool {

@@ -13,7 +13,7 @@ import (
 func TestGroupsNeitherOverlapNorSplitAnApp(t *testing.T) {
 	for seed := range uint64(1000) {
 		random := rand.New(rand.NewPCG(seed, 0))
-		w := handover.World{SplitsGroups: true, Needs: make([][]string, 4)}
+		w := handover.World{Needs: make([][]string, 4)}
 		var volumes []*copiespb.Volume
 		for i := range 7 {
 			v := &copiespb.Volume{Id: fmt.Sprint(i), Writer: fmt.Sprint(random.IntN(2))}

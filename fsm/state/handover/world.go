@@ -45,8 +45,6 @@ type World struct {
 	Mounted map[string]bool
 	// Needs has, for each deployment that serves or is about to, the IDs of the volumes that it mounts.
 	Needs [][]string
-	// SplitsGroups is false before version 6 of the node protocol, where all volumes with one home are one group.
-	SplitsGroups bool
 	// TiedBy says by volume ID which plain volume or directory keeps an app of that volume on its machine.
 	TiedBy map[string]string
 	// Placement has by volume ID the rules that the apps of that volume have for their machine.
