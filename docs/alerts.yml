@@ -141,6 +141,15 @@ groups:
           summary: New writes to the volume {{ $labels.name }} ({{ $labels.project }}, {{ $labels.workspace }}) are on one machine only.
           description: No copy would take over. "waypoint volume list" says why.
 
+      - alert: WaypointVolumeDamaged
+        expr: max by (project, workspace, name) (waypoint_volume_damaged) > 0
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: The volume {{ $labels.name }} ({{ $labels.project }}, {{ $labels.workspace }}) has damaged files.
+          description: '"waypoint volume list" names the machine and the files.'
+
       - alert: WaypointVolumeCopyBehind
         expr: max by (project, workspace, name) (waypoint_volume_behind) > 0
         for: 10m

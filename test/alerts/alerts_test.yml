@@ -57,6 +57,7 @@ tests:
       - {series: 'waypoint_volume_takeover_timestamp_seconds{instance="n1", project="shop", workspace="default", name="uploads"}', values: 0x4 135x60}
       - {series: 'waypoint_volume_behind{instance="n1", project="shop", workspace="default", name="uploads"}', values: 0x4 1x60}
       - {series: 'waypoint_volume_stopped{instance="n1", project="shop", workspace="default", name="db"}', values: 0x3 1x60}
+      - {series: 'waypoint_volume_damaged{instance="n1", project="shop", workspace="default", name="cache"}', values: 0x20 1x44}
       - {series: 'waypoint_volume_alone{instance="n1", project="shop", workspace="default", name="cache"}', values: 0x20 1x44}
       - {series: 'waypoint_volume_store_used_bytes{instance="n1", machine="b"}', values: 10x20 90x44}
       - {series: 'waypoint_volume_store_limit_bytes{instance="n1", machine="b"}', values: 100x64}
@@ -65,6 +66,7 @@ tests:
           {labels: '{alertname="WaypointVolumeTakenOver", name="uploads"}', value: 1}, {labels: '{alertname="WaypointVolumeStopped", name="db"}', value: 1}]}
       - {expr: 'count by (alertname, name) (ALERTS{alertstate="firing"})', eval_time: 25m, exp_samples: [
           {labels: '{alertname="WaypointVolumeCopyBehind", name="uploads"}', value: 1}, {labels: '{alertname="WaypointVolumeStopped", name="db"}', value: 1},
+          {labels: '{alertname="WaypointVolumeDamaged", name="cache"}', value: 1},
           {labels: '{alertname="WaypointVolumeAlone", name="cache"}', value: 1}, {labels: '{alertname="WaypointVolumeStoreFilling"}', value: 1}]}
 
   - name: one database fails over, and another does not

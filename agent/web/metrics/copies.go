@@ -43,6 +43,7 @@ func (c Config) copies() []family {
 			has(state.TroubleAlone)),
 		each("waypoint_volume_behind", "1 if a copy of a volume is behind or does not answer.",
 			has(state.TroubleBehind)),
+		each("waypoint_volume_damaged", "1 if a machine has damaged files of a volume.", has(state.TroubleDamaged)),
 		each("waypoint_volume_takeover_timestamp_seconds",
 			"Start of a volume's last handover if that was a takeover, and otherwise 0.", takeoverTime),
 		store("waypoint_volume_store_used_bytes", "Space that a machine's store of volumes uses.",

@@ -27,6 +27,7 @@ const (
 	NoCurrentCopy    = "no-current-copy"
 	NoTakeover       = "no-takeover"
 	CopyBehind       = "copy-behind"
+	CopyDamaged      = "copy-damaged"
 	Store            = "store"
 	SingleMember     = "single-member"
 	NoSyncReplica    = "no-sync-replica"

@@ -50,6 +50,12 @@ func (k *checker) checkCopies(volume inventory.Volume) {
 		}
 		k.addGeneral(note(CopyBehind, volume.Ref, text, seeVolumes))
 	}
+	for _, h := range copies.GetHolders() {
+		if damage := copies.Damage(h.GetMachine()); damage != nil {
+			text := fmt.Sprintf("%s is damaged on %s, which %s", name, h.GetMachine(), damage.Describe())
+			k.addGeneral(note(CopyDamaged, volume.Ref, text, seeVolumes))
+		}
+	}
 	k.checkBackup(name, volume.Ref, volume.Backup)
 }
 

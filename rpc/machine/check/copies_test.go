@@ -65,6 +65,14 @@ func TestVolumesWithCopies(t *testing.T) {
 			want: "* note copy-behind", says: "behind: it is full",
 		},
 		{
+			name: "a copy is damaged",
+			change: withCopies(func(_ *inventory.App, v *copiespb.Volume) {
+				damage := &copiespb.Damage{Files: []string{"index"}, More: 2}
+				v.Holders[1].Holding.Integrity = &copiespb.Integrity{Damage: damage}
+			}),
+			want: "* note copy-damaged", says: `on b, which cannot read "index" and 2 more`,
+		},
+		{
 			name:   "the app is down",
 			change: withCopies(func(app *inventory.App, _ *copiespb.Volume) { app.Instances = nil }),
 			want:   "* stops already-down",
