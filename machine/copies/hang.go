@@ -46,8 +46,15 @@ func (k *Keeper) Facts() *copiespb.StoreFacts {
 	return facts
 }
 
+// hangHandler acts for a holder whose store hangs. It never touches the store.
+type hangHandler struct{ *holder }
+
+func (h hangHandler) handle(ctx context.Context) error {
+	return task.Run(ctx, h.reportHangs, h.stepDownWhileHung)
+}
+
 // reportHangs tells the cluster when the store begins and ceases to hang.
-func (h *holder) reportHangs(ctx context.Context) error {
+func (h hangHandler) reportHangs(ctx context.Context) error {
 	reported := false
 	for h.keeper.isHung.await(ctx, func(isHung *bool) bool { return *isHung != reported }) {
 		h.report(func(holding *copiespb.Holding) {
@@ -60,7 +67,7 @@ func (h *holder) reportHangs(ctx context.Context) error {
 
 // stepDownWhileHung stops the apps of a writer that was deposed while its store hangs. Until the cluster hears of that,
 // all containers of this machine are cut off from the others.
-func (h *holder) stepDownWhileHung(ctx context.Context) error {
+func (h hangHandler) stepDownWhileHung(ctx context.Context) error {
 	for h.keeper.isHung.await(ctx, func(isHung *bool) bool { return *isHung }) {
 		v := h.volume()
 		if slices.Contains(v.GetDeposed(), h.keeper.cluster.get().self) {
@@ -75,7 +82,7 @@ func (h *holder) stepDownWhileHung(ctx context.Context) error {
 }
 
 // stopAppsWhileHung gives up when the store answers again, because the holder's next role then stops the apps.
-func (h *holder) stopAppsWhileHung(ctx context.Context, v *copiespb.Volume) error {
+func (h hangHandler) stopAppsWhileHung(ctx context.Context, v *copiespb.Volume) error {
 	ctx, cancel := context.WithCancel(ctx)
 	var watcher task.WaitGroup
 	defer watcher.Wait()

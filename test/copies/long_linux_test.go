@@ -195,7 +195,8 @@ func TestACopyThatWasLongAwayGetsOnlyWhatItLacks(t *testing.T) {
 		c.awaitWriter(writer.name, other.name)
 	}
 	c.post("last")
-	const fewRounds = 8 // three that the copy may have, three snapshots, and the newest two
+	// These are three that the copy may have, three snapshots, the newest two, and those that a takeover would keep.
+	const fewRounds = 8 + copiespb.EarlierRounds
 	c.post("very-last")
 	for _, m := range []*machine{a, b} {
 		c.await("few rounds on "+m.name, func(*copiespb.Volume) bool { return len(m.rounds()) <= fewRounds })

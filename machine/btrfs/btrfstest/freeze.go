@@ -6,7 +6,6 @@ import (
 	"testing"
 
 	"waypoint/machine/btrfs"
-	"waypoint/test/must"
 )
 
 // Freeze makes all writes to an open store from New wait, until thaw is called or the test ends.
@@ -17,10 +16,16 @@ func Freeze(t testing.TB, cfg btrfs.Config) (thaw func()) {
 	const script = `mountpoint -q "$0"; trap '' PIPE; fsfreeze -f "$0"; trap 'fsfreeze -u "$0"' EXIT; echo; cat`
 	shell := exec.Command("setsid", "sh", "-ec", script, cfg.Dir)
 	input, err := shell.StdinPipe()
-	must.NoError(t, err)
+	if err != nil {
+		t.Fatal(err)
+	}
 	output, err := shell.StdoutPipe()
-	must.NoError(t, err)
-	must.NoError(t, shell.Start())
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := shell.Start(); err != nil {
+		t.Fatal(err)
+	}
 	thaw = sync.OnceFunc(func() {
 		_ = input.Close()
 		if err := shell.Wait(); err != nil {
@@ -29,6 +34,8 @@ func Freeze(t testing.TB, cfg btrfs.Config) (thaw func()) {
 	})
 	t.Cleanup(thaw)
 	_, err = output.Read(make([]byte, 1))
-	must.NoError(t, err)
+	if err != nil {
+		t.Fatal(err)
+	}
 	return thaw
 }
