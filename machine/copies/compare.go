@@ -22,8 +22,12 @@ import (
 // The writer's files count, because the apps have used them. A majority would prove nothing, since all copies were made
 // from the same streams. So the copy is rebuilt, but keeps what it had until a user deletes that.
 
-// keepComparing compares each confirmer with the writer, once in each interval.
-func (w *writer) keepComparing(ctx context.Context) error {
+// comparer is a writer's side of the comparisons.
+type comparer struct{ writer *writer }
+
+// run compares each confirmer with the writer, once in each interval.
+func (c comparer) run(ctx context.Context) error {
+	w := c.writer
 	interval := w.keeper.cfg.CheckInterval
 	for task.Sleep(ctx, min(interval/7, checkRetryPause)) == nil {
 		for _, machine := range w.volume().GetConfirmers() {
@@ -34,7 +38,7 @@ func (w *writer) keepComparing(ctx context.Context) error {
 			}
 			due = schedule(due, time.Now(), interval)
 			if known.Damage == nil && time.Now().After(due) {
-				err := w.compare(ctx, machine)
+				err := c.compare(ctx, machine)
 				w.warn(ctx, "failed to compare the files with the copy on "+machine, err)
 				if err == nil {
 					due = time.Now().Add(interval)
@@ -47,7 +51,8 @@ func (w *writer) keepComparing(ctx context.Context) error {
 }
 
 // compare sends a copy the digests of the newest round that both have.
-func (w *writer) compare(ctx context.Context, machine string) error {
+func (c comparer) compare(ctx context.Context, machine string) error {
+	w := c.writer
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel() // A stream that is canceled, and not closed, cannot pass for all files.
 	// A machine that writes to many volumes compares one at a time.

@@ -78,7 +78,7 @@ func (h *holder) remote(machine string, generation uint64) remote {
 
 // run plays one role after the other until ctx ends.
 func (h *holder) run(ctx context.Context) {
-	_ = task.Run(ctx, h.sendReports, h.reportDamage, hangHandler{h}.handle, func(ctx context.Context) error {
+	_ = task.Run(ctx, h.sendReports, damageReporter{h}.run, hangHandler{h}.handle, func(ctx context.Context) error {
 		for ctx.Err() == nil {
 			self := h.keeper.cluster.get().self
 			v := h.volume()

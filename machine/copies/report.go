@@ -25,7 +25,7 @@ func (h *holder) report(change func(*copiespb.Holding)) {
 		next := &copiespb.Holding{Generation: recorded.GetGeneration()} // for a failure before the first role begins
 		proto.Merge(next, *holding)
 		change(next)
-		next.Integrity = h.integrity()
+		next.Integrity = h.keeper.health.get().of(h.id).integrity()
 		if !proto.Equal(next, *holding) {
 			*holding = next
 		}
@@ -51,15 +51,16 @@ func (h *holder) resetReport(first *copiespb.Holding) {
 	}
 	h.holding.update(func(holding **copiespb.Holding) {
 		first.Hung = (*holding).GetHung()
-		first.Integrity = h.integrity()
+		first.Integrity = h.keeper.health.get().of(h.id).integrity()
 		*holding = first
 	})
 }
 
-func (h *holder) integrity() *copiespb.Integrity { return h.keeper.health.get().of(h.id).integrity() }
+// damageReporter renews the report of a holder whenever the machine learns something about damage of the volume.
+type damageReporter struct{ holder *holder }
 
-// reportDamage renews the report whenever the machine learns something about damage of the volume.
-func (h *holder) reportDamage(ctx context.Context) error {
+func (r damageReporter) run(ctx context.Context) error {
+	h := r.holder
 	h.holding.await(ctx, func(holding **copiespb.Holding) bool { return *holding != nil })
 	for ctx.Err() == nil {
 		known := h.keeper.health.get().Volumes[h.id]

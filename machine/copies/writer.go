@@ -73,7 +73,7 @@ func (h *holder) write(ctx context.Context, files *btrfs.Volume, v *copiespb.Vol
 	defer h.keeper.setWriter(h.id, nil)
 	h.logger.Info("this machine writes to the volume", "generation", w.generation)
 	return task.Run(ctx, w.watch, w.runSenders, w.keepConfirmers, w.confirmAlone,
-		w.publish, w.takeSnapshots, w.fill, w.measure, w.keepComparing, h.tendAsides(files))
+		w.publish, w.takeSnapshots, w.fill, w.measure, comparer{w}.run, h.tendAsides(files))
 }
 
 // errLacking means that a machine is the writer, but does not have the files that it should continue with.
