@@ -32,6 +32,8 @@ type Config struct {
 	// Addrs are the configured servers as host:port. They are tried in this
 	// order unless Spread is set, and are never forgotten.
 	Addrs []string
+	// Discover returns more addresses of servers. It is called before each try to connect, and may be nil.
+	Discover func() []string
 	// CA is the cluster's certificate authority: PEM certificates, or
 	// "sha256:" and the hex fingerprint of its certificate. It is required;
 	// the system's roots are never used.
@@ -163,6 +165,16 @@ func (c *Client) DialTLS(ctx context.Context, addr, alpn string) (*splice.TLSCon
 
 // LearnServers adds addresses that a node has sent.
 func (c *Client) LearnServers(addrs []string) { c.endpoints.add(addrs) }
+
+// Servers returns the addresses that the current node has named when the client connected to it, or nil.
+func (c *Client) Servers() []string {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.current == nil {
+		return nil
+	}
+	return slices.Clone(c.current.servers)
+}
 
 // Current returns the address of the node that new calls use, or "" if there is no connection.
 func (c *Client) Current() string {

@@ -154,6 +154,9 @@ var errDrained = errors.New("the node is drained")
 // dialFirst returns the first connection that works. It uses a drained node only
 // if no other node can be reached.
 func (c *Client) dialFirst(ctx context.Context) (*nodeConn, error) {
+	if c.cfg.Discover != nil {
+		c.endpoints.add(c.cfg.Discover())
+	}
 	n, err := c.dialEach(ctx, false)
 	if errors.Is(err, errDrained) {
 		return c.dialEach(ctx, true)

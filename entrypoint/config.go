@@ -57,6 +57,7 @@ const (
 	EnvGrantedFiles  = ownPrefix + "GRANTED_FILES"  // paths that the platform makes writable, one in a line
 	EnvRelay         = ownPrefix + "RELAY"          // directory with sockets that lead to the servers
 	EnvSockets       = ownPrefix + "SOCKETS"        // directory with the sockets of this machine's servers
+	EnvServersFile   = ownPrefix + "SERVERS_FILE"   // a file with more servers, which may change
 	ownPrefix        = "WAYPOINT_ENTRYPOINT_"       // prefix of every option, including future ones
 	maxTokenFile     = 64 << 10                     // bytes
 	maxMachine       = 253                          // bytes, as a hostname

@@ -16,6 +16,7 @@ import (
 	"waypoint/entrypoint/relay"
 	"waypoint/entrypoint/sidecar"
 	"waypoint/entrypoint/uplink"
+	"waypoint/internal/serverlist"
 )
 
 // maxNetworkName is what servers accept, in bytes.
@@ -29,12 +30,14 @@ type Network struct {
 	Subnet   netip.Prefix // the subnet of the shared network
 	Relay    string       // the directory of the sockets that lead to the servers; "" if no relay is needed
 	Sockets  string       // the directory in which this machine's servers take connections to the app, or ""
+	Servers  string       // the file in which the machine lists today's servers, or ""
 	OwnNames []string     // names that must lead to this instance
 }
 
 // readNetwork sets the options about the network.
 func (c *Config) readNetwork(environ []string) {
 	c.Network.Relay = child.Getenv(environ, EnvRelay)
+	c.Network.Servers = child.Getenv(environ, EnvServersFile)
 	if !c.DisableDirect {
 		c.Network.Sockets = child.Getenv(environ, EnvSockets)
 	}
@@ -73,6 +76,9 @@ func (c *Config) ports(environ []string, name string) []uint32 {
 // forUplink returns what the connection to the cluster needs to know.
 func (n Network) forUplink() uplink.Network {
 	var known uplink.Network
+	if n.Servers != "" {
+		known.Discover = func() []string { return serverlist.Read(n.Servers) }
+	}
 	if n.Relay != "" {
 		known.Dial = relay.Dialer(n.Relay)
 	}
@@ -133,7 +139,7 @@ func RunHelper(ctx context.Context, args []string) (asked bool, err error) {
 	case len(args) > 2 && args[0] == "--relay":
 		ctx, stop := signal.NotifyContext(ctx, syscall.SIGTERM, syscall.SIGINT)
 		defer stop()
-		return true, relay.Run(ctx, args[1], args[2:])
+		return true, relay.Run(ctx, args[1], args[2:], os.Getenv(EnvServersFile))
 	}
 	return false, nil
 }

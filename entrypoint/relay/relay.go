@@ -15,38 +15,59 @@ import (
 	"time"
 
 	"waypoint/internal/backoff"
+	"waypoint/internal/serverlist"
 	"waypoint/internal/splice"
 	"waypoint/internal/task"
 )
 
-// Run serves a socket in dir for each server (host:port) until ctx ends.
-func Run(ctx context.Context, dir string, servers []string) error {
+// listInterval is the time between two readings of the file with more servers.
+const listInterval = time.Second
+
+// Run serves a socket in dir for each server (host:port) until ctx ends. Unless listFile is "", the servers that appear
+// in that file get sockets too.
+func Run(ctx context.Context, dir string, servers []string, listFile string) error {
 	var serving task.WaitGroup
 	defer serving.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	for _, addr := range servers {
+	served := map[string]bool{}
+	open := func(addr string) error {
+		if served[addr] {
+			return nil
+		}
 		path := filepath.Join(dir, addr)
 		_ = os.Remove(path) // the socket of the last run
 		listener, err := net.Listen("unix", path)
 		if err != nil {
-			return fmt.Errorf("relay to %s: %w", addr, err)
+			return err
 		}
-		serving.Go(func() {
-			Serve(ctx, listener, func(ctx context.Context) (splice.Conn, error) {
-				conn, err := new(net.Dialer).DialContext(ctx, "tcp", addr)
-				if err != nil {
-					return nil, err
-				}
-				return conn.(*net.TCPConn), nil
-			})
-		})
-		if err := os.Chmod(path, 0o666); err != nil { // instances run as any user
+		served[addr] = true
+		serving.Go(func() { Serve(ctx, listener, tcpDialer(addr)) })
+		return os.Chmod(path, 0o666) // instances run as any user
+	}
+	for _, addr := range servers {
+		if err := open(addr); err != nil {
 			return fmt.Errorf("relay to %s: %w", addr, err)
 		}
 	}
+	for listFile != "" && ctx.Err() == nil {
+		for _, addr := range serverlist.Read(listFile) {
+			_ = open(addr) // A failure must not end the connections to the other servers.
+		}
+		_ = task.Sleep(ctx, listInterval) // If ctx ends, so does the loop.
+	}
 	<-ctx.Done()
 	return nil
+}
+
+func tcpDialer(addr string) func(context.Context) (splice.Conn, error) {
+	return func(ctx context.Context) (splice.Conn, error) {
+		conn, err := new(net.Dialer).DialContext(ctx, "tcp", addr)
+		if err != nil {
+			return nil, err
+		}
+		return conn.(*net.TCPConn), nil
+	}
 }
 
 // Dialer returns a function that connects to a server through its socket in dir.

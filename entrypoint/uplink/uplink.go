@@ -39,6 +39,7 @@ type Config struct {
 type Network struct {
 	Name, Address string                                                   // see entrypointpb.Hello
 	Dial          func(ctx context.Context, addr string) (net.Conn, error) // see client.Config
+	Discover      func() []string                                          // see client.Config
 }
 
 // ExecSessions are the exec sessions that the home node asks for.
@@ -102,12 +103,13 @@ type state struct {
 // New checks the configuration and returns an uplink that is not attached yet.
 func New(cfg Config) (*Uplink, error) {
 	c, err := client.New(client.Config{
-		Addrs:  cfg.Addrs,
-		CA:     cfg.CA,
-		Token:  cfg.Token,
-		Spread: true,
-		Logger: cfg.Logger,
-		Dial:   cfg.Network.Dial,
+		Addrs:    cfg.Addrs,
+		CA:       cfg.CA,
+		Token:    cfg.Token,
+		Spread:   true,
+		Logger:   cfg.Logger,
+		Dial:     cfg.Network.Dial,
+		Discover: cfg.Network.Discover,
 	})
 	if err != nil {
 		return nil, err

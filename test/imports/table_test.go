@@ -144,7 +144,7 @@ func entrypointPackages() []string {
 func entrypointLibraries() []string {
 	return []string{
 		"amount", "backoff", "clock", "environ", "handoff", "ids", "liveness", "logonce", "logs", "loopback", "pid1",
-		"procgroup", "resume", "signals", "sockopt", "splice", "task", "terminal", "window",
+		"serverlist", "procgroup", "resume", "signals", "sockopt", "splice", "task", "terminal", "window",
 	}
 }
 
