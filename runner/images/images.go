@@ -1,7 +1,7 @@
 // Package images serves a registry for the Docker engine of the runner's machine. Blobs that it
 // lacks come from the registry of another runner, through the nodes of the cluster, and a pushed
-// image is copied to one more runner. So a cluster needs no other registry, and images survive the
-// loss of a machine.
+// image is copied to one more runner. It also fetches the images that it is told to keep. So a cluster
+// needs no other registry, and images survive the loss of machines.
 //
 // It implements the part of the OCI distribution specification that is needed to push, pull and list
 // tags. It must not know how images are built or run.
@@ -60,6 +60,7 @@ type Registry struct {
 	cfg      Config
 	store    *store
 	listener net.Listener
+	keeper   keeper
 }
 
 // New opens the registry's port and images.
@@ -78,7 +79,7 @@ func New(cfg Config) (*Registry, error) {
 	if err != nil {
 		return nil, errors.Join(err, listener.Close())
 	}
-	return &Registry{cfg: cfg, store: store, listener: listener}, nil
+	return &Registry{cfg: cfg, store: store, listener: listener, keeper: keeper{changed: make(chan struct{}, 1)}}, nil
 }
 
 // Addr returns the address of the registry.
@@ -100,6 +101,7 @@ func (r *Registry) Run(ctx context.Context) error {
 	parts := []func(context.Context) error{
 		func(ctx context.Context) error { return r.serve(ctx, c) },
 		func(ctx context.Context) error { return r.prune(ctx, c) },
+		func(ctx context.Context) error { return r.keep(ctx, c) },
 	}
 	for i := range blobStreams + copyStreams {
 		forCopies := i < copyStreams
