@@ -83,6 +83,7 @@ func (s *attachment) Hello() *runnerpb.Up {
 		Generation: s.stream.Generation,
 		Build:      version.Build(),
 		SwarmRole:  s.runner.swarm.currentRole(),
+		Services:   s.runner.standby.Report(),
 	}}
 	for _, a := range s.runner.currentAttempts() {
 		hello.Work = append(hello.Work, &runnerpb.Work{Fence: a.key.fence(), OutputBytes: a.buf.Total()})
@@ -174,7 +175,7 @@ func (s *attachment) Send(ctx context.Context) error {
 		case <-s.runner.leaving:
 			return s.stream.Goodbye(&runnerpb.Up{Kind: &runnerpb.Up_Goodbye{Goodbye: &runnerpb.Goodbye{}}})
 		case <-s.runner.wake:
-		case <-s.runner.swarm.roleChanged():
+		case <-s.runner.swarm.helloChanged():
 			s.stream.Reopen()
 		case <-renew.C:
 			interval, err := s.renew(renewed)

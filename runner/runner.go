@@ -26,6 +26,7 @@ import (
 	"waypoint/runner/images"
 	"waypoint/runner/plugin"
 	"waypoint/runner/plugin/docker/engine"
+	"waypoint/runner/standby"
 	"waypoint/runner/swarm"
 )
 
@@ -55,6 +56,8 @@ type Config struct {
 	Swarm *swarm.Config
 	// ServeImages serves a registry to the Docker engine of this machine, at registry.LoopbackAddr. See package images.
 	ServeImages bool
+	// ServersFile is where the runner remembers the servers for its next start. If it is empty, the runner forgets them.
+	ServersFile string
 	// Project is the evaluated project file for the one job of a local runner. Without it, the job evaluates the file.
 	Project *Project
 
@@ -90,6 +93,7 @@ type Runner struct {
 	servers     atomic.Pointer[[]string] // the addresses that entrypoints may use; nil before the first welcome
 	swarm       *swarmMember             // nil if this runner leaves its engine alone
 	registry    *images.Registry         // nil if this runner serves no images
+	standby     *standby.Standby         // is set by Run
 
 	measuringDisks atomic.Bool // reportDisks is measuring, or hangs
 
@@ -173,6 +177,7 @@ func (r *Runner) Run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	r.standby = r.newStandby()
 	// The stream and the attempts outlive ctx, so that the runner can report that it has stopped its attempts.
 	running, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer cancel()
@@ -192,6 +197,7 @@ func (r *Runner) Run(ctx context.Context) error {
 		}
 	})
 	if !r.config.Local {
+		background.Go(func() { _ = r.standby.Run(running) }) // Run ends only when its context does.
 		background.Go(func() { r.restoreLost(running) })
 		background.Go(func() { r.watchVolumes(running) })
 		if r.swarm != nil {

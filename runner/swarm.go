@@ -17,12 +17,12 @@ const maxSwarmPause = time.Hour
 
 // swarmMember keeps the Docker engine of this machine in the cluster's swarm. It changes nothing itself, but queues
 // jobs for its own runner, because the cluster runs only one such job at a time. The methods currentRole and
-// roleChanged accept a nil receiver, for runners that leave their engine alone.
+// helloChanged accept a nil receiver, for runners that leave their engine alone.
 type swarmMember struct {
 	*swarm.Member
 	runner   *Runner
 	role     atomic.Int32  // a runnerpb.SwarmRole
-	changed  chan struct{} // has a value when the stream has to send another role
+	changed  chan struct{} // has a value when the stream has to send another role, or another report on services
 	jobEnded chan struct{} // has a value when a job about the swarm has ended
 }
 
@@ -45,7 +45,7 @@ func (m *swarmMember) currentRole() runnerpb.SwarmRole {
 	return runnerpb.SwarmRole(m.role.Load())
 }
 
-func (m *swarmMember) roleChanged() <-chan struct{} {
+func (m *swarmMember) helloChanged() <-chan struct{} {
 	if m == nil {
 		return nil
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"fmt"
+	"slices"
 
 	"google.golang.org/protobuf/proto"
 
@@ -28,6 +29,12 @@ func (s *Service) GetSwarm(ctx context.Context, req *runnerpb.GetSwarmRequest) (
 		}
 	}
 	answer := &runnerpb.GetSwarmResponse{Servers: uint32(len(tx.Nodes())), Labels: tx.MachineSettings().GetLabels()}
+	for _, node := range tx.Nodes() {
+		if node.GetAddr() != "" {
+			answer.ServerAddrs = append(answer.ServerAddrs, node.GetAddr())
+		}
+	}
+	slices.Sort(answer.ServerAddrs)
 	for _, r := range tx.Runners() {
 		if r.GetState() == runnerpb.State_STATE_ATTACHED && r.GetSwarmRole() == runnerpb.SwarmRole_SWARM_ROLE_MANAGER {
 			answer.Managers = append(answer.Managers, r.GetHost())

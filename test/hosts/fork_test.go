@@ -81,7 +81,7 @@ func (p forked) sql(workspace, statement, want string) {
 // objectsOf lists what workspaces can leave on the machines.
 func objectsOf(l *Lab) (all []string) {
 	const script = `docker ps --all --format 'container {{.Names}}'
-		docker volume ls --format 'volume {{.Name}}' | grep -v waypoint-backup-cache
+		docker volume ls --format 'volume {{.Name}}' | grep -v -e waypoint-backup-cache -e waypoint-servers
 		docker network ls --format 'network {{.Name}}'
 		docker images --digests --format 'image {{.Repository}} {{.Tag}} {{.Digest}} {{.ID}}'
 		docker service ls --format 'service {{.Name}}'

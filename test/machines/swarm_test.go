@@ -239,7 +239,7 @@ func nothingLeft(ctx context.Context, s *machines.Swarm) error {
 			if err != nil {
 				return err
 			}
-			if left != "" {
+			if left != "" && left != "waypoint-servers" { // That volume belongs to the machine.
 				return fmt.Errorf("docker %s on %s: %s", list, m.Name, left)
 			}
 		}

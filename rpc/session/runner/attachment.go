@@ -249,5 +249,6 @@ func (r *Registry) newRow(hello *runnerpb.Hello, caller Caller) (*runnerpb.Runne
 		TokenId:    caller.TokenID,
 		Ca:         caller.CA,
 		SwarmRole:  reported.GetSwarmRole(),
+		Services:   reported.GetServices(),
 	}, nil
 }

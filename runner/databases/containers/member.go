@@ -184,12 +184,13 @@ func (d *Database) startService(
 ) error {
 	one := uint64(1)
 	grace := engine.StopSeconds * time.Second
+	env := append(engine.EscapeTemplates(config.Env), "TASK={{.Task.ID}}", engine.MachineVariable, engine.ServersVariable)
 	spec := d.serviceSpec(m.Name, config.Labels, host.LogConfig, &swarm.ContainerSpec{
 		Image:           m.Image,
 		Args:            m.Command,
 		Hostname:        m.Name,
-		Env:             append(engine.EscapeTemplates(config.Env), "TASK={{.Task.ID}}", engine.MachineVariable),
-		Mounts:          host.Mounts,
+		Env:             env,
+		Mounts:          append(host.Mounts, engine.ServersMount()),
 		StopGracePeriod: &grace,
 	})
 	spec.Mode.Replicated = &swarm.ReplicatedService{Replicas: &one}

@@ -92,9 +92,8 @@ func deployContainers(
 		return nil, err
 	}
 	t.host.LogConfig = engine.LogLimits(settings)
-	if hasEntrypoint && e.ProvideSockets(ctx) {
-		t.host.Mounts = append(t.host.Mounts, engine.SocketsMount())
-		t.config.Env = append(t.config.Env, engine.SocketsVariable)
+	if hasEntrypoint {
+		t.mountServers(ctx, e, body)
 	}
 	var entrypoint *entrypointVolume
 	if l.addEntrypoint {
@@ -123,6 +122,18 @@ func deployContainers(
 	}
 	deployed.Replaced, err = runContainers(ctx, e, l.labels, req.Output)
 	return deployed, err
+}
+
+// mountServers gives the entrypoint the list of the servers and their sockets, as far as the machine has them.
+func (t *template) mountServers(ctx context.Context, e *engine.Engine, body *Body) {
+	if body.overlay {
+		t.host.Mounts = append(t.host.Mounts, engine.ServersMount())
+		t.config.Env = append(t.config.Env, engine.ServersVariable)
+	}
+	if e.ProvideSockets(ctx) {
+		t.host.Mounts = append(t.host.Mounts, engine.SocketsMount())
+		t.config.Env = append(t.config.Env, engine.SocketsVariable)
+	}
 }
 
 // makeRoom prepares a deployment that may need a fixed port of the machine. It removes the containers of an earlier

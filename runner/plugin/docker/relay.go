@@ -51,9 +51,9 @@ func relayCommand(ofInstances, servers []string) []string {
 func (r relay) create(ctx context.Context, servers []string, t *template) error {
 	name := t.name + "-relay"
 	sockets := r.sockets(name)
-	// Of the instances' mounts, the relay gets only the volume with the entrypoint.
+	// Of the instances' mounts, the relay gets only the volumes with the entrypoint and the list of servers.
 	mounts := slices.DeleteFunc(slices.Clone(t.host.Mounts), func(m mount.Mount) bool {
-		return m.Target != path.Dir(image.EntrypointPath)
+		return m.Target != path.Dir(image.EntrypointPath) && m.Target != engine.ServersMount().Target
 	})
 	_, err := r.engine.CreateContainer(ctx, client.ContainerCreateOptions{
 		Name: name,
@@ -61,6 +61,7 @@ func (r relay) create(ctx context.Context, servers []string, t *template) error 
 			Image:       t.config.Image,
 			Entrypoint:  relayCommand(slices.Concat(t.config.Entrypoint, t.config.Cmd), servers),
 			Labels:      r.labels(),
+			Env:         []string{engine.ServersVariable},
 			User:        "0",
 			StopSignal:  "SIGTERM",
 			Healthcheck: engine.NoHealthcheck(),

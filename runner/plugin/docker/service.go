@@ -112,6 +112,10 @@ func createService(
 			return service{}, err
 		}
 	}
+	if req.Entrypoint.Binary != nil {
+		task.Mounts = append(task.Mounts, engine.ServersMount())
+		task.Env = append(task.Env, engine.ServersVariable)
+	}
 	if req.Entrypoint.Binary != nil && e.ProvideSockets(ctx) {
 		task.Mounts = append(task.Mounts, engine.SocketsMount())
 		task.Env = append(task.Env, engine.SocketsVariable)

@@ -37,18 +37,24 @@ func (e *Engine) ReadEntrypoint(ctx context.Context, find plugin.Binary) ([]byte
 
 // CopyEntrypoint writes the program to a directory of a container.
 func (e *Engine) CopyEntrypoint(ctx context.Context, id, dir string, program []byte) error {
+	return copyFile(ctx, e, id, path.Join(dir, path.Base(image.EntrypointPath)), 0o755, program)
+}
+
+// copyFile writes a file to an existing directory of a container.
+func copyFile(ctx context.Context, e *Engine, id, name string, mode int64, content []byte) error {
+	dir := path.Dir(name)
 	var archive bytes.Buffer
 	w := tar.NewWriter(&archive)
 	file := &tar.Header{
 		Typeflag: tar.TypeReg,
-		Name:     path.Base(image.EntrypointPath),
-		Mode:     0o755,
-		Size:     int64(len(program)),
+		Name:     path.Base(name),
+		Mode:     mode,
+		Size:     int64(len(content)),
 	}
 	if err := w.WriteHeader(file); err != nil {
 		return err
 	}
-	if _, err := w.Write(program); err != nil {
+	if _, err := w.Write(content); err != nil {
 		return err
 	}
 	if err := w.Close(); err != nil {

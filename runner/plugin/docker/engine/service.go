@@ -48,10 +48,10 @@ func replicasOf(spec *swarm.ServiceSpec) int {
 	return 0
 }
 
-// Mounts returns the mounts that each task of the service has, except for those with sockets.
+// Mounts returns the mounts that each task of the service has, except for those that lead to the servers.
 func (s *Service) Mounts() []mount.Mount {
 	if c := s.Spec.TaskTemplate.ContainerSpec; c != nil {
-		return withoutSockets(c.Mounts)
+		return withoutServerMounts(c.Mounts)
 	}
 	return nil
 }

@@ -31,14 +31,16 @@ func SocketsMount() mount.Mount {
 	}
 }
 
-// hasSockets reports whether a mount has the sockets of servers or of a relay.
-func hasSockets(m mount.Mount) bool {
-	return (m.Source == socketsVolume && m.Target == socketsTarget) || isRelayMount(m)
+// leadsToServers reports whether a mount has the list of servers, their sockets, or those of a relay.
+func leadsToServers(m mount.Mount) bool {
+	isSockets := m.Source == socketsVolume && m.Target == socketsTarget
+	isList := m.Source == serversVolume && m.Target == serversTarget
+	return isSockets || isList || isRelayMount(m)
 }
 
-// withoutSockets returns the mounts that can have data of the app.
-func withoutSockets(mounts []mount.Mount) []mount.Mount {
-	return slices.DeleteFunc(slices.Clone(mounts), hasSockets)
+// withoutServerMounts returns the mounts that can have data of the app.
+func withoutServerMounts(mounts []mount.Mount) []mount.Mount {
+	return slices.DeleteFunc(slices.Clone(mounts), leadsToServers)
 }
 
 // ProvideSockets makes the volume of SocketsMount show this machine's sockets, and reports whether it does. It can
