@@ -24,6 +24,8 @@ type Target struct {
 	Addrs []string
 	CA    string
 	Token string
+	// Learned are more servers, which the cluster has named in earlier runs.
+	Learned []string
 }
 
 // Connection holds the flags of a command that connects to a cluster.
@@ -40,7 +42,8 @@ type Connection struct {
 	token   string
 	stale   bool
 
-	tokenSource string // says where Target has found the token, for error messages
+	tokenSource  string // says where Target has found the token, for error messages
+	addrsContext string // the saved context in which Target has found the addresses, or ""
 }
 
 // ConnectionFlags adds the flags of every command that connects to a cluster.
@@ -103,6 +106,9 @@ func (c *Connection) Target(env *Env) (Target, error) {
 			c.tokenSource = fmt.Sprintf(`the token is from context %q; `+
 				`replace it with "waypoint login -token=..." or "waypoint login -sso"`, name)
 		}
+		if len(t.Addrs) == 0 {
+			c.addrsContext = name
+		}
 		t.FillFrom(saved)
 	}
 	if t.Token == "" {
@@ -141,6 +147,7 @@ func TargetFromEnv(env *Env) Target {
 func (t *Target) FillFrom(from Target) {
 	if len(t.Addrs) == 0 {
 		t.Addrs = from.Addrs
+		t.Learned = from.Learned
 	}
 	if t.CA == "" {
 		t.CA = from.CA
@@ -170,7 +177,7 @@ func SavedContext(env *Env, name string) (Target, string, error) {
 	if err != nil {
 		return Target{}, "", err
 	}
-	return Target{Addrs: saved.Addrs, CA: saved.CA, Token: saved.Token}, name, nil
+	return Target{Addrs: saved.Addrs, CA: saved.CA, Token: saved.Token, Learned: saved.Learned}, name, nil
 }
 
 // dial connects. The caller closes the connection.
@@ -196,6 +203,7 @@ func (c *Connection) Run(ctx context.Context, env *Env, fn func(ctx context.Cont
 	if err == nil {
 		err = fn(ctx, cc)
 	}
+	learnServers(env, c.addrsContext, cc)
 	// If no node is in use, it was the client that rejected the server's certificate, and the token is not to blame.
 	if errs.Is(err, errs.Unauthenticated) && cc.Current() != "" {
 		return fmt.Errorf("%w (%s)", err, c.tokenSource)

@@ -38,12 +38,13 @@ func dial(t Target) (Conn, error) {
 // newClient returns a client for a command, or for a runner that runs as a service.
 func newClient(t Target, isService bool, logger hclog.Logger) (*pinningClient, error) {
 	c, err := client.New(client.Config{
-		Addrs:  t.Addrs,
-		CA:     t.CA,
-		Token:  t.Token,
-		Spread: isService,
-		Probe:  isService,
-		Logger: logger,
+		Addrs:    t.Addrs,
+		Discover: func() []string { return t.Learned },
+		CA:       t.CA,
+		Token:    t.Token,
+		Spread:   isService,
+		Probe:    isService,
+		Logger:   logger,
 	})
 	return &pinningClient{Client: c, pin: CAFingerprint(t.CA)}, err
 }

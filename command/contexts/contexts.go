@@ -23,6 +23,8 @@ type Context struct {
 	Addrs []string `json:"addrs"`           // host:port
 	CA    string   `json:"ca"`              // "sha256:<hex>" or PEM
 	Token string   `json:"token,omitempty"` // user token
+	// Learned are more servers, which the cluster has named. They are tried after Addrs.
+	Learned []string `json:"learned,omitempty"`
 }
 
 // Store is the directory of contexts, with mode 0700; its files have mode 0600.
@@ -84,8 +86,8 @@ func (s *Store) Get(name string) (*Context, error) {
 	return c, nil
 }
 
-// Put writes a context. If there is no default context, it makes this one the default.
-func (s *Store) Put(name string, c *Context) error {
+// Update writes a context, and leaves the default alone.
+func (s *Store) Update(name string, c *Context) error {
 	if err := CheckName(name); err != nil {
 		return err
 	}
@@ -95,6 +97,14 @@ func (s *Store) Put(name string, c *Context) error {
 	}
 	if err := s.write(s.Path(name), append(raw, '\n')); err != nil {
 		return fmt.Errorf("write context %q: %w", name, err)
+	}
+	return nil
+}
+
+// Put writes a context. If there is no default context, it makes this one the default.
+func (s *Store) Put(name string, c *Context) error {
+	if err := s.Update(name, c); err != nil {
+		return err
 	}
 	selected, err := s.Default()
 	if err != nil || selected != "" {

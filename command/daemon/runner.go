@@ -16,6 +16,8 @@ import (
 	"waypoint/command/cli"
 	"waypoint/errs"
 	"waypoint/internal/backoff"
+	"waypoint/internal/serverlist"
+	"waypoint/internal/statedir"
 	"waypoint/internal/token"
 	"waypoint/runner"
 	"waypoint/runner/swarm"
@@ -138,6 +140,8 @@ func (s *runnerSettings) run(ctx context.Context, env *cli.Env) error {
 	if err != nil {
 		return err
 	}
+	cfg.ServersFile, _ = statedir.Path("servers") // A runner without a home directory does without the file.
+	t.Learned = append(t.Learned, serverlist.Read(cfg.ServersFile)...)
 	t.Token = strings.Clone(t.Token) // HideToken overwrites the original if it comes from the environment.
 	env.HideToken()
 	t, revoke, err := runnerTarget(ctx, env, t, cfg)

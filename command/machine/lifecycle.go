@@ -240,6 +240,7 @@ func (r *lifecycleRun) redial(addrs []string) error {
 	}
 	target := r.conn.Dialed
 	target.Addrs = addrs
+	target.Learned = nil
 	cc, err := r.env.Connect(target)
 	if err != nil {
 		return err
