@@ -1,7 +1,8 @@
-"""Changes two things for which Patroni has no setting.
+"""Changes three things for which Patroni has no setting.
 
 Python runs this module at its start because the directory is in PYTHONPATH.
 """
+import json
 import os
 import sys
 import time
@@ -32,6 +33,34 @@ def name_the_lock():
     etcd.Client.__init__ = initialize_with_name
 
 
+def follow_the_servers():
+    """Makes Patroni turn to today's servers when all that it knows have failed.
+
+    Patroni asks the lock for the servers only every five minutes, and never reads their addresses from its files again.
+    """
+    import etcd
+
+    path = os.path.join(os.path.dirname(os.path.dirname(__file__)), "patroni", "all.yml")
+    initialize = etcd.Client.__init__
+
+    def initialize_following(client, *args, **options):
+        initialize(client, *args, **options)
+        servers_at_start = getattr(client, "_get_machines_cache_from_config", None)
+
+        def servers_of_today():
+            try:
+                with open(path, encoding="utf-8") as file:
+                    urls = ["https://" + host for host in json.load(file)["etcd3"]["hosts"]]
+            except (OSError, ValueError, KeyError, TypeError):
+                urls = []
+            return urls or servers_at_start()
+
+        if servers_at_start:
+            client._get_machines_cache_from_config = servers_of_today
+
+    etcd.Client.__init__ = initialize_following
+
+
 def follow_without_delay():
     """Wakes a replica as soon as another one has taken the lock in a switchover.
 
@@ -58,5 +87,6 @@ def follow_without_delay():
 program = os.path.basename(getattr(sys, "argv", [""])[0])
 if program in ("patroni", "patronictl"):
     name_the_lock()
+    follow_the_servers()
 if program == "patroni":
     follow_without_delay()
