@@ -22,6 +22,8 @@ const (
 	OnlyURLServer    = "only-url-server"
 	SingleReplica    = "single-replica"
 	ReplicasTogether = "replicas-together"
+	OnlyImage        = "only-image"
+	FixedServers     = "fixed-servers"
 	BoundApp         = "bound-app"
 	Volume           = "volume"
 	NoCurrentCopy    = "no-current-copy"
@@ -57,6 +59,7 @@ func Run(c *inventory.Cluster, statuses ...*machinepb.Status) *machinepb.CheckRe
 	k.checkURLServers()
 	k.checkMemory()
 	k.checkApps()
+	k.checkStarts()
 	for _, db := range c.Databases {
 		k.checkDatabase(db)
 	}

@@ -65,7 +65,7 @@ func (f forecast) ofApp(app inventory.App) (machinepb.Workload_Outcome, []string
 	var machines []string
 	for _, m := range f.targets {
 		canMove := app.Platform == inventory.Swarm || (takenOver && slices.Contains(app.Standbys, m.Name))
-		if canMove && m.Matches(app.Placement) && !f.has(ManagerQuorum, nil) {
+		if canMove && m.Matches(app.Placement) && !f.has(ManagerQuorum, nil) && !f.has(OnlyImage, app.Ref) {
 			machines = append(machines, m.Name)
 		}
 	}

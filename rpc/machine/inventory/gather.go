@@ -142,6 +142,7 @@ func (g *gatherer) addRunner(row *runnerpb.Runner) {
 		Connected: row.GetState() == runnerpb.State_STATE_ATTACHED,
 		ChangedAt: timeOf(row.GetChangedAt()),
 		SwarmRole: row.GetSwarmRole(),
+		Services:  row.GetServices(),
 	}
 	inSwarm := runner.SwarmRole != runnerpb.SwarmRole_SWARM_ROLE_UNSPECIFIED
 	m := g.find(row.GetHost())
@@ -167,6 +168,7 @@ func (g *gatherer) addApp(project *projectpb.Project, ref *apppb.Ref) {
 		return
 	}
 	app := App{Ref: ref, Platform: platform, Home: g.nameOf(d.GetHost()), Untracked: !d.GetEntrypoint()}
+	app.Deployment = d.GetId()
 	app.TiedBy = d.GetStorage().GetTiedBy()
 	app.Placement = d.GetDemands().GetPlacement()
 	if d.GetStatus() == deploymentpb.Status_STATUS_SUCCEEDED {
@@ -333,6 +335,7 @@ func (g *gatherer) addDatabase(row *databasepb.Database) {
 	status := members.Status(g.tx, row, g.cluster.Now)
 	traits := engines.TraitsOf(row)
 	db := Database{
+		ID:           row.GetId(),
 		Ref:          row.GetApp(),
 		NeedsReplica: status.GetSynchronous() || traits.Asynchronous,
 		Asynchronous: traits.Asynchronous,

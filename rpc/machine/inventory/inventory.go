@@ -82,6 +82,7 @@ type Runner struct {
 	Connected bool
 	ChangedAt time.Time // when it has last connected or lost its connection
 	SwarmRole runnerpb.SwarmRole
+	Services  *runnerpb.ServiceReport // nil if the runner does not say
 }
 
 // LostAt returns when the servers lost contact with a machine that is not up, or the zero time if that is not known.
@@ -141,9 +142,10 @@ const (
 // App is an app in a workspace, as its serving deployment runs it. Apps on other platforms, such as Kubernetes, do
 // not depend on the machines and are left out.
 type App struct {
-	Ref      *apppb.Ref
-	Platform Platform
-	Replicas int // how many instances the app should have
+	Ref        *apppb.Ref
+	Deployment string // the ID of the serving deployment
+	Platform   Platform
+	Replicas   int // how many instances the app should have
 	// Placement has the rules that a machine must match to run the app.
 	Placement []string
 	// Home is the only machine that can run the app now. It is empty for the platform Swarm, and if it is not known.
@@ -186,6 +188,7 @@ type FormerInstance struct {
 
 // Database is a database with its members.
 type Database struct {
+	ID      string
 	Ref     *apppb.Ref
 	Members []Member
 	// NeedsReplica is true if the primary accepts writes only while it has a replica.
