@@ -92,3 +92,11 @@ func TestAllVolumesOfAWriterStayTogetherBeforeVersion6(t *testing.T) {
 	m.lose("a")
 	m.copiesAre("data", "1 ACTIVE a[b c] []")
 }
+
+func TestNoCopyIsOfferedOfAVolumeThatHasNone(t *testing.T) {
+	m := newStores(t)
+	m.ok(m.provide("data", &copiespb.ProvideRequest{Options: &copiespb.Options{Copies: 1}}))
+	m.holds("data", "a", &copiespb.Holding{Writing: true})
+	m.lose("a")
+	m.problemHas("no other machine keeps it: bring a back")
+}

@@ -104,6 +104,9 @@ func (tx *Tx) stopped(v *copiespb.Volume, world handover.World) []Trouble {
 		} else if !world.Down(v, writer) {
 			trouble.Text = fmt.Sprintf("its writer %s cannot write%s", writer, problemOf(v, writer))
 		}
+		if len(v.GetHolders()) == 1 && v.Holder(writer) != nil {
+			return []Trouble{{TroubleStopped, trouble.Text + ", and no other machine keeps it", "bring " + writer + " back"}}
+		}
 		obstacle := tx.TakeoverObstacle(v)
 		if obstacle == "" {
 			return []Trouble{{Kind: TroubleStopped, Text: trouble.Text + ", so a copy is about to take over"}}
