@@ -53,7 +53,7 @@ func TestInitKeepsTheContextsOfOtherClusters(t *testing.T) {
 	must.NoError(t, addServers(env, "sha256:bb", []string{"b:1", "c:1"}))
 	names, saved := logins("").all()
 	got := fmt.Sprint(names, *saved["default"], *saved[names[0]], logins("").Tokens([]string{"sha256:bb"}))
-	if want := "[cluster-2 default] {[x:1] sha256:aa other} {[a:1 b:1 c:1] sha256:bb new} [new]"; got != want {
+	if want := "[cluster-2 default] {[x:1] sha256:aa other []} {[a:1 b:1 c:1] sha256:bb new []} [new]"; got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
 }
