@@ -54,17 +54,24 @@ func (k *checker) checkImage(name string, ref *apppb.Ref, id string) {
 	}
 }
 
-// checkFixedServers is for an app whose deployment is from before release 0.4. Runners give it today's servers only
-// when all its instances are lost. That is enough for the members of databases, each of which is a service.
+// checkFixedServers is for an app whose deployment or entrypoint is from before release 0.4. Runners give such a
+// deployment today's servers only when all its instances are lost. That is enough for the members of databases, each of
+// which is a service.
 func (k *checker) checkFixedServers(app inventory.App) {
-	addrs := k.fixedServers(app.Deployment)
 	servers := k.where((*inventory.Machine).ServerResponds)
-	known := k.where(func(m *inventory.Machine) bool { return m.ServerResponds() && slices.Contains(addrs, m.Server.Addr) })
-	if addrs == nil || len(known) > 1 || len(known) == len(servers) {
+	known := slices.Clone(servers)
+	var reason string
+	if addrs := k.fixedServers(app.Deployment); addrs != nil {
+		known = slices.DeleteFunc(known, func(m *inventory.Machine) bool { return !slices.Contains(addrs, m.Server.Addr) })
+		reason = "it was deployed before release 0.4, and knows only " + enumerate(addrs, "and")
+	} else if !app.ServersFixedAt.IsZero() {
+		known = slices.DeleteFunc(known, func(m *inventory.Machine) bool { return m.Server.JoinedAt.After(app.ServersFixedAt) })
+		reason = "its image has an entrypoint from before release 0.4, which knows no server that has joined later"
+	}
+	if len(known) > 1 || len(known) == len(servers) {
 		return
 	}
-	text := fmt.Sprintf("new instances of %s find no server: it was deployed before release 0.4, and knows only %s",
-		inventory.Title("app", app.Ref), enumerate(addrs, "and"))
+	text := fmt.Sprintf("new instances of %s find no server: %s", inventory.Title("app", app.Ref), reason)
 	f := outage(FixedServers, app.Ref, text, `deploy it again with "waypoint up -force"`)
 	f.BlocksDrain = false
 	if len(known) == 1 {

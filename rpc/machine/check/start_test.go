@@ -3,6 +3,7 @@ package check
 import (
 	"strings"
 	"testing"
+	"time"
 
 	"waypoint/api/runnerpb"
 	"waypoint/rpc/machine/inventory"
@@ -50,5 +51,22 @@ func TestOldDeploymentsMustKnowTwoServers(t *testing.T) {
 		{name: "two", change: knows("a:9701 c:9701 x:9701")},
 		{name: "one", change: knows("c:9701 x:9701"), want: "c stops fixed-servers", says: "waypoint up -force"},
 		{name: "none", change: knows("x:9701"), want: "* stops fixed-servers", says: "knows only x:9701"},
+	})
+}
+
+func TestOldEntrypointsInNewDeploymentsMustKnowTwoServers(t *testing.T) {
+	day := func(n int) time.Time { return time.Date(2026, time.March, n, 0, 0, 0, 0, time.UTC) }
+	deployedOn := func(n int) func(*inventory.Cluster) {
+		return func(c *inventory.Cluster) {
+			c.Apps[0].ServersFixedAt = day(n)
+			for i, m := range c.Machines {
+				m.Server.JoinedAt = day(10 * (i + 1))
+			}
+		}
+	}
+	runScenarios(t, []scenario{
+		{name: "two", change: deployedOn(25)},
+		{name: "one", change: deployedOn(15), want: "a stops fixed-servers", says: "an entrypoint from before"},
+		{name: "none", change: deployedOn(5), want: "* stops fixed-servers"},
 	})
 }

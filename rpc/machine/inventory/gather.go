@@ -20,6 +20,7 @@ import (
 	"waypoint/database/engines"
 	"waypoint/database/members"
 	"waypoint/fsm/state"
+	"waypoint/protocol"
 )
 
 // Gather describes the cluster. It has only the apps, databases and volumes that tx shows. The servers are the
@@ -123,6 +124,7 @@ func (g *gatherer) addServer(member *clusterpb.Member) {
 		Release:     node.GetBuild().GetRelease(),
 		Addr:        node.GetAddr(),
 		PublicAddrs: node.GetPublicAddrs(),
+		JoinedAt:    timeOf(node.GetJoinedAt()),
 		Responds:    member.GetGossip() == "alive",
 		Voter:       member.GetSuffrage() == "voter",
 		Leader:      member.GetLeader(),
@@ -175,7 +177,11 @@ func (g *gatherer) addApp(project *projectpb.Project, ref *apppb.Ref) {
 		app.Replicas = int(d.GetInstances())
 	}
 	for _, i := range g.tx.Instances(ref, "", true) {
-		g.addInstance(&app, i, i.GetDeploymentId() == d.GetId())
+		serving := i.GetDeploymentId() == d.GetId()
+		g.addInstance(&app, i, serving)
+		if serving && i.GetBuild() != nil && protocol.CompareReleases(i.GetBuild().GetRelease(), "0.4") < 0 {
+			app.ServersFixedAt = timeOf(d.GetCreatedAt())
+		}
 	}
 	if platform == OnCopies {
 		g.addCopiesTo(&app, d.GetStorage().GetMountedCopies())

@@ -68,6 +68,7 @@ type Server struct {
 	Release     string
 	Addr        string // host:port
 	PublicAddrs []string
+	JoinedAt    time.Time
 	Responds    bool
 	Voter       bool
 	Leader      bool
@@ -160,6 +161,8 @@ type App struct {
 	TiedBy string
 	// Untracked is true if the instances do not say on which machines they are, such as without the entrypoint.
 	Untracked bool
+	// ServersFixedAt is the time of the deployment, if its entrypoint is too old to read the machine's list of servers.
+	ServersFixedAt time.Time
 	// Instances are the connected instances on known hosts, also those of deployments that do not serve.
 	Instances []Instance
 	// Former are the instances of the serving deployment that have ended or lost their connection, until they are pruned.
