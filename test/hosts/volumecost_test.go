@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"waypoint/machine/deadconn"
 	"waypoint/test/harness"
 	"waypoint/test/must"
 )
@@ -26,6 +27,8 @@ func TestCostOfCopies(t *testing.T) {
 func testCost(l *Lab) {
 	writer := l.Machine("a")
 	plain := deployNotes(l, "without", "copies = 1", "", "-host=a")
+	// The service is not idle while it checks connections, which it does after it has met the other machines.
+	must.NoError(l.t, harness.Pause(l.t.Context(), deadconn.DefaultTiming().Span))
 	cpuWithout := idleCPU(l, writer)
 	if _, err := writer.Try("findmnt " + store); err == nil {
 		l.t.Error("a cluster without volumes with copies has a store")
