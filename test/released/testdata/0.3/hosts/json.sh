@@ -18,8 +18,8 @@ waypoint machine label -json a disk=ssd | has labels
 waypoint machine reboot -json -all -required | has machines
 waypoint volume snapshots -json -project=notes data | has volume
 waypoint volume move -json -project=notes -to=b -auto-approve data | has volumes
-waypoint machine drain -json c | has machine registered up roles releases workloads problems labels
-waypoint machine resume -json c | has machine registered up roles releases workloads problems labels
+waypoint machine drain -json c | has name ssh addr publicAddrs server meshAddr facts
+waypoint machine resume -json c | has name ssh addr publicAddrs server meshAddr facts
 
 # These are refused, which keeps the cluster whole. api.txt and json.txt have the fields of their results.
 (! waypoint machine recover -json root@a) 2>&1 | has error
