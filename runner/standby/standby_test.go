@@ -72,6 +72,7 @@ func start(t *testing.T) (*Standby, *cluster) {
 func TestContainersSeeTodaysServers(t *testing.T) {
 	s, c := start(t)
 	m := engine.ServersMount()
+	began := time.Now().Format(time.RFC3339Nano)
 	// The second container gets a new volume.
 	for range 2 {
 		c.set("a:1")
@@ -95,6 +96,13 @@ func TestContainersSeeTodaysServers(t *testing.T) {
 		wait.For(t, patience, "the volume to be unused", func() bool {
 			return exec.CommandContext(t.Context(), "docker", "volume", "rm", m.Source).Run() == nil
 		})
+	}
+	// An image that another container has, even for a moment, would outlive its workspace.
+	users := dockerd.Docker(t, "events", "--since="+began, "--until=0s", "--filter=event=create", "--filter=type=container",
+		"--format={{.Actor.Attributes.image}}")
+	appImage := dockerd.Docker(t, "image", "inspect", "--format={{.Id}}", "busybox")
+	if strings.Count(users, "busybox") > 2 || strings.Contains(users, appImage) {
+		t.Errorf("the list was written through the image of an app:\n%s", users)
 	}
 }
 

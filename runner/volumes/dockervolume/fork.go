@@ -1,12 +1,9 @@
 package dockervolume
 
 import (
-	"archive/tar"
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"strings"
 
 	"github.com/moby/moby/api/types/container"
@@ -143,20 +140,10 @@ func (v *Volume) importCopier(ctx context.Context, find plugin.Binary) (string, 
 	if err != nil {
 		return "", err
 	}
-	var archive bytes.Buffer
-	w := tar.NewWriter(&archive)
-	headerErr := w.WriteHeader(&tar.Header{Name: copier[1:], Mode: 0o755, Size: int64(len(program))})
-	_, writeErr := w.Write(program)
-	if err := errors.Join(headerErr, writeErr, w.Close()); err != nil {
-		return "", err
-	}
 	name := image.Repository(v.app) + "-copier:" + ids.New()
-	options := client.ImageImportOptions{Changes: []string{"LABEL " + image.BuildLabel + "=" + image.BuildID(v.app)}}
-	answer, err := v.engine.ImageImport(ctx, client.ImageImportSource{Source: &archive, SourceName: "-"}, name, options)
-	if err != nil {
+	file := engine.File{Name: copier[1:], Mode: 0o755, Content: program}
+	if err := file.Import(ctx, v.engine, name, "LABEL "+image.BuildLabel+"="+image.BuildID(v.app)); err != nil {
 		return "", errs.New(errs.Unavailable, "make an image of the entrypoint: %w", err)
 	}
-	defer answer.Close()
-	_, err = io.Copy(io.Discard, answer)
-	return name, err
+	return name, nil
 }

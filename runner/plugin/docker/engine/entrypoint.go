@@ -1,8 +1,6 @@
 package engine
 
 import (
-	"archive/tar"
-	"bytes"
 	"context"
 	"os"
 	"path"
@@ -37,31 +35,7 @@ func (e *Engine) ReadEntrypoint(ctx context.Context, find plugin.Binary) ([]byte
 
 // CopyEntrypoint writes the program to a directory of a container.
 func (e *Engine) CopyEntrypoint(ctx context.Context, id, dir string, program []byte) error {
-	return copyFile(ctx, e, id, path.Join(dir, path.Base(image.EntrypointPath)), 0o755, program)
-}
-
-// copyFile writes a file to an existing directory of a container.
-func copyFile(ctx context.Context, e *Engine, id, name string, mode int64, content []byte) error {
-	dir := path.Dir(name)
-	var archive bytes.Buffer
-	w := tar.NewWriter(&archive)
-	file := &tar.Header{
-		Typeflag: tar.TypeReg,
-		Name:     path.Base(name),
-		Mode:     mode,
-		Size:     int64(len(content)),
-	}
-	if err := w.WriteHeader(file); err != nil {
-		return err
-	}
-	if _, err := w.Write(content); err != nil {
-		return err
-	}
-	if err := w.Close(); err != nil {
-		return err
-	}
-	_, err := e.CopyToContainer(ctx, id, client.CopyToContainerOptions{DestinationPath: dir, Content: &archive})
-	return err
+	return File{Name: path.Base(image.EntrypointPath), Mode: 0o755, Content: program}.copyTo(ctx, e, id, dir)
 }
 
 // EntrypointCommand returns a command that runs the entrypoint of a container with an option. A pushed image may have

@@ -25,7 +25,7 @@ const (
 	serversVolume = "waypoint-servers"
 	serversTarget = "/.waypoint-servers"
 	serversFile   = "addrs"
-	serversWriter = "waypoint-servers-writer" // the name of the container through which the file is written
+	serversWriter = "waypoint-servers-writer" // the container through which the file is written, and its image
 	// ServersVariable tells the entrypoint where the file of ServersMount is.
 	ServersVariable = "WAYPOINT_ENTRYPOINT_SERVERS_FILE=" + serversTarget + "/" + serversFile
 
@@ -96,10 +96,9 @@ func (p *serversPublisher) run(ctx context.Context) error {
 	}
 }
 
-// writeServers writes the list to the volume. It returns false if no container has the volume: files can be copied only
-// through a container, and that one borrows the image of a reader. It never starts.
+// writeServers writes the list to the volume. It returns false if no container has the volume. Files can be copied only
+// through a container, which never starts. It has an image of its own, so that an app's image can be removed meanwhile.
 func writeServers(ctx context.Context, e *Engine, addrs []string) (isWritten bool, err error) {
-	removal := client.ContainerRemoveOptions{RemoveVolumes: true}
 	withVolume := client.Filters{}.Add("volume", serversVolume)
 	readers, err := e.ContainerList(ctx, client.ContainerListOptions{All: true, Filters: withVolume})
 	if err != nil {
@@ -108,23 +107,32 @@ func writeServers(ctx context.Context, e *Engine, addrs []string) (isWritten boo
 	if len(readers.Items) == 0 {
 		return false, nil
 	}
-	_, _ = e.ContainerRemove(ctx, serversWriter, removal) // It exists only if a runner was interrupted here.
+	_ = removeServersWriter(ctx, e) // It exists only if an earlier call was interrupted.
+	list := File{Name: serversFile, Mode: 0o644, Content: serverlist.Format(addrs)}
+	if err := list.Import(ctx, e, serversWriter); err != nil {
+		return false, errs.New(errs.Unavailable, "make image %s: %w", serversWriter, err)
+	}
 	writable := ServersMount()
 	writable.ReadOnly = false
 	writer, err := e.ContainerCreate(ctx, client.ContainerCreateOptions{
 		Name:       serversWriter,
-		Config:     &container.Config{Image: readers.Items[0].ImageID, Entrypoint: []string{"never-started"}},
+		Config:     &container.Config{Image: serversWriter, Entrypoint: []string{"never-started"}},
 		HostConfig: &container.HostConfig{Mounts: []mount.Mount{writable}},
 	})
 	if err != nil {
 		return false, errs.New(errs.Unavailable, "create container %s: %w", serversWriter, err)
 	}
-	copyErr := copyFile(ctx, e, writer.ID, serversTarget+"/"+serversFile, 0o644, serverlist.Format(addrs))
-	_, removeErr := e.ContainerRemove(ctx, writer.ID, removal)
-	if err := errors.Join(copyErr, removeErr); err != nil {
+	copyErr := list.copyTo(ctx, e, writer.ID, serversTarget)
+	if err := errors.Join(copyErr, removeServersWriter(ctx, e)); err != nil {
 		return false, errs.New(errs.Unavailable, "write to volume %s: %w", serversVolume, err)
 	}
 	return true, nil
+}
+
+func removeServersWriter(ctx context.Context, e *Engine) error {
+	_, containerErr := e.ContainerRemove(ctx, serversWriter, client.ContainerRemoveOptions{})
+	_, imageErr := e.ImageRemove(ctx, serversWriter, client.ImageRemoveOptions{})
+	return errors.Join(containerErr, imageErr)
 }
 
 // FixedServers returns the only servers that new instances of a service from before release 0.4 know. It returns nil for

@@ -1,0 +1,52 @@
+package engine
+
+import (
+	"archive/tar"
+	"bytes"
+	"context"
+	"errors"
+	"io"
+
+	"github.com/moby/moby/client"
+)
+
+// File is a regular file for a container or an image.
+type File struct {
+	Name    string // without a directory
+	Mode    int64
+	Content []byte
+}
+
+func (f File) archive() (io.Reader, error) {
+	var archive bytes.Buffer
+	w := tar.NewWriter(&archive)
+	headerErr := w.WriteHeader(&tar.Header{Name: f.Name, Mode: f.Mode, Size: int64(len(f.Content))})
+	_, writeErr := w.Write(f.Content)
+	return &archive, errors.Join(headerErr, writeErr, w.Close())
+}
+
+// copyTo writes the file to an existing directory of a container.
+func (f File) copyTo(ctx context.Context, e *Engine, id, dir string) error {
+	archive, err := f.archive()
+	if err != nil {
+		return err
+	}
+	_, err = e.CopyToContainer(ctx, id, client.CopyToContainerOptions{DestinationPath: dir, Content: archive})
+	return err
+}
+
+// Import makes an image that has only the file, in its root. The changes are instructions of a Dockerfile.
+func (f File) Import(ctx context.Context, e *Engine, name string, changes ...string) error {
+	archive, err := f.archive()
+	if err != nil {
+		return err
+	}
+	source := client.ImageImportSource{Source: archive, SourceName: "-"}
+	answer, err := e.ImageImport(ctx, source, name, client.ImageImportOptions{Changes: changes})
+	if err != nil {
+		return err
+	}
+	defer answer.Close()
+	_, err = io.Copy(io.Discard, answer)
+	return err
+}
