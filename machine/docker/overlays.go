@@ -41,7 +41,9 @@ func (o *Overlays) Namespaces(ctx context.Context) ([]deadconn.Namespace, error)
 	defer cancel()
 	err := o.refresh(ctx)
 	namespaces := slices.Collect(maps.Values(o.known))
-	if err != nil && !errors.Is(err, ErrStopped) {
+	// During a boot, the engine's socket takes calls long before the engine answers them.
+	isStarting := o.known == nil && ctx.Err() != nil
+	if err != nil && !errors.Is(err, ErrStopped) && !isStarting {
 		return namespaces, fmt.Errorf("list the containers: %w", err)
 	}
 	return namespaces, nil
