@@ -15,6 +15,7 @@ import (
 	"github.com/coder/websocket"
 
 	"waypoint/api/copiespb"
+	"waypoint/test/harness"
 	"waypoint/test/must"
 )
 
@@ -30,6 +31,7 @@ func TestConfirmedWritesOutliveTheirWriter(t *testing.T) {
 	verify := visitAll(l, shop)
 	_, err := shop.Await(t.Context(), 100, time.Now(), recovery)
 	must.NoError(t, err)
+	holdRoundsBack(l, l.Machine(lost))
 	l.PowerOff(lost)
 	awaitVolumes(l, shop.project, func(v *copiespb.Volume) bool { return v.GetWriter() != lost })
 	verify()
@@ -46,6 +48,14 @@ func TestConfirmedWritesOutliveTheirWriter(t *testing.T) {
 		t.Error("the machine has not rebooted")
 	}
 	verify()
+}
+
+// holdRoundsBack lets visitors write for a while to a writer whose machine service reaches neither copies nor servers,
+// until its next boot. Without that, a round could save by luck what was confirmed too early.
+func holdRoundsBack(l *Lab, writer *Machine) {
+	writer.Run(`nft 'add table ip lab; add chain ip lab out { type filter hook output priority -400; }
+		add rule ip lab out meta skuid root tcp dport { 9701, 9707 } drop'`)
+	must.NoError(l.t, harness.Pause(l.t.Context(), 2*time.Second))
 }
 
 // deployShop deploys a Compose file with a stateless app, a database service and a service for uploads.
