@@ -43,7 +43,7 @@ func TestConfirmedWritesOutliveTheirWriter(t *testing.T) {
 	t.Logf("The new writer %s reboots.", writer.Name)
 	verify = visitAll(l, shop)
 	boot := writer.BootID()
-	l.Waypoint("machine", "reboot", writer.Name)
+	rebootWhenAllowed(l, writer)
 	if writer.BootID() == boot {
 		t.Error("the machine has not rebooted")
 	}
@@ -58,11 +58,28 @@ func holdRoundsBack(l *Lab, writer *Machine) {
 	must.NoError(l.t, harness.Pause(l.t.Context(), 2*time.Second))
 }
 
+// rebootWhenAllowed repeats a reboot that the cluster refuses. After a machine has returned from a power cut, the swarm
+// may elect a leader, and its managers do not count meanwhile.
+func rebootWhenAllowed(l *Lab, m *Machine) {
+	l.t.Helper()
+	var result error
+	l.Until(recovery, func() error {
+		_, result = Output(l.Laptop("waypoint", "machine", "reboot", m.Name))
+		if result != nil && strings.Contains(result.Error(), "cannot carry the work") {
+			return result
+		}
+		return nil
+	})
+	must.NoError(l.t, result)
+}
+
 // deployShop deploys a Compose file with a stateless app, a database service and a service for uploads.
 func deployShop(l *Lab) *site {
 	l.t.Helper()
 	upIn(l, "shop", filesOf(l, "shop"))
 	check := func(l *Lab) error {
+		// The database can serve before its instance has found a server again.
+		l.Until(recovery, func() error { return l.wantOutput(``, "exec", "-project=shop", "-app=db", "--", "true") })
 		return l.wantOutput(`^shop\.products +OK$`, "exec", "-project=shop", "-app=db", "--",
 			"mariadb-check", "--user=root", "--password=example-root-password", "--check", "--extended", "shop")
 	}
