@@ -15,7 +15,7 @@ import (
 	"waypoint/api/machinepb"
 	"waypoint/command/cli"
 	"waypoint/command/operator"
-	"waypoint/rpc/machine/check"
+	"waypoint/rpc/diagnosis/check"
 )
 
 // lookupLimit bounds all DNS queries of a check together.

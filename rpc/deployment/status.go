@@ -16,7 +16,7 @@ import (
 	"waypoint/internal/amount"
 	"waypoint/internal/shorten"
 	"waypoint/rpc/call"
-	"waypoint/rpc/machine/inventory"
+	"waypoint/rpc/diagnosis/inventory"
 	"waypoint/rpc/names"
 )
 

@@ -17,9 +17,9 @@ import (
 	"waypoint/errs"
 	"waypoint/fsm/state"
 	"waypoint/rpc/call"
-	"waypoint/rpc/machine/cause"
-	"waypoint/rpc/machine/check"
-	"waypoint/rpc/machine/inventory"
+	"waypoint/rpc/diagnosis/cause"
+	"waypoint/rpc/diagnosis/check"
+	"waypoint/rpc/diagnosis/inventory"
 )
 
 // maxBlockers is how many findings the refusal of a drain lists.

@@ -11,7 +11,7 @@ import (
 	"waypoint/errs"
 	"waypoint/internal/placement"
 	"waypoint/rpc/call"
-	"waypoint/rpc/machine/inventory"
+	"waypoint/rpc/diagnosis/inventory"
 	"waypoint/rpc/names"
 )
 

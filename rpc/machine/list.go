@@ -6,7 +6,7 @@ import (
 	"waypoint/api/machinepb"
 	"waypoint/api/policypb"
 	"waypoint/rpc/call"
-	"waypoint/rpc/machine/cause"
+	"waypoint/rpc/diagnosis/cause"
 	"waypoint/rpc/machine/list"
 )
 

@@ -15,7 +15,7 @@ import (
 	"waypoint/api/machinepb"
 	"waypoint/api/runnerpb"
 	"waypoint/internal/amount"
-	"waypoint/rpc/machine/inventory"
+	"waypoint/rpc/diagnosis/inventory"
 )
 
 // Machines returns the status of each machine, in the order of the cluster's machines. The caller may change the

@@ -11,7 +11,7 @@ import (
 
 	"waypoint/api/apppb"
 	"waypoint/api/machinepb"
-	"waypoint/rpc/machine/inventory"
+	"waypoint/rpc/diagnosis/inventory"
 )
 
 // The kinds of findings. Scripts rely on these names.

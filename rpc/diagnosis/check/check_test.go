@@ -12,7 +12,7 @@ import (
 	"waypoint/api/apppb"
 	"waypoint/api/machinepb"
 	"waypoint/api/runnerpb"
-	"waypoint/rpc/machine/inventory"
+	"waypoint/rpc/diagnosis/inventory"
 )
 
 const gibibyte = 1 << 30

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"waypoint/internal/amount"
-	"waypoint/rpc/machine/inventory"
+	"waypoint/rpc/diagnosis/inventory"
 )
 
 const seeVolumes = `see "waypoint volume list"`

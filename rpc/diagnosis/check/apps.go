@@ -7,7 +7,7 @@ import (
 	"waypoint/api/runnerpb"
 	"waypoint/internal/amount"
 	"waypoint/internal/placement"
-	"waypoint/rpc/machine/inventory"
+	"waypoint/rpc/diagnosis/inventory"
 )
 
 const moreReplicas = `set replicas to 2 or more in the project file, and run "waypoint up"`

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"waypoint/api/machinepb"
-	"waypoint/rpc/machine/inventory"
+	"waypoint/rpc/diagnosis/inventory"
 )
 
 // randomCluster returns a cluster of one to seven machines, in which some things are down or badly placed.

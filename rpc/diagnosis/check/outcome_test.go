@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"waypoint/api/copiespb"
-	"waypoint/rpc/machine/inventory"
+	"waypoint/rpc/diagnosis/inventory"
 	"waypoint/rpc/machine/list"
 )
 

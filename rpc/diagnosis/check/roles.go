@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"waypoint/api/runnerpb"
-	"waypoint/rpc/machine/inventory"
+	"waypoint/rpc/diagnosis/inventory"
 )
 
 const addMachines = `add machines with "waypoint machine add" until there are three`

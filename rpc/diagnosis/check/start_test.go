@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"waypoint/api/runnerpb"
-	"waypoint/rpc/machine/inventory"
+	"waypoint/rpc/diagnosis/inventory"
 )
 
 // reporting gives the machines' runners these reports, in order. The deployments are called "web" and "db".

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"waypoint/api/apppb"
-	"waypoint/rpc/machine/inventory"
+	"waypoint/rpc/diagnosis/inventory"
 )
 
 const awaitImage = `wait until the other machines have copied it; "journalctl -u waypoint-runner" there says what fails`

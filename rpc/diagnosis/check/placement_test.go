@@ -3,7 +3,7 @@ package check
 import (
 	"testing"
 
-	"waypoint/rpc/machine/inventory"
+	"waypoint/rpc/diagnosis/inventory"
 )
 
 func TestAppsMoveOnlyWithinTheirPlacement(t *testing.T) {

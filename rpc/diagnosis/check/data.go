@@ -8,7 +8,7 @@ import (
 
 	"waypoint/api/apppb"
 	"waypoint/internal/amount"
-	"waypoint/rpc/machine/inventory"
+	"waypoint/rpc/diagnosis/inventory"
 )
 
 const (

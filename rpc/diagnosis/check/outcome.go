@@ -5,7 +5,7 @@ import (
 
 	"waypoint/api/apppb"
 	"waypoint/api/machinepb"
-	"waypoint/rpc/machine/inventory"
+	"waypoint/rpc/diagnosis/inventory"
 )
 
 // subject identifies a workload, or a finding, on one machine.

@@ -8,7 +8,7 @@ import (
 	"waypoint/api/deploymentpb"
 	"waypoint/fsm/state"
 	"waypoint/internal/amount"
-	"waypoint/rpc/machine/inventory"
+	"waypoint/rpc/diagnosis/inventory"
 )
 
 // consequence names an app, a database or a volume, with its condition in parentheses unless that is empty.

@@ -14,7 +14,7 @@ import (
 	"waypoint/api/deploymentpb"
 	"waypoint/api/machinepb"
 	"waypoint/internal/amount"
-	"waypoint/rpc/machine/inventory"
+	"waypoint/rpc/diagnosis/inventory"
 )
 
 const (

@@ -16,7 +16,7 @@ import (
 	"waypoint/api/deploymentpb"
 	"waypoint/api/machinepb"
 	"waypoint/fsm/state"
-	"waypoint/rpc/machine/inventory"
+	"waypoint/rpc/diagnosis/inventory"
 )
 
 func ref(name string) *apppb.Ref { return &apppb.Ref{Project: "shop", App: name, Workspace: "default"} }
