@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"waypoint/command/cli"
-	"waypoint/machine/setup"
+	"waypoint/machine/admin/setup"
 )
 
 // AddCommand returns the command "machine add".

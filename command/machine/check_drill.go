@@ -20,7 +20,7 @@ import (
 	"waypoint/errs"
 	"waypoint/internal/amount"
 	"waypoint/internal/task"
-	"waypoint/machine/drill"
+	"waypoint/machine/admin/drill"
 )
 
 // drillPhaseLimit bounds the drain of one machine, and also its return.

@@ -17,8 +17,8 @@ import (
 	"waypoint/api/versionpb"
 	"waypoint/command/cli"
 	"waypoint/command/operator"
-	"waypoint/machine/setup"
-	"waypoint/machine/ssh"
+	"waypoint/machine/admin/setup"
+	"waypoint/machine/admin/ssh"
 )
 
 const initHelp = `It reaches the machines with your ssh, as root or as a user with sudo. It checks all of them, shows

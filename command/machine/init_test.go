@@ -9,7 +9,7 @@ import (
 	"waypoint/api/hostnamepb"
 	"waypoint/command/cli"
 	"waypoint/command/contexts"
-	"waypoint/machine/setup"
+	"waypoint/machine/admin/setup"
 	"waypoint/test/must"
 )
 

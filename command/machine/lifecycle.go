@@ -22,9 +22,9 @@ import (
 	"waypoint/command/output"
 	"waypoint/errs"
 	"waypoint/internal/task"
-	"waypoint/machine/lifecycle"
-	"waypoint/machine/setup"
-	"waypoint/machine/ssh"
+	"waypoint/machine/admin/lifecycle"
+	"waypoint/machine/admin/setup"
+	"waypoint/machine/admin/ssh"
 )
 
 const (

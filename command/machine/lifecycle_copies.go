@@ -7,7 +7,7 @@ import (
 
 	"waypoint/api/copiespb"
 	"waypoint/errs"
-	"waypoint/machine/lifecycle"
+	"waypoint/machine/admin/lifecycle"
 )
 
 // handOver returns when the drained machine writes to no volume with copies. A forced drain does not wait for that, and

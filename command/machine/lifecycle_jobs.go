@@ -11,7 +11,7 @@ import (
 	"waypoint/api/machinepb"
 	"waypoint/database/members"
 	"waypoint/errs"
-	"waypoint/machine/lifecycle"
+	"waypoint/machine/admin/lifecycle"
 )
 
 // job runs a job on the cluster, and shows it.

@@ -7,7 +7,7 @@ import (
 	"waypoint/command/cli"
 	"waypoint/command/contexts"
 	"waypoint/errs"
-	"waypoint/machine/setup"
+	"waypoint/machine/admin/setup"
 )
 
 // savedLogins gives package setup the user's contexts.

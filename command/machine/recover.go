@@ -15,8 +15,8 @@ import (
 	"waypoint/command/cli"
 	"waypoint/errs"
 	"waypoint/internal/amount"
-	"waypoint/machine/lifecycle"
-	"waypoint/machine/setup"
+	"waypoint/machine/admin/lifecycle"
+	"waypoint/machine/admin/setup"
 )
 
 const (

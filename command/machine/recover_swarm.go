@@ -7,8 +7,8 @@ import (
 	"maps"
 	"slices"
 
-	"waypoint/machine/lifecycle"
-	"waypoint/machine/setup"
+	"waypoint/machine/admin/lifecycle"
+	"waypoint/machine/admin/setup"
 )
 
 // recoverSwarmScript takes the address of the engine, in case it does not know that. It prints "worker" if the engine

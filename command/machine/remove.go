@@ -10,8 +10,8 @@ import (
 	"waypoint/api/machinepb"
 	"waypoint/command/cli"
 	"waypoint/errs"
-	"waypoint/machine/lifecycle"
-	"waypoint/machine/setup"
+	"waypoint/machine/admin/lifecycle"
+	"waypoint/machine/admin/setup"
 )
 
 const lifecycleHelp = `The command shows its plan with all that would be lost, and asks. After Ctrl-C or a failure, the

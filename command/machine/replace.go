@@ -7,8 +7,8 @@ import (
 
 	"waypoint/api/clusterpb"
 	"waypoint/command/cli"
-	"waypoint/machine/lifecycle"
-	"waypoint/machine/setup"
+	"waypoint/machine/admin/lifecycle"
+	"waypoint/machine/admin/setup"
 )
 
 // ReplaceCommand returns the command "machine replace".

@@ -12,8 +12,8 @@ import (
 
 	"waypoint/command/cli"
 	"waypoint/command/output"
-	"waypoint/machine/programs"
-	"waypoint/machine/setup"
+	"waypoint/machine/admin/programs"
+	"waypoint/machine/admin/setup"
 )
 
 // maxDestinations is how many machines a cluster may have.

@@ -10,7 +10,7 @@ import (
 	"waypoint/command/cli"
 	"waypoint/command/output"
 	"waypoint/internal/amount"
-	"waypoint/machine/setup"
+	"waypoint/machine/admin/setup"
 )
 
 // noteWidth is the width to which sentences are wrapped.

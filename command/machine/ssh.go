@@ -6,7 +6,7 @@ import (
 	"github.com/posener/complete"
 
 	"waypoint/command/cli"
-	"waypoint/machine/ssh"
+	"waypoint/machine/admin/ssh"
 )
 
 // sshOptions holds the flags of a command that reaches machines with ssh.

@@ -17,8 +17,8 @@ import (
 	"waypoint/command/operator"
 	"waypoint/errs"
 	"waypoint/internal/task"
-	"waypoint/machine/lifecycle"
-	"waypoint/machine/setup"
+	"waypoint/machine/admin/lifecycle"
+	"waypoint/machine/admin/setup"
 	"waypoint/protocol/upgrade"
 )
 

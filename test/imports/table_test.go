@@ -190,11 +190,11 @@ func longFunctions() map[string]string {
 // manyFields are types that may have more fields than others, and why.
 func manyFields() map[string]string {
 	return map[string]string{
-		"agent.Agent":          "a field for each part of a server",
-		"agent.Config":         "a field for each setting of a server",
-		"cluster.Config":       "the settings of a node, and what its caller plugs in",
-		"fsm/state.tables":     "a field for each table",
-		"machine/setup.System": "a field for each fact that one script finds on a machine",
+		"agent.Agent":                "a field for each part of a server",
+		"agent.Config":               "a field for each setting of a server",
+		"cluster.Config":             "the settings of a node, and what its caller plugs in",
+		"fsm/state.tables":           "a field for each table",
+		"machine/admin/setup.System": "a field for each fact that one script finds on a machine",
 
 		"entrypoint/child.Config":     "the command, and each channel and function that connects its supervisor",
 		"runner/plugin/docker.Body":   "a field for each attribute of its block",

@@ -15,7 +15,7 @@ import (
 	"waypoint/errs"
 	"waypoint/examples"
 	"waypoint/internal/amount"
-	"waypoint/machine/programs"
+	"waypoint/machine/admin/programs"
 	"waypoint/scripts/packaging"
 )
 

@@ -7,7 +7,7 @@ import (
 
 	"waypoint/api/machinepb"
 	"waypoint/cluster/datadir"
-	"waypoint/machine/lifecycle"
+	"waypoint/machine/admin/lifecycle"
 )
 
 const (

@@ -19,8 +19,8 @@ import (
 	"waypoint/api/machinepb"
 	"waypoint/errs"
 	"waypoint/internal/amount"
-	"waypoint/machine/programs"
-	"waypoint/machine/ssh"
+	"waypoint/machine/admin/programs"
+	"waypoint/machine/admin/ssh"
 )
 
 // Progress gets a line about each step. The machine is "" for a step of the whole cluster. It is called concurrently.

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"waypoint/machine/ssh"
+	"waypoint/machine/admin/ssh"
 )
 
 // The files of a machine.

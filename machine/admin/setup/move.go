@@ -14,7 +14,7 @@ import (
 	"waypoint/api/machinepb"
 	"waypoint/api/volumepb"
 	"waypoint/internal/task"
-	"waypoint/machine/lifecycle"
+	"waypoint/machine/admin/lifecycle"
 )
 
 // This file moves an adopted swarm into the mesh. Docker can change neither the address of a node nor the MTU of a

@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"waypoint/errs"
-	"waypoint/machine/ssh"
+	"waypoint/machine/admin/ssh"
 )
 
 // meshInterface is the network interface that the machine service creates.

@@ -13,8 +13,8 @@ import (
 	"time"
 
 	"waypoint/api/machinepb"
+	"waypoint/machine/admin/ssh"
 	"waypoint/machine/probe"
-	"waypoint/machine/ssh"
 )
 
 // resolveTimeout limits the lookup of a machine's name.
