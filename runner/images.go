@@ -3,8 +3,8 @@ package runner
 import (
 	"context"
 
+	"waypoint/runner/engine"
 	"waypoint/runner/images"
-	"waypoint/runner/plugin/docker/engine"
 )
 
 // openImages opens the registry for the Docker engine of this machine, if the runner is to have a registry. The

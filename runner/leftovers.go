@@ -8,8 +8,8 @@ import (
 
 	"waypoint/api/jobpb"
 	"waypoint/api/volumepb"
+	"waypoint/runner/engine"
 	"waypoint/runner/leftovers"
-	"waypoint/runner/plugin/docker/engine"
 )
 
 // leftoverStage removes what a workspace that is being destroyed has left on machines.

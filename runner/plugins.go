@@ -4,10 +4,10 @@ import (
 	"fmt"
 	"path/filepath"
 
+	"waypoint/runner/engine"
 	"waypoint/runner/plugin"
 	"waypoint/runner/plugin/docker"
 	"waypoint/runner/plugin/docker/dockerfile"
-	"waypoint/runner/plugin/docker/engine"
 	"waypoint/runner/plugin/execbuild"
 	"waypoint/runner/plugin/external"
 	"waypoint/runner/plugin/files"

@@ -23,9 +23,9 @@ import (
 	"waypoint/errs"
 	"waypoint/internal/ids"
 	"waypoint/runner/databases"
+	"waypoint/runner/engine"
 	"waypoint/runner/images"
 	"waypoint/runner/plugin"
-	"waypoint/runner/plugin/docker/engine"
 	"waypoint/runner/standby"
 	"waypoint/runner/swarm"
 )

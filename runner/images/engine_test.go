@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"waypoint/internal/wait"
-	"waypoint/runner/plugin/docker/engine"
+	"waypoint/runner/engine"
 	"waypoint/test/dockerd"
 	"waypoint/test/must"
 )

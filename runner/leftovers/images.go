@@ -6,8 +6,8 @@ import (
 	"strings"
 
 	"waypoint/internal/ids"
+	"waypoint/runner/engine"
 	"waypoint/runner/images"
-	"waypoint/runner/plugin/docker/engine"
 	"waypoint/runner/plugin/image"
 	"waypoint/runner/plugin/registry"
 )

@@ -3,8 +3,8 @@ package leftovers
 import (
 	"testing"
 
+	"waypoint/runner/engine"
 	"waypoint/runner/plugin"
-	"waypoint/runner/plugin/docker/engine"
 	"waypoint/runner/plugin/image"
 	"waypoint/runner/plugin/registry"
 )

@@ -10,7 +10,7 @@ import (
 	"strconv"
 
 	"waypoint/api/volumepb"
-	"waypoint/runner/plugin/docker/engine"
+	"waypoint/runner/engine"
 	"waypoint/runner/volumes"
 )
 

@@ -13,8 +13,8 @@ import (
 	"github.com/moby/moby/client"
 
 	"waypoint/internal/amount"
+	"waypoint/runner/engine"
 	"waypoint/runner/plugin"
-	"waypoint/runner/plugin/docker/engine"
 )
 
 const (

@@ -6,7 +6,7 @@ import (
 
 	"github.com/moby/moby/api/types/swarm"
 
-	"waypoint/runner/plugin/docker/engine"
+	"waypoint/runner/engine"
 )
 
 // layout says where the tasks of a service are. The maps count by the ID of a node, and leave out the nodes that are

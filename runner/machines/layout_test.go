@@ -10,7 +10,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 	"pgregory.net/rapid"
 
-	"waypoint/runner/plugin/docker/engine"
+	"waypoint/runner/engine"
 )
 
 type counts = map[string]int

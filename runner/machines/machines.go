@@ -19,7 +19,7 @@ import (
 	"waypoint/errs"
 	"waypoint/internal/amount"
 	"waypoint/internal/backoff"
-	"waypoint/runner/plugin/docker/engine"
+	"waypoint/runner/engine"
 )
 
 // Cluster is what a job needs to know from the servers.

@@ -11,7 +11,7 @@ import (
 
 	"waypoint/errs"
 	"waypoint/internal/amount"
-	"waypoint/runner/plugin/docker/engine"
+	"waypoint/runner/engine"
 )
 
 const (

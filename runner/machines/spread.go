@@ -12,7 +12,7 @@ import (
 	"github.com/moby/moby/client"
 
 	"waypoint/internal/amount"
-	"waypoint/runner/plugin/docker/engine"
+	"waypoint/runner/engine"
 )
 
 const (

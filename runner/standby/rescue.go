@@ -10,8 +10,8 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"waypoint/api/versionpb"
+	"waypoint/runner/engine"
 	"waypoint/runner/plugin"
-	"waypoint/runner/plugin/docker/engine"
 )
 
 // bootSlack is how long before its runner a machine that boots may have started its containers.

@@ -12,8 +12,8 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"waypoint/api/runnerpb"
+	"waypoint/runner/engine"
 	"waypoint/runner/images"
-	"waypoint/runner/plugin/docker/engine"
 )
 
 // These are the limits of the lists in a runnerpb.ServiceReport.

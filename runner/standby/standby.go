@@ -23,8 +23,8 @@ import (
 	"waypoint/internal/logonce"
 	"waypoint/internal/serverlist"
 	"waypoint/internal/task"
+	"waypoint/runner/engine"
 	"waypoint/runner/images"
-	"waypoint/runner/plugin/docker/engine"
 )
 
 const (

@@ -19,8 +19,8 @@ import (
 	"waypoint/api/runnerpb"
 	"waypoint/api/versionpb"
 	"waypoint/internal/wait"
+	"waypoint/runner/engine"
 	"waypoint/runner/images"
-	"waypoint/runner/plugin/docker/engine"
 	"waypoint/test/dockerd"
 	"waypoint/test/must"
 )

@@ -13,7 +13,7 @@ import (
 	"github.com/moby/moby/client"
 
 	"waypoint/errs"
-	"waypoint/runner/plugin/docker/engine"
+	"waypoint/runner/engine"
 )
 
 // Docker is the Engine that the Docker CLI would use on this machine. Each method connects by itself.

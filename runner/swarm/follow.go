@@ -12,7 +12,7 @@ import (
 
 	"waypoint/api/volumepb"
 	"waypoint/errs"
-	"waypoint/runner/plugin/docker/engine"
+	"waypoint/runner/engine"
 )
 
 // Stranded is the service of an app that cannot run, because its volumes tie it to a node that is down, drained or gone.

@@ -10,8 +10,8 @@ import (
 
 	"waypoint/api/machinepb"
 	"waypoint/api/runnerpb"
+	"waypoint/runner/engine"
 	"waypoint/runner/plugin"
-	"waypoint/runner/plugin/docker/engine"
 )
 
 // Labels returns a function that asks the cluster for the labels of its machines.

@@ -13,8 +13,8 @@ import (
 	"waypoint/api/copiespb"
 	"waypoint/errs"
 	"waypoint/internal/task"
+	"waypoint/runner/engine"
 	"waypoint/runner/plugin"
-	"waypoint/runner/plugin/docker/engine"
 )
 
 const (

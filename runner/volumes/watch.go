@@ -12,8 +12,8 @@ import (
 	"waypoint/api/copiespb"
 	"waypoint/api/deploymentpb"
 	"waypoint/api/volumepb"
+	"waypoint/runner/engine"
 	"waypoint/runner/plugin"
-	"waypoint/runner/plugin/docker/engine"
 )
 
 const (

@@ -224,7 +224,7 @@ func manyMethods() map[string]string {
 		"test/clitest.Fixture":          "what the tests of all commands need, with the cli.Env that it embeds",
 		"test/sessiontest.Node":         "what a node does with instances, and with their exec sessions",
 
-		"runner/plugin/docker/engine.Engine": "one connection, with each call that adds something to that of Docker's client",
+		"runner/engine.Engine":               "one connection, with each call that adds something to that of Docker's client",
 		"runner.deployStage":                 "the longest stage, with what it embeds: its app, its project file and its job",
 		"runner/projectfile/compose.coolify": "most of them it embeds from the reader of Compose files",
 		"runner/projectfile/compose.service": "one for each group of a service's attributes, and its translator's",

@@ -17,9 +17,9 @@ import (
 	"waypoint/errs"
 	"waypoint/internal/ids"
 	"waypoint/internal/statedir"
+	"waypoint/runner/engine"
 	"waypoint/runner/plugin"
 	"waypoint/runner/plugin/docker/dockerfile"
-	"waypoint/runner/plugin/docker/engine"
 	"waypoint/runner/plugin/image"
 	"waypoint/runner/plugin/registry"
 )

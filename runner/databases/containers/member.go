@@ -18,8 +18,8 @@ import (
 	"github.com/moby/moby/client"
 
 	"waypoint/errs"
+	"waypoint/runner/engine"
 	"waypoint/runner/plugin"
-	"waypoint/runner/plugin/docker/engine"
 )
 
 // memberTail is how many lines of a member that has ended are shown.

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"waypoint/database"
+	"waypoint/runner/engine"
 	"waypoint/runner/plugin"
-	"waypoint/runner/plugin/docker/engine"
 	"waypoint/runner/plugin/image"
 )
 

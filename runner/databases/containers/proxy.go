@@ -13,8 +13,8 @@ import (
 
 	"waypoint/errs"
 	"waypoint/internal/backoff"
+	"waypoint/runner/engine"
 	"waypoint/runner/plugin"
-	"waypoint/runner/plugin/docker/engine"
 )
 
 // proxyTimeout is how long the proxies may take to start. A machine may have to pull the image.

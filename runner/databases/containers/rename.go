@@ -8,8 +8,8 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"waypoint/errs"
+	"waypoint/runner/engine"
 	"waypoint/runner/plugin"
-	"waypoint/runner/plugin/docker/engine"
 )
 
 // firstApp is App with the name after which the database's volumes and images are named.

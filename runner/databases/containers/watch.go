@@ -7,7 +7,7 @@ import (
 	"github.com/moby/moby/client"
 
 	"waypoint/errs"
-	"waypoint/runner/plugin/docker/engine"
+	"waypoint/runner/engine"
 )
 
 // Report tells the cluster that the container of a task has ended. Without a task it only asks whether the database has

@@ -12,8 +12,8 @@ import (
 
 	"waypoint/errs"
 	"waypoint/internal/placement"
+	"waypoint/runner/engine"
 	"waypoint/runner/plugin"
-	"waypoint/runner/plugin/docker/engine"
 )
 
 // Body is the body of use "docker" in a deploy block. Expressions in the block can use `artifact.image`,

@@ -12,9 +12,9 @@ import (
 
 	web "github.com/google/go-containerregistry/pkg/registry"
 
+	"waypoint/runner/engine"
 	"waypoint/runner/plugin"
 	"waypoint/runner/plugin/docker/dockerfile"
-	"waypoint/runner/plugin/docker/engine"
 	"waypoint/runner/plugin/registry"
 	"waypoint/test/must"
 )

@@ -10,9 +10,9 @@ import (
 	"path/filepath"
 	"testing"
 
+	"waypoint/runner/engine"
 	"waypoint/runner/plugin"
 	"waypoint/runner/plugin/docker/dockerfile"
-	"waypoint/runner/plugin/docker/engine"
 	"waypoint/runner/plugin/registry"
 	"waypoint/test/dockerd"
 	"waypoint/test/must"

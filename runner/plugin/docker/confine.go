@@ -6,8 +6,8 @@ import (
 	"strings"
 
 	"waypoint/errs"
+	"waypoint/runner/engine"
 	"waypoint/runner/plugin"
-	"waypoint/runner/plugin/docker/engine"
 )
 
 // Confine implements plugin.Confinable.

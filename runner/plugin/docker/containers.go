@@ -15,8 +15,8 @@ import (
 
 	"waypoint/errs"
 	"waypoint/internal/amount"
+	"waypoint/runner/engine"
 	"waypoint/runner/plugin"
-	"waypoint/runner/plugin/docker/engine"
 )
 
 // containerSet has the containers of a deployment, at least one, sorted by their instance numbers.

@@ -12,8 +12,8 @@ import (
 	"github.com/moby/moby/client"
 
 	"waypoint/errs"
+	"waypoint/runner/engine"
 	"waypoint/runner/plugin"
-	"waypoint/runner/plugin/docker/engine"
 )
 
 // convert turns plain volumes into volumes with copies. It copies their files while the apps run, stops the apps,

@@ -7,8 +7,8 @@ import (
 	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/api/types/swarm"
 
+	"waypoint/runner/engine"
 	"waypoint/runner/plugin"
-	"waypoint/runner/plugin/docker/engine"
 )
 
 func TestAConvertedServiceKeepsItsPlacementAndLosesItsPin(t *testing.T) {

@@ -13,8 +13,8 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"waypoint/errs"
+	"waypoint/runner/engine"
 	"waypoint/runner/plugin"
-	"waypoint/runner/plugin/docker/engine"
 )
 
 // This file has what a deployment does differently for volumes with copies. Package engine says how they are mounted.

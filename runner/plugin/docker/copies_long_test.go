@@ -16,8 +16,8 @@ import (
 	"waypoint/errs"
 	"waypoint/internal/ids"
 	"waypoint/internal/wait"
+	"waypoint/runner/engine"
 	"waypoint/runner/plugin"
-	"waypoint/runner/plugin/docker/engine"
 	"waypoint/test/dockerd"
 	"waypoint/test/must"
 )

@@ -8,8 +8,8 @@ import (
 	"strings"
 
 	"waypoint/internal/allowance"
+	"waypoint/runner/engine"
 	"waypoint/runner/plugin"
-	"waypoint/runner/plugin/docker/engine"
 )
 
 // containedCapabilities lists the capabilities that Docker gives anyway, and those whose effect ends at a container's

@@ -13,8 +13,8 @@ import (
 	"github.com/moby/moby/api/types/mount"
 
 	"waypoint/errs"
+	"waypoint/runner/engine"
 	"waypoint/runner/plugin"
-	"waypoint/runner/plugin/docker/engine"
 )
 
 // A runner has the project's directory only during a job, so instances cannot mount its files. A directory that an app

@@ -8,7 +8,7 @@ import (
 
 	"github.com/moby/moby/api/types/mount"
 
-	"waypoint/runner/plugin/docker/engine"
+	"waypoint/runner/engine"
 )
 
 func TestADirectoryIsInTheVolumeOfItsOutermostWrittenDirectory(t *testing.T) {

@@ -22,8 +22,8 @@ import (
 	"github.com/moby/moby/client"
 
 	"waypoint/errs"
+	"waypoint/runner/engine"
 	"waypoint/runner/plugin"
-	"waypoint/runner/plugin/docker/engine"
 )
 
 // createDirectory creates the volume for a directory of the project, with the files that the runner has got.

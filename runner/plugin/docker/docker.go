@@ -19,8 +19,8 @@ import (
 	"github.com/moby/moby/api/types/mount"
 
 	"waypoint/errs"
+	"waypoint/runner/engine"
 	"waypoint/runner/plugin"
-	"waypoint/runner/plugin/docker/engine"
 )
 
 // Platform is the platform "docker": it runs the image in the Docker engine of the runner's machine, or as a service

@@ -11,7 +11,7 @@ import (
 	"sync"
 	"testing"
 
-	"waypoint/runner/plugin/docker/engine"
+	"waypoint/runner/engine"
 	"waypoint/test/dockerd"
 	"waypoint/test/must"
 )

@@ -10,8 +10,8 @@ import (
 
 	"github.com/moby/moby/api/types/container"
 
+	"waypoint/runner/engine"
 	"waypoint/runner/plugin"
-	"waypoint/runner/plugin/docker/engine"
 )
 
 // rival is a running container or service that may have to stop so that another deployment can start.

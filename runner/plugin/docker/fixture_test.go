@@ -12,9 +12,9 @@ import (
 
 	"waypoint/internal/ids"
 	"waypoint/internal/wait"
+	"waypoint/runner/engine"
 	"waypoint/runner/plugin"
 	"waypoint/runner/plugin/docker/dockerfile"
-	"waypoint/runner/plugin/docker/engine"
 	"waypoint/test/dockerd"
 	"waypoint/test/harness"
 	"waypoint/test/must"

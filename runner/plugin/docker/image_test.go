@@ -15,8 +15,8 @@ import (
 	web "github.com/google/go-containerregistry/pkg/registry"
 	imagetypes "github.com/moby/moby/api/types/image"
 
+	"waypoint/runner/engine"
 	"waypoint/runner/plugin"
-	"waypoint/runner/plugin/docker/engine"
 	"waypoint/runner/plugin/registry"
 	"waypoint/test/dockerd"
 	"waypoint/test/must"

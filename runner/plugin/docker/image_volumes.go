@@ -15,8 +15,8 @@ import (
 	"github.com/moby/moby/api/types/container"
 
 	"waypoint/errs"
+	"waypoint/runner/engine"
 	"waypoint/runner/plugin"
-	"waypoint/runner/plugin/docker/engine"
 )
 
 // An image declares with VOLUME where its program keeps data. Unless something is mounted at exactly that path, the

@@ -5,8 +5,8 @@ import (
 	"strings"
 	"testing"
 
+	"waypoint/runner/engine"
 	"waypoint/runner/plugin"
-	"waypoint/runner/plugin/docker/engine"
 	"waypoint/test/dockerd"
 	"waypoint/test/must"
 )

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
+	"waypoint/runner/engine"
 	"waypoint/runner/plugin"
-	"waypoint/runner/plugin/docker/engine"
 	"waypoint/runner/plugin/files"
 	"waypoint/runner/plugin/registry"
 	"waypoint/test/dockerd"

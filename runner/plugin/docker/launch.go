@@ -8,8 +8,8 @@ import (
 	"strings"
 
 	"waypoint/errs"
+	"waypoint/runner/engine"
 	"waypoint/runner/plugin"
-	"waypoint/runner/plugin/docker/engine"
 	"waypoint/runner/plugin/image"
 )
 

@@ -3,8 +3,8 @@ package docker
 import (
 	"maps"
 
+	"waypoint/runner/engine"
 	"waypoint/runner/plugin"
-	"waypoint/runner/plugin/docker/engine"
 )
 
 // setLifetime sets what happens when the command of an instance exits, and adds the entrypoint's variables about that.

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"waypoint/errs"
-	"waypoint/runner/plugin/docker/engine"
+	"waypoint/runner/engine"
 )
 
 func TestBrokenArchiveIsAnError(t *testing.T) {

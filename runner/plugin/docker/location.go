@@ -7,7 +7,7 @@ import (
 
 	"github.com/moby/moby/api/types/mount"
 
-	"waypoint/runner/plugin/docker/engine"
+	"waypoint/runner/engine"
 )
 
 // location is a volume or directory that a program writes to. The same files can have several names: a path can be

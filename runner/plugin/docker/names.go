@@ -13,8 +13,8 @@ import (
 
 	"waypoint/errs"
 	"waypoint/internal/backoff"
+	"waypoint/runner/engine"
 	"waypoint/runner/plugin"
-	"waypoint/runner/plugin/docker/engine"
 )
 
 // The engine resolves the name of an app to all its containers, also to those of a version that does not serve. So the

@@ -13,8 +13,8 @@ import (
 	"github.com/moby/moby/client"
 
 	"waypoint/errs"
+	"waypoint/runner/engine"
 	"waypoint/runner/plugin"
-	"waypoint/runner/plugin/docker/engine"
 )
 
 // labelNetworkOf is on the containers of an app with network_of. It has the name of the other app.

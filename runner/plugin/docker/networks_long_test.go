@@ -8,8 +8,8 @@ import (
 	"testing"
 
 	"waypoint/internal/wait"
+	"waypoint/runner/engine"
 	"waypoint/runner/plugin"
-	"waypoint/runner/plugin/docker/engine"
 	"waypoint/test/dockerd"
 	"waypoint/test/must"
 )

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
+	"waypoint/runner/engine"
 	"waypoint/runner/plugin"
-	"waypoint/runner/plugin/docker/engine"
 )
 
 const (

@@ -14,8 +14,8 @@ import (
 	"github.com/moby/moby/client"
 
 	"waypoint/internal/pid1"
+	"waypoint/runner/engine"
 	"waypoint/runner/plugin"
-	"waypoint/runner/plugin/docker/engine"
 	"waypoint/runner/plugin/image"
 )
 

@@ -11,8 +11,8 @@ import (
 	"github.com/moby/moby/client"
 
 	"waypoint/errs"
+	"waypoint/runner/engine"
 	"waypoint/runner/plugin"
-	"waypoint/runner/plugin/docker/engine"
 )
 
 // chooseNode returns the node of the swarm on which a deployment with these mounts must run. It chooses the node that

@@ -10,8 +10,8 @@ import (
 	"github.com/moby/moby/api/types/volume"
 
 	"waypoint/errs"
+	"waypoint/runner/engine"
 	"waypoint/runner/plugin"
-	"waypoint/runner/plugin/docker/engine"
 )
 
 func TestDeploymentsFollowTheirVolumes(t *testing.T) {

@@ -9,8 +9,8 @@ import (
 
 	"waypoint/errs"
 	"waypoint/internal/placement"
+	"waypoint/runner/engine"
 	"waypoint/runner/plugin"
-	"waypoint/runner/plugin/docker/engine"
 )
 
 const labelRemedy = `label a machine with "waypoint machine label NAME KEY=VALUE", or change the placement`

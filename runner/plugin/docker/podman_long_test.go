@@ -9,8 +9,8 @@ import (
 	"testing"
 
 	"waypoint/internal/wait"
+	"waypoint/runner/engine"
 	"waypoint/runner/plugin"
-	"waypoint/runner/plugin/docker/engine"
 	"waypoint/runner/swarm"
 	"waypoint/test/dockerd"
 	"waypoint/test/must"

@@ -5,8 +5,8 @@ import (
 	"strconv"
 
 	"waypoint/errs"
+	"waypoint/runner/engine"
 	"waypoint/runner/plugin"
-	"waypoint/runner/plugin/docker/engine"
 )
 
 // Volumes outlive their project. This file keeps a new project of the same name from getting these volumes

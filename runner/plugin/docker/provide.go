@@ -14,8 +14,8 @@ import (
 	"waypoint/errs"
 	"waypoint/internal/backoff"
 	"waypoint/internal/ids"
+	"waypoint/runner/engine"
 	"waypoint/runner/plugin"
-	"waypoint/runner/plugin/docker/engine"
 )
 
 const (

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"waypoint/runner/plugin/docker/engine"
+	"waypoint/runner/engine"
 	"waypoint/runner/plugin/registry"
 	"waypoint/test/dockerd"
 	"waypoint/test/must"

@@ -13,7 +13,7 @@ import (
 	"github.com/moby/moby/client"
 
 	"waypoint/errs"
-	"waypoint/runner/plugin/docker/engine"
+	"waypoint/runner/engine"
 	"waypoint/runner/plugin/image"
 )
 

@@ -10,7 +10,7 @@ import (
 	"github.com/moby/moby/client"
 
 	"waypoint/errs"
-	"waypoint/runner/plugin/docker/engine"
+	"waypoint/runner/engine"
 )
 
 // nowhere is a constraint that no node satisfies. It stops a global service, which has no number of replicas.

@@ -11,8 +11,8 @@ import (
 
 	"waypoint/errs"
 	"waypoint/internal/amount"
+	"waypoint/runner/engine"
 	"waypoint/runner/plugin"
-	"waypoint/runner/plugin/docker/engine"
 	"waypoint/runner/plugin/registry"
 )
 

@@ -10,8 +10,8 @@ import (
 
 	"github.com/moby/moby/api/types/swarm"
 
+	"waypoint/runner/engine"
 	"waypoint/runner/plugin"
-	"waypoint/runner/plugin/docker/engine"
 )
 
 func (s service) status(ctx context.Context) ([]plugin.InstanceStatus, error) {

@@ -10,8 +10,8 @@ import (
 	"github.com/moby/moby/client"
 
 	"waypoint/errs"
+	"waypoint/runner/engine"
 	"waypoint/runner/plugin"
-	"waypoint/runner/plugin/docker/engine"
 )
 
 // A standalone app runs on the machine of its job, and cannot follow its data. This file keeps the two together.

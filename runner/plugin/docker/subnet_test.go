@@ -9,7 +9,7 @@ import (
 	"github.com/moby/moby/api/types/network"
 	"github.com/moby/moby/client"
 
-	"waypoint/runner/plugin/docker/engine"
+	"waypoint/runner/engine"
 	"waypoint/test/dockerd"
 	"waypoint/test/must"
 )

@@ -12,8 +12,8 @@ import (
 
 	"github.com/moby/moby/api/types/mount"
 
+	"waypoint/runner/engine"
 	"waypoint/runner/plugin"
-	"waypoint/runner/plugin/docker/engine"
 )
 
 // Unchanged implements plugin.Comparer. The caller has found that the request has the same plan as the current

@@ -15,8 +15,8 @@ import (
 	"testing"
 
 	"waypoint/internal/ids"
+	dockerengine "waypoint/runner/engine"
 	"waypoint/runner/plugin"
-	dockerengine "waypoint/runner/plugin/docker/engine"
 	"waypoint/test/dockerd"
 	"waypoint/test/must"
 )

@@ -13,8 +13,8 @@ import (
 
 	"waypoint/errs"
 	"waypoint/internal/ids"
+	"waypoint/runner/engine"
 	"waypoint/runner/plugin"
-	"waypoint/runner/plugin/docker/engine"
 	"waypoint/runner/plugin/image"
 )
 

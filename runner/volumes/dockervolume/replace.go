@@ -14,8 +14,8 @@ import (
 
 	"waypoint/errs"
 	"waypoint/internal/ids"
+	"waypoint/runner/engine"
 	"waypoint/runner/plugin"
-	"waypoint/runner/plugin/docker/engine"
 )
 
 // swapScript copies the files of a volume to /before, and then replaces them by the restored files. It goes on even if

@@ -17,8 +17,8 @@ import (
 
 	"waypoint/errs"
 	"waypoint/internal/ids"
+	"waypoint/runner/engine"
 	"waypoint/runner/plugin"
-	"waypoint/runner/plugin/docker/engine"
 )
 
 // The directories at which toolboxes have their volumes.

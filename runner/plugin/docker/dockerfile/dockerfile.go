@@ -18,8 +18,8 @@ import (
 	"waypoint/errs"
 	"waypoint/internal/ids"
 	"waypoint/internal/subprocess"
+	"waypoint/runner/engine"
 	"waypoint/runner/plugin"
-	"waypoint/runner/plugin/docker/engine"
 	"waypoint/runner/plugin/image"
 )
 

@@ -15,7 +15,7 @@ import (
 
 	"waypoint/errs"
 	"waypoint/internal/statedir"
-	"waypoint/runner/plugin/docker/engine"
+	"waypoint/runner/engine"
 )
 
 // Auth has a login to the registry of the images in the Dockerfile's FROM instructions. It is used in addition to the

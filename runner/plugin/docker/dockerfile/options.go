@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"waypoint/errs"
-	"waypoint/runner/plugin/docker/engine"
+	"waypoint/runner/engine"
 )
 
 // inlineCache is the cache that is part of the image. Every engine with BuildKit can write it.

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"waypoint/runner/plugin/docker/engine"
+	"waypoint/runner/engine"
 	"waypoint/test/must"
 )
 
