@@ -10,12 +10,12 @@ import (
 	"waypoint/agent/edge/certs"
 	"waypoint/agent/edge/zone/probe"
 	"waypoint/agent/leader"
+	"waypoint/agent/leader/backups"
 	"waypoint/agent/leader/jobs"
 	"waypoint/agent/leader/notify/send"
 	"waypoint/agent/leader/poll"
 	"waypoint/agent/leader/previews"
 	"waypoint/agent/leader/rollout"
-	"waypoint/agent/leader/volumes"
 	"waypoint/agent/schedules"
 	"waypoint/api/deploymentpb"
 	"waypoint/api/nodepb"
@@ -185,8 +185,8 @@ func (a *Agent) newLeaderTasks(cfg Config, store *state.Store) {
 
 	a.lock = a.newLock(cfg.HTTP, store)
 
-	backups := volumes.Scheduler{Store: store, Now: now, Logger: a.logger.Named("volumes")}
-	a.whileLeader("volumes", backups.Run)
+	backupScheduler := backups.Scheduler{Store: store, Now: now, Logger: a.logger.Named("volumes")}
+	a.whileLeader("volumes", backupScheduler.Run)
 
 	a.lookAfterCopies(store)
 

@@ -4,8 +4,8 @@ import (
 	"context"
 
 	"waypoint/agent/leader"
+	"waypoint/agent/leader/drain"
 	"waypoint/agent/leader/jobs"
-	"waypoint/agent/leader/machines"
 	"waypoint/api/deploymentpb"
 	"waypoint/fsm/state"
 	"waypoint/internal/access"
@@ -13,8 +13,8 @@ import (
 )
 
 // lookAfterMachines registers the task that drains and resumes machines while this node leads.
-func (a *Agent) lookAfterMachines(store *state.Store, servers machines.Servers) {
-	task := machines.Task{
+func (a *Agent) lookAfterMachines(store *state.Store, servers drain.Servers) {
+	task := drain.Task{
 		Store:   store,
 		Servers: servers,
 		AwaitRequests: func(ctx context.Context, instance *deploymentpb.Instance) {

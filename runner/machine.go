@@ -8,7 +8,7 @@ import (
 	"waypoint/api/deploymentpb"
 	"waypoint/api/jobpb"
 	"waypoint/errs"
-	"waypoint/runner/machines"
+	"waypoint/runner/drain"
 )
 
 // machineStage runs a job about a machine. It implements machines.Cluster.
@@ -17,19 +17,19 @@ type machineStage struct{ *operation }
 func (s machineStage) run(ctx context.Context) error {
 	work := s.spec.GetMachine()
 	name := strings.ToLower(strings.TrimPrefix(work.GetAction().String(), "ACTION_"))
-	return s.stage(name, "", func() (string, error) { return machines.Run(ctx, work, s, s.attempt) })
+	return s.stage(name, "", func() (string, error) { return drain.Run(ctx, work, s, s.attempt) })
 }
 
 // Deployment implements machines.Cluster.
-func (s machineStage) Deployment(ctx context.Context, id string) (machines.Deployment, error) {
+func (s machineStage) Deployment(ctx context.Context, id string) (drain.Deployment, error) {
 	d, err := s.getDeployment(ctx, id)
 	if errs.Is(err, errs.NotFound) {
-		return machines.Deployment{}, nil
+		return drain.Deployment{}, nil
 	}
 	if err != nil {
-		return machines.Deployment{}, fmt.Errorf("read deployment %s: %w", id, err)
+		return drain.Deployment{}, fmt.Errorf("read deployment %s: %w", id, err)
 	}
-	return machines.Deployment{Entrypoint: d.GetEntrypoint(), StartLimit: s.deployment(d).startLimit()}, nil
+	return drain.Deployment{Entrypoint: d.GetEntrypoint(), StartLimit: s.deployment(d).startLimit()}, nil
 }
 
 // Ready implements machines.Cluster.

@@ -1,8 +1,8 @@
-// Package volumes queues the jobs that back up volumes and test their backups when these are due, as a task of
+// Package backups queues the jobs that back up volumes and test their backups when these are due, as a task of
 // the leader. All that it needs is in the state, so a new leader goes on where the previous leader stopped.
 //
 // It must not know how commands reach the cluster, nor how backups are made.
-package volumes
+package backups
 
 import (
 	"context"

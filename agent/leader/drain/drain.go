@@ -1,9 +1,9 @@
-// Package machines drains and resumes machines, and gives a machine that is new or back its share of the work, as a
+// Package drain drains and resumes machines, and gives a machine that is new or back its share of the work, as a
 // task of the leader. Each round observes the cluster, decides with a pure function, and applies commands. Nothing is
 // kept between rounds, so a new leader goes on where the previous leader stopped.
 //
 // It must not know how commands reach the cluster, nor how a job moves instances or a database its primary.
-package machines
+package drain
 
 import (
 	"context"

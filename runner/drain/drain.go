@@ -1,4 +1,4 @@
-// Package machines moves the instances of apps off one machine of the swarm, or onto it.
+// Package drain moves the instances of apps off one machine of the swarm, or onto it.
 //
 // The swarm's own drain stops a task before it starts the replacement, and stops the proxies of databases together
 // with the apps that use them. So a job gives a service more replicas, waits until the new instances are ready, and
@@ -6,7 +6,7 @@
 // puts it right.
 //
 // The package must not know when a machine is drained, nor how jobs are queued.
-package machines
+package drain
 
 import (
 	"context"
