@@ -118,12 +118,14 @@ func bans() []ban {
 		{"client", aboveBase + "-client", "a client knows only the API"},
 		{"runner/projectfile", aboveBase + "-runner/projectfile google.golang.org/grpc", "project files know neither the cluster nor plugins"},
 		{
-			"runner/plugin",
-			"* -errs -internal internal/access internal/backup internal/logs" + features + "-internal/subprocess -runner/plugin",
+			"runner/engine runner/plugin",
+			"* -errs -internal internal/access internal/backup internal/logs" + features +
+				"-internal/subprocess -runner/engine -runner/plugin",
 			"all that a plugin needs is in its request",
 		},
 		{"runner agent/web/ui", "agent/leader cluster fsm rpc", "it is a client, with the rights of its token"},
 		{"machine", "cluster -cluster/datadir database fsm rpc -rpc/names", "it reaches the cluster only as a client"},
+		{"machine -machine/admin command/daemon", "machine/admin", "only the admin's computer has the SSH keys"},
 		{"machine/btrfs", "* -errs -internal -machine/btrfs", "the store knows files, not the cluster"},
 		{"* -cmd -command -machine -test", "machine", "servers and runners must not do what needs root or ssh"},
 
