@@ -20,7 +20,7 @@ func destroyCommand() *cli.Command {
 	var chosen []string
 	f.List(&chosen, "deployment", f.FromCluster(deploymentVersions),
 		"only this `deployment`: a version like v3, or an ID; may be repeated")
-	approve := cli.AutoApproveFlag(f)
+	approve := cli.ApprovalFlag(f)
 	opts := newJobFlags(f)
 	return &cli.Command{
 		Synopsis: "Destroy deployments and their instances",

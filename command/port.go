@@ -43,7 +43,7 @@ func portListCommand() *cli.Command {
 
 func portOpenCommand() *cli.Command {
 	f := cli.NewFlags()
-	approval := cli.AutoApproveFlag(f)
+	approval := cli.ApprovalFlag(f)
 	conn := cli.CallFlags(f)
 	return &cli.Command{
 		Synopsis: "Let apps publish ports",
@@ -73,7 +73,7 @@ first lists those ports and asks. A UDP port needs another "waypoint up".`,
 
 func portCloseCommand() *cli.Command {
 	f := cli.NewFlags()
-	approval := cli.AutoApproveFlag(f)
+	approval := cli.ApprovalFlag(f)
 	conn := cli.CallFlags(f)
 	return &cli.Command{
 		Synopsis: "Stop apps from publishing ports",

@@ -26,7 +26,7 @@ func previewDestroyCommand() *cli.Command {
 	opts := &previewDestroyFlags{scope: cli.WholeProjectFlags(f)}
 	f.Bool(&opts.all, "all", "destroy all previews of the project")
 	f.Bool(&opts.detach, "detach", "do not wait until the preview is gone")
-	opts.approval = cli.AutoApproveFlag(f)
+	opts.approval = cli.ApprovalFlag(f)
 	opts.conn = cli.CallFlags(f)
 	return &cli.Command{
 		Synopsis: "Remove a preview with its data",

@@ -129,7 +129,7 @@ func projectDestroyCommand() *cli.Command {
 	f := cli.NewFlags()
 	var app string
 	f.String(&app, "app", "", cli.CompleteApps(f), "delete only this `app`, in all workspaces")
-	approve := cli.AutoApproveFlag(f)
+	approve := cli.ApprovalFlag(f)
 	conn := cli.CallFlags(f)
 	return &cli.Command{
 		Synopsis: "Delete a project, or one of its apps",

@@ -16,7 +16,7 @@ import (
 
 func scaleCommand() *cli.Command {
 	f := cli.NewFlags()
-	approve := cli.AutoApproveFlag(f)
+	approve := cli.ApprovalFlag(f)
 	opts := newJobFlags(f).withShareDataFlag(f)
 	return &cli.Command{
 		Synopsis: "Change the number of instances of apps",

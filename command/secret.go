@@ -170,7 +170,7 @@ func getSecret(ctx context.Context, s workspaceSecrets, name string, previous bo
 
 func secretRenewCommand() *cli.Command {
 	f := cli.NewFlags()
-	approve := cli.AutoApproveFlag(f)
+	approve := cli.ApprovalFlag(f)
 	run := func(ctx context.Context, s workspaceSecrets, args []string) error {
 		return renewSecrets(ctx, s, args, approve)
 	}
@@ -232,7 +232,7 @@ func secretRenameCommand() *cli.Command {
 
 func secretDeleteCommand() *cli.Command {
 	f := cli.NewFlags()
-	approve := cli.AutoApproveFlag(f)
+	approve := cli.ApprovalFlag(f)
 	run := func(ctx context.Context, s workspaceSecrets, args []string) error {
 		names := slices.Compact(slices.Sorted(slices.Values(args)))
 		list := strings.Join(names, ", ")

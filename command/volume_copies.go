@@ -27,7 +27,7 @@ func volumeMoveCommand() *cli.Command {
 	f.String(&request.To, "to", "", f.FromCluster(machineNames),
 		"the `host` that writes next; default: the cluster chooses")
 	f.Bool(&request.AcceptLoss, "accept-loss", "take a copy that may lack confirmed writes, because the writer is lost")
-	approve := cli.AutoApproveFlag(f)
+	approve := cli.ApprovalFlag(f)
 	conn := cli.CallFlags(f)
 	return &cli.Command{
 		Synopsis: "Move a volume and its apps to another machine",

@@ -69,7 +69,7 @@ func volumeRestoreCommand() *cli.Command {
 		"move the volume to this `host`, as when its machine is lost")
 	f.String(&before, "before", "", f.FromCluster(snapshotNames),
 		"use the snapshot from before this `version`, or the last \"restore\" or \"takeover\", instead of a backup")
-	approve := cli.AutoApproveFlag(f)
+	approve := cli.ApprovalFlag(f)
 	opts := newVolumeJobFlags(f)
 	return &cli.Command{
 		Synopsis: "Restore volumes from their backups or snapshots",

@@ -8,17 +8,14 @@ import (
 
 // Approval is the flag that answers a question in advance.
 type Approval struct {
-	Flag  string // the name of the flag, without the dash
-	Given bool   // the user has answered in advance
+	Given bool // the user has answered in advance
 }
 
-// AutoApproveFlag adds -auto-approve.
-func AutoApproveFlag(f *Flags) *Approval { return ApprovalFlag(f, "auto-approve") }
-
-// ApprovalFlag adds a flag with this name that answers the command's question with yes.
-func ApprovalFlag(f *Flags, name string) *Approval {
-	a := &Approval{Flag: name}
-	f.Bool(&a.Given, name, "do not ask for confirmation; required without a terminal")
+// ApprovalFlag adds -auto-approve and its alias -yes, which answer the command's question with yes.
+func ApprovalFlag(f *Flags) *Approval {
+	a := &Approval{}
+	f.Bool(&a.Given, "auto-approve", "answer the command's question with yes; without a terminal, a question fails")
+	f.Alias("yes", "auto-approve")
 	return a
 }
 
@@ -28,7 +25,7 @@ func (a *Approval) Confirm(env *Env, question string) error {
 		return nil
 	}
 	if !env.Terminal.Is(env.Stdin) {
-		return Usagef("%s There is no terminal to confirm on: pass -%s", question, a.Flag)
+		return Usagef("%s There is no terminal to confirm on: pass -auto-approve", question)
 	}
 	fmt.Fprintf(env.Stderr, "%s [y/N] ", question)
 	answer, err := bufio.NewReader(env.Stdin).ReadString('\n')

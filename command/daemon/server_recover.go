@@ -54,7 +54,7 @@ func ServerRecoverCommand() *cli.Command {
 	var asJSON bool
 	f.String(&dataDir, "data-dir", "", complete.PredictDirs("*"),
 		"data directory (`dir`) of the node, which must be stopped")
-	approval := cli.ApprovalFlag(f, "yes")
+	approval := cli.ApprovalFlag(f)
 	cli.JSONFlag(f, &asJSON)
 	log := cli.LogFlags(f, "warn")
 	return &cli.Command{

@@ -19,7 +19,7 @@ func TestRecoverShowsWhatItDoesAndAsks(t *testing.T) {
 	}
 	for range 2 { // the first one changes nothing
 		code, stdout, stderr := w.Run("server", "recover", "-data-dir=n1")
-		if code != cli.ExitUsage || !strings.Contains(stderr, "pass -yes") || !strings.Contains(stdout, "2 of term 1") {
+		if code != cli.ExitUsage || !strings.Contains(stderr, "pass -auto-approve") || !strings.Contains(stdout, "2 of term 1") {
 			t.Fatalf("without an answer: exit code %d\n%s%s", code, stdout, stderr)
 		}
 	}

@@ -36,7 +36,7 @@ func CheckCommand() *cli.Command {
 		"IP `address` of the DNS resolver to ask, with a port unless it is 53; default: those in /etc/resolv.conf")
 	f.Bool(&o.drill, "drill", "drain and resume each machine, while asking the URLs of all apps")
 	f.Duration(&o.hold, "hold", 5*time.Second, "with -drill: the `duration` for which each machine stays drained")
-	o.approval = cli.AutoApproveFlag(f)
+	o.approval = cli.ApprovalFlag(f)
 	o.conn = cli.ReadFlags(f)
 	return &cli.Command{
 		Synopsis: "Say what stops, and what is lost, if a machine goes off",

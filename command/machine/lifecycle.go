@@ -56,7 +56,7 @@ type lifecycleRun struct {
 }
 
 func lifecycleFlags(f *cli.Flags, runJob JobRunner) *lifecycleRun {
-	return &lifecycleRun{approval: cli.AutoApproveFlag(f), conn: cli.CallFlags(f), runJob: runJob}
+	return &lifecycleRun{approval: cli.ApprovalFlag(f), conn: cli.CallFlags(f), runJob: runJob}
 }
 
 // run connects to the cluster, calls fn, and closes all connections that fn has opened.

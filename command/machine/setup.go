@@ -124,13 +124,12 @@ func parseAddrs(flag string, texts map[string]string) (map[string]netip.Addr, er
 
 // applyFlags are the flags that say whether a plan is carried out.
 type applyFlags struct {
-	approved bool
+	approval *cli.Approval
 	planOnly bool
 }
 
 func newApplyFlags(f *cli.Flags) *applyFlags {
-	a := &applyFlags{}
-	f.Bool(&a.approved, "auto-approve", "do not ask for confirmation; without a terminal, only a plan that stops apps needs this")
+	a := &applyFlags{approval: cli.ApprovalFlag(f)}
 	f.Bool(&a.planOnly, "plan", "only check the machines and show the plan")
 	return a
 }
@@ -149,7 +148,7 @@ func (a *applyFlags) apply(ctx context.Context, env *cli.Env, s *setup.Setup, as
 	fmt.Fprintln(env.Stderr)
 	// No other plan stops or deletes anything, so a script need not approve it.
 	needsAnswer := s.Plan.MovesSwarm || env.Terminal.Is(env.Stdin)
-	approval := &cli.Approval{Flag: "auto-approve", Given: a.approved || !needsAnswer}
+	approval := &cli.Approval{Given: a.approval.Given || !needsAnswer}
 	if err := askUser(ctx, env, approval, "Carry out this plan?"); err != nil {
 		return nil, err
 	}

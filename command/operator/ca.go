@@ -51,13 +51,13 @@ instead. It replaces all other keys first.`
 // CARotateCommand returns the command "operator ca rotate".
 func CARotateCommand() *cli.Command {
 	f := cli.NewFlags()
-	approval := cli.ApprovalFlag(f, "yes")
+	approval := cli.ApprovalFlag(f)
 	conn := cli.CallFlags(f)
 	return &cli.Command{
 		Synopsis: "Replace the certificate authority",
 		Help:     authorityRotateHelp,
 		Examples: `waypoint operator ca rotate
-			waypoint operator ca rotate -yes`,
+			waypoint operator ca rotate -auto-approve`,
 		Flags: f,
 		Run: func(ctx context.Context, env *cli.Env, args []string) error {
 			if err := cli.NoArgs(args); err != nil {

@@ -76,7 +76,7 @@ func TestRotatingTheAuthorityNeedsConfirmation(t *testing.T) {
 	reply.Authorities[1].Ends = true
 	w.Cluster.Answer(listAuthorities, reply)
 	w.Cluster.Answer(replaceAuthority, &clusterpb.ReplaceAuthorityResponse{})
-	w.Fails(cli.ExitUsage, "pass -yes", "operator", "ca", "rotate")
+	w.Fails(cli.ExitUsage, "pass -auto-approve", "operator", "ca", "rotate")
 	if slices.Contains(w.Cluster.Calls, replaceAuthority) {
 		t.Error("it was replaced without confirmation")
 	}
@@ -98,7 +98,7 @@ func TestACompromisedNodeIsRemovedAfterConfirmation(t *testing.T) {
 	w := newTestEnv(t)
 	w.Cluster.Answer(listAuthorities, authorities(w))
 	w.Cluster.Answer(remove, &clusterpb.RemoveNodeResponse{Node: &clusterpb.Node{Id: idB, Name: "n2"}})
-	w.Fails(cli.ExitUsage, "pass -yes", "operator", "raft", "remove-peer", "n2", "-compromised")
+	w.Fails(cli.ExitUsage, "pass -auto-approve", "operator", "raft", "remove-peer", "n2", "-compromised")
 	if slices.Contains(w.Cluster.Calls, remove) {
 		t.Error("it was removed without confirmation")
 	}

@@ -35,9 +35,7 @@ func RaftRemovePeerCommand() *cli.Command {
 	f.Bool(&request.Force, "force", "remove the node even if the remaining voters have no quorum")
 	f.Bool(&request.Compromised, "compromised",
 		"somebody else may control the node: also replace the root key and the certificate authority")
-	approval := &cli.Approval{Flag: "yes"}
-	f.Bool(&approval.Given, approval.Flag,
-		"do not ask for confirmation, which -compromised needs; required without a terminal")
+	approval := cli.ApprovalFlag(f)
 	conn := cli.CallFlags(f)
 	return &cli.Command{
 		Synopsis: "Remove a server node permanently",

@@ -32,7 +32,7 @@ If all servers are lost, start a new one with "waypoint server run -restore" ins
 // SnapshotRestoreCommand returns the command "operator snapshot restore".
 func SnapshotRestoreCommand() *cli.Command {
 	f := cli.NewFlags()
-	approval := cli.ApprovalFlag(f, "yes")
+	approval := cli.ApprovalFlag(f)
 	conn := cli.CallFlags(f)
 	return &cli.Command{
 		Synopsis: "Set the configuration back to that in a snapshot",

@@ -132,7 +132,7 @@ change  variable  LOG_LEVEL  all projects      -
 delete  variable  DEBUG      blog/web in prod  -
 `
 	code, stdout, stderr := w.Run("operator", "snapshot", "restore", "s")
-	if code != cli.ExitUsage || stdout != plan[1:] || !strings.Contains(stderr, "pass -yes") || !slices.Equal(*checks, []bool{true}) {
+	if code != cli.ExitUsage || stdout != plan[1:] || !strings.Contains(stderr, "pass -auto-approve") || !slices.Equal(*checks, []bool{true}) {
 		t.Fatalf("without an answer: exit code %d, calls %v\n%s%s", code, *checks, stdout, stderr)
 	}
 	w.Prints(plan+"\nRestored the configuration (3 changes).\n", "operator", "snapshot", "restore", "-yes", "s")
