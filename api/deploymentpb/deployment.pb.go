@@ -416,6 +416,58 @@ func (Phase) EnumDescriptor() ([]byte, []int) {
 	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{6}
 }
 
+type Problem_Severity int32
+
+const (
+	Problem_SEVERITY_UNSPECIFIED Problem_Severity = 0
+	Problem_SEVERITY_WARNING     Problem_Severity = 1 // everything works, but something is weakened, paused on purpose, or will fail
+	Problem_SEVERITY_FAILURE     Problem_Severity = 2 // something has failed, such as a job
+	Problem_SEVERITY_OUTAGE      Problem_Severity = 3 // something is down
+)
+
+// Enum value maps for Problem_Severity.
+var (
+	Problem_Severity_name = map[int32]string{
+		0: "SEVERITY_UNSPECIFIED",
+		1: "SEVERITY_WARNING",
+		2: "SEVERITY_FAILURE",
+		3: "SEVERITY_OUTAGE",
+	}
+	Problem_Severity_value = map[string]int32{
+		"SEVERITY_UNSPECIFIED": 0,
+		"SEVERITY_WARNING":     1,
+		"SEVERITY_FAILURE":     2,
+		"SEVERITY_OUTAGE":      3,
+	}
+)
+
+func (x Problem_Severity) Enum() *Problem_Severity {
+	p := new(Problem_Severity)
+	*p = x
+	return p
+}
+
+func (x Problem_Severity) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (Problem_Severity) Descriptor() protoreflect.EnumDescriptor {
+	return file_api_deploymentpb_deployment_proto_enumTypes[7].Descriptor()
+}
+
+func (Problem_Severity) Type() protoreflect.EnumType {
+	return &file_api_deploymentpb_deployment_proto_enumTypes[7]
+}
+
+func (x Problem_Severity) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use Problem_Severity.Descriptor instead.
+func (Problem_Severity) EnumDescriptor() ([]byte, []int) {
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{51, 0}
+}
+
 // Fence names the job's attempt that makes a record. A record of an attempt
 // that is not the job's current one is refused.
 type Fence struct {
@@ -4285,6 +4337,7 @@ type StatusRequest struct {
 	PageSize      uint32                 `protobuf:"varint,2,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`                  // the most rows; 0: as many as fit into an answer
 	PageToken     string                 `protobuf:"bytes,3,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`                // next_page_token of the answer before
 	CheckMachines bool                   `protobuf:"varint,260,opt,name=check_machines,json=checkMachines,proto3" json:"check_machines,omitempty"` // also fill machine_check and causes, which reads the whole state
+	Problems      bool                   `protobuf:"varint,550,opt,name=problems,proto3" json:"problems,omitempty"`                                // also fill problems and causes, which reads the whole state
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4343,6 +4396,13 @@ func (x *StatusRequest) GetPageToken() string {
 func (x *StatusRequest) GetCheckMachines() bool {
 	if x != nil {
 		return x.CheckMachines
+	}
+	return false
+}
+
+func (x *StatusRequest) GetProblems() bool {
+	if x != nil {
+		return x.Problems
 	}
 	return false
 }
@@ -4612,8 +4672,14 @@ type StatusResponse struct {
 	// machine_check is unset unless it was requested, for a cluster on one machine that was set up by hand, and with
 	// servers before release 0.3.
 	MachineCheck *MachineCheck `protobuf:"bytes,260,opt,name=machine_check,json=machineCheck,proto3" json:"machine_check,omitempty"`
-	// causes are set together with machine_check. They cover all that the caller may see, whatever the request's app.
-	Causes        []*Cause `protobuf:"bytes,261,rep,name=causes,proto3" json:"causes,omitempty"`
+	// causes are set together with machine_check or problems. They cover all that the caller may see, whatever the
+	// request's app.
+	Causes []*Cause `protobuf:"bytes,261,rep,name=causes,proto3" json:"causes,omitempty"`
+	// problems are on the first page, if they were requested: those of the cluster, and those of the request's project
+	// and workspace, as far as the caller may see them. The most severe come first.
+	Problems []*Problem `protobuf:"bytes,550,rep,name=problems,proto3" json:"problems,omitempty"`
+	// problems_known is false if problems were not requested, and with servers before release 0.4.
+	ProblemsKnown bool `protobuf:"varint,551,opt,name=problems_known,json=problemsKnown,proto3" json:"problems_known,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4676,6 +4742,213 @@ func (x *StatusResponse) GetCauses() []*Cause {
 	return nil
 }
 
+func (x *StatusResponse) GetProblems() []*Problem {
+	if x != nil {
+		return x.Problems
+	}
+	return nil
+}
+
+func (x *StatusResponse) GetProblemsKnown() bool {
+	if x != nil {
+		return x.ProblemsKnown
+	}
+	return false
+}
+
+// Problem is something that needs attention. All of its texts are for display.
+type Problem struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// key identifies the problem as long as it lasts. Notifications about the problem have the same key.
+	Key string `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
+	// kind is a stable name for scripts, such as "app-down". A problem with the kind of a Cause is described in full by
+	// the Cause for its machine.
+	Kind     string           `protobuf:"bytes,2,opt,name=kind,proto3" json:"kind,omitempty"`
+	Subject  *Subject         `protobuf:"bytes,3,opt,name=subject,proto3" json:"subject,omitempty"`
+	Severity Problem_Severity `protobuf:"varint,4,opt,name=severity,proto3,enum=waypoint.deployment.Problem_Severity" json:"severity,omitempty"`
+	// title names the subject and its condition, without a period: "shop/web is down".
+	Title string `protobuf:"bytes,5,opt,name=title,proto3" json:"title,omitempty"`
+	// detail says why, and may be empty: "an instance exited with code 3".
+	Detail string `protobuf:"bytes,6,opt,name=detail,proto3" json:"detail,omitempty"`
+	// remedy is a command to run, or says what to do.
+	Remedy string `protobuf:"bytes,7,opt,name=remedy,proto3" json:"remedy,omitempty"`
+	// cause is the key of another problem in the same list that explains this one, and has no cause itself. People need
+	// to see only the problems without a cause.
+	Cause string `protobuf:"bytes,8,opt,name=cause,proto3" json:"cause,omitempty"`
+	// impact says in whole sentences what still works and what does not. It may be empty.
+	Impact string `protobuf:"bytes,9,opt,name=impact,proto3" json:"impact,omitempty"`
+	// since is unset if nothing shows when the problem began.
+	Since         *timestamppb.Timestamp `protobuf:"bytes,10,opt,name=since,proto3" json:"since,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Problem) Reset() {
+	*x = Problem{}
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[51]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Problem) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Problem) ProtoMessage() {}
+
+func (x *Problem) ProtoReflect() protoreflect.Message {
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[51]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Problem.ProtoReflect.Descriptor instead.
+func (*Problem) Descriptor() ([]byte, []int) {
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{51}
+}
+
+func (x *Problem) GetKey() string {
+	if x != nil {
+		return x.Key
+	}
+	return ""
+}
+
+func (x *Problem) GetKind() string {
+	if x != nil {
+		return x.Kind
+	}
+	return ""
+}
+
+func (x *Problem) GetSubject() *Subject {
+	if x != nil {
+		return x.Subject
+	}
+	return nil
+}
+
+func (x *Problem) GetSeverity() Problem_Severity {
+	if x != nil {
+		return x.Severity
+	}
+	return Problem_SEVERITY_UNSPECIFIED
+}
+
+func (x *Problem) GetTitle() string {
+	if x != nil {
+		return x.Title
+	}
+	return ""
+}
+
+func (x *Problem) GetDetail() string {
+	if x != nil {
+		return x.Detail
+	}
+	return ""
+}
+
+func (x *Problem) GetRemedy() string {
+	if x != nil {
+		return x.Remedy
+	}
+	return ""
+}
+
+func (x *Problem) GetCause() string {
+	if x != nil {
+		return x.Cause
+	}
+	return ""
+}
+
+func (x *Problem) GetImpact() string {
+	if x != nil {
+		return x.Impact
+	}
+	return ""
+}
+
+func (x *Problem) GetSince() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Since
+	}
+	return nil
+}
+
+// Subject is the thing that has a problem.
+type Subject struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// kind is "cluster", "machine", "server", "certificate", "token", "project", "app", "database", "volume", "schedule"
+	// or "job".
+	Kind string `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`
+	// app is set for a project and for all that belongs to one. It has the name of a database or volume in place of the
+	// name of an app.
+	App *apppb.Ref `protobuf:"bytes,2,opt,name=app,proto3" json:"app,omitempty"`
+	// name is the name of a machine, a server, a certificate or a schedule, or the ID of a token or a job.
+	Name          string `protobuf:"bytes,3,opt,name=name,proto3" json:"name,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Subject) Reset() {
+	*x = Subject{}
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[52]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Subject) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Subject) ProtoMessage() {}
+
+func (x *Subject) ProtoReflect() protoreflect.Message {
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[52]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Subject.ProtoReflect.Descriptor instead.
+func (*Subject) Descriptor() ([]byte, []int) {
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{52}
+}
+
+func (x *Subject) GetKind() string {
+	if x != nil {
+		return x.Kind
+	}
+	return ""
+}
+
+func (x *Subject) GetApp() *apppb.Ref {
+	if x != nil {
+		return x.App
+	}
+	return nil
+}
+
+func (x *Subject) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
 // Cause is the one reason for several symptoms, such as a machine that is off. It explains the state of its machine,
 // of that machine's server and runner, and of all that it lists as waiting.
 type Cause struct {
@@ -4703,7 +4976,7 @@ type Cause struct {
 
 func (x *Cause) Reset() {
 	*x = Cause{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[51]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4715,7 +4988,7 @@ func (x *Cause) String() string {
 func (*Cause) ProtoMessage() {}
 
 func (x *Cause) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[51]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4728,7 +5001,7 @@ func (x *Cause) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Cause.ProtoReflect.Descriptor instead.
 func (*Cause) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{51}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *Cause) GetKind() string {
@@ -4813,7 +5086,7 @@ type Consequence struct {
 
 func (x *Consequence) Reset() {
 	*x = Consequence{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[52]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4825,7 +5098,7 @@ func (x *Consequence) String() string {
 func (*Consequence) ProtoMessage() {}
 
 func (x *Consequence) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[52]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4838,7 +5111,7 @@ func (x *Consequence) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Consequence.ProtoReflect.Descriptor instead.
 func (*Consequence) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{52}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *Consequence) GetKind() string {
@@ -4887,7 +5160,7 @@ type MachineCheck struct {
 
 func (x *MachineCheck) Reset() {
 	*x = MachineCheck{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[53]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4899,7 +5172,7 @@ func (x *MachineCheck) String() string {
 func (*MachineCheck) ProtoMessage() {}
 
 func (x *MachineCheck) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[53]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4912,7 +5185,7 @@ func (x *MachineCheck) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineCheck.ProtoReflect.Descriptor instead.
 func (*MachineCheck) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{53}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *MachineCheck) GetSafe() bool {
@@ -4940,7 +5213,7 @@ type WatchRequest struct {
 
 func (x *WatchRequest) Reset() {
 	*x = WatchRequest{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[54]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4952,7 +5225,7 @@ func (x *WatchRequest) String() string {
 func (*WatchRequest) ProtoMessage() {}
 
 func (x *WatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[54]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4965,7 +5238,7 @@ func (x *WatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRequest.ProtoReflect.Descriptor instead.
 func (*WatchRequest) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{54}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *WatchRequest) GetApp() *apppb.Ref {
@@ -4995,7 +5268,7 @@ type WatchResponse struct {
 
 func (x *WatchResponse) Reset() {
 	*x = WatchResponse{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[55]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5007,7 +5280,7 @@ func (x *WatchResponse) String() string {
 func (*WatchResponse) ProtoMessage() {}
 
 func (x *WatchResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[55]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5020,7 +5293,7 @@ func (x *WatchResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchResponse.ProtoReflect.Descriptor instead.
 func (*WatchResponse) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{55}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *WatchResponse) GetEpoch() string {
@@ -5055,7 +5328,7 @@ type RestartRequest struct {
 
 func (x *RestartRequest) Reset() {
 	*x = RestartRequest{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[56]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5067,7 +5340,7 @@ func (x *RestartRequest) String() string {
 func (*RestartRequest) ProtoMessage() {}
 
 func (x *RestartRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[56]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5080,7 +5353,7 @@ func (x *RestartRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestartRequest.ProtoReflect.Descriptor instead.
 func (*RestartRequest) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{56}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *RestartRequest) GetDeploymentId() string {
@@ -5099,7 +5372,7 @@ type RestartResponse struct {
 
 func (x *RestartResponse) Reset() {
 	*x = RestartResponse{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[57]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5111,7 +5384,7 @@ func (x *RestartResponse) String() string {
 func (*RestartResponse) ProtoMessage() {}
 
 func (x *RestartResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[57]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5124,7 +5397,7 @@ func (x *RestartResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestartResponse.ProtoReflect.Descriptor instead.
 func (*RestartResponse) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{57}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *RestartResponse) GetDeployment() *Deployment {
@@ -5146,7 +5419,7 @@ type ScaleRequest struct {
 
 func (x *ScaleRequest) Reset() {
 	*x = ScaleRequest{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[58]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5158,7 +5431,7 @@ func (x *ScaleRequest) String() string {
 func (*ScaleRequest) ProtoMessage() {}
 
 func (x *ScaleRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[58]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5171,7 +5444,7 @@ func (x *ScaleRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScaleRequest.ProtoReflect.Descriptor instead.
 func (*ScaleRequest) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{58}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *ScaleRequest) GetDeploymentId() string {
@@ -5204,7 +5477,7 @@ type ScaleResponse struct {
 
 func (x *ScaleResponse) Reset() {
 	*x = ScaleResponse{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[59]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5216,7 +5489,7 @@ func (x *ScaleResponse) String() string {
 func (*ScaleResponse) ProtoMessage() {}
 
 func (x *ScaleResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[59]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5229,7 +5502,7 @@ func (x *ScaleResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScaleResponse.ProtoReflect.Descriptor instead.
 func (*ScaleResponse) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{59}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *ScaleResponse) GetDeployment() *Deployment {
@@ -5614,13 +5887,14 @@ const file_api_deploymentpb_deployment_proto_rawDesc = "" +
 	"page_token\x18\x05 \x01(\tB\x05\xf8\xe0\x18\x80\bR\tpageToken\"|\n" +
 	"\x15ListInstancesResponse\x12;\n" +
 	"\tinstances\x18\x01 \x03(\v2\x1d.waypoint.deployment.InstanceR\tinstances\x12&\n" +
-	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"\x9f\x01\n" +
+	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"\xbc\x01\n" +
 	"\rStatusRequest\x12#\n" +
 	"\x03app\x18\x01 \x01(\v2\x11.waypoint.app.RefR\x03app\x12\x1b\n" +
 	"\tpage_size\x18\x02 \x01(\rR\bpageSize\x12$\n" +
 	"\n" +
 	"page_token\x18\x03 \x01(\tB\x05\xf8\xe0\x18\x80\bR\tpageToken\x12&\n" +
-	"\x0echeck_machines\x18\x84\x02 \x01(\bR\rcheckMachines\"\xbc\x05\n" +
+	"\x0echeck_machines\x18\x84\x02 \x01(\bR\rcheckMachines\x12\x1b\n" +
+	"\bproblems\x18\xa6\x04 \x01(\bR\bproblems\"\xbc\x05\n" +
 	"\tAppStatus\x12#\n" +
 	"\x03app\x18\x01 \x01(\v2\x11.waypoint.app.RefR\x03app\x120\n" +
 	"\x05build\x18\x02 \x01(\v2\x1a.waypoint.deployment.BuildR\x05build\x12?\n" +
@@ -5650,12 +5924,35 @@ const file_api_deploymentpb_deployment_proto_rawDesc = "" +
 	"\n" +
 	"error_page\x18\x04 \x01(\bR\terrorPage\x12)\n" +
 	"\x10maintenance_page\x18\x05 \x01(\bR\x0fmaintenancePage\x12G\n" +
-	"\x11maintenance_since\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\x10maintenanceSince\"\xea\x01\n" +
+	"\x11maintenance_since\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\x10maintenanceSince\"\xcd\x02\n" +
 	"\x0eStatusResponse\x122\n" +
 	"\x04apps\x18\x01 \x03(\v2\x1e.waypoint.deployment.AppStatusR\x04apps\x12&\n" +
 	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\x12G\n" +
 	"\rmachine_check\x18\x84\x02 \x01(\v2!.waypoint.deployment.MachineCheckR\fmachineCheck\x123\n" +
-	"\x06causes\x18\x85\x02 \x03(\v2\x1a.waypoint.deployment.CauseR\x06causes\"\xbb\x02\n" +
+	"\x06causes\x18\x85\x02 \x03(\v2\x1a.waypoint.deployment.CauseR\x06causes\x129\n" +
+	"\bproblems\x18\xa6\x04 \x03(\v2\x1c.waypoint.deployment.ProblemR\bproblems\x12&\n" +
+	"\x0eproblems_known\x18\xa7\x04 \x01(\bR\rproblemsKnown\"\xb7\x03\n" +
+	"\aProblem\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x12\n" +
+	"\x04kind\x18\x02 \x01(\tR\x04kind\x126\n" +
+	"\asubject\x18\x03 \x01(\v2\x1c.waypoint.deployment.SubjectR\asubject\x12A\n" +
+	"\bseverity\x18\x04 \x01(\x0e2%.waypoint.deployment.Problem.SeverityR\bseverity\x12\x14\n" +
+	"\x05title\x18\x05 \x01(\tR\x05title\x12\x16\n" +
+	"\x06detail\x18\x06 \x01(\tR\x06detail\x12\x16\n" +
+	"\x06remedy\x18\a \x01(\tR\x06remedy\x12\x14\n" +
+	"\x05cause\x18\b \x01(\tR\x05cause\x12\x16\n" +
+	"\x06impact\x18\t \x01(\tR\x06impact\x120\n" +
+	"\x05since\x18\n" +
+	" \x01(\v2\x1a.google.protobuf.TimestampR\x05since\"e\n" +
+	"\bSeverity\x12\x18\n" +
+	"\x14SEVERITY_UNSPECIFIED\x10\x00\x12\x14\n" +
+	"\x10SEVERITY_WARNING\x10\x01\x12\x14\n" +
+	"\x10SEVERITY_FAILURE\x10\x02\x12\x13\n" +
+	"\x0fSEVERITY_OUTAGE\x10\x03\"V\n" +
+	"\aSubject\x12\x12\n" +
+	"\x04kind\x18\x01 \x01(\tR\x04kind\x12#\n" +
+	"\x03app\x18\x02 \x01(\v2\x11.waypoint.app.RefR\x03app\x12\x12\n" +
+	"\x04name\x18\x03 \x01(\tR\x04name\"\xbb\x02\n" +
 	"\x05Cause\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x18\n" +
 	"\amachine\x18\x02 \x01(\tR\amachine\x12\x16\n" +
@@ -5797,8 +6094,8 @@ func file_api_deploymentpb_deployment_proto_rawDescGZIP() []byte {
 	return file_api_deploymentpb_deployment_proto_rawDescData
 }
 
-var file_api_deploymentpb_deployment_proto_enumTypes = make([]protoimpl.EnumInfo, 7)
-var file_api_deploymentpb_deployment_proto_msgTypes = make([]protoimpl.MessageInfo, 60)
+var file_api_deploymentpb_deployment_proto_enumTypes = make([]protoimpl.EnumInfo, 8)
+var file_api_deploymentpb_deployment_proto_msgTypes = make([]protoimpl.MessageInfo, 62)
 var file_api_deploymentpb_deployment_proto_goTypes = []any{
 	(Status)(0),                       // 0: waypoint.deployment.Status
 	(SleepState)(0),                   // 1: waypoint.deployment.SleepState
@@ -5807,238 +6104,246 @@ var file_api_deploymentpb_deployment_proto_goTypes = []any{
 	(Overlap)(0),                      // 4: waypoint.deployment.Overlap
 	(InstanceState)(0),                // 5: waypoint.deployment.InstanceState
 	(Phase)(0),                        // 6: waypoint.deployment.Phase
-	(*Fence)(nil),                     // 7: waypoint.deployment.Fence
-	(*Build)(nil),                     // 8: waypoint.deployment.Build
-	(*Source)(nil),                    // 9: waypoint.deployment.Source
-	(*Artifact)(nil),                  // 10: waypoint.deployment.Artifact
-	(*Image)(nil),                     // 11: waypoint.deployment.Image
-	(*Service)(nil),                   // 12: waypoint.deployment.Service
-	(*HealthCheck)(nil),               // 13: waypoint.deployment.HealthCheck
-	(*Deployment)(nil),                // 14: waypoint.deployment.Deployment
-	(*SleepSpec)(nil),                 // 15: waypoint.deployment.SleepSpec
-	(*Sleep)(nil),                     // 16: waypoint.deployment.Sleep
-	(*Backend)(nil),                   // 17: waypoint.deployment.Backend
-	(*PortSpec)(nil),                  // 18: waypoint.deployment.PortSpec
-	(*PortStatus)(nil),                // 19: waypoint.deployment.PortStatus
-	(*ScheduleSpec)(nil),              // 20: waypoint.deployment.ScheduleSpec
-	(*Storage)(nil),                   // 21: waypoint.deployment.Storage
-	(*Volume)(nil),                    // 22: waypoint.deployment.Volume
-	(*Release)(nil),                   // 23: waypoint.deployment.Release
-	(*Instance)(nil),                  // 24: waypoint.deployment.Instance
-	(*Home)(nil),                      // 25: waypoint.deployment.Home
-	(*RestartGrant)(nil),              // 26: waypoint.deployment.RestartGrant
-	(*CreateBuildRequest)(nil),        // 27: waypoint.deployment.CreateBuildRequest
-	(*CreateBuildResponse)(nil),       // 28: waypoint.deployment.CreateBuildResponse
-	(*FinishBuildRequest)(nil),        // 29: waypoint.deployment.FinishBuildRequest
-	(*FinishBuildResponse)(nil),       // 30: waypoint.deployment.FinishBuildResponse
-	(*ListBuildsRequest)(nil),         // 31: waypoint.deployment.ListBuildsRequest
-	(*ListBuildsResponse)(nil),        // 32: waypoint.deployment.ListBuildsResponse
-	(*GetArtifactRequest)(nil),        // 33: waypoint.deployment.GetArtifactRequest
-	(*GetArtifactResponse)(nil),       // 34: waypoint.deployment.GetArtifactResponse
-	(*Demands)(nil),                   // 35: waypoint.deployment.Demands
-	(*CreateDeploymentRequest)(nil),   // 36: waypoint.deployment.CreateDeploymentRequest
-	(*CreateDeploymentResponse)(nil),  // 37: waypoint.deployment.CreateDeploymentResponse
-	(*FinishDeploymentRequest)(nil),   // 38: waypoint.deployment.FinishDeploymentRequest
-	(*FinishDeploymentResponse)(nil),  // 39: waypoint.deployment.FinishDeploymentResponse
-	(*DestroyDeploymentRequest)(nil),  // 40: waypoint.deployment.DestroyDeploymentRequest
-	(*DestroyDeploymentResponse)(nil), // 41: waypoint.deployment.DestroyDeploymentResponse
-	(*GetDeploymentRequest)(nil),      // 42: waypoint.deployment.GetDeploymentRequest
-	(*GetDeploymentResponse)(nil),     // 43: waypoint.deployment.GetDeploymentResponse
-	(*ListDeploymentsRequest)(nil),    // 44: waypoint.deployment.ListDeploymentsRequest
-	(*ListDeploymentsResponse)(nil),   // 45: waypoint.deployment.ListDeploymentsResponse
-	(*CreateReleaseRequest)(nil),      // 46: waypoint.deployment.CreateReleaseRequest
-	(*CreateReleaseResponse)(nil),     // 47: waypoint.deployment.CreateReleaseResponse
-	(*FinishReleaseRequest)(nil),      // 48: waypoint.deployment.FinishReleaseRequest
-	(*FinishReleaseResponse)(nil),     // 49: waypoint.deployment.FinishReleaseResponse
-	(*ListReleasesRequest)(nil),       // 50: waypoint.deployment.ListReleasesRequest
-	(*ListReleasesResponse)(nil),      // 51: waypoint.deployment.ListReleasesResponse
-	(*ListInstancesRequest)(nil),      // 52: waypoint.deployment.ListInstancesRequest
-	(*ListInstancesResponse)(nil),     // 53: waypoint.deployment.ListInstancesResponse
-	(*StatusRequest)(nil),             // 54: waypoint.deployment.StatusRequest
-	(*AppStatus)(nil),                 // 55: waypoint.deployment.AppStatus
-	(*SiteStatus)(nil),                // 56: waypoint.deployment.SiteStatus
-	(*StatusResponse)(nil),            // 57: waypoint.deployment.StatusResponse
-	(*Cause)(nil),                     // 58: waypoint.deployment.Cause
-	(*Consequence)(nil),               // 59: waypoint.deployment.Consequence
-	(*MachineCheck)(nil),              // 60: waypoint.deployment.MachineCheck
-	(*WatchRequest)(nil),              // 61: waypoint.deployment.WatchRequest
-	(*WatchResponse)(nil),             // 62: waypoint.deployment.WatchResponse
-	(*RestartRequest)(nil),            // 63: waypoint.deployment.RestartRequest
-	(*RestartResponse)(nil),           // 64: waypoint.deployment.RestartResponse
-	(*ScaleRequest)(nil),              // 65: waypoint.deployment.ScaleRequest
-	(*ScaleResponse)(nil),             // 66: waypoint.deployment.ScaleResponse
-	(*apppb.Ref)(nil),                 // 67: waypoint.app.Ref
-	(*timestamppb.Timestamp)(nil),     // 68: google.protobuf.Timestamp
-	(*actorpb.Actor)(nil),             // 69: waypoint.actor.Actor
-	(*durationpb.Duration)(nil),       // 70: google.protobuf.Duration
-	(*versionpb.Build)(nil),           // 71: waypoint.version.Build
+	(Problem_Severity)(0),             // 7: waypoint.deployment.Problem.Severity
+	(*Fence)(nil),                     // 8: waypoint.deployment.Fence
+	(*Build)(nil),                     // 9: waypoint.deployment.Build
+	(*Source)(nil),                    // 10: waypoint.deployment.Source
+	(*Artifact)(nil),                  // 11: waypoint.deployment.Artifact
+	(*Image)(nil),                     // 12: waypoint.deployment.Image
+	(*Service)(nil),                   // 13: waypoint.deployment.Service
+	(*HealthCheck)(nil),               // 14: waypoint.deployment.HealthCheck
+	(*Deployment)(nil),                // 15: waypoint.deployment.Deployment
+	(*SleepSpec)(nil),                 // 16: waypoint.deployment.SleepSpec
+	(*Sleep)(nil),                     // 17: waypoint.deployment.Sleep
+	(*Backend)(nil),                   // 18: waypoint.deployment.Backend
+	(*PortSpec)(nil),                  // 19: waypoint.deployment.PortSpec
+	(*PortStatus)(nil),                // 20: waypoint.deployment.PortStatus
+	(*ScheduleSpec)(nil),              // 21: waypoint.deployment.ScheduleSpec
+	(*Storage)(nil),                   // 22: waypoint.deployment.Storage
+	(*Volume)(nil),                    // 23: waypoint.deployment.Volume
+	(*Release)(nil),                   // 24: waypoint.deployment.Release
+	(*Instance)(nil),                  // 25: waypoint.deployment.Instance
+	(*Home)(nil),                      // 26: waypoint.deployment.Home
+	(*RestartGrant)(nil),              // 27: waypoint.deployment.RestartGrant
+	(*CreateBuildRequest)(nil),        // 28: waypoint.deployment.CreateBuildRequest
+	(*CreateBuildResponse)(nil),       // 29: waypoint.deployment.CreateBuildResponse
+	(*FinishBuildRequest)(nil),        // 30: waypoint.deployment.FinishBuildRequest
+	(*FinishBuildResponse)(nil),       // 31: waypoint.deployment.FinishBuildResponse
+	(*ListBuildsRequest)(nil),         // 32: waypoint.deployment.ListBuildsRequest
+	(*ListBuildsResponse)(nil),        // 33: waypoint.deployment.ListBuildsResponse
+	(*GetArtifactRequest)(nil),        // 34: waypoint.deployment.GetArtifactRequest
+	(*GetArtifactResponse)(nil),       // 35: waypoint.deployment.GetArtifactResponse
+	(*Demands)(nil),                   // 36: waypoint.deployment.Demands
+	(*CreateDeploymentRequest)(nil),   // 37: waypoint.deployment.CreateDeploymentRequest
+	(*CreateDeploymentResponse)(nil),  // 38: waypoint.deployment.CreateDeploymentResponse
+	(*FinishDeploymentRequest)(nil),   // 39: waypoint.deployment.FinishDeploymentRequest
+	(*FinishDeploymentResponse)(nil),  // 40: waypoint.deployment.FinishDeploymentResponse
+	(*DestroyDeploymentRequest)(nil),  // 41: waypoint.deployment.DestroyDeploymentRequest
+	(*DestroyDeploymentResponse)(nil), // 42: waypoint.deployment.DestroyDeploymentResponse
+	(*GetDeploymentRequest)(nil),      // 43: waypoint.deployment.GetDeploymentRequest
+	(*GetDeploymentResponse)(nil),     // 44: waypoint.deployment.GetDeploymentResponse
+	(*ListDeploymentsRequest)(nil),    // 45: waypoint.deployment.ListDeploymentsRequest
+	(*ListDeploymentsResponse)(nil),   // 46: waypoint.deployment.ListDeploymentsResponse
+	(*CreateReleaseRequest)(nil),      // 47: waypoint.deployment.CreateReleaseRequest
+	(*CreateReleaseResponse)(nil),     // 48: waypoint.deployment.CreateReleaseResponse
+	(*FinishReleaseRequest)(nil),      // 49: waypoint.deployment.FinishReleaseRequest
+	(*FinishReleaseResponse)(nil),     // 50: waypoint.deployment.FinishReleaseResponse
+	(*ListReleasesRequest)(nil),       // 51: waypoint.deployment.ListReleasesRequest
+	(*ListReleasesResponse)(nil),      // 52: waypoint.deployment.ListReleasesResponse
+	(*ListInstancesRequest)(nil),      // 53: waypoint.deployment.ListInstancesRequest
+	(*ListInstancesResponse)(nil),     // 54: waypoint.deployment.ListInstancesResponse
+	(*StatusRequest)(nil),             // 55: waypoint.deployment.StatusRequest
+	(*AppStatus)(nil),                 // 56: waypoint.deployment.AppStatus
+	(*SiteStatus)(nil),                // 57: waypoint.deployment.SiteStatus
+	(*StatusResponse)(nil),            // 58: waypoint.deployment.StatusResponse
+	(*Problem)(nil),                   // 59: waypoint.deployment.Problem
+	(*Subject)(nil),                   // 60: waypoint.deployment.Subject
+	(*Cause)(nil),                     // 61: waypoint.deployment.Cause
+	(*Consequence)(nil),               // 62: waypoint.deployment.Consequence
+	(*MachineCheck)(nil),              // 63: waypoint.deployment.MachineCheck
+	(*WatchRequest)(nil),              // 64: waypoint.deployment.WatchRequest
+	(*WatchResponse)(nil),             // 65: waypoint.deployment.WatchResponse
+	(*RestartRequest)(nil),            // 66: waypoint.deployment.RestartRequest
+	(*RestartResponse)(nil),           // 67: waypoint.deployment.RestartResponse
+	(*ScaleRequest)(nil),              // 68: waypoint.deployment.ScaleRequest
+	(*ScaleResponse)(nil),             // 69: waypoint.deployment.ScaleResponse
+	(*apppb.Ref)(nil),                 // 70: waypoint.app.Ref
+	(*timestamppb.Timestamp)(nil),     // 71: google.protobuf.Timestamp
+	(*actorpb.Actor)(nil),             // 72: waypoint.actor.Actor
+	(*durationpb.Duration)(nil),       // 73: google.protobuf.Duration
+	(*versionpb.Build)(nil),           // 74: waypoint.version.Build
 }
 var file_api_deploymentpb_deployment_proto_depIdxs = []int32{
-	67,  // 0: waypoint.deployment.Build.app:type_name -> waypoint.app.Ref
-	7,   // 1: waypoint.deployment.Build.fence:type_name -> waypoint.deployment.Fence
+	70,  // 0: waypoint.deployment.Build.app:type_name -> waypoint.app.Ref
+	8,   // 1: waypoint.deployment.Build.fence:type_name -> waypoint.deployment.Fence
 	0,   // 2: waypoint.deployment.Build.status:type_name -> waypoint.deployment.Status
-	68,  // 3: waypoint.deployment.Build.created_at:type_name -> google.protobuf.Timestamp
-	68,  // 4: waypoint.deployment.Build.ended_at:type_name -> google.protobuf.Timestamp
-	9,   // 5: waypoint.deployment.Build.source:type_name -> waypoint.deployment.Source
-	69,  // 6: waypoint.deployment.Build.actor:type_name -> waypoint.actor.Actor
-	67,  // 7: waypoint.deployment.Artifact.app:type_name -> waypoint.app.Ref
-	68,  // 8: waypoint.deployment.Artifact.created_at:type_name -> google.protobuf.Timestamp
-	11,  // 9: waypoint.deployment.Artifact.image:type_name -> waypoint.deployment.Image
-	13,  // 10: waypoint.deployment.Service.health:type_name -> waypoint.deployment.HealthCheck
-	70,  // 11: waypoint.deployment.Service.start_timeout:type_name -> google.protobuf.Duration
-	70,  // 12: waypoint.deployment.HealthCheck.interval:type_name -> google.protobuf.Duration
-	70,  // 13: waypoint.deployment.HealthCheck.timeout:type_name -> google.protobuf.Duration
-	67,  // 14: waypoint.deployment.Deployment.app:type_name -> waypoint.app.Ref
-	7,   // 15: waypoint.deployment.Deployment.fence:type_name -> waypoint.deployment.Fence
+	71,  // 3: waypoint.deployment.Build.created_at:type_name -> google.protobuf.Timestamp
+	71,  // 4: waypoint.deployment.Build.ended_at:type_name -> google.protobuf.Timestamp
+	10,  // 5: waypoint.deployment.Build.source:type_name -> waypoint.deployment.Source
+	72,  // 6: waypoint.deployment.Build.actor:type_name -> waypoint.actor.Actor
+	70,  // 7: waypoint.deployment.Artifact.app:type_name -> waypoint.app.Ref
+	71,  // 8: waypoint.deployment.Artifact.created_at:type_name -> google.protobuf.Timestamp
+	12,  // 9: waypoint.deployment.Artifact.image:type_name -> waypoint.deployment.Image
+	14,  // 10: waypoint.deployment.Service.health:type_name -> waypoint.deployment.HealthCheck
+	73,  // 11: waypoint.deployment.Service.start_timeout:type_name -> google.protobuf.Duration
+	73,  // 12: waypoint.deployment.HealthCheck.interval:type_name -> google.protobuf.Duration
+	73,  // 13: waypoint.deployment.HealthCheck.timeout:type_name -> google.protobuf.Duration
+	70,  // 14: waypoint.deployment.Deployment.app:type_name -> waypoint.app.Ref
+	8,   // 15: waypoint.deployment.Deployment.fence:type_name -> waypoint.deployment.Fence
 	0,   // 16: waypoint.deployment.Deployment.status:type_name -> waypoint.deployment.Status
-	68,  // 17: waypoint.deployment.Deployment.created_at:type_name -> google.protobuf.Timestamp
-	68,  // 18: waypoint.deployment.Deployment.ended_at:type_name -> google.protobuf.Timestamp
-	68,  // 19: waypoint.deployment.Deployment.destroyed_at:type_name -> google.protobuf.Timestamp
-	12,  // 20: waypoint.deployment.Deployment.service:type_name -> waypoint.deployment.Service
-	21,  // 21: waypoint.deployment.Deployment.storage:type_name -> waypoint.deployment.Storage
-	20,  // 22: waypoint.deployment.Deployment.schedules:type_name -> waypoint.deployment.ScheduleSpec
-	18,  // 23: waypoint.deployment.Deployment.ports:type_name -> waypoint.deployment.PortSpec
-	69,  // 24: waypoint.deployment.Deployment.actor:type_name -> waypoint.actor.Actor
-	69,  // 25: waypoint.deployment.Deployment.destroyed_by:type_name -> waypoint.actor.Actor
-	35,  // 26: waypoint.deployment.Deployment.demands:type_name -> waypoint.deployment.Demands
+	71,  // 17: waypoint.deployment.Deployment.created_at:type_name -> google.protobuf.Timestamp
+	71,  // 18: waypoint.deployment.Deployment.ended_at:type_name -> google.protobuf.Timestamp
+	71,  // 19: waypoint.deployment.Deployment.destroyed_at:type_name -> google.protobuf.Timestamp
+	13,  // 20: waypoint.deployment.Deployment.service:type_name -> waypoint.deployment.Service
+	22,  // 21: waypoint.deployment.Deployment.storage:type_name -> waypoint.deployment.Storage
+	21,  // 22: waypoint.deployment.Deployment.schedules:type_name -> waypoint.deployment.ScheduleSpec
+	19,  // 23: waypoint.deployment.Deployment.ports:type_name -> waypoint.deployment.PortSpec
+	72,  // 24: waypoint.deployment.Deployment.actor:type_name -> waypoint.actor.Actor
+	72,  // 25: waypoint.deployment.Deployment.destroyed_by:type_name -> waypoint.actor.Actor
+	36,  // 26: waypoint.deployment.Deployment.demands:type_name -> waypoint.deployment.Demands
 	2,   // 27: waypoint.deployment.Deployment.lifetime:type_name -> waypoint.deployment.Lifetime
-	17,  // 28: waypoint.deployment.Deployment.backends:type_name -> waypoint.deployment.Backend
-	68,  // 29: waypoint.deployment.Deployment.backend_moved_at:type_name -> google.protobuf.Timestamp
-	15,  // 30: waypoint.deployment.Deployment.sleep_spec:type_name -> waypoint.deployment.SleepSpec
-	16,  // 31: waypoint.deployment.Deployment.sleep:type_name -> waypoint.deployment.Sleep
-	70,  // 32: waypoint.deployment.SleepSpec.idle:type_name -> google.protobuf.Duration
+	18,  // 28: waypoint.deployment.Deployment.backends:type_name -> waypoint.deployment.Backend
+	71,  // 29: waypoint.deployment.Deployment.backend_moved_at:type_name -> google.protobuf.Timestamp
+	16,  // 30: waypoint.deployment.Deployment.sleep_spec:type_name -> waypoint.deployment.SleepSpec
+	17,  // 31: waypoint.deployment.Deployment.sleep:type_name -> waypoint.deployment.Sleep
+	73,  // 32: waypoint.deployment.SleepSpec.idle:type_name -> google.protobuf.Duration
 	1,   // 33: waypoint.deployment.Sleep.state:type_name -> waypoint.deployment.SleepState
-	68,  // 34: waypoint.deployment.Sleep.since:type_name -> google.protobuf.Timestamp
-	67,  // 35: waypoint.deployment.PortStatus.app:type_name -> waypoint.app.Ref
-	18,  // 36: waypoint.deployment.PortStatus.spec:type_name -> waypoint.deployment.PortSpec
+	71,  // 34: waypoint.deployment.Sleep.since:type_name -> google.protobuf.Timestamp
+	70,  // 35: waypoint.deployment.PortStatus.app:type_name -> waypoint.app.Ref
+	19,  // 36: waypoint.deployment.PortStatus.spec:type_name -> waypoint.deployment.PortSpec
 	3,   // 37: waypoint.deployment.PortStatus.state:type_name -> waypoint.deployment.PortState
-	67,  // 38: waypoint.deployment.PortStatus.owner:type_name -> waypoint.app.Ref
+	70,  // 38: waypoint.deployment.PortStatus.owner:type_name -> waypoint.app.Ref
 	4,   // 39: waypoint.deployment.ScheduleSpec.overlap:type_name -> waypoint.deployment.Overlap
-	70,  // 40: waypoint.deployment.ScheduleSpec.timeout:type_name -> google.protobuf.Duration
-	70,  // 41: waypoint.deployment.ScheduleSpec.start_within:type_name -> google.protobuf.Duration
-	22,  // 42: waypoint.deployment.Storage.volumes:type_name -> waypoint.deployment.Volume
-	68,  // 43: waypoint.deployment.Volume.created_at:type_name -> google.protobuf.Timestamp
-	68,  // 44: waypoint.deployment.Volume.missing_since:type_name -> google.protobuf.Timestamp
-	67,  // 45: waypoint.deployment.Release.app:type_name -> waypoint.app.Ref
-	7,   // 46: waypoint.deployment.Release.fence:type_name -> waypoint.deployment.Fence
+	73,  // 40: waypoint.deployment.ScheduleSpec.timeout:type_name -> google.protobuf.Duration
+	73,  // 41: waypoint.deployment.ScheduleSpec.start_within:type_name -> google.protobuf.Duration
+	23,  // 42: waypoint.deployment.Storage.volumes:type_name -> waypoint.deployment.Volume
+	71,  // 43: waypoint.deployment.Volume.created_at:type_name -> google.protobuf.Timestamp
+	71,  // 44: waypoint.deployment.Volume.missing_since:type_name -> google.protobuf.Timestamp
+	70,  // 45: waypoint.deployment.Release.app:type_name -> waypoint.app.Ref
+	8,   // 46: waypoint.deployment.Release.fence:type_name -> waypoint.deployment.Fence
 	0,   // 47: waypoint.deployment.Release.status:type_name -> waypoint.deployment.Status
-	68,  // 48: waypoint.deployment.Release.created_at:type_name -> google.protobuf.Timestamp
-	68,  // 49: waypoint.deployment.Release.ended_at:type_name -> google.protobuf.Timestamp
-	69,  // 50: waypoint.deployment.Release.actor:type_name -> waypoint.actor.Actor
-	67,  // 51: waypoint.deployment.Instance.app:type_name -> waypoint.app.Ref
+	71,  // 48: waypoint.deployment.Release.created_at:type_name -> google.protobuf.Timestamp
+	71,  // 49: waypoint.deployment.Release.ended_at:type_name -> google.protobuf.Timestamp
+	72,  // 50: waypoint.deployment.Release.actor:type_name -> waypoint.actor.Actor
+	70,  // 51: waypoint.deployment.Instance.app:type_name -> waypoint.app.Ref
 	5,   // 52: waypoint.deployment.Instance.state:type_name -> waypoint.deployment.InstanceState
-	71,  // 53: waypoint.deployment.Instance.build:type_name -> waypoint.version.Build
-	68,  // 54: waypoint.deployment.Instance.started_at:type_name -> google.protobuf.Timestamp
-	68,  // 55: waypoint.deployment.Instance.attached_at:type_name -> google.protobuf.Timestamp
-	68,  // 56: waypoint.deployment.Instance.changed_at:type_name -> google.protobuf.Timestamp
-	68,  // 57: waypoint.deployment.Instance.child_since:type_name -> google.protobuf.Timestamp
-	26,  // 58: waypoint.deployment.Instance.restart_grant:type_name -> waypoint.deployment.RestartGrant
+	74,  // 53: waypoint.deployment.Instance.build:type_name -> waypoint.version.Build
+	71,  // 54: waypoint.deployment.Instance.started_at:type_name -> google.protobuf.Timestamp
+	71,  // 55: waypoint.deployment.Instance.attached_at:type_name -> google.protobuf.Timestamp
+	71,  // 56: waypoint.deployment.Instance.changed_at:type_name -> google.protobuf.Timestamp
+	71,  // 57: waypoint.deployment.Instance.child_since:type_name -> google.protobuf.Timestamp
+	27,  // 58: waypoint.deployment.Instance.restart_grant:type_name -> waypoint.deployment.RestartGrant
 	6,   // 59: waypoint.deployment.Instance.phase:type_name -> waypoint.deployment.Phase
-	68,  // 60: waypoint.deployment.Instance.phase_since:type_name -> google.protobuf.Timestamp
-	25,  // 61: waypoint.deployment.Instance.homes:type_name -> waypoint.deployment.Home
-	22,  // 62: waypoint.deployment.Instance.volumes:type_name -> waypoint.deployment.Volume
-	68,  // 63: waypoint.deployment.Home.since:type_name -> google.protobuf.Timestamp
-	68,  // 64: waypoint.deployment.RestartGrant.at:type_name -> google.protobuf.Timestamp
-	67,  // 65: waypoint.deployment.CreateBuildRequest.app:type_name -> waypoint.app.Ref
-	7,   // 66: waypoint.deployment.CreateBuildRequest.fence:type_name -> waypoint.deployment.Fence
-	9,   // 67: waypoint.deployment.CreateBuildRequest.source:type_name -> waypoint.deployment.Source
-	8,   // 68: waypoint.deployment.CreateBuildResponse.build:type_name -> waypoint.deployment.Build
-	7,   // 69: waypoint.deployment.FinishBuildRequest.fence:type_name -> waypoint.deployment.Fence
-	10,  // 70: waypoint.deployment.FinishBuildRequest.artifact:type_name -> waypoint.deployment.Artifact
-	8,   // 71: waypoint.deployment.FinishBuildResponse.build:type_name -> waypoint.deployment.Build
-	10,  // 72: waypoint.deployment.FinishBuildResponse.artifact:type_name -> waypoint.deployment.Artifact
-	67,  // 73: waypoint.deployment.ListBuildsRequest.app:type_name -> waypoint.app.Ref
-	8,   // 74: waypoint.deployment.ListBuildsResponse.builds:type_name -> waypoint.deployment.Build
-	67,  // 75: waypoint.deployment.GetArtifactRequest.app:type_name -> waypoint.app.Ref
-	10,  // 76: waypoint.deployment.GetArtifactResponse.artifact:type_name -> waypoint.deployment.Artifact
-	67,  // 77: waypoint.deployment.CreateDeploymentRequest.app:type_name -> waypoint.app.Ref
-	7,   // 78: waypoint.deployment.CreateDeploymentRequest.fence:type_name -> waypoint.deployment.Fence
-	12,  // 79: waypoint.deployment.CreateDeploymentRequest.service:type_name -> waypoint.deployment.Service
-	21,  // 80: waypoint.deployment.CreateDeploymentRequest.storage:type_name -> waypoint.deployment.Storage
-	20,  // 81: waypoint.deployment.CreateDeploymentRequest.schedules:type_name -> waypoint.deployment.ScheduleSpec
-	35,  // 82: waypoint.deployment.CreateDeploymentRequest.demands:type_name -> waypoint.deployment.Demands
-	18,  // 83: waypoint.deployment.CreateDeploymentRequest.ports:type_name -> waypoint.deployment.PortSpec
+	71,  // 60: waypoint.deployment.Instance.phase_since:type_name -> google.protobuf.Timestamp
+	26,  // 61: waypoint.deployment.Instance.homes:type_name -> waypoint.deployment.Home
+	23,  // 62: waypoint.deployment.Instance.volumes:type_name -> waypoint.deployment.Volume
+	71,  // 63: waypoint.deployment.Home.since:type_name -> google.protobuf.Timestamp
+	71,  // 64: waypoint.deployment.RestartGrant.at:type_name -> google.protobuf.Timestamp
+	70,  // 65: waypoint.deployment.CreateBuildRequest.app:type_name -> waypoint.app.Ref
+	8,   // 66: waypoint.deployment.CreateBuildRequest.fence:type_name -> waypoint.deployment.Fence
+	10,  // 67: waypoint.deployment.CreateBuildRequest.source:type_name -> waypoint.deployment.Source
+	9,   // 68: waypoint.deployment.CreateBuildResponse.build:type_name -> waypoint.deployment.Build
+	8,   // 69: waypoint.deployment.FinishBuildRequest.fence:type_name -> waypoint.deployment.Fence
+	11,  // 70: waypoint.deployment.FinishBuildRequest.artifact:type_name -> waypoint.deployment.Artifact
+	9,   // 71: waypoint.deployment.FinishBuildResponse.build:type_name -> waypoint.deployment.Build
+	11,  // 72: waypoint.deployment.FinishBuildResponse.artifact:type_name -> waypoint.deployment.Artifact
+	70,  // 73: waypoint.deployment.ListBuildsRequest.app:type_name -> waypoint.app.Ref
+	9,   // 74: waypoint.deployment.ListBuildsResponse.builds:type_name -> waypoint.deployment.Build
+	70,  // 75: waypoint.deployment.GetArtifactRequest.app:type_name -> waypoint.app.Ref
+	11,  // 76: waypoint.deployment.GetArtifactResponse.artifact:type_name -> waypoint.deployment.Artifact
+	70,  // 77: waypoint.deployment.CreateDeploymentRequest.app:type_name -> waypoint.app.Ref
+	8,   // 78: waypoint.deployment.CreateDeploymentRequest.fence:type_name -> waypoint.deployment.Fence
+	13,  // 79: waypoint.deployment.CreateDeploymentRequest.service:type_name -> waypoint.deployment.Service
+	22,  // 80: waypoint.deployment.CreateDeploymentRequest.storage:type_name -> waypoint.deployment.Storage
+	21,  // 81: waypoint.deployment.CreateDeploymentRequest.schedules:type_name -> waypoint.deployment.ScheduleSpec
+	36,  // 82: waypoint.deployment.CreateDeploymentRequest.demands:type_name -> waypoint.deployment.Demands
+	19,  // 83: waypoint.deployment.CreateDeploymentRequest.ports:type_name -> waypoint.deployment.PortSpec
 	2,   // 84: waypoint.deployment.CreateDeploymentRequest.lifetime:type_name -> waypoint.deployment.Lifetime
-	15,  // 85: waypoint.deployment.CreateDeploymentRequest.sleep_spec:type_name -> waypoint.deployment.SleepSpec
-	14,  // 86: waypoint.deployment.CreateDeploymentResponse.deployment:type_name -> waypoint.deployment.Deployment
-	7,   // 87: waypoint.deployment.FinishDeploymentRequest.fence:type_name -> waypoint.deployment.Fence
-	14,  // 88: waypoint.deployment.FinishDeploymentResponse.deployment:type_name -> waypoint.deployment.Deployment
-	7,   // 89: waypoint.deployment.DestroyDeploymentRequest.fence:type_name -> waypoint.deployment.Fence
-	14,  // 90: waypoint.deployment.DestroyDeploymentResponse.deployment:type_name -> waypoint.deployment.Deployment
-	14,  // 91: waypoint.deployment.GetDeploymentResponse.deployment:type_name -> waypoint.deployment.Deployment
-	10,  // 92: waypoint.deployment.GetDeploymentResponse.artifact:type_name -> waypoint.deployment.Artifact
-	8,   // 93: waypoint.deployment.GetDeploymentResponse.build:type_name -> waypoint.deployment.Build
-	67,  // 94: waypoint.deployment.ListDeploymentsRequest.app:type_name -> waypoint.app.Ref
-	14,  // 95: waypoint.deployment.ListDeploymentsResponse.deployments:type_name -> waypoint.deployment.Deployment
-	67,  // 96: waypoint.deployment.CreateReleaseRequest.app:type_name -> waypoint.app.Ref
-	7,   // 97: waypoint.deployment.CreateReleaseRequest.fence:type_name -> waypoint.deployment.Fence
-	23,  // 98: waypoint.deployment.CreateReleaseResponse.release:type_name -> waypoint.deployment.Release
-	7,   // 99: waypoint.deployment.FinishReleaseRequest.fence:type_name -> waypoint.deployment.Fence
-	23,  // 100: waypoint.deployment.FinishReleaseResponse.release:type_name -> waypoint.deployment.Release
-	67,  // 101: waypoint.deployment.ListReleasesRequest.app:type_name -> waypoint.app.Ref
-	23,  // 102: waypoint.deployment.ListReleasesResponse.releases:type_name -> waypoint.deployment.Release
-	67,  // 103: waypoint.deployment.ListInstancesRequest.app:type_name -> waypoint.app.Ref
-	24,  // 104: waypoint.deployment.ListInstancesResponse.instances:type_name -> waypoint.deployment.Instance
-	67,  // 105: waypoint.deployment.StatusRequest.app:type_name -> waypoint.app.Ref
-	67,  // 106: waypoint.deployment.AppStatus.app:type_name -> waypoint.app.Ref
-	8,   // 107: waypoint.deployment.AppStatus.build:type_name -> waypoint.deployment.Build
-	14,  // 108: waypoint.deployment.AppStatus.deployment:type_name -> waypoint.deployment.Deployment
-	23,  // 109: waypoint.deployment.AppStatus.release:type_name -> waypoint.deployment.Release
-	14,  // 110: waypoint.deployment.AppStatus.released:type_name -> waypoint.deployment.Deployment
-	56,  // 111: waypoint.deployment.AppStatus.site:type_name -> waypoint.deployment.SiteStatus
-	22,  // 112: waypoint.deployment.AppStatus.volumes:type_name -> waypoint.deployment.Volume
-	19,  // 113: waypoint.deployment.AppStatus.ports:type_name -> waypoint.deployment.PortStatus
-	68,  // 114: waypoint.deployment.SiteStatus.maintenance_since:type_name -> google.protobuf.Timestamp
-	55,  // 115: waypoint.deployment.StatusResponse.apps:type_name -> waypoint.deployment.AppStatus
-	60,  // 116: waypoint.deployment.StatusResponse.machine_check:type_name -> waypoint.deployment.MachineCheck
-	58,  // 117: waypoint.deployment.StatusResponse.causes:type_name -> waypoint.deployment.Cause
-	68,  // 118: waypoint.deployment.Cause.since:type_name -> google.protobuf.Timestamp
-	59,  // 119: waypoint.deployment.Cause.moved:type_name -> waypoint.deployment.Consequence
-	59,  // 120: waypoint.deployment.Cause.waiting:type_name -> waypoint.deployment.Consequence
-	67,  // 121: waypoint.deployment.Consequence.app:type_name -> waypoint.app.Ref
-	67,  // 122: waypoint.deployment.WatchRequest.app:type_name -> waypoint.app.Ref
-	14,  // 123: waypoint.deployment.RestartResponse.deployment:type_name -> waypoint.deployment.Deployment
-	7,   // 124: waypoint.deployment.ScaleRequest.fence:type_name -> waypoint.deployment.Fence
-	14,  // 125: waypoint.deployment.ScaleResponse.deployment:type_name -> waypoint.deployment.Deployment
-	27,  // 126: waypoint.deployment.DeploymentService.CreateBuild:input_type -> waypoint.deployment.CreateBuildRequest
-	29,  // 127: waypoint.deployment.DeploymentService.FinishBuild:input_type -> waypoint.deployment.FinishBuildRequest
-	31,  // 128: waypoint.deployment.DeploymentService.ListBuilds:input_type -> waypoint.deployment.ListBuildsRequest
-	33,  // 129: waypoint.deployment.DeploymentService.GetArtifact:input_type -> waypoint.deployment.GetArtifactRequest
-	36,  // 130: waypoint.deployment.DeploymentService.CreateDeployment:input_type -> waypoint.deployment.CreateDeploymentRequest
-	38,  // 131: waypoint.deployment.DeploymentService.FinishDeployment:input_type -> waypoint.deployment.FinishDeploymentRequest
-	40,  // 132: waypoint.deployment.DeploymentService.DestroyDeployment:input_type -> waypoint.deployment.DestroyDeploymentRequest
-	42,  // 133: waypoint.deployment.DeploymentService.GetDeployment:input_type -> waypoint.deployment.GetDeploymentRequest
-	44,  // 134: waypoint.deployment.DeploymentService.ListDeployments:input_type -> waypoint.deployment.ListDeploymentsRequest
-	46,  // 135: waypoint.deployment.DeploymentService.CreateRelease:input_type -> waypoint.deployment.CreateReleaseRequest
-	48,  // 136: waypoint.deployment.DeploymentService.FinishRelease:input_type -> waypoint.deployment.FinishReleaseRequest
-	50,  // 137: waypoint.deployment.DeploymentService.ListReleases:input_type -> waypoint.deployment.ListReleasesRequest
-	52,  // 138: waypoint.deployment.DeploymentService.ListInstances:input_type -> waypoint.deployment.ListInstancesRequest
-	54,  // 139: waypoint.deployment.DeploymentService.Status:input_type -> waypoint.deployment.StatusRequest
-	65,  // 140: waypoint.deployment.InstanceService.Scale:input_type -> waypoint.deployment.ScaleRequest
-	63,  // 141: waypoint.deployment.InstanceService.Restart:input_type -> waypoint.deployment.RestartRequest
-	61,  // 142: waypoint.deployment.WatchService.Watch:input_type -> waypoint.deployment.WatchRequest
-	28,  // 143: waypoint.deployment.DeploymentService.CreateBuild:output_type -> waypoint.deployment.CreateBuildResponse
-	30,  // 144: waypoint.deployment.DeploymentService.FinishBuild:output_type -> waypoint.deployment.FinishBuildResponse
-	32,  // 145: waypoint.deployment.DeploymentService.ListBuilds:output_type -> waypoint.deployment.ListBuildsResponse
-	34,  // 146: waypoint.deployment.DeploymentService.GetArtifact:output_type -> waypoint.deployment.GetArtifactResponse
-	37,  // 147: waypoint.deployment.DeploymentService.CreateDeployment:output_type -> waypoint.deployment.CreateDeploymentResponse
-	39,  // 148: waypoint.deployment.DeploymentService.FinishDeployment:output_type -> waypoint.deployment.FinishDeploymentResponse
-	41,  // 149: waypoint.deployment.DeploymentService.DestroyDeployment:output_type -> waypoint.deployment.DestroyDeploymentResponse
-	43,  // 150: waypoint.deployment.DeploymentService.GetDeployment:output_type -> waypoint.deployment.GetDeploymentResponse
-	45,  // 151: waypoint.deployment.DeploymentService.ListDeployments:output_type -> waypoint.deployment.ListDeploymentsResponse
-	47,  // 152: waypoint.deployment.DeploymentService.CreateRelease:output_type -> waypoint.deployment.CreateReleaseResponse
-	49,  // 153: waypoint.deployment.DeploymentService.FinishRelease:output_type -> waypoint.deployment.FinishReleaseResponse
-	51,  // 154: waypoint.deployment.DeploymentService.ListReleases:output_type -> waypoint.deployment.ListReleasesResponse
-	53,  // 155: waypoint.deployment.DeploymentService.ListInstances:output_type -> waypoint.deployment.ListInstancesResponse
-	57,  // 156: waypoint.deployment.DeploymentService.Status:output_type -> waypoint.deployment.StatusResponse
-	66,  // 157: waypoint.deployment.InstanceService.Scale:output_type -> waypoint.deployment.ScaleResponse
-	64,  // 158: waypoint.deployment.InstanceService.Restart:output_type -> waypoint.deployment.RestartResponse
-	62,  // 159: waypoint.deployment.WatchService.Watch:output_type -> waypoint.deployment.WatchResponse
-	143, // [143:160] is the sub-list for method output_type
-	126, // [126:143] is the sub-list for method input_type
-	126, // [126:126] is the sub-list for extension type_name
-	126, // [126:126] is the sub-list for extension extendee
-	0,   // [0:126] is the sub-list for field type_name
+	16,  // 85: waypoint.deployment.CreateDeploymentRequest.sleep_spec:type_name -> waypoint.deployment.SleepSpec
+	15,  // 86: waypoint.deployment.CreateDeploymentResponse.deployment:type_name -> waypoint.deployment.Deployment
+	8,   // 87: waypoint.deployment.FinishDeploymentRequest.fence:type_name -> waypoint.deployment.Fence
+	15,  // 88: waypoint.deployment.FinishDeploymentResponse.deployment:type_name -> waypoint.deployment.Deployment
+	8,   // 89: waypoint.deployment.DestroyDeploymentRequest.fence:type_name -> waypoint.deployment.Fence
+	15,  // 90: waypoint.deployment.DestroyDeploymentResponse.deployment:type_name -> waypoint.deployment.Deployment
+	15,  // 91: waypoint.deployment.GetDeploymentResponse.deployment:type_name -> waypoint.deployment.Deployment
+	11,  // 92: waypoint.deployment.GetDeploymentResponse.artifact:type_name -> waypoint.deployment.Artifact
+	9,   // 93: waypoint.deployment.GetDeploymentResponse.build:type_name -> waypoint.deployment.Build
+	70,  // 94: waypoint.deployment.ListDeploymentsRequest.app:type_name -> waypoint.app.Ref
+	15,  // 95: waypoint.deployment.ListDeploymentsResponse.deployments:type_name -> waypoint.deployment.Deployment
+	70,  // 96: waypoint.deployment.CreateReleaseRequest.app:type_name -> waypoint.app.Ref
+	8,   // 97: waypoint.deployment.CreateReleaseRequest.fence:type_name -> waypoint.deployment.Fence
+	24,  // 98: waypoint.deployment.CreateReleaseResponse.release:type_name -> waypoint.deployment.Release
+	8,   // 99: waypoint.deployment.FinishReleaseRequest.fence:type_name -> waypoint.deployment.Fence
+	24,  // 100: waypoint.deployment.FinishReleaseResponse.release:type_name -> waypoint.deployment.Release
+	70,  // 101: waypoint.deployment.ListReleasesRequest.app:type_name -> waypoint.app.Ref
+	24,  // 102: waypoint.deployment.ListReleasesResponse.releases:type_name -> waypoint.deployment.Release
+	70,  // 103: waypoint.deployment.ListInstancesRequest.app:type_name -> waypoint.app.Ref
+	25,  // 104: waypoint.deployment.ListInstancesResponse.instances:type_name -> waypoint.deployment.Instance
+	70,  // 105: waypoint.deployment.StatusRequest.app:type_name -> waypoint.app.Ref
+	70,  // 106: waypoint.deployment.AppStatus.app:type_name -> waypoint.app.Ref
+	9,   // 107: waypoint.deployment.AppStatus.build:type_name -> waypoint.deployment.Build
+	15,  // 108: waypoint.deployment.AppStatus.deployment:type_name -> waypoint.deployment.Deployment
+	24,  // 109: waypoint.deployment.AppStatus.release:type_name -> waypoint.deployment.Release
+	15,  // 110: waypoint.deployment.AppStatus.released:type_name -> waypoint.deployment.Deployment
+	57,  // 111: waypoint.deployment.AppStatus.site:type_name -> waypoint.deployment.SiteStatus
+	23,  // 112: waypoint.deployment.AppStatus.volumes:type_name -> waypoint.deployment.Volume
+	20,  // 113: waypoint.deployment.AppStatus.ports:type_name -> waypoint.deployment.PortStatus
+	71,  // 114: waypoint.deployment.SiteStatus.maintenance_since:type_name -> google.protobuf.Timestamp
+	56,  // 115: waypoint.deployment.StatusResponse.apps:type_name -> waypoint.deployment.AppStatus
+	63,  // 116: waypoint.deployment.StatusResponse.machine_check:type_name -> waypoint.deployment.MachineCheck
+	61,  // 117: waypoint.deployment.StatusResponse.causes:type_name -> waypoint.deployment.Cause
+	59,  // 118: waypoint.deployment.StatusResponse.problems:type_name -> waypoint.deployment.Problem
+	60,  // 119: waypoint.deployment.Problem.subject:type_name -> waypoint.deployment.Subject
+	7,   // 120: waypoint.deployment.Problem.severity:type_name -> waypoint.deployment.Problem.Severity
+	71,  // 121: waypoint.deployment.Problem.since:type_name -> google.protobuf.Timestamp
+	70,  // 122: waypoint.deployment.Subject.app:type_name -> waypoint.app.Ref
+	71,  // 123: waypoint.deployment.Cause.since:type_name -> google.protobuf.Timestamp
+	62,  // 124: waypoint.deployment.Cause.moved:type_name -> waypoint.deployment.Consequence
+	62,  // 125: waypoint.deployment.Cause.waiting:type_name -> waypoint.deployment.Consequence
+	70,  // 126: waypoint.deployment.Consequence.app:type_name -> waypoint.app.Ref
+	70,  // 127: waypoint.deployment.WatchRequest.app:type_name -> waypoint.app.Ref
+	15,  // 128: waypoint.deployment.RestartResponse.deployment:type_name -> waypoint.deployment.Deployment
+	8,   // 129: waypoint.deployment.ScaleRequest.fence:type_name -> waypoint.deployment.Fence
+	15,  // 130: waypoint.deployment.ScaleResponse.deployment:type_name -> waypoint.deployment.Deployment
+	28,  // 131: waypoint.deployment.DeploymentService.CreateBuild:input_type -> waypoint.deployment.CreateBuildRequest
+	30,  // 132: waypoint.deployment.DeploymentService.FinishBuild:input_type -> waypoint.deployment.FinishBuildRequest
+	32,  // 133: waypoint.deployment.DeploymentService.ListBuilds:input_type -> waypoint.deployment.ListBuildsRequest
+	34,  // 134: waypoint.deployment.DeploymentService.GetArtifact:input_type -> waypoint.deployment.GetArtifactRequest
+	37,  // 135: waypoint.deployment.DeploymentService.CreateDeployment:input_type -> waypoint.deployment.CreateDeploymentRequest
+	39,  // 136: waypoint.deployment.DeploymentService.FinishDeployment:input_type -> waypoint.deployment.FinishDeploymentRequest
+	41,  // 137: waypoint.deployment.DeploymentService.DestroyDeployment:input_type -> waypoint.deployment.DestroyDeploymentRequest
+	43,  // 138: waypoint.deployment.DeploymentService.GetDeployment:input_type -> waypoint.deployment.GetDeploymentRequest
+	45,  // 139: waypoint.deployment.DeploymentService.ListDeployments:input_type -> waypoint.deployment.ListDeploymentsRequest
+	47,  // 140: waypoint.deployment.DeploymentService.CreateRelease:input_type -> waypoint.deployment.CreateReleaseRequest
+	49,  // 141: waypoint.deployment.DeploymentService.FinishRelease:input_type -> waypoint.deployment.FinishReleaseRequest
+	51,  // 142: waypoint.deployment.DeploymentService.ListReleases:input_type -> waypoint.deployment.ListReleasesRequest
+	53,  // 143: waypoint.deployment.DeploymentService.ListInstances:input_type -> waypoint.deployment.ListInstancesRequest
+	55,  // 144: waypoint.deployment.DeploymentService.Status:input_type -> waypoint.deployment.StatusRequest
+	68,  // 145: waypoint.deployment.InstanceService.Scale:input_type -> waypoint.deployment.ScaleRequest
+	66,  // 146: waypoint.deployment.InstanceService.Restart:input_type -> waypoint.deployment.RestartRequest
+	64,  // 147: waypoint.deployment.WatchService.Watch:input_type -> waypoint.deployment.WatchRequest
+	29,  // 148: waypoint.deployment.DeploymentService.CreateBuild:output_type -> waypoint.deployment.CreateBuildResponse
+	31,  // 149: waypoint.deployment.DeploymentService.FinishBuild:output_type -> waypoint.deployment.FinishBuildResponse
+	33,  // 150: waypoint.deployment.DeploymentService.ListBuilds:output_type -> waypoint.deployment.ListBuildsResponse
+	35,  // 151: waypoint.deployment.DeploymentService.GetArtifact:output_type -> waypoint.deployment.GetArtifactResponse
+	38,  // 152: waypoint.deployment.DeploymentService.CreateDeployment:output_type -> waypoint.deployment.CreateDeploymentResponse
+	40,  // 153: waypoint.deployment.DeploymentService.FinishDeployment:output_type -> waypoint.deployment.FinishDeploymentResponse
+	42,  // 154: waypoint.deployment.DeploymentService.DestroyDeployment:output_type -> waypoint.deployment.DestroyDeploymentResponse
+	44,  // 155: waypoint.deployment.DeploymentService.GetDeployment:output_type -> waypoint.deployment.GetDeploymentResponse
+	46,  // 156: waypoint.deployment.DeploymentService.ListDeployments:output_type -> waypoint.deployment.ListDeploymentsResponse
+	48,  // 157: waypoint.deployment.DeploymentService.CreateRelease:output_type -> waypoint.deployment.CreateReleaseResponse
+	50,  // 158: waypoint.deployment.DeploymentService.FinishRelease:output_type -> waypoint.deployment.FinishReleaseResponse
+	52,  // 159: waypoint.deployment.DeploymentService.ListReleases:output_type -> waypoint.deployment.ListReleasesResponse
+	54,  // 160: waypoint.deployment.DeploymentService.ListInstances:output_type -> waypoint.deployment.ListInstancesResponse
+	58,  // 161: waypoint.deployment.DeploymentService.Status:output_type -> waypoint.deployment.StatusResponse
+	69,  // 162: waypoint.deployment.InstanceService.Scale:output_type -> waypoint.deployment.ScaleResponse
+	67,  // 163: waypoint.deployment.InstanceService.Restart:output_type -> waypoint.deployment.RestartResponse
+	65,  // 164: waypoint.deployment.WatchService.Watch:output_type -> waypoint.deployment.WatchResponse
+	148, // [148:165] is the sub-list for method output_type
+	131, // [131:148] is the sub-list for method input_type
+	131, // [131:131] is the sub-list for extension type_name
+	131, // [131:131] is the sub-list for extension extendee
+	0,   // [0:131] is the sub-list for field type_name
 }
 
 func init() { file_api_deploymentpb_deployment_proto_init() }
@@ -6051,8 +6356,8 @@ func file_api_deploymentpb_deployment_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_deploymentpb_deployment_proto_rawDesc), len(file_api_deploymentpb_deployment_proto_rawDesc)),
-			NumEnums:      7,
-			NumMessages:   60,
+			NumEnums:      8,
+			NumMessages:   62,
 			NumExtensions: 0,
 			NumServices:   3,
 		},

@@ -1,0 +1,39 @@
+package clusterpb
+
+// Votes reports whether the server has a vote.
+func (m *Member) Votes() bool { return m.GetSuffrage() == "voter" }
+
+// Responds reports whether the server is alive, as the node that has listed it sees it.
+func (m *Member) Responds() bool { return m.GetGossip() == "alive" }
+
+// Quorum counts the voting servers for display and for advice. Raft does its own counting.
+type Quorum struct {
+	Voters int
+	Up     int // the voters that respond
+}
+
+// QuorumOf counts the voters among members.
+func QuorumOf(members []*Member) Quorum {
+	var q Quorum
+	for _, m := range members {
+		q.Count(m.Votes(), m.Responds())
+	}
+	return q
+}
+
+// Count adds a server.
+func (q *Quorum) Count(votes, responds bool) {
+	if !votes {
+		return
+	}
+	q.Voters++
+	if responds {
+		q.Up++
+	}
+}
+
+// Needed returns how many voters must be up.
+func (q Quorum) Needed() int { return q.Voters/2 + 1 }
+
+// Spare returns how many more voters may fail. It is negative without a quorum.
+func (q Quorum) Spare() int { return q.Up - q.Needed() }
