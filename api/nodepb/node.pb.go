@@ -15,6 +15,7 @@ import (
 	reflect "reflect"
 	sync "sync"
 	unsafe "unsafe"
+	apppb "waypoint/api/apppb"
 	clusterpb "waypoint/api/clusterpb"
 	commandpb "waypoint/api/commandpb"
 	deploymentpb "waypoint/api/deploymentpb"
@@ -967,12 +968,13 @@ func (x *StatusResponse) GetUnusedFor() []int64 {
 	return nil
 }
 
-// Vitals are what may run out on a node and its runners.
+// Vitals are what may run out on a node and its runners, and what the node's visitors get.
 type Vitals struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Disks         []*runnerpb.Disk       `protobuf:"bytes,1,rep,name=disks,proto3" json:"disks,omitempty"`
 	Runners       []*runnerpb.Disks      `protobuf:"bytes,2,rep,name=runners,proto3" json:"runners,omitempty"`                                                                                     // as they have answered the request before this one
 	Certificates  map[string]*Validity   `protobuf:"bytes,3,rep,name=certificates,proto3" json:"certificates,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // "node", "ca", and "https" if that is another one
+	Sites         []*SiteRequests        `protobuf:"bytes,4,rep,name=sites,proto3" json:"sites,omitempty"`                                                                                         // the apps that have lately had requests; since release 0.4
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1028,6 +1030,135 @@ func (x *Vitals) GetCertificates() map[string]*Validity {
 	return nil
 }
 
+func (x *Vitals) GetSites() []*SiteRequests {
+	if x != nil {
+		return x.Sites
+	}
+	return nil
+}
+
+// SiteRequests says what has become of the requests for an app that a node has taken in the last minutes.
+type SiteRequests struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	App           *apppb.Ref             `protobuf:"bytes,1,opt,name=app,proto3" json:"app,omitempty"`
+	Steps         []*Outcomes            `protobuf:"bytes,2,rep,name=steps,proto3" json:"steps,omitempty"` // by the requests' arrival, newest first; each step lasts protocol.OutcomeStep
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SiteRequests) Reset() {
+	*x = SiteRequests{}
+	mi := &file_api_nodepb_node_proto_msgTypes[17]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SiteRequests) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SiteRequests) ProtoMessage() {}
+
+func (x *SiteRequests) ProtoReflect() protoreflect.Message {
+	mi := &file_api_nodepb_node_proto_msgTypes[17]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SiteRequests.ProtoReflect.Descriptor instead.
+func (*SiteRequests) Descriptor() ([]byte, []int) {
+	return file_api_nodepb_node_proto_rawDescGZIP(), []int{17}
+}
+
+func (x *SiteRequests) GetApp() *apppb.Ref {
+	if x != nil {
+		return x.App
+	}
+	return nil
+}
+
+func (x *SiteRequests) GetSteps() []*Outcomes {
+	if x != nil {
+		return x.Steps
+	}
+	return nil
+}
+
+// Outcomes counts requests by what their visitors have got.
+type Outcomes struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Answered      uint32                 `protobuf:"varint,1,opt,name=answered,proto3" json:"answered,omitempty"`   // an answer with a status below 500 has begun
+	Failed        uint32                 `protobuf:"varint,2,opt,name=failed,proto3" json:"failed,omitempty"`       // the status was 500 or above
+	Abandoned     uint32                 `protobuf:"varint,3,opt,name=abandoned,proto3" json:"abandoned,omitempty"` // the visitor has waited for an answer, and given up
+	Waiting       uint32                 `protobuf:"varint,4,opt,name=waiting,proto3" json:"waiting,omitempty"`     // the visitor still waits
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Outcomes) Reset() {
+	*x = Outcomes{}
+	mi := &file_api_nodepb_node_proto_msgTypes[18]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Outcomes) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Outcomes) ProtoMessage() {}
+
+func (x *Outcomes) ProtoReflect() protoreflect.Message {
+	mi := &file_api_nodepb_node_proto_msgTypes[18]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Outcomes.ProtoReflect.Descriptor instead.
+func (*Outcomes) Descriptor() ([]byte, []int) {
+	return file_api_nodepb_node_proto_rawDescGZIP(), []int{18}
+}
+
+func (x *Outcomes) GetAnswered() uint32 {
+	if x != nil {
+		return x.Answered
+	}
+	return 0
+}
+
+func (x *Outcomes) GetFailed() uint32 {
+	if x != nil {
+		return x.Failed
+	}
+	return 0
+}
+
+func (x *Outcomes) GetAbandoned() uint32 {
+	if x != nil {
+		return x.Abandoned
+	}
+	return 0
+}
+
+func (x *Outcomes) GetWaiting() uint32 {
+	if x != nil {
+		return x.Waiting
+	}
+	return 0
+}
+
 type Validity struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	NotBefore     *timestamppb.Timestamp `protobuf:"bytes,1,opt,name=not_before,json=notBefore,proto3" json:"not_before,omitempty"`
@@ -1038,7 +1169,7 @@ type Validity struct {
 
 func (x *Validity) Reset() {
 	*x = Validity{}
-	mi := &file_api_nodepb_node_proto_msgTypes[17]
+	mi := &file_api_nodepb_node_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1050,7 +1181,7 @@ func (x *Validity) String() string {
 func (*Validity) ProtoMessage() {}
 
 func (x *Validity) ProtoReflect() protoreflect.Message {
-	mi := &file_api_nodepb_node_proto_msgTypes[17]
+	mi := &file_api_nodepb_node_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1063,7 +1194,7 @@ func (x *Validity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Validity.ProtoReflect.Descriptor instead.
 func (*Validity) Descriptor() ([]byte, []int) {
-	return file_api_nodepb_node_proto_rawDescGZIP(), []int{17}
+	return file_api_nodepb_node_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Validity) GetNotBefore() *timestamppb.Timestamp {
@@ -1089,7 +1220,7 @@ type RenewLeasesRequest struct {
 
 func (x *RenewLeasesRequest) Reset() {
 	*x = RenewLeasesRequest{}
-	mi := &file_api_nodepb_node_proto_msgTypes[18]
+	mi := &file_api_nodepb_node_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1101,7 +1232,7 @@ func (x *RenewLeasesRequest) String() string {
 func (*RenewLeasesRequest) ProtoMessage() {}
 
 func (x *RenewLeasesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_nodepb_node_proto_msgTypes[18]
+	mi := &file_api_nodepb_node_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1114,7 +1245,7 @@ func (x *RenewLeasesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewLeasesRequest.ProtoReflect.Descriptor instead.
 func (*RenewLeasesRequest) Descriptor() ([]byte, []int) {
-	return file_api_nodepb_node_proto_rawDescGZIP(), []int{18}
+	return file_api_nodepb_node_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *RenewLeasesRequest) GetRenewals() []*Renewal {
@@ -1134,7 +1265,7 @@ type Renewal struct {
 
 func (x *Renewal) Reset() {
 	*x = Renewal{}
-	mi := &file_api_nodepb_node_proto_msgTypes[19]
+	mi := &file_api_nodepb_node_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1146,7 +1277,7 @@ func (x *Renewal) String() string {
 func (*Renewal) ProtoMessage() {}
 
 func (x *Renewal) ProtoReflect() protoreflect.Message {
-	mi := &file_api_nodepb_node_proto_msgTypes[19]
+	mi := &file_api_nodepb_node_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1159,7 +1290,7 @@ func (x *Renewal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Renewal.ProtoReflect.Descriptor instead.
 func (*Renewal) Descriptor() ([]byte, []int) {
-	return file_api_nodepb_node_proto_rawDescGZIP(), []int{19}
+	return file_api_nodepb_node_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Renewal) GetFence() *deploymentpb.Fence {
@@ -1185,7 +1316,7 @@ type RenewLeasesResponse struct {
 
 func (x *RenewLeasesResponse) Reset() {
 	*x = RenewLeasesResponse{}
-	mi := &file_api_nodepb_node_proto_msgTypes[20]
+	mi := &file_api_nodepb_node_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1197,7 +1328,7 @@ func (x *RenewLeasesResponse) String() string {
 func (*RenewLeasesResponse) ProtoMessage() {}
 
 func (x *RenewLeasesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_nodepb_node_proto_msgTypes[20]
+	mi := &file_api_nodepb_node_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1210,7 +1341,7 @@ func (x *RenewLeasesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewLeasesResponse.ProtoReflect.Descriptor instead.
 func (*RenewLeasesResponse) Descriptor() ([]byte, []int) {
-	return file_api_nodepb_node_proto_rawDescGZIP(), []int{20}
+	return file_api_nodepb_node_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *RenewLeasesResponse) GetGranted() []bool {
@@ -1231,7 +1362,7 @@ type RenewLockRequest struct {
 
 func (x *RenewLockRequest) Reset() {
 	*x = RenewLockRequest{}
-	mi := &file_api_nodepb_node_proto_msgTypes[21]
+	mi := &file_api_nodepb_node_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1243,7 +1374,7 @@ func (x *RenewLockRequest) String() string {
 func (*RenewLockRequest) ProtoMessage() {}
 
 func (x *RenewLockRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_nodepb_node_proto_msgTypes[21]
+	mi := &file_api_nodepb_node_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1256,7 +1387,7 @@ func (x *RenewLockRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewLockRequest.ProtoReflect.Descriptor instead.
 func (*RenewLockRequest) Descriptor() ([]byte, []int) {
-	return file_api_nodepb_node_proto_rawDescGZIP(), []int{21}
+	return file_api_nodepb_node_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *RenewLockRequest) GetNamespace() string {
@@ -1282,7 +1413,7 @@ type RenewLockResponse struct {
 
 func (x *RenewLockResponse) Reset() {
 	*x = RenewLockResponse{}
-	mi := &file_api_nodepb_node_proto_msgTypes[22]
+	mi := &file_api_nodepb_node_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1294,7 +1425,7 @@ func (x *RenewLockResponse) String() string {
 func (*RenewLockResponse) ProtoMessage() {}
 
 func (x *RenewLockResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_nodepb_node_proto_msgTypes[22]
+	mi := &file_api_nodepb_node_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1307,7 +1438,7 @@ func (x *RenewLockResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewLockResponse.ProtoReflect.Descriptor instead.
 func (*RenewLockResponse) Descriptor() ([]byte, []int) {
-	return file_api_nodepb_node_proto_rawDescGZIP(), []int{22}
+	return file_api_nodepb_node_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *RenewLockResponse) GetTtl() int64 {
@@ -1334,7 +1465,7 @@ type LogsRequest struct {
 
 func (x *LogsRequest) Reset() {
 	*x = LogsRequest{}
-	mi := &file_api_nodepb_node_proto_msgTypes[23]
+	mi := &file_api_nodepb_node_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1346,7 +1477,7 @@ func (x *LogsRequest) String() string {
 func (*LogsRequest) ProtoMessage() {}
 
 func (x *LogsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_nodepb_node_proto_msgTypes[23]
+	mi := &file_api_nodepb_node_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1359,7 +1490,7 @@ func (x *LogsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogsRequest.ProtoReflect.Descriptor instead.
 func (*LogsRequest) Descriptor() ([]byte, []int) {
-	return file_api_nodepb_node_proto_rawDescGZIP(), []int{23}
+	return file_api_nodepb_node_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *LogsRequest) GetInstanceId() string {
@@ -1421,7 +1552,7 @@ type LogsResponse struct {
 
 func (x *LogsResponse) Reset() {
 	*x = LogsResponse{}
-	mi := &file_api_nodepb_node_proto_msgTypes[24]
+	mi := &file_api_nodepb_node_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1433,7 +1564,7 @@ func (x *LogsResponse) String() string {
 func (*LogsResponse) ProtoMessage() {}
 
 func (x *LogsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_nodepb_node_proto_msgTypes[24]
+	mi := &file_api_nodepb_node_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1446,7 +1577,7 @@ func (x *LogsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogsResponse.ProtoReflect.Descriptor instead.
 func (*LogsResponse) Descriptor() ([]byte, []int) {
-	return file_api_nodepb_node_proto_rawDescGZIP(), []int{24}
+	return file_api_nodepb_node_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *LogsResponse) GetBatch() *logspb.Batch {
@@ -1476,7 +1607,7 @@ type CountLinesRequest struct {
 
 func (x *CountLinesRequest) Reset() {
 	*x = CountLinesRequest{}
-	mi := &file_api_nodepb_node_proto_msgTypes[25]
+	mi := &file_api_nodepb_node_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1488,7 +1619,7 @@ func (x *CountLinesRequest) String() string {
 func (*CountLinesRequest) ProtoMessage() {}
 
 func (x *CountLinesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_nodepb_node_proto_msgTypes[25]
+	mi := &file_api_nodepb_node_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1501,7 +1632,7 @@ func (x *CountLinesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CountLinesRequest.ProtoReflect.Descriptor instead.
 func (*CountLinesRequest) Descriptor() ([]byte, []int) {
-	return file_api_nodepb_node_proto_rawDescGZIP(), []int{25}
+	return file_api_nodepb_node_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *CountLinesRequest) GetInstanceIds() []string {
@@ -1541,7 +1672,7 @@ type CountLinesResponse struct {
 
 func (x *CountLinesResponse) Reset() {
 	*x = CountLinesResponse{}
-	mi := &file_api_nodepb_node_proto_msgTypes[26]
+	mi := &file_api_nodepb_node_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1553,7 +1684,7 @@ func (x *CountLinesResponse) String() string {
 func (*CountLinesResponse) ProtoMessage() {}
 
 func (x *CountLinesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_nodepb_node_proto_msgTypes[26]
+	mi := &file_api_nodepb_node_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1566,7 +1697,7 @@ func (x *CountLinesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CountLinesResponse.ProtoReflect.Descriptor instead.
 func (*CountLinesResponse) Descriptor() ([]byte, []int) {
-	return file_api_nodepb_node_proto_rawDescGZIP(), []int{26}
+	return file_api_nodepb_node_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *CountLinesResponse) GetDeployments() []*logspb.Volume {
@@ -1593,7 +1724,7 @@ type ConnectRequest struct {
 
 func (x *ConnectRequest) Reset() {
 	*x = ConnectRequest{}
-	mi := &file_api_nodepb_node_proto_msgTypes[27]
+	mi := &file_api_nodepb_node_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1605,7 +1736,7 @@ func (x *ConnectRequest) String() string {
 func (*ConnectRequest) ProtoMessage() {}
 
 func (x *ConnectRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_nodepb_node_proto_msgTypes[27]
+	mi := &file_api_nodepb_node_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1618,7 +1749,7 @@ func (x *ConnectRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConnectRequest.ProtoReflect.Descriptor instead.
 func (*ConnectRequest) Descriptor() ([]byte, []int) {
-	return file_api_nodepb_node_proto_rawDescGZIP(), []int{27}
+	return file_api_nodepb_node_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *ConnectRequest) GetInstanceId() string {
@@ -1679,7 +1810,7 @@ type ConnectResponse struct {
 
 func (x *ConnectResponse) Reset() {
 	*x = ConnectResponse{}
-	mi := &file_api_nodepb_node_proto_msgTypes[28]
+	mi := &file_api_nodepb_node_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1691,7 +1822,7 @@ func (x *ConnectResponse) String() string {
 func (*ConnectResponse) ProtoMessage() {}
 
 func (x *ConnectResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_nodepb_node_proto_msgTypes[28]
+	mi := &file_api_nodepb_node_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1704,7 +1835,7 @@ func (x *ConnectResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConnectResponse.ProtoReflect.Descriptor instead.
 func (*ConnectResponse) Descriptor() ([]byte, []int) {
-	return file_api_nodepb_node_proto_rawDescGZIP(), []int{28}
+	return file_api_nodepb_node_proto_rawDescGZIP(), []int{30}
 }
 
 // DrainRequest waits until the node's URL service has no requests at an instance, or at
@@ -1722,7 +1853,7 @@ type DrainRequest struct {
 
 func (x *DrainRequest) Reset() {
 	*x = DrainRequest{}
-	mi := &file_api_nodepb_node_proto_msgTypes[29]
+	mi := &file_api_nodepb_node_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1734,7 +1865,7 @@ func (x *DrainRequest) String() string {
 func (*DrainRequest) ProtoMessage() {}
 
 func (x *DrainRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_nodepb_node_proto_msgTypes[29]
+	mi := &file_api_nodepb_node_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1747,7 +1878,7 @@ func (x *DrainRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainRequest.ProtoReflect.Descriptor instead.
 func (*DrainRequest) Descriptor() ([]byte, []int) {
-	return file_api_nodepb_node_proto_rawDescGZIP(), []int{29}
+	return file_api_nodepb_node_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *DrainRequest) GetDeploymentId() string {
@@ -1794,7 +1925,7 @@ type DrainResponse struct {
 
 func (x *DrainResponse) Reset() {
 	*x = DrainResponse{}
-	mi := &file_api_nodepb_node_proto_msgTypes[30]
+	mi := &file_api_nodepb_node_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1806,7 +1937,7 @@ func (x *DrainResponse) String() string {
 func (*DrainResponse) ProtoMessage() {}
 
 func (x *DrainResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_nodepb_node_proto_msgTypes[30]
+	mi := &file_api_nodepb_node_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1819,7 +1950,7 @@ func (x *DrainResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainResponse.ProtoReflect.Descriptor instead.
 func (*DrainResponse) Descriptor() ([]byte, []int) {
-	return file_api_nodepb_node_proto_rawDescGZIP(), []int{30}
+	return file_api_nodepb_node_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *DrainResponse) GetRequests() uint32 {
@@ -1840,7 +1971,7 @@ type ProbeURLRequest struct {
 
 func (x *ProbeURLRequest) Reset() {
 	*x = ProbeURLRequest{}
-	mi := &file_api_nodepb_node_proto_msgTypes[31]
+	mi := &file_api_nodepb_node_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1852,7 +1983,7 @@ func (x *ProbeURLRequest) String() string {
 func (*ProbeURLRequest) ProtoMessage() {}
 
 func (x *ProbeURLRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_nodepb_node_proto_msgTypes[31]
+	mi := &file_api_nodepb_node_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1865,7 +1996,7 @@ func (x *ProbeURLRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProbeURLRequest.ProtoReflect.Descriptor instead.
 func (*ProbeURLRequest) Descriptor() ([]byte, []int) {
-	return file_api_nodepb_node_proto_rawDescGZIP(), []int{31}
+	return file_api_nodepb_node_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *ProbeURLRequest) GetNodeId() string {
@@ -1884,7 +2015,7 @@ type ProbeURLResponse struct {
 
 func (x *ProbeURLResponse) Reset() {
 	*x = ProbeURLResponse{}
-	mi := &file_api_nodepb_node_proto_msgTypes[32]
+	mi := &file_api_nodepb_node_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1896,7 +2027,7 @@ func (x *ProbeURLResponse) String() string {
 func (*ProbeURLResponse) ProtoMessage() {}
 
 func (x *ProbeURLResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_nodepb_node_proto_msgTypes[32]
+	mi := &file_api_nodepb_node_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1909,7 +2040,7 @@ func (x *ProbeURLResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProbeURLResponse.ProtoReflect.Descriptor instead.
 func (*ProbeURLResponse) Descriptor() ([]byte, []int) {
-	return file_api_nodepb_node_proto_rawDescGZIP(), []int{32}
+	return file_api_nodepb_node_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *ProbeURLResponse) GetError() string {
@@ -1929,7 +2060,7 @@ type JobOutputRequest struct {
 
 func (x *JobOutputRequest) Reset() {
 	*x = JobOutputRequest{}
-	mi := &file_api_nodepb_node_proto_msgTypes[33]
+	mi := &file_api_nodepb_node_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1941,7 +2072,7 @@ func (x *JobOutputRequest) String() string {
 func (*JobOutputRequest) ProtoMessage() {}
 
 func (x *JobOutputRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_nodepb_node_proto_msgTypes[33]
+	mi := &file_api_nodepb_node_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1954,7 +2085,7 @@ func (x *JobOutputRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobOutputRequest.ProtoReflect.Descriptor instead.
 func (*JobOutputRequest) Descriptor() ([]byte, []int) {
-	return file_api_nodepb_node_proto_rawDescGZIP(), []int{33}
+	return file_api_nodepb_node_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *JobOutputRequest) GetFence() *deploymentpb.Fence {
@@ -1983,7 +2114,7 @@ type JobOutputResponse struct {
 
 func (x *JobOutputResponse) Reset() {
 	*x = JobOutputResponse{}
-	mi := &file_api_nodepb_node_proto_msgTypes[34]
+	mi := &file_api_nodepb_node_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1995,7 +2126,7 @@ func (x *JobOutputResponse) String() string {
 func (*JobOutputResponse) ProtoMessage() {}
 
 func (x *JobOutputResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_nodepb_node_proto_msgTypes[34]
+	mi := &file_api_nodepb_node_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2008,7 +2139,7 @@ func (x *JobOutputResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobOutputResponse.ProtoReflect.Descriptor instead.
 func (*JobOutputResponse) Descriptor() ([]byte, []int) {
-	return file_api_nodepb_node_proto_rawDescGZIP(), []int{34}
+	return file_api_nodepb_node_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *JobOutputResponse) GetData() []byte {
@@ -2043,7 +2174,7 @@ var File_api_nodepb_node_proto protoreflect.FileDescriptor
 
 const file_api_nodepb_node_proto_rawDesc = "" +
 	"\n" +
-	"\x15api/nodepb/node.proto\x12\rwaypoint.node\x1a\x1bapi/clusterpb/cluster.proto\x1a\x1bapi/commandpb/command.proto\x1a!api/deploymentpb/deployment.proto\x1a\x15api/execpb/exec.proto\x1a\x15api/logspb/logs.proto\x1a\x19api/policypb/policy.proto\x1a\x19api/runnerpb/runner.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"E\n" +
+	"\x15api/nodepb/node.proto\x12\rwaypoint.node\x1a\x13api/apppb/app.proto\x1a\x1bapi/clusterpb/cluster.proto\x1a\x1bapi/commandpb/command.proto\x1a!api/deploymentpb/deployment.proto\x1a\x15api/execpb/exec.proto\x1a\x15api/logspb/logs.proto\x1a\x19api/policypb/policy.proto\x1a\x19api/runnerpb/runner.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"E\n" +
 	"\fApplyRequest\x125\n" +
 	"\bcommands\x18\x01 \x03(\v2\x19.waypoint.command.CommandR\bcommands\"C\n" +
 	"\rApplyResponse\x122\n" +
@@ -2109,14 +2240,23 @@ const file_api_nodepb_node_proto_rawDesc = "" +
 	"\x04logs\x18\x0f \x01(\v2\x1b.waypoint.cluster.LogStatusR\x04logs\x12-\n" +
 	"\x06vitals\x18\x14 \x01(\v2\x15.waypoint.node.VitalsR\x06vitals\x12\x1e\n" +
 	"\n" +
-	"unused_for\x18\xcc\x03 \x03(\x03R\tunusedFor\"\x8e\x02\n" +
+	"unused_for\x18\xcc\x03 \x03(\x03R\tunusedFor\"\xc1\x02\n" +
 	"\x06Vitals\x12+\n" +
 	"\x05disks\x18\x01 \x03(\v2\x15.waypoint.runner.DiskR\x05disks\x120\n" +
 	"\arunners\x18\x02 \x03(\v2\x16.waypoint.runner.DisksR\arunners\x12K\n" +
-	"\fcertificates\x18\x03 \x03(\v2'.waypoint.node.Vitals.CertificatesEntryR\fcertificates\x1aX\n" +
+	"\fcertificates\x18\x03 \x03(\v2'.waypoint.node.Vitals.CertificatesEntryR\fcertificates\x121\n" +
+	"\x05sites\x18\x04 \x03(\v2\x1b.waypoint.node.SiteRequestsR\x05sites\x1aX\n" +
 	"\x11CertificatesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12-\n" +
-	"\x05value\x18\x02 \x01(\v2\x17.waypoint.node.ValidityR\x05value:\x028\x01\"~\n" +
+	"\x05value\x18\x02 \x01(\v2\x17.waypoint.node.ValidityR\x05value:\x028\x01\"b\n" +
+	"\fSiteRequests\x12#\n" +
+	"\x03app\x18\x01 \x01(\v2\x11.waypoint.app.RefR\x03app\x12-\n" +
+	"\x05steps\x18\x02 \x03(\v2\x17.waypoint.node.OutcomesR\x05steps\"v\n" +
+	"\bOutcomes\x12\x1a\n" +
+	"\banswered\x18\x01 \x01(\rR\banswered\x12\x16\n" +
+	"\x06failed\x18\x02 \x01(\rR\x06failed\x12\x1c\n" +
+	"\tabandoned\x18\x03 \x01(\rR\tabandoned\x12\x18\n" +
+	"\awaiting\x18\x04 \x01(\rR\awaiting\"~\n" +
 	"\bValidity\x129\n" +
 	"\n" +
 	"not_before\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\tnotBefore\x127\n" +
@@ -2234,7 +2374,7 @@ func file_api_nodepb_node_proto_rawDescGZIP() []byte {
 	return file_api_nodepb_node_proto_rawDescData
 }
 
-var file_api_nodepb_node_proto_msgTypes = make([]protoimpl.MessageInfo, 36)
+var file_api_nodepb_node_proto_msgTypes = make([]protoimpl.MessageInfo, 38)
 var file_api_nodepb_node_proto_goTypes = []any{
 	(*ApplyRequest)(nil),                  // 0: waypoint.node.ApplyRequest
 	(*ApplyResponse)(nil),                 // 1: waypoint.node.ApplyResponse
@@ -2253,105 +2393,111 @@ var file_api_nodepb_node_proto_goTypes = []any{
 	(*UseRequest)(nil),                    // 14: waypoint.node.UseRequest
 	(*StatusResponse)(nil),                // 15: waypoint.node.StatusResponse
 	(*Vitals)(nil),                        // 16: waypoint.node.Vitals
-	(*Validity)(nil),                      // 17: waypoint.node.Validity
-	(*RenewLeasesRequest)(nil),            // 18: waypoint.node.RenewLeasesRequest
-	(*Renewal)(nil),                       // 19: waypoint.node.Renewal
-	(*RenewLeasesResponse)(nil),           // 20: waypoint.node.RenewLeasesResponse
-	(*RenewLockRequest)(nil),              // 21: waypoint.node.RenewLockRequest
-	(*RenewLockResponse)(nil),             // 22: waypoint.node.RenewLockResponse
-	(*LogsRequest)(nil),                   // 23: waypoint.node.LogsRequest
-	(*LogsResponse)(nil),                  // 24: waypoint.node.LogsResponse
-	(*CountLinesRequest)(nil),             // 25: waypoint.node.CountLinesRequest
-	(*CountLinesResponse)(nil),            // 26: waypoint.node.CountLinesResponse
-	(*ConnectRequest)(nil),                // 27: waypoint.node.ConnectRequest
-	(*ConnectResponse)(nil),               // 28: waypoint.node.ConnectResponse
-	(*DrainRequest)(nil),                  // 29: waypoint.node.DrainRequest
-	(*DrainResponse)(nil),                 // 30: waypoint.node.DrainResponse
-	(*ProbeURLRequest)(nil),               // 31: waypoint.node.ProbeURLRequest
-	(*ProbeURLResponse)(nil),              // 32: waypoint.node.ProbeURLResponse
-	(*JobOutputRequest)(nil),              // 33: waypoint.node.JobOutputRequest
-	(*JobOutputResponse)(nil),             // 34: waypoint.node.JobOutputResponse
-	nil,                                   // 35: waypoint.node.Vitals.CertificatesEntry
-	(*commandpb.Command)(nil),             // 36: waypoint.command.Command
-	(*commandpb.Result)(nil),              // 37: waypoint.command.Result
-	(*clusterpb.UserStream)(nil),          // 38: waypoint.cluster.UserStream
-	(*timestamppb.Timestamp)(nil),         // 39: google.protobuf.Timestamp
-	(*clusterpb.CommandLine)(nil),         // 40: waypoint.cluster.CommandLine
-	(*clusterpb.ArchiveStatus)(nil),       // 41: waypoint.cluster.ArchiveStatus
-	(*clusterpb.NodeAuthority)(nil),       // 42: waypoint.cluster.NodeAuthority
-	(*clusterpb.LogStatus)(nil),           // 43: waypoint.cluster.LogStatus
-	(*runnerpb.Disk)(nil),                 // 44: waypoint.runner.Disk
-	(*runnerpb.Disks)(nil),                // 45: waypoint.runner.Disks
-	(*deploymentpb.Fence)(nil),            // 46: waypoint.deployment.Fence
-	(*logspb.Batch)(nil),                  // 47: waypoint.logs.Batch
-	(*logspb.Volume)(nil),                 // 48: waypoint.logs.Volume
-	(*clusterpb.AcceptClockRequest)(nil),  // 49: waypoint.cluster.AcceptClockRequest
-	(*execpb.Input)(nil),                  // 50: waypoint.exec.Input
-	(*clusterpb.AcceptClockResponse)(nil), // 51: waypoint.cluster.AcceptClockResponse
-	(*execpb.Output)(nil),                 // 52: waypoint.exec.Output
+	(*SiteRequests)(nil),                  // 17: waypoint.node.SiteRequests
+	(*Outcomes)(nil),                      // 18: waypoint.node.Outcomes
+	(*Validity)(nil),                      // 19: waypoint.node.Validity
+	(*RenewLeasesRequest)(nil),            // 20: waypoint.node.RenewLeasesRequest
+	(*Renewal)(nil),                       // 21: waypoint.node.Renewal
+	(*RenewLeasesResponse)(nil),           // 22: waypoint.node.RenewLeasesResponse
+	(*RenewLockRequest)(nil),              // 23: waypoint.node.RenewLockRequest
+	(*RenewLockResponse)(nil),             // 24: waypoint.node.RenewLockResponse
+	(*LogsRequest)(nil),                   // 25: waypoint.node.LogsRequest
+	(*LogsResponse)(nil),                  // 26: waypoint.node.LogsResponse
+	(*CountLinesRequest)(nil),             // 27: waypoint.node.CountLinesRequest
+	(*CountLinesResponse)(nil),            // 28: waypoint.node.CountLinesResponse
+	(*ConnectRequest)(nil),                // 29: waypoint.node.ConnectRequest
+	(*ConnectResponse)(nil),               // 30: waypoint.node.ConnectResponse
+	(*DrainRequest)(nil),                  // 31: waypoint.node.DrainRequest
+	(*DrainResponse)(nil),                 // 32: waypoint.node.DrainResponse
+	(*ProbeURLRequest)(nil),               // 33: waypoint.node.ProbeURLRequest
+	(*ProbeURLResponse)(nil),              // 34: waypoint.node.ProbeURLResponse
+	(*JobOutputRequest)(nil),              // 35: waypoint.node.JobOutputRequest
+	(*JobOutputResponse)(nil),             // 36: waypoint.node.JobOutputResponse
+	nil,                                   // 37: waypoint.node.Vitals.CertificatesEntry
+	(*commandpb.Command)(nil),             // 38: waypoint.command.Command
+	(*commandpb.Result)(nil),              // 39: waypoint.command.Result
+	(*clusterpb.UserStream)(nil),          // 40: waypoint.cluster.UserStream
+	(*timestamppb.Timestamp)(nil),         // 41: google.protobuf.Timestamp
+	(*clusterpb.CommandLine)(nil),         // 42: waypoint.cluster.CommandLine
+	(*clusterpb.ArchiveStatus)(nil),       // 43: waypoint.cluster.ArchiveStatus
+	(*clusterpb.NodeAuthority)(nil),       // 44: waypoint.cluster.NodeAuthority
+	(*clusterpb.LogStatus)(nil),           // 45: waypoint.cluster.LogStatus
+	(*runnerpb.Disk)(nil),                 // 46: waypoint.runner.Disk
+	(*runnerpb.Disks)(nil),                // 47: waypoint.runner.Disks
+	(*apppb.Ref)(nil),                     // 48: waypoint.app.Ref
+	(*deploymentpb.Fence)(nil),            // 49: waypoint.deployment.Fence
+	(*logspb.Batch)(nil),                  // 50: waypoint.logs.Batch
+	(*logspb.Volume)(nil),                 // 51: waypoint.logs.Volume
+	(*clusterpb.AcceptClockRequest)(nil),  // 52: waypoint.cluster.AcceptClockRequest
+	(*execpb.Input)(nil),                  // 53: waypoint.exec.Input
+	(*clusterpb.AcceptClockResponse)(nil), // 54: waypoint.cluster.AcceptClockResponse
+	(*execpb.Output)(nil),                 // 55: waypoint.exec.Output
 }
 var file_api_nodepb_node_proto_depIdxs = []int32{
-	36, // 0: waypoint.node.ApplyRequest.commands:type_name -> waypoint.command.Command
-	37, // 1: waypoint.node.ApplyResponse.results:type_name -> waypoint.command.Result
+	38, // 0: waypoint.node.ApplyRequest.commands:type_name -> waypoint.command.Command
+	39, // 1: waypoint.node.ApplyResponse.results:type_name -> waypoint.command.Result
 	12, // 2: waypoint.node.RootKeysResponse.nodes:type_name -> waypoint.node.NodeKeys
 	14, // 3: waypoint.node.StatusRequest.use:type_name -> waypoint.node.UseRequest
-	38, // 4: waypoint.node.StatusResponse.streams:type_name -> waypoint.cluster.UserStream
-	39, // 5: waypoint.node.StatusResponse.callers_since:type_name -> google.protobuf.Timestamp
-	40, // 6: waypoint.node.StatusResponse.callers:type_name -> waypoint.cluster.CommandLine
-	41, // 7: waypoint.node.StatusResponse.archives:type_name -> waypoint.cluster.ArchiveStatus
-	42, // 8: waypoint.node.StatusResponse.authority:type_name -> waypoint.cluster.NodeAuthority
-	43, // 9: waypoint.node.StatusResponse.logs:type_name -> waypoint.cluster.LogStatus
+	40, // 4: waypoint.node.StatusResponse.streams:type_name -> waypoint.cluster.UserStream
+	41, // 5: waypoint.node.StatusResponse.callers_since:type_name -> google.protobuf.Timestamp
+	42, // 6: waypoint.node.StatusResponse.callers:type_name -> waypoint.cluster.CommandLine
+	43, // 7: waypoint.node.StatusResponse.archives:type_name -> waypoint.cluster.ArchiveStatus
+	44, // 8: waypoint.node.StatusResponse.authority:type_name -> waypoint.cluster.NodeAuthority
+	45, // 9: waypoint.node.StatusResponse.logs:type_name -> waypoint.cluster.LogStatus
 	16, // 10: waypoint.node.StatusResponse.vitals:type_name -> waypoint.node.Vitals
-	44, // 11: waypoint.node.Vitals.disks:type_name -> waypoint.runner.Disk
-	45, // 12: waypoint.node.Vitals.runners:type_name -> waypoint.runner.Disks
-	35, // 13: waypoint.node.Vitals.certificates:type_name -> waypoint.node.Vitals.CertificatesEntry
-	39, // 14: waypoint.node.Validity.not_before:type_name -> google.protobuf.Timestamp
-	39, // 15: waypoint.node.Validity.not_after:type_name -> google.protobuf.Timestamp
-	19, // 16: waypoint.node.RenewLeasesRequest.renewals:type_name -> waypoint.node.Renewal
-	46, // 17: waypoint.node.Renewal.fence:type_name -> waypoint.deployment.Fence
-	47, // 18: waypoint.node.LogsResponse.batch:type_name -> waypoint.logs.Batch
-	48, // 19: waypoint.node.CountLinesResponse.deployments:type_name -> waypoint.logs.Volume
-	46, // 20: waypoint.node.JobOutputRequest.fence:type_name -> waypoint.deployment.Fence
-	17, // 21: waypoint.node.Vitals.CertificatesEntry.value:type_name -> waypoint.node.Validity
-	0,  // 22: waypoint.node.NodeService.Apply:input_type -> waypoint.node.ApplyRequest
-	2,  // 23: waypoint.node.NodeService.ReadIndex:input_type -> waypoint.node.ReadIndexRequest
-	4,  // 24: waypoint.node.NodeService.Confirm:input_type -> waypoint.node.ConfirmRequest
-	6,  // 25: waypoint.node.NodeService.RemoveNode:input_type -> waypoint.node.RemoveNodeRequest
-	8,  // 26: waypoint.node.NodeService.TransferLeader:input_type -> waypoint.node.TransferLeaderRequest
-	49, // 27: waypoint.node.NodeService.AcceptClock:input_type -> waypoint.cluster.AcceptClockRequest
-	10, // 28: waypoint.node.NodeService.RootKeys:input_type -> waypoint.node.RootKeysRequest
-	13, // 29: waypoint.node.NodeService.Status:input_type -> waypoint.node.StatusRequest
-	18, // 30: waypoint.node.NodeService.RenewLeases:input_type -> waypoint.node.RenewLeasesRequest
-	21, // 31: waypoint.node.NodeService.RenewLock:input_type -> waypoint.node.RenewLockRequest
-	23, // 32: waypoint.node.NodeService.Logs:input_type -> waypoint.node.LogsRequest
-	25, // 33: waypoint.node.NodeService.CountLines:input_type -> waypoint.node.CountLinesRequest
-	50, // 34: waypoint.node.NodeService.Exec:input_type -> waypoint.exec.Input
-	27, // 35: waypoint.node.NodeService.Connect:input_type -> waypoint.node.ConnectRequest
-	29, // 36: waypoint.node.NodeService.Drain:input_type -> waypoint.node.DrainRequest
-	31, // 37: waypoint.node.NodeService.ProbeURL:input_type -> waypoint.node.ProbeURLRequest
-	33, // 38: waypoint.node.NodeService.JobOutput:input_type -> waypoint.node.JobOutputRequest
-	1,  // 39: waypoint.node.NodeService.Apply:output_type -> waypoint.node.ApplyResponse
-	3,  // 40: waypoint.node.NodeService.ReadIndex:output_type -> waypoint.node.ReadIndexResponse
-	5,  // 41: waypoint.node.NodeService.Confirm:output_type -> waypoint.node.ConfirmResponse
-	7,  // 42: waypoint.node.NodeService.RemoveNode:output_type -> waypoint.node.RemoveNodeResponse
-	9,  // 43: waypoint.node.NodeService.TransferLeader:output_type -> waypoint.node.TransferLeaderResponse
-	51, // 44: waypoint.node.NodeService.AcceptClock:output_type -> waypoint.cluster.AcceptClockResponse
-	11, // 45: waypoint.node.NodeService.RootKeys:output_type -> waypoint.node.RootKeysResponse
-	15, // 46: waypoint.node.NodeService.Status:output_type -> waypoint.node.StatusResponse
-	20, // 47: waypoint.node.NodeService.RenewLeases:output_type -> waypoint.node.RenewLeasesResponse
-	22, // 48: waypoint.node.NodeService.RenewLock:output_type -> waypoint.node.RenewLockResponse
-	24, // 49: waypoint.node.NodeService.Logs:output_type -> waypoint.node.LogsResponse
-	26, // 50: waypoint.node.NodeService.CountLines:output_type -> waypoint.node.CountLinesResponse
-	52, // 51: waypoint.node.NodeService.Exec:output_type -> waypoint.exec.Output
-	28, // 52: waypoint.node.NodeService.Connect:output_type -> waypoint.node.ConnectResponse
-	30, // 53: waypoint.node.NodeService.Drain:output_type -> waypoint.node.DrainResponse
-	32, // 54: waypoint.node.NodeService.ProbeURL:output_type -> waypoint.node.ProbeURLResponse
-	34, // 55: waypoint.node.NodeService.JobOutput:output_type -> waypoint.node.JobOutputResponse
-	39, // [39:56] is the sub-list for method output_type
-	22, // [22:39] is the sub-list for method input_type
-	22, // [22:22] is the sub-list for extension type_name
-	22, // [22:22] is the sub-list for extension extendee
-	0,  // [0:22] is the sub-list for field type_name
+	46, // 11: waypoint.node.Vitals.disks:type_name -> waypoint.runner.Disk
+	47, // 12: waypoint.node.Vitals.runners:type_name -> waypoint.runner.Disks
+	37, // 13: waypoint.node.Vitals.certificates:type_name -> waypoint.node.Vitals.CertificatesEntry
+	17, // 14: waypoint.node.Vitals.sites:type_name -> waypoint.node.SiteRequests
+	48, // 15: waypoint.node.SiteRequests.app:type_name -> waypoint.app.Ref
+	18, // 16: waypoint.node.SiteRequests.steps:type_name -> waypoint.node.Outcomes
+	41, // 17: waypoint.node.Validity.not_before:type_name -> google.protobuf.Timestamp
+	41, // 18: waypoint.node.Validity.not_after:type_name -> google.protobuf.Timestamp
+	21, // 19: waypoint.node.RenewLeasesRequest.renewals:type_name -> waypoint.node.Renewal
+	49, // 20: waypoint.node.Renewal.fence:type_name -> waypoint.deployment.Fence
+	50, // 21: waypoint.node.LogsResponse.batch:type_name -> waypoint.logs.Batch
+	51, // 22: waypoint.node.CountLinesResponse.deployments:type_name -> waypoint.logs.Volume
+	49, // 23: waypoint.node.JobOutputRequest.fence:type_name -> waypoint.deployment.Fence
+	19, // 24: waypoint.node.Vitals.CertificatesEntry.value:type_name -> waypoint.node.Validity
+	0,  // 25: waypoint.node.NodeService.Apply:input_type -> waypoint.node.ApplyRequest
+	2,  // 26: waypoint.node.NodeService.ReadIndex:input_type -> waypoint.node.ReadIndexRequest
+	4,  // 27: waypoint.node.NodeService.Confirm:input_type -> waypoint.node.ConfirmRequest
+	6,  // 28: waypoint.node.NodeService.RemoveNode:input_type -> waypoint.node.RemoveNodeRequest
+	8,  // 29: waypoint.node.NodeService.TransferLeader:input_type -> waypoint.node.TransferLeaderRequest
+	52, // 30: waypoint.node.NodeService.AcceptClock:input_type -> waypoint.cluster.AcceptClockRequest
+	10, // 31: waypoint.node.NodeService.RootKeys:input_type -> waypoint.node.RootKeysRequest
+	13, // 32: waypoint.node.NodeService.Status:input_type -> waypoint.node.StatusRequest
+	20, // 33: waypoint.node.NodeService.RenewLeases:input_type -> waypoint.node.RenewLeasesRequest
+	23, // 34: waypoint.node.NodeService.RenewLock:input_type -> waypoint.node.RenewLockRequest
+	25, // 35: waypoint.node.NodeService.Logs:input_type -> waypoint.node.LogsRequest
+	27, // 36: waypoint.node.NodeService.CountLines:input_type -> waypoint.node.CountLinesRequest
+	53, // 37: waypoint.node.NodeService.Exec:input_type -> waypoint.exec.Input
+	29, // 38: waypoint.node.NodeService.Connect:input_type -> waypoint.node.ConnectRequest
+	31, // 39: waypoint.node.NodeService.Drain:input_type -> waypoint.node.DrainRequest
+	33, // 40: waypoint.node.NodeService.ProbeURL:input_type -> waypoint.node.ProbeURLRequest
+	35, // 41: waypoint.node.NodeService.JobOutput:input_type -> waypoint.node.JobOutputRequest
+	1,  // 42: waypoint.node.NodeService.Apply:output_type -> waypoint.node.ApplyResponse
+	3,  // 43: waypoint.node.NodeService.ReadIndex:output_type -> waypoint.node.ReadIndexResponse
+	5,  // 44: waypoint.node.NodeService.Confirm:output_type -> waypoint.node.ConfirmResponse
+	7,  // 45: waypoint.node.NodeService.RemoveNode:output_type -> waypoint.node.RemoveNodeResponse
+	9,  // 46: waypoint.node.NodeService.TransferLeader:output_type -> waypoint.node.TransferLeaderResponse
+	54, // 47: waypoint.node.NodeService.AcceptClock:output_type -> waypoint.cluster.AcceptClockResponse
+	11, // 48: waypoint.node.NodeService.RootKeys:output_type -> waypoint.node.RootKeysResponse
+	15, // 49: waypoint.node.NodeService.Status:output_type -> waypoint.node.StatusResponse
+	22, // 50: waypoint.node.NodeService.RenewLeases:output_type -> waypoint.node.RenewLeasesResponse
+	24, // 51: waypoint.node.NodeService.RenewLock:output_type -> waypoint.node.RenewLockResponse
+	26, // 52: waypoint.node.NodeService.Logs:output_type -> waypoint.node.LogsResponse
+	28, // 53: waypoint.node.NodeService.CountLines:output_type -> waypoint.node.CountLinesResponse
+	55, // 54: waypoint.node.NodeService.Exec:output_type -> waypoint.exec.Output
+	30, // 55: waypoint.node.NodeService.Connect:output_type -> waypoint.node.ConnectResponse
+	32, // 56: waypoint.node.NodeService.Drain:output_type -> waypoint.node.DrainResponse
+	34, // 57: waypoint.node.NodeService.ProbeURL:output_type -> waypoint.node.ProbeURLResponse
+	36, // 58: waypoint.node.NodeService.JobOutput:output_type -> waypoint.node.JobOutputResponse
+	42, // [42:59] is the sub-list for method output_type
+	25, // [25:42] is the sub-list for method input_type
+	25, // [25:25] is the sub-list for extension type_name
+	25, // [25:25] is the sub-list for extension extendee
+	0,  // [0:25] is the sub-list for field type_name
 }
 
 func init() { file_api_nodepb_node_proto_init() }
@@ -2365,7 +2511,7 @@ func file_api_nodepb_node_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_nodepb_node_proto_rawDesc), len(file_api_nodepb_node_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   36,
+			NumMessages:   38,
 			NumExtensions: 0,
 			NumServices:   1,
 		},
