@@ -5154,6 +5154,7 @@ type MachineCheck struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Safe          bool                   `protobuf:"varint,1,opt,name=safe,proto3" json:"safe,omitempty"`
 	Summary       string                 `protobuf:"bytes,2,opt,name=summary,proto3" json:"summary,omitempty"`
+	Survives      bool                   `protobuf:"varint,3,opt,name=survives,proto3" json:"survives,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5200,6 +5201,13 @@ func (x *MachineCheck) GetSummary() string {
 		return x.Summary
 	}
 	return ""
+}
+
+func (x *MachineCheck) GetSurvives() bool {
+	if x != nil {
+		return x.Survives
+	}
+	return false
 }
 
 // WatchRequest selects apps. Empty fields match all.
@@ -5968,10 +5976,11 @@ const file_api_deploymentpb_deployment_proto_rawDesc = "" +
 	"\x03app\x18\x02 \x01(\v2\x11.waypoint.app.RefR\x03app\x12\x12\n" +
 	"\x04text\x18\x03 \x01(\tR\x04text\x12\x12\n" +
 	"\x04down\x18\x04 \x01(\bR\x04down\x12\x1a\n" +
-	"\bwarnings\x18\x05 \x03(\tR\bwarnings\"<\n" +
+	"\bwarnings\x18\x05 \x03(\tR\bwarnings\"X\n" +
 	"\fMachineCheck\x12\x12\n" +
 	"\x04safe\x18\x01 \x01(\bR\x04safe\x12\x18\n" +
-	"\asummary\x18\x02 \x01(\tR\asummary\"X\n" +
+	"\asummary\x18\x02 \x01(\tR\asummary\x12\x1a\n" +
+	"\bsurvives\x18\x03 \x01(\bR\bsurvives\"X\n" +
 	"\fWatchRequest\x12#\n" +
 	"\x03app\x18\x01 \x01(\v2\x11.waypoint.app.RefR\x03app\x12#\n" +
 	"\rdeployment_id\x18\x02 \x01(\tR\fdeploymentId\"Y\n" +

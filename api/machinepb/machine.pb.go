@@ -244,7 +244,7 @@ type Finding_Effect int32
 const (
 	Finding_EFFECT_UNSPECIFIED Finding_Effect = 0
 	Finding_EFFECT_NOTE        Finding_Effect = 1 // The cluster carries on, but the user should know.
-	Finding_EFFECT_STOPS       Finding_Effect = 2 // Something is down until the machine is back.
+	Finding_EFFECT_STOPS       Finding_Effect = 2 // Something is down until the machine is back, or for pause_seconds.
 	Finding_EFFECT_LOSES       Finding_Effect = 3 // Data is lost if the machine never comes back.
 )
 
@@ -1149,7 +1149,11 @@ type Finding struct {
 	Text   string     `protobuf:"bytes,4,opt,name=text,proto3" json:"text,omitempty"`
 	Remedy string     `protobuf:"bytes,5,opt,name=remedy,proto3" json:"remedy,omitempty"`
 	// blocks_drain is true if even a drain cannot keep this from interrupting something.
-	BlocksDrain   bool `protobuf:"varint,6,opt,name=blocks_drain,json=blocksDrain,proto3" json:"blocks_drain,omitempty"`
+	BlocksDrain bool `protobuf:"varint,6,opt,name=blocks_drain,json=blocksDrain,proto3" json:"blocks_drain,omitempty"`
+	// pause_seconds is set if the thing comes back by itself, and says after roughly how long. Such a finding needs no
+	// attention, whatever its effect: that is EFFECT_STOPS for a restart, and EFFECT_NOTE for a takeover or a failover.
+	// Servers of release 0.3 do not set it.
+	PauseSeconds  uint32 `protobuf:"varint,7,opt,name=pause_seconds,json=pauseSeconds,proto3" json:"pause_seconds,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1224,6 +1228,13 @@ func (x *Finding) GetBlocksDrain() bool {
 		return x.BlocksDrain
 	}
 	return false
+}
+
+func (x *Finding) GetPauseSeconds() uint32 {
+	if x != nil {
+		return x.PauseSeconds
+	}
+	return 0
 }
 
 // Check says what stops, and what is lost, if one machine goes off now.
@@ -1941,7 +1952,10 @@ type CheckResponse struct {
 	// safe is true if any one machine can go off without anything stopping or being lost.
 	Safe bool `protobuf:"varint,3,opt,name=safe,proto3" json:"safe,omitempty"`
 	// summary is the result in one line.
-	Summary       string `protobuf:"bytes,4,opt,name=summary,proto3" json:"summary,omitempty"`
+	Summary string `protobuf:"bytes,4,opt,name=summary,proto3" json:"summary,omitempty"`
+	// survives is true if any one machine can go off with nothing worse than pauses. Unlike safe, it allows apps to
+	// restart elsewhere. Servers of release 0.3 do not set it.
+	Survives      bool `protobuf:"varint,5,opt,name=survives,proto3" json:"survives,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2002,6 +2016,13 @@ func (x *CheckResponse) GetSummary() string {
 		return x.Summary
 	}
 	return ""
+}
+
+func (x *CheckResponse) GetSurvives() bool {
+	if x != nil {
+		return x.Survives
+	}
+	return false
 }
 
 type DrainRequest struct {
@@ -2646,14 +2667,15 @@ const file_api_machinepb_machine_proto_rawDesc = "" +
 	"\x13OUTCOME_UNSPECIFIED\x10\x00\x12\x15\n" +
 	"\x11OUTCOME_CONTINUES\x10\x01\x12\x11\n" +
 	"\rOUTCOME_MOVES\x10\x02\x12\x11\n" +
-	"\rOUTCOME_STOPS\x10\x03\"\xa2\x02\n" +
+	"\rOUTCOME_STOPS\x10\x03\"\xc7\x02\n" +
 	"\aFinding\x128\n" +
 	"\x06effect\x18\x01 \x01(\x0e2 .waypoint.machine.Finding.EffectR\x06effect\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\tR\x04kind\x12#\n" +
 	"\x03app\x18\x03 \x01(\v2\x11.waypoint.app.RefR\x03app\x12\x12\n" +
 	"\x04text\x18\x04 \x01(\tR\x04text\x12\x16\n" +
 	"\x06remedy\x18\x05 \x01(\tR\x06remedy\x12!\n" +
-	"\fblocks_drain\x18\x06 \x01(\bR\vblocksDrain\"U\n" +
+	"\fblocks_drain\x18\x06 \x01(\bR\vblocksDrain\x12#\n" +
+	"\rpause_seconds\x18\a \x01(\rR\fpauseSeconds\"U\n" +
 	"\x06Effect\x12\x16\n" +
 	"\x12EFFECT_UNSPECIFIED\x10\x00\x12\x0f\n" +
 	"\vEFFECT_NOTE\x10\x01\x12\x10\n" +
@@ -2702,12 +2724,13 @@ const file_api_machinepb_machine_proto_rawDesc = "" +
 	"\bsettings\x18\x02 \x01(\v2\x1a.waypoint.machine.SettingsR\bsettings\x125\n" +
 	"\x05check\x18\x03 \x01(\v2\x1f.waypoint.machine.CheckResponseR\x05check\x122\n" +
 	"\x06causes\x18\x04 \x03(\v2\x1a.waypoint.deployment.CauseR\x06causes\"\x0e\n" +
-	"\fCheckRequest\"\xa9\x01\n" +
+	"\fCheckRequest\"\xc5\x01\n" +
 	"\rCheckResponse\x123\n" +
 	"\bmachines\x18\x01 \x03(\v2\x17.waypoint.machine.CheckR\bmachines\x125\n" +
 	"\bfindings\x18\x02 \x03(\v2\x19.waypoint.machine.FindingR\bfindings\x12\x12\n" +
 	"\x04safe\x18\x03 \x01(\bR\x04safe\x12\x18\n" +
-	"\asummary\x18\x04 \x01(\tR\asummary\"p\n" +
+	"\asummary\x18\x04 \x01(\tR\asummary\x12\x1a\n" +
+	"\bsurvives\x18\x05 \x01(\bR\bsurvives\"p\n" +
 	"\fDrainRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x126\n" +
 	"\x06reason\x18\x02 \x01(\x0e2\x1e.waypoint.machine.Drain.ReasonR\x06reason\x12\x14\n" +
