@@ -93,3 +93,12 @@ func Each[T any](items []T, fn func(T) error) error {
 	calls.Wait()
 	return errors.Join(failures...)
 }
+
+// MachineName returns the name of the engine's machine, "" if the engine does not answer.
+func (e *Engine) MachineName(ctx context.Context) string {
+	settings, err := e.Settings(ctx)
+	if err != nil {
+		return ""
+	}
+	return settings.Name
+}

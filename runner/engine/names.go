@@ -3,6 +3,7 @@ package engine
 import (
 	"crypto/sha256"
 	"encoding/hex"
+	"slices"
 	"strings"
 
 	"github.com/moby/moby/client"
@@ -39,6 +40,22 @@ const (
 // WorkspaceLabels returns the labels of what the apps of a project share in a workspace, such as their network.
 func WorkspaceLabels(app plugin.App) map[string]string {
 	return map[string]string{LabelProject: app.Project, LabelWorkspace: app.Workspace}
+}
+
+// AppLabels returns the labels of everything that belongs to an app in a workspace.
+func AppLabels(app plugin.App) map[string]string {
+	return map[string]string{LabelProject: app.Project, LabelApp: app.Name, LabelWorkspace: app.Workspace}
+}
+
+// FirstCommon returns the first item that two lists in the form of LabelExclusive have in common, or "".
+func FirstCommon(a, b string) string {
+	other := strings.Split(b, ",")
+	for item := range strings.SplitSeq(a, ",") {
+		if item != "" && slices.Contains(other, item) {
+			return item
+		}
+	}
+	return ""
 }
 
 // WithLabels returns the filter for objects that have all of these labels.

@@ -232,14 +232,15 @@ func manyMethods() map[string]string {
 		"runner/projectfile/compose.service": "one for each group of a service's attributes, and its translator's",
 		"runner/projectfile/eval.Evaluator":  "most implement one function of expressions, and share its budget",
 
-		"fsm/state/handover.World":     "each decision about a volume reads the same world; few of the methods are exported",
-		"runner/plugin/docker.locator": "where a deployment can run follows from its volumes, copies and placement, each in its file",
-		"runner.appPipeline":           "most of them it embeds from its job, which all stages share",
-		"runner.backupStage":           "most of them it embeds from its job, which all stages share",
-		"runner.buildStage":            "most of them it embeds from its job, which all stages share",
-		"runner.deployment":            "most of them it embeds from its job, which all stages share",
-		"runner.releaseStage":          "most of them it embeds from its job, which all stages share",
-		"runner.taskOutput":            "most of them it embeds from its job, which all stages share",
+		"runner/plugin/docker/storage.locator": "where a deployment can run follows from its volumes, copies and placement, each in its file",
+
+		"fsm/state/handover.World": "each decision about a volume reads the same world; few of the methods are exported",
+		"runner.appPipeline":       "most of them it embeds from its job, which all stages share",
+		"runner.backupStage":       "most of them it embeds from its job, which all stages share",
+		"runner.buildStage":        "most of them it embeds from its job, which all stages share",
+		"runner.deployment":        "most of them it embeds from its job, which all stages share",
+		"runner.releaseStage":      "most of them it embeds from its job, which all stages share",
+		"runner.taskOutput":        "most of them it embeds from its job, which all stages share",
 	}
 }
 

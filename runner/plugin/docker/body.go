@@ -2,18 +2,16 @@ package docker
 
 import (
 	"cmp"
-	"path/filepath"
 	"slices"
 	"strconv"
-	"strings"
 
 	"github.com/moby/moby/api/types/container"
-	"github.com/moby/moby/api/types/mount"
 
 	"waypoint/errs"
 	"waypoint/internal/placement"
 	"waypoint/runner/engine"
 	"waypoint/runner/plugin"
+	"waypoint/runner/plugin/docker/storage"
 )
 
 // Body is the body of use "docker" in a deploy block. Expressions in the block can use `artifact.image`,
@@ -82,16 +80,11 @@ type Body struct {
 
 // findings is what the platform has found out about the data of a deployment. Its fields are not in the project file.
 type findings struct {
-	node       string   // the ID of the swarm's node on which the instances must run; empty if any node will do
-	shares     []byte   // the value of labelShares
-	otherNames []string // the names under which other versions of the app write to the same files
+	plan    storage.Plan
+	sharing storage.Sharing
 
 	overlay      bool   // the project's networks are those of a swarm
 	networkOwner string // as in deploymentData
-
-	copies map[string]copiesSource // as in deploymentData
-	shared []string                // as in deploymentData
-	baked  []string                // the entries of Body.Binds whose files are added to the image
 }
 
 // maxReplicas limits the damage of a typo.
@@ -153,94 +146,18 @@ func (b *Body) check(app plugin.App) error {
 	if err := plugin.CheckVariables(`use "docker": static_environment`, b.StaticEnvironment); err != nil {
 		return err
 	}
-	if _, err := b.mounts(app); err != nil {
+	if _, err := b.spec().Mounts(app); err != nil {
 		return err
 	}
 	_, err := engine.ParseResources(b.Resources)
 	return err
 }
 
-// applyPlan applies what Plan has found out about the volumes. Afterward, Volumes has the engine's names.
+// applyPlan applies what Plan has found out.
 func (b *Body) applyPlan(data *deploymentData) {
-	b.node = data.Node
+	b.plan = data.Plan
 	b.overlay = data.Swarm != "" || data.Overlay
 	b.networkOwner = data.NetworkOwner
-	b.copies = data.Copies
-	b.shared = data.Shared
-	b.Volumes = slices.Concat(b.Volumes, data.ImageVolumes)
-	for i, text := range b.Volumes {
-		name, target, _ := strings.Cut(text, ":")
-		if source := data.Volumes[name]; source != "" {
-			b.Volumes[i] = source + ":" + target
-		}
-	}
-	b.replaceBinds(data.Binds)
-}
-
-// mounts returns the volumes and the bind mounts. Relative paths are in the app's directory.
-func (b *Body) mounts(app plugin.App) ([]mount.Mount, error) {
-	var all []mount.Mount
-	for i, text := range slices.Concat(b.Volumes, b.ExternalVolumes) {
-		m, err := parseMount("volumes", text)
-		if err != nil {
-			return nil, err
-		}
-		if strings.Contains(m.Source, "/") {
-			return nil, errs.New(errs.Invalid,
-				`use "docker": volumes: %q names a path, not a volume: move it to binds`, text)
-		}
-		m.Type = mount.TypeVolume
-		belongsToProject := i < len(b.Volumes)
-		if belongsToProject {
-			// Another machine of the swarm gives the volume these labels if it creates the volume.
-			m.VolumeOptions = &mount.VolumeOptions{Labels: engine.VolumeLabels(app)}
-		}
-		if source, hasCopies := b.copies[m.Source]; hasCopies && belongsToProject {
-			m = engine.WithCopies(m, source.ID, source.Dir)
-		}
-		all = append(all, m)
-	}
-	for _, text := range b.Binds {
-		m, err := parseMount("binds", text)
-		if err != nil {
-			return nil, err
-		}
-		if !filepath.IsAbs(m.Source) {
-			if app.Temporary && !app.KeepsDirectories {
-				return nil, errTemporaryBind(text)
-			}
-			m.Source = filepath.Join(app.Dir, m.Source)
-		}
-		m.Type = mount.TypeBind
-		if b.tuning().CreateBinds {
-			m.BindOptions = &mount.BindOptions{CreateMountpoint: true}
-		}
-		all = append(all, m)
-	}
-	for _, path := range b.ScratchPath {
-		if !strings.HasPrefix(path, "/") {
-			return nil, errs.New(errs.Invalid, `use "docker": scratch_path: %q is not an absolute path`, path)
-		}
-		all = append(all, mount.Mount{Type: mount.TypeTmpfs, Target: path})
-	}
-	return all, nil
-}
-
-func errTemporaryBind(text string) error {
-	return errs.New(errs.Invalid, `use "docker": binds: %q is in the project's directory, which `+
-		`this machine has only during the job: use an absolute path, or copy it into the image`, text)
-}
-
-// parseMount parses "source:/target" with an optional ":ro" or ":rw". The attribute is named in the error.
-func parseMount(attribute, text string) (mount.Mount, error) {
-	source, rest, _ := strings.Cut(text, ":")
-	target, mode, hasMode := strings.Cut(rest, ":")
-	validMode := !hasMode || mode == "ro" || mode == "rw"
-	if source == "" || !strings.HasPrefix(target, "/") || !validMode {
-		return mount.Mount{}, errs.New(errs.Invalid,
-			`use "docker": %s: %q is not of the form "source:/path" or "source:/path:ro"`, attribute, text)
-	}
-	return mount.Mount{Source: source, Target: target, ReadOnly: mode == "ro"}, nil
 }
 
 // restartPolicy returns what the engine does when an instance has ended. Even with "always", the engine must not

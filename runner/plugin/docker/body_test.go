@@ -37,7 +37,7 @@ func TestInvalidBodies(t *testing.T) {
 }
 
 func TestScratchPathIsInMemory(t *testing.T) {
-	mounts, err := (&Body{ScratchPath: []string{"/tmp"}}).mounts(plugin.App{})
+	mounts, err := (&Body{ScratchPath: []string{"/tmp"}}).spec().Mounts(plugin.App{})
 	if err != nil || len(mounts) != 1 || mounts[0].Type != mount.TypeTmpfs || mounts[0].Target != "/tmp" {
 		t.Errorf("mounts are %+v, %v", mounts, err)
 	}

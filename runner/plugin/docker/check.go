@@ -1,7 +1,6 @@
 package docker
 
 import (
-	"path"
 	"slices"
 	"strings"
 
@@ -36,16 +35,5 @@ func (b *Body) MayMount(req *plugin.CheckRequest, projectDir, volume string) boo
 	if !req.Knows("volumes", "binds", "keep_image_volumes") {
 		return true
 	}
-	// Which volumes an image has is not known before it is built, but their names begin with that of the app.
-	if b.KeepImageVolumes && strings.HasPrefix(volume, notInName.ReplaceAllString(req.App.Name+"/", "-")) {
-		return true
-	}
-	for _, bind := range projectBinds(req.App, projectDir, b.Binds) {
-		for dir := bind.path; bind.canBeVolume() && dir != "."; dir = path.Dir(dir) {
-			if directoryVolume(dir) == volume {
-				return true
-			}
-		}
-	}
-	return slices.ContainsFunc(b.Volumes, func(text string) bool { return strings.HasPrefix(text, volume+":") })
+	return b.spec().MayMount(req.App, projectDir, volume)
 }

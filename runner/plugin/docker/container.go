@@ -32,7 +32,7 @@ type template struct {
 // newTemplate returns the template for a new deployment. It names the image instead of giving its ID, so that
 // "docker ps" shows the name.
 func newTemplate(req *plugin.DeployRequest, body *Body, l *launch, image string) (*template, error) {
-	mounts, err := body.mounts(req.App)
+	mounts, err := body.spec().Mounts(req.App)
 	if err != nil {
 		return nil, err
 	}
@@ -119,7 +119,7 @@ func (t *template) create(ctx context.Context, e *engine.Engine, number int) (st
 	}
 	created, err := e.CreateContainer(ctx, options)
 	if err != nil {
-		reason := onMachine(err.Error(), machineName(ctx, e))
+		reason := onMachine(err.Error(), e.MachineName(ctx))
 		return "", errs.New(errs.Invalid, "create container %s: %s", options.Name, reason)
 	}
 	for _, name := range otherNetworks {

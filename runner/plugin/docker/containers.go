@@ -17,6 +17,7 @@ import (
 	"waypoint/internal/amount"
 	"waypoint/runner/engine"
 	"waypoint/runner/plugin"
+	"waypoint/runner/plugin/docker/storage"
 )
 
 // containerSet has the containers of a deployment, at least one, sorted by their instance numbers.
@@ -58,7 +59,7 @@ func deployContainers(
 		return nil, err
 	}
 	config := image.Config
-	if err := checkImageVolumes(req.App, body, config.Volumes, req.Output); err != nil {
+	if err := storage.CheckImageVolumes(storageRequest(req, body), config.Volumes); err != nil {
 		return nil, err
 	}
 	portTaken, err := makeRoom(ctx, e, req, body)
@@ -156,8 +157,8 @@ func makeRoom(
 	if plugin.CheckPort(port) == nil {
 		return false, nil
 	}
-	versions, err := findRivals(ctx, e, appLabels(req.App))
-	mayHavePort := func(r rival) bool { return firstCommon(possibleClaims(r.labels), "port "+port) != "" }
+	versions, err := findRivals(ctx, e, engine.AppLabels(req.App))
+	mayHavePort := func(r rival) bool { return engine.FirstCommon(possibleClaims(r.labels), "port "+port) != "" }
 	return !slices.ContainsFunc(versions, mayHavePort), err
 }
 
@@ -255,7 +256,7 @@ func (s containerSet) Remove(ctx context.Context) error {
 func (s containerSet) scale(ctx context.Context, replicas int, output io.Writer) error {
 	first := s.list[0]
 	exclusive := first.Labels[labelExclusive]
-	if replicas > 1 && firstCommon(exclusive, claimHostNetwork) != "" {
+	if replicas > 1 && engine.FirstCommon(exclusive, claimHostNetwork) != "" {
 		return errs.New(errs.Invalid, "v%s can have only one instance, because it has host_network",
 			first.Labels[engine.LabelVersion])
 	}

@@ -38,7 +38,7 @@ func newStore(b *fixture) *store {
 	return &store{
 		t:       b.T,
 		dir:     b.TempDir(),
-		host:    machineName(b.Context(), b.engine()),
+		host:    b.engine().MachineName(b.Context()),
 		wishes:  map[string]plugin.VolumeWish{},
 		volumes: map[string]plugin.Volume{},
 		filling: map[string]plugin.Volume{},
@@ -204,7 +204,7 @@ func testCopiesConvert(b *fixture, image *plugin.Artifact) {
 	first := s.deploy(b, image, "echo plain >/data/old; rm -f /data/new", withData)
 	wantOutput(b, "volume data gets no copies, and is lost with its machine: no btrfs")
 	wait.For(b.T, timeout, "the first version's file", func() bool {
-		listing := dockerd.Docker(b, "run", "--rm", "-v", ownName(b.app, "data")+":/data", "busybox", "ls", "/data")
+		listing := dockerd.Docker(b, "run", "--rm", "-v", b.app.Project+"_data:/data", "busybox", "ls", "/data")
 		return strings.Contains(listing, "old")
 	})
 
@@ -217,7 +217,7 @@ func testCopiesConvert(b *fixture, image *plugin.Artifact) {
 	s.deploy(b, image, "echo copies >/data/new", withData)
 	s.awaitFile("data", "old", "plain\n")
 	s.awaitFile("data", "new", "copies\n")
-	wantOutput(b, "docker volume rm "+ownName(b.app, "data"))
+	wantOutput(b, "docker volume rm "+b.app.Project+"_data")
 
 	// The version from before the conversion deletes that file, which shows that it has the new volume.
 	must.NoError(b, Platform{}.Restore(b.Context(), &plugin.RestoreRequest{Deployment: first, Output: &b.output}))

@@ -1,15 +1,12 @@
 package docker
 
 import (
-	"path"
-	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 
 	"waypoint/internal/allowance"
-	"waypoint/runner/engine"
 	"waypoint/runner/plugin"
+	"waypoint/runner/plugin/docker/storage"
 )
 
 // containedCapabilities lists the capabilities that Docker gives anyway, and those whose effect ends at a container's
@@ -17,9 +14,6 @@ import (
 const containedCapabilities = "AUDIT_WRITE CHOWN DAC_OVERRIDE FOWNER FSETID KILL MKNOD NET_BIND_SERVICE NET_RAW " +
 	"SETFCAP SETGID SETPCAP SETUID SYS_CHROOT " +
 	"IPC_LOCK IPC_OWNER LEASE NET_ADMIN NET_BROADCAST SYS_NICE SYS_PTRACE SYS_RESOURCE"
-
-// rootlessDirectory matches the directories that contain the socket of a user's own engine.
-var rootlessDirectory = regexp.MustCompile(`^(/var)?/run/user(/[^/]+(/podman)?)?$`)
 
 // Demands implements plugin.Demander.
 func (b *Body) Demands(app plugin.App) plugin.Demands {
@@ -32,7 +26,8 @@ func (b *Body) Demands(app plugin.App) plugin.Demands {
 	}
 	for _, text := range b.Binds {
 		source, _, _ := strings.Cut(text, ":")
-		need(exposesEngine(app, source), allowance.DockerSocket, "the Docker socket through its bind of "+source)
+		need(storage.ExposesEngine(app, source), allowance.DockerSocket,
+			"the Docker socket through its bind of "+source)
 	}
 	for _, name := range b.tuning().CapAdd {
 		need(reachesMachine(name), allowance.Capabilities, "the capability "+name)
@@ -54,25 +49,4 @@ func (b *Body) Demands(app plugin.App) plugin.Demands {
 func reachesMachine(capability string) bool {
 	plain := strings.TrimPrefix(strings.ToUpper(capability), "CAP_")
 	return !slices.Contains(strings.Fields(containedCapabilities), plain)
-}
-
-// exposesEngine reports whether the source of a bind is the socket of a container engine, or a directory that contains
-// one. It makes no difference whether the bind is read-only, because that does not keep a socket from taking commands.
-// The path counts both as it is written and as this machine resolves it, because other machines have other links.
-func exposesEngine(app plugin.App, source string) bool {
-	if !path.IsAbs(source) && !filepath.IsAbs(source) {
-		source = filepath.Join(app.Dir, source)
-	}
-	sockets := []string{engine.SocketPath(), canonicalPath(engine.SocketPath())}
-	for _, dir := range []string{"/run", "/var/run"} {
-		sockets = append(sockets, dir+"/docker.sock", dir+"/podman/podman.sock", dir+"/containerd/containerd.sock",
-			dir+"/docker/containerd/containerd.sock")
-	}
-	exposes := func(source string) bool {
-		source = path.Clean(filepath.ToSlash(source))
-		contains := func(socket string) bool { return socket != "" && isWithin(source, socket) }
-		isSocket := slices.Contains([]string{"docker.sock", "podman.sock", "containerd.sock"}, path.Base(source))
-		return isSocket || rootlessDirectory.MatchString(source) || slices.ContainsFunc(sockets, contains)
-	}
-	return exposes(source) || exposes(canonicalPath(source))
 }

@@ -1,17 +1,11 @@
 package docker
 
 import (
-	"context"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 
-	"github.com/moby/moby/api/types/mount"
-	"github.com/moby/moby/api/types/swarm"
-	"github.com/moby/moby/api/types/system"
-
-	"waypoint/runner/engine"
 	"waypoint/runner/plugin"
 	"waypoint/test/must"
 )
@@ -54,36 +48,5 @@ func TestContradictorySettingsAreRefused(t *testing.T) {
 		if err := body.complete(plugin.App{Name: "web"}, 0); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("the error is %v, want %q", err, want)
 		}
-	}
-}
-
-func TestPlacementChoosesTheMachineOfNewStorage(t *testing.T) {
-	l := &locator{Inventory: &engine.Inventory{Settings: &system.Info{Name: "a", Swarm: swarm.Info{NodeID: "a"}}}}
-	for _, name := range []string{"a", "b", "c"} {
-		n := swarm.Node{ID: name, Description: swarm.NodeDescription{Hostname: name}}
-		n.Spec.Availability = swarm.NodeAvailabilityActive
-		l.nodes = append(l.nodes, n)
-	}
-	l.nodes[1].Status.State = swarm.NodeStateDown
-	l.req = &plugin.DeployRequest{Labels: func(context.Context) (map[string]map[string]string, error) {
-		return map[string]map[string]string{"b": {"disk": "ssd"}, "c": {"disk": "ssd"}}, nil
-	}}
-	onSSD := []string{"disk == ssd"}
-	for want, demands := range map[string]plugin.Demands{
-		"no machine matches": {Placement: []string{"disk == nvme"}},
-		"matches only b":     {Placement: []string{"name == b"}},
-		"-remote -host=c":    {Placement: onSSD, Standalone: true},
-	} {
-		if err := l.place(t.Context(), demands); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("the error is %v, want %q", err, want)
-		}
-	}
-	must.NoError(t, l.place(t.Context(), plugin.Demands{Placement: onSSD}))
-	node, err := l.chooseNode([]mount.Mount{{Type: mount.TypeVolume, Source: "shop_data"}}, nil, "")
-	if err != nil || node.ID != "c" {
-		t.Errorf("a new volume goes to %v: %v", node, err)
-	}
-	if err := l.checkPlaced(layout{node: &l.nodes[0]}); err == nil || !strings.Contains(err.Error(), "are on a") {
-		t.Errorf("data on a machine that does not match: %v", err)
 	}
 }

@@ -4,7 +4,7 @@
 // Everything that a deployment has in the engine carries a label with the deployment's ID, so that Destroy finds it
 // wherever Deploy was interrupted. The engine restarts containers whose command has exited. Containers get the
 // entrypoint in a volume, so their images stay as they are. Services get it in a layer of their image, because each
-// machine has volumes of its own.
+// machine has volumes of its own. Package storage decides where the data of a deployment lives.
 //
 // The package does not know the cluster: all that it needs is in its requests. Its tests share one real engine with
 // the tests of package engine and of that package's other users.
@@ -21,6 +21,7 @@ import (
 	"waypoint/errs"
 	"waypoint/runner/engine"
 	"waypoint/runner/plugin"
+	"waypoint/runner/plugin/docker/storage"
 )
 
 // Platform is the platform "docker": it runs the image in the Docker engine of the runner's machine, or as a service
@@ -44,18 +45,9 @@ func (Platform) NewBody() any { return &Body{} }
 // deploymentData is what the cluster stores for a deployment: where its containers or its service are, and which
 // volumes they have.
 type deploymentData struct {
-	Engine  string            `json:"engine,omitempty"`  // the address of the engine that has the containers
-	Swarm   string            `json:"swarm,omitempty"`   // the ID of the swarm that has the service
-	Node    string            `json:"node,omitempty"`    // the ID of the swarm's node that has the plain volumes
-	Volumes map[string]string `json:"volumes,omitempty"` // the engine's names of volumes, by their names in the file
-	// ImageVolumes are added to Body.Volumes for the paths that the image declares: see Body.KeepImageVolumes.
-	ImageVolumes []string `json:"image_volumes,omitempty"`
-	// Copies has the volumes with copies, by the engine's names. It does not name their writer, which can change.
-	Copies map[string]copiesSource `json:"copies,omitempty"`
-	// Shared has the engine's names of the volumes to which versions may write side by side.
-	Shared []string `json:"shared,omitempty"`
-	// Binds says what takes the place of some entries of Body.Binds: see directories.go.
-	Binds map[string]bindPlan `json:"binds,omitempty"`
+	Engine string `json:"engine,omitempty"` // the address of the engine that has the containers
+	Swarm  string `json:"swarm,omitempty"`  // the ID of the swarm that has the service
+	storage.Plan
 	// Overlay says that the containers of a standalone app are on the networks of the engine's swarm.
 	Overlay bool `json:"overlay,omitempty"`
 	// NetworkOwner is the ID of the container whose network the instances use: see Access.NetworkOf.
@@ -151,52 +143,22 @@ func (Platform) Plan(ctx context.Context, req *plugin.DeployRequest) (*plugin.Pl
 	if err := checkPublished(req.Ports, body, inSwarm); err != nil {
 		return nil, err
 	}
-	demands := body.Demands(req.App)
-	req, err = planImageVolumes(ctx, e, req, body, data)
+	located, plan, err := storage.Locate(ctx, e, storageRequest(req, body), inSwarm)
 	if err != nil {
 		return nil, err
 	}
-	l, err := newLocator(ctx, e, req, inSwarm)
-	if err != nil {
-		return nil, err
-	}
-	if err := l.place(ctx, demands); err != nil {
-		return nil, err
-	}
-	volumes, err := l.locate(ctx, body, data)
-	if err != nil {
-		return nil, err
-	}
-	planned := *req
-	planned.Volumes = volumes
-	if err := checkDeploy(ctx, l.Inventory, &planned, body); err != nil {
-		return nil, err
-	}
-	mounts, err := body.mounts(req.App)
-	if err != nil {
-		return nil, err
-	}
-	if err := l.checkStandalone(ctx, mounts); err != nil {
-		return nil, err
-	}
-	encoded, err := json.Marshal(data)
+	data.Plan = *located
+	plan.Data, err = json.Marshal(data)
 	if err != nil {
 		return nil, errs.New(errs.Internal, "encode the deployment's data: %w", err)
 	}
-	return &plugin.Plan{
-		Instances:  *body.Replicas,
-		Entrypoint: req.Entrypoint.Binary != nil,
-		HostBound:  !inSwarm,
-		Data:       encoded,
-		Shared:     unsharedStorage(mounts, volumes, req.Known),
-		Volumes:    volumes,
-		Copies:     engine.CopiesIn(mounts),
-		TiedBy:     tiedBy(mounts),
-		Demands:    demands,
-
-		PublishesUDP:   true,
-		HonorsLifetime: true,
-	}, nil
+	plan.Instances = *body.Replicas
+	plan.Entrypoint = req.Entrypoint.Binary != nil
+	plan.HostBound = !inSwarm
+	plan.Demands = body.Demands(req.App)
+	plan.PublishesUDP = true
+	plan.HonorsLifetime = true
+	return plan, nil
 }
 
 // Deploy implements plugin.Platform. It creates all that it needs before it stops another version that
@@ -220,17 +182,8 @@ func (Platform) Deploy(ctx context.Context, req *plugin.DeployRequest) (*plugin.
 	if err != nil {
 		return nil, err
 	}
-	mounts, err := body.mounts(req.App)
+	body.sharing, err = storage.Provide(ctx, inventory, storageRequest(req, body))
 	if err != nil {
-		return nil, err
-	}
-	if err := checkLeftDirectories(req, mounts, inventory.Settings.Swarm.ControlAvailable); err != nil {
-		return nil, err
-	}
-	if err := provideVolumes(ctx, inventory, req, body); err != nil {
-		return nil, err
-	}
-	if err := checkDeploy(ctx, inventory, req, body); err != nil {
 		return nil, err
 	}
 	body.createBinds(e, req.App)
@@ -265,7 +218,7 @@ func (Platform) Destroy(ctx context.Context, req *plugin.DestroyRequest) error {
 	if err := (relay{e, req.ID}).remove(ctx); err != nil {
 		return err
 	}
-	if err := (probe{e, req.ID}).remove(ctx); err != nil {
+	if err := storage.RemoveProbe(ctx, e, req.ID); err != nil {
 		return err
 	}
 	if err := removeEntrypoints(ctx, e); err != nil {

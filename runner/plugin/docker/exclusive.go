@@ -123,11 +123,11 @@ func possibleClaims(labels map[string]string) string {
 // conflictBetween returns the volume, directory or port that keeps the next deployment from starting beside a running
 // deployment, or "". Both are given by their labels.
 func conflictBetween(running, next map[string]string) string {
-	if item := firstCommon(withoutShared(running, next), possibleClaims(next)); item != "" {
+	if item := engine.FirstCommon(withoutShared(running, next), possibleClaims(next)); item != "" {
 		return item
 	}
 	// A port that the running app only may have opened is a conflict if it is in use.
-	if port := firstCommon(possibleClaims(running), next[labelExclusive]); checkPort(port) != nil {
+	if port := engine.FirstCommon(possibleClaims(running), next[labelExclusive]); checkPort(port) != nil {
 		return port
 	}
 	return ""
@@ -137,20 +137,9 @@ func conflictBetween(running, next map[string]string) string {
 // deployment share with other versions.
 func withoutShared(running, next map[string]string) string {
 	isShared := func(item string) bool {
-		return firstCommon(item, running[labelShared]) != "" && firstCommon(item, next[labelShared]) != ""
+		return engine.FirstCommon(item, running[labelShared]) != "" && engine.FirstCommon(item, next[labelShared]) != ""
 	}
 	return strings.Join(slices.DeleteFunc(strings.Split(running[labelExclusive], ","), isShared), ",")
-}
-
-// firstCommon returns the first item that two comma-separated lists have in common, or "".
-func firstCommon(a, b string) string {
-	other := strings.Split(b, ",")
-	for item := range strings.SplitSeq(a, ",") {
-		if item != "" && slices.Contains(other, item) {
-			return item
-		}
-	}
-	return ""
 }
 
 // checkPort returns an error if a process has the port in a list in the form of labelExclusive.

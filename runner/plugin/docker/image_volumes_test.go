@@ -1,7 +1,6 @@
 package docker
 
 import (
-	"slices"
 	"strings"
 	"testing"
 
@@ -25,7 +24,7 @@ func TestVolumesOfTheImageLast(t *testing.T) {
 		known.Volumes = req.Volumes
 		return d, dockerd.Docker(t, "exec", b.containers(d.ID)[0].ID, "sh", "-c", "echo "+row+" >>/store/rows/all; xargs </store/rows/all")
 	}
-	store := ownName(b.app, "store")
+	store := b.app.Project + "_store"
 	dockerd.Docker(t, "volume", "create", "--label="+engine.LabelProject+"="+b.app.Project, "--label="+engine.LabelWorkspace+"=default", store)
 	dockerd.Docker(t, "run", "--rm", "--volume="+store+":/store", "busybox", "mkdir", "/store/rows")
 	t.Cleanup(func() {
@@ -52,17 +51,5 @@ func TestVolumesOfTheImageLast(t *testing.T) {
 	b.destroy(first) // The engine would remove its anonymous volume with it.
 	if _, rows := deploy(true, "three"); rows != "one two three" {
 		t.Errorf("after all versions were destroyed, the rows are %q", rows)
-	}
-}
-
-func TestWhichVolumesOfAnImageAreUnmounted(t *testing.T) {
-	body := &Body{Volumes: []string{"data:/data/", "all:/srv"}, Binds: []string{"/etc/app:/config:ro"}, ScratchPath: []string{"/cache"}}
-	declared := map[string]struct{}{}
-	for _, dir := range []string{"/data", "/data/db", "/config/", "/cache", "/srv/www", "relative", "/tmp", "/run/lock", "/tmpl"} {
-		declared[dir] = struct{}{}
-	}
-	got, err := body.unmounted(plugin.App{}, declared)
-	if want := []string{"/data/db", "/relative", "/srv/www", "/tmpl"}; err != nil || !slices.Equal(got, want) {
-		t.Errorf("got %q, %v; want %q", got, err, want)
 	}
 }

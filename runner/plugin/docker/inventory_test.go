@@ -3,10 +3,12 @@ package docker
 import (
 	"testing"
 
-	"github.com/moby/moby/api/types/mount"
+	"github.com/moby/moby/api/types/swarm"
+	"github.com/moby/moby/api/types/system"
 
 	"waypoint/runner/engine"
 	"waypoint/runner/plugin"
+	"waypoint/runner/plugin/docker/storage"
 	"waypoint/test/dockerd"
 	"waypoint/test/must"
 )
@@ -115,13 +117,17 @@ func TestNewProjectGetsNoVolumeOfADestroyedOne(t *testing.T) {
 // testProbe reaches the volumes of the only machine as if it were another one.
 func testProbe(b *fixture) {
 	b.removeVolumesLater()
-	req := b.requestOf("web", withVolumes())
+	req := b.requestOf("web", withVolumes("data:/data"))
 	source, node := b.app.Project+"_data", dockerd.Docker(b, "info", "--format={{.Swarm.NodeID}}")
-	mounts := []mount.Mount{{Type: mount.TypeVolume, Source: source, Target: "/data", VolumeOptions: &mount.VolumeOptions{Labels: engine.VolumeLabels(b.app)}}}
+	decoded, err := decodeBody(req)
+	must.NoError(b, err)
+	decoded.plan = storage.Plan{Node: node, Volumes: map[string]string{"data": source}}
+	inventory := &engine.Inventory{Engine: b.engine(), Settings: &system.Info{Swarm: swarm.Info{NodeID: "other"}}}
 	recorded := []plugin.Volume{{Name: "data", Source: source}}
 	run := func(known []plugin.Volume) error {
 		req.Known.Volumes, req.Volumes = known, recorded
-		return probe{b.engine(), req.ID}.run(b.Context(), req, node, mounts)
+		_, err := storage.Provide(b.Context(), inventory, storageRequest(req, decoded))
+		return err
 	}
 	checkConflict(b.T, run(recorded), "volume data is missing")
 	must.NoError(b, run(nil))
@@ -129,7 +135,7 @@ func testProbe(b *fixture) {
 	if made := dockerd.Docker(b, "volume", "ls", "--quiet", "--filter=label="+engine.LabelProject+"="+b.app.Project); made != source {
 		b.Errorf("the project has the volumes %q", made)
 	}
-	if left := dockerd.Docker(b, "service", "ls", "--quiet", "--filter=label="+labelProbe); left != "" {
+	if left := dockerd.Docker(b, "service", "ls", "--quiet", "--filter=label=waypoint.probe"); left != "" {
 		b.Errorf("service %s is left", left)
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"waypoint/errs"
 	"waypoint/runner/engine"
 	"waypoint/runner/plugin"
+	"waypoint/runner/plugin/docker/storage"
 	"waypoint/runner/plugin/image"
 )
 
@@ -162,11 +163,11 @@ func (l *launch) setCommand(body *Body, underEntrypoint bool) error {
 
 // exclusive returns the volumes, directories and ports that only one version of the app can use at a time.
 func (l *launch) exclusive(app plugin.App, body *Body, port int) ([]string, error) {
-	mounts, err := body.mounts(app)
+	mounts, err := body.spec().Mounts(app)
 	if err != nil {
 		return nil, err
 	}
-	all := append(writtenStorage(mounts), body.otherNames...)
+	all := append(storage.Written(mounts), body.sharing.OtherNames...)
 	if *body.Replicas > 1 {
 		// Instances that share a directory with each other can share it with another version too.
 		all = slices.DeleteFunc(all, func(item string) bool { return strings.HasPrefix(item, "directory ") })
@@ -202,20 +203,11 @@ func environment(req *plugin.DeployRequest, body *Body, port int, defaults map[s
 	return env
 }
 
-// appLabels returns the labels of everything that belongs to an app in a workspace.
-func appLabels(app plugin.App) map[string]string {
-	return map[string]string{
-		engine.LabelProject:   app.Project,
-		engine.LabelApp:       app.Name,
-		engine.LabelWorkspace: app.Workspace,
-	}
-}
-
 // instanceLabels returns the labels that all instances of a deployment have: the body's labels, and Waypoint's own.
 func instanceLabels(req *plugin.DeployRequest, body *Body) map[string]string {
 	all := map[string]string{}
 	maps.Copy(all, body.Labels)
-	maps.Copy(all, appLabels(req.App))
+	maps.Copy(all, engine.AppLabels(req.App))
 	all[engine.LabelDeployment] = req.ID
 	all[engine.LabelVersion] = strconv.FormatUint(req.Sequence, 10)
 	var external []string
@@ -224,13 +216,13 @@ func instanceLabels(req *plugin.DeployRequest, body *Body) map[string]string {
 		external = append(external, name)
 	}
 	if len(external) > 0 {
-		all[labelExternal] = strings.Join(external, ",")
+		all[storage.LabelExternal] = strings.Join(external, ",")
 	}
-	if len(body.shared) > 0 {
-		all[labelShared] = "volume " + strings.Join(body.shared, ",volume ")
+	if len(body.plan.Shared) > 0 {
+		all[labelShared] = "volume " + strings.Join(body.plan.Shared, ",volume ")
 	}
-	if body.shares != nil {
-		all[labelShares] = string(body.shares)
+	if body.sharing.Label != nil {
+		all[storage.LabelShares] = string(body.sharing.Label)
 	}
 	return all
 }

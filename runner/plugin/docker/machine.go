@@ -27,15 +27,6 @@ func onMachine(reason, host string) string {
 	return reason
 }
 
-// machineName returns the name of the engine's machine, "" if the engine does not answer.
-func machineName(ctx context.Context, e *engine.Engine) string {
-	settings, err := e.Settings(ctx)
-	if err != nil {
-		return ""
-	}
-	return settings.Name
-}
-
 // failedOn returns the name of the machine on which the newest failed task has run, or "" if that is not known. The
 // tasks must be sorted, the newest first.
 func failedOn(ctx context.Context, s *engine.Service, tasks []swarm.Task) string {

@@ -12,7 +12,7 @@ import (
 
 func testMissingDirectory(b *fixture, image *plugin.Artifact, inSwarm bool) {
 	req := b.request(image, func(body *Body) { body.Binds = []string{"/no/such/directory:/data"} })
-	want := "/no/such/directory (on machine " + machineName(b.Context(), b.engine()) + "): create it there"
+	want := "/no/such/directory (on machine " + b.engine().MachineName(b.Context()) + "): create it there"
 	if inSwarm {
 		d, _ := b.deploy(req)
 		b.await(d, 1, "to name its machine", func(s plugin.InstanceStatus) bool { return strings.Contains(s.Reason, want) })

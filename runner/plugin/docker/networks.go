@@ -93,7 +93,7 @@ func (b *Body) provideOwnNetworks(ctx context.Context, e *engine.Engine, app plu
 // app listens on its port.
 func findNetworkOwner(ctx context.Context, e *engine.Engine, app plugin.App, owner string) (string, error) {
 	app.Name = owner
-	list, err := e.Containers(ctx, appLabels(app))
+	list, err := e.Containers(ctx, engine.AppLabels(app))
 	if err != nil {
 		return "", err
 	}
@@ -103,7 +103,7 @@ func findNetworkOwner(ctx context.Context, e *engine.Engine, app plugin.App, own
 	if len(list) == 0 {
 		return "", errs.New(errs.Conflict, `use "docker": network_of: app %s has no running container on %s: `+
 			`deploy it first, with standalone = true in its machine block, because a swarm cannot share networks`,
-			owner, machineName(ctx, e))
+			owner, e.MachineName(ctx))
 	}
 	version := func(c container.Summary) int {
 		n, _ := strconv.Atoi(c.Labels[engine.LabelVersion]) // Each deployment has the label.

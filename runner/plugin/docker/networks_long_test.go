@@ -45,7 +45,7 @@ func TestIsolatedServicesAndStandaloneAppsShareASwarm(t *testing.T) {
 
 	b.app.Name = "placed"
 	placed := b.request(image, func(body *Body) { body.Placement = []string{"disk == SSD", "zone != east"} })
-	host := strings.ToLower(machineName(t.Context(), b.engine()))
+	host := strings.ToLower(b.engine().MachineName(t.Context()))
 	placed.Labels = func(context.Context) (map[string]map[string]string, error) {
 		return map[string]map[string]string{host: {"disk": "ssd"}}, nil
 	}

@@ -58,7 +58,7 @@ func startsInit(ctx context.Context, e *engine.Engine, req *plugin.DeployRequest
 func initOf(
 	ctx context.Context, e *engine.Engine, req *plugin.DeployRequest, body *Body, l *launch, argv []string,
 ) string {
-	mounts, err := body.mounts(req.App)
+	mounts, err := body.spec().Mounts(req.App)
 	if err != nil {
 		return ""
 	}

@@ -13,6 +13,7 @@ import (
 	"waypoint/internal/amount"
 	"waypoint/runner/engine"
 	"waypoint/runner/plugin"
+	"waypoint/runner/plugin/docker/storage"
 	"waypoint/runner/plugin/registry"
 )
 
@@ -59,7 +60,7 @@ func deployService(
 	if err != nil {
 		return false, err
 	}
-	if err := checkImageVolumes(req.App, body, image.Volumes, req.Output); err != nil {
+	if err := storage.CheckImageVolumes(storageRequest(req, body), image.Volumes); err != nil {
 		return false, err
 	}
 	ofImage := imageSettings{entrypoint: image.Entrypoint, command: image.Command, ports: image.Ports}
@@ -86,7 +87,7 @@ func deployService(
 	if err != nil {
 		return false, err
 	}
-	if err := s.gatherCopies(ctx); err != nil {
+	if err := storage.GatherCopies(ctx, s.Service, s.copies); err != nil {
 		return false, err
 	}
 	return s.run(ctx, req.Output, s.snapshot)
@@ -141,7 +142,7 @@ func (s service) run(
 	if replicas == 0 {
 		return false, s.Resize(ctx, 0)
 	}
-	writer, err := s.followCopies(ctx)
+	writer, err := storage.FollowCopies(ctx, s.Service, s.copies)
 	if err != nil {
 		return false, err
 	}

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/moby/moby/api/types/container"
-	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/api/types/swarm"
 
 	"waypoint/runner/engine"
@@ -33,7 +32,7 @@ func newServiceSpec(
 	if err != nil {
 		return nil, err
 	}
-	placement := &swarm.Placement{Constraints: engine.Constraints(body.node, task.Mounts)}
+	placement := &swarm.Placement{Constraints: engine.Constraints(body.plan.Node, task.Mounts)}
 	placement.Constraints = append(placement.Constraints, engine.PlacementConstraints(body.Placement)...)
 	labels := maps.Clone(l.labels)
 	labels[engine.LabelReplicas] = strconv.Itoa(*body.Replicas)
@@ -66,7 +65,7 @@ func newServiceSpec(
 
 // newContainerSpec returns the container of each task of a new deployment.
 func newContainerSpec(req *plugin.DeployRequest, body *Body, l *launch, image string) (*swarm.ContainerSpec, error) {
-	mounts, err := body.mounts(req.App)
+	mounts, err := body.spec().Mounts(req.App)
 	if err != nil {
 		return nil, err
 	}
@@ -110,23 +109,4 @@ func (l *launch) restartCondition() swarm.RestartPolicyCondition {
 		return swarm.RestartPolicyConditionNone
 	}
 	return swarm.RestartPolicyConditionAny
-}
-
-// commonMount returns the source of the first of an app's mounts that a service has too, or "". Directories count only
-// for the app's own services, because another app may well have a directory with the same path on another machine.
-func commonMount(s *engine.Service, app plugin.App, mounts []mount.Mount) string {
-	sameApp := true
-	for name, value := range appLabels(app) {
-		sameApp = sameApp && s.Spec.Labels[name] == value
-	}
-	for _, m := range mounts {
-		if m.Type != mount.TypeVolume && !sameApp {
-			continue
-		}
-		isSame := func(other mount.Mount) bool { return other.Type == m.Type && other.Source == m.Source }
-		if slices.ContainsFunc(s.Mounts(), isSame) {
-			return m.Source
-		}
-	}
-	return ""
 }

@@ -15,7 +15,6 @@ import (
 
 	web "github.com/google/go-containerregistry/pkg/registry"
 	"github.com/moby/moby/api/types/container"
-	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/client"
 
 	"waypoint/errs"
@@ -315,14 +314,17 @@ func testServiceAfterContainers(b *fixture, older plugin.Deployment, req *plugin
 	b.awaitRunning(older, 1)
 	b.awaitRunning(newer, 0)
 
-	// Later versions follow the volume, whichever machine deploys them.
-	l, err := newLocator(b.Context(), b.engine(), req, true)
+	// Later versions follow the volume. Only the service says where it is, as the refusal for a paused node shows.
+	node := dockerd.Docker(b, "info", "--format={{.Swarm.NodeID}}")
+	plan, err := Platform{}.Plan(b.Context(), req)
 	must.NoError(b, err)
-	l.Settings.Swarm.NodeID = "other"
-	node, err := l.chooseNode([]mount.Mount{{Type: mount.TypeVolume, Source: volumeOf(b)}}, nil, "")
-	if want := dockerd.Docker(b, "info", "--format={{.Swarm.NodeID}}"); err != nil || node == nil || node.ID != want {
-		b.Errorf("the volume's machine is %+v, %v; want %s", node, err, want)
+	if data, err := decodeData(plan.Data); err != nil || data.Node != node {
+		b.Errorf("the volume's machine is in %s, %v; want %s", plan.Data, err, node)
 	}
+	dockerd.Docker(b, "node", "update", "--availability=pause", node)
+	_, err = Platform{}.Plan(b.Context(), req)
+	dockerd.Docker(b, "node", "update", "--availability=active", node)
+	checkConflict(b.T, err, volumeOf(b)+" is on "+b.engine().MachineName(b.Context()))
 	b.destroy(newer)
 	b.destroy(older)
 	b.gone()

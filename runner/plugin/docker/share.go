@@ -10,6 +10,7 @@ import (
 
 	"waypoint/runner/engine"
 	"waypoint/runner/plugin"
+	"waypoint/runner/plugin/docker/storage"
 	"waypoint/runner/plugin/registry"
 )
 
@@ -21,8 +22,13 @@ type swarmImage struct {
 
 // shareImage returns the image of a deployment under a name by which all machines of the swarm get it.
 func shareImage(ctx context.Context, e *engine.Engine, req *plugin.DeployRequest, body *Body) (swarmImage, error) {
-	if len(body.baked) > 0 {
-		return shareBaked(ctx, e, req, body)
+	if body.spec().NeedsBaking() {
+		var shared swarmImage
+		err := storage.Bake(ctx, e, storageRequest(req, body), func(baked *engine.Image) (err error) {
+			shared, err = shareOwn(ctx, req, baked)
+			return err
+		})
+		return shared, err
 	}
 	if engine.HasOnlyTag(req.Artifact) {
 		return shareTag(ctx, e, req)

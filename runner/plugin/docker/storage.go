@@ -3,36 +3,57 @@ package docker
 import (
 	"context"
 	"maps"
-	"os"
 	"slices"
 	"strings"
 
 	"github.com/moby/moby/api/types/mount"
 
 	"waypoint/runner/plugin"
+	"waypoint/runner/plugin/docker/storage"
 )
 
-// writtenStorage returns the volumes and directories that instances with these mounts write to, such as "volume data".
-// It leaves out single files and sockets.
-func writtenStorage(mounts []mount.Mount) []string {
-	var all []string
-	for _, m := range mounts {
-		switch {
-		case m.ReadOnly:
-		case m.Type == mount.TypeVolume:
-			all = append(all, "volume "+m.Source)
-		case m.Type == mount.TypeBind && isDirectory(m.Source):
-			all = append(all, "directory "+m.Source)
-		}
-	}
-	return all
+// spec returns what the body says about storage, with the changes of its plan.
+func (b *Body) spec() storage.Spec {
+	return storage.Spec{
+		Volumes:          b.Volumes,
+		ExternalVolumes:  b.ExternalVolumes,
+		Binds:            b.Binds,
+		ScratchPath:      b.ScratchPath,
+		Placement:        b.Placement,
+		User:             b.User,
+		CreateBinds:      b.tuning().CreateBinds,
+		KeepImageVolumes: b.KeepImageVolumes,
+		Standalone:       b.access().isStandalone(),
+	}.With(b.plan)
 }
 
-// isDirectory reports whether a path is a directory. A path that this machine does not have counts as a directory,
-// because the engine may be on another machine.
-func isDirectory(path string) bool {
-	info, err := os.Stat(path)
-	return err != nil || info.IsDir()
+func storageRequest(req *plugin.DeployRequest, body *Body) storage.Request {
+	return storage.Request{
+		DeployRequest:  *req,
+		Spec:           body.spec(),
+		Replicas:       *body.Replicas,
+		Name:           containerName(req),
+		InstanceLabels: instanceLabels(req, body),
+		Decode: func(encoded plugin.Body) (storage.Spec, error) {
+			sibling := &Body{}
+			err := encoded.Decode(sibling, map[string]map[string]string{"artifact": req.Artifact.Values})
+			return sibling.spec(), err
+		},
+	}
+}
+
+// Durability implements plugin.Keeper.
+func (b *Body) Durability(app plugin.App, projectDir string) plugin.Durability {
+	lasting := b.spec().Durability(app, projectDir)
+	lasting.Restarts = b.Restart != "never"
+	lasting.Command = slices.Concat(b.Entrypoint, b.Command)
+	lasting.Env = b.StaticEnvironment
+	return lasting
+}
+
+// CheckPlacement implements plugin.Placer.
+func (Platform) CheckPlacement(ctx context.Context, demands plugin.Demands, labels plugin.Labels) error {
+	return storage.CheckPlacement(ctx, demands, labels)
 }
 
 // Shared implements plugin.Sharer.
@@ -40,7 +61,7 @@ func (Platform) Shared(ctx context.Context, d *plugin.Deployment) ([]string, err
 	var all []string
 	err := changeInstances(ctx, d, func(found instances) error {
 		mounts, err := found.mounts(ctx)
-		all = writtenStorage(mounts)
+		all = storage.Written(mounts)
 		return err
 	})
 	return all, err
@@ -56,13 +77,32 @@ func (s containerSet) mounts(ctx context.Context) ([]mount.Mount, error) {
 
 func (s service) mounts(context.Context) ([]mount.Mount, error) { return s.Mounts(), nil }
 
+func (s containerSet) checkStart(ctx context.Context, shareData bool) error {
+	if shareData {
+		return nil
+	}
+	mounts, err := s.mounts(ctx)
+	if err != nil {
+		return err
+	}
+	return storage.CheckWriters(ctx, s.engine, s.allLabels(), mounts, "")
+}
+
+func (s service) checkStart(ctx context.Context, shareData bool) error {
+	return storage.CheckService(ctx, s.Service, shareData)
+}
+
+func (s service) snapshot(ctx context.Context) error {
+	return storage.Snapshot(ctx, s.Service, s.copies)
+}
+
 // exclusiveLabels returns a copy of the labels of a container or service, in which labelExclusive is complete. The
 // stored label lacks the volumes that the engine has created for an image's VOLUME. Release 0.1 left out directories,
 // and set no label if there was nothing else.
 func exclusiveLabels(labels map[string]string, mounts []mount.Mount) map[string]string {
 	stored, hasLabel := labels[labelExclusive]
 	all := strings.FieldsFunc(stored, func(r rune) bool { return r == ',' })
-	for _, item := range writtenStorage(mounts) {
+	for _, item := range storage.Written(mounts) {
 		// A directory that is missing from an existing label may be meant to be shared: see launch.exclusive.
 		isExclusive := !hasLabel || strings.HasPrefix(item, "volume ")
 		if isExclusive && !slices.Contains(all, item) {

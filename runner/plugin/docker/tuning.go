@@ -258,7 +258,7 @@ func (b *Body) createBinds(e *engine.Engine, app plugin.App) {
 	if !b.tuning().CreateBinds || !e.Endpoint.IsSocket() {
 		return
 	}
-	mounts, _ := b.mounts(app) // decodeBody has checked the mounts.
+	mounts, _ := b.spec().Mounts(app) // decodeBody has checked the mounts.
 	for _, m := range mounts {
 		if m.Type == mount.TypeBind {
 			_ = os.MkdirAll(m.Source, 0o755)

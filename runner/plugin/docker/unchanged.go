@@ -7,13 +7,14 @@ import (
 	"encoding/hex"
 	"encoding/json"
 	"fmt"
-	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/moby/moby/api/types/mount"
 
 	"waypoint/runner/engine"
 	"waypoint/runner/plugin"
+	"waypoint/runner/plugin/docker/storage"
 )
 
 // Unchanged implements plugin.Comparer. The caller has found that the request has the same plan as the current
@@ -64,18 +65,15 @@ func (s service) allLabels() map[string]string { return s.Spec.Labels }
 // to guess the settings of other deployments.
 func settingsDigest(ctx context.Context, e *engine.Engine, req *plugin.DeployRequest, body *Body, id string) string {
 	image := imageIdentity(ctx, e, req.Artifact)
-	mounts, err := body.mounts(req.App)
-	if image == "" || err != nil || len(body.baked) > 0 {
+	spec := body.spec()
+	mounts, err := spec.Mounts(req.App)
+	hasSettings := func(m mount.Mount) bool { return storage.MayHaveSettings(req.App, m) }
+	if image == "" || err != nil || spec.NeedsBaking() || slices.ContainsFunc(mounts, hasSettings) {
 		return ""
 	}
-	for _, m := range mounts {
-		inAppDir := m.Type == mount.TypeBind && isWithin(req.App.Dir, m.Source)
-		if inAppDir && (m.ReadOnly || !isDirectory(m.Source)) {
-			// The mount probably has settings, such as postgresql.conf, which programs read only when they start.
-			return ""
-		}
-	}
-	text, err := json.Marshal([]any{id, image, body, mounts, req.Settings, req.Entrypoint.Binary != nil})
+	planned := *body
+	planned.Volumes, planned.Binds = spec.Volumes, spec.Binds
+	text, err := json.Marshal([]any{id, image, &planned, mounts, req.Settings, req.Entrypoint.Binary != nil})
 	if err != nil {
 		return ""
 	}
@@ -97,10 +95,4 @@ func imageIdentity(ctx context.Context, e *engine.Engine, a *plugin.Artifact) st
 		return ""
 	}
 	return found.ID
-}
-
-// isWithin reports whether a path is the directory or is below it.
-func isWithin(dir, path string) bool {
-	relative, err := filepath.Rel(dir, path)
-	return err == nil && filepath.IsLocal(relative)
 }

@@ -1,4 +1,4 @@
-package docker
+package storage
 
 import (
 	"context"
@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"path"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/moby/moby/api/types/mount"
@@ -27,15 +26,15 @@ type copiesSource struct {
 
 // addCopies notes that the deployment mounts a directory in a volume with copies, or all of it if inner is "". It
 // returns the engine's name for that.
-func (d *deploymentData) addCopies(v plugin.Volume, inner string) (source string) {
+func (p *Plan) addCopies(v plugin.Volume, inner string) (source string) {
 	source = v.Source
 	if inner != "" {
 		source += "." + shortHash(inner)
 	}
-	if d.Copies == nil {
-		d.Copies = map[string]copiesSource{}
+	if p.Copies == nil {
+		p.Copies = map[string]copiesSource{}
 	}
-	d.Copies[source] = copiesSource{ID: v.ID, Dir: path.Join(v.Path, inner)}
+	p.Copies[source] = copiesSource{ID: v.ID, Dir: path.Join(v.Path, inner)}
 	return source
 }
 
@@ -266,9 +265,9 @@ func tiedBy(mounts []mount.Mount) string {
 	return "file " + mounts[at].Source
 }
 
-// sharedSources returns deploymentData.Shared. Instances that share a volume with copies with each other can share it
+// sharedSources returns Plan.Shared. Instances that share a volume with copies with each other can share it
 // with another version too.
-func (l *locator) sharedSources(volumes []usedVolume, data *deploymentData, replicas int) []string {
+func (l *locator) sharedSources(volumes []usedVolume, plan *Plan, replicas int) []string {
 	var sources []string
 	for _, v := range volumes {
 		isShared := wishOf(l.req.Known, v.Name).Shared || (v.HasCopies() && replicas > 1)
@@ -276,7 +275,7 @@ func (l *locator) sharedSources(volumes []usedVolume, data *deploymentData, repl
 			continue
 		}
 		sources = append(sources, v.Source)
-		for source, copies := range data.Copies {
+		for source, copies := range plan.Copies {
 			if copies.ID == v.ID {
 				sources = append(sources, source)
 			}
@@ -301,7 +300,7 @@ func unsharedStorage(mounts []mount.Mount, volumes []plugin.Volume, known plugin
 		if at >= 0 && id != "" {
 			m.Source = volumes[at].Name // The engine's name is long, and users never need it.
 		}
-		all = append(all, writtenStorage([]mount.Mount{m})...)
+		all = append(all, Written([]mount.Mount{m})...)
 	}
 	return all
 }
@@ -326,63 +325,4 @@ func checkWriterNode(node *swarm.Node) error {
 	return errs.New(errs.Conflict, `%s writes to the app's volumes, and %s: `+
 		`try again when "waypoint volume list" shows another writer, or choose one with "waypoint volume move"`,
 		node.Description.Hostname, state)
-}
-
-// gatherCopies moves the service's volumes with copies to one machine: to the machine that the service is pinned to,
-// or else to the writer of the oldest volume.
-func (s service) gatherCopies(ctx context.Context) error {
-	ids := s.Copies()
-	if len(ids) == 0 {
-		return nil
-	}
-	writers, err := s.copies.Writers(ctx, ids)
-	if err != nil {
-		return err
-	}
-	host := writers[ids[0]] // IDs begin with the time.
-	if s.PinnedNode() != "" {
-		node, err := usableNode(ctx, s.Service)
-		if err != nil {
-			return err
-		}
-		host = node.Description.Hostname
-	}
-	return s.copies.Move(ctx, ids, host)
-}
-
-// followCopies lets the swarm start the service's tasks on the writer of its volumes with copies. It returns the name
-// of that machine, or "" for a service without such volumes.
-func (s service) followCopies(ctx context.Context) (writer string, err error) {
-	ids := s.Copies()
-	if len(ids) == 0 {
-		return "", nil
-	}
-	writers := func(ctx context.Context) (map[string]string, error) { return s.copies.Writers(ctx, ids) }
-	nodes, err := s.Engine.Managers.LabelWriters(ctx, writers)
-	if err != nil {
-		return "", err
-	}
-	first := nodes[ids[0]]
-	for _, node := range nodes {
-		isElsewhere := node.ID != first.ID || (s.PinnedNode() != "" && node.ID != s.PinnedNode())
-		if isElsewhere {
-			return "", errs.New(errs.Conflict, `the volumes and directories of v%s are on different machines: `+
-				`bring them together with "waypoint volume move", or run "waypoint up"`,
-				s.Spec.Labels[engine.LabelVersion])
-		}
-	}
-	if err := checkWriterNode(first); err != nil {
-		return "", err
-	}
-	return first.Description.Hostname, s.copies.Placed(ctx, ids, first.Description.Hostname, first.ID)
-}
-
-// snapshot keeps the files of the volumes with copies that the service is about to write to.
-func (s service) snapshot(ctx context.Context) error {
-	ids := engine.CopiesIn(writable(s.Mounts()))
-	if len(ids) == 0 {
-		return nil
-	}
-	version, _ := strconv.ParseUint(s.Spec.Labels[engine.LabelVersion], 10, 64) // Each deployment has the label.
-	return s.copies.Snapshot(ctx, ids, s.Spec.Labels[engine.LabelApp], version)
 }

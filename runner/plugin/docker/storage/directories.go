@@ -1,4 +1,4 @@
-package docker
+package storage
 
 import (
 	"context"
@@ -21,35 +21,14 @@ import (
 // writes to becomes a volume with copies instead, which is filled once. What all apps only read is added to the image.
 // This file decides which of these a bind becomes, and directory_files.go copies the files.
 
-// bindPlan is what takes the place of an entry of Body.Binds. The entries have the form that they have in the body.
+// bindPlan is what takes the place of an entry of Spec.Binds. The entries have the form that they have in the spec.
 type bindPlan struct {
 	Bind    string   `json:"bind,omitempty"`    // the entry that is still mounted from the machine, if any
 	Baked   bool     `json:"baked,omitempty"`   // the files are added to the image
-	Volumes []string `json:"volumes,omitempty"` // entries for Body.Volumes, with the engine's names
+	Volumes []string `json:"volumes,omitempty"` // entries for Spec.Volumes, with the engine's names
 }
 
-// replaceBinds applies deploymentData.Binds.
-func (b *Body) replaceBinds(plans map[string]bindPlan) {
-	if len(plans) == 0 {
-		return
-	}
-	var binds []string
-	for _, text := range b.Binds {
-		plan, replaced := plans[text]
-		switch {
-		case !replaced:
-			binds = append(binds, text)
-		case plan.Baked:
-			b.baked = append(b.baked, text)
-		case plan.Bind != "":
-			binds = append(binds, plan.Bind)
-		}
-		b.Volumes = append(b.Volumes, plan.Volumes...)
-	}
-	b.Binds = binds
-}
-
-// projectBind is an entry of Body.Binds with a relative path.
+// projectBind is an entry of Spec.Binds with a relative path.
 type projectBind struct {
 	text     string
 	app      string
@@ -148,25 +127,24 @@ func rootOf(b projectBind, all []projectBind, hasVolume func(dir string) bool, a
 // directoryPlanner decides what becomes of the relative binds of one deployment.
 type directoryPlanner struct {
 	locator *locator
-	req     *plugin.DeployRequest
-	data    *deploymentData
-	user    string                   // Body.User
+	req     *Request
+	result  *Plan
 	all     []projectBind            // the binds of all apps in the project file
 	targets []string                 // the paths at which the deployment has a mount
 	volumes map[string]plugin.Volume // the existing volumes with copies, by their directories
 	used    []usedVolume
 }
 
-// planDirectories adds to data what takes the place of the deployment's relative binds. It returns the volumes among
+// planDirectories adds to result what takes the place of the deployment's relative binds. It returns the volumes among
 // that, after it has created the new ones.
-func (l *locator) planDirectories(ctx context.Context, body *Body, data *deploymentData) ([]usedVolume, error) {
-	own := projectBinds(l.req.App, l.req.Known.ProjectDir, body.Binds)
+func (l *locator) planDirectories(ctx context.Context, result *Plan) ([]usedVolume, error) {
+	own := projectBinds(l.req.App, l.req.Known.ProjectDir, l.req.Spec.Binds)
 	if len(own) == 0 || l.req.Known.Copies == nil {
 		return nil, nil
 	}
-	p := &directoryPlanner{locator: l, req: l.req, data: data, user: body.User}
+	p := &directoryPlanner{locator: l, req: l.req, result: result}
 	p.all = slices.Concat(own, l.siblingBinds())
-	mounts, err := body.mounts(l.req.App)
+	mounts, err := l.req.Spec.Mounts(l.req.App)
 	if err != nil {
 		return nil, err
 	}
@@ -186,7 +164,7 @@ func (l *locator) planDirectories(ctx context.Context, body *Body, data *deploym
 			plans[b.text] = plan
 		}
 	}
-	data.Binds = plans
+	result.Binds = plans
 	return p.used, nil
 }
 
@@ -197,10 +175,9 @@ func (l *locator) siblingBinds() []projectBind {
 		if sibling.Body == nil {
 			continue
 		}
-		body := &Body{}
 		// An error concerns other attributes, or is reported when the sibling is deployed.
-		_ = sibling.Body.Decode(body, map[string]map[string]string{"artifact": l.req.Artifact.Values})
-		all = append(all, projectBinds(sibling.App, l.req.Known.ProjectDir, body.Binds)...)
+		spec, _ := l.req.Decode(sibling.Body)
+		all = append(all, projectBinds(sibling.App, l.req.Known.ProjectDir, spec.Binds)...)
 	}
 	return all
 }
@@ -326,20 +303,20 @@ func (p *directoryPlanner) use(ctx context.Context, root, inner string, b projec
 		p.used = append(p.used, usedVolume{Volume: v})
 	}
 	p.used[at].written = p.used[at].written || !b.readOnly
-	return p.data.addCopies(v, inner), nil
+	return p.result.addCopies(v, inner), nil
 }
 
 // shareDirectories records that w shares the volumes of directories with the other apps of the project file, which get
 // such a volume only if the file gives them the directory.
-func shareDirectories(w writer, req *plugin.DeployRequest, body *Body) {
+func shareDirectories(w writer, req *Request) {
 	for _, own := range w.locations {
-		id := body.copies[strings.TrimPrefix(own.name, "volume ")].ID
+		id := req.Spec.plan.Copies[strings.TrimPrefix(own.name, "volume ")].ID
 		isDirectory := func(v plugin.Volume) bool { return id != "" && v.ID == id && strings.HasPrefix(v.Name, "dir-") }
 		if !slices.ContainsFunc(req.Volumes, isDirectory) {
 			continue
 		}
 		for _, sibling := range req.Siblings {
-			w.share(appWriterName(appLabels(sibling.App)), own)
+			w.share(appWriterName(engine.AppLabels(sibling.App)), own)
 		}
 	}
 }

@@ -1,4 +1,4 @@
-package docker
+package storage
 
 import (
 	"archive/tar"
@@ -97,7 +97,7 @@ func (p *directoryPlanner) upload(ctx context.Context, project fs.FS, dir, sourc
 	options := &mount.VolumeOptions{NoCopy: true, Labels: engine.VolumeLabels(p.req.App)}
 	volume := mount.Mount{Type: mount.TypeVolume, Source: source, Target: "/" + target, VolumeOptions: options}
 	return withContainer(ctx, p.locator.Engine, image, []mount.Mount{volume}, func(id string) error {
-		owner := findOwner(ctx, p.locator.Engine, id, cmp.Or(p.user, image.Config.User))
+		owner := findOwner(ctx, p.locator.Engine, id, cmp.Or(p.req.Spec.User, image.Config.User))
 		write := func(w *tar.Writer) error { return writeTree(w, project, dir, target, owner) }
 		return copyFiles(ctx, p.locator.Engine, id, write)
 	})
@@ -221,15 +221,16 @@ func writeTree(archive *tar.Writer, project fs.FS, source, target string, o owne
 	})
 }
 
-// shareBaked is shareImage for a deployment with binds whose files are added to its image.
-func shareBaked(ctx context.Context, e *engine.Engine, req *plugin.DeployRequest, body *Body) (swarmImage, error) {
-	base, err := provideBase(ctx, e, req)
+// Bake adds the project's files that a deployment only reads to its image, and calls share with the result. The engine
+// has that image only until share returns.
+func Bake(ctx context.Context, e *engine.Engine, req Request, share func(*engine.Image) error) error {
+	base, err := provideBase(ctx, e, &req)
 	if err != nil {
-		return swarmImage{}, err
+		return err
 	}
-	binds := projectBinds(req.App, req.Known.ProjectDir, body.baked)
-	if err := checkBakeable(req.App, body, binds, base.Config.Volumes); err != nil {
-		return swarmImage{}, err
+	binds := projectBinds(req.App, req.Known.ProjectDir, req.Spec.baked)
+	if err := checkBakeable(req.App, req.Spec, binds, base.Config.Volumes); err != nil {
+		return err
 	}
 	name := "waypoint-files:" + strings.ToLower(req.ID)
 	err = withContainer(ctx, e, base, nil, func(id string) error {
@@ -243,16 +244,16 @@ func shareBaked(ctx context.Context, e *engine.Engine, req *plugin.DeployRequest
 	// The swarm pulls the image under another name. A failure leaves only an unused image.
 	defer func() { _, _ = e.ImageRemove(context.WithoutCancel(ctx), name, client.ImageRemoveOptions{}) }()
 	if err != nil {
-		return swarmImage{}, fmt.Errorf("add the project's files to the image: %w", err)
+		return fmt.Errorf("add the project's files to the image: %w", err)
 	}
 	for _, b := range binds {
 		fmt.Fprintf(req.Output, "./%s is added to the image, at %s\n", b.path, b.target)
 	}
-	return shareOwn(ctx, req, &engine.Image{Name: name})
+	return share(&engine.Image{Name: name})
 }
 
 // provideBase returns the image of a deployment in this engine.
-func provideBase(ctx context.Context, e *engine.Engine, req *plugin.DeployRequest) (*engine.Image, error) {
+func provideBase(ctx context.Context, e *engine.Engine, req *Request) (*engine.Image, error) {
 	if !engine.HasOnlyTag(req.Artifact) {
 		return e.Images.Provide(ctx, req.Artifact, req.Output)
 	}
@@ -261,8 +262,8 @@ func provideBase(ctx context.Context, e *engine.Engine, req *plugin.DeployReques
 }
 
 // checkBakeable returns an error if a mount would hide files that are added to the image.
-func checkBakeable(app plugin.App, body *Body, binds []projectBind, declared map[string]struct{}) error {
-	mounts, err := body.mounts(app)
+func checkBakeable(app plugin.App, spec Spec, binds []projectBind, declared map[string]struct{}) error {
+	mounts, err := spec.Mounts(app)
 	if err != nil {
 		return err
 	}

@@ -1,4 +1,4 @@
-package docker
+package storage
 
 import (
 	"testing"
@@ -32,7 +32,7 @@ func TestAnAppThatBecomesStandaloneDoesNotLeaveItsDirectory(t *testing.T) {
 	} {
 		mounts := []mount.Mount{test.mount}
 		s := &engine.Service{}
-		s.Spec.Labels = appLabels(app)
+		s.Spec.Labels = engine.AppLabels(app)
 		s.Spec.TaskTemplate.ContainerSpec = &swarm.ContainerSpec{Mounts: mounts}
 		s.Spec.TaskTemplate.Placement = &swarm.Placement{Constraints: engine.PinnedTo(test.node)}
 		_, node := directoryElsewhere(app, mounts, "here", []*engine.Service{s}, test.containers)
@@ -44,7 +44,7 @@ func TestAnAppThatBecomesStandaloneDoesNotLeaveItsDirectory(t *testing.T) {
 
 func TestAJobOnAnotherMachineDoesNotLeaveTheDirectoryOfAStandaloneApp(t *testing.T) {
 	mounts := []mount.Mount{{Type: mount.TypeBind, Source: t.TempDir(), Target: "/data"}}
-	elsewhere := plugin.Serving{OtherHost: "there", Shared: writtenStorage(mounts)}
+	elsewhere := plugin.Serving{OtherHost: "there", Shared: Written(mounts)}
 	otherDirectory := plugin.Serving{OtherHost: "there", Shared: []string{"directory /srv/other"}}
 	for name, test := range map[string]struct {
 		req              plugin.DeployRequest

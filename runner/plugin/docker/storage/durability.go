@@ -1,4 +1,4 @@
-package docker
+package storage
 
 import (
 	"path/filepath"
@@ -8,21 +8,21 @@ import (
 	"waypoint/runner/plugin"
 )
 
-// Durability implements plugin.Keeper. It cannot know the volumes that the image declares.
-func (b *Body) Durability(app plugin.App, projectDir string) plugin.Durability {
+// Durability returns the fields Data and ImageVolumes. It cannot know the volumes that the image declares.
+func (s Spec) Durability(app plugin.App, projectDir string) plugin.Durability {
 	var all []plugin.Data
-	for i, text := range slices.Concat(b.Volumes, b.ExternalVolumes) {
+	for i, text := range slices.Concat(s.Volumes, s.ExternalVolumes) {
 		m, err := parseMount("volumes", text)
 		if err != nil || m.ReadOnly {
 			continue
 		}
 		data := plugin.Data{Name: m.Source, Target: m.Target}
-		if i < len(b.Volumes) {
+		if i < len(s.Volumes) {
 			data.Volume = m.Source
 		}
 		all = append(all, data)
 	}
-	for _, text := range b.Binds {
+	for _, text := range s.Binds {
 		m, err := parseMount("binds", text)
 		if err != nil || m.ReadOnly || isSystemPath(m.Source) {
 			continue
@@ -38,14 +38,9 @@ func (b *Body) Durability(app plugin.App, projectDir string) plugin.Durability {
 		}
 		all = append(all, data)
 	}
-	lasting := plugin.Durability{
-		Restarts: b.Restart != "never",
-		Data:     all,
-		Command:  slices.Concat(b.Entrypoint, b.Command),
-		Env:      b.StaticEnvironment,
-	}
+	lasting := plugin.Durability{Data: all}
 	isForData := func(dir string) bool { return strings.HasPrefix(dir, "/data") || strings.HasPrefix(dir, "/var/lib/") }
-	if b.KeepImageVolumes && !slices.ContainsFunc(b.ScratchPath, isForData) {
+	if s.KeepImageVolumes && !slices.ContainsFunc(s.ScratchPath, isForData) {
 		lasting.ImageVolumes = notInName.ReplaceAllString(app.Name+"/", "-")
 	}
 	return lasting

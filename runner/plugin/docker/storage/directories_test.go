@@ -1,4 +1,4 @@
-package docker
+package storage
 
 import (
 	"math/rand/v2"

@@ -1,4 +1,4 @@
-package docker
+package storage
 
 import (
 	"context"
@@ -56,7 +56,7 @@ func (l *locator) convert(ctx context.Context, plain []plugin.Volume) error {
 	}
 	uncanceled := context.WithoutCancel(ctx)
 	return errors.Join(err, engine.Each(running, func(s *engine.Service) error {
-		_, labelErr := service{s, l.req.Known.Copies}.followCopies(uncanceled)
+		_, labelErr := FollowCopies(uncanceled, s, l.req.Known.Copies)
 		return errors.Join(labelErr, s.Resize(uncanceled, s.Replicas())) // Stop has not changed s.Spec.
 	}))
 }
@@ -104,8 +104,8 @@ func replaceVolume(spec *swarm.ServiceSpec, source string, v plugin.Volume) {
 	}
 	constraints := append(engine.Constraints(node, mounts), engine.PlacementConstraints(engine.PlacementOf(spec))...)
 	spec.TaskTemplate.Placement = &swarm.Placement{Constraints: constraints}
-	if shares, found := spec.Labels[labelShares]; found {
-		spec.Labels[labelShares] = strings.ReplaceAll(shares, `"volume `+source+`"`, `"volume `+v.Source+`"`)
+	if shares, found := spec.Labels[LabelShares]; found {
+		spec.Labels[LabelShares] = strings.ReplaceAll(shares, `"volume `+source+`"`, `"volume `+v.Source+`"`)
 	}
 }
 

@@ -1,10 +1,9 @@
-package docker
+package storage
 
 import (
 	"cmp"
 	"context"
 	"fmt"
-	"io"
 	"maps"
 	"path"
 	"regexp"
@@ -21,15 +20,15 @@ import (
 
 // An image declares with VOLUME where its program keeps data. Unless something is mounted at exactly that path, the
 // engine gives each new container an anonymous volume there, even below another mount. Docker Compose hands that volume
-// on to the next container. With Body.KeepImageVolumes, such a path gets a volume of the project instead.
+// on to the next container. With Spec.KeepImageVolumes, such a path gets a volume of the project instead.
 
 // notInName matches what package projectfile/compose replaces in the name for a volume that has only a path.
 var notInName = regexp.MustCompile(`^\d|\W`)
 
-// unmounted returns the paths that an image declares as volumes, and at which the body mounts nothing. It leaves out
+// unmounted returns the paths that an image declares as volumes, and at which the spec mounts nothing. It leaves out
 // directories for temporary files.
-func (b *Body) unmounted(app plugin.App, declared map[string]struct{}) ([]string, error) {
-	mounts, err := b.mounts(app)
+func (s Spec) unmounted(app plugin.App, declared map[string]struct{}) ([]string, error) {
+	mounts, err := s.Mounts(app)
 	if err != nil {
 		return nil, err
 	}
@@ -52,50 +51,47 @@ func isTemporary(dir string) bool {
 
 // keepsImageVolumes reports whether the volumes of the image are to last. They cannot last with several instances,
 // which would have to share them, whereas the image expects each instance to have its own.
-func (b *Body) keepsImageVolumes() bool { return b.KeepImageVolumes && *b.Replicas == 1 }
+func (r *Request) keepsImageVolumes() bool { return r.Spec.KeepImageVolumes && r.Replicas == 1 }
 
-// planImageVolumes adds a volume to data for each path that the image declares and the project file does not mount. It
-// returns a copy of the request that also has records of the anonymous volumes that the deployment takes over from an
-// earlier version.
-func planImageVolumes(
-	ctx context.Context, e *engine.Engine, req *plugin.DeployRequest, body *Body, data *deploymentData,
-) (*plugin.DeployRequest, error) {
-	if !body.keepsImageVolumes() {
-		return req, nil
+// planImageVolumes adds a volume to the plan for each path that the image declares and the project file does not mount.
+// It adds records to the request for the anonymous volumes that the deployment takes over from an earlier version.
+func planImageVolumes(ctx context.Context, e *engine.Engine, req *Request, plan *Plan) error {
+	if !req.keepsImageVolumes() {
+		return nil
 	}
 	image, err := e.Images.Provide(ctx, req.Artifact, req.Output)
 	if err != nil {
-		// Deploy reports this error, or it gets the image in another way and calls checkImageVolumes.
-		return req, context.Cause(ctx)
+		// Deploy reports this error, or it gets the image in another way and calls CheckImageVolumes.
+		return context.Cause(ctx)
 	}
-	paths, err := body.unmounted(req.App, image.Config.Volumes)
+	paths, err := req.Spec.unmounted(req.App, image.Config.Volumes)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	extended := *req
-	extended.Known.Volumes = slices.Clone(req.Known.Volumes)
+	known := slices.Clone(req.Known.Volumes)
 	for _, dir := range paths {
 		name := notInName.ReplaceAllString(req.App.Name+dir, "-")
-		data.ImageVolumes = append(data.ImageVolumes, name+":"+dir)
+		plan.ImageVolumes = append(plan.ImageVolumes, name+":"+dir)
 		if slices.ContainsFunc(req.Known.Volumes, func(v plugin.Volume) bool { return v.Name == name }) {
 			continue
 		}
 		source, err := anonymousVolume(ctx, e, req.App, dir)
 		if err != nil {
-			return nil, err
+			return err
 		}
 		if source != "" {
-			takenOver := plugin.Volume{Name: name, Source: source, Host: machineName(ctx, e)}
-			extended.Known.Volumes = append(extended.Known.Volumes, takenOver)
+			takenOver := plugin.Volume{Name: name, Source: source, Host: e.MachineName(ctx)}
+			known = append(known, takenOver)
 		}
 	}
-	return &extended, nil
+	req.Known.Volumes = known
+	return nil
 }
 
 // anonymousVolume returns the name of the anonymous volume that an app has at a path, or "". It prefers the running
 // version of the app, and then the newest version.
 func anonymousVolume(ctx context.Context, e *engine.Engine, app plugin.App, dir string) (string, error) {
-	list, err := e.Containers(ctx, appLabels(app))
+	list, err := e.Containers(ctx, engine.AppLabels(app))
 	if err != nil {
 		return "", err
 	}
@@ -120,19 +116,19 @@ func recency(c container.Summary) uint64 {
 	return version
 }
 
-// checkImageVolumes warns about each volume of a deployment's image whose files the next deployment will not have. It
+// CheckImageVolumes warns about each volume of a deployment's image whose files the next deployment will not have. It
 // returns an error instead if these files were meant to last.
-func checkImageVolumes(app plugin.App, body *Body, declared map[string]struct{}, output io.Writer) error {
-	paths, err := body.unmounted(app, declared)
+func CheckImageVolumes(req Request, declared map[string]struct{}) error {
+	paths, err := req.Spec.unmounted(req.App, declared)
 	if err != nil || len(paths) == 0 {
 		return err
 	}
-	if body.keepsImageVolumes() {
+	if req.keepsImageVolumes() {
 		return errs.New(errs.Conflict, `the image keeps data in VOLUME %s, which was not known when this deployment `+
 			`was planned, so that data would not last: run "waypoint up" again, or mount a volume there`, paths[0])
 	}
 	for _, dir := range paths {
-		fmt.Fprintf(output, "warning: the image keeps data in VOLUME %s, and each new instance starts without it: "+
+		fmt.Fprintf(req.Output, "warning: the image keeps data in VOLUME %s, and each new instance starts without it: "+
 			"mount a volume at that path, or a tmpfs if it need not last\n", dir)
 	}
 	return nil

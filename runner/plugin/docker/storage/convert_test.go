@@ -1,4 +1,4 @@
-package docker
+package storage
 
 import (
 	"slices"
@@ -13,9 +13,10 @@ import (
 
 func TestAConvertedServiceKeepsItsPlacementAndLosesItsPin(t *testing.T) {
 	rules := engine.PlacementConstraints([]string{"disk == ssd"})
+	ofRelay := &mount.VolumeOptions{Labels: map[string]string{engine.LabelRelay: "d1"}}
 	mounts := []mount.Mount{
 		{Type: mount.TypeVolume, Source: "shop_data", Target: "/data"},
-		relay{deployment: "d1"}.sockets("shop-relay"),
+		{Type: mount.TypeVolume, Source: "shop-relay", VolumeOptions: ofRelay},
 	}
 	spec := &swarm.ServiceSpec{TaskTemplate: swarm.TaskSpec{
 		ContainerSpec: &swarm.ContainerSpec{Mounts: mounts},

@@ -1,4 +1,4 @@
-package docker
+package storage
 
 import (
 	"context"
@@ -15,8 +15,8 @@ import (
 
 const labelRemedy = `label a machine with "waypoint machine label NAME KEY=VALUE", or change the placement`
 
-// CheckPlacement implements plugin.Placer.
-func (Platform) CheckPlacement(ctx context.Context, demands plugin.Demands, labels plugin.Labels) error {
+// CheckPlacement returns an error if no machine can run a deployment with these demands.
+func CheckPlacement(ctx context.Context, demands plugin.Demands, labels plugin.Labels) error {
 	e, err := engine.Connect(ctx)
 	if err != nil {
 		return err
@@ -26,7 +26,7 @@ func (Platform) CheckPlacement(ctx context.Context, demands plugin.Demands, labe
 	if err != nil {
 		return err
 	}
-	l, err := newLocator(ctx, e, &plugin.DeployRequest{Labels: labels}, swarmID != "")
+	l, err := newLocator(ctx, e, &Request{DeployRequest: plugin.DeployRequest{Labels: labels}}, swarmID != "")
 	if err != nil {
 		return err
 	}

@@ -1,6 +1,7 @@
-package docker
+package storage
 
 import (
+	"context"
 	"strings"
 	"testing"
 
@@ -12,6 +13,7 @@ import (
 	"waypoint/errs"
 	"waypoint/runner/engine"
 	"waypoint/runner/plugin"
+	"waypoint/test/must"
 )
 
 func TestDeploymentsFollowTheirVolumes(t *testing.T) {
@@ -47,7 +49,7 @@ func TestDeploymentsFollowTheirVolumes(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			test.known.Recorded = true
 			l := &locator{
-				req: &plugin.DeployRequest{Known: test.known},
+				req: &Request{DeployRequest: plugin.DeployRequest{Known: test.known}},
 				Inventory: &engine.Inventory{
 					Settings: &system.Info{ID: "ENGINE", Name: "a", Swarm: swarm.Info{NodeID: "1"}},
 					Volumes:  map[string]volume.Volume{"shop_data": {}},
@@ -68,5 +70,37 @@ func TestDeploymentsFollowTheirVolumes(t *testing.T) {
 				t.Errorf("error is %v, want %q", err, test.wrong)
 			}
 		})
+	}
+}
+
+func TestPlacementChoosesTheMachineOfNewStorage(t *testing.T) {
+	l := &locator{Inventory: &engine.Inventory{Settings: &system.Info{Name: "a", Swarm: swarm.Info{NodeID: "a"}}}}
+	for _, name := range []string{"a", "b", "c"} {
+		n := swarm.Node{ID: name, Description: swarm.NodeDescription{Hostname: name}}
+		n.Spec.Availability = swarm.NodeAvailabilityActive
+		l.nodes = append(l.nodes, n)
+	}
+	l.nodes[1].Status.State = swarm.NodeStateDown
+	l.req = &Request{}
+	l.req.Labels = func(context.Context) (map[string]map[string]string, error) {
+		return map[string]map[string]string{"b": {"disk": "ssd"}, "c": {"disk": "ssd"}}, nil
+	}
+	onSSD := []string{"disk == ssd"}
+	for want, demands := range map[string]plugin.Demands{
+		"no machine matches": {Placement: []string{"disk == nvme"}},
+		"matches only b":     {Placement: []string{"name == b"}},
+		"-remote -host=c":    {Placement: onSSD, Standalone: true},
+	} {
+		if err := l.place(t.Context(), demands); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("the error is %v, want %q", err, want)
+		}
+	}
+	must.NoError(t, l.place(t.Context(), plugin.Demands{Placement: onSSD}))
+	node, err := l.chooseNode([]mount.Mount{{Type: mount.TypeVolume, Source: "shop_data"}}, nil, "")
+	if err != nil || node.ID != "c" {
+		t.Errorf("a new volume goes to %v: %v", node, err)
+	}
+	if err := l.checkPlaced(layout{node: &l.nodes[0]}); err == nil || !strings.Contains(err.Error(), "are on a") {
+		t.Errorf("data on a machine that does not match: %v", err)
 	}
 }

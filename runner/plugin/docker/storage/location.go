@@ -1,6 +1,7 @@
-package docker
+package storage
 
 import (
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -13,7 +14,7 @@ import (
 // location is a volume or directory that a program writes to. The same files can have several names: a path can be
 // spelled in many ways, and a volume is a directory too.
 type location struct {
-	name     string // the name in the form of labelExclusive: "volume shop_data", "directory /srv/db"
+	name     string // the name in the form of engine.LabelExclusive: "volume shop_data", "directory /srv/db"
 	path     string // the path on the machine, without symbolic links; empty if it is unknown
 	byUser   bool   // the path was chosen by the user, and not by the engine
 	target   string // the path in the container
@@ -24,7 +25,7 @@ type location struct {
 func writtenLocations(i *engine.Inventory, mounts []mount.Mount, labels map[string]string) []location {
 	var all []location
 	for _, m := range mounts {
-		names := writtenStorage([]mount.Mount{m})
+		names := Written([]mount.Mount{m})
 		if len(names) == 0 {
 			continue
 		}
@@ -52,7 +53,7 @@ func writtenLocations(i *engine.Inventory, mounts []mount.Mount, labels map[stri
 
 // hasExternalVolume reports whether the container or service with these labels has a volume from external_volumes.
 func hasExternalVolume(labels map[string]string, volume string) bool {
-	return slices.Contains(strings.Split(labels[labelExternal], ","), volume)
+	return slices.Contains(strings.Split(labels[LabelExternal], ","), volume)
 }
 
 // canonicalPath resolves the symbolic links in a path, as far as it exists on this machine.
@@ -85,4 +86,33 @@ func (l location) overlaps(other location) bool {
 	}
 	nested := isWithin(l.path, other.path) || isWithin(other.path, l.path)
 	return nested && l.byUser && other.byUser
+}
+
+// Written returns the volumes and directories that instances with these mounts write to, such as "volume data".
+// It leaves out single files and sockets.
+func Written(mounts []mount.Mount) []string {
+	var all []string
+	for _, m := range mounts {
+		switch {
+		case m.ReadOnly:
+		case m.Type == mount.TypeVolume:
+			all = append(all, "volume "+m.Source)
+		case m.Type == mount.TypeBind && isDirectory(m.Source):
+			all = append(all, "directory "+m.Source)
+		}
+	}
+	return all
+}
+
+// isDirectory reports whether a path is a directory. A path that this machine does not have counts as a directory,
+// because the engine may be on another machine.
+func isDirectory(path string) bool {
+	info, err := os.Stat(path)
+	return err != nil || info.IsDir()
+}
+
+// isWithin reports whether a path is the directory or is below it.
+func isWithin(dir, path string) bool {
+	relative, err := filepath.Rel(dir, path)
+	return err == nil && filepath.IsLocal(relative)
 }

@@ -1,4 +1,4 @@
-package docker
+package storage
 
 import (
 	"cmp"
@@ -27,15 +27,12 @@ const (
 )
 
 // provideVolumes creates the new plain volumes of a deployment on the machine that is to run it, and returns an error
-// if an older one is missing there. It is called before anything is stopped for the deployment.
-func provideVolumes(ctx context.Context, i *engine.Inventory, req *plugin.DeployRequest, body *Body) error {
-	mounts, err := body.mounts(req.App)
-	if err != nil {
-		return err
-	}
-	mounts = slices.DeleteFunc(mounts, func(m mount.Mount) bool { return m.Type != mount.TypeVolume || hasCopies(m) })
-	if body.node != "" && body.node != i.Settings.Swarm.NodeID {
-		return probe{i.Engine, req.ID}.run(ctx, req, body.node, mounts)
+// if an older one is missing there.
+func provideVolumes(ctx context.Context, i *engine.Inventory, req *Request, mounts []mount.Mount) error {
+	isNoPlainVolume := func(m mount.Mount) bool { return m.Type != mount.TypeVolume || hasCopies(m) }
+	mounts = slices.DeleteFunc(slices.Clone(mounts), isNoPlainVolume)
+	if node := req.Spec.plan.Node; node != "" && node != i.Settings.Swarm.NodeID {
+		return probe{i.Engine}.run(ctx, req, node, mounts)
 	}
 	for _, m := range mounts {
 		if isExternal(m) {
@@ -49,7 +46,7 @@ func provideVolumes(ctx context.Context, i *engine.Inventory, req *plugin.Deploy
 }
 
 // provideVolume makes sure that the engine has one volume of the project, with an ID.
-func provideVolume(ctx context.Context, i *engine.Inventory, req *plugin.DeployRequest, source string) error {
+func provideVolume(ctx context.Context, i *engine.Inventory, req *Request, source string) error {
 	planned := bySource(req.Volumes, source)
 	if i.Contains(source) {
 		if planned.ID == "" {
@@ -75,18 +72,15 @@ func bySource(volumes []plugin.Volume, source string) plugin.Volume {
 	return plugin.Volume{}
 }
 
-// isExternal reports whether the mount of a volume is from Body.ExternalVolumes.
+// isExternal reports whether the mount of a volume is from Spec.ExternalVolumes.
 func isExternal(m mount.Mount) bool { return m.VolumeOptions == nil }
 
 // probe is a short-lived service that creates and checks volumes on another machine of the swarm. Its task never
 // starts: the machine's engine prepares the mounts in their order, and the task's error names the volume that it lacks.
-type probe struct {
-	engine     *engine.Engine
-	deployment string
-}
+type probe struct{ engine *engine.Engine }
 
 // run does what provideVolumes does, on the node with this ID. It also returns an error if the node does not answer.
-func (p probe) run(ctx context.Context, req *plugin.DeployRequest, node string, volumes []mount.Mount) error {
+func (p probe) run(ctx context.Context, req *Request, node string, volumes []mount.Mount) error {
 	spec, err := p.serviceSpec(ctx, req, node, volumes)
 	if err != nil {
 		return err
@@ -119,7 +113,7 @@ func (p probe) run(ctx context.Context, req *plugin.DeployRequest, node string, 
 
 // serviceSpec returns the service of the probe. It requires the volumes that should exist, and creates the others.
 func (p probe) serviceSpec(
-	ctx context.Context, req *plugin.DeployRequest, node string, volumes []mount.Mount,
+	ctx context.Context, req *Request, node string, volumes []mount.Mount,
 ) (swarm.ServiceSpec, error) {
 	services, err := p.engine.Services(ctx, nil)
 	if err != nil {
@@ -142,8 +136,8 @@ func (p probe) serviceSpec(
 	mounts = append(mounts, engine.RequireVolume(end))
 	return swarm.ServiceSpec{
 		Annotations: swarm.Annotations{
-			Name:   engine.SwarmName(containerName(req) + "-probe"),
-			Labels: map[string]string{labelProbe: p.deployment},
+			Name:   engine.SwarmName(req.Name + "-probe"),
+			Labels: map[string]string{labelProbe: req.ID},
 		},
 		TaskTemplate: swarm.TaskSpec{
 			ContainerSpec: &swarm.ContainerSpec{Image: "127.0.0.1:0/" + probeEnd, Mounts: mounts},
@@ -180,9 +174,9 @@ func (p probe) await(ctx context.Context, s *engine.Service) (reason, host strin
 	}
 }
 
-// remove removes the service of a probe that was interrupted.
-func (p probe) remove(ctx context.Context) error {
-	left, err := p.engine.Services(ctx, map[string]string{labelProbe: p.deployment})
+// RemoveProbe removes the service that an interrupted Provide has left for the deployment with this ID.
+func RemoveProbe(ctx context.Context, e *engine.Engine, deployment string) error {
+	left, err := e.Services(ctx, map[string]string{labelProbe: deployment})
 	if err != nil {
 		return err
 	}

@@ -1,4 +1,4 @@
-package docker
+package storage
 
 import (
 	"context"
@@ -97,7 +97,7 @@ func (c *nodeChoice) require(node *swarm.Node, storage, name string) error {
 
 // writable returns the mounts of volumes and directories that instances write to.
 func writable(mounts []mount.Mount) []mount.Mount {
-	isNotWritten := func(m mount.Mount) bool { return len(writtenStorage([]mount.Mount{m})) == 0 }
+	isNotWritten := func(m mount.Mount) bool { return len(Written([]mount.Mount{m})) == 0 }
 	return slices.DeleteFunc(slices.Clone(mounts), isNotWritten)
 }
 
@@ -173,4 +173,23 @@ func (l *locator) nodeOf(v plugin.Volume) *swarm.Node {
 		}
 	}
 	return best
+}
+
+// commonMount returns the source of the first of an app's mounts that a service has too, or "". Directories count only
+// for the app's own services, because another app may well have a directory with the same path on another machine.
+func commonMount(s *engine.Service, app plugin.App, mounts []mount.Mount) string {
+	sameApp := true
+	for name, value := range engine.AppLabels(app) {
+		sameApp = sameApp && s.Spec.Labels[name] == value
+	}
+	for _, m := range mounts {
+		if m.Type != mount.TypeVolume && !sameApp {
+			continue
+		}
+		isSame := func(other mount.Mount) bool { return other.Type == m.Type && other.Source == m.Source }
+		if slices.ContainsFunc(s.Mounts(), isSame) {
+			return m.Source
+		}
+	}
+	return ""
 }

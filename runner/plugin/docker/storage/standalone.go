@@ -1,4 +1,4 @@
-package docker
+package storage
 
 import (
 	"context"
@@ -26,10 +26,9 @@ func (l *locator) standaloneSibling(volume string) string {
 		if sibling.Body == nil {
 			continue
 		}
-		body := &Body{}
 		// An error concerns other attributes, or is reported when the sibling is deployed.
-		_ = sibling.Body.Decode(body, map[string]map[string]string{"artifact": l.req.Artifact.Values})
-		if body.access().isStandalone() && slices.ContainsFunc(body.Volumes, isVolume) {
+		spec, _ := l.req.Decode(sibling.Body)
+		if spec.Standalone && slices.ContainsFunc(spec.Volumes, isVolume) {
 			return sibling.App.Name
 		}
 	}
@@ -43,11 +42,11 @@ func (l *locator) checkStandalone(ctx context.Context, mounts []mount.Mount) err
 	if !l.isStandalone() || l.req.Known.Here {
 		return nil
 	}
-	services, err := l.Engine.Services(ctx, appLabels(l.req.App))
+	services, err := l.Engine.Services(ctx, engine.AppLabels(l.req.App))
 	if err != nil {
 		return err
 	}
-	containers, err := l.Engine.Containers(ctx, appLabels(l.req.App))
+	containers, err := l.Engine.Containers(ctx, engine.AppLabels(l.req.App))
 	if err != nil {
 		return err
 	}

@@ -1,4 +1,4 @@
-package docker
+package storage
 
 import (
 	"context"
@@ -15,8 +15,8 @@ import (
 	"waypoint/runner/plugin"
 )
 
-// labelExternal lists the volumes that a container or service has from external_volumes.
-const labelExternal = "waypoint.external"
+// LabelExternal lists the volumes that a container or service has from external_volumes.
+const LabelExternal = "waypoint.external"
 
 // lostVolumeRemedy says what users can do about a volume that they cannot reach. The name is what the project file
 // calls the volume.
@@ -38,16 +38,16 @@ func errNoExternal(name, host string) error {
 // locator finds out which volumes a deployment gets, and where it can run with them.
 type locator struct {
 	*engine.Inventory
-	req      *plugin.DeployRequest
+	req      *Request
 	services []*engine.Service // all services of the swarm; empty if the engine is in no swarm
 	nodes    []swarm.Node      // all nodes of the swarm; empty if the engine is in no swarm
 	declined []string          // the names of the new volumes that were to have copies by default, but cannot
 
-	placement []string                     // the rules of Body.Placement
+	placement []string                     // the rules of Spec.Placement
 	labels    map[string]map[string]string // the result of plugin.Labels, if there are rules
 }
 
-func newLocator(ctx context.Context, e *engine.Engine, req *plugin.DeployRequest, inSwarm bool) (*locator, error) {
+func newLocator(ctx context.Context, e *engine.Engine, req *Request, inSwarm bool) (*locator, error) {
 	inventory, err := engine.NewInventory(ctx, e)
 	if err != nil {
 		return nil, err
@@ -83,17 +83,16 @@ type layout struct {
 }
 
 // locate returns the volumes of the project that a deployment writes to, after it has provided those with copies. It
-// adds to data the engine's names of all volumes, and the node of the plain ones if the engine is in a swarm. Afterward
-// the body has the engine's names too.
-func (l *locator) locate(ctx context.Context, body *Body, data *deploymentData) ([]plugin.Volume, error) {
-	if err := l.checkExternal(body.ExternalVolumes); err != nil {
+// adds to the plan the engine's names of all volumes, and the node of the plain ones if the engine is in a swarm.
+func (l *locator) locate(ctx context.Context, plan *Plan) ([]plugin.Volume, error) {
+	if err := l.checkExternal(l.req.Spec.ExternalVolumes); err != nil {
 		return nil, err
 	}
-	directories, err := l.planDirectories(ctx, body, data)
+	directories, err := l.planDirectories(ctx, plan)
 	if err != nil {
 		return nil, err
 	}
-	found, err := l.survey(ctx, *body, data, directories)
+	found, err := l.survey(ctx, plan, directories)
 	if err != nil {
 		return nil, err
 	}
@@ -101,7 +100,7 @@ func (l *locator) locate(ctx context.Context, body *Body, data *deploymentData) 
 		if err := l.provideCopies(ctx, found); err != nil {
 			return nil, err
 		}
-		found, err = l.survey(ctx, *body, data, directories)
+		found, err = l.survey(ctx, plan, directories)
 		if err != nil {
 			return nil, err
 		}
@@ -119,21 +118,18 @@ func (l *locator) locate(ctx context.Context, body *Body, data *deploymentData) 
 		}
 	}
 	if found.node != nil {
-		data.Node = found.node.ID
+		plan.Node = found.node.ID
 	}
-	data.Shared = l.sharedSources(found.volumes, data, *body.Replicas)
-	body.applyPlan(data)
+	plan.Shared = l.sharedSources(found.volumes, plan, l.req.Replicas)
 	return written, nil
 }
 
-// survey finds the storage of a deployment, and notes the volumes in data. The directories are the volumes that take
-// the place of binds. It gets a copy of the body, which it changes.
-func (l *locator) survey(
-	ctx context.Context, body Body, data *deploymentData, directories []usedVolume,
-) (found layout, err error) {
-	data.Volumes = map[string]string{}
+// survey finds the storage of a deployment, and notes the volumes in the plan. The directories are the volumes that
+// take the place of binds.
+func (l *locator) survey(ctx context.Context, plan *Plan, directories []usedVolume) (found layout, err error) {
+	plan.Volumes = map[string]string{}
 	found.volumes = slices.Clone(directories)
-	for _, text := range slices.Concat(body.Volumes, data.ImageVolumes) {
+	for _, text := range slices.Concat(l.req.Spec.Volumes, plan.ImageVolumes) {
 		m, err := parseMount("volumes", text)
 		if err != nil {
 			return layout{}, err
@@ -143,14 +139,13 @@ func (l *locator) survey(
 			return layout{}, err
 		}
 		v.written = !m.ReadOnly
-		data.Volumes[m.Source] = v.Source
+		plan.Volumes[m.Source] = v.Source
 		if v.HasCopies() {
-			data.addCopies(v.Volume, "")
+			plan.addCopies(v.Volume, "")
 		}
 		found.volumes = append(found.volumes, v)
 	}
-	body.applyPlan(data)
-	mounts, err := body.mounts(l.req.App)
+	mounts, err := l.req.Spec.With(*plan).Mounts(l.req.App)
 	if err != nil {
 		return layout{}, err
 	}

@@ -1,4 +1,4 @@
-package docker
+package storage
 
 import (
 	"context"
@@ -43,7 +43,7 @@ func TestNoAppStartsBesideAVolumeThatTheServersHaveForgotten(t *testing.T) {
 		"another volume":    {"default", "cache", plugin.KnownVolumes{Copies: forgotten}, false},
 		"another workspace": {"staging", "data", plugin.KnownVolumes{Copies: forgotten}, false},
 	} {
-		req := &plugin.DeployRequest{Known: test.known}
+		req := &Request{DeployRequest: plugin.DeployRequest{Known: test.known}}
 		req.App = plugin.App{Project: "shop", Workspace: test.workspace}
 		l := &locator{req: req, services: []*engine.Service{s}}
 		if _, _, err := l.findCopies(t.Context(), test.volume); (err != nil) != test.isRefused {

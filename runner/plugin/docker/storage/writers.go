@@ -1,4 +1,4 @@
-package docker
+package storage
 
 import (
 	"context"
@@ -16,11 +16,11 @@ import (
 )
 
 // Two programs that write to the same files destroy most databases. The versions of one app take turns: see
-// exclusive.go. This file keeps an app from starting while anything else writes to its files, unless the user wants
+// package docker. This file keeps an app from starting while anything else writes to its files, unless the user wants
 // both to write.
 const (
-	// labelShares has writer.shares as JSON, for starts without the project file. Releases before 0.3 did not set it.
-	labelShares = "waypoint.shares"
+	// LabelShares has writer.shares as JSON, for starts without the project file. Releases before 0.3 did not set it.
+	LabelShares = "waypoint.shares"
 	// labelService is set by the swarm on the containers of its services.
 	labelService = "com.docker.swarm.service.name"
 )
@@ -47,7 +47,7 @@ func newWriter(i *engine.Inventory, name string, labels map[string]string, mount
 	case labels[labelService] != "":
 		w.name = "service " + labels[labelService]
 	}
-	_ = json.Unmarshal([]byte(labels[labelShares]), &w.shares) // Without the label, shares stays nil.
+	_ = json.Unmarshal([]byte(labels[LabelShares]), &w.shares) // Without the label, shares stays nil.
 	return w
 }
 
@@ -159,47 +159,51 @@ func (w writer) accepts(c clash, all []writer) bool {
 	})
 }
 
-// checkDeploy returns an error if another program writes to the data of a new deployment. Otherwise it notes in the
-// body with whom the deployment shares data, and what the app's other versions call that data.
-func checkDeploy(ctx context.Context, i *engine.Inventory, req *plugin.DeployRequest, body *Body) error {
-	mounts, err := body.mounts(req.App)
-	if err != nil || len(writtenStorage(mounts)) == 0 {
-		return err
+// Sharing says who else writes to the data of a new deployment.
+type Sharing struct {
+	Label      []byte   // the value of LabelShares; nil if the deployment writes to nothing
+	OtherNames []string // what other versions of the app call the same files, in the form of Written
+}
+
+// checkDeploy returns an error if another program writes to the data of a new deployment with these mounts.
+func checkDeploy(ctx context.Context, i *engine.Inventory, req *Request, mounts []mount.Mount) (Sharing, error) {
+	if len(Written(mounts)) == 0 {
+		return Sharing{}, nil
 	}
-	all, err := findWriters(ctx, i, body.node)
+	all, err := findWriters(ctx, i, req.Spec.plan.Node)
 	if err != nil {
-		return err
+		return Sharing{}, err
 	}
-	w := newWriter(i, "", instanceLabels(req, body), mounts, false)
+	w := newWriter(i, "", req.InstanceLabels, mounts, false)
 	w.shares = map[string][]string{}
 	for _, sibling := range req.Siblings {
 		shareWithSibling(i, w, req, sibling)
 	}
-	shareDirectories(w, req, body)
+	shareDirectories(w, req)
+	var sharing Sharing
 	for _, version := range all {
 		if version.name == w.name {
 			w.inheritShares(version)
-			body.otherNames = append(body.otherNames, w.otherNames(version)...)
+			sharing.OtherNames = append(sharing.OtherNames, w.otherNames(version)...)
 		}
 	}
 	for _, c := range w.clashes(all) {
 		if !req.ShareData && !w.accepts(c, all) {
-			return c.refusal(w, req.Siblings, true)
+			return Sharing{}, c.refusal(w, req.Siblings, true)
 		}
 		w.share(c.other.name, c.own)
 	}
-	body.shares, err = json.Marshal(w.shares)
-	return err
+	sharing.Label, err = json.Marshal(w.shares)
+	return sharing, err
 }
 
 // shareWithSibling records the locations of w that the project file gives to another app too.
-func shareWithSibling(i *engine.Inventory, w writer, req *plugin.DeployRequest, sibling plugin.Sibling) {
+func shareWithSibling(i *engine.Inventory, w writer, req *Request, sibling plugin.Sibling) {
 	if sibling.Body == nil {
 		return
 	}
-	body := &Body{}
-	decodeErr := sibling.Body.Decode(body, map[string]map[string]string{"artifact": req.Artifact.Values})
-	mounts, mountsErr := body.mounts(sibling.App)
+	spec, decodeErr := req.Decode(sibling.Body)
+	mounts, mountsErr := spec.Mounts(sibling.App)
 	// The sibling's body may need values of its own artifact. Then its mounts are unknown, and it may share anything.
 	unknown := decodeErr != nil || mountsErr != nil
 	for at, m := range mounts {
@@ -207,7 +211,7 @@ func shareWithSibling(i *engine.Inventory, w writer, req *plugin.DeployRequest, 
 			mounts[at].Source = sourceOf(req, w, m.Source)
 		}
 	}
-	other := newWriter(i, "", appLabels(sibling.App), mounts, false)
+	other := newWriter(i, "", engine.AppLabels(sibling.App), mounts, false)
 	for _, own := range w.locations {
 		if unknown || other.writesTo(own) {
 			w.share(other.name, own)
@@ -217,7 +221,7 @@ func shareWithSibling(i *engine.Inventory, w writer, req *plugin.DeployRequest, 
 
 // sourceOf returns the engine's name for a volume of the project file. The result is exact only if w writes to that
 // volume, and no other volume matters to the caller.
-func sourceOf(req *plugin.DeployRequest, w writer, name string) string {
+func sourceOf(req *Request, w writer, name string) string {
 	for _, v := range slices.Concat(req.Volumes, req.Known.Volumes) {
 		if v.Name == name && w.writesTo(location{name: "volume " + v.Source}) {
 			return v.Source
@@ -246,42 +250,21 @@ func (w writer) otherNames(version writer) []string {
 	var names []string
 	for _, theirs := range version.locations {
 		renamed := !slices.ContainsFunc(w.locations, func(own location) bool { return own.name == theirs.name })
-		if renamed && w.writesTo(theirs) && firstCommon(version.labels[labelExclusive], theirs.name) != "" {
+		claimed := engine.FirstCommon(version.labels[engine.LabelExclusive], theirs.name) != ""
+		if renamed && claimed && w.writesTo(theirs) {
 			names = append(names, theirs.name)
 		}
 	}
 	return names
 }
 
-func (s containerSet) checkStart(ctx context.Context, shareData bool) error {
-	if shareData {
-		return nil
-	}
-	return checkWriters(ctx, s.engine, s, "")
-}
-
-func (s service) checkStart(ctx context.Context, shareData bool) error {
-	node := s.PinnedNode()
-	if node == "" && len(s.Copies()) == 0 {
-		return nil // The service has no volumes or directories.
-	}
-	if node != "" {
-		if _, err := usableNode(ctx, s.Service); err != nil {
-			return err
-		}
-	}
-	if shareData {
-		return nil
-	}
-	return checkWriters(ctx, s.Engine, s, node)
-}
-
-// checkWriters returns an error if another program writes to the data of an existing deployment. The node is the ID of
+// CheckWriters returns an error if another program writes to the data of an existing deployment. The node is the ID of
 // the deployment's node, or "" for the engine's machine.
-func checkWriters(ctx context.Context, e *engine.Engine, found instances, node string) error {
-	mounts, err := found.mounts(ctx)
-	if err != nil || len(writtenStorage(mounts)) == 0 {
-		return err
+func CheckWriters(
+	ctx context.Context, e *engine.Engine, labels map[string]string, mounts []mount.Mount, node string,
+) error {
+	if len(Written(mounts)) == 0 {
+		return nil
 	}
 	i, err := engine.NewInventory(ctx, e)
 	if err != nil {
@@ -291,7 +274,7 @@ func checkWriters(ctx context.Context, e *engine.Engine, found instances, node s
 	if err != nil {
 		return err
 	}
-	w := newWriter(i, "", found.allLabels(), mounts, false)
+	w := newWriter(i, "", labels, mounts, false)
 	for _, c := range w.clashes(all) {
 		if !w.accepts(c, all) {
 			return c.refusal(w, nil, false)

@@ -1,0 +1,98 @@
+package storage
+
+import (
+	"path"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+
+	"waypoint/errs"
+	"waypoint/runner/engine"
+	"waypoint/runner/plugin"
+)
+
+// Confine replaces the mounts that a preview must not have, and warns about each of them.
+func (s *Spec) Confine(app plugin.App) error {
+	for _, text := range s.ExternalVolumes {
+		name, rest, _ := strings.Cut(text, ":")
+		app.Preview.Warn("gets an empty volume of its own instead of the external volume " + name)
+		s.Volumes = append(s.Volumes, "external-"+name+":"+rest)
+	}
+	s.ExternalVolumes = nil
+	binds := s.Binds
+	s.Binds = nil
+	for _, text := range binds {
+		if err := s.addConfinedBind(app, text); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// addConfinedBind adds what a preview gets for an entry of Binds. It never writes to the files of a machine, and reads
+// only those of its repository.
+func (s *Spec) addConfinedBind(app plugin.App, text string) error {
+	m, err := parseMount("binds", text)
+	if err != nil {
+		return err
+	}
+	path := m.Source
+	if !filepath.IsAbs(path) {
+		path = filepath.Join(app.Dir, path)
+	}
+	relative := projectBinds(app, app.Preview.ProjectDir, []string{text})
+	isOwn := app.ConfinePath(&path) == nil && len(relative) > 0
+	isSocket := ExposesEngine(app, path) || strings.HasSuffix(path, ".sock")
+	switch {
+	case isSocket, !isOwn && (m.ReadOnly || !isDirectory(path)):
+		app.Preview.Warn("goes without the bind of " + m.Source)
+	case !isOwn:
+		app.Preview.Warn("gets an empty volume of its own instead of the directory " + m.Source)
+		s.Volumes = append(s.Volumes, "bind-"+shortHash(filepath.Clean(m.Source))+":"+m.Target)
+	case app.Temporary || m.ReadOnly: // The platform copies the files of a temporary directory.
+		s.Binds = append(s.Binds, text)
+	case relative[0].canBeVolume(): // Other workspaces may have been deployed from the user's directory too.
+		app.Preview.Warn("gets a volume of its own instead of the directory " + m.Source)
+		s.Volumes = append(s.Volumes, directoryVolume(relative[0].path)+":"+m.Target)
+	default:
+		app.Preview.Warn("can only read " + m.Source)
+		s.Binds = append(s.Binds, m.Source+":"+m.Target+":ro")
+	}
+	return nil
+}
+
+// previewSource is chooseSource for a preview, which never takes over a volume that has the name in its project file.
+func (l *locator) previewSource(name string) (string, error) {
+	own := ownName(l.req.App, name)
+	existing, exists := l.Volumes[own]
+	isOtherUser := func(s *engine.Service) bool { return s.UsesVolume(own) && !l.isOfWorkspace(s.Spec.Labels) }
+	if (exists && !l.isOfWorkspace(existing.Labels)) || slices.ContainsFunc(l.services, isOtherUser) {
+		return "", errs.New(errs.Conflict, "volume %s does not belong to this preview: give %s another name", own, name)
+	}
+	return own, nil
+}
+
+// rootlessDirectory matches the directories that contain the socket of a user's own engine.
+var rootlessDirectory = regexp.MustCompile(`^(/var)?/run/user(/[^/]+(/podman)?)?$`)
+
+// ExposesEngine reports whether the source of a bind is the socket of a container engine, or a directory that contains
+// one. It makes no difference whether the bind is read-only, because that does not keep a socket from taking commands.
+// The path counts both as it is written and as this machine resolves it, because other machines have other links.
+func ExposesEngine(app plugin.App, source string) bool {
+	if !path.IsAbs(source) && !filepath.IsAbs(source) {
+		source = filepath.Join(app.Dir, source)
+	}
+	sockets := []string{engine.SocketPath(), canonicalPath(engine.SocketPath())}
+	for _, dir := range []string{"/run", "/var/run"} {
+		sockets = append(sockets, dir+"/docker.sock", dir+"/podman/podman.sock", dir+"/containerd/containerd.sock",
+			dir+"/docker/containerd/containerd.sock")
+	}
+	exposes := func(source string) bool {
+		source = path.Clean(filepath.ToSlash(source))
+		contains := func(socket string) bool { return socket != "" && isWithin(source, socket) }
+		isSocket := slices.Contains([]string{"docker.sock", "podman.sock", "containerd.sock"}, path.Base(source))
+		return isSocket || rootlessDirectory.MatchString(source) || slices.ContainsFunc(sockets, contains)
+	}
+	return exposes(source) || exposes(canonicalPath(source))
+}
