@@ -110,7 +110,7 @@ func (s *machineSettings) run(ctx context.Context, env *cli.Env) error {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return fmt.Errorf("create the data directory: %w", err)
 	}
-	cfg.Volumes = s.newKeeper(env, cluster, logger.Named("volumes"))
+	cfg.Volumes = s.newCopies(env, cluster, logger.Named("volumes"))
 	service := machine.New(cfg)
 	const ready = "The machine service is running."
 	p := process{
@@ -133,8 +133,8 @@ func (s *machineSettings) run(ctx context.Context, env *cli.Env) error {
 	return p.serve(ctx, env)
 }
 
-// newKeeper returns the part of the service that keeps volumes with copies. The data directory must exist.
-func (s *machineSettings) newKeeper(env *cli.Env, cluster *client.Client, logger hclog.Logger) *copies.Keeper {
+// newCopies returns the part of the service that keeps volumes with copies. The data directory must exist.
+func (s *machineSettings) newCopies(env *cli.Env, cluster *client.Client, logger hclog.Logger) *copies.Service {
 	store := btrfs.Config{Dir: defaultStoreDir + "/store", File: defaultStoreDir + "/store.img", Logger: logger}
 	if s.volumeDir != "" {
 		store = btrfs.Config{Dir: env.Path(s.volumeDir), Logger: logger}

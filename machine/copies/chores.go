@@ -54,11 +54,11 @@ func (w *writer) publish(ctx context.Context) error {
 }
 
 // show makes the path at which containers mount the volume.
-func (w *writer) show() error { return w.keeper.paths.add(w.id, "", w.files.LivePath(w.generation)) }
+func (w *writer) show() error { return w.service.paths.add(w.id, "", w.files.LivePath(w.generation)) }
 
 // showSnapshots makes the paths at which containers mount the volume's snapshots, and removes the others.
 func (w *writer) showSnapshots(v *copiespb.Volume) (err error) {
-	paths := w.keeper.paths
+	paths := w.service.paths
 	listed := []string{""}
 	for _, s := range v.GetSnapshots() {
 		listed = append(listed, s.GetId())
@@ -116,7 +116,7 @@ func (w *writer) takeSnapshot(ctx context.Context, id string) error {
 	}
 	defer release()
 	// The job can hear of its snapshot before this machine does.
-	if err := w.keeper.paths.add(w.id, id, w.files.SnapshotPath(r.name())); err != nil {
+	if err := w.service.paths.add(w.id, id, w.files.SnapshotPath(r.name())); err != nil {
 		return err
 	}
 	w.report(func(h *copiespb.Holding) { h.Taken = []*copiespb.Snapshot{{Id: id, Round: r.proto()}} })
@@ -147,7 +147,7 @@ func (w *writer) fill(ctx context.Context) error {
 		}
 		var err error
 		if v.GetFill().GetOrigin() == nil { // A fork has had its files since it was opened.
-			err = w.keeper.cfg.Engine.Fill(ctx, v, w.files.LivePath(w.generation))
+			err = w.service.cfg.Engine.Fill(ctx, v, w.files.LivePath(w.generation))
 		}
 		if err == nil {
 			err = w.confirm(ctx)

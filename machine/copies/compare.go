@@ -28,10 +28,10 @@ type comparer struct{ writer *writer }
 // run compares each confirmer with the writer, once in each interval.
 func (c comparer) run(ctx context.Context) error {
 	w := c.writer
-	interval := w.keeper.cfg.CheckInterval
+	interval := w.service.cfg.CheckInterval
 	for task.Sleep(ctx, min(interval/7, checkRetryPause)) == nil {
 		for _, machine := range w.volume().GetConfirmers() {
-			known := w.keeper.health.get().of(w.id)
+			known := w.service.health.get().of(w.id)
 			var due time.Time
 			if at := known.CompareAt[machine]; at != nil {
 				due = *at
@@ -44,7 +44,7 @@ func (c comparer) run(ctx context.Context) error {
 					due = time.Now().Add(interval)
 				}
 			}
-			w.keeper.health.changeVolume(w.id, func(h *volumeHealth) { h.CompareAt = replaced(h.CompareAt, machine, &due) })
+			w.service.health.changeVolume(w.id, func(h *volumeHealth) { h.CompareAt = replaced(h.CompareAt, machine, &due) })
 		}
 	}
 	return ctx.Err()
@@ -57,12 +57,12 @@ func (c comparer) compare(ctx context.Context, machine string) error {
 	defer cancel() // A stream that is canceled, and not closed, cannot pass for all files.
 	// A machine that writes to many volumes compares one at a time.
 	select {
-	case w.keeper.comparing <- struct{}{}:
-		defer func() { <-w.keeper.comparing }()
+	case w.service.comparing <- struct{}{}:
+		defer func() { <-w.service.comparing }()
 	case <-ctx.Done():
 		return ctx.Err()
 	}
-	client, err := w.keeper.dial(machine)
+	client, err := w.service.dial(machine)
 	if err != nil {
 		return err
 	}
@@ -122,7 +122,7 @@ func (r *receiver) compare(common round, stream linkpb.LinkService_CompareServer
 	}
 	if _, err := os.Lstat(r.files.KeptPath()); err == nil {
 		// A user has not looked at the last difference yet. This also reports one whose record was lost.
-		r.keeper.health.changeVolume(r.id, func(h *volumeHealth) { h.DifferingPath = r.files.KeptPath() })
+		r.service.health.changeVolume(r.id, func(h *volumeHealth) { h.DifferingPath = r.files.KeptPath() })
 		return nil
 	}
 	ctx, cancel := context.WithCancel(stream.Context())
@@ -143,7 +143,7 @@ func (r *receiver) compare(common round, stream linkpb.LinkService_CompareServer
 	found := &damage{Differs: true}
 	found.add(file)
 	r.logger.Error("this machine's copy differs from the writer's files", "file", file, "kept", r.files.KeptPath())
-	r.keeper.health.changeVolume(r.id, func(h *volumeHealth) {
+	r.service.health.changeVolume(r.id, func(h *volumeHealth) {
 		h.Damage = found
 		h.DifferingPath = r.files.KeptPath()
 		h.DifferingFile = found.Files[0]

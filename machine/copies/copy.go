@@ -39,7 +39,7 @@ func (h *holder) copy(ctx context.Context, files *btrfs.Volume, v *copiespb.Volu
 		first.Earlier = stored.before(r.offer(stored)).proto()
 	}
 	h.resetReport(first)
-	self := h.keeper.cluster.get().self
+	self := h.service.cluster.get().self
 	switch {
 	case stored.newest().generation > r.generation:
 		<-ctx.Done() // The servers were restored from an older snapshot, and learn that from the report.
@@ -49,7 +49,7 @@ func (h *holder) copy(ctx context.Context, files *btrfs.Volume, v *copiespb.Volu
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	rc := &receiver{holder: h, role: r, files: files, ctx: ctx}
-	h.keeper.setReceiver(h.id, rc)
+	h.service.setReceiver(h.id, rc)
 	defer rc.close(cancel)
 	if r.isHandover {
 		<-ctx.Done()
@@ -68,7 +68,7 @@ func (r role) offer(stored rounds) round {
 
 // close returns when no call can confirm anything any more.
 func (r *receiver) close(cancel context.CancelFunc) {
-	r.keeper.setReceiver(r.id, nil)
+	r.service.setReceiver(r.id, nil)
 	cancel()
 	r.busy.Lock()
 	defer r.busy.Unlock()
@@ -123,7 +123,7 @@ func (r *receiver) receive(ctx context.Context, first *linkpb.Piece, stream link
 	}
 	// Old rounds go first, or a full store would never get room again.
 	keep := roundsOf(header.GetKeep()).with(stored.newest(), parent, arriving)
-	if !r.keeper.own.get().store.Usage().IsTight() {
+	if !r.service.own.get().store.Usage().IsTight() {
 		keep = keep.with(stored.before(stored.with(arriving).newest())...)
 	}
 	if surplus := stored.without(keep); len(surplus) > 0 && !r.role.isHandover {

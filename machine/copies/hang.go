@@ -18,30 +18,30 @@ import (
 // measureTimeout is how long the machine's facts wait for the store.
 const measureTimeout = time.Second
 
-func (k *Keeper) errHung() error {
-	return fmt.Errorf(`the store in %s hangs: look for the cause with "journalctl -k", and then reboot the machine`,
-		k.cfg.Store.Dir)
+func (s *Service) errHung() error {
+	return fmt.Errorf(`the store in %s hangs: look for the cause with "journalctl -s", and then reboot the machine`,
+		s.cfg.Store.Dir)
 }
 
 // Facts returns what the cluster should know of the machine's store. If the store does not answer at once, its figures
 // are those of the last call.
-func (k *Keeper) Facts() *copiespb.StoreFacts {
-	if k.measuring.TryLock() {
+func (s *Service) Facts() *copiespb.StoreFacts {
+	if s.measuring.TryLock() {
 		done := make(chan struct{})
 		measure := func() {
 			defer close(done)
-			defer k.measuring.Unlock()
-			k.facts.set(k.measureStore())
+			defer s.measuring.Unlock()
+			s.facts.set(s.measureStore())
 		}
-		task.Start(measure, func(err error) { k.cfg.Logger.Error("failed to measure the store", "error", err) })
+		task.Start(measure, func(err error) { s.cfg.Logger.Error("failed to measure the store", "error", err) })
 		select {
 		case <-done:
 		case <-time.After(measureTimeout):
 		}
 	}
-	facts := proto.CloneOf(k.facts.get())
-	if k.isHung.get() {
-		facts.Problem = describe(k.errHung())
+	facts := proto.CloneOf(s.facts.get())
+	if s.isHung.get() {
+		facts.Problem = describe(s.errHung())
 	}
 	return facts
 }
@@ -56,9 +56,9 @@ func (h hangHandler) handle(ctx context.Context) error {
 // reportHangs tells the cluster when the store begins and ceases to hang.
 func (h hangHandler) reportHangs(ctx context.Context) error {
 	reported := false
-	for h.keeper.isHung.await(ctx, func(isHung *bool) bool { return *isHung != reported }) {
+	for h.service.isHung.await(ctx, func(isHung *bool) bool { return *isHung != reported }) {
 		h.report(func(holding *copiespb.Holding) {
-			reported = h.keeper.isHung.get()
+			reported = h.service.isHung.get()
 			holding.Hung = reported
 		})
 	}
@@ -68,9 +68,9 @@ func (h hangHandler) reportHangs(ctx context.Context) error {
 // stepDownWhileHung stops the apps of a writer that was deposed while its store hangs. Until the cluster hears of that,
 // all containers of this machine are cut off from the others.
 func (h hangHandler) stepDownWhileHung(ctx context.Context) error {
-	for h.keeper.isHung.await(ctx, func(isHung *bool) bool { return *isHung }) {
+	for h.service.isHung.await(ctx, func(isHung *bool) bool { return *isHung }) {
 		v := h.volume()
-		if slices.Contains(v.GetDeposed(), h.keeper.cluster.get().self) {
+		if slices.Contains(v.GetDeposed(), h.service.cluster.get().self) {
 			h.warn(ctx, "failed to give up the volume of a store that hangs", h.stopAppsWhileHung(ctx, v))
 		}
 		h.awaitNews(ctx, v, lateLimit)
@@ -88,7 +88,7 @@ func (h hangHandler) stopAppsWhileHung(ctx context.Context, v *copiespb.Volume) 
 	defer watcher.Wait()
 	defer cancel()
 	watcher.Go(func() {
-		h.keeper.isHung.await(ctx, func(isHung *bool) bool { return !*isHung })
+		h.service.isHung.await(ctx, func(isHung *bool) bool { return !*isHung })
 		cancel()
 	})
 	if err := h.stopApps(ctx, v); err != nil {

@@ -25,9 +25,9 @@ const (
 
 // holder is a machine's work for one volume.
 type holder struct {
-	keeper *Keeper
-	id     string
-	logger hclog.Logger
+	service *Service
+	id      string
+	logger  hclog.Logger
 
 	last    shared[*copiespb.Volume]  // the cluster's last word, which stays when the volume is no longer listed
 	holding shared[*copiespb.Holding] // what to report; a value is never changed
@@ -73,14 +73,14 @@ func (h *holder) awaitNews(ctx context.Context, known *copiespb.Volume, limit ti
 }
 
 func (h *holder) remote(machine string, generation uint64) remote {
-	return remote{keeper: h.keeper, machine: machine, ref: &linkpb.Ref{Id: h.id, Generation: generation}}
+	return remote{service: h.service, machine: machine, ref: &linkpb.Ref{Id: h.id, Generation: generation}}
 }
 
 // run plays one role after the other until ctx ends.
 func (h *holder) run(ctx context.Context) {
 	_ = task.Run(ctx, h.sendReports, damageReporter{h}.run, hangHandler{h}.handle, func(ctx context.Context) error {
 		for ctx.Err() == nil {
-			self := h.keeper.cluster.get().self
+			self := h.service.cluster.get().self
 			v := h.volume()
 			current := roleOf(v, self)
 			err := task.Run(ctx,
@@ -123,7 +123,7 @@ func (h *holder) persist(ctx context.Context, v *copiespb.Volume, r role) error 
 		if err := pause.Wait(ctx); err != nil {
 			return err
 		}
-		if now := h.volume(); roleOf(now, h.keeper.cluster.get().self) == r {
+		if now := h.volume(); roleOf(now, h.service.cluster.get().self) == r {
 			v = now
 		}
 	}
@@ -131,7 +131,7 @@ func (h *holder) persist(ctx context.Context, v *copiespb.Volume, r role) error 
 
 // play returns only with an error.
 func (h *holder) play(ctx context.Context, v *copiespb.Volume, r role) error {
-	files, err := h.keeper.files(ctx, h.id)
+	files, err := h.service.files(ctx, h.id)
 	if err != nil {
 		return errors.Join(err, h.stepDownWithoutStore(ctx, v, r))
 	}
@@ -147,7 +147,7 @@ func (h *holder) play(ctx context.Context, v *copiespb.Volume, r role) error {
 	if err := files.Remove(); err != nil {
 		return fmt.Errorf("delete the volume: %w", err)
 	}
-	h.keeper.health.changeVolume(h.id, func(v *volumeHealth) { *v = volumeHealth{} })
+	h.service.health.changeVolume(h.id, func(v *volumeHealth) { *v = volumeHealth{} })
 	h.logger.Info("deleted this machine's copy of the volume")
 	h.resetReport(&copiespb.Holding{Generation: r.generation, Deleted: true})
 	<-ctx.Done()

@@ -31,19 +31,19 @@ const (
 )
 
 // checkStore looks for damage once the store is open, and a server has said which volumes it keeps.
-func (k *Keeper) checkStore(ctx context.Context) error {
-	k.cluster.await(ctx, func(c *cluster) bool { return c.self != "" })
-	k.own.await(ctx, func(o *own) bool { return o.store != nil })
+func (s *Service) checkStore(ctx context.Context) error {
+	s.cluster.await(ctx, func(c *cluster) bool { return c.self != "" })
+	s.own.await(ctx, func(o *own) bool { return o.store != nil })
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
-	c := checker{keeper: k, health: k.health, store: k.own.get().store, interval: k.cfg.CheckInterval}
+	c := checker{service: s, health: s.health, store: s.own.get().store, interval: s.cfg.CheckInterval}
 	return task.Run(ctx, c.keepCounting, c.keepScrubbing, c.keepInspecting)
 }
 
 // checker looks for damage in an open store.
 type checker struct {
-	keeper   *Keeper
+	service  *Service
 	health   *healthFile
 	store    *btrfs.Store
 	interval time.Duration
@@ -51,7 +51,7 @@ type checker struct {
 
 func (c checker) warn(ctx context.Context, message string, err error) {
 	if ctx.Err() == nil {
-		c.keeper.cfg.Logger.Warn(message, "error", err)
+		c.service.cfg.Logger.Warn(message, "error", err)
 	}
 }
 
@@ -144,7 +144,7 @@ func (c checker) keepInspecting(ctx context.Context) error {
 
 // hasUnreadable reports whether a volume that the cluster lists has files that cannot be read.
 func (c checker) hasUnreadable(h *health) bool {
-	for id := range c.keeper.cluster.get().volumes {
+	for id := range c.service.cluster.get().volumes {
 		if d := h.of(id).Damage; d != nil && !d.Differs {
 			return true
 		}
@@ -155,11 +155,11 @@ func (c checker) hasUnreadable(h *health) bool {
 func (c checker) inspectAll(ctx context.Context) (err error) {
 	before := c.health.get().Errors
 	hasFound := false
-	for id, v := range c.keeper.cluster.get().volumes {
+	for id, v := range c.service.cluster.get().volumes {
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
-		found, failure := c.keeper.inspect(ctx, c.store.Volume(id), v)
+		found, failure := c.service.inspect(ctx, c.store.Volume(id), v)
 		hasFound = hasFound || found != nil
 		err = errors.Join(err, failure)
 	}
@@ -176,16 +176,16 @@ func (c checker) inspectAll(ctx context.Context) (err error) {
 }
 
 // inspect reads a volume's present files and its snapshots. It records and returns the damage, which may be none.
-func (k *Keeper) inspect(ctx context.Context, files *btrfs.Volume, v *copiespb.Volume) (*damage, error) {
-	before := k.health.get().of(v.GetId())
+func (s *Service) inspect(ctx context.Context, files *btrfs.Volume, v *copiespb.Volume) (*damage, error) {
+	before := s.health.get().of(v.GetId())
 	found, err := findDamage(ctx, files, v)
 	if err != nil && found == nil {
 		return nil, fmt.Errorf("read volume %s: %w", v.GetId(), err)
 	}
 	if found != nil && before.Damage == nil {
-		k.cfg.Logger.Error("a volume has damaged files", "dir", files.Dir(), "files", found.proto().DescribeFiles())
+		s.cfg.Logger.Error("a volume has damaged files", "dir", files.Dir(), "files", found.proto().DescribeFiles())
 	}
-	k.health.changeVolume(v.GetId(), func(h *volumeHealth) {
+	s.health.changeVolume(v.GetId(), func(h *volumeHealth) {
 		wasRebuilt := !h.RepairedAt.Equal(before.RepairedAt)
 		// Reading cannot show that a difference from the writer has ended.
 		if !wasRebuilt && !h.Damage.proto().GetDiffers() {
@@ -240,10 +240,10 @@ func pinPresent(files *btrfs.Volume) (*btrfs.Pin, error) {
 }
 
 // countersProblem says what the operator should do about the errors that btrfs has counted, or returns "".
-func (k *Keeper) countersProblem() string {
-	if k.health.get().Errors.Devices == 0 {
+func (s *Service) countersProblem() string {
+	if s.health.get().Errors.Devices == 0 {
 		return ""
 	}
-	return fmt.Sprintf(`btrfs has counted errors: look at "journalctl -k" and check the disk, `+
-		`then run "btrfs device stats --reset %s"`, k.cfg.Store.Dir)
+	return fmt.Sprintf(`btrfs has counted errors: look at "journalctl -s" and check the disk, `+
+		`then run "btrfs device stats --reset %s"`, s.cfg.Store.Dir)
 }

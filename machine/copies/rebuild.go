@@ -33,7 +33,7 @@ func (s *sender) rebuildIfDue(ctx context.Context) {
 func (s *sender) rebuild(ctx context.Context) error {
 	w := s.writer
 	// The copy is about to delete its snapshots, which may have the last good bytes of what is damaged here.
-	found, err := w.keeper.inspect(ctx, w.files, w.volume())
+	found, err := w.service.inspect(ctx, w.files, w.volume())
 	if err != nil {
 		return err
 	}
@@ -63,14 +63,14 @@ func (r *receiver) rebuild(ctx context.Context, first *linkpb.Piece, stream link
 	switch {
 	case err != nil:
 		return errs.New(errs.Unavailable, "%w", err)
-	case r.keeper.health.get().of(r.id).Damage == nil:
+	case r.service.health.get().of(r.id).Damage == nil:
 		return errs.New(errs.Conflict, "the copy is not damaged")
 	case r.role.isHandover || arriving.generation != r.role.generation || arriving.compare(stored.newest()) < 0:
 		return errs.New(errs.Conflict, "the round may lack writes that the copy has confirmed")
 	}
 	return r.store(ctx, first, stream, func(in io.Reader) error {
 		// Without this check, each attempt would take the room that the apps of this machine have left.
-		usage := r.keeper.own.get().store.Usage()
+		usage := r.service.own.get().store.Usage()
 		if size := r.volume().Bytes(); usage.Used+min(size, usage.Used) > usage.Limit {
 			return errs.New(errs.Exhausted, "a rebuild needs room for %s more in the store", amount.Bytes(size))
 		}
@@ -78,7 +78,7 @@ func (r *receiver) rebuild(ctx context.Context, first *linkpb.Piece, stream link
 			return err
 		}
 		r.logger.Info("rebuilt this machine's damaged copy of the volume")
-		r.keeper.health.changeVolume(r.id, func(h *volumeHealth) {
+		r.service.health.changeVolume(r.id, func(h *volumeHealth) {
 			h.Repaired = h.Damage
 			h.RepairedAt = time.Now()
 			h.Damage = nil

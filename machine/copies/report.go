@@ -25,7 +25,7 @@ func (h *holder) report(change func(*copiespb.Holding)) {
 		next := &copiespb.Holding{Generation: recorded.GetGeneration()} // for a failure before the first role begins
 		proto.Merge(next, *holding)
 		change(next)
-		next.Integrity = h.keeper.health.get().of(h.id).integrity()
+		next.Integrity = h.service.health.get().of(h.id).integrity()
 		if !proto.Equal(next, *holding) {
 			*holding = next
 		}
@@ -34,7 +34,7 @@ func (h *holder) report(change func(*copiespb.Holding)) {
 
 // recorded returns the report that the cluster has.
 func (h *holder) recorded() *copiespb.Holding {
-	return h.volume().Holder(h.keeper.cluster.get().self).GetHolding()
+	return h.volume().Holder(h.service.cluster.get().self).GetHolding()
 }
 
 // resetReport begins the report of a new role. The volume's size is kept until it has been measured again.
@@ -51,7 +51,7 @@ func (h *holder) resetReport(first *copiespb.Holding) {
 	}
 	h.holding.update(func(holding **copiespb.Holding) {
 		first.Hung = (*holding).GetHung()
-		first.Integrity = h.keeper.health.get().of(h.id).integrity()
+		first.Integrity = h.service.health.get().of(h.id).integrity()
 		*holding = first
 	})
 }
@@ -63,9 +63,9 @@ func (r damageReporter) run(ctx context.Context) error {
 	h := r.holder
 	h.holding.await(ctx, func(holding **copiespb.Holding) bool { return *holding != nil })
 	for ctx.Err() == nil {
-		known := h.keeper.health.get().Volumes[h.id]
+		known := h.service.health.get().Volumes[h.id]
 		h.report(func(*copiespb.Holding) {})
-		h.keeper.health.await(ctx, func(now *health) bool { return now.Volumes[h.id] != known })
+		h.service.health.await(ctx, func(now *health) bool { return now.Volumes[h.id] != known })
 	}
 	return ctx.Err()
 }
@@ -89,7 +89,7 @@ func (h *holder) sendReports(ctx context.Context) error {
 			continue
 		}
 		call, cancel := context.WithTimeout(ctx, callTimeout)
-		_, err := h.keeper.cfg.API.Report(call, &copiespb.ReportRequest{Id: h.id, Holding: holding})
+		_, err := h.service.cfg.API.Report(call, &copiespb.ReportRequest{Id: h.id, Holding: holding})
 		cancel()
 		if err != nil {
 			h.warn(ctx, "failed to report about the volume", err)

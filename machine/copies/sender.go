@@ -23,7 +23,7 @@ func (w *writer) runSenders(ctx context.Context) error {
 	stops := map[string]func(){} // by machine
 	for ctx.Err() == nil {
 		var wish cluster
-		changed := w.keeper.cluster.read(func(c *cluster) { wish = *c })
+		changed := w.service.cluster.read(func(c *cluster) { wish = *c })
 		machines := otherHolders(wish.volumes[w.id], wish.self)
 		for machine, stop := range stops {
 			if !slices.Contains(machines, machine) {

@@ -25,15 +25,15 @@ import (
 // server answers the calls of servers and of other machines.
 type server struct {
 	linkpb.UnimplementedLinkServiceServer
-	keeper *Keeper
+	service *Service
 }
 
 // Confirm implements linkpb.LinkServiceServer.
 func (s server) Confirm(ctx context.Context, ref *linkpb.Ref) (*linkpb.ConfirmResponse, error) {
-	if !s.keeper.cluster.get().isServer(callerOf(ctx)) {
+	if !s.service.cluster.get().isServer(callerOf(ctx)) {
 		return nil, errs.New(errs.PermissionDenied, "only servers may ask for a confirmation")
 	}
-	if ref.GetBootId() != s.keeper.cfg.BootID {
+	if ref.GetBootId() != s.service.cfg.BootID {
 		return nil, errs.New(errs.Conflict, "the machine has restarted, and may have lost the write")
 	}
 	for {
@@ -81,12 +81,12 @@ func (s server) Receive(stream linkpb.LinkService_ReceiveServer) error {
 
 // receiver returns the receiver for a call, if the caller is the machine that may send.
 func (s server) receiver(ctx context.Context, ref *linkpb.Ref) (*receiver, error) {
-	caller := s.keeper.cluster.get().machineOf(callerOf(ctx))
+	caller := s.service.cluster.get().machineOf(callerOf(ctx))
 	if caller == "" {
 		return nil, errs.New(errs.PermissionDenied, "only machines may send rounds")
 	}
-	if s.keeper.isHung.get() {
-		return nil, errs.New(errs.Unavailable, "%w", s.keeper.errHung())
+	if s.service.isHung.get() {
+		return nil, errs.New(errs.Unavailable, "%w", s.service.errHung())
 	}
 	ctx, cancel := context.WithTimeout(ctx, callTimeout/2)
 	defer cancel()
@@ -106,7 +106,7 @@ func (s server) receiver(ctx context.Context, ref *linkpb.Ref) (*receiver, error
 // refuses a caller whose generation is over.
 func (s server) await(ctx context.Context, ref *linkpb.Ref, isReady func(*cluster) bool) error {
 	var known uint64
-	isDecided := s.keeper.cluster.await(ctx, func(c *cluster) bool {
+	isDecided := s.service.cluster.await(ctx, func(c *cluster) bool {
 		known = c.volumes[ref.GetId()].GetGeneration()
 		return known > ref.GetGeneration() || isReady(c)
 	})

@@ -49,7 +49,7 @@ func markBroken(holding *copiespb.Holding, v *copiespb.Volume) {
 func (h *holder) stopWriting(ctx context.Context, files *btrfs.Volume, v *copiespb.Volume) error {
 	live, err := files.Live()
 	if err == nil && live == 0 {
-		return h.keeper.paths.removeExcept(h.id)
+		return h.service.paths.removeExcept(h.id)
 	}
 	if err := h.stopApps(ctx, v); err != nil {
 		return err
@@ -65,7 +65,7 @@ func (h *holder) stopWriting(ctx context.Context, files *btrfs.Volume, v *copies
 
 // stopApps returns when no container of this machine uses the volume, and none can start with it.
 func (h *holder) stopApps(ctx context.Context, v *copiespb.Volume) error {
-	if err := h.keeper.paths.removeExcept(h.id); err != nil {
+	if err := h.service.paths.removeExcept(h.id); err != nil {
 		return err
 	}
 	grace := deposedGrace
@@ -75,7 +75,7 @@ func (h *holder) stopApps(ctx context.Context, v *copiespb.Volume) error {
 			return err
 		}
 	}
-	if err := h.keeper.cfg.Engine.StopUsers(ctx, v, grace); err != nil {
+	if err := h.service.cfg.Engine.StopUsers(ctx, v, grace); err != nil {
 		return fmt.Errorf("stop the volume's apps: %w", err)
 	}
 	return nil

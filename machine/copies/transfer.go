@@ -55,14 +55,14 @@ func (n *refusals) note(err error) {
 
 // remote is the copy of a volume on another machine, as a sender of one generation reaches it.
 type remote struct {
-	keeper  *Keeper
+	service *Service
 	machine string
 	ref     *linkpb.Ref
 }
 
 // rounds asks the copy what it has.
 func (r remote) rounds(ctx context.Context) (rounds, error) {
-	client, err := r.keeper.dial(r.machine)
+	client, err := r.service.dial(r.machine)
 	if err != nil {
 		return nil, err
 	}
@@ -74,7 +74,7 @@ func (r remote) rounds(ctx context.Context) (rounds, error) {
 
 // send carries out a transfer, and returns what the copy has on its disk afterward.
 func (r remote) send(ctx context.Context, files *btrfs.Volume, t transfer) (rounds, error) {
-	client, err := r.keeper.dial(r.machine)
+	client, err := r.service.dial(r.machine)
 	if err != nil {
 		return nil, err
 	}

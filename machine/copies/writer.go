@@ -69,8 +69,8 @@ func (h *holder) write(ctx context.Context, files *btrfs.Volume, v *copiespb.Vol
 		return err
 	}
 	h.resetReport(&copiespb.Holding{Generation: w.generation, Writing: true})
-	h.keeper.setWriter(h.id, w)
-	defer h.keeper.setWriter(h.id, nil)
+	h.service.setWriter(h.id, w)
+	defer h.service.setWriter(h.id, nil)
 	h.logger.Info("this machine writes to the volume", "generation", w.generation)
 	return task.Run(ctx, w.watch, w.runSenders, w.keepConfirmers, w.confirmAlone,
 		w.publish, w.takeSnapshots, w.fill, w.measure, comparer{w}.run, h.tendAsides(files))
@@ -109,7 +109,7 @@ func (h *holder) open(ctx context.Context, files *btrfs.Volume, v *copiespb.Volu
 		return nil, errLacking
 	}
 	if v.GetFill().GetOrigin() != nil {
-		return stored, h.keeper.fork(ctx, files, v)
+		return stored, h.service.fork(ctx, files, v)
 	}
 	if err := files.MakeLive(v.GetGeneration(), base.name()); err != nil {
 		return nil, fmt.Errorf("make the writable files: %w", err)
@@ -118,9 +118,9 @@ func (h *holder) open(ctx context.Context, files *btrfs.Volume, v *copiespb.Volu
 }
 
 // fork makes the first files of a volume from those of another volume in the store.
-func (k *Keeper) fork(ctx context.Context, files *btrfs.Volume, v *copiespb.Volume) error {
+func (s *Service) fork(ctx context.Context, files *btrfs.Volume, v *copiespb.Volume) error {
 	origin := v.GetFill().GetOrigin()
-	other, err := k.files(ctx, origin.GetId())
+	other, err := s.files(ctx, origin.GetId())
 	if err != nil {
 		return err
 	}
@@ -230,7 +230,7 @@ func (w *writer) keepConfirmers(ctx context.Context) error {
 func (w *writer) propose(ctx context.Context, set []string) {
 	if len(set) == 0 && len(w.ledger.get().confirmers) > 0 {
 		// The copies are late too if this store hangs. The call then waits, and they can take over.
-		_ = w.keeper.own.get().store.Probe()
+		_ = w.service.own.get().store.Probe()
 	}
 	if len(set) == 0 && !w.canTakeRounds() {
 		_ = task.Sleep(ctx, pollInterval) // The fault is the writer's own, and the copies may have to take over.
@@ -252,7 +252,7 @@ func (w *writer) propose(ctx context.Context, set []string) {
 	}
 	call, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	answer, err := w.keeper.cfg.API.SetConfirmers(call, &copiespb.SetConfirmersRequest{
+	answer, err := w.service.cfg.API.SetConfirmers(call, &copiespb.SetConfirmersRequest{
 		Id: w.id, Generation: w.generation, ConfirmersVersion: before.version, Confirmers: set,
 	})
 	v := answer.GetVolume()
@@ -302,7 +302,7 @@ func (w *writer) confirmAlone(ctx context.Context) error {
 func (w *writer) checkGeneration(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	answer, err := w.keeper.cfg.API.GetHeld(ctx, &copiespb.GetRequest{Id: w.id})
+	answer, err := w.service.cfg.API.GetHeld(ctx, &copiespb.GetRequest{Id: w.id})
 	if err == nil && answer.GetVolume().GetGeneration() != w.generation {
 		return errs.New(errs.Conflict, "the volume has the generation %d now", answer.GetVolume().GetGeneration())
 	}

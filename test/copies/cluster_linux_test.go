@@ -47,7 +47,7 @@ type cluster struct {
 	volume *copiespb.Volume
 }
 
-// machine runs a keeper. It is that keeper's connection to the servers, and its container engine.
+// machine runs a service. It is that service's connection to the servers, and its container engine.
 type machine struct {
 	copiespb.CopiesServiceClient
 	cluster *cluster
@@ -56,13 +56,13 @@ type machine struct {
 
 	received atomic.Int64 // bytes, at its port
 
-	addr   string
-	key    []byte
-	keeper *copies.Keeper // nil while the machine is off
-	stop   func()
-	isAway bool // it has no contact with the servers
-	isLost bool // the servers have given it up
-	stops  int  // how often its apps were stopped
+	addr    string
+	key     []byte
+	service *copies.Service // nil while the machine is off
+	stop    func()
+	isAway  bool // it has no contact with the servers
+	isLost  bool // the servers have given it up
+	stops   int  // how often its apps were stopped
 }
 
 // start returns a cluster whose volume has the writer a, and the confirmers b and c.
@@ -103,7 +103,7 @@ func (c *cluster) switchOn() {
 
 func (c *cluster) machine(name string) *machine { return c.machines[name[0]-'a'] }
 
-// on starts the machine's keeper, at a new port and without the paths of an earlier boot.
+// on starts the machine's service, at a new port and without the paths of an earlier boot.
 func (m *machine) on() {
 	c := m.cluster
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
@@ -111,14 +111,14 @@ func (m *machine) on() {
 	must.NoError(c.t, os.RemoveAll(m.config.Links))
 	config := m.config
 	config.Listen = func() (net.Listener, error) { return countingListener{listener, &m.received}, nil }
-	keeper := copies.New(config)
+	service := copies.New(config)
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
-	running.Go(func() { _ = keeper.Run(ctx) })
+	running.Go(func() { _ = service.Run(ctx) })
 	c.do(func(handover.World) {
-		m.keeper = keeper
+		m.service = service
 		m.addr = listener.Addr().String()
-		m.key = keeper.Facts().GetKey()
+		m.key = service.Facts().GetKey()
 		m.stop = func() { cancel(); running.Wait() }
 	})
 }
@@ -147,10 +147,10 @@ func (c countingConn) Read(p []byte) (int, error) {
 func (m *machine) off() {
 	stop := func() {}
 	m.cluster.do(func(handover.World) {
-		if m.keeper != nil {
+		if m.service != nil {
 			stop = m.stop
 		}
-		m.keeper = nil
+		m.service = nil
 	})
 	stop()
 }
@@ -180,8 +180,8 @@ func (c *cluster) do(change func(handover.World)) {
 				wish.Peers = append(wish.Peers, &machinepb.Peer{Name: p.name, Addr: p.addr, StoreKey: p.key, Down: p.isLost})
 			}
 		}
-		if m.keeper != nil && !m.isAway {
-			m.keeper.Follow(wish)
+		if m.service != nil && !m.isAway {
+			m.service.Follow(wish)
 		}
 	}
 }

@@ -130,7 +130,7 @@ func TestAWriterWhoseReadFailsHandsOverAndIsRebuilt(t *testing.T) {
 	wantContent(t, heir.path("invoice"), data)
 	wantContent(t, heir.path("confirmed"), []byte("confirmed"))
 	c.await("the file on b", func(*copiespb.Volume) bool { return b.has("invoice", string(data)) })
-	if b.keeper.Facts().GetProblem() == "" {
+	if b.service.Facts().GetProblem() == "" {
 		t.Error("the errors of the store are not reported")
 	}
 }
@@ -212,7 +212,7 @@ func TestACopyThatDiffersIsRebuiltAndKeepsWhatItHad(t *testing.T) {
 	c.upload("db/table") // The user mends the file.
 	c.upload("later")
 	wantContent(t, filepath.Join(kept, "db/table"), data)
-	if b.keeper.Facts().GetProblem() != "" {
+	if b.service.Facts().GetProblem() != "" {
 		t.Error("the store of the copy is blamed")
 	}
 	must.NoError(t, exec.Command("btrfs", "subvolume", "delete", kept).Run())
@@ -234,8 +234,8 @@ func TestChecksFindNothingInABusyVolume(t *testing.T) {
 		return len(dates) > 2
 	})
 	for _, m := range c.machines {
-		if found := integrityOf(c.state(), m.name); found != nil || m.keeper.Facts().GetProblem() != "" {
-			t.Errorf("%s reports %v and %v", m.name, found, m.keeper.Facts())
+		if found := integrityOf(c.state(), m.name); found != nil || m.service.Facts().GetProblem() != "" {
+			t.Errorf("%s reports %v and %v", m.name, found, m.service.Facts())
 		}
 	}
 }

@@ -36,7 +36,7 @@ func TestACopyTakesOverFromAStoreThatHangs(t *testing.T) {
 	if _, err := os.Lstat(a.path("")); err == nil {
 		t.Error("apps can still start on the old writer")
 	}
-	if problem := a.keeper.Facts().GetProblem(); !strings.Contains(problem, "hangs") {
+	if problem := a.service.Facts().GetProblem(); !strings.Contains(problem, "hangs") {
 		t.Errorf("the store has the problem %q", problem)
 	}
 	thaw()

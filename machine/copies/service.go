@@ -28,7 +28,7 @@ import (
 	"waypoint/machine/btrfs"
 )
 
-// Config is what a Keeper needs.
+// Config is what a Service needs.
 type Config struct {
 	Store btrfs.Config
 	// KeyFile has the key by which servers and other machines know this one. It is made if it is missing.
@@ -58,9 +58,9 @@ type Engine interface {
 	Fill(ctx context.Context, v *copiespb.Volume, dir string) error
 }
 
-// Keeper keeps the volumes that the cluster lists for its machine. It does nothing until a server has answered, so no
+// Service keeps the volumes that the cluster lists for its machine. It does nothing until a server has answered, so no
 // app starts on files that were left behind while the machine was off.
-type Keeper struct {
+type Service struct {
 	cfg     Config
 	paths   paths
 	cluster shared[cluster]
@@ -77,7 +77,7 @@ type Keeper struct {
 	facts     shared[*copiespb.StoreFacts] // the last measurement; a value is never changed
 }
 
-// own is what a keeper has got hold of on its machine.
+// own is what a service has got hold of on its machine.
 type own struct {
 	certificate *tls.Certificate
 	store       *btrfs.Store // nil until a volume needs it
@@ -85,36 +85,36 @@ type own struct {
 	storeError  error
 }
 
-// New returns a keeper. It changes nothing but its key file.
-func New(cfg Config) *Keeper {
+// New returns a service. It changes nothing but its key file.
+func New(cfg Config) *Service {
 	cfg.CheckInterval = cmp.Or(cfg.CheckInterval, defaultCheckInterval)
-	k := &Keeper{cfg: cfg, paths: paths(cfg.Links), comparing: make(chan struct{}, 1)}
-	k.health = loadHealth(cfg.HealthFile, cfg.Logger)
-	k.pool = link.NewPool(func() *tls.Certificate { return k.own.get().certificate })
-	k.cfg.Store.OnHang = k.isHung.set
-	k.loadCertificate()
-	k.facts.set(k.measureStore())
-	return k
+	s := &Service{cfg: cfg, paths: paths(cfg.Links), comparing: make(chan struct{}, 1)}
+	s.health = loadHealth(cfg.HealthFile, cfg.Logger)
+	s.pool = link.NewPool(func() *tls.Certificate { return s.own.get().certificate })
+	s.cfg.Store.OnHang = s.isHung.set
+	s.loadCertificate()
+	s.facts.set(s.measureStore())
+	return s
 }
 
 // Follow takes an answer of a server. It does not block.
-func (k *Keeper) Follow(wish *machinepb.WatchResponse) {
-	k.cluster.update(func(c *cluster) { c.follow(wish) })
+func (s *Service) Follow(wish *machinepb.WatchResponse) {
+	s.cluster.update(func(c *cluster) { c.follow(wish) })
 }
 
 // Run keeps the volumes until ctx ends. No failure ends it. Apps keep their files when it returns.
-func (k *Keeper) Run(ctx context.Context) error {
-	defer k.pool.Close()
-	err := task.Run(ctx, k.serve, k.runHolders, k.runStore, k.checkStore)
-	if store := k.own.get().store; store != nil {
+func (s *Service) Run(ctx context.Context) error {
+	defer s.pool.Close()
+	err := task.Run(ctx, s.serve, s.runHolders, s.runStore, s.checkStore)
+	if store := s.own.get().store; store != nil {
 		err = errors.Join(err, store.Close())
 	}
 	return err
 }
 
 // measureStore may wait for the store's disk.
-func (k *Keeper) measureStore() *copiespb.StoreFacts {
-	o := k.own.get()
+func (s *Service) measureStore() *copiespb.StoreFacts {
+	o := s.own.get()
 	facts := &copiespb.StoreFacts{Problem: describe(errors.Join(o.linkError, o.storeError))}
 	if o.certificate != nil {
 		facts.Key = link.KeyOf(o.certificate.Leaf)
@@ -126,12 +126,12 @@ func (k *Keeper) measureStore() *copiespb.StoreFacts {
 	usage := o.store.Usage()
 	facts.UsedBytes = usage.Used
 	facts.LimitBytes = usage.Limit
-	problem := cmp.Or(usage.Problem, k.countersProblem())
+	problem := cmp.Or(usage.Problem, s.countersProblem())
 	if facts.Problem == "" && problem != "" {
 		facts.Problem = describe(errors.New(problem))
 	}
 	ids, _ := o.store.Volumes() // A store that cannot be read fails its volumes, which report that.
-	c := k.cluster.get()
+	c := s.cluster.get()
 	for _, id := range ids {
 		if c.self != "" && isID(id) && c.volumes[id] == nil && len(facts.Strays) < maxListed {
 			facts.Strays = append(facts.Strays, o.store.Volume(id).Dir())
@@ -141,9 +141,9 @@ func (k *Keeper) measureStore() *copiespb.StoreFacts {
 	return facts
 }
 
-func (k *Keeper) loadCertificate() {
-	certificate, err := loadCertificate(k.cfg.KeyFile)
-	k.own.update(func(o *own) {
+func (s *Service) loadCertificate() {
+	certificate, err := loadCertificate(s.cfg.KeyFile)
+	s.own.update(func(o *own) {
 		o.linkError = err
 		if err == nil {
 			o.certificate = certificate
@@ -152,14 +152,14 @@ func (k *Keeper) loadCertificate() {
 }
 
 // serve answers on the machine's port until ctx ends.
-func (k *Keeper) serve(ctx context.Context) error {
+func (s *Service) serve(ctx context.Context) error {
 	for {
-		if k.own.get().certificate == nil {
-			k.loadCertificate()
+		if s.own.get().certificate == nil {
+			s.loadCertificate()
 		}
-		if certificate := k.own.get().certificate; certificate != nil {
-			err := k.listen(ctx, certificate)
-			k.own.update(func(o *own) { o.linkError = err })
+		if certificate := s.own.get().certificate; certificate != nil {
+			err := s.listen(ctx, certificate)
+			s.own.update(func(o *own) { o.linkError = err })
 		}
 		if err := task.Sleep(ctx, lateLimit); err != nil {
 			return err
@@ -167,57 +167,58 @@ func (k *Keeper) serve(ctx context.Context) error {
 	}
 }
 
-func (k *Keeper) listen(ctx context.Context, certificate *tls.Certificate) error {
-	listener, err := k.cfg.Listen()
+func (s *Service) listen(ctx context.Context, certificate *tls.Certificate) error {
+	listener, err := s.cfg.Listen()
 	if err != nil {
 		return fmt.Errorf("open the port for the copies of volumes: %w", err)
 	}
-	k.own.update(func(o *own) { o.linkError = nil })
-	s := link.NewServer(certificate, func(client *x509.Certificate) error { return k.cluster.get().admit(client) })
-	linkpb.RegisterLinkServiceServer(s, server{keeper: k})
-	defer s.Stop()
-	defer context.AfterFunc(ctx, s.Stop)()
-	return s.Serve(listener)
+	s.own.update(func(o *own) { o.linkError = nil })
+	admit := func(client *x509.Certificate) error { return s.cluster.get().admit(client) }
+	links := link.NewServer(certificate, admit)
+	linkpb.RegisterLinkServiceServer(links, server{service: s})
+	defer links.Stop()
+	defer context.AfterFunc(ctx, links.Stop)()
+	return links.Serve(listener)
 }
 
 // dial returns a client for the service of another machine.
-func (k *Keeper) dial(machine string) (linkpb.LinkServiceClient, error) {
-	if o := k.own.get(); o.certificate == nil {
+func (s *Service) dial(machine string) (linkpb.LinkServiceClient, error) {
+	if o := s.own.get(); o.certificate == nil {
 		return nil, o.linkError
 	}
-	peer := k.cluster.get().peer(machine)
-	return k.pool.Client(link.Target{Addr: peer.GetAddr(), Key: peer.GetStoreKey()})
+	peer := s.cluster.get().peer(machine)
+	return s.pool.Client(link.Target{Addr: peer.GetAddr(), Key: peer.GetStoreKey()})
 }
 
 // runStore looks after the store once it is open. A store that exists is opened at once, so that it is ready when a
 // server answers, and its strays are reported.
-func (k *Keeper) runStore(ctx context.Context) error {
-	if btrfs.Exists(k.cfg.Store) {
-		_, _ = k.openStore(ctx) // The facts have the failure.
+func (s *Service) runStore(ctx context.Context) error {
+	if btrfs.Exists(s.cfg.Store) {
+		_, _ = s.openStore(ctx) // The facts have the failure.
 	}
-	for k.own.await(ctx, func(o *own) bool { return o.store != nil }) {
-		err := k.own.get().store.Run(ctx)
+	for s.own.await(ctx, func(o *own) bool { return o.store != nil }) {
+		err := s.own.get().store.Run(ctx)
 		if task.Sleep(ctx, lateLimit) != nil {
 			break
 		}
-		k.cfg.Logger.Error("failed to look after the store of volumes; retrying", "error", err)
+		s.cfg.Logger.Error("failed to look after the store of volumes; retrying", "error", err)
 	}
 	return ctx.Err()
 }
 
-func (k *Keeper) openStore(ctx context.Context) (*btrfs.Store, error) {
-	k.opening.Lock()
-	defer k.opening.Unlock()
-	if store := k.own.get().store; store != nil {
+func (s *Service) openStore(ctx context.Context) (*btrfs.Store, error) {
+	s.opening.Lock()
+	defer s.opening.Unlock()
+	if store := s.own.get().store; store != nil {
 		return store, nil
 	}
-	store, err := btrfs.Open(ctx, k.cfg.Store)
+	store, err := btrfs.Open(ctx, s.cfg.Store)
 	if err != nil {
 		err = fmt.Errorf("open the store of volumes: %w", err)
-		k.own.update(func(o *own) { o.storeError = err })
+		s.own.update(func(o *own) { o.storeError = err })
 		return nil, err
 	}
-	k.own.update(func(o *own) {
+	s.own.update(func(o *own) {
 		o.store = store
 		o.storeError = nil
 	})
@@ -225,8 +226,8 @@ func (k *Keeper) openStore(ctx context.Context) (*btrfs.Store, error) {
 }
 
 // files returns a volume in the store. It makes the store if this is the machine's first volume.
-func (k *Keeper) files(ctx context.Context, id string) (*btrfs.Volume, error) {
-	store, err := k.openStore(ctx)
+func (s *Service) files(ctx context.Context, id string) (*btrfs.Volume, error) {
+	store, err := s.openStore(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -240,15 +241,15 @@ type running struct {
 }
 
 // runHolders runs a holder for each volume that the cluster lists.
-func (k *Keeper) runHolders(ctx context.Context) error {
+func (s *Service) runHolders(ctx context.Context) error {
 	group := task.NewGroup(ctx)
 	holders := map[string]running{} // by ID
 	for ctx.Err() == nil {
 		var volumes map[string]*copiespb.Volume
-		changed := k.cluster.read(func(c *cluster) { volumes = c.volumes })
+		changed := s.cluster.read(func(c *cluster) { volumes = c.volumes })
 		for id, v := range volumes {
 			if holders[id].holder == nil {
-				h := k.newHolder(v)
+				h := s.newHolder(v)
 				holders[id] = running{holder: h, stop: start(ctx, group, h.run)}
 			} else if !proto.Equal(holders[id].volume(), v) {
 				holders[id].last.set(v)
@@ -258,7 +259,7 @@ func (k *Keeper) runHolders(ctx context.Context) error {
 			if volumes[id] == nil {
 				// The files stay, because servers that were restored from an older snapshot do not list them either.
 				h.stop()
-				h.warn(ctx, "failed to give up the volume", k.paths.removeExcept(id))
+				h.warn(ctx, "failed to give up the volume", s.paths.removeExcept(id))
 				delete(holders, id)
 			}
 		}
@@ -270,17 +271,17 @@ func (k *Keeper) runHolders(ctx context.Context) error {
 	return errors.Join(group.Wait(), ctx.Err())
 }
 
-func (k *Keeper) newHolder(v *copiespb.Volume) *holder {
+func (s *Service) newHolder(v *copiespb.Volume) *holder {
 	name := v.GetProject() + "/" + v.GetWorkspace() + "/" + v.GetName()
-	h := &holder{keeper: k, id: v.GetId(), logger: k.cfg.Logger.With("volume", name), warnedAt: map[string]time.Time{}}
+	h := &holder{service: s, id: v.GetId(), logger: s.cfg.Logger.With("volume", name), warnedAt: map[string]time.Time{}}
 	h.last.set(v)
 	return h
 }
 
-func (k *Keeper) setWriter(id string, w *writer) {
-	k.cluster.update(func(c *cluster) { c.writers = replaced(c.writers, id, w) })
+func (s *Service) setWriter(id string, w *writer) {
+	s.cluster.update(func(c *cluster) { c.writers = replaced(c.writers, id, w) })
 }
 
-func (k *Keeper) setReceiver(id string, r *receiver) {
-	k.cluster.update(func(c *cluster) { c.receivers = replaced(c.receivers, id, r) })
+func (s *Service) setReceiver(id string, r *receiver) {
+	s.cluster.update(func(c *cluster) { c.receivers = replaced(c.receivers, id, r) })
 }
