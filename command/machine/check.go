@@ -40,16 +40,17 @@ func CheckCommand() *cli.Command {
 	o.conn = cli.ReadFlags(f)
 	return &cli.Command{
 		Synopsis: "Say what stops, and what is lost, if a machine goes off",
-		Help: `For each machine, it says what stops if the machine goes off now without warning, what is lost if it
-never returns, and how to prevent that. Notes do not change the result. The check changes nothing. It asks DNS from
-this computer, to see where visitors are sent.
+		Help: `For each machine, it says what happens if the machine goes off now without warning: what comes back by
+itself after a pause, what stops until the machine returns, what is lost if it never does, and how to prevent that.
+Pauses and notes do not change the result. The check changes nothing. It asks DNS from this computer, to see where
+visitors are sent.
 
 With -drill, it tries it out: it drains and resumes one machine after the other, while it asks every URL as a
 visitor does, and reports the failed requests and the longest pause. It skips a machine whose drain would interrupt
 something. Ctrl-C resumes the machine. The drill needs an admin's token.
 
-Exit code 0: any one machine can go off, or no request of the drill has failed. 1: otherwise. 3: the check or the
-drill could not be made.`,
+Exit code 0: any one machine can go off with nothing worse than pauses, or no request of the drill has failed.
+1: otherwise. 3: the check or the drill could not be made.`,
 		Examples: `waypoint machine check
 			waypoint machine check -json
 			waypoint machine check -drill`,
@@ -86,7 +87,7 @@ func (o *checkOptions) run(ctx context.Context, env *cli.Env, args []string) err
 	} else {
 		err = showCheck(env.Stdout, env.Style(env.Stdout), result)
 	}
-	if err == nil && !result.GetSafe() {
+	if err == nil && !result.GetSurvives() {
 		return cli.ExitCode(cli.ExitFailure)
 	}
 	return err
@@ -96,9 +97,13 @@ func showCheck(w io.Writer, style output.Style, result *machinepb.CheckResponse)
 	var text strings.Builder
 	for _, check := range result.GetMachines() {
 		name := output.Escape(check.GetMachine())
-		if slices.ContainsFunc(check.GetFindings(), isHarm) {
+		pause := machinepb.LongestPause(check.GetFindings())
+		switch {
+		case slices.ContainsFunc(check.GetFindings(), isHarm):
 			fmt.Fprintf(&text, "! If %s goes off:\n", name)
-		} else {
+		case pause > 0:
+			fmt.Fprintf(&text, "+ If %s goes off, everything is back after about %s:\n", name, pause)
+		default:
 			fmt.Fprintf(&text, "+ If %s goes off, nothing stops.\n", name)
 		}
 		text.WriteString(formatFindings(check.GetFindings()))
@@ -107,7 +112,7 @@ func showCheck(w io.Writer, style output.Style, result *machinepb.CheckResponse)
 		text.WriteString("\nAbout the whole cluster:\n" + formatFindings(result.GetFindings()))
 	}
 	paint := style.Bad
-	if result.GetSafe() {
+	if result.GetSurvives() {
 		paint = style.Good
 	}
 	text.WriteString("\n" + paint(output.Escape(result.GetSummary())) + "\n")
@@ -115,15 +120,21 @@ func showCheck(w io.Writer, style output.Style, result *machinepb.CheckResponse)
 	return err
 }
 
-func isHarm(f *machinepb.Finding) bool { return f.GetEffect() != machinepb.Finding_EFFECT_NOTE }
+func isHarm(f *machinepb.Finding) bool { return f.IsOutage() || f.IsLoss() }
 
 // formatFindings returns a paragraph for each finding. It leaves out a remedy that the next finding has too.
 func formatFindings(findings []*machinepb.Finding) string {
 	const indent = "           "
 	var text strings.Builder
 	for i, f := range findings {
-		paragraph := output.Wrap(output.Escape(f.GetText()), indent, reportWidth)
-		fmt.Fprintf(&text, "    %-7s%s", output.Enum(f.GetEffect(), "EFFECT_"), strings.TrimPrefix(paragraph, indent))
+		label := output.Enum(f.GetEffect(), "EFFECT_")
+		sentence := output.Escape(f.GetText())
+		if f.Pause() > 0 {
+			label = "pause"
+			sentence = fmt.Sprintf("about %s: %s", f.Pause(), sentence)
+		}
+		paragraph := output.Wrap(sentence, indent, reportWidth)
+		fmt.Fprintf(&text, "    %-7s%s", label, strings.TrimPrefix(paragraph, indent))
 		isLast := i == len(findings)-1
 		if isLast || findings[i+1].GetRemedy() != f.GetRemedy() {
 			text.WriteString(output.Wrap("Remedy: "+output.Escape(f.GetRemedy()), indent, reportWidth))

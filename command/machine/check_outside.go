@@ -109,7 +109,7 @@ func (v dnsView) addFindings() {
 		}
 	}
 	check.Conclude(v.result)
-	if v.result.GetSafe() {
+	if v.result.GetSurvives() {
 		v.result.Summary = summary // The servers' summary says whether they have checked all projects.
 	}
 }

@@ -131,6 +131,30 @@ Not every machine can go off: something stops without b, and data is lost with b
 	c.Fails(cli.ExitUsage, "give an IP address", "machine", "check", "-resolver=dns.example.com")
 }
 
+func TestCheckPassesWithPauses(t *testing.T) {
+	c := newCheckedCluster(t)
+	restart := &machinepb.Finding{Effect: machinepb.Finding_EFFECT_STOPS, Text: "app shop/mail restarts", Remedy: "scale", PauseSeconds: 30}
+	failover := &machinepb.Finding{Effect: machinepb.Finding_EFFECT_NOTE, Text: "database shop/db fails over", Remedy: "drain", PauseSeconds: 10}
+	c.result.Machines[1].Findings = []*machinepb.Finding{failover, restart}
+	c.Prints(`+ If a goes off, nothing stops.
++ If b goes off, everything is back after about 30s:
+    pause  about 30s: app shop/mail restarts
+           Remedy: scale
+    pause  about 10s: database shop/db fails over
+           Remedy: drain
+
+Any one machine can go off.
+`, "machine", "check")
+	stdout, _ := c.Exits(cli.ExitSuccess, "machine", "check", "-json")
+	for _, want := range []string{`"safe": false`, `"survives": true`, `"pauseSeconds": 30`, `"EFFECT_STOPS"`} {
+		if !strings.Contains(stdout, want) {
+			t.Errorf("%s is missing in\n%s", want, stdout)
+		}
+	}
+	restart.PauseSeconds = 0 // Servers of release 0.3 do not say whether the app comes back.
+	c.Exits(cli.ExitFailure, "machine", "check")
+}
+
 func TestCheckAsksDNSWhereVisitorsAreSent(t *testing.T) {
 	for _, tt := range []struct {
 		name, records string

@@ -42,7 +42,8 @@ func (s *Service) Summary(ctx context.Context, tx *state.Tx) (*deploymentpb.Mach
 	}
 	cluster := s.gather(tx)
 	result := s.checkOrSayWhyNot(ctx, tx, cluster)
-	return &deploymentpb.MachineCheck{Safe: result.GetSafe(), Summary: result.GetSummary()}, cause.Find(cluster)
+	summary := &deploymentpb.MachineCheck{Safe: result.GetSafe(), Survives: result.GetSurvives(), Summary: result.GetSummary()}
+	return summary, cause.Find(cluster)
 }
 
 // Causes returns the causes that List and Summary return, for callers without a request.
@@ -145,7 +146,7 @@ func (s *Service) check(
 		}
 	}
 	result := check.Run(cluster, statuses...)
-	if result.GetSafe() && !call.From(ctx).Scope.All() {
+	if result.GetSurvives() && !call.From(ctx).Scope.All() {
 		result.Summary = "Any one machine can go off without harm to the projects that you can see."
 	}
 	return result, nil

@@ -38,6 +38,7 @@ func TestCheckSaysWhatADrillAndAPowerLossShow(t *testing.T) {
 	if !strings.Contains(result, "guestbook/db has no backup outside the cluster") || strings.Contains(result, "DNS") {
 		t.Error("the check must note the missing backup, and nothing about DNS")
 	}
+	check(0, "pause  about 10s: database guestbook/db fails over")
 	harness.Prints(t, l.Laptop("waypoint", "status"), 0, "Any one machine can go off.")
 
 	drill := l.Waypoint("machine", "check", "-drill", "-auto-approve")
@@ -47,7 +48,9 @@ func TestCheckSaysWhatADrillAndAPowerLossShow(t *testing.T) {
 	check(0, "Any one machine can go off.")
 
 	l.Waypoint("scale", "web=1")
-	l.Until(time.Minute, func() error { return checkFinds(l, "app guestbook/web has one replica") })
+	l.Until(time.Minute, func() error {
+		return l.wantOutput(`pause  about 30s: app guestbook/web has one replica`, "machine", "check")
+	})
 	l.Waypoint("scale", "web=3")
 
 	l.PowerOff("c")

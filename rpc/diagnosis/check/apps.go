@@ -67,6 +67,10 @@ func (k *checker) checkUntrackedApp(app inventory.App) {
 		f = outage(BoundApp, app.Ref, name+" stops with the machine that has its directories, which is not known", remedy)
 	} else if app.Replicas == 1 {
 		f = outage(SingleReplica, app.Ref, name+" has one replica, on a machine that is not known", moreReplicas)
+		canRun := func(m *inventory.Machine) bool { return takesInstances(m) && m.Matches(app.Placement) }
+		if app.Platform == inventory.Swarm && len(k.where(canRun)) > 1 {
+			f.PauseSeconds = restartSeconds
+		}
 	}
 	f.BlocksDrain = false
 	k.addGeneral(f)

@@ -1,4 +1,4 @@
-// Package check says for each machine what stops, and what is lost, if the machine goes off now.
+// Package check says for each machine what pauses, what stops and what is lost if the machine goes off now.
 //
 // It must not know the state or the caller: its decisions are pure functions of a description of the cluster.
 package check
@@ -27,10 +27,12 @@ const (
 	BoundApp         = "bound-app"
 	Volume           = "volume"
 	NoCurrentCopy    = "no-current-copy"
+	Takeover         = "takeover"
 	NoTakeover       = "no-takeover"
 	CopyBehind       = "copy-behind"
 	CopyDamaged      = "copy-damaged"
 	Store            = "store"
+	Failover         = "failover"
 	SingleMember     = "single-member"
 	NoSyncReplica    = "no-sync-replica"
 	AsyncReplication = "async-replication"
@@ -71,6 +73,9 @@ func Run(c *inventory.Cluster, statuses ...*machinepb.Status) *machinepb.CheckRe
 		}
 	}
 	k.checkStores()
+	for _, m := range c.Machines {
+		k.checkPauses(k.forecast(m.Name))
+	}
 	for _, status := range statuses {
 		if status.GetUp() {
 			k.predict(status)
@@ -128,11 +133,13 @@ func (k *checker) dropDisposable() {
 	}
 }
 
-// Conclude puts the gravest findings first, and sets Safe and Summary. Whoever adds findings calls it again.
+// Conclude puts the gravest findings first, and sets Safe, Survives and Summary. Whoever adds findings calls it again.
 func Conclude(result *machinepb.CheckResponse) {
 	var stops, loses []string
+	interrupts := has(result.GetFindings(), machinepb.Finding_EFFECT_STOPS)
 	for _, check := range result.GetMachines() {
-		if has(check.GetFindings(), machinepb.Finding_EFFECT_STOPS) {
+		interrupts = interrupts || has(check.GetFindings(), machinepb.Finding_EFFECT_STOPS)
+		if hasOutage(check.GetFindings()) {
 			stops = append(stops, check.GetMachine())
 		}
 		if has(check.GetFindings(), machinepb.Finding_EFFECT_LOSES) {
@@ -147,15 +154,16 @@ func Conclude(result *machinepb.CheckResponse) {
 		harms = append(harms, "something stops without "+enumerate(stops, "or"))
 	} else if slices.ContainsFunc(result.GetFindings(), isDown) {
 		harms = append(harms, "an app is down already")
-	} else if has(result.GetFindings(), machinepb.Finding_EFFECT_STOPS) {
+	} else if hasOutage(result.GetFindings()) {
 		harms = append(harms, "an app stops with its machine")
 	}
 	if len(loses) > 0 {
 		harms = append(harms, "data is lost with "+enumerate(loses, "or"))
 	}
-	result.Safe = len(harms) == 0
+	result.Survives = len(harms) == 0
+	result.Safe = result.GetSurvives() && !interrupts
 	result.Summary = "Any one machine can go off."
-	if !result.GetSafe() {
+	if !result.GetSurvives() {
 		result.Summary = "Not every machine can go off: " + strings.Join(harms, ", and ") + "."
 	}
 }
@@ -164,16 +172,27 @@ func has(findings []*machinepb.Finding, effect machinepb.Finding_Effect) bool {
 	return slices.ContainsFunc(findings, func(f *machinepb.Finding) bool { return f.GetEffect() == effect })
 }
 
+func hasOutage(findings []*machinepb.Finding) bool {
+	return slices.ContainsFunc(findings, (*machinepb.Finding).IsOutage)
+}
+
 // gravestFirst sorts findings, and leaves out the mildest of too many. The findings that block a drain count as the
 // gravest, so that a drain is refused however many findings there are.
 func gravestFirst(findings []*machinepb.Finding) []*machinepb.Finding {
-	gravity := func(f *machinepb.Finding) machinepb.Finding_Effect {
-		if f.GetBlocksDrain() {
-			return machinepb.Finding_EFFECT_LOSES + 1
+	rank := func(f *machinepb.Finding) int {
+		switch {
+		case f.GetBlocksDrain():
+			return 0
+		case f.IsLoss():
+			return 1
+		case f.IsOutage():
+			return 2
+		case f.GetEffect() == machinepb.Finding_EFFECT_STOPS:
+			return 3
 		}
-		return f.GetEffect()
+		return 4
 	}
-	slices.SortStableFunc(findings, func(a, b *machinepb.Finding) int { return cmp.Compare(gravity(b), gravity(a)) })
+	slices.SortStableFunc(findings, func(a, b *machinepb.Finding) int { return cmp.Compare(rank(a), rank(b)) })
 	if len(findings) <= maxFindings {
 		return findings
 	}

@@ -58,10 +58,14 @@ func switchOff(c *inventory.Cluster, i int) {
 }
 
 // brief returns a line such as "a stops single-member blocks" for each finding. The whole cluster is called "*".
+// It leaves out the takeovers and failovers that each healthy cluster has.
 func brief(result *machinepb.CheckResponse) (lines []string) {
 	general := &machinepb.Check{Machine: "*", Findings: result.GetFindings()}
 	for _, check := range append(slices.Clone(result.GetMachines()), general) {
 		for _, f := range check.GetFindings() {
+			if f.GetKind() == Takeover || f.GetKind() == Failover {
+				continue
+			}
 			effect := strings.ToLower(strings.TrimPrefix(f.GetEffect().String(), "EFFECT_"))
 			line := fmt.Sprintf("%s %s %s", check.GetMachine(), effect, f.GetKind())
 			if f.GetBlocksDrain() {
@@ -198,7 +202,9 @@ func TestApps(t *testing.T) {
 		{name: "on a laptop", change: app(inventory.App{Replicas: 1, Platform: inventory.Processes, Home: "laptop"}),
 			want: "* note bound-app", says: "if laptop goes off"},
 		{name: "one replica without the entrypoint", change: app(inventory.App{Replicas: 1, Untracked: true}),
-			want: "* stops single-replica", says: "Not every machine can go off: an app stops with its machine."},
+			want: "* stops single-replica", says: "Any one machine can go off."},
+		{name: "pinned without the entrypoint", change: app(inventory.App{Replicas: 1, Platform: inventory.Pinned, Untracked: true}),
+			want: "* stops bound-app", says: "Not every machine can go off: an app stops with its machine."},
 		{name: "several without the entrypoint", change: app(inventory.App{Replicas: 3, Untracked: true}),
 			want: "* note not-checked"},
 	})

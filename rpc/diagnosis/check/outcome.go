@@ -18,17 +18,28 @@ func subjectOf(kind string, ref *apppb.Ref) subject {
 // forecast says what becomes of the workloads of one machine if that machine goes off.
 type forecast struct {
 	machine string
-	found   map[subject]bool     // the findings about the machine
-	targets []*inventory.Machine // the other machines that take instances
+	found   map[subject]*machinepb.Finding // the findings about the machine
+	targets []*inventory.Machine           // the other machines that take instances
 }
 
-// predict sets the outcomes of a machine's workloads. It needs all findings, so it runs before Conclude.
-func (k *checker) predict(status *machinepb.Status) {
-	f := forecast{machine: status.GetMachine().GetName(), found: map[subject]bool{}}
-	for _, finding := range k.byName[f.machine].GetFindings() {
-		f.found[subjectOf(finding.GetKind(), finding.GetApp())] = true
+// forecast needs all findings, so it runs before Conclude.
+func (k *checker) forecast(machine string) forecast {
+	f := forecast{machine: machine, found: map[subject]*machinepb.Finding{}}
+	for _, finding := range k.result.GetFindings() {
+		if finding.GetKind() == OnlyImage || finding.GetKind() == FixedServers { // These hinder a start on any machine.
+			f.found[subjectOf(finding.GetKind(), finding.GetApp())] = finding
+		}
 	}
-	f.targets = k.where(func(m *inventory.Machine) bool { return m.Name != f.machine && takesInstances(m) })
+	for _, finding := range k.byName[machine].GetFindings() {
+		f.found[subjectOf(finding.GetKind(), finding.GetApp())] = finding
+	}
+	f.targets = k.where(func(m *inventory.Machine) bool { return m.Name != machine && takesInstances(m) })
+	return f
+}
+
+// predict sets the outcomes of a machine's workloads.
+func (k *checker) predict(status *machinepb.Status) {
+	f := k.forecast(status.GetMachine().GetName())
 	workloads := map[subject]*machinepb.Workload{}
 	for _, w := range status.GetWorkloads() {
 		workloads[subjectOf(w.GetKind(), w.GetApp())] = w
@@ -50,7 +61,7 @@ func (k *checker) predict(status *machinepb.Status) {
 	}
 }
 
-func (f forecast) has(kind string, ref *apppb.Ref) bool { return f.found[subjectOf(kind, ref)] }
+func (f forecast) has(kind string, ref *apppb.Ref) bool { return f.found[subjectOf(kind, ref)] != nil }
 
 // movesTo returns the outcome for something that stops unless one of the machines takes it over.
 func movesTo(machines []string) (machinepb.Workload_Outcome, []string) {

@@ -1,6 +1,7 @@
 package check
 
 import (
+	"fmt"
 	"math/rand/v2"
 	"slices"
 	"testing"
@@ -18,8 +19,8 @@ func randomCluster(r *rand.Rand) *inventory.Cluster {
 		m.Server.Responds = !rarely()
 		m.Runner.Connected = !rarely()
 	}
-	for range r.IntN(3) {
-		app := inventory.App{Ref: ref("api"), Replicas: 1 + r.IntN(4)}
+	for i := range r.IntN(3) {
+		app := inventory.App{Ref: ref(fmt.Sprint("api", i)), Replicas: 1 + r.IntN(4)}
 		if rarely() {
 			app.Platform = inventory.Pinned
 			app.Home = names[r.IntN(len(names))]
@@ -87,7 +88,7 @@ func TestAMachineStopsSomethingIfAndOnlyIfTheModelSaysSo(t *testing.T) {
 				t.Fatalf("seed %d: machine %s breaks something: %v; findings: %q", seed, check.GetMachine(), breaks, brief(result))
 			}
 			for _, f := range check.GetFindings() {
-				mayBlock := f.GetEffect() == machinepb.Finding_EFFECT_STOPS
+				mayBlock := f.IsOutage()
 				if f.GetText() == "" || f.GetRemedy() == "" || (f.GetBlocksDrain() && !mayBlock) {
 					t.Fatalf("seed %d: %v", seed, f)
 				}
@@ -99,5 +100,30 @@ func TestAMachineStopsSomethingIfAndOnlyIfTheModelSaysSo(t *testing.T) {
 	}
 	if safe < 100 || safe > 2900 {
 		t.Errorf("%d of 3000 clusters are safe, so one of the results is hardly tested", safe)
+	}
+}
+
+func TestAnOutageIsWhatTheModelDoesNotBringBack(t *testing.T) {
+	onlyPauses := 0
+	for seed := range uint64(3000) {
+		c := randomCluster(rand.New(rand.NewPCG(seed, 1)))
+		if slices.Contains(working(c, ""), false) {
+			continue
+		}
+		result := Run(c)
+		// The swarm starts each app that is not pinned again. Without a quorum it does not, but that is an outage anyway.
+		c.Apps = slices.DeleteFunc(c.Apps, func(app inventory.App) bool { return app.Home == "" })
+		for _, check := range result.GetMachines() {
+			staysDown := slices.Contains(working(c, check.GetMachine()), false)
+			if staysDown != hasOutage(check.GetFindings()) || (staysDown && result.GetSurvives()) {
+				t.Fatalf("seed %d: something stays down: %v; %v", seed, staysDown, check)
+			}
+		}
+		if result.GetSurvives() && !result.GetSafe() {
+			onlyPauses++
+		}
+	}
+	if onlyPauses < 100 {
+		t.Errorf("only %d clusters have restarts and no outage", onlyPauses)
 	}
 }
