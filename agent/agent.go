@@ -30,6 +30,7 @@ import (
 	"waypoint/internal/logs/collect"
 	"waypoint/internal/task"
 	uploads "waypoint/internal/upload/store"
+	"waypoint/rpc/diagnosis/vitals"
 	rpchostname "waypoint/rpc/hostname"
 	rpcimage "waypoint/rpc/image"
 	"waypoint/rpc/serve"
@@ -56,6 +57,7 @@ type Agent struct {
 	uploads   *uploads.Store
 	images    *rpcimage.Service
 	archives  *archiver.Archiver
+	allVitals *vitals.Cache
 	lock      lockService
 	audit     *logfile.Log       // nil if the audit log is off
 	appLogs   *collect.Collector // keeps the log lines of apps and sends them to log drains
@@ -263,6 +265,7 @@ func (a *Agent) Run(ctx context.Context) error {
 	group.Go("urls", func(context.Context) error { return a.serveURLs(sessions) })
 	group.Go("zone", func(context.Context) error { return a.serveZone(sessions) })
 	group.Go("uploads", func(context.Context) error { return a.uploads.Run(sessions) })
+	group.Go("vitals", func(context.Context) error { return a.allVitals.Run(sessions) })
 	group.Go("archives", func(context.Context) error { return a.archives.Run(sessions) })
 	group.Go("databases", func(context.Context) error { return a.maintainDatabases(sessions) })
 	group.Go("schedules", func(context.Context) error { return a.runSchedules(sessions) })

@@ -77,6 +77,7 @@ func (a *Agent) assemble(cfg Config, store *state.Store) (err error) {
 	if err := a.newZone(store); err != nil {
 		return err
 	}
+	a.allVitals = a.newVitalsCache(cfg.DataDir)
 	a.newLeaderTasks(cfg, store)
 	a.archives = a.newArchiver(cfg.Archives, store)
 
@@ -193,7 +194,7 @@ func (a *Agent) newLeaderTasks(cfg Config, store *state.Store) {
 	scheduler := schedules.Scheduler{Store: store, Now: now, Logger: a.logger.Named("schedules")}
 	a.whileLeader("schedules", scheduler.Run)
 
-	a.whileLeader("notifications", a.newNotifier(store, cfg.DataDir).Run)
+	a.whileLeader("notifications", a.newNotifier(store).Run)
 }
 
 // whileLeader registers a task that runs in each term in which this node leads.
@@ -245,6 +246,8 @@ func (a *Agent) stateServices(replicated *call.State) []service {
 			Servers:       servers,
 			URL:           a.edge.ShownURL,
 			Now:           now,
+			Members:       a.cluster.Membership.Roster.Members,
+			Vitals:        a.allVitals.Latest,
 			CheckMachines: machines.Summary,
 		}),
 		rpcdatabase.New(rpcdatabase.Config{

@@ -17,11 +17,11 @@ import (
 	"waypoint/api/ssopb"
 	"waypoint/fsm/state"
 	"waypoint/internal/diskspace"
-	"waypoint/rpc/machine"
+	"waypoint/rpc/diagnosis/vitals"
 )
 
 // newNotifier makes the leader's task that sends notifications.
-func (a *Agent) newNotifier(store *state.Store, dataDir string) notify.Notifier {
+func (a *Agent) newNotifier(store *state.Store) notify.Notifier {
 	c := a.cluster
 	return notify.Notifier{
 		Store:   store,
@@ -29,14 +29,11 @@ func (a *Agent) newNotifier(store *state.Store, dataDir string) notify.Notifier 
 		Open:    c.Secrets.Keyring.Open,
 		Send:    send.Sender{Server: c.Self.GetName()}.Send,
 		Members: c.Membership.Roster.Members,
-		Causes:  machine.Causes,
+		Vitals:  a.allVitals.Latest,
 		URL:     a.edge.ShownURL,
 		WebURL:  func() string { return a.webURL(store.Read()) },
 		Answers: func(id string) bool { return c.Consensus.Replica.InContact(id, time.Now()) },
-		Status: func(ctx context.Context, id string) (*nodepb.StatusResponse, error) {
-			return a.askVitals(ctx, id, dataDir)
-		},
-		Logger: a.logger.Named("notify"),
+		Logger:  a.logger.Named("notify"),
 	}
 }
 
@@ -63,6 +60,15 @@ func (a *Agent) webURL(tx *state.Tx) string {
 		return "https://" + net.JoinHostPort(host, port)
 	}
 	return ""
+}
+
+func (a *Agent) newVitalsCache(dataDir string) *vitals.Cache {
+	return &vitals.Cache{
+		Members: a.cluster.Membership.Roster.Members,
+		Ask: func(ctx context.Context, id string) (*nodepb.StatusResponse, error) {
+			return a.askVitals(ctx, id, dataDir)
+		},
+	}
 }
 
 // askVitals asks a node, which may be this one, for its vitals and the status of its archives.

@@ -227,8 +227,8 @@ func restoredAt(env *cli.Env, origin *databasepb.Origin, snapshots bool) string 
 	return words + origin.GetAt().AsTime().In(env.Now().Location()).Format(restoreTimeLayout)
 }
 
-// showDatabaseLines prints one line for each database, and a second line if its backups have an alarm.
-func showDatabaseLines(w io.Writer, list []*databasepb.Status) {
+// showDatabaseLines prints one line for each database, and on request a second line if its backups have an alarm.
+func showDatabaseLines(w io.Writer, list []*databasepb.Status, withAlarms bool) {
 	for i, s := range list {
 		if i == 0 {
 			fmt.Fprintln(w)
@@ -236,7 +236,7 @@ func showDatabaseLines(w io.Writer, list []*databasepb.Status) {
 		db := s.GetDatabase()
 		fmt.Fprintf(w, "%s database %s in workspace %s: %s\n",
 			databaseMark(s), output.AppPath(db.GetApp()), db.GetApp().GetWorkspace(), s.GetSummary())
-		if s.GetBackupAlarm() != "" {
+		if withAlarms && s.GetBackupAlarm() != "" {
 			fmt.Fprintf(w, "  %s\n", s.GetBackupAlarm())
 		}
 	}

@@ -26,13 +26,13 @@ func statusCommand() *cli.Command {
 		Help: filterHelp + ` MACHINES are those that an app's connected instances run on. For a deployment
 that runs without the entrypoint, the status comes from its platform. For a cluster of several machines, the last
 line says whether any one of them can go off. A machine that is off or drained comes first, with what has moved,
-what waits for it and what to do.`,
+what waits for it and what to do. All other problems follow the table, each cause once.`,
 		Examples: `waypoint status
 			waypoint status -app=web -json`,
 		Flags: f,
 		Run: func(ctx context.Context, env *cli.Env, args []string) error {
 			return list.filtered(ctx, env, args, func(ctx context.Context, cc cli.Conn, ref *apppb.Ref) error {
-				request := &deploymentpb.StatusRequest{App: ref, CheckMachines: true}
+				request := &deploymentpb.StatusRequest{App: ref, CheckMachines: true, Problems: true}
 				reply, err := deploymentpb.NewDeploymentServiceClient(cc).Status(ctx, request)
 				if err != nil {
 					return fmt.Errorf("get status: %w", err)
@@ -48,7 +48,7 @@ what waits for it and what to do.`,
 						return err
 					}
 					defer showMachineCheck(w, reply.GetMachineCheck())
-					defer showDatabaseLines(w, databases)
+					defer showDatabaseLines(w, databases, !reply.GetProblemsKnown())
 					defer explainLocalhost(env, cc, urlsOf(reply.GetApps())...)
 					showCauses(w, reply.GetCauses())
 					return showStatus(w, env, reply, copies)
@@ -58,33 +58,11 @@ what waits for it and what to do.`,
 	}
 }
 
-// showCauses prints a paragraph for each cause.
-func showCauses(w io.Writer, causes []*deploymentpb.Cause) {
-	for _, cause := range causes {
-		fmt.Fprintf(w, "! %s\n", output.Escape(cause.GetTitle()))
-		showConsequences(w, "Moved:", cause.GetMoved())
-		showConsequences(w, "Waiting:", cause.GetWaiting())
-		fmt.Fprintf(w, "  Do:      %s\n\n", output.Escape(cause.GetRemedy()))
-	}
-}
-
-// showConsequences prints the first consequences, one on each line, and counts the rest.
-func showConsequences(w io.Writer, label string, all []*deploymentpb.Consequence) {
-	const limit = 8
-	for _, c := range all[:min(len(all), limit)] {
-		fmt.Fprintf(w, "  %-8s %s\n", label, output.Escape(c.GetText()))
-		label = ""
-	}
-	if len(all) > limit {
-		fmt.Fprintf(w, "  %-8s and %d more, which -json lists\n", label, len(all)-limit)
-	}
-}
-
 // showMachineCheck prints whether any one machine can go off, if the servers have checked that.
 func showMachineCheck(w io.Writer, check *deploymentpb.MachineCheck) {
 	switch {
 	case check == nil:
-	case check.GetSafe():
+	case check.GetSurvives(), check.GetSafe():
 		fmt.Fprintf(w, "\n%s\n", check.GetSummary())
 	default:
 		fmt.Fprintf(w, "\n%s See \"waypoint machine check\".\n", check.GetSummary())
@@ -93,18 +71,11 @@ func showMachineCheck(w io.Writer, check *deploymentpb.MachineCheck) {
 
 func showStatus(w io.Writer, env *cli.Env, status *deploymentpb.StatusResponse, copies []*copiespb.Volume) error {
 	apps := status.GetApps()
-	causes := deploymentpb.Causes(status.GetCauses())
 	table := output.NewTable("", "APP", "WORKSPACE", "DEPLOYMENT", "RELEASED", "INSTANCES", "CHANGED", "STATUS",
 		"MACHINES", "VOLUMES")
-	var warnings []string
 	for _, a := range apps {
 		name := output.AppPath(a.GetApp())
 		workspace := a.GetApp().GetWorkspace()
-		for _, warning := range a.GetWarnings() {
-			if !causes.ExplainWarning(a.GetApp(), warning) {
-				warnings = append(warnings, inWorkspace(name, workspace)+": "+warning)
-			}
-		}
 		mark := "!"
 		if a.GetHealthy() {
 			mark = "+"
@@ -134,8 +105,8 @@ func showStatus(w io.Writer, env *cli.Env, status *deploymentpb.StatusResponse, 
 		)
 	}
 	if table.Len() == 0 {
-		_, err := fmt.Fprintln(w, "No apps yet. Run \"waypoint up\" to build, deploy and release.")
-		return err
+		fmt.Fprintln(w, "No apps yet. Run \"waypoint up\" to build, deploy and release.")
+		return showProblems(w, status)
 	}
 	if err := table.Write(w); err != nil {
 		return err
@@ -143,7 +114,7 @@ func showStatus(w io.Writer, env *cli.Env, status *deploymentpb.StatusResponse, 
 	if err := showPorts(w, apps); err != nil {
 		return err
 	}
-	if err := showWarnings(w, append(warnings, portProblems(portsOf(apps))...)); err != nil {
+	if err := showProblems(w, status); err != nil {
 		return err
 	}
 	return showURLs(w, apps)

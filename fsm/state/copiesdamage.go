@@ -29,7 +29,7 @@ func damagedHolders(v *copiespb.Volume) []Trouble {
 	if v.Damage(v.GetWriter()) != nil {
 		next = `unless the volume moves to a sound copy, replace the files: see "Damage" in docs/guides/copies.md`
 	}
-	return []Trouble{{TroubleDamaged, strings.Join(parts, ", and "), next}}
+	return []Trouble{{TroubleDamaged, strings.Join(parts, ", and "), next, nil}}
 }
 
 // rebuiltCopies names the copies of a volume that were rebuilt lately, or that keep files for a user to look at.
@@ -41,11 +41,11 @@ func rebuiltCopies(v *copiespb.Volume) (troubles []Trouble) {
 			text := fmt.Sprintf("the copy on %s differed from the writer, first in %q, and keeps what it had in %s",
 				name, integrity.GetDifferingFile(), path)
 			troubles = append(troubles, Trouble{TroubleRebuilt, text,
-				`check which is right, then remove that directory with "btrfs subvolume delete"`})
+				`check which is right, then remove that directory with "btrfs subvolume delete"`, nil})
 		}
 		if d := integrity.GetRepaired(); d != nil && !d.GetDiffers() {
 			text := fmt.Sprintf("the copy on %s was rebuilt, because it could not read %s", name, d.DescribeFiles())
-			troubles = append(troubles, Trouble{TroubleRebuilt, text, "check that machine's disk"})
+			troubles = append(troubles, Trouble{TroubleRebuilt, text, "check that machine's disk", nil})
 		}
 	}
 	return troubles

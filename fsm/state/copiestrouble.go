@@ -36,6 +36,8 @@ type Trouble struct {
 	Kind string
 	Text string // what is the matter, in words that can follow the volume's name
 	Next string // what to do; empty if there is nothing to do
+	// Machines are the holders that do not write or do not keep up, if that is the trouble.
+	Machines []string
 }
 
 // String returns the text with what to do.
@@ -61,7 +63,7 @@ func (tx *Tx) CopiesTroubles(v *copiespb.Volume, now time.Time) (troubles []Trou
 	for _, h := range v.GetHolders() {
 		name := h.GetMachine()
 		if problem := StoreProblem(tx.Machine(name).GetFacts().GetStore()); problem != "" {
-			troubles = append(troubles, Trouble{TroubleStore, "the store on " + name + " " + problem, StoreRemedy})
+			troubles = append(troubles, Trouble{TroubleStore, "the store on " + name + " " + problem, StoreRemedy, nil})
 		}
 	}
 	return append(troubles, asides(v, now)...)
@@ -87,7 +89,7 @@ func (tx *Tx) stopped(v *copiespb.Volume, world handover.World) []Trouble {
 	writer := v.GetWriter()
 	force := fmt.Sprintf("run \"waypoint volume move -project=%s -workspace=%s -accept-loss %s\", "+
 		"which takes the newest copy that answers", v.GetProject(), v.GetWorkspace(), v.GetName())
-	trouble := Trouble{Kind: TroubleStopped}
+	trouble := Trouble{Kind: TroubleStopped, Machines: []string{writer}}
 	inHandover := v.GetPhase() == copiespb.Volume_PHASE_HANDOVER
 	switch {
 	case world.IsStranded(v) && inHandover:
@@ -105,11 +107,15 @@ func (tx *Tx) stopped(v *copiespb.Volume, world handover.World) []Trouble {
 			trouble.Text = fmt.Sprintf("its writer %s cannot write%s", writer, problemOf(v, writer))
 		}
 		if len(v.GetHolders()) == 1 && v.Holder(writer) != nil {
-			return []Trouble{{TroubleStopped, trouble.Text + ", and no other machine keeps it", "bring " + writer + " back"}}
+			trouble.Text += ", and no other machine keeps it"
+			trouble.Next = "bring " + writer + " back"
+			break
 		}
 		obstacle := tx.TakeoverObstacle(v)
 		if obstacle == "" {
-			return []Trouble{{Kind: TroubleStopped, Text: trouble.Text + ", so a copy is about to take over"}}
+			trouble.Text += ", so a copy is about to take over"
+			trouble.Next = ""
+			break
 		}
 		trouble.Text += ", and no copy takes over by itself, because " + obstacle
 	case world.Now.Sub(v.GetPhaseAt().AsTime()) < slowHandover:
@@ -158,28 +164,30 @@ func inParentheses(text string) string {
 func lagging(v *copiespb.Volume, world handover.World) (troubles []Trouble) {
 	writer := v.GetWriter()
 	lags := handover.Current(v, writer).GetLags()
-	hasCopies := false
+	var copies []string
 	for _, h := range v.GetHolders() {
 		name := h.GetMachine()
 		if name == writer || h.GetLeaving() {
 			continue
 		}
-		hasCopies = true
+		copies = append(copies, name)
 		at := slices.IndexFunc(lags, func(l *copiespb.Lag) bool { return l.GetMachine() == name })
 		switch {
 		case world.Down(v, name):
 			troubles = append(troubles, Trouble{TroubleBehind, "the copy on " + name + " does not answer",
-				`bring that machine back, or use "waypoint machine replace" if it is gone for good`})
+				`bring that machine back, or use "waypoint machine replace" if it is gone for good`, []string{name}})
 		case at >= 0:
 			behind := amount.Span(max(world.Now.Sub(lags[at].GetSince().AsTime()), time.Second))
 			text := fmt.Sprintf("the copy on %s is %s behind%s", name, behind, inParentheses(lags[at].GetProblem()))
-			troubles = append(troubles, Trouble{TroubleBehind, text, `if that lasts, see "waypoint machine check"`})
+			troubles = append(troubles, Trouble{TroubleBehind, text,
+				`if that lasts, see "waypoint machine check"`, []string{name}})
 		}
 	}
-	wantsCopies := v.GetOptions().GetCopies() > 1 && (hasCopies || len(world.Machines) > 1)
+	wantsCopies := v.GetOptions().GetCopies() > 1 && (len(copies) > 0 || len(world.Machines) > 1)
 	isSettled := world.Now.Sub(v.GetPhaseAt().AsTime()) >= firstCopyTime
 	if wantsCopies && isSettled && len(v.GetConfirmers()) == 0 {
 		alone := Trouble{Kind: TroubleAlone, Text: "new writes are only on " + writer + ", so no copy would take over"}
+		alone.Machines = copies
 		if len(troubles) == 0 {
 			alone.Next = `if that lasts, see "waypoint machine check"`
 		}
@@ -187,7 +195,7 @@ func lagging(v *copiespb.Volume, world handover.World) (troubles []Trouble) {
 	}
 	if problem := handover.Current(v, writer).GetProblem(); problem != "" {
 		troubles = append(troubles, Trouble{TroubleBehind, "its writer " + writer + " has a problem (" + problem + ")",
-			`see "journalctl -u waypoint-machine" there`})
+			`see "journalctl -u waypoint-machine" there`, []string{writer}})
 	}
 	return troubles
 }
@@ -204,7 +212,7 @@ func asides(v *copiespb.Volume, now time.Time) (troubles []Trouble) {
 			if until := aside.GetKeptUntil().AsTime(); until.After(now) {
 				text := fmt.Sprintf("%s keeps its former files in %s until %s",
 					h.GetMachine(), aside.GetPath(), until.Format("2006-01-02 15:04 UTC"))
-				troubles = append(troubles, Trouble{TroubleAside, text, "copy from there what the volume lacks"})
+				troubles = append(troubles, Trouble{TroubleAside, text, "copy from there what the volume lacks", nil})
 			}
 		}
 	}

@@ -137,25 +137,32 @@ func missingText(v *deploymentpb.Volume, b *volumepb.Backups) string {
 // VolumeProblem says why a volume of a project or its backups need attention, or returns "". A missing volume
 // needs no attention if no deployment writes to it, because users delete such volumes on purpose.
 func (tx *Tx) VolumeProblem(p *projectpb.Project, v *deploymentpb.Volume, now time.Time) string {
-	b := p.BackupsOf(v.GetWorkspace(), v.GetName())
+	if problem := tx.MissingProblem(p, v); problem != "" {
+		return problem
+	}
+	var problems []string
+	for _, trouble := range tx.CopiesTroubles(tx.CopiesOf(v), now) {
+		problems = append(problems, trouble.String())
+	}
+	if problem := tx.BackupProblem(v, p.BackupsOf(v.GetWorkspace(), v.GetName()), now); problem != "" {
+		problems = append(problems, problem)
+	}
+	return strings.Join(problems, "; ")
+}
+
+// MissingProblem says what to do about a missing volume that a deployment needs. It is "" for other volumes.
+func (tx *Tx) MissingProblem(p *projectpb.Project, v *deploymentpb.Volume) string {
 	if !v.Missing() {
-		var problems []string
-		for _, trouble := range tx.CopiesTroubles(tx.CopiesOf(v), now) {
-			problems = append(problems, trouble.String())
-		}
-		if problem := tx.BackupProblem(v, b, now); problem != "" {
-			problems = append(problems, problem)
-		}
-		return strings.Join(problems, "; ")
+		return ""
 	}
 	writes := func(d *deploymentpb.Deployment) bool { return d.GetStorage().Has(v.GetName()) }
 	for _, app := range p.GetApps() {
 		ref := &apppb.Ref{Project: p.GetName(), App: app.GetName(), Workspace: v.GetWorkspace()}
 		if slices.ContainsFunc(tx.Deployments(ref, false, 0), writes) {
-			return missingText(v, b)
+			return missingText(v, p.BackupsOf(v.GetWorkspace(), v.GetName()))
 		}
 	}
-	return tx.BackupProblem(v, b, now)
+	return ""
 }
 
 // BackupProblem says why the backups of a volume need attention, or returns "".

@@ -40,16 +40,12 @@ type Line struct {
 // followers, and the leader last.
 func NewPlan(a *Assessment, c *clusterpb.ComponentsResponse) *Plan {
 	p := &Plan{Release: a.Release, Steps: []Step{}, Afterwards: []Component{}}
-	voters := 0
 	for _, m := range c.GetMembers() {
-		if m.GetSuffrage() == "voter" {
-			voters++
-		}
 		if a.action(m.GetNode().GetName()) == protocol.Upgrade {
 			p.Steps = append(p.Steps, p.step(m, len(c.GetMembers()) > 1))
 		}
 	}
-	p.Interrupts = voters < 3
+	p.Interrupts = clusterpb.QuorumOf(c.GetMembers()).Voters < 3
 	order := []string{"nonvoter", "follower", "leader"}
 	slices.SortStableFunc(p.Steps, func(x, y Step) int {
 		byRole := cmp.Compare(slices.Index(order, x.Role), slices.Index(order, y.Role))

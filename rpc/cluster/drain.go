@@ -117,22 +117,19 @@ func connected(tx *state.Tx, node *clusterpb.Node) []*deploymentpb.Instance {
 func countVoters(
 	reply *clusterpb.DrainStatusResponse, members []*clusterpb.Member, answers map[string]status, index uint64,
 ) {
-	isVoter := false
+	quorum := clusterpb.QuorumOf(members)
+	reply.Voters = uint32(quorum.Voters)
 	for _, m := range members {
-		if m.GetSuffrage() != "voter" {
+		if !m.Votes() {
 			continue
 		}
-		reply.Voters++
 		id := m.GetNode().GetId()
 		if id == reply.GetNode().GetId() {
-			isVoter = true
+			reply.Needed = uint32(quorum.Needed())
 			reply.Leader = m.GetLeader()
 		} else if answer := answers[id]; answer.err == nil && answer.GetAppliedIndex()+maxLag >= index {
 			reply.Ready++
 		}
-	}
-	if isVoter {
-		reply.Needed = reply.GetVoters()/2 + 1
 	}
 }
 

@@ -11,7 +11,9 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
 
+	"waypoint/api/clusterpb"
 	"waypoint/api/deploymentpb"
+	"waypoint/api/nodepb"
 	"waypoint/errs"
 	"waypoint/fsm/state"
 	"waypoint/rpc/call"
@@ -26,6 +28,9 @@ type Config struct {
 	URL func(host string) string
 	// Now returns the cluster's time. Default: time.Now.
 	Now func() time.Time
+	// Members lists the servers, and Vitals returns their last answers by their IDs, without waiting. Default: none.
+	Members func() []*clusterpb.Member
+	Vitals  func() map[string]*nodepb.StatusResponse
 	// CheckMachines says whether any one machine can go off, and finds causes. Both may be nil. Default: no such check.
 	CheckMachines func(context.Context, *state.Tx) (*deploymentpb.MachineCheck, []*deploymentpb.Cause)
 }
@@ -40,6 +45,12 @@ type Service struct {
 func New(cfg Config) *Service {
 	if cfg.Now == nil {
 		cfg.Now = time.Now
+	}
+	if cfg.Members == nil {
+		cfg.Members = func() []*clusterpb.Member { return nil }
+	}
+	if cfg.Vitals == nil {
+		cfg.Vitals = func() map[string]*nodepb.StatusResponse { return nil }
 	}
 	return &Service{cfg: cfg}
 }

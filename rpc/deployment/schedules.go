@@ -6,10 +6,8 @@ import (
 
 	"google.golang.org/protobuf/types/known/durationpb"
 
-	"waypoint/api/apppb"
 	"waypoint/api/deploymentpb"
 	"waypoint/errs"
-	"waypoint/fsm/state"
 	"waypoint/internal/cron"
 	"waypoint/rpc/names"
 )
@@ -50,14 +48,4 @@ func checkSchedules(req *deploymentpb.CreateDeploymentRequest) error {
 		}
 	}
 	return nil
-}
-
-// scheduleWarnings says which schedules of an app need attention.
-func scheduleWarnings(tx *state.Tx, ref *apppb.Ref, now time.Time) (warnings []string) {
-	for _, s := range tx.Schedules(ref) {
-		if problem := tx.ScheduleProblem(s, now); problem != "" {
-			warnings = append(warnings, "schedule "+s.GetSpec().GetName()+": "+problem)
-		}
-	}
-	return warnings
 }

@@ -1,12 +1,12 @@
 package deployment
 
 import (
-	"slices"
 	"time"
 
 	"waypoint/api/deploymentpb"
 	"waypoint/errs"
 	"waypoint/fsm/state"
+	"waypoint/rpc/diagnosis/problems"
 	"waypoint/rpc/names"
 )
 
@@ -30,14 +30,11 @@ func addSleep(tx *state.Tx, status *deploymentpb.AppStatus) {
 	if d.GetInstances() == 0 || d.GetStatus() != deploymentpb.Status_STATUS_SUCCEEDED || !tx.MaySleep(d) {
 		return
 	}
-	instances := tx.AttachedInstances(d.GetId())
-	wakes := func(i *deploymentpb.Instance) bool { return state.InstanceWakes(d, i) }
 	status.Asleep = d.IsAsleep()
-	status.Waking = d.IsAwake() && (slices.ContainsFunc(instances, wakes) || tx.Waking(d))
+	status.Waking = problems.Waking(tx, d)
 	switch {
-	case status.Asleep && len(instances) >= int(d.GetInstances()):
+	case status.Asleep && status.GetHealthy():
 		status.Summary = "asleep"
-		status.Healthy = true
 	case status.Waking:
 		status.Summary = "waking: " + status.Summary
 	case tx.IdleLimit(d) > 0:

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"waypoint/api/apppb"
 	"waypoint/api/deploymentpb"
@@ -16,7 +15,7 @@ import (
 	"waypoint/internal/amount"
 	"waypoint/internal/shorten"
 	"waypoint/rpc/call"
-	"waypoint/rpc/diagnosis/inventory"
+	"waypoint/rpc/diagnosis/problems"
 	"waypoint/rpc/names"
 )
 
@@ -36,14 +35,22 @@ func (s *Service) Status(ctx context.Context, req *deploymentpb.StatusRequest) (
 	if err != nil {
 		return nil, err
 	}
-	answer := &deploymentpb.StatusResponse{}
+	answer := &deploymentpb.StatusResponse{ProblemsKnown: req.GetProblems() && req.GetPageToken() == ""}
+	in := problems.Input{State: tx, Now: s.cfg.Now(), URL: s.cfg.URL, Only: filter}
+	var report *problems.Report
+	if answer.GetProblemsKnown() {
+		in.Servers = s.cfg.Members()
+		in.Vitals = s.cfg.Vitals()
+		report = problems.Find(in)
+		answer.Problems = report.List(tx, tx.Token(call.From(ctx).TokenID))
+		answer.Causes = report.Causes
+	} else {
+		report = problems.FindWarnings(in)
+	}
 	answer.Apps, answer.NextPageToken, err = call.Page(req, refs, func(ref *apppb.Ref) *deploymentpb.AppStatus {
 		status := appStatus(tx, ref)
-		status.Warnings = append(volumeWarnings(tx, status, s.cfg.Now()), scheduleWarnings(tx, ref, s.cfg.Now())...)
+		status.Warnings = report.Warnings(ref)
 		status.Urls = tx.URLs(ref, s.cfg.URL)
-		if len(status.Urls) == 0 && tx.HasHost(ref) {
-			status.Warnings = append(status.Warnings, state.NeedsDomain)
-		}
 		status.Ports = tx.PortStatuses(ref)
 		status.Site = tx.Site(ref).Status()
 		if status.GetSite().GetMaintenanceSince() != nil {
@@ -58,27 +65,6 @@ func (s *Service) Status(ctx context.Context, req *deploymentpb.StatusRequest) (
 		answer.MachineCheck, answer.Causes = s.cfg.CheckMachines(ctx, tx)
 	}
 	return answer, nil
-}
-
-// volumeWarnings says which of an app's volumes, or of their copies or backups, need attention.
-func volumeWarnings(tx *state.Tx, status *deploymentpb.AppStatus, now time.Time) (warnings []string) {
-	ref := status.GetApp()
-	project := tx.Project(ref.GetProject())
-	for _, v := range project.GetVolumes() {
-		if v.GetWorkspace() != ref.GetWorkspace() {
-			continue
-		}
-		backsUp := project.BackupsOf(v.GetWorkspace(), v.GetName()).GetApp().GetApp() == ref.GetApp()
-		lacks := v.Missing() && status.GetDeployment().GetStorage().Has(v.GetName())
-		hasCopies := slices.Contains(status.GetDeployment().GetStorage().GetMountedCopies(), v.GetId())
-		if !backsUp && !lacks && !hasCopies {
-			continue
-		}
-		if warning := inventory.VolumeWarning(tx, project, v, now); warning != "" {
-			warnings = append(warnings, warning)
-		}
-	}
-	return warnings
 }
 
 // appsIn lists the apps and workspaces that match, sorted. For fallback, see matching.
@@ -171,6 +157,7 @@ func appStatus(tx *state.Tx, ref *apppb.Ref) *deploymentpb.AppStatus {
 	}
 	status.Machines = machinesOf(status.GetDeployment(), instances)
 	status.Volumes = volumesOf(tx, status.GetDeployment())
+	status.Healthy = problems.Healthy(tx, status.GetDeployment())
 	summarize(status, instances)
 	addSleep(tx, status)
 	if status.GetDeployment() == nil {
@@ -242,8 +229,7 @@ func endedText(instances []*deploymentpb.Instance) string {
 	return fmt.Sprintf(", %d ended, the newest with exit code %d", ended, newest.GetExitCode())
 }
 
-// summarize fills in summary and healthy from the deployment, if there is one, and its
-// instances.
+// summarize fills in the summary from the deployment, if there is one, and its instances.
 func summarize(status *deploymentpb.AppStatus, instances []*deploymentpb.Instance) {
 	deployment := status.GetDeployment()
 	if deployment == nil {
@@ -258,8 +244,6 @@ func summarize(status *deploymentpb.AppStatus, instances []*deploymentpb.Instanc
 		status.Summary = fmt.Sprintf("%s failed: %s", version, firstLine(deployment.GetError()))
 	default:
 		status.Summary = counted
-		ready := countPhases(instances)[deploymentpb.Phase_PHASE_READY]
-		status.Healthy = !deployment.GetEntrypoint() || ready >= int(deployment.GetInstances())
 	}
 }
 

@@ -3,13 +3,10 @@ package machine
 import (
 	"context"
 	"fmt"
-	"net/netip"
 	"strings"
-	"time"
 
 	"google.golang.org/protobuf/proto"
 
-	"waypoint/api/clusterpb"
 	"waypoint/api/deploymentpb"
 	"waypoint/api/machinepb"
 	"waypoint/api/runnerpb"
@@ -37,52 +34,13 @@ func (s *Service) Check(ctx context.Context, _ *machinepb.CheckRequest) (*machin
 // Summary returns the result of Check, and the causes, for the status of apps. It returns neither for a cluster that
 // was set up by hand on one machine, whose users know what happens if that machine goes off.
 func (s *Service) Summary(ctx context.Context, tx *state.Tx) (*deploymentpb.MachineCheck, []*deploymentpb.Cause) {
-	if byHandOnOneMachine(tx) {
+	if inventory.ByHandOnOneMachine(tx) {
 		return nil, nil
 	}
 	cluster := s.gather(tx)
 	result := s.checkOrSayWhyNot(ctx, tx, cluster)
 	summary := &deploymentpb.MachineCheck{Safe: result.GetSafe(), Survives: result.GetSurvives(), Summary: result.GetSummary()}
 	return summary, cause.Find(cluster)
-}
-
-// Causes returns the causes that List and Summary return, for callers without a request.
-func Causes(tx *state.Tx, servers []*clusterpb.Member, now time.Time) []*deploymentpb.Cause {
-	if byHandOnOneMachine(tx) {
-		return nil
-	}
-	return cause.Find(inventory.Gather(tx, servers, now))
-}
-
-// byHandOnOneMachine reports whether no machine is registered, all servers have the same IP address or a loopback
-// address, and at most one Docker engine is in the swarm.
-func byHandOnOneMachine(tx *state.Tx) bool {
-	if len(tx.Machines()) > 0 {
-		return false
-	}
-	hosts := map[string]bool{}
-	for _, node := range tx.Nodes() {
-		hosts[hostOf(node)] = true
-	}
-	engines := map[string]bool{}
-	for _, runner := range tx.Runners() {
-		if runner.GetSwarmRole() != runnerpb.SwarmRole_SWARM_ROLE_UNSPECIFIED {
-			engines[runner.GetHost()] = true
-		}
-	}
-	return len(hosts) <= 1 && len(engines) <= 1
-}
-
-// hostOf returns a text that is the same for servers on the same machine, as far as their addresses show that.
-func hostOf(node *clusterpb.Node) string {
-	addr, err := netip.ParseAddrPort(node.GetAddr())
-	switch {
-	case err != nil:
-		return node.GetAddr()
-	case addr.Addr().IsLoopback():
-		return "localhost"
-	}
-	return addr.Addr().String()
 }
 
 // checkCarried refuses a drain that would interrupt something. The caller must see all projects.

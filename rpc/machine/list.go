@@ -7,6 +7,7 @@ import (
 	"waypoint/api/policypb"
 	"waypoint/rpc/call"
 	"waypoint/rpc/diagnosis/cause"
+	"waypoint/rpc/diagnosis/inventory"
 	"waypoint/rpc/machine/list"
 )
 
@@ -18,7 +19,7 @@ func (s *Service) List(ctx context.Context, req *machinepb.ListRequest) (*machin
 	}
 	cluster := s.gather(tx)
 	answer := &machinepb.ListResponse{Machines: list.Machines(cluster), Settings: tx.MachineSettings()}
-	if !byHandOnOneMachine(tx) {
+	if !inventory.ByHandOnOneMachine(tx) {
 		answer.Causes = cause.Find(cluster)
 	}
 	if req.GetCheck() {

@@ -99,7 +99,7 @@ func bans() []ban {
 		{"cluster", aboveBase + "-cluster -fsm/state", "the cluster does not know what commands mean, nor who serves it"},
 		{
 			serverParts + "database/lock rpc/session",
-			"client cluster fsm -fsm/state rpc -rpc/session",
+			"client cluster fsm -fsm/state rpc -rpc/diagnosis -rpc/session",
 			"it does not know how commands reach the cluster" + declare,
 		},
 		{"rpc -rpc/session", "agent cluster database/lock", "a service can be tested and read alone" + declare},
@@ -210,7 +210,7 @@ func manyMethods() map[string]string {
 	return map[string]string{
 		"agent.Agent":                   "a method that makes each part of a server, and those by which the parts call each other",
 		"agent/edge.Edge":               "the steps of a request share its routes and settings; few of the methods are exported",
-		"agent/leader/notify.scan":      "a method for each thing that can have a problem, in a file for each kind",
+		"rpc/diagnosis/problems.scan":   "a method for each thing that can have a problem, in a file for each kind",
 		"cluster/consensus.Consensus":   "all that a node asks of the cluster, whichever node leads",
 		"cluster/datadir.Dir":           "a method to read or write each file of the data directory",
 		"fsm/state.Tx":                  "one place to read all tables; each table's queries are in its own file",

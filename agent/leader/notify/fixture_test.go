@@ -24,9 +24,16 @@ import (
 	"waypoint/fsm/state"
 	"waypoint/internal/ids"
 	"waypoint/internal/task"
-	"waypoint/rpc/machine"
+	"waypoint/rpc/diagnosis/problems"
 	"waypoint/rpc/rpctest"
 	"waypoint/test/must"
+)
+
+const (
+	grace         = problems.Grace
+	slowGrace     = problems.SlowGrace
+	manyRestarts  = problems.ManyRestarts
+	restartWindow = problems.RestartWindow
 )
 
 // world is a state machine with a leader's task in simulated time. Stand-ins are its three servers and the targets.
@@ -67,7 +74,6 @@ func (w *world) elect() {
 	w.stop()
 	n := Notifier{
 		Store: w.Store, Now: time.Now, Open: w.Keyring.Open, Send: w.send, Logger: hclog.NewNullLogger(),
-		Causes: machine.Causes,
 		URL:    w.URL,
 		WebURL: func() string { return "https://ui.example.com/" },
 		Members: func() (list []*clusterpb.Member) {
@@ -85,12 +91,10 @@ func (w *world) elect() {
 			return list
 		},
 		Answers: func(id string) (up bool) { w.with(func() { up = id != w.lost }); return up },
-		Status: func(_ context.Context, id string) (*nodepb.StatusResponse, error) {
-			status := &nodepb.StatusResponse{Vitals: &nodepb.Vitals{}}
-			if id == "n2" {
-				w.with(func() { status.Vitals, status.Archives = w.vitals, w.archives })
-			}
-			return status, nil
+		Vitals: func() map[string]*nodepb.StatusResponse {
+			all := map[string]*nodepb.StatusResponse{"n1": {Vitals: &nodepb.Vitals{}}, "n3": {Vitals: &nodepb.Vitals{}}}
+			w.with(func() { all["n2"] = &nodepb.StatusResponse{Vitals: w.vitals, Archives: w.archives} })
+			return all
 		},
 	}
 	ctx, cancel := context.WithCancel(w.t.Context())

@@ -1,9 +1,9 @@
-// Package notify is the leader's task that tells people about problems. It looks for problems, records their
-// beginnings and ends as alerts, and delivers the queue of each target. What was sent and what waits is in the state,
+// Package notify is the leader's task that tells people about problems. It records the beginnings and ends of
+// problems as alerts, and delivers the queue of each target. What was sent and what waits is in the state,
 // so a new leader goes on where the previous leader stopped. It also delivers the commit statuses and comments that
 // wait for the Git hosts of projects.
 //
-// It must not know how commands reach the cluster, nor the formats of services.
+// It must not decide what is a problem, nor know how commands reach the cluster, nor the formats of services.
 package notify
 
 import (
@@ -16,7 +16,6 @@ import (
 	"waypoint/agent/leader/notify/send"
 	"waypoint/api/clusterpb"
 	"waypoint/api/commandpb"
-	"waypoint/api/deploymentpb"
 	"waypoint/api/nodepb"
 	"waypoint/api/notifypb"
 	"waypoint/fsm/state"
@@ -29,12 +28,10 @@ type Notifier struct {
 	Now     func() time.Time // the cluster's time
 	Open    func(sealed, aad []byte) ([]byte, error)
 	Send    func(context.Context, *send.Endpoint, *notifypb.Message) error
-	Members func() []*clusterpb.Member
-	Answers func(nodeID string) bool // reports whether another node is in contact with this leader
-	// Status asks a node, which may be this one, for its vitals.
-	Status func(ctx context.Context, nodeID string) (*nodepb.StatusResponse, error)
-	// Causes finds the machines that are off or drained, with their consequences.
-	Causes func(tx *state.Tx, servers []*clusterpb.Member, now time.Time) []*deploymentpb.Cause
+	Members func() []*clusterpb.Member // the caller may change the result
+	Answers func(nodeID string) bool   // reports whether another node is in contact with this leader
+	// Vitals returns the last answers of the servers, by their IDs.
+	Vitals func() map[string]*nodepb.StatusResponse
 	URL    func(host string) string // returns the URL of an app's host, or ""
 	WebURL func() string            // returns the URL of the web UI, or ""
 	Logger hclog.Logger

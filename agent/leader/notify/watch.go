@@ -11,22 +11,20 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"waypoint/agent/leader"
+	"waypoint/api/clusterpb"
 	"waypoint/api/commandpb"
 	"waypoint/api/notifypb"
 	"waypoint/fsm/state"
 	"waypoint/internal/amount"
 	"waypoint/internal/shorten"
 	"waypoint/internal/task"
+	"waypoint/rpc/diagnosis/problems"
 )
 
 const (
 	day = 24 * time.Hour
 
 	scanEvery = 5 * time.Second
-	// grace is how long most problems must last to be reported. Restarts and elections take less time.
-	grace = time.Minute
-	// slowGrace replaces grace for problems that are expected for a while, or that often end by themselves.
-	slowGrace = 10 * time.Minute
 	// A problem is flapping if it comes back within flapWindow after its end.
 	flapWindow = 2 * time.Hour
 	// keepResolved is how long an alert is kept after its end. It is longer than jobsBack.
@@ -66,7 +64,7 @@ func (n Notifier) watch(ctx context.Context, term leader.Term) error {
 		if w == nil {
 			w = &watcher{Notifier: n, began: n.Now()}
 		}
-		result := w.scan(ctx)
+		result := w.scan()
 		if err := result.record(ctx, term); err != nil && ctx.Err() == nil {
 			n.Logger.Warn("cannot record alerts, retrying", "error", err)
 		}
@@ -81,7 +79,6 @@ type watcher struct {
 	began    time.Time
 	streaks  map[string]streak   // by the key of the problem
 	restarts map[string]restarts // by instance ID
-	vitals   vitals
 }
 
 // streak says since when every scan has found a problem present, or every scan has found it absent.
@@ -90,26 +87,20 @@ type streak struct {
 	since   time.Time
 }
 
-// scan is one look at everything. For each problem that something can have, its checks call reportProblem,
-// reportHealthy or reportUnknown.
+// scan is one comparison of the problems with the alerts.
 type scan struct {
 	*watcher
 	tx  *state.Tx
 	now time.Time
 
-	alerts      map[string]*notifypb.Alert // by key; includes the changes of this scan
-	counts      map[string]int             // the number of alerts in each group
-	seen        map[string]streak          // the streaks of the problems that this scan has looked at
-	unknownKeys []string                   // the prefixes that were passed to reportUnknown
-	changes     []*notifypb.Alert          // the alerts to record
-	outdated    []string                   // the keys of the alerts to forget
-	outages     []outage                   // the machines that are off
-	// lapsed is set if a target has ended and must be disabled. Any NotifyAlerts command disables such targets.
-	lapsed bool
+	alerts   map[string]*notifypb.Alert // by key; includes the changes of this scan
+	counts   map[string]int             // the number of alerts in each group
+	seen     map[string]streak          // the streaks of the problems that this scan has looked at
+	changes  []*notifypb.Alert          // the alerts to record
+	outdated []string                   // the keys of the alerts to forget
 }
 
-func (w *watcher) scan(ctx context.Context) *scan {
-	w.askVitals(ctx)
+func (w *watcher) scan() *scan {
 	s := &scan{
 		watcher: w,
 		tx:      w.Store.Read(),
@@ -122,20 +113,31 @@ func (w *watcher) scan(ctx context.Context) *scan {
 		s.alerts[a.GetEvent().GetKey()] = a
 		s.counts[group(a.GetEvent())]++
 	}
-	s.checkMachines()
-	s.checkServers()
-	s.checkRunners()
-	s.checkURLCertificates()
-	s.checkTokens()
-	s.checkOrders()
-	s.checkTargets()
+	report := problems.Find(problems.Input{
+		State:    s.tx,
+		Now:      s.now,
+		Servers:  w.servers(),
+		Vitals:   w.Vitals(),
+		URL:      w.URL,
+		Restarts: s.countRestarts(),
+	})
+	s.reportAll(report)
 	s.checkDeployments()
-	s.checkApps()
-	s.checkProjects()
-	s.checkCopies()
-	s.closeRest()
+	s.closeRest(report.Unknown)
 	w.streaks = s.seen
 	return s
+}
+
+// servers returns the members. A leader knows better than gossip which of them count for its quorum.
+func (w *watcher) servers() []*clusterpb.Member {
+	all := w.Members()
+	for _, m := range all {
+		m.Gossip = "dead"
+		if m.GetSelf() || w.Answers(m.GetNode().GetId()) {
+			m.Gossip = "alive"
+		}
+	}
+	return all
 }
 
 func (s *scan) record(ctx context.Context, term leader.Term) error {
@@ -146,7 +148,12 @@ func (s *scan) record(ctx context.Context, term leader.Term) error {
 	for part := range slices.Chunk(s.outdated, commandAlerts) {
 		commands = append(commands, &commandpb.NotifyAlerts{Forget: part})
 	}
-	if s.lapsed && len(commands) == 0 {
+	hasEnded := func(target *notifypb.Target) bool {
+		end, ends := s.tx.TargetEnd(target)
+		return ends && !end.After(s.now)
+	}
+	// Any NotifyAlerts command disables the targets that have ended.
+	if len(commands) == 0 && slices.ContainsFunc(s.tx.NotifyTargets(), hasEnded) {
 		commands = append(commands, &commandpb.NotifyAlerts{})
 	}
 	for _, c := range commands {
@@ -209,9 +216,6 @@ func (s *scan) reportHealthy(key, title, impact string) {
 	}
 }
 
-// reportUnknown leaves the alerts whose keys begin with prefix as they are.
-func (s *scan) reportUnknown(prefix string) { s.unknownKeys = append(s.unknownKeys, prefix) }
-
 // resolve ends an open alert.
 func (s *scan) resolve(key, title, impact string, at time.Time) {
 	old := s.alerts[key].GetEvent()
@@ -257,11 +261,12 @@ func (s *scan) put(e *notifypb.Event, flaps uint32) {
 func group(e *notifypb.Event) string {
 	eventType, rest, _ := strings.Cut(e.GetKey(), "/")
 	kind, _, _ := strings.Cut(rest, "/")
-	return keyOf(eventType, kind, e.GetApp().GetProject())
+	return eventType + "/" + kind + "/" + e.GetApp().GetProject()
 }
 
-// closeRest ends the alerts about things that no check has looked at, and forgets old alerts.
-func (s *scan) closeRest() {
+// closeRest ends the alerts about things that no check has looked at, and forgets old alerts. It leaves the alerts
+// alone whose keys begin with an entry of unknown.
+func (s *scan) closeRest(unknown []string) {
 	for _, key := range slices.Sorted(maps.Keys(s.alerts)) {
 		e := s.alerts[key].GetEvent()
 		_, checked := s.seen[key]
@@ -271,7 +276,7 @@ func (s *scan) closeRest() {
 			if s.now.Sub(e.GetAt().AsTime()) > keepResolved {
 				s.outdated = append(s.outdated, key)
 			}
-		case checked || slices.ContainsFunc(s.unknownKeys, coversKey): // The alert stays as it is.
+		case checked || slices.ContainsFunc(unknown, coversKey): // The alert stays as it is.
 		case e.GetType() == notifypb.TypeExpiry || strings.HasPrefix(key, jobPrefix):
 			// Nobody needs to hear that an expiring or failed thing is gone.
 			s.outdated = append(s.outdated, key)
@@ -279,10 +284,4 @@ func (s *scan) closeRest() {
 			s.reportHealthy(key, "No longer applies: "+e.GetTitle(), "It was removed or turned off.")
 		}
 	}
-}
-
-// keyOf returns the key of a problem. The key ends with a slash, so that the key for "web" is no prefix of the
-// key for "web2".
-func keyOf(eventType string, parts ...string) string {
-	return eventType + "/" + strings.Join(parts, "/") + "/"
 }

@@ -82,7 +82,7 @@ func downFirst(a, b *deploymentpb.Consequence) int {
 // isOff reports whether a machine that has been in use gives no sign of life.
 func isOff(c *inventory.Cluster, m *inventory.Machine) bool {
 	isBeingSetUp := m.Server == nil && m.Runner == nil && m.Row.GetFacts() == nil
-	return !m.Up() && !isBeingSetUp && !stillReports(m, c.Now) && !runsSomething(c, m.Name)
+	return !m.Connected() && !isBeingSetUp && !stillReports(m, c.Now) && !runsSomething(c, m.Name)
 }
 
 // stillReports reports whether the machine service is known to have outlived the machine's server and runner.

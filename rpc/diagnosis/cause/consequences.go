@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"waypoint/api/apppb"
+	"waypoint/api/clusterpb"
 	"waypoint/api/deploymentpb"
 	"waypoint/fsm/state"
 	"waypoint/internal/amount"
@@ -46,27 +47,25 @@ func (all absences) addMoved(c *deploymentpb.Consequence, machines ...string) {
 }
 
 func (all absences) addServers(machines []*inventory.Machine) {
-	voters := 0
+	var quorum clusterpb.Quorum
 	var missing []string
 	for _, m := range machines {
 		if m.Server == nil || !m.Server.Voter {
 			continue
 		}
-		voters++
+		quorum.Count(m.Server.Voter, m.Server.Responds)
 		if !m.Server.Responds {
 			missing = append(missing, m.Name)
 		}
 	}
-	up := voters - len(missing)
-	quorum := voters/2 + 1
-	condition := fmt.Sprintf("%d of %d up", up, voters)
-	if up < quorum {
+	condition := fmt.Sprintf("%d of %d up", quorum.Up, quorum.Voters)
+	if quorum.Spare() < 0 {
 		condition += ", no quorum"
-	} else if up == quorum {
+	} else if quorum.Spare() == 0 {
 		condition += ", no other may fail"
 	}
 	text := "the servers (" + condition + ")"
-	all.addWaiting(&deploymentpb.Consequence{Kind: "cluster", Text: text, Down: up < quorum}, missing...)
+	all.addWaiting(&deploymentpb.Consequence{Kind: "cluster", Text: text, Down: quorum.Spare() < 0}, missing...)
 }
 
 // addPrimary adds a database whose primary has left a machine during its absence.

@@ -3,8 +3,8 @@ package inventory
 import (
 	"cmp"
 	"encoding/json"
+	"net/netip"
 	"slices"
-	"strings"
 	"time"
 
 	"google.golang.org/protobuf/types/known/timestamppb"
@@ -26,10 +26,32 @@ import (
 // Gather describes the cluster. It has only the apps, databases and volumes that tx shows. The servers are the
 // members as one node sees them. The caller fills in SwarmManagers and Memory.
 func Gather(tx *state.Tx, servers []*clusterpb.Member, now time.Time) *Cluster {
+	g := gatherMachines(tx, servers, now)
+	for _, project := range tx.Projects() {
+		for _, counters := range tx.ProjectCounters(project.GetName()) {
+			g.addApp(project, counters.GetApp())
+		}
+		g.addVolumes(project)
+	}
+	for _, db := range tx.Databases(nil) {
+		g.addDatabase(db)
+	}
+	settings := tx.URLSettings()
+	if !settings.GetOff() && settings.GetDomain() != "localhost" && len(tx.Hostnames(nil)) > 0 {
+		g.cluster.Domain = settings.GetDomain()
+	}
+	return g.cluster
+}
+
+// GatherMachines is a faster Gather that leaves out the apps, databases and volumes.
+func GatherMachines(tx *state.Tx, servers []*clusterpb.Member, now time.Time) *Cluster {
+	return gatherMachines(tx, servers, now).cluster
+}
+
+func gatherMachines(tx *state.Tx, servers []*clusterpb.Member, now time.Time) *gatherer {
 	g := &gatherer{
 		tx:        tx,
 		cluster:   &Cluster{Now: now, Disposable: disposable(tx)},
-		byName:    map[string]*Machine{},
 		moving:    map[string][]*copiespb.Volume{},
 		obstacles: map[string]string{},
 	}
@@ -43,21 +65,8 @@ func Gather(tx *state.Tx, servers []*clusterpb.Member, now time.Time) *Cluster {
 		g.addRunner(runner)
 	}
 	slices.SortFunc(g.cluster.Machines, func(a, b *Machine) int { return cmp.Compare(a.Name, b.Name) })
-	for _, project := range tx.Projects() {
-		for _, counters := range tx.ProjectCounters(project.GetName()) {
-			g.addApp(project, counters.GetApp())
-		}
-		g.addVolumes(project)
-	}
-	for _, db := range tx.Databases(nil) {
-		g.addDatabase(db)
-	}
 	g.cluster.UsesCopies = tx.MachineSettings().GetVolumeCopies() > 1 || len(tx.AllCopies()) > 0
-	settings := tx.URLSettings()
-	if !settings.GetOff() && settings.GetDomain() != "localhost" && len(tx.Hostnames(nil)) > 0 {
-		g.cluster.Domain = settings.GetDomain()
-	}
-	return g.cluster
+	return g
 }
 
 func disposable(tx *state.Tx) map[string]bool {
@@ -74,7 +83,6 @@ func disposable(tx *state.Tx) map[string]bool {
 type gatherer struct {
 	tx      *state.Tx
 	cluster *Cluster
-	byName  map[string]*Machine // by the name in lower case
 	// These two cache queries that are too slow to repeat for each app.
 	moving    map[string][]*copiespb.Volume // by writer
 	obstacles map[string]string             // by volume ID
@@ -82,25 +90,8 @@ type gatherer struct {
 
 func (g *gatherer) add(name string) *Machine {
 	m := &Machine{Name: name, Labels: machinepb.LabelsOf(g.tx.MachineSettings().GetLabels(), name)}
-	g.byName[strings.ToLower(name)] = m
 	g.cluster.Machines = append(g.cluster.Machines, m)
 	return m
-}
-
-// find returns the machine with a host name, or nil. Docker reports the name with its domain if the machine is set up
-// that way.
-func (g *gatherer) find(host string) *Machine {
-	host = strings.ToLower(host)
-	short, _, _ := strings.Cut(host, ".")
-	return cmp.Or(g.byName[host], g.byName[short])
-}
-
-// nameOf returns the name of a host's machine, or the host itself if it is none of the cluster's machines.
-func (g *gatherer) nameOf(host string) string {
-	if m := g.find(host); m != nil {
-		return m.Name
-	}
-	return host
 }
 
 // machineOfServer returns the machine that is registered with a server, or else the machine with the server's name.
@@ -110,7 +101,7 @@ func (g *gatherer) machineOfServer(name string) *Machine {
 			return m
 		}
 	}
-	m := g.find(name)
+	m := g.cluster.MachineOf(name)
 	if m == nil || m.Server != nil || m.Row.GetServer() != "" {
 		return g.add(name)
 	}
@@ -120,13 +111,14 @@ func (g *gatherer) machineOfServer(name string) *Machine {
 func (g *gatherer) addServer(member *clusterpb.Member) {
 	node := member.GetNode()
 	g.machineOfServer(node.GetName()).Server = &Server{
+		ID:          node.GetId(),
 		Name:        node.GetName(),
 		Release:     node.GetBuild().GetRelease(),
 		Addr:        node.GetAddr(),
 		PublicAddrs: node.GetPublicAddrs(),
 		JoinedAt:    timeOf(node.GetJoinedAt()),
-		Responds:    member.GetGossip() == "alive",
-		Voter:       member.GetSuffrage() == "voter",
+		Responds:    member.Responds(),
+		Voter:       member.Votes(),
 		Leader:      member.GetLeader(),
 		Drained:     node.GetDrainedAt() != nil,
 		ServesURLs:  node.GetUrlAddr() != "",
@@ -140,6 +132,7 @@ func (g *gatherer) addRunner(row *runnerpb.Runner) {
 		return
 	}
 	runner := &Runner{
+		Host:      row.GetHost(),
 		Release:   row.GetBuild().GetRelease(),
 		Connected: row.GetState() == runnerpb.State_STATE_ATTACHED,
 		ChangedAt: timeOf(row.GetChangedAt()),
@@ -147,7 +140,7 @@ func (g *gatherer) addRunner(row *runnerpb.Runner) {
 		Services:  row.GetServices(),
 	}
 	inSwarm := runner.SwarmRole != runnerpb.SwarmRole_SWARM_ROLE_UNSPECIFIED
-	m := g.find(row.GetHost())
+	m := g.cluster.MachineOf(row.GetHost())
 	if m == nil {
 		// The row of a runner outlives a temporary machine that only built, and a machine that was removed.
 		token := g.tx.Token(row.GetTokenId())
@@ -169,7 +162,7 @@ func (g *gatherer) addApp(project *projectpb.Project, ref *apppb.Ref) {
 	if !onMachines || d.GetDatabase() {
 		return
 	}
-	app := App{Ref: ref, Platform: platform, Home: g.nameOf(d.GetHost()), Untracked: !d.GetEntrypoint()}
+	app := App{Ref: ref, Platform: platform, Home: g.cluster.NameOf(d.GetHost()), Untracked: !d.GetEntrypoint()}
 	app.Deployment = d.GetId()
 	app.TiedBy = d.GetStorage().GetTiedBy()
 	app.Placement = d.GetDemands().GetPlacement()
@@ -189,7 +182,7 @@ func (g *gatherer) addApp(project *projectpb.Project, ref *apppb.Ref) {
 	if volumes := d.GetStorage().GetVolumes(); app.Home == "" && len(volumes) > 0 {
 		// The project's record comes first, because a restore can move a volume.
 		volume := cmp.Or(project.Volume(ref.GetWorkspace(), volumes[0].GetName()), volumes[0])
-		app.Home = g.nameOf(volume.Agent())
+		app.Home = g.cluster.NameOf(volume.Agent())
 	}
 	g.cluster.Apps = append(g.cluster.Apps, app)
 }
@@ -200,7 +193,7 @@ func (g *gatherer) addInstance(app *App, i *deploymentpb.Instance, serving bool)
 	if !connected && !serving {
 		return
 	}
-	machine := g.nameOf(cmp.Or(g.tx.Deployment(i.GetDeploymentId()).GetHost(), i.GetMachine()))
+	machine := g.cluster.NameOf(cmp.Or(g.tx.Deployment(i.GetDeploymentId()).GetHost(), i.GetMachine()))
 	if !connected {
 		crashed := i.GetState() == deploymentpb.InstanceState_INSTANCE_STATE_EXITED && !i.GetAskedToEnd()
 		app.Former = append(app.Former, FormerInstance{Machine: machine, Until: timeOf(i.GetChangedAt()), Crashed: crashed})
@@ -298,12 +291,12 @@ func (g *gatherer) addVolumes(project *projectpb.Project) {
 			backup.Bucket = backups.Location()
 		} else {
 			for _, host := range backups.NewestKeepers() {
-				backup.Keepers = append(backup.Keepers, g.nameOf(host))
+				backup.Keepers = append(backup.Keepers, g.cluster.NameOf(host))
 			}
 		}
 		volume := Volume{
 			Ref:     &apppb.Ref{Project: project.GetName(), App: v.GetName(), Workspace: v.GetWorkspace()},
-			Machine: g.nameOf(v.Agent()),
+			Machine: g.cluster.NameOf(v.Agent()),
 			Backup:  backup,
 		}
 		if v.GetHasCopies() {
@@ -321,7 +314,7 @@ func (g *gatherer) addVolumes(project *projectpb.Project) {
 }
 
 func (g *gatherer) isDown(holder *copiespb.Holder) bool {
-	m := g.find(holder.GetMachine())
+	m := g.cluster.MachineOf(holder.GetMachine())
 	return m != nil && !m.Up()
 }
 
@@ -353,7 +346,7 @@ func (g *gatherer) addDatabase(row *databasepb.Database) {
 	}
 	for _, m := range status.GetMembers() {
 		db.Members = append(db.Members, Member{
-			Machine:   g.nameOf(cmp.Or(row.GetSpec().GetPlacement().GetRunnerHost(), m.GetMember().GetHost())),
+			Machine:   g.cluster.NameOf(cmp.Or(row.GetSpec().GetPlacement().GetRunnerHost(), m.GetMember().GetHost())),
 			Role:      m.GetRole().Text(),
 			Connected: m.GetInstanceId() != "",
 			Primary:   m.GetRole() == databasepb.Role_ROLE_PRIMARY,
@@ -372,4 +365,35 @@ func timeOf(t *timestamppb.Timestamp) time.Time {
 		return time.Time{}
 	}
 	return t.AsTime()
+}
+
+// ByHandOnOneMachine reports whether no machine is registered, all servers have the same IP address or a loopback
+// address, and at most one Docker engine is in the swarm.
+func ByHandOnOneMachine(tx *state.Tx) bool {
+	if len(tx.Machines()) > 0 {
+		return false
+	}
+	hosts := map[string]bool{}
+	for _, node := range tx.Nodes() {
+		hosts[hostOf(node)] = true
+	}
+	engines := map[string]bool{}
+	for _, runner := range tx.Runners() {
+		if runner.GetSwarmRole() != runnerpb.SwarmRole_SWARM_ROLE_UNSPECIFIED {
+			engines[runner.GetHost()] = true
+		}
+	}
+	return len(hosts) <= 1 && len(engines) <= 1
+}
+
+// hostOf returns a text that is the same for servers on the same machine, as far as their addresses show that.
+func hostOf(node *clusterpb.Node) string {
+	addr, err := netip.ParseAddrPort(node.GetAddr())
+	switch {
+	case err != nil:
+		return node.GetAddr()
+	case addr.Addr().IsLoopback():
+		return "localhost"
+	}
+	return addr.Addr().String()
 }

@@ -6,6 +6,7 @@ package inventory
 
 import (
 	"slices"
+	"strings"
 	"time"
 
 	"waypoint/api/apppb"
@@ -39,6 +40,28 @@ type Cluster struct {
 	Memory map[string]uint64
 }
 
+// MachineOf returns the machine with a host name, or nil. Docker reports the name with its domain if the machine is set
+// up that way.
+func (c *Cluster) MachineOf(host string) *Machine {
+	short, _, _ := strings.Cut(host, ".")
+	for _, name := range []string{host, short} {
+		for _, m := range c.Machines {
+			if strings.EqualFold(m.Name, name) {
+				return m
+			}
+		}
+	}
+	return nil
+}
+
+// NameOf returns the name of a host's machine, or the host itself if it is none of the cluster's machines.
+func (c *Cluster) NameOf(host string) string {
+	if m := c.MachineOf(host); m != nil {
+		return m.Name
+	}
+	return host
+}
+
 // StoreProblem says why a machine cannot keep volumes with copies, or soon no more. It is "" if nothing is wrong.
 func (c *Cluster) StoreProblem(m *Machine) string {
 	store := m.Row.GetFacts().GetStore()
@@ -64,6 +87,7 @@ type Machine struct {
 
 // Server is the server of a machine.
 type Server struct {
+	ID          string
 	Name        string
 	Release     string
 	Addr        string // host:port
@@ -79,6 +103,7 @@ type Server struct {
 
 // Runner is the runner of a machine.
 type Runner struct {
+	Host      string
 	Release   string
 	Connected bool
 	ChangedAt time.Time // when it has last connected or lost its connection
@@ -94,8 +119,12 @@ func (m *Machine) LostAt() time.Time {
 	return timeOf(m.Row.GetDownSince())
 }
 
-// Up reports whether the machine's server responds or its runner is connected.
-func (m *Machine) Up() bool { return m.ServerResponds() || m.RunnerConnected() }
+// Up reports whether the machine is connected, unless the leader has marked it as down. The leader notices a power
+// loss long before the connections end, and takeovers go by its mark.
+func (m *Machine) Up() bool { return m.Connected() && m.Row.GetDownSince() == nil }
+
+// Connected reports whether the machine's server responds or its runner is connected.
+func (m *Machine) Connected() bool { return m.ServerResponds() || m.RunnerConnected() }
 
 // ServerResponds reports whether the machine has a server that responds.
 func (m *Machine) ServerResponds() bool { return m.Server != nil && m.Server.Responds }

@@ -4,18 +4,16 @@
 package list
 
 import (
-	"fmt"
 	"net"
 	"slices"
-	"strings"
 
 	"google.golang.org/protobuf/proto"
 
 	"waypoint/api/copiespb"
 	"waypoint/api/machinepb"
 	"waypoint/api/runnerpb"
-	"waypoint/internal/amount"
 	"waypoint/rpc/diagnosis/inventory"
+	"waypoint/rpc/diagnosis/problems"
 )
 
 // Machines returns the status of each machine, in the order of the cluster's machines. The caller may change the
@@ -31,7 +29,7 @@ func Machines(c *inventory.Cluster) []*machinepb.Status {
 			Roles:      roles(m),
 			Releases:   releases(m),
 			Workloads:  workloads[m.Name],
-			Problems:   problems(c, m),
+			Problems:   problems.OfMachine(c, m),
 			Labels:     m.Labels,
 		})
 	}
@@ -77,41 +75,6 @@ func releases(m *inventory.Machine) map[string]string {
 	}
 	if build := m.Row.GetFacts().GetBuild(); build != nil {
 		all["machine service"] = build.GetRelease()
-	}
-	return all
-}
-
-func problems(c *inventory.Cluster, m *inventory.Machine) (all []string) {
-	switch {
-	case m.Server == nil && m.Row.GetServer() != "":
-		all = append(all, fmt.Sprintf("its server %s is not a member of the cluster", m.Row.GetServer()))
-	case m.Server == nil:
-	case !m.Server.Responds:
-		all = append(all, "its server does not respond")
-	case !m.Server.Voter:
-		all = append(all, "its server has no vote yet")
-	}
-	shouldHaveRunner := m.Row != nil || m.Runner != nil
-	if shouldHaveRunner && !m.RunnerConnected() {
-		all = append(all, "its runner is not connected")
-	} else if m.SwarmRole() == runnerpb.SwarmRole_SWARM_ROLE_NONE {
-		all = append(all, "its Docker engine is not in the swarm")
-	}
-	silence := c.Now.Sub(m.Row.GetReportedAt().AsTime())
-	switch {
-	case m.Row == nil:
-	case m.Row.GetFacts() == nil:
-		all = append(all, "its machine service has never reported")
-	case silence > inventory.FactsLifetime:
-		all = append(all, "its machine service has not reported for "+amount.Span(silence))
-	case m.Row.GetFacts().GetProblem() != "":
-		all = append(all, m.Row.GetFacts().GetProblem())
-	}
-	if problem := c.StoreProblem(m); problem != "" {
-		all = append(all, problem)
-	}
-	if strays := m.Row.GetFacts().GetStore().GetStrays(); len(strays) > 0 {
-		all = append(all, "it keeps the files of volumes that the servers do not know in "+strings.Join(strays, ", "))
 	}
 	return all
 }

@@ -74,7 +74,9 @@ func (s Sender) text(m *notifypb.Message, limit int) (title, body string) {
 		if i > 0 && b.Len()+len(part) > limit*2/3 {
 			titlesOnly = true
 		}
-		if titlesOnly {
+		// Of the symptoms that follow an earlier message about their cause, one stands for all.
+		hasSameCause := func(other *notifypb.Event) bool { return e.GetCause() != "" && other.GetCause() == e.GetCause() }
+		if titlesOnly || slices.ContainsFunc(events[:i], hasSameCause) {
 			part = e.GetTitle() + "\n"
 		}
 		if i > 0 && b.Len()+len(part) > limit-footer {

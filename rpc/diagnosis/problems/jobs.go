@@ -1,0 +1,141 @@
+package problems
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"waypoint/api/apppb"
+	"waypoint/api/jobpb"
+	"waypoint/api/notifypb"
+	"waypoint/api/projectpb"
+	"waypoint/fsm/state"
+	"waypoint/internal/shorten"
+)
+
+// JobFailed is the kind of problems that checkJobs finds.
+const JobFailed Kind = "job-failed"
+
+const (
+	// failedFor is how long a failed job is a problem, unless a newer job of its app follows.
+	failedFor = day
+	// jobsChecked is how many of the newest jobs are looked at.
+	jobsChecked = 100
+	// maxError is how many bytes of the error of a job or a deployment are quoted.
+	maxError = 300
+)
+
+func jobKey(ref *apppb.Ref) string {
+	return keyOf(notifypb.TypeDeployment, "job", ref.GetProject(), ref.GetApp(), ref.GetWorkspace())
+}
+
+// checkJobs finds the failed jobs that were the last jobs of their apps.
+func (s *scan) checkJobs() {
+	newer := map[string][]*jobpb.Job{} // by project and workspace
+	for _, job := range s.State.Jobs(state.JobFilter{Project: s.Only.GetProject(), Limit: jobsChecked}) {
+		spec := job.GetSpec()
+		if spec.BesideApps() {
+			continue // The status of the job's volume says whether its result matters.
+		}
+		if spec.GetOperation() == jobpb.Operation_OPERATION_INIT {
+			continue // A check changes nothing, so it neither breaks an app nor mends one.
+		}
+		workspace := spec.GetProject() + "/" + spec.GetWorkspace()
+		if job.GetState() == jobpb.State_STATE_FAILED && s.Now.Sub(job.GetEndedAt().AsTime()) < failedFor {
+			p := OfFailedJob(s.State, job)
+			ref := p.Subject.GetApp()
+			isOutdated := slices.ContainsFunc(newer[workspace], func(next *jobpb.Job) bool {
+				app := next.GetSpec().GetApp()
+				destroysAll := app == "" && next.GetSpec().GetOperation() == jobpb.Operation_OPERATION_DESTROY
+				return app == spec.GetApp() || destroysAll || Covers(next, ref.GetApp())
+			})
+			if !isOutdated && s.selects(ref) && (ref == nil || Exists(s.State, ref)) {
+				s.add(p)
+			}
+		}
+		newer[workspace] = append(newer[workspace], job)
+	}
+}
+
+// OfFailedJob describes a failed job. The problem raises no alert by lasting, because targets hear of every failed
+// deployment, even if the next job has followed at once.
+func OfFailedJob(tx *state.Tx, job *jobpb.Job) *Problem {
+	spec := job.GetSpec()
+	ref := &apppb.Ref{Project: spec.GetProject(), App: spec.GetApp(), Workspace: spec.GetWorkspace()}
+	for _, stage := range job.GetStages() {
+		// The stage of a database has that database's name in place of an app's.
+		failedForApp := stage.GetState() == jobpb.StageState_STAGE_STATE_FAILED && stage.GetName() != "database"
+		if failedForApp && spec.GetApp() == "" {
+			ref.App = stage.GetApp()
+		}
+	}
+	p := &Problem{
+		Key:      jobKey(ref),
+		Kind:     JobFailed,
+		Subject:  named("job", job.GetId()),
+		Severity: failure,
+		Title:    "A job of " + cmp.Or(AppName(ref), "the cluster") + " failed",
+		Detail:   DescribeJob(job) + ": " + shorten.Line(job.GetError(), maxError),
+		Remedy:   "waypoint job watch " + job.GetId(),
+		Since:    job.GetEndedAt(),
+		Hold:     Never,
+	}
+	if ref.GetProject() != "" {
+		p.Subject.App = ref
+	}
+	if Deploys(spec) {
+		p.Title = "Deployment of " + AppName(ref) + " failed"
+		p.Impact = Serving(tx, ref)
+	}
+	return p
+}
+
+// Deploys reports whether a job changes which version of an app runs.
+func Deploys(spec *jobpb.Spec) bool {
+	switch spec.GetOperation() {
+	case jobpb.Operation_OPERATION_UP, jobpb.Operation_OPERATION_DEPLOY,
+		jobpb.Operation_OPERATION_RELEASE, jobpb.Operation_OPERATION_ROLLBACK:
+		return true
+	}
+	return false
+}
+
+// Exists reports whether a project exists, and has the app if ref names one.
+func Exists(tx *state.Tx, ref *apppb.Ref) bool {
+	project := tx.Project(ref.GetProject())
+	if project == nil {
+		return false
+	}
+	isApp := func(a *projectpb.App) bool { return a.GetName() == ref.GetApp() }
+	return ref.GetApp() == "" || slices.ContainsFunc(project.GetApps(), isApp)
+}
+
+// Covers reports whether a job that has succeeded was about an app or, for the empty name, about the whole project.
+// A job that names no app covers only the apps of its project file, and a rollback skips apps that have no
+// earlier version.
+func Covers(job *jobpb.Job, app string) bool {
+	if job.GetSpec().GetApp() != "" || app == "" {
+		return job.GetSpec().GetApp() == app
+	}
+	return slices.ContainsFunc(job.GetStages(), func(stage *jobpb.Stage) bool {
+		switch stage.GetName() {
+		case "build", "release", "rollback":
+			return stage.GetApp() == app && stage.GetState() == jobpb.StageState_STAGE_STATE_SUCCEEDED
+		case "deploy": // This stage is skipped if the app has not changed, so any state counts.
+			return stage.GetApp() == app
+		}
+		return false
+	})
+}
+
+// DescribeJob describes a job: `"up" of commit 1a2b3c4 by Git webhook`.
+func DescribeJob(job *jobpb.Job) string {
+	text := fmt.Sprintf("%q", job.GetSpec().Verb())
+	if commit := job.GetSpec().GetSource().GetCommit(); commit != "" {
+		text += " of commit " + commit[:min(len(commit), 7)]
+	}
+	if actor := job.GetActor().Text(); actor != "" {
+		text += " by " + actor
+	}
+	return text
+}
