@@ -37,7 +37,7 @@ func without(names, list []string) []string {
 	})
 }
 
-// wordpress is the site in testdata/wordpress. A record is an uploaded picture, and a post that shows it.
+// wordpress is the site in examples/wordpress. A record is an uploaded picture, and a post that shows it.
 type wordpress struct {
 	url      string
 	cookies  http.CookieJar

@@ -37,7 +37,7 @@ func TestPlacementAndStandaloneApps(t *testing.T) {
 // deployPlaced deploys the app on SQLite with settings of the platform, and waits until it answers.
 func deployPlaced(l *Lab, project, settings string, flags ...string) {
 	l.t.Helper()
-	files := filesOf(l, "notes")
+	files := filesOf(l, "testdata/notes")
 	files["waypoint.hcl"] = fmt.Sprintf(placedProject, project, settings)
 	upIn(l, project, files, flags...)
 	awaitAnswer(l, project)

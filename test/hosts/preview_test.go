@@ -26,7 +26,7 @@ func TestPreviewOfWordPress(t *testing.T) {
 	l.Init()
 	live := deployWordPress(l)
 	p := forked{l, "wordpress"}
-	upIn(l, p.name, map[string]string{"compose.yaml": filesOf(l, p.name)["compose.yaml"] + wordpressPreviews})
+	upIn(l, p.name, map[string]string{"compose.yaml": filesOf(l, wordpressExample)["compose.yaml"] + wordpressPreviews})
 	login, err := Output(p.cmd("token", "create", "-subject=ci", "-project=wordpress", "-workspace=pr-*", "-format=env"))
 	must.NoError(t, err)
 	inCI := func(command string) string {

@@ -76,7 +76,7 @@ func rebootWhenAllowed(l *Lab, m *Machine) {
 // deployShop deploys a Compose file with a stateless app, a database service and a service for uploads.
 func deployShop(l *Lab) *site {
 	l.t.Helper()
-	upIn(l, "shop", filesOf(l, "shop"))
+	upIn(l, "shop", filesOf(l, "testdata/shop"))
 	check := func(l *Lab) error {
 		// The database can serve before its instance has found a server again.
 		l.Until(recovery, func() error { return l.wantOutput(``, "exec", "-project=shop", "-app=db", "--", "true") })
@@ -123,7 +123,7 @@ func deployOrders(l *Lab) []*site {
 	importImage(l, "node.tar", "node:18", `["node"]`)
 	postgres, err := os.ReadFile(cached("docker/postgres"))
 	must.NoError(l.t, err)
-	files := filesOf(l, "orders")
+	files := filesOf(l, "testdata/orders")
 	files[".env"] = "POSTGRES=" + string(postgres)
 	upIn(l, "orders", files)
 

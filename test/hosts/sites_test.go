@@ -23,6 +23,8 @@ import (
 // recovery is how long a cluster may take to be whole again. The tests of promised times have limits of their own.
 const recovery = 3 * time.Minute
 
+const wordpressExample = "../../examples/wordpress"
+
 // notesProject takes the name of the project and its app, the lines of the volume's block, and more blocks of the app.
 const notesProject = `project = %[1]q
 volume "data" {
@@ -62,13 +64,13 @@ func upIn(l *Lab, project string, files map[string]string, flags ...string) stri
 	return l.show(l.Laptop(append([]string{"env", "--chdir=" + dir, "waypoint", "up"}, flags...)...))
 }
 
-// filesOf returns the files in a folder of testdata by their names.
+// filesOf returns the files in a folder by their names.
 func filesOf(l *Lab, folder string) map[string]string {
-	entries, err := os.ReadDir(filepath.Join("testdata", folder))
+	entries, err := os.ReadDir(folder)
 	must.NoError(l.t, err)
 	files := map[string]string{}
 	for _, entry := range entries {
-		content, err := os.ReadFile(filepath.Join("testdata", folder, entry.Name()))
+		content, err := os.ReadFile(filepath.Join(folder, entry.Name()))
 		must.NoError(l.t, err)
 		files[entry.Name()] = string(content)
 	}
@@ -98,7 +100,7 @@ func importImage(l *Lab, archive, image, command string) {
 // deployWordPress deploys an ordinary Compose file, and installs the site as its owner would.
 func deployWordPress(l *Lab) *site {
 	l.t.Helper()
-	upIn(l, "wordpress", filesOf(l, "wordpress"))
+	upIn(l, "wordpress", filesOf(l, wordpressExample))
 	var app *wordpress
 	l.Until(time.Minute, func() (err error) {
 		app, err = installWordPress(l.t.Context(), newClient(l.Dial), urlOf("wordpress"))
@@ -116,7 +118,7 @@ func checkMariaDB(l *Lab) error {
 // deployNotes deploys the app on SQLite as a project of its own. See notesProject for the blocks.
 func deployNotes(l *Lab, project, volume, blocks string, flags ...string) *site {
 	l.t.Helper()
-	files := filesOf(l, "notes")
+	files := filesOf(l, "testdata/notes")
 	files["waypoint.hcl"] = fmt.Sprintf(notesProject, project, volume, blocks)
 	upIn(l, project, files, flags...)
 	return notesAt(l, project, urlOf(project))

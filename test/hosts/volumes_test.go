@@ -100,7 +100,7 @@ func sharedVersionsRunSideBySide(l *Lab) {
 	awaitVolumes(l, app.project, isWhole)
 	verify := visitAll(l, app)
 	// The new version takes long to start, which would show if the old one were stopped first.
-	slow := filesOf(l, "notes")["Dockerfile"] + "CMD sleep 10; exec apache2-foreground\n"
+	slow := filesOf(l, "testdata/notes")["Dockerfile"] + "CMD sleep 10; exec apache2-foreground\n"
 	upIn(l, app.project, map[string]string{"Dockerfile": slow})
 	verify()
 	app.wantNoFailure(l)
@@ -139,7 +139,7 @@ func versionThatCrashes(l *Lab) {
 	app := deployNotes(l, "crashing", "", "health {\n start = \"15s\"\n}")
 	visitAll(l, app)()
 	dir := filepath.Join(l.Home(), app.project)
-	crashing := filesOf(l, "notes")["Dockerfile"] + "CMD exit 3\n"
+	crashing := filesOf(l, "testdata/notes")["Dockerfile"] + "CMD exit 3\n"
 	must.NoError(l.t, os.WriteFile(filepath.Join(dir, "Dockerfile"), []byte(crashing), 0o644))
 	harness.Prints(l.t, l.Laptop("env", "--chdir="+dir, "waypoint", "up"), 1, "v2")
 	verify := visitAll(l, app)
