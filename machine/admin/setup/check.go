@@ -103,7 +103,7 @@ func checkMembership(s *survey) (problems Problems) {
 				`or run "waypoint machine replace %s %s" if the other is gone for good`, f.Name, f.destination)
 		case f.Node == nil && f.firstStart != join && f.Name != s.replacedServer() && s.cluster.node(f.Name) != nil:
 			add(`the cluster has a server of this name, whose data is not on this machine: `+
-				`run "waypoint machine replace %s %s" if that data is lost`, f.Name, f.destination)
+				`if that data is lost, run "waypoint operator raft remove-peer %s" first`, f.Name)
 		case registered == nil && !f.runnerLogin.present && s.hasOtherRunner(f.Name):
 			add(`the runner of another machine has this host name: ` +
 				`rename this machine with "hostnamectl set-hostname NAME"`)

@@ -158,8 +158,9 @@ func (p *Plan) chooseServers(s *survey) {
 	for _, m := range order {
 		f := m.facts
 		name := cmp.Or(f.serverConfig.values["name"], f.Name)
+		hadServer := s.registered(f.Name).GetServer() != ""
 		// A machine that has only a runner in a cluster that was set up by hand is meant to be a worker.
-		isWorker := f.runnerLogin.present && !m.newRunner && s.wishes.Servers == 0
+		isWorker := f.runnerLogin.present && !m.newRunner && s.wishes.Servers == 0 && !hadServer
 		switch {
 		case f.Node != nil:
 			m.Server = f.Node.Name

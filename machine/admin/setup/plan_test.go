@@ -77,6 +77,20 @@ func TestAddedMachineIsAServerWhileOneIsMissing(t *testing.T) {
 	wantEqual(t, roles(planOf(t, s)), "b:join")
 }
 
+func TestMachineGetsItsLostServerBack(t *testing.T) {
+	s := finished(t, empty(t, "a", "b", "c")...)
+	s.wishes.Add, s.peers, s.machines = true, s.machines[:2], s.machines[2:]
+	s.machines[0].Node, s.machines[0].Server.Active = nil, false
+	_, problems := decide(s)
+	wantText(t, fmt.Sprint(problems), "raft remove-peer c")
+
+	s.cluster.members = s.cluster.members[:2]
+	wantEqual(t, roles(planOf(t, s)), "c:join")
+
+	s.cluster.machine("c").Server = ""
+	wantEqual(t, roles(planOf(t, s)), "c:worker")
+}
+
 func TestAddedServerFollowsTheOthers(t *testing.T) {
 	s := adding(t, "a", "b")
 	s.peers[0].data.addresses.Configured.Profile = "wan"
