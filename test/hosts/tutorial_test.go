@@ -16,8 +16,14 @@ import (
 	"waypoint/test/s3"
 )
 
-// exampleNetwork is the network of the machines in the tutorial.
-const exampleNetwork = "203.0.113."
+const (
+	// exampleNetwork is the network of the machines in the tutorial.
+	exampleNetwork = "203.0.113."
+	// moveVolume begins the last command before the power cut.
+	moveVolume = "waypoint volume move pictures -to="
+	// question ends what a command asks.
+	question = "[y/N] "
+)
 
 var (
 	// repeatable matches the commands that a reader repeats while the cluster settles.
@@ -40,23 +46,25 @@ func TestTutorial(t *testing.T) {
 	must.NoError(t, err)
 
 	w := startWorld(t)
+	must.NoError(t, os.WriteFile(filepath.Join(w.Home(), "guestbook", "photo.png"), Picture("Ada"), 0o600))
 	var primary string
-	inWords := map[string]func(){ // by the heading whose commands follow the step
-		"6. Switch a machine off": func() {
-			primary = w.primary()
-			w.PowerOff(primary)
-		},
-		"7. Switch it on again": func() { w.PowerOn(primary) },
-	}
+	var isBack bool
 	for _, step := range steps {
-		if do := inWords[step.Heading]; do != nil {
-			delete(inWords, step.Heading)
-			do()
+		if step.Heading == "7. Switch it on again" && !isBack {
+			w.PowerOn(primary)
+			isBack = true
 		}
+		if step.Line != moveVolume+"a" {
+			w.follow(step)
+			continue
+		}
+		primary = w.primary()
+		step.Line = moveVolume + primary
 		w.follow(step)
+		w.PowerOff(primary)
 	}
-	for heading := range inWords {
-		t.Errorf("the tutorial has no commands under the heading %q", heading)
+	if primary == "" || !isBack {
+		t.Error("the tutorial does not switch a machine off and on again")
 	}
 }
 
@@ -81,7 +89,7 @@ func (w *world) follow(step *harness.Typed) {
 	w.t.Helper()
 	switch {
 	case step.Line == "edit":
-		w.editDatabase(step.Output)
+		w.edit(step.Output)
 	case step.Line == "create":
 		w.createRecords(step.Output)
 	case step.Line == "cd examples/guestbook": // The laptop runs all commands in its copy of that folder.
@@ -103,9 +111,16 @@ func (w *world) follow(step *harness.Typed) {
 	}
 }
 
+// scriptFor returns a script that runs the command in the variable LINE, and answers it as a step shows.
+func scriptFor(step *harness.Typed) string {
+	if strings.Contains(step.Output, question+"y") { // The answer must come from a terminal.
+		return `echo y | script --quiet --return --command 'eval "$LINE" >&3 2>&3' /dev/null 3>&1 >/dev/null`
+	}
+	return `eval "$LINE"`
+}
+
 // typeIn runs a command on the laptop, and returns what a terminal shows, with the addresses of the tutorial.
 func (w *world) typeIn(step *harness.Typed) (string, error) {
-	const question = "[y/N] "
 	line := strings.NewReplacer(
 		exampleNetwork, network,
 		"letsencrypt", acmeDirectory,
@@ -113,12 +128,8 @@ func (w *world) typeIn(step *harness.Typed) (string, error) {
 		"YOUR-SECRET", s3.SecretAccessKey,
 		"curl ", "curl --no-progress-meter --max-time 40 ", // It shows no meter in a terminal either.
 	).Replace(step.Line)
-	script := `eval "$LINE"`
-	if strings.Contains(step.Output, question+"y") { // The answer must come from a terminal.
-		script = `echo y | script --quiet --return --command 'eval "$LINE" >&3 2>&3' /dev/null 3>&1 >/dev/null`
-	}
 	out, err := w.Laptop("env", "LINE="+line, "SHELL=/bin/bash", "SSL_CERT_FILE="+w.trusted, "CURL_CA_BUNDLE="+w.trusted,
-		"bash", "-c", script).CombinedOutput()
+		"bash", "-c", scriptFor(step)).CombinedOutput()
 	printed := strings.NewReplacer(
 		question, question+"y\n",
 		acmeDirectory, "https://acme-v02.api.letsencrypt.org/directory",
@@ -142,8 +153,8 @@ func (w *world) createRecords(text string) {
 	}
 }
 
-// editDatabase replaces the database's block in the project file, and fills in the bucket of the test.
-func (w *world) editDatabase(block string) {
+// edit puts lines where the tutorial says in the project file, and fills in the bucket of the test.
+func (w *world) edit(block string) {
 	w.t.Helper()
 	block = strings.NewReplacer(
 		"s3://acme-backups/", "s3://"+s3.Bucket+"/",
@@ -152,5 +163,15 @@ func (w *world) editDatabase(block string) {
 	path := filepath.Join(w.Home(), "guestbook", "waypoint.hcl")
 	project, err := os.ReadFile(path)
 	must.NoError(w.t, err)
-	must.NoError(w.t, os.WriteFile(path, databaseBlock.ReplaceAllLiteral(project, []byte(block)), 0o600))
+	text := string(project)
+	addBelow := func(line string) string { return strings.Replace(text, line+"\n", line+"\n"+block, 1) }
+	switch strings.Fields(block)[0] {
+	case "volumes":
+		text = addBelow("replicas = 3")
+	case "backup":
+		text = addBelow(`app "web" {`)
+	default:
+		text = databaseBlock.ReplaceAllLiteralString(text, block)
+	}
+	must.NoError(w.t, os.WriteFile(path, []byte(text), 0o600))
 }
