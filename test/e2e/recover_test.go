@@ -111,7 +111,7 @@ func (g *guided) join(ctx context.Context, n *harness.Node) {
 // TestLostNodesAreReplaced loses one node of three, and then two.
 func TestLostNodesAreReplaced(t *testing.T) {
 	ctx := testContext(t)
-	g := newGuided(t, "operations/troubleshooting.md", startCluster(t, 3))
+	g := newGuided(t, "operations/by-hand.md", startCluster(t, 3))
 	startSleeper(t, g.Cluster, ctx)
 	left, lost := g.Nodes[0], g.Nodes[1:]
 

@@ -151,7 +151,7 @@ func (s *service) output() string {
 	return string(text)
 }
 
-// TestServices runs the units as systemd would, with reloads and restarts. Package test/install follows docs/operations/operating.md.
+// TestServices runs the units as systemd would, with reloads and restarts. Package test/install follows docs/operations/by-hand.md.
 func TestServices(t *testing.T) {
 	ctx := testContext(t)
 	c := harness.New(binDir, t.TempDir())

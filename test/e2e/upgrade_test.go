@@ -47,7 +47,7 @@ func buildReleases(t *testing.T) releases {
 	return r
 }
 
-// TestUpgrade upgrades a cluster from release 5.1 to 6.0 while it is used, as docs/operations/upgrade.md
+// TestUpgrade upgrades a cluster from release 5.1 to 6.0 while it is used, as docs/operations/by-hand.md
 // describes it, but leaves an old entrypoint behind.
 func TestUpgrade(t *testing.T) {
 	r := buildReleases(t)

@@ -202,13 +202,17 @@ func (r *trial) interruptRound(victim *Machine) {
 	r.Waypoint("exec", "-project=notes", "-app=notes", "--", "rm", "-f", "/data/large")
 }
 
-// fillStore leaves a machine's disk too little room for its store to grow, and fills the store.
-func (r *trial) fillStore(m *Machine) {
-	m.Run(`fallocate --length=$(($(df --output=avail / | tail -1) - 500 * 1024))KiB /filler
+// leaveNoRoom makes a file that leaves a machine's disk too little room for its store to grow, and fills the store.
+func leaveNoRoom(m *Machine, file string) {
+	m.Run(`fallocate --length=$(($(df --output=avail / | tail -1) - 500 * 1024))KiB ` + file + `
 		mkdir ` + store + `/filler && cd ` + store + `/filler
 		for size in 64M 4M 256K 16K; do
 			for i in {1..200}; do fallocate --length=$size $size-$i 2>/dev/null || break; done
 		done`)
+}
+
+func (r *trial) fillStore(m *Machine) {
+	leaveNoRoom(m, "/filler")
 	r.Until(time.Minute, func() error {
 		printed, _ := r.Laptop("waypoint", "status", "-project=notes").CombinedOutput() // It fails for this problem.
 		if !strings.Contains(string(printed), "the store on "+m.Name) {

@@ -15,7 +15,7 @@ import (
 	"waypoint/test/must"
 )
 
-// TestRedisIsUpgradedServersFirst follows docs/operations/upgrade.md. Until the first "up" of this build, the members
+// TestRedisIsUpgradedServersFirst follows docs/operations/by-hand.md. Until the first "up" of this build, the members
 // have the image of the old release, which lacks the supervisor.
 func TestRedisIsUpgradedServersFirst(t *testing.T) {
 	r := startRedisOfOldRelease(t)

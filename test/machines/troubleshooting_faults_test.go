@@ -22,7 +22,8 @@ func TestTroubleshootingOnMachinesThatRun(t *testing.T) {
 		t.Run("database", in.databaseHasNoPrimary)
 }
 
-// TestTroubleshootingAfterLosingMachines loses one machine, follows the page, and then loses two machines.
+// TestTroubleshootingAfterLosingMachines loses one machine, follows the page with the steps in by-hand.md, and then
+// loses two machines.
 func TestTroubleshootingAfterLosingMachines(t *testing.T) {
 	in := startInstallation(t, "n3")
 	_ = t.Run("one", in.machineIsGone) && t.Run("most", in.mostMachinesAreGone)
@@ -98,13 +99,17 @@ func (in *installation) databaseHasNoPrimary(t *testing.T) {
 func (in *installation) machineIsGone(t *testing.T) {
 	in.backUp(t)
 	in.lose(t, "n3")
-	in.follow(t, "A machine is gone", meanwhile{
+	in.follow(t, "A machine is gone", meanwhile{"waypoint status": func() { in.replaceByHand(t) }})
+	in.awaitOrders(t, 1000)
+}
+
+func (in *installation) replaceByHand(t *testing.T) {
+	in.follow(t, "Replacing a lost machine", meanwhile{
 		"waypoint up": func() {
 			in.await(t, "curl -sS https://shop.example.com/", "Welcome") // already before there is a new machine
 			in.replaceMachine(t, "n3")
 		},
 	})
-	in.awaitOrders(t, 1000)
 }
 
 // mostMachinesAreGone takes the worst case: the remaining machine has neither the volume nor a member that may take over.
@@ -113,7 +118,12 @@ func (in *installation) mostMachinesAreGone(t *testing.T) {
 	in.makeAsynchronous(t, "n1")
 	in.backUp(t)
 	in.lose(t, "n2", "n3")
-	in.follow(t, "Most machines are gone", meanwhile{
+	in.follow(t, "Most machines are gone", meanwhile{"waypoint operator members": func() { in.recoverByHand(t) }})
+	in.awaitOrders(t, 1001)
+}
+
+func (in *installation) recoverByHand(t *testing.T) {
+	in.follow(t, "Recovering from the last machine", meanwhile{
 		"waypoint up": func() {
 			in.follow(t, "Restoring a database that has lost its members", nil)
 			in.run(t, laptop, `waypoint database connect db -- --command='INSERT INTO orders VALUES (1001)'`)
@@ -121,7 +131,6 @@ func (in *installation) mostMachinesAreGone(t *testing.T) {
 			in.replaceMachine(t, "n3")
 		},
 	})
-	in.awaitOrders(t, 1001)
 }
 
 // addMachine installs Waypoint on an empty machine, and follows the page with its name in place of the example's.

@@ -154,7 +154,7 @@ func (u *upgradedSite) nextSecond() string {
 	return next.UTC().Format(time.RFC3339)
 }
 
-// upgradeMachines follows docs/operations/upgrade.md.
+// upgradeMachines follows docs/operations/by-hand.md.
 func (u *upgradedSite) upgradeMachines() {
 	u.t.Helper()
 	c := u.swarm.Cluster

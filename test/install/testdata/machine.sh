@@ -21,7 +21,7 @@ trap '[[ $? -eq 0 ]] || tail -n 20 /run/units/*.log' EXIT
 # refute succeeds if its command fails. With "!" a script would go on.
 refute() { if "$@"; then return 1; fi; }
 
-# main_job follows docs/operations/operating.md on one machine, and deploys an app, without the checkout.
+# main_job follows docs/operations/by-hand.md on one machine, and deploys an app, without the checkout.
 main_job() {
 	mount -t tmpfs tmpfs "$checkout"
 	refute systemctl is-active waypoint-server

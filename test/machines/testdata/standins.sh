@@ -1,4 +1,4 @@
-# These are all the commands of docs/operations/troubleshooting.md that the tests do not run as they are typed, because
+# These are all the commands of troubleshooting.md and by-hand.md that the tests do not run as they are typed, because
 # the machines have no systemd, no sshd, and no user but root. The tests' shells read this file first.
 
 sudo() { "$@"; }
