@@ -84,6 +84,9 @@ const (
 // instances are stopped.
 const DrainTimeout = 30 * time.Second
 
+// OutcomeStep is the length of the steps in which a node reports what has become of its visitors' requests.
+const OutcomeStep = 20 * time.Second
+
 // AddressTTL is how long resolvers may keep the addresses of an app's name in the cluster's zone.
 const AddressTTL = 10 * time.Second
 

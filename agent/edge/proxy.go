@@ -25,6 +25,7 @@ func (e *Edge) serve(w http.ResponseWriter, r *http.Request) {
 	if !x.route.plain() && !x.admit(w, r) {
 		return
 	}
+	x.answer.pending = newPending(x.route, r)
 	w, r, end := limitStalls(w, r, e.cfg.Stall)
 	defer end()
 	proxy := httputil.ReverseProxy{

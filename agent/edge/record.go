@@ -27,6 +27,7 @@ type answer struct {
 	// copyWait is how long the answer has waited for the copies of volumes.
 	copyWait time.Duration
 	noIndex  bool // the answer tells robots to stay away
+	pending  pending
 }
 
 // Unwrap is for http.ResponseController.
@@ -59,6 +60,7 @@ func (a *answer) Write(p []byte) (int, error) {
 func (a *answer) begin(status int) {
 	a.status = status
 	a.began = time.Now()
+	a.pending.resolve(status, a.started)
 }
 
 // end releases the request's backend and records how the request was answered.
@@ -72,6 +74,7 @@ func (x *exchange) end(r *http.Request) {
 	}
 	x.leave()
 	x.endUse()
+	x.answer.pending.resolve(0, x.answer.started)
 	if x.route.app != nil {
 		x.route.app.metrics.observe(&x.answer, x.failure)
 	}

@@ -44,6 +44,7 @@ type app struct {
 	site    *site // outlives routes, because it caches the passwords that have matched; guarded by Edge.mu
 	// unconfirmed limits the warnings about answers that no copy has confirmed.
 	unconfirmed rate.Sometimes
+	outcomes    outcomes
 }
 
 // route returns the current route of a host. The host may be followed by one of its paths: "example.com/api".

@@ -15,7 +15,8 @@ import (
 // trafficInterval divides the shortest step of the history, so that all steps have the same number of samples.
 const trafficInterval = 5 * time.Second
 
-// Sampler copies the growth of an edge's metrics to a history, so that requests do no work for that history.
+// Sampler copies the growth of an edge's metrics to a history, so that requests do no work for that history. It
+// also ages what Edge.Sites returns.
 type Sampler struct {
 	Edge    *Edge
 	History *usage.Traffic
@@ -47,6 +48,7 @@ func (s *Sampler) sample() {
 	now := e.cfg.Now()
 	current := make(map[*app]usage.Counts, len(apps))
 	for _, a := range apps {
+		a.outcomes.advance()
 		if a.metrics == shared {
 			continue
 		}
