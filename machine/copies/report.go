@@ -2,12 +2,15 @@ package copies
 
 import (
 	"context"
+	"errors"
 	"strings"
 	"time"
 
+	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
 	"waypoint/api/copiespb"
+	"waypoint/errs"
 	"waypoint/internal/shorten"
 	"waypoint/internal/task"
 )
@@ -114,6 +117,19 @@ func describe(err error) string {
 	if err == nil {
 		return ""
 	}
+	if isConnectionError(err) {
+		return "no connection between the machines" // The log has gRPC's own words.
+	}
 	line := strings.ReplaceAll(err.Error(), "\n", "; ")
 	return shorten.Bytes(strings.ToValidUTF8(line, "?"), maxProblem)
+}
+
+// isConnectionError reports whether a call between machines has ended without an answer, as while one of them boots.
+func isConnectionError(err error) bool {
+	for errors.Unwrap(err) != nil {
+		err = errors.Unwrap(err)
+	}
+	_, isCall := status.FromError(err)
+	hasEnded := errs.Is(err, errs.Unavailable) || errs.Is(err, errs.Deadline) || errs.Is(err, errs.Canceled)
+	return isCall && hasEnded && !errs.Answered(err)
 }
