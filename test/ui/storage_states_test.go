@@ -64,13 +64,13 @@ var threeMachines = map[string]string{
 		"check": {"machines": [{"machine": "n1", "findings": [{"effect": 2, "text": "Database shop/db stops.", "remedy": "Start n3.", "blocksDrain": true}]}]}}`,
 }
 
-// TestPagesOfReplicatedDataAreAccessible looks at what the cluster of these tests cannot have on its one machine.
-func TestPagesOfReplicatedDataAreAccessible(t *testing.T) {
+// openWith opens a UI that gets fixed answers.
+func openWith(t *testing.T, answers map[string]string) *browser {
 	c, err := site.Dial(0)
 	must.NoError(t, err)
 	t.Cleanup(func() { c.Close() })
 	local := ui.NewLocal(site.Token)
-	pages, err := ui.New(ui.Config{Conn: fixedAnswers{c.Conn(), threeMachines}, Local: local, Now: time.Now, Logger: hclog.NewNullLogger()})
+	pages, err := ui.New(ui.Config{Conn: fixedAnswers{c.Conn(), answers}, Local: local, Now: time.Now, Logger: hclog.NewNullLogger()})
 	must.NoError(t, err)
 	server := httptest.NewTLSServer(pages)
 	t.Cleanup(server.Close)
@@ -78,6 +78,12 @@ func TestPagesOfReplicatedDataAreAccessible(t *testing.T) {
 	b := open(t)
 	b.base = server.URL
 	b.do("log in", chromedp.Navigate(b.base+local.Path()))
+	return b
+}
+
+// TestPagesOfReplicatedDataAreAccessible looks at what the cluster of these tests cannot have on its one machine.
+func TestPagesOfReplicatedDataAreAccessible(t *testing.T) {
+	b := openWith(t, threeMachines)
 	for to, text := range map[string]string{
 		"/data":                     "700 MiB",
 		"/data/shop/database/db":    "Replace db with db-restored",

@@ -10,7 +10,7 @@ import (
 // appOverview is the first page of an app.
 type appOverview struct {
 	*appPage
-	Causes       deploymentpb.Causes
+	Attention    *attention
 	Source       *deploymentpb.Source // of the deployment in Status; nil if it is not known
 	Metrics      *appMetrics
 	Timeline     folded[*versionEntry]
@@ -59,7 +59,7 @@ func loadAppOverview(v *view) (any, error) {
 	page.Metrics.addMarks(entries)
 	page.Timeline = foldEntries(entries)
 	page.InstanceRows = page.foldInstances()
-	page.Causes, err = loadCauses(v, page.App)
+	page.Attention, err = loadAttention(v, page.App)
 	return page, err
 }
 

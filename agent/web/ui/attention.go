@@ -1,36 +1,33 @@
 package ui
 
 import (
+	"cmp"
 	"fmt"
+	"net/url"
 	"slices"
-	"strings"
-	"time"
 
-	"waypoint/api/clusterpb"
-	"waypoint/api/databasepb"
+	"waypoint/api/apppb"
 	"waypoint/api/deploymentpb"
-	"waypoint/api/jobpb"
 	"waypoint/api/machinepb"
-	"waypoint/api/volumepb"
 )
 
 const (
-	// failedFor is how long a failed job stays on the start page, unless a newer job of its app follows.
-	failedFor = 24 * time.Hour
-	// noticesUnfolded is how many notices the start page shows without a click.
+	// noticesUnfolded is how many notices a page shows without a click.
 	noticesUnfolded = 6
+	// consequencesShown is how many things a cause lists as moved, and how many as waiting.
+	consequencesShown = 6
 )
 
-// attention is what somebody should look at: the causes, and the symptoms that no cause explains.
+// attention is what somebody should look at. The servers decide that, and pages only show it.
 type attention struct {
-	Causes  deploymentpb.Causes
-	notices []notice
+	Causes   deploymentpb.Causes
+	problems []*deploymentpb.Problem // the most severe first
 }
 
-// notice is a symptom.
+// notice is a problem as a page lists it. The word of its state is the problem's title.
 type notice struct {
 	state
-	What, Why, Path string
+	Detail, Remedy, Path string
 }
 
 // shortList is the beginning of a list, and the rest.
@@ -41,105 +38,122 @@ func newShortList[T any](all []T, limit int) shortList[T] {
 	return shortList[T]{First: all[:n], Rest: all[n:]}
 }
 
-// Notices returns the symptoms, with the failures first.
-func (a *attention) Notices() shortList[notice] {
-	return newShortList(moveToFront(a.notices, notice.isFailure), noticesUnfolded)
+func shortConsequences(all []*deploymentpb.Consequence) shortList[*deploymentpb.Consequence] {
+	return newShortList(all, consequencesShown)
 }
 
-func (n notice) isFailure() bool { return n.Kind == "failure" }
+// loadAttention returns what concerns a workspace of a project. If ref names an app, it leaves out the other apps.
+func loadAttention(v *view, ref *apppb.Ref) (*attention, error) {
+	request := &deploymentpb.StatusRequest{App: ref, Problems: true}
+	status, err := deploymentpb.NewDeploymentServiceClient(v.conn).Status(v.ctx, request)
+	if err != nil {
+		return nil, err
+	}
+	if !status.GetProblemsKnown() {
+		machines, err := listMachines(v, &machinepb.ListRequest{})
+		if err != nil {
+			return nil, err
+		}
+		status.Causes = machines.GetCauses()
+	}
+	concerns := func(kind string, part *apppb.Ref) bool {
+		isShared := kind == "database" || kind == "volume" || part.GetApp() == ""
+		isOtherApp := !isShared && ref.GetApp() != "" && part.GetApp() != ref.GetApp()
+		return !isOtherApp && part.GetProject() == ref.GetProject() && part.GetWorkspace() == ref.GetWorkspace()
+	}
+	isUnrelated := func(c *deploymentpb.Consequence) bool { return !concerns(c.GetKind(), c.GetApp()) }
+	a := &attention{}
+	for _, cause := range status.GetCauses() {
+		cause.Moved = slices.DeleteFunc(cause.Moved, isUnrelated)
+		cause.Waiting = slices.DeleteFunc(cause.Waiting, isUnrelated)
+		if len(cause.Moved)+len(cause.Waiting) > 0 {
+			a.Causes = append(a.Causes, cause)
+		}
+	}
+	related := map[string]bool{}
+	for _, p := range status.GetProblems() {
+		if concerns(p.GetSubject().GetKind(), p.GetSubject().GetApp()) {
+			related[p.GetKey()] = true
+			related[p.GetCause()] = true
+		}
+	}
+	a.problems = slices.DeleteFunc(status.Problems, func(p *deploymentpb.Problem) bool { return !related[p.GetKey()] })
+	return a, nil
+}
 
-// headline answers whether everything is all right.
-func (a *attention) headline() state {
+// Notices returns the problems that neither another problem nor the card of a cause explains.
+func (a *attention) Notices() shortList[notice] {
+	var all []notice
+	for _, p := range a.problems {
+		isCause := p.GetKind() == deploymentpb.CauseMachineOff || p.GetKind() == deploymentpb.CauseMachineDrained
+		hasCard := isCause && hasCause(a.Causes, p.GetSubject().GetName())
+		if p.GetCause() == "" && !hasCard {
+			all = append(all, notice{problemState(p, p.GetTitle()), p.GetDetail(), p.GetRemedy(), subjectPath(p.GetSubject())})
+		}
+	}
+	return newShortList(all, noticesUnfolded)
+}
+
+func hasCause(causes []*deploymentpb.Cause, machine string) bool {
+	return slices.ContainsFunc(causes, func(c *deploymentpb.Cause) bool { return c.GetMachine() == machine })
+}
+
+// worst returns the most severe problem of a subject, or nil. The name of a part of a project is its appName.
+func (a *attention) worst(kind, name string) *deploymentpb.Problem {
+	for _, p := range a.problems {
+		s := p.GetSubject()
+		if s.GetKind() == kind && cmp.Or(appName(s.GetApp()), s.GetName()) == name {
+			return p
+		}
+	}
+	return nil
+}
+
+// summary says how bad the problems are. It is empty if there are none.
+func (a *attention) summary() state {
+	notices := a.Notices()
 	words := "One thing needs attention"
-	if n := len(a.Causes) + len(a.notices); n > 1 {
+	if n := len(a.Causes) + len(notices.First) + len(notices.Rest); n > 1 {
 		words = fmt.Sprintf("%d things need attention", n)
 	}
+	// An outage that has no notice of its own must show in the headline.
+	isExplainedOutage := func(p *deploymentpb.Problem) bool {
+		return p.GetCause() != "" && p.GetSeverity() == deploymentpb.Problem_SEVERITY_OUTAGE
+	}
 	switch {
-	case slices.ContainsFunc(a.Causes, (*deploymentpb.Cause).Down):
+	case slices.ContainsFunc(a.Causes, (*deploymentpb.Cause).Down), slices.ContainsFunc(a.problems, isExplainedOutage):
 		return failure("Something is down")
-	case slices.ContainsFunc(a.notices, notice.isFailure):
-		return failure(words)
-	case len(a.notices) > 0:
-		return warning(words)
+	case len(notices.First) > 0:
+		return problemState(a.problems[0], words)
 	case len(a.Causes) == 1:
 		return warning("Everything runs, without machine " + a.Causes[0].GetMachine())
 	case len(a.Causes) > 1:
 		return warning(fmt.Sprintf("Everything runs, without %d machines", len(a.Causes)))
 	}
-	return usual("Everything is all right")
+	return state{}
 }
 
-func (a *attention) add(s state, what, path string) {
-	a.notices = append(a.notices, notice{state: s, What: what, Why: s.Word, Path: path})
+// problemState returns words in the color of a problem.
+func problemState(p *deploymentpb.Problem, words string) state {
+	if p.GetSeverity() > deploymentpb.Problem_SEVERITY_WARNING {
+		return failure(words)
+	}
+	return warning(words)
 }
 
-// addMachines adds at most one notice for each machine and its server.
-func (a *attention) addMachines(machines []*machinepb.Status, servers []*clusterpb.Member) {
-	covered := map[string]bool{} // by the name of the server
-	for _, status := range machines {
-		name := status.GetMachine().GetName()
-		problems := status.GetProblems()
-		if len(problems) > 0 && !hasCause(a.Causes, name) && !isOnlyLocalServer(status) {
-			a.add(warning(strings.Join(problems, "; ")), "Machine "+name, machinePath(name))
-			covered[status.GetMachine().GetServer()] = true
-		}
+// subjectPath returns the page that says more about the subject of a problem.
+func subjectPath(s *deploymentpb.Subject) string {
+	switch s.GetKind() {
+	case "machine":
+		return machinePath(s.GetName())
+	case "token":
+		return "/access"
+	case "project":
+		return "/p/" + url.PathEscape(s.GetApp().GetProject())
+	case "schedule":
+		return appPath(s.GetApp(), "schedules", url.PathEscape(s.GetName()))
+	case "job":
+		return "/jobs/" + url.PathEscape(s.GetName())
 	}
-	for _, member := range servers {
-		name := member.GetNode().GetName()
-		if s := memberState(member); s.needsAttention() && !covered[name] && !a.Causes.ExplainServer(name) {
-			a.add(s, "Server "+name, "/cluster")
-		}
-	}
-}
-
-func (a *attention) addApp(app *deploymentpb.AppStatus) {
-	ref := app.GetApp()
-	if s := appState(app); s.needsAttention() && !a.Causes.Explain("app", ref) {
-		a.add(s, appName(ref), appPath(ref))
-	}
-	for _, why := range app.GetWarnings() {
-		// Each app that uses a volume repeats the volume's problem, which addVolume adds once.
-		if !strings.HasPrefix(why, "volume ") && !a.Causes.ExplainWarning(ref, why) {
-			a.add(warning(why), appName(ref), warningPath(ref, why))
-		}
-	}
-}
-
-func (a *attention) addDatabase(status *databasepb.Status) {
-	ref := status.GetDatabase().GetApp()
-	if s := databaseState(status); s.needsAttention() && !a.Causes.Explain("database", ref) {
-		a.add(s, "Database "+appName(ref), partPath("database", ref))
-	}
-	if alarm := status.GetBackupAlarm(); alarm != "" {
-		a.add(warning(alarm), "Database "+appName(ref), partPath("database", ref))
-	}
-}
-
-func (a *attention) addVolume(v *volumepb.Volume) {
-	ref := refOfVolume(v)
-	why := "volume " + ref.GetApp() + ": " + v.GetProblem()
-	if v.GetProblem() != "" && !a.Causes.ExplainWarning(ref, why) {
-		a.add(warning(v.GetProblem()), "Volume "+appName(ref), partPath("volume", ref))
-	}
-}
-
-// addJobs adds the failed jobs that were the last jobs of their apps.
-func (a *attention) addJobs(v *view, newestFirst []*jobpb.Job) {
-	seen := map[string]bool{}
-	for _, job := range newestFirst {
-		spec := job.GetSpec()
-		app := fmt.Sprintf("%s/%s/%s", spec.GetProject(), spec.GetApp(), spec.GetWorkspace())
-		if spec.BesideApps() && job.GetEndedAt() != nil {
-			continue // The status of the job's volume says whether its result matters.
-		}
-		if spec.GetOperation() == jobpb.Operation_OPERATION_INIT {
-			continue // A check changes nothing, so it neither breaks an app nor mends one.
-		}
-		failedRecently := job.GetState() == jobpb.State_STATE_FAILED && v.now.Sub(job.GetEndedAt().AsTime()) < failedFor
-		if failedRecently && !seen[app] {
-			why := "failed " + ago(v, job.GetEndedAt()) + ": " + firstLine(job.GetError())
-			a.add(failure(why), jobTitle(job), "/jobs/"+job.GetId())
-		}
-		seen[app] = true
-	}
+	return partPath(s.GetKind(), s.GetApp())
 }

@@ -28,6 +28,21 @@ type server struct {
 	newest uint64 // the highest index that any server has applied
 }
 
+// memberState is the state of a server.
+func memberState(m *clusterpb.Member) state {
+	switch {
+	case !m.Responds():
+		return failure("Does not respond")
+	case m.GetNode().GetDrainedAt() != nil:
+		return warning("Drained: clients are moved to other servers")
+	case !m.Votes():
+		return busy("Joining: it has no vote yet")
+	case m.GetLeader():
+		return usual("Leader")
+	}
+	return usual("Follower")
+}
+
 // maxLag is how many log entries a server may lack and still count as up to date. The check before a server is
 // drained allows the other servers the same lag.
 const maxLag = 1024
@@ -91,7 +106,11 @@ func loadCluster(v *view) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	page := &clusterPage{Quorum: quorum(members.GetMembers()), Machines: machineCards(machines)}
+	volumes, err := listVolumes(v, nil)
+	if err != nil {
+		return nil, err
+	}
+	page := &clusterPage{Quorum: quorum(members.GetMembers()), Machines: machineCards(machines, volumes, &attention{})}
 	newest := uint64(0)
 	for _, m := range members.GetMembers() {
 		newest = max(newest, m.GetAppliedIndex())
@@ -113,20 +132,11 @@ func loadCluster(v *view) (any, error) {
 
 // quorum says how many more servers the cluster can lose.
 func quorum(members []*clusterpb.Member) state {
-	var voters, up int
-	for _, m := range members {
-		if m.GetSuffrage() == "voter" {
-			voters++
-			if m.GetGossip() == "alive" {
-				up++
-			}
-		}
-	}
-	majority := voters/2 + 1
-	spare := up - majority
+	q := clusterpb.QuorumOf(members)
+	voters, up, spare := q.Voters, q.Up, q.Spare()
 	switch {
 	case spare < 0:
-		return failure(fmt.Sprintf("%d of %d servers respond. Changes wait until %d do.", up, voters, majority))
+		return failure(fmt.Sprintf("%d of %d servers respond. Changes wait until %d do.", up, voters, q.Needed()))
 	case up < voters && spare == 0:
 		return warning(fmt.Sprintf("%d of %d servers respond. If one more is lost, changes wait until it is back.",
 			up, voters))

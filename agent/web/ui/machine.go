@@ -110,11 +110,13 @@ func machineResources(facts *machinepb.Facts) (list []machineResource) {
 
 // Effect says how bad a finding is.
 func (*machinePage) Effect(f *machinepb.Finding) state {
-	switch f.GetEffect() {
-	case machinepb.Finding_EFFECT_LOSES:
+	switch {
+	case f.IsLoss():
 		return failure("Data at risk")
-	case machinepb.Finding_EFFECT_STOPS:
+	case f.IsOutage():
 		return warning("Stops")
+	case f.Pause() > 0:
+		return usual("Pause")
 	}
 	return usual("Note")
 }

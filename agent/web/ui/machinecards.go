@@ -3,12 +3,13 @@ package ui
 import (
 	"cmp"
 	"fmt"
-	"net"
+	"maps"
 	"slices"
 	"strings"
 
 	"waypoint/api/deploymentpb"
 	"waypoint/api/machinepb"
+	"waypoint/api/volumepb"
 	"waypoint/internal/amount"
 )
 
@@ -22,11 +23,24 @@ const (
 type machineCard struct {
 	Name, Addr string
 	Up, Leader bool
+	ByHand     string // what was set up by hand there; empty for a machine of "waypoint machine"
 	State      state
 	Meters     []machineResource
 	Workloads  []workloadRow
-	More       int      // how many workloads are left out
+	More       int // how many workloads are left out
+	Copies     copiesRow
 	IfOff      *outlook // nil if the machine is off, or was not checked
+}
+
+// NeedsAttention reports whether something is wrong on the machine now.
+func (c machineCard) NeedsAttention() bool {
+	return c.State.needsAttention() || c.Copies.State.needsAttention()
+}
+
+// copiesRow sums up the copies that a machine keeps of the volumes of other machines.
+type copiesRow struct {
+	Volumes string // how many; empty if there are none
+	State   state
 }
 
 // workloadRow is an app, a member of a database, or a volume on a machine.
@@ -43,16 +57,13 @@ type outlook struct {
 }
 
 // machineCards returns a card for each machine. The cards have outlooks if the list has a check.
-func machineCards(list *machinepb.ListResponse) []machineCard {
+func machineCards(list *machinepb.ListResponse, volumes []*volumepb.Volume, a *attention) []machineCard {
 	checks := map[string]*machinepb.Check{}
 	for _, check := range list.GetCheck().GetMachines() {
 		checks[check.GetMachine()] = check
 	}
 	var cards []machineCard
 	for _, status := range list.GetMachines() {
-		if isOnlyLocalServer(status) {
-			continue
-		}
 		machine := status.GetMachine()
 		card := machineCard{
 			Name:   machine.GetName(),
@@ -61,22 +72,79 @@ func machineCards(list *machinepb.ListResponse) []machineCard {
 			State:  machineState(status, list.GetCauses()),
 			Leader: slices.Contains(status.GetRoles(), "leader"),
 		}
-		card.addWorkloads(status.GetWorkloads())
+		if !status.GetRegistered() {
+			card.ByHand = "A runner"
+			if machine.GetServer() != "" {
+				card.ByHand = "A server"
+			}
+		}
+		problem := cmp.Or(a.worst("machine", card.Name), a.worst("server", machine.GetServer()))
+		if problem != nil && card.State.Mark == "" {
+			card.State = problemState(problem, "Needs attention")
+		}
+		card.addWorkloads(slices.DeleteFunc(slices.Clone(status.GetWorkloads()), isCopy))
+		card.addCopies(volumes)
 		if card.Up {
 			card.Meters = machineResources(machine.GetFacts())
 		}
 		if check := checks[card.Name]; check != nil && card.Up {
 			card.IfOff = newOutlook(status.GetWorkloads(), check.GetFindings())
+			if !failsCheck(list) {
+				card.muteOutlook()
+			}
 		}
 		cards = append(cards, card)
 	}
 	return cards
 }
 
-// isOnlyLocalServer reports whether an entry of the list is no machine of its own, but a server on a loopback address.
-func isOnlyLocalServer(status *machinepb.Status) bool {
-	isLocal := net.ParseIP(status.GetMachine().GetAddr()).IsLoopback()
-	return isLocal && !status.GetRegistered() && len(status.GetWorkloads()) == 0
+// muteOutlook takes the colors from what would stop, but does not count for the check, such as a preview.
+func (c *machineCard) muteOutlook() {
+	c.IfOff.Summary = usual(c.IfOff.Summary.Word)
+	for i, w := range c.Workloads {
+		if w.IfOff.needsAttention() {
+			c.Workloads[i].IfOff = inactive(w.IfOff.Word)
+		}
+	}
+}
+
+func isCopy(w *machinepb.Workload) bool {
+	return w.GetKind() == "volume" && w.GetRole() != "" && !takesWrites(w)
+}
+
+// addCopies sums up the machine's copies. They are a warning only if the servers find a problem with their volumes.
+func (c *machineCard) addCopies(volumes []*volumepb.Volume) {
+	total := 0
+	exceptions := map[string]int{}
+	color := usual
+	for _, v := range volumes {
+		copies := v.GetCopies()
+		if copies.Holder(c.Name) == nil || copies.GetWriter() == c.Name {
+			continue
+		}
+		total++
+		switch {
+		case copies.Holder(c.Name).GetLeaving():
+			exceptions["to delete"]++
+			continue
+		case copies.Damage(c.Name) != nil:
+			exceptions["damaged"]++
+		case !c.Up || !slices.Contains(copies.GetConfirmers(), c.Name):
+			exceptions["behind"]++
+		default:
+			continue
+		}
+		if v.GetProblem() != "" && c.Up {
+			color = warning
+		}
+	}
+	var words []string
+	for _, word := range slices.Sorted(maps.Keys(exceptions)) {
+		words = append(words, fmt.Sprint(exceptions[word], " ", word))
+	}
+	if total > 0 {
+		c.Copies = copiesRow{amount.Count(total, "volume"), color(cmp.Or(strings.Join(words, ", "), "up to date"))}
+	}
 }
 
 // machineState says "Off" only if a cause does, because a machine can outlive its server and its runner.
@@ -159,16 +227,15 @@ func newOutlook(workloads []*machinepb.Workload, findings []*machinepb.Finding) 
 	for _, w := range workloads {
 		outcomes[w.GetIfOff()]++
 	}
-	var gravest machinepb.Finding_Effect
-	for _, f := range findings {
-		gravest = max(gravest, f.GetEffect())
-	}
+	pause := machinepb.LongestPause(findings)
 	moves := outcomes[machinepb.Workload_OUTCOME_MOVES]
 	switch {
-	case gravest == machinepb.Finding_EFFECT_LOSES:
+	case slices.ContainsFunc(findings, (*machinepb.Finding).IsLoss):
 		o.Summary = warning("data is at risk")
-	case gravest == machinepb.Finding_EFFECT_STOPS, outcomes[machinepb.Workload_OUTCOME_STOPS] > 0:
+	case slices.ContainsFunc(findings, (*machinepb.Finding).IsOutage), outcomes[machinepb.Workload_OUTCOME_STOPS] > 0:
 		o.Summary = warning("something stops")
+	case pause > 0:
+		o.Summary = usual("a pause of about " + amount.Span(pause))
 	case moves > 0:
 		o.Summary = usual(fmt.Sprintf("nothing stops, %d would move", moves))
 	default:

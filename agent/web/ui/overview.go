@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 
-	"waypoint/api/clusterpb"
 	"waypoint/api/databasepb"
 	"waypoint/api/deploymentpb"
 	"waypoint/api/jobpb"
@@ -33,39 +32,61 @@ type overview struct {
 type overviewFacts struct {
 	machines   *machinepb.ListResponse
 	oneMachine bool // the servers were set up by hand, and share one machine
-	apps       []*deploymentpb.AppStatus
+	status     *deploymentpb.StatusResponse
 	projects   []*projectpb.Project
 	databases  []*databasepb.Status
 	volumes    []*volumepb.Volume
-	servers    []*clusterpb.Member
 	jobs       []*jobpb.Job
 	traffic    []*usagepb.Traffic
 }
 
 func loadOverview(v *view) (any, error) {
 	f := &overviewFacts{}
-	if err := readTogether(v, f.readStatus, f.readProjects, f.readData, f.readActivity, f.readTraffic); err != nil {
+	if err := readTogether(v, f.readStatus, f.readProjects, f.readData, f.readJobs, f.readTraffic); err != nil {
 		return nil, err
 	}
-	page := &overview{Check: checkState(f.machines), Attention: &attention{Causes: f.machines.GetCauses()}}
+	return newOverview(f, v.Stale()), nil
+}
+
+func newOverview(f *overviewFacts, isStale bool) *overview {
+	page := &overview{
+		Check:     checkState(f.machines),
+		Attention: &attention{Causes: f.machines.GetCauses(), problems: f.status.GetProblems()},
+	}
 	if f.oneMachine {
 		page.Check = usual("The cluster is on one machine, and stops if that goes off.")
 		f.machines.Check = nil
 	}
-	page.Machines = machineCards(f.machines)
-	page.Attention.addMachines(f.machines.GetMachines(), f.servers)
+	page.Machines = machineCards(f.machines, f.volumes, page.Attention)
 	page.addProjects(f)
-	page.Attention.addJobs(v, f.jobs)
 	for _, job := range f.jobs {
 		if job.GetState() == jobpb.State_STATE_QUEUED || job.GetState() == jobpb.State_STATE_RUNNING {
 			page.Running = append(page.Running, job)
 		}
 	}
-	page.Headline = page.Attention.headline()
-	if v.Stale() {
-		page.Headline = failure("The cluster has no leader")
+	page.Headline = page.headline(isStale, f.status.GetProblemsKnown())
+	return page
+}
+
+// headline answers whether everything is all right. It looks at all that the page can show as a warning, because the
+// cards come from other answers than the problems, and may be a moment ahead of them.
+func (o *overview) headline(isStale, problemsKnown bool) state {
+	problems := o.Attention.summary()
+	isMarked := slices.ContainsFunc(o.Projects, (*projectCard).NeedsAttention) ||
+		slices.ContainsFunc(o.Machines, machineCard.NeedsAttention)
+	switch {
+	case isStale:
+		return failure("The cluster has no leader")
+	case problems.needsAttention():
+		return problems
+	case isMarked:
+		return warning("Something needs attention")
+	case o.Check.needsAttention():
+		return warning("Everything runs, as long as no machine goes off")
+	case !problemsKnown:
+		return inactive("Upgrade the servers to see all problems here")
 	}
-	return page, nil
+	return usual("Everything is all right")
 }
 
 // readTogether runs reads at the same time. Each gets its own copy of the view, because calls change a view.
@@ -92,10 +113,9 @@ func (f *overviewFacts) readStatus(v *view) (err error) {
 	}
 	// Servers that were set up by hand may share one machine. Status tells that by leaving its check out.
 	byHand := f.machines != nil && !slices.ContainsFunc(f.machines.GetMachines(), (*machinepb.Status).GetRegistered)
-	request := &deploymentpb.StatusRequest{CheckMachines: byHand}
-	status, err := deploymentpb.NewDeploymentServiceClient(v.conn).Status(v.ctx, request)
-	f.apps = status.GetApps()
-	f.oneMachine = byHand && status.GetMachineCheck() == nil
+	request := &deploymentpb.StatusRequest{CheckMachines: byHand, Problems: true}
+	f.status, err = deploymentpb.NewDeploymentServiceClient(v.conn).Status(v.ctx, request)
+	f.oneMachine = byHand && f.status.GetMachineCheck() == nil
 	return err
 }
 
@@ -114,12 +134,7 @@ func (f *overviewFacts) readData(v *view) (err error) {
 	return err
 }
 
-func (f *overviewFacts) readActivity(v *view) error {
-	members, err := clusterpb.NewClusterClient(v.conn).Members(v.ctx, &clusterpb.MembersRequest{})
-	if err != nil {
-		return err
-	}
-	f.servers = members.GetMembers()
+func (f *overviewFacts) readJobs(v *view) error {
 	jobs, err := jobpb.NewJobServiceClient(v.conn).List(v.ctx, &jobpb.ListRequest{PageSize: jobsShown})
 	f.jobs = jobs.GetJobs()
 	return err
@@ -132,51 +147,39 @@ func (f *overviewFacts) readTraffic(v *view) error {
 	return nil
 }
 
-// checkState is the result of the machines' check. It is no warning where users expect nothing better: with a single
-// machine, and while a machine is missing.
+// checkState is the result of the machines' check. It is no warning while a machine is missing, which says enough.
 func checkState(machines *machinepb.ListResponse) state {
-	check := machines.GetCheck()
-	if check.GetSafe() || len(machines.GetMachines()) <= 1 || len(machines.GetCauses()) > 0 {
-		return usual(check.GetSummary())
+	if failsCheck(machines) && len(machines.GetCauses()) == 0 {
+		return warning(machines.GetCheck().GetSummary())
 	}
-	return warning(check.GetSummary())
+	return usual(machines.GetCheck().GetSummary())
 }
 
-// addProjects adds the projects with their apps, databases and volumes, and what needs attention among these.
+// failsCheck reports whether the loss of a machine would do worse than pause something. Users of a single machine
+// expect nothing better.
+func failsCheck(machines *machinepb.ListResponse) bool {
+	check := machines.GetCheck()
+	return check != nil && !check.GetSurvives() && !check.GetSafe() && len(machines.GetMachines()) > 1
+}
+
+// addProjects adds the projects with their apps, databases and volumes.
 func (o *overview) addProjects(f *overviewFacts) {
 	cards := projectCards{}
 	for _, project := range f.projects {
 		cards.card(project.GetName()) // A project has no apps before its first job.
 	}
-	for _, app := range f.apps {
+	for _, app := range f.status.GetApps() {
 		cards.addApp(app)
-		o.Attention.addApp(app)
 	}
 	for _, database := range f.databases {
 		cards.addDatabase(database)
-		o.Attention.addDatabase(database)
 	}
 	for _, volume := range f.volumes {
 		cards.addVolume(volume)
-		o.Attention.addVolume(volume)
 	}
+	cards.mark(o.Attention)
 	o.Projects, o.Others = cards.split()
 	addSparklines(o.Projects, f.traffic)
-}
-
-// memberState is the state of a server.
-func memberState(m *clusterpb.Member) state {
-	switch {
-	case m.GetGossip() != "alive":
-		return failure("Does not respond")
-	case m.GetNode().GetDrainedAt() != nil:
-		return warning("Drained: clients are moved to other servers")
-	case m.GetSuffrage() != "voter":
-		return busy("Joining: it has no vote yet")
-	case m.GetLeader():
-		return usual("Leader")
-	}
-	return usual("Follower")
 }
 
 // host returns a URL without its scheme, which is enough in lists.

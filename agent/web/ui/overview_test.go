@@ -3,6 +3,7 @@ package ui
 import (
 	"context"
 	"fmt"
+	"io"
 	"net/http"
 	"regexp"
 	"strings"
@@ -25,6 +26,7 @@ import (
 	"waypoint/api/runnerpb"
 	"waypoint/api/usagepb"
 	"waypoint/api/volumepb"
+	"waypoint/errs"
 	tables "waypoint/fsm/state"
 	"waypoint/internal/ids"
 	"waypoint/rpc/auth"
@@ -33,6 +35,7 @@ import (
 	rpcmachine "waypoint/rpc/machine"
 	rpcproject "waypoint/rpc/project"
 	"waypoint/rpc/rpctest"
+	"waypoint/test/must"
 )
 
 // fleet is a cluster of the machines a, b and c, whose state the test writes row by row.
@@ -55,17 +58,7 @@ func (f *fleet) Members() (members []*clusterpb.Member) {
 }
 
 func (f *fleet) Register(r grpc.ServiceRegistrar) {
-	clusterpb.RegisterClusterServer(r, fleetMembers{fleet: f})
 	jobpb.RegisterJobServiceServer(r, noJobs{})
-}
-
-type fleetMembers struct {
-	clusterpb.UnimplementedClusterServer
-	fleet *fleet
-}
-
-func (m fleetMembers) Members(context.Context, *clusterpb.MembersRequest) (*clusterpb.MembersResponse, error) {
-	return &clusterpb.MembersResponse{Members: m.fleet.Members()}, nil
 }
 
 type noJobs struct {
@@ -82,10 +75,13 @@ func startFleet(t *testing.T) *fleet {
 	noUsage := func(context.Context, *usagepb.ListRequest) (*usagepb.ListResponse, error) { return nil, nil }
 	f.server = f.Serve(f,
 		auth.New(auth.Config{State: f.State()}),
-		deployment.New(deployment.Config{State: rows, Servers: f.Servers, URL: f.URL}),
+		deployment.New(deployment.Config{State: rows, Servers: f.Servers, URL: f.URL, Members: f.Members}),
 		rpcmachine.New(rpcmachine.Config{State: rows, Roster: f, Now: time.Now, Usage: noUsage}),
 		rpcproject.New(rpcproject.Config{State: rows}),
 	)
+	for _, token := range f.Store.Read().Tokens() {
+		writeRow(f, token) // Tokens decide which problems their users see.
+	}
 	facts := &machinepb.Facts{Cpus: 4, CpuPercent: proto.Uint32(12), MemoryBytes: 8 << 30, MemoryAvailableBytes: 6 << 30}
 	for _, member := range f.Members() {
 		name := member.GetNode().GetName()
@@ -145,7 +141,13 @@ func TestTheStartPageSaysWhatWouldMove(t *testing.T) {
 		"a Leader In service CPU 12% of 4 CPUs Memory 25% of 8 GiB shop/web 1 instance → moves to",
 		"If a goes off: nothing stops, 1 would move", "No apps or data are here. If c goes off: nothing stops")
 	f.run("blog", "c")
-	b.has(b.startPage(), true, "▲ Not every machine can go off", "If c goes off: ▲ something stops")
+	b.has(b.startPage(), true, "Everything is all right", "If c goes off: a pause of about 30s")
+	b.has(b.startPage(), false, "▲")
+	local := proto.CloneOf(f.store.Read().DefaultDeployment(&apppb.Ref{Project: "blog", App: "web", Workspace: "default"}))
+	local.Plugin, local.Host = "local", "c"
+	writeRow(f, local)
+	b.has(b.startPage(), true, "▲ Everything runs, as long as no machine goes off",
+		"▲ Not every machine can go off", "If c goes off: ▲ something stops")
 }
 
 func TestTheStartPageShowsACauseInsteadOfItsSymptoms(t *testing.T) {
@@ -179,27 +181,34 @@ func TestAProjectShowsOnlyTheCausesThatConcernIt(t *testing.T) {
 	b.has(b.get("/p/shop?workspace=staging", http.StatusOK), false, "Machine c ")
 }
 
-func TestACheckNeitherRaisesNorHidesAFailure(t *testing.T) {
-	job := func(id string, operation jobpb.Operation) *jobpb.Job {
-		spec := &jobpb.Spec{Project: "shop", Operation: operation}
-		return &jobpb.Job{Id: id, Spec: spec, State: jobpb.State_STATE_FAILED, EndedAt: timestamppb.Now()}
-	}
-	var a attention
-	a.addJobs(&view{now: time.Now()}, []*jobpb.Job{job("init", jobpb.Operation_OPERATION_INIT), job("up", jobpb.Operation_OPERATION_UP)})
-	if len(a.notices) != 1 || a.notices[0].Path != "/jobs/up" {
-		t.Errorf("the notices are %v", a.notices)
-	}
+func TestTheRowOfAVolumeSaysWhatIsWrong(t *testing.T) {
+	volume := &volumepb.Volume{Project: "shop", Volume: &deploymentpb.Volume{Name: "files", Host: "b"}, Problem: "much text"}
+	subject := &deploymentpb.Subject{Kind: "volume", App: refOfVolume(volume)}
+	cards := projectCards{}
+	cards.addVolume(volume)
+	cards.mark(&attention{problems: []*deploymentpb.Problem{{Subject: subject, Detail: "the copy on a does not answer"}}})
+	equal(t, cards["shop"].Rows[0].State.Word, "on b; the copy on a does not answer")
 }
 
-func TestTheRowOfAVolumeSaysWhatIsWrong(t *testing.T) {
-	for problem, want := range map[string]string{
-		"the copy on a does not answer: bring that machine back": "on b; the copy on a does not answer",
-		"the copy on a is 5s behind (write: disk full): see":     "on b; the copy on a is 5s behind",
-	} {
-		cards := projectCards{}
-		cards.addVolume(&volumepb.Volume{Project: "shop", Volume: &deploymentpb.Volume{Host: "b"}, Problem: problem})
-		equal(t, cards["shop"].Rows[0].State.Word, want)
+type bootingServer struct {
+	projectpb.UnimplementedProjectServiceServer
+}
+
+func (bootingServer) ListProjects(context.Context, *projectpb.ListProjectsRequest) (*projectpb.ListProjectsResponse, error) {
+	return nil, errs.New(errs.Unavailable, `connection error: desc = "transport: Error while dialing"`)
+}
+
+func TestTheStartPageWaitsForServersInPlainWords(t *testing.T) {
+	answer := newBrowser(t, authpb.Role_ROLE_VIEWER, func(r grpc.ServiceRegistrar) {
+		projectpb.RegisterProjectServiceServer(r, bootingServer{})
+		jobpb.RegisterJobServiceServer(r, noJobs{})
+	}).get("/")
+	page, err := io.ReadAll(answer.Body)
+	must.NoError(t, err)
+	if !strings.Contains(string(page), "No server answers yet") || strings.Contains(string(page), "transport") {
+		t.Errorf("the page is:\n%s", page)
 	}
+	equal(t, answer.Header.Get("Refresh"), "5")
 }
 
 func TestAnEmptyClusterLeadsDevelopersToANewProject(t *testing.T) {

@@ -22,7 +22,7 @@ type projectPage struct {
 	Diagram    *diagram   // nil if the workspace has nothing
 	Workspaces []*workspaceParts
 	Previews   *previewpb.ListResponse // may be nil
-	Causes     deploymentpb.Causes
+	Attention  *attention
 }
 
 // workspaceParts is what a project has in a workspace.
@@ -69,7 +69,7 @@ func loadProject(v *view) (any, error) {
 			page.Diagram = parts
 		}
 	}
-	page.Causes, err = loadCauses(v, ref)
+	page.Attention, err = loadAttention(v, ref)
 	return page, err
 }
 

@@ -1,6 +1,7 @@
 package ui
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"strings"
@@ -74,7 +75,19 @@ func (p projectCards) addVolume(v *volumepb.Volume) {
 	p.add(&cardRow{Kind: "volume", Ref: refOfVolume(v), State: volumeState(v)})
 }
 
-// volumeState says in a few words where a volume is, and what is wrong with it.
+// mark adds their problems to the rows. The summary of an app or a database that is not healthy says enough.
+func (p projectCards) mark(a *attention) {
+	for _, card := range p {
+		for _, row := range card.Rows {
+			problem := a.worst(row.Kind, appName(row.Ref))
+			if problem != nil && (row.Kind == "volume" || !row.needsAttention()) {
+				row.State = problemState(problem, row.State.Word+"; "+cmp.Or(problem.GetDetail(), problem.GetTitle()))
+			}
+		}
+	}
+}
+
+// volumeState says in a few words where a volume is, and whether it has a problem.
 func volumeState(v *volumepb.Volume) state {
 	where := "on " + v.GetVolume().GetHost()
 	if copies := v.GetCopies(); copies != nil {
@@ -84,18 +97,9 @@ func volumeState(v *volumepb.Volume) state {
 		}
 	}
 	if v.GetProblem() != "" {
-		return warning(where + "; " + briefProblem(v))
+		return warning(where)
 	}
 	return usual(where)
-}
-
-// briefProblem returns what is wrong with a volume, without the details and the remedy that follow a colon.
-func briefProblem(v *volumepb.Volume) string {
-	brief, _, _ := strings.Cut(v.GetProblem(), ": ")
-	if strings.Count(brief, "(") > strings.Count(brief, ")") {
-		brief, _, _ = strings.Cut(brief, " (")
-	}
-	return brief
 }
 
 func refOfVolume(v *volumepb.Volume) *apppb.Ref {

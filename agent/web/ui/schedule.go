@@ -88,15 +88,6 @@ func stopSchedule(v *view) (string, error) {
 	return appPath(v.app(), "schedules", url.PathEscape(name)), err
 }
 
-// warningPath returns the page that says more about a warning of an app.
-func warningPath(app *apppb.Ref, warning string) string {
-	if rest, ok := strings.CutPrefix(warning, "schedule "); ok {
-		name, _, _ := strings.Cut(rest, ":")
-		return appPath(app, "schedules", url.PathEscape(name))
-	}
-	return "/data"
-}
-
 // scheduleState is the state of a schedule.
 func scheduleState(s *schedulepb.Status) state {
 	switch {

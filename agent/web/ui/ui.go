@@ -140,6 +140,12 @@ func (s *Server) fail(w http.ResponseWriter, r *http.Request, v *view, err error
 	if errs.Is(err, errs.Internal) {
 		s.cfg.Logger.Error("request failed", "path", r.URL.Path, "error", err)
 	}
+	if r.URL.Path == "/" && status(err) == http.StatusServiceUnavailable {
+		s.cfg.Logger.Debug("no server answers for the start page", "error", err)
+		w.Header().Set("Refresh", "5")
+		err = errs.New(errs.Unavailable, "No server answers yet, which is usual while a machine starts. "+
+			`This page tries again by itself. If that lasts, "waypoint status" tells why.`)
+	}
 	w.WriteHeader(status(err))
 	s.render(w, "error", v, struct{ Status, Message string }{http.StatusText(status(err)), message(err)})
 }

@@ -126,6 +126,8 @@ func holderPlace(copies *copiespb.Volume, holder *copiespb.Holder, now time.Time
 		place.State = failure("The store hangs")
 	case holder.GetHolding().GetBroken():
 		place.State = failure("Cannot write")
+	case copies.Damage(place.Machine) != nil:
+		place.State = warning("Damaged")
 	case copies.GetPhase() != copiespb.Volume_PHASE_ACTIVE:
 		place.State = busy("Changing over")
 	case place.Writes:
