@@ -12,9 +12,12 @@ import (
 
 	"google.golang.org/protobuf/types/known/durationpb"
 
+	"waypoint/api/clusterpb"
 	"waypoint/api/commandpb"
 	"waypoint/api/deploymentpb"
+	"waypoint/api/nodepb"
 	"waypoint/internal/wait"
+	"waypoint/rpc/diagnosis/problems"
 	"waypoint/rpc/session/usage"
 	"waypoint/test/must"
 )
@@ -127,4 +130,43 @@ func TestARequestWaitsUntilItsVisitorGivesUp(t *testing.T) {
 	hasty.resolve(0, time.Now().Add(limit))
 	s.pass(trafficInterval)
 	s.counts("0/0/0/0 0/0/1/1")
+}
+
+// hasProblem fails unless the diagnosis describes the site's requests in these words.
+func (s *sampledSite) hasProblem(want string) {
+	s.t.Helper()
+	report := problems.Find(problems.Input{
+		State:   s.Store.Read(),
+		Now:     time.Now().Add(time.Hour),
+		URL:     s.URL,
+		Servers: []*clusterpb.Member{{Node: &clusterpb.Node{Id: "a", Name: "a"}, Gossip: "alive", Suffrage: "voter"}},
+		Vitals:  map[string]*nodepb.StatusResponse{"a": {Vitals: &nodepb.Vitals{Sites: s.edge.Sites()}}},
+	})
+	got := ""
+	if p := report.Problem("app/shop/web/default/requests/"); p != nil {
+		got = p.Detail
+	}
+	if got != want {
+		s.t.Errorf("the problem is %q, want %q", got, want)
+	}
+}
+
+func TestASiteThatFailsOrHangsForAMinuteIsAProblem(t *testing.T) {
+	s := newSampledSite(t)
+	for want, visit := range map[string]func(){
+		"a server error": func() { s.get("http://web.localhost/500") },
+		"no answer":      func() { s.open("GET /hang", "", "") },
+	} {
+		for range 4 {
+			s.hasProblem("")
+			s.pass(15 * time.Second)
+			visit()
+			s.pass(5 * time.Second)
+		}
+		s.hasProblem("4 of the last 4 requests got " + want)
+		s.pass(20 * time.Second)
+		s.get("http://web.localhost/200")
+		s.pass(20 * time.Second)
+		s.hasProblem("")
+	}
 }

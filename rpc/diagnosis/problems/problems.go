@@ -111,6 +111,7 @@ func Find(in Input) *Report {
 	s.checkDatabases()
 	s.checkVolumes()
 	s.checkApps()
+	s.checkSites()
 	s.checkSchedules()
 	s.checkURLs()
 	s.checkPorts()
