@@ -76,9 +76,17 @@ func (r *lifecycleRun) run(ctx context.Context, env *cli.Env, o *sshOptions, fn 
 	})
 }
 
+func (r *lifecycleRun) open(ctx context.Context, destination string) (*setup.Host, error) {
+	shell, err := ssh.Dial(ctx, r.ssh, destination)
+	if err != nil {
+		return nil, err
+	}
+	return setup.NewHost(ctx, shell)
+}
+
 // connect connects to a machine with ssh. The connection ends with the command.
 func (r *lifecycleRun) connect(ctx context.Context, destination string) (*setup.Host, error) {
-	h, err := setup.Connect(ctx, r.ssh, destination)
+	h, err := r.open(ctx, destination)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", destination, err)
 	}
@@ -93,7 +101,7 @@ func (r *lifecycleRun) reach(ctx context.Context, machines ...*machinepb.Machine
 	var connecting task.WaitGroup
 	for i, m := range machines {
 		if m.GetSsh() != "" {
-			connecting.Go(func() { hosts[i], _ = setup.Connect(ctx, r.ssh, m.GetSsh()) })
+			connecting.Go(func() { hosts[i], _ = r.open(ctx, m.GetSsh()) })
 		}
 	}
 	connecting.Wait()

@@ -105,7 +105,7 @@ func (r *recovery) connectRemaining(ctx context.Context, destination string) (er
 		return errs.New(errs.Conflict, "%s has no server in %s: name the machine whose server is left. "+
 			"If none is left, restore a snapshot as docs/operations/backups.md says", destination, system.DataDir)
 	}
-	begun, err := r.host.Conn.Run(ctx, `[ ! -f "$1" ] || cat "$1"`, recoveryFile)
+	begun, err := r.host.Run(ctx, "read-file.sh", recoveryFile)
 	if err != nil {
 		return fmt.Errorf("%s: read %s: %w", system.Name, recoveryFile, err)
 	}
@@ -113,10 +113,10 @@ func (r *recovery) connectRemaining(ctx context.Context, destination string) (er
 	if !system.Server.Active {
 		r.progress(system.Name, "starting its server")
 	}
-	if _, err := r.host.Conn.Run(ctx, startServerScript, system.Program, system.DataDir, begun); err != nil {
+	if _, err := r.host.Run(ctx, "start-last-server.sh", system.Program, system.DataDir, begun); err != nil {
 		return fmt.Errorf("%s: start the server: %w", system.Name, err)
 	}
-	hostName, err := r.host.Conn.HostName(ctx)
+	hostName, err := r.host.Shell.HostName(ctx)
 	if err != nil {
 		return err
 	}
@@ -127,15 +127,6 @@ func (r *recovery) connectRemaining(ctx context.Context, destination string) (er
 	}
 	return r.redial(append(slices.Clone(r.addrs), addr))
 }
-
-// startServerScript takes the program, the data directory and the content of recoveryFile. A server does not start
-// while its recovery is half done, so the script finishes a recovery to which the user has agreed before.
-const startServerScript = `
-if [ -n "$3" ] && [ -f "$2/pending.json" ]; then
-	systemctl stop waypoint-server
-	"$1" server recover -yes -data-dir="$2" >/dev/null
-fi
-systemctl start --no-block waypoint-server`
 
 // look returns what the remaining server knows, and finds out whether there is a quorum and which machines are on.
 func (r *recovery) look(ctx context.Context) (*lifecycle.Cluster, error) {
@@ -221,28 +212,14 @@ func (r *recovery) carryOut(ctx context.Context, c *lifecycle.Cluster, lost []st
 	if err := r.restoreData(ctx, plan.Moves, plan.Repairs); err != nil {
 		return err
 	}
-	_, err = r.host.Conn.Run(ctx, `rm -f "$@"`, newSwarmFile, recoveryFile)
+	_, err = r.host.Run(ctx, "remove-files.sh", newSwarmFile, recoveryFile)
 	return err
 }
-
-// recoverServerScript takes the program, the data directory, recoveryFile and its content. It starts the server again
-// whatever happens, and goes on if the connection breaks.
-const recoverServerScript = `
-trap '' HUP PIPE
-echo "$4" >"$3"
-sync "$3"
-systemctl stop waypoint-server
-code=0
-result=$("$1" server recover -yes -json -data-dir="$2") || code=$?
-[ $code -eq 0 ] || [ -f "$2/pending.json" ] || rm -f "$3"
-systemctl start --no-block waypoint-server
-echo "$result"
-exit $code`
 
 func (r *recovery) recoverServer(ctx context.Context, lost []string) error {
 	system := r.host.System
 	r.progress(system.Name, "making its server a cluster of its own")
-	printed, err := r.host.Conn.Run(ctx, recoverServerScript,
+	printed, err := r.host.Run(ctx, "recover-server.sh",
 		system.Program, system.DataDir, recoveryFile, strings.Join(lost, "\n"))
 	if err != nil {
 		return fmt.Errorf("%s: recover the server: %w", system.Name, err)

@@ -187,13 +187,11 @@ func (r *removal) evacuate(ctx context.Context) error {
 // checkNoWriters makes sure that the last backups of the volumes have all their writes. A drain does not stop the
 // containers outside of the swarm.
 func (r *removal) checkNoWriters(ctx context.Context) error {
-	const script = `
-for volume; do docker ps --filter "volume=$volume" --format '{{.Names}}'; done`
 	var sources []string
 	for _, move := range r.plan.Moves {
 		sources = append(sources, move.Volume.GetVolume().GetSource())
 	}
-	running, err := r.host.Conn.Run(ctx, script, sources...)
+	running, err := r.host.Run(ctx, "volume-users.sh", sources...)
 	if err != nil {
 		return fmt.Errorf("%s: list the containers with volumes: %w", r.request.Name, err)
 	}
@@ -217,7 +215,7 @@ func (r *removal) takeOut(ctx context.Context) error {
 	if err := r.dropAddresses(c, leaving); err != nil {
 		return err
 	}
-	if err := r.onHost(ctx, "leaving the swarm", leaveSwarmScript, r.plan.Heir); err != nil {
+	if err := r.onHost(ctx, "leaving the swarm", "leave-swarm.sh", r.plan.Heir); err != nil {
 		return err
 	}
 	if r.plan.Server != nil {
@@ -227,7 +225,7 @@ func (r *removal) takeOut(ctx context.Context) error {
 			return fmt.Errorf("remove server %s: %w", r.plan.Server.GetName(), err)
 		}
 	}
-	if err := r.onHost(ctx, "stopping its services", stopServicesScript); err != nil {
+	if err := r.onHost(ctx, "stopping its services", "stop-services.sh"); err != nil {
 		return err
 	}
 	if c.HasSwarm() {
@@ -244,54 +242,11 @@ func (r *removal) onHost(ctx context.Context, doing, script string, args ...stri
 		return nil
 	}
 	r.progress(r.request.Name, doing)
-	if _, err := r.host.Conn.Run(ctx, script, args...); err != nil {
+	if _, err := r.host.Run(ctx, script, args...); err != nil {
 		return fmt.Errorf("%s: %s: %w", r.request.Name, doing, err)
 	}
 	return nil
 }
-
-// leaveSwarmScript takes the name of the machine that becomes a manager if the swarm has no other one. The runner stops
-// first, because it would join again. A manager gives up its vote while it runs, because the others may need that vote
-// to agree on it.
-const leaveSwarmScript = `
-swarm() { timeout 30 docker info --format "{{.Swarm.$1}}" 2>/dev/null || true; }
-# within COMMAND... repeats a command for up to a minute.
-within() {
-	tries=0
-	until "$@"; do
-		tries=$((tries + 1))
-		[ $tries -lt 60 ] || return 1
-		sleep 1
-	done
-}
-others_manage() { docker node ls --format '{{.Self}} {{.ManagerStatus}}' | grep -Eq '^false (Leader|Reachable)'; }
-is_worker() { [ "$(swarm ControlAvailable)" = false ]; }
-
-systemctl disable --quiet --now waypoint-runner 2>/dev/null || true
-case $(swarm LocalNodeState) in "" | inactive) exit 0 ;; esac
-if [ "$(swarm ControlAvailable)" = true ]; then
-	if ! others_manage; then
-		docker node promote -- "$1"
-		within others_manage || { echo "$1 has not become a manager" >&2; exit 1; }
-	fi
-	# The answer can be lost while the swarm elects another leader.
-	docker node demote "$(swarm NodeID)" || true
-	within is_worker || { echo "it is still a manager: see \"docker node ls\"" >&2; exit 1; }
-fi
-within docker swarm leave`
-
-// stopServicesScript also removes the machine from the private network, and the links to volumes with copies.
-// Both outlive the machine service.
-const stopServicesScript = `
-for unit in waypoint-server waypoint-runner waypoint-shutdown waypoint-machine; do
-	if systemctl cat $unit >/dev/null 2>&1; then
-		systemctl disable --quiet --now $unit
-		systemctl reset-failed $unit 2>/dev/null || true
-	fi
-done
-ip link delete waypoint0 2>/dev/null || true
-nft delete table inet waypoint 2>/dev/null || true
-rm -rf /run/waypoint-volumes /var/lib/waypoint-machine /etc/waypoint/machine.env /etc/waypoint/runner.env`
 
 // describeDisk says what is left on the machine.
 func (r *removal) describeDisk() string {

@@ -18,6 +18,7 @@ import (
 	"waypoint/errs"
 	"waypoint/internal/task"
 	"waypoint/machine/admin/lifecycle"
+	"waypoint/machine/admin/scripts"
 	"waypoint/machine/admin/setup"
 	"waypoint/protocol/upgrade"
 )
@@ -280,59 +281,13 @@ func (u *upgrader) awaitJobs(ctx context.Context, step lifecycle.Upgrade) error 
 	}
 }
 
-// keepPreviousScript takes previousDir and the installed program. It keeps what an interrupted run has kept, because
-// that run may have replaced some of the programs. The script "restore" installs below /usr/local, where it overrides a
-// Debian package and leaves that package's files alone.
-const keepPreviousScript = `
-if [ -x "$1/restore" ] && [ "$(sha256sum <"$1/bin/waypoint")" = "$(sha256sum <"$2")" ]; then exit 0; fi
-rm -rf "$1"
-mkdir -p "$1/bin" "$1/units"
-for program in "$2" "$2"-*; do [ ! -f "$program" ] || cp -p "$program" "$1/bin"; done
-for unit in waypoint-server waypoint-runner waypoint-machine waypoint-shutdown; do
-	file=$(systemctl show -p FragmentPath $unit.service)
-	file=${file#*=}
-	[ ! -f "$file" ] || sed 's|=/usr/bin/waypoint |=/usr/local/bin/waypoint |' "$file" >"$1/units/$unit.service"
-done
-cat >"$1/restore.new" <<'END'
-#!/bin/sh
-# Puts back the programs and units that ran before the last "waypoint machine upgrade".
-set -eu
-cd "$(dirname "$0")"
-mkdir -p /usr/local/bin /usr/local/lib/systemd/system
-cp -p --remove-destination bin/* /usr/local/bin
-cp units/* /usr/local/lib/systemd/system
-systemctl daemon-reload
-for unit in waypoint-server waypoint-runner waypoint-machine; do
-	if systemctl is-enabled --quiet $unit 2>/dev/null; then systemctl restart --no-block $unit; fi
-done
-END
-chmod 755 "$1/restore.new"
-sync "$1"/bin/* "$1"/units/* "$1/restore.new"
-mv "$1/restore.new" "$1/restore"`
-
-// restartScript takes the installed program and the units. It goes on if the connection breaks.
-const restartScript = `
-trap '' HUP PIPE
-program=$1
-shift
-for unit; do
-	case $(systemctl show -p ExecStart "$unit") in *"path=$program "*) continue ;; esac
-	echo "$unit does not run $program: see \"systemctl cat $unit\", and remove the file that overrides it" >&2
-	exit 1
-done
-for unit; do
-	timeout 150 systemctl restart "$unit" 2>/dev/null && continue
-	echo "$unit has not started; the end of \"journalctl -u $unit\" is:" >&2
-	journalctl --quiet --no-pager -o cat -n 8 -u "$unit" >&2
-	exit 1
-done`
-
 // install replaces the programs of a machine, and restarts its services.
 func (u *upgrader) install(ctx context.Context, name string) error {
 	h := u.hosts[name]
 	u.progress(name, "installing "+u.target.GetRelease())
 	if !h.Current() {
-		if _, err := h.Conn.Run(ctx, keepPreviousScript, previousDir, h.System.Program); err != nil {
+		restore := scripts.Text("restore-previous.sh")
+		if _, err := h.Run(ctx, "keep-previous.sh", previousDir, h.System.Program, restore); err != nil {
 			return fmt.Errorf("keep the previous programs: %w", err)
 		}
 	}
@@ -349,7 +304,7 @@ func (u *upgrader) install(ctx context.Context, name string) error {
 	add("waypoint-runner", h.System.Runner)
 	add("waypoint-machine", h.System.Service)
 	u.progress(name, "restarting "+strings.Join(units, ", "))
-	_, err := h.Conn.Run(ctx, restartScript, append([]string{h.System.Program}, units...)...)
+	_, err := h.Run(ctx, "restart-units.sh", append([]string{h.System.Program}, units...)...)
 	return err
 }
 

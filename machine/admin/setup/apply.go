@@ -61,9 +61,9 @@ func (s *Setup) Apply(ctx context.Context) (*Result, error) {
 
 func (s *Setup) host(m *Machine) *Host { return s.links[m.facts].Host }
 
-// run runs a script that may use fileFunctions. The purpose goes into the error.
+// run runs a script on a machine. The purpose goes into the error.
 func (s *Setup) run(ctx context.Context, f *facts, purpose, script string, args ...string) error {
-	if _, err := s.links[f].Conn.Run(ctx, fileFunctions+script, args...); err != nil {
+	if _, err := s.links[f].Run(ctx, script, args...); err != nil {
 		return fmt.Errorf("%s: %w", purpose, err)
 	}
 	return nil
@@ -96,7 +96,7 @@ func (s *Setup) prepareMachines(ctx context.Context) error {
 		if !s.Plan.swarm || f.docker.unit.Active && f.docker.unit.Enabled {
 			return nil
 		}
-		return s.run(ctx, f, "start Docker", `launch start docker.service`)
+		return s.run(ctx, f, "start Docker", "start-unit.sh", "docker.service")
 	})
 }
 
@@ -185,8 +185,7 @@ func (s *Setup) remember(ctx context.Context, result *Result) error {
 		return nil
 	}
 	server := s.runningServer()
-	// The dot keeps the file's last newline.
-	keyring, err := s.links[server].Conn.Run(ctx, `cat "$1/root.keyring" && echo .`, server.DataDir)
+	keyring, err := s.links[server].Run(ctx, "read-keyring.sh", server.DataDir)
 	if err == nil {
 		result.Keyring, err = s.options.Local.saveKeyring(s.Plan.ClusterID, []byte(strings.TrimSuffix(keyring, ".")))
 	}

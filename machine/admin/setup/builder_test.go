@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"waypoint/machine/admin/scripts"
 	"waypoint/test/must"
 )
 
@@ -43,7 +44,8 @@ func TestEachDockerGetsItsOwnPackagesForBuilds(t *testing.T) {
 			must.NoError(t, err)
 			must.NoError(t, os.Symlink(path, filepath.Join(dir, tool)))
 		}
-		script := "set -- " + installed + fakePackages + builderFunction + installBuilderScript
+		install := strings.Replace(scripts.Text("install-builder.sh"), scripts.Text("lib/packages.sh"), "", 1)
+		script := "set -- " + installed + fakePackages + install
 		cmd := exec.CommandContext(t.Context(), "sh", "-euc", script)
 		cmd.Dir = dir
 		cmd.Env = []string{"PATH=" + dir, "TMPDIR=" + dir}

@@ -10,7 +10,6 @@ import (
 	"strings"
 
 	"waypoint/errs"
-	"waypoint/machine/admin/ssh"
 )
 
 // meshInterface is the network interface that the machine service creates.
@@ -105,14 +104,11 @@ func (s *Setup) openFirewalls(ctx context.Context) error {
 	err := onEach(machines, func(m *Machine) error {
 		firewall := m.facts.platform.firewall
 		s.options.Progress(m.Name, "opening ports in "+firewall)
-		var script strings.Builder
+		var commands []string
 		for _, command := range firewallCommands(firewall, s.Plan.firewallRules(s.survey, m), s.Plan.mesh()) {
-			for _, word := range command {
-				script.WriteString(ssh.Quote(word) + " ")
-			}
-			script.WriteString("\n")
+			commands = append(commands, strings.Join(command, "\n"))
 		}
-		return s.run(ctx, m.facts, "open ports in "+firewall, script.String())
+		return s.run(ctx, m.facts, "open ports in "+firewall, "run-each.sh", commands...)
 	})
 	if err != nil {
 		return err

@@ -3,9 +3,11 @@ package setup
 import (
 	"context"
 	"fmt"
+	"io"
+	"strings"
 	"time"
 
-	"waypoint/machine/admin/ssh"
+	"waypoint/machine/admin/scripts"
 )
 
 // The files of a machine.
@@ -22,31 +24,41 @@ const (
 // cleanupTimeout limits what is done after an interrupt.
 const cleanupTimeout = 5 * time.Second
 
+// Shell runs scripts as root on one machine. Its methods are those of ssh.Conn.
+type Shell interface {
+	Pipe(ctx context.Context, stdin io.Reader, script string, args ...string) (string, error)
+	HostName(ctx context.Context) (string, error)
+	Close()
+}
+
 // Host is a machine that ssh reaches. Its methods must not be called concurrently. Their errors do not name it.
 type Host struct {
-	Conn   *ssh.Conn
+	Shell  Shell
 	System *System
 
 	staged *staged // It is nil if Close need not remove stageDir.
 }
 
-// Connect connects to a machine and inspects it. It changes nothing. The caller closes the host.
-func Connect(ctx context.Context, cfg ssh.Config, destination string) (*Host, error) {
-	conn, err := ssh.Dial(ctx, cfg, destination)
-	if err != nil {
-		return nil, err
-	}
-	h := &Host{Conn: conn}
+// NewHost inspects the machine behind a shell, and changes nothing. The caller closes the host, which closes the shell.
+// After an error, the shell is closed.
+func NewHost(ctx context.Context, shell Shell) (*Host, error) {
+	h := &Host{Shell: shell}
 	if err := h.Inspect(ctx); err != nil {
-		conn.Close()
+		shell.Close()
 		return nil, err
 	}
 	return h, nil
 }
 
+// Run runs the file of package scripts that has the given name, and returns its output.
+func (h *Host) Run(ctx context.Context, script string, args ...string) (string, error) {
+	return h.Shell.Pipe(ctx, strings.NewReader(""), scripts.Text(script), args...)
+}
+
 // Inspect updates h.System.
 func (h *Host) Inspect(ctx context.Context) error {
-	output, err := h.Conn.Run(ctx, inspectScript, serverConfig, runnerConfig, runnerEnv, serviceEnv, firstStartEnv)
+	output, err := h.Run(ctx, "inspect.sh",
+		serverConfig, runnerConfig, runnerEnv, serviceEnv, firstStartEnv, moveFile, volumeDirSetting)
 	if err != nil {
 		return fmt.Errorf("inspect the machine: %w", err)
 	}
@@ -54,7 +66,7 @@ func (h *Host) Inspect(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	output, err = h.Conn.Run(ctx, inspectDataScript, system.DataDir)
+	output, err = h.Run(ctx, "inspect-data.sh", system.DataDir)
 	if err != nil {
 		return fmt.Errorf("inspect %s: %w", system.DataDir, err)
 	}
@@ -68,9 +80,9 @@ func (h *Host) Close(ctx context.Context) {
 	if h.staged != nil {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
 		defer cancel()
-		_, _ = h.Conn.Run(ctx, `rm -rf "$1"`, stageDir) // The next Stage removes what is left.
+		_, _ = h.Run(ctx, "remove-stage.sh", stageDir) // The next Stage removes what is left.
 	}
-	h.Conn.Close()
+	h.Shell.Close()
 }
 
 // program returns the path of the newest waypoint on the machine.
@@ -80,33 +92,3 @@ func (h *Host) program() string {
 	}
 	return h.System.Program
 }
-
-// fileFunctions are shell functions that replace files atomically, also across a loss of power.
-const fileFunctions = `
-# write MODE GROUP PATH TEXT
-write() {
-	mkdir -p "${3%/*}"
-	rm -f "$3.new"
-	(umask 077 && printf %s "$4" >"$3.new")
-	chgrp "$2" "$3.new"
-	chmod "$1" "$3.new"
-	sync "$3.new"
-	mv -f "$3.new" "$3"
-}
-# rewrite PATH TEXT keeps the file's owner and mode.
-rewrite() {
-	cp -p "$1" "$1.new"
-	printf %s "$2" >"$1.new"
-	sync "$1.new"
-	mv -f "$1.new" "$1"
-}
-# launch start|restart UNIT enables a unit, and waits until it is ready.
-launch() {
-	systemctl enable --quiet "$2"
-	systemctl reset-failed "$2" 2>/dev/null || true
-	timeout 90 systemctl "$1" "$2" 2>/dev/null && return
-	echo "$2 is not ready; the end of \"journalctl -u $2\" is:" >&2
-	journalctl --quiet --no-pager -o cat -n 10 -u "$2" >&2
-	return 1
-}
-`

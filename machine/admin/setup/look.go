@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"waypoint/api/machinepb"
+	"waypoint/machine/admin/scripts"
 	"waypoint/machine/admin/ssh"
 	"waypoint/machine/probe"
 )
@@ -23,6 +24,7 @@ const resolveTimeout = 3 * time.Second
 // link is the connection to a machine, and the probe that runs there during a look.
 type link struct {
 	*Host
+	conn     *ssh.Conn // It is the shell of Host.
 	probe    *ssh.Dialog
 	greeting string // with which the probe answers other probes
 }
@@ -43,7 +45,7 @@ func (l *link) stopProbe() {
 func (l *link) ask(ctx context.Context, request probe.Request) (*probe.Response, error) {
 	line, err := json.Marshal(request)
 	if err == nil && l.probe == nil {
-		l.probe, err = l.Conn.Start(ctx, `"$1" machine probe`, l.program())
+		l.probe, err = l.conn.Start(ctx, scripts.Text("probe.sh"), l.program())
 	}
 	var answer string
 	if err == nil {
@@ -118,15 +120,19 @@ func (s *Setup) connect(ctx context.Context, destinations []string) ([]*facts, [
 			defer asking.Unlock()
 		}
 		s.options.Progress("", "connecting to "+destination)
-		h, err := Connect(ctx, s.options.SSH, destination)
+		conn, err := ssh.Dial(ctx, s.options.SSH, destination)
 		if err != nil {
 			return err
 		}
-		f := &facts{System: h.System, destination: destination, sshAddr: sshAddr(ctx, h.Conn)}
+		h, err := NewHost(ctx, conn)
+		if err != nil {
+			return err
+		}
+		f := &facts{System: h.System, destination: destination, sshAddr: sshAddr(ctx, conn)}
 		recording.Lock()
 		defer recording.Unlock()
 		found[slices.Index(destinations, destination)] = f
-		s.links[f] = &link{Host: h, greeting: rand.Text()}
+		s.links[f] = &link{Host: h, conn: conn, greeting: rand.Text()}
 		return nil
 	})
 	return filter(found, func(f *facts) bool { return f != nil }), failures

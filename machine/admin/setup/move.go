@@ -116,29 +116,8 @@ func (mv swarmMove) begin(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return mv.onMoving(ctx, "write "+moveFile, `write 600 root "$1" "$2"`, moveFile, string(todo))
+	return mv.onMoving(ctx, "write "+moveFile, "begin-move.sh", moveFile, string(todo))
 }
-
-// drainSwarmScript lets the swarm stop its containers gracefully, because leaving a swarm kills them. Workers cannot do
-// that, and the managers do it at the same time, so most calls fail.
-const drainSwarmScript = `
-for node in $(timeout 30 docker node ls --quiet 2>/dev/null); do
-	timeout 30 docker node update --availability=drain "$node" >/dev/null 2>&1 || true
-done`
-
-// stopTasksScript stops those of the swarm's containers that still run, as in a swarm without a quorum.
-const stopTasksScript = `
-tasks() { docker ps --quiet --filter label=com.docker.swarm.task.id; }
-tries=0
-while [ -n "$(tasks)" ] && [ $tries -lt 60 ]; do
-	sleep 1
-	tries=$((tries + 1))
-done
-for task in $(tasks); do docker stop "$task" >/dev/null 2>&1 || true; done`
-
-// LeaveSwarmScript takes an engine out of its swarm, if it is in one.
-const LeaveSwarmScript = `
-[ "$(docker info --format '{{.Swarm.LocalNodeState}}')" = inactive ] || docker swarm leave --force >/dev/null`
 
 // leaveSwarm ends the old swarm, once the mesh works. A repeated run also ends a new swarm that is incomplete.
 func (mv swarmMove) leaveSwarm(ctx context.Context) (err error) {
@@ -156,23 +135,20 @@ func (mv swarmMove) leaveSwarm(ctx context.Context) (err error) {
 			return err
 		}
 		m.facts.Runner.Active = false
-		const script = `
-rewrite "$1" "$2"
-systemctl stop waypoint-runner.service`
-		return s.run(ctx, m.facts, "stop the runner", script, runnerConfig, text)
+		return s.run(ctx, m.facts, "stop the runner", "stop-runner.sh", runnerConfig, text)
 	})
 	if err != nil {
 		return err
 	}
 	s.options.Progress("", "stopping all apps and databases")
-	if err := mv.onMoving(ctx, "drain the swarm", drainSwarmScript); err != nil {
+	if err := mv.onMoving(ctx, "drain the swarm", "drain-swarm.sh"); err != nil {
 		return err
 	}
-	if err := mv.onMoving(ctx, "stop the swarm's containers", stopTasksScript); err != nil {
+	if err := mv.onMoving(ctx, "stop the swarm's containers", "stop-tasks.sh"); err != nil {
 		return err
 	}
 	s.options.Progress("", "leaving the old swarm")
-	return mv.onMoving(ctx, "leave the old swarm", LeaveSwarmScript)
+	return mv.onMoving(ctx, "leave the old swarm", "abandon-swarm.sh")
 }
 
 // makeSwarm lets the first machine make the swarm that startRunners has the others join.
@@ -197,23 +173,14 @@ func (mv swarmMove) makeSwarm(ctx context.Context) (err error) {
 	}
 	return onEach([]*Machine{first}, func(m *Machine) error {
 		s.options.Progress(m.Name, "making a new swarm")
-		const allow = `
-write 644 root "$1" '[Service]
-Environment=WAYPOINT_SWARM_NEW=true
-'
-systemctl daemon-reload`
-		if err := s.run(ctx, m.facts, "let the runner make a swarm", allow, NewSwarmSetting); err != nil {
+		if err := s.run(ctx, m.facts, "let the runner make a swarm", "allow-new-swarm.sh", NewSwarmSetting); err != nil {
 			return err
 		}
 		if err := s.startRunner(ctx, m); err != nil {
 			return err
 		}
 		m.facts.Runner.Active = true
-		const forbid = `
-rm -f "$1"
-systemctl daemon-reload
-launch restart waypoint-runner.service`
-		return s.run(ctx, m.facts, "restart the runner", forbid, NewSwarmSetting)
+		return s.run(ctx, m.facts, "restart the runner", "forbid-new-swarm.sh", NewSwarmSetting)
 	})
 }
 
@@ -226,7 +193,7 @@ func (mv swarmMove) finish(ctx context.Context) error {
 	}
 	nodes := make([]string, len(moved))
 	err := onEach(moved, func(m *Machine) error {
-		printed, err := s.host(m).Conn.Run(ctx, `docker info --format '{{.Swarm.NodeID}} {{.Swarm.NodeAddr}}'`)
+		printed, err := s.host(m).Run(ctx, "swarm-node.sh")
 		if err != nil {
 			return fmt.Errorf("ask Docker for its swarm: %w", err)
 		}
@@ -242,11 +209,7 @@ func (mv swarmMove) finish(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	const script = `
-rm -f "$@"
-sync
-systemctl daemon-reload`
-	if err := mv.onMoving(ctx, "remove "+moveFile, script, moveFile, NewSwarmSetting); err != nil {
+	if err := mv.onMoving(ctx, "remove "+moveFile, "finish-move.sh", moveFile, NewSwarmSetting); err != nil {
 		return err
 	}
 	mv.awaitVolumes(ctx, nodes)

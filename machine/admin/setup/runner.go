@@ -70,7 +70,7 @@ func (s *Setup) startRunner(ctx context.Context, m *Machine) error {
 	if m.newRunner {
 		err = s.installRunner(ctx, m)
 	} else {
-		err = s.run(ctx, m.facts, "start the runner", `launch start waypoint-runner.service`)
+		err = s.run(ctx, m.facts, "start the runner", "start-unit.sh", "waypoint-runner.service")
 	}
 	joins := s.Plan.swarm && (m.newRunner || m.facts.runnerConfig.values["swarm"] == "true")
 	if err != nil || !joins || inSwarm(s.survey.cluster.runner(m.Name)) {
@@ -106,14 +106,7 @@ func (s *Setup) installRunner(ctx context.Context, m *Machine) error {
 	if err != nil {
 		return fmt.Errorf("create a token for the runner: %w", err)
 	}
-	// The token is written last, because it tells the next run that the runner is set up.
-	const script = `
-rewrite "$1" "$2"
-if [ "$5" = true ] && ! id -nG waypoint-runner | grep -qw docker; then usermod -aG docker waypoint-runner; fi
-rm -f ` + moveFile + `
-write 600 root "$3" "$4"
-launch restart waypoint-runner.service`
 	config := s.Plan.runnerConfigOf(m, s.survey.cluster.machine(m.Name).GetMeshAddr())
-	return s.run(ctx, m.facts, "start the runner", script,
-		runnerConfig, config, runnerEnv, s.environmentFor(reply.GetText()), strconv.FormatBool(s.Plan.swarm))
+	return s.run(ctx, m.facts, "start the runner", "start-new-runner.sh",
+		runnerConfig, config, runnerEnv, s.environmentFor(reply.GetText()), strconv.FormatBool(s.Plan.swarm), moveFile)
 }

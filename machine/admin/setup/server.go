@@ -51,17 +51,7 @@ func (s *Setup) createCluster(ctx context.Context) error {
 // startFirst starts a server for the first time, with the environment that says how it gets its cluster. If that is
 // "", the server goes on with the environment of an interrupted start.
 func (s *Setup) startFirst(ctx context.Context, m *Machine, environment string) error {
-	const script = `
-rewrite "$1" "$2"
-[ -z "$4" ] || write 600 root "$3" "$4"
-write 644 root "$5" "[Service]
-EnvironmentFile=-$3
-"
-systemctl daemon-reload
-launch restart waypoint-server.service || { systemctl stop waypoint-server.service; exit 1; }
-rm -f "$3" "$5"
-systemctl daemon-reload`
-	err := s.run(ctx, m.facts, "start the server", script,
+	err := s.run(ctx, m.facts, "start the server", "start-new-server.sh",
 		serverConfig, s.Plan.serverConfigOf(m), firstStartEnv, environment, firstStartDropIn)
 	if err != nil {
 		return err
@@ -105,14 +95,6 @@ func (s *Setup) startServers(ctx context.Context) error {
 
 // keepServer removes what was only for a server's first start, and starts the server if it is stopped.
 func (s *Setup) keepServer(ctx context.Context, m *Machine) error {
-	const script = `
-[ -z "$2" ] || rewrite "$1" "$2"
-[ -z "$5" ] || rm -f "$5"
-if [ -e "$3" ] || [ -e "$4" ]; then
-	rm -f "$3" "$4"
-	systemctl daemon-reload
-fi
-launch start waypoint-server.service`
 	f := m.facts
 	var config, firstToken string
 	if f.serverConfig.values["bootstrap"] == "true" {
@@ -124,7 +106,8 @@ launch start waypoint-server.service`
 	if !f.Server.Active {
 		s.options.Progress(m.Name, "starting the server")
 	}
-	return s.run(ctx, f, "start the server", script, serverConfig, config, firstStartEnv, firstStartDropIn, firstToken)
+	return s.run(ctx, f, "start the server", "keep-server.sh",
+		serverConfig, config, firstStartEnv, firstStartDropIn, firstToken)
 }
 
 // awaitVoters waits until the cluster can count on the servers of the plan.

@@ -34,14 +34,10 @@ func (s *Setup) startServices(ctx context.Context) (err error) {
 		}
 	}
 	err = onEach(s.Plan.Machines, func(m *Machine) error {
-		const script = `
-if [ -z "$2" ]; then launch start waypoint-machine.service
-else write 600 root "$1" "$2"; launch restart waypoint-machine.service
-fi`
 		if environments[m] != "" || !m.facts.Service.Active {
 			s.options.Progress(m.Name, "starting the machine service")
 		}
-		return s.run(ctx, m.facts, "start the machine service", script, serviceEnv, environments[m])
+		return s.run(ctx, m.facts, "start the machine service", "start-service.sh", serviceEnv, environments[m])
 	})
 	if err != nil {
 		return err

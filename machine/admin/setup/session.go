@@ -94,7 +94,7 @@ func (s *Setup) logIn(ctx context.Context, server *facts, temporary bool) error 
 		// The connection outlasts the call that opens it, and closing the client ends it.
 		config.Addrs = []string{server.data.addresses.Self.Addr}
 		config.Dial = func(_ context.Context, addr string) (net.Conn, error) {
-			return s.links[server].Conn.Tunnel(context.WithoutCancel(ctx), addr)
+			return s.links[server].conn.Tunnel(context.WithoutCancel(ctx), addr)
 		}
 	}
 	for _, saved := range s.options.Logins.Tokens(server.data.cas) {
@@ -105,15 +105,11 @@ func (s *Setup) logIn(ctx context.Context, server *facts, temporary bool) error 
 		}
 	}
 	// The first token of a cluster that was set up by hand is its operator's, who may have given it away.
-	const script = `
-if [ "$3" = true ] && [ -s "$2/admin.token" ]; then cat "$2/admin.token"
-else "$1" operator token recover -data-dir="$2" -lifetime="$4" </dev/null
-fi`
 	useFirst, lifetime := fmt.Sprint(!temporary && server.serverConfig.generated()), "0s"
 	if temporary {
 		lifetime = lookLifetime
 	}
-	text, err := s.links[server].Conn.Run(ctx, script, server.Program, server.DataDir, useFirst, lifetime)
+	text, err := s.links[server].Run(ctx, "admin-token.sh", server.Program, server.DataDir, useFirst, lifetime)
 	if err != nil {
 		return err
 	}

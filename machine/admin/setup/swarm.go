@@ -80,28 +80,13 @@ func describeLackOfManagers(members []*runnerpb.Runner, wanted int) string {
 		len(members)-len(others), wanted, strings.Join(others, ", "))
 }
 
-// restartWorkerScript restarts the engine of a worker that runs no containers. It prints "restarted", or "busy" for a
-// worker with containers.
-const restartWorkerScript = `
-swarm() { timeout 30 docker info --format "{{.Swarm.$1}}" 2>/dev/null || true; }
-[ "$(swarm LocalNodeState) $(swarm ControlAvailable)" = "active false" ] || exit 0
-containers=$(docker ps --quiet)
-if [ -n "$containers" ]; then echo busy; exit 0; fi
-launch restart docker.service
-for _ in $(seq 60); do
-	if [ "$(swarm LocalNodeState)" = active ]; then echo restarted; exit 0; fi
-	sleep 1
-done
-echo 'it has not returned to the swarm: see "journalctl -u docker"' >&2
-exit 1`
-
 // forgetJoinAddress restarts the engine of a machine that has just joined the swarm, and has stayed a worker.
 //
 // Until a restart, a worker that is promoted asks only the manager through which it has joined, and a worker is
 // promoted just when some manager is gone. A restart at that time stops apps, and can come too late: after a failed
 // promotion, the engine has forgotten all other managers.
 func (s *Setup) forgetJoinAddress(ctx context.Context, m *Machine) error {
-	outcome, err := s.host(m).Conn.Run(ctx, fileFunctions+restartWorkerScript)
+	outcome, err := s.host(m).Run(ctx, "restart-worker.sh")
 	if err != nil {
 		return fmt.Errorf("restart Docker: %w", err)
 	}

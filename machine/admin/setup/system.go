@@ -56,7 +56,7 @@ type platform struct {
 	kernel       string // "Linux"
 	name         string // of the distribution
 	systemd      bool
-	commands     []string // those of inspectScript that are installed
+	commands     []string // those of inspect.sh that are installed
 	certificates bool     // the system has the certificates of public authorities
 	lacksBtrfs   bool     // the kernel has no btrfs, or is too old for a store of volumes
 	// unfinishedPackages is true if dpkg was interrupted, or is running.
@@ -115,84 +115,6 @@ type storedLogin struct {
 	present     bool
 	ca, tokenID string // Each is "" if it is unknown.
 }
-
-// showFunction prints its input with a key before each line.
-const showFunction = `
-show() { while IFS= read -r line || [ -n "$line" ]; do printf '%s=%s\n' "$1" "$line"; done; }
-file() { [ ! -f "$2" ] || show "$1" <"$2"; }
-`
-
-// inspectScript prints lines of the form KEY=VALUE. It assumes nothing about the machine.
-const inspectScript = showFunction + builderFunction + `
-set +e
-exec 2>/dev/null
-unit() { systemctl show -p LoadState -p ActiveState -p UnitFileState "$2" | show "$1"; }
-login() { sed -n -e 's/^WAYPOINT_SERVER_CA=/ca /p' -e 's/^WAYPOINT_SERVER_TOKEN=.\{0,1\}wp1_\([^_]*\).*/id \1/p' \
-	-e 's/^WAYPOINT_SERVER_TOKEN=.*/token/p' "$2" | show "$1"; }
-free() { df -Pk "$2" | { read -r _ && read -r _ _ _ kib _ && echo "$1=$kib"; }; }
-
-# A server that an interrupted run has started may be about to create the cluster.
-tries=0
-while [ -f "$5" ] && [ "$(systemctl show -p SubState waypoint-server)" = SubState=start ] && [ $tries -lt 30 ]; do
-	sleep 1
-	tries=$((tries + 1))
-done
-sed -n -e 's/^WAYPOINT_BOOTSTRAP=.*/firstStart=bootstrap/p' -e 's/^WAYPOINT_JOIN_TOKEN=.*/firstStart=join/p' "$5"
-
-uname -s | show kernel
-uname -m | show cpu
-uname -n | show name
-file id /etc/machine-id
-(. /etc/os-release && echo "distribution=$PRETTY_NAME")
-[ -d /run/systemd/system ] && echo systemd=yes
-for command in apt-get btrfs dpkg git gzip nft ps rsync; do
-	command -v $command >/dev/null && echo "command=$command"
-done
-grep -qw btrfs /proc/filesystems || [ -e /dev/btrfs-control ] || echo lacksBtrfs=yes
-case $(uname -r) in [2-4].* | 5.[0-9].*) echo lacksBtrfs=yes ;; esac
-[ -s /etc/ssl/certs/ca-certificates.crt ] || [ -s /etc/pki/tls/certs/ca-bundle.crt ] || [ -s /etc/ssl/ca-bundle.pem ] &&
-	echo certificates=yes
-[ -n "$(ls /var/lib/dpkg/updates)" ] || grep -Eq '^Status: .* (half-|unpacked|triggers-)' /var/lib/dpkg/status &&
-	echo unfinishedPackages=yes
-ufw status | grep -q '^Status: active' && echo firewall=ufw
-firewall-cmd --state >/dev/null && echo firewall=firewalld
-free freeForData /var/lib
-free freeForPrograms /usr/local
-
-unit docker docker.service
-docker --version | grep -qi podman && echo dockerSubstitute=Podman
-[ -e /snap/bin/docker ] && echo "dockerSubstitute=a snap"
-builder_packages | show dockerLacks
-[ -f /var/lib/docker/swarm/docker-state.json ] && echo swarmFiles=yes
-systemctl is-active --quiet docker.service && timeout 30 docker info --format '{{json .}}' | show dockerInfo
-
-unit server waypoint-server.service
-unit runner waypoint-runner.service
-unit service waypoint-machine.service
-file serverConfig "$1"
-file runnerConfig "$2"
-file moveTodo ` + moveFile + `
-login runnerLogin "$3"
-login serviceLogin "$4"
-volumes=$(sed -n 's/^` + volumeDirSetting + `=//p' "$4" | tr -d "\"'" | tail -n 1)
-echo "volumeDir=$volumes"
-volumes=${volumes:-/var/lib/waypoint-volumes}
-[ -n "$(ls -A "$volumes")" ] && echo "store=$volumes"
-for program in $(systemctl show -p ExecStart waypoint-server.service waypoint-runner.service |
-	sed -n 's|^ExecStart={ path=\([^ ]*/waypoint\) .*|\1|p') /usr/local/bin/waypoint /usr/bin/waypoint; do
-	[ -x "$program" ] || continue
-	echo "program=$program"
-	"$program" version -client -json </dev/null | show build
-	grep -qxF "$program" /var/lib/dpkg/info/waypoint.list && echo packaged=yes
-	break
-done
-true`
-
-// inspectDataScript prints the files of a data directory that are not secret.
-const inspectDataScript = showFunction + `
-[ -d "$1" ] || exit 0
-ls -A "$1" | show files
-for name in node.json pending.json addresses.json node.crt; do file $name "$1/$name"; done`
 
 // values are the lines of a script's output by their keys.
 type values map[string][]string

@@ -29,7 +29,7 @@ func (s *Setup) examineVolumeDir(ctx context.Context, f *facts) error {
 	if dir == "" {
 		return nil
 	}
-	kind, err := s.links[f].Conn.Run(ctx, `[ ! -d "$1" ] || stat -f -c %T "$1"`, dir)
+	kind, err := s.links[f].Run(ctx, "file-system.sh", dir)
 	if err != nil {
 		return fmt.Errorf("inspect %s: %w", dir, err)
 	}

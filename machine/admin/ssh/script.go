@@ -1,6 +1,7 @@
 package ssh
 
 import (
+	_ "embed"
 	"fmt"
 	"strconv"
 	"strings"
@@ -13,33 +14,24 @@ import (
 // off. The first word of the line keeps any other line from being run.
 const launcher = `sh -c 'read -r k s && test "$k" = script && eval "$(printf %b "$s")"'`
 
-// frame surrounds a script with markers on both streams, which tell its output from that of a shell's profile.
-const frame = `PATH=$PATH:/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin LC_ALL=C
-export PATH LC_ALL
-umask 022
-cd /
-echo %[1]s
-echo %[1]s >&2
-(
-set -eu
-set -- %[2]s
-%[3]s
-)
-echo "%[1]s $?"
-echo %[1]s >&2`
+//go:embed frame.sh
+var frame string
 
-// Quote returns a word that a POSIX shell reads as the given text, which must not contain a zero byte.
-func Quote(text string) string { return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'" }
+//go:embed find-root.sh
+var findRoot string
+
+// quote returns a word that a POSIX shell reads as the given text, which must not contain a zero byte.
+func quote(text string) string { return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'" }
 
 // encode returns the line from which the launcher runs a script.
 func encode(marker, script string, args []string) (string, error) {
-	words := make([]string, len(args))
-	for i, arg := range args {
-		words[i] = Quote(arg)
+	words := []string{quote(marker), quote(script)}
+	for _, arg := range args {
+		words = append(words, quote(arg))
 	}
 	var line strings.Builder
 	line.WriteString("script ")
-	for _, b := range fmt.Appendf(nil, frame, marker, strings.Join(words, " "), script) {
+	for _, b := range fmt.Appendf(nil, "set -- %s\n%s", strings.Join(words, " "), frame) {
 		switch {
 		case b == 0:
 			return "", errs.New(errs.Invalid, "a shell cannot take text with a zero byte")

@@ -98,13 +98,7 @@ func Dial(ctx context.Context, cfg Config, destination string) (*Conn, error) {
 }
 
 func (c *Conn) becomeRoot(ctx context.Context) error {
-	const script = `
-if [ "$(id -u)" = 0 ]; then echo root
-elif ! command -v sudo >/dev/null; then echo missing
-elif said=$(sudo -n sh -c : 2>&1); then echo sudo
-else echo "$said"
-fi`
-	answer, err := c.Run(ctx, script)
+	answer, err := c.Run(ctx, findRoot)
 	if err != nil {
 		return err
 	}

@@ -1,0 +1,11 @@
+# Stops the services for good. It also removes the machine from the private network, and the links to volumes with
+# copies. Both outlive the machine service.
+for unit in waypoint-server waypoint-runner waypoint-shutdown waypoint-machine; do
+	if systemctl cat $unit >/dev/null 2>&1; then
+		systemctl disable --quiet --now $unit
+		systemctl reset-failed $unit 2>/dev/null || true
+	fi
+done
+ip link delete waypoint0 2>/dev/null || true
+nft delete table inet waypoint 2>/dev/null || true
+rm -rf /run/waypoint-volumes /var/lib/waypoint-machine /etc/waypoint/machine.env /etc/waypoint/runner.env

@@ -1,0 +1,1 @@
+docker info --format '{{.Swarm.NodeID}} {{.Swarm.NodeAddr}}'
