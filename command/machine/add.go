@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"waypoint/command/cli"
+	"waypoint/machine/admin/procedure"
 	"waypoint/machine/admin/setup"
 )
 
@@ -37,7 +38,7 @@ After an interrupt or a failure, the same command goes on.`,
 				if result == nil {
 					return err
 				}
-				if err := addServers(env, conn.Dialed.CA, result.Addrs); err != nil {
+				if err := saveAddrs(env, conn.Dialed.CA, procedure.AddAddrs(result.Addrs...)); err != nil {
 					return err
 				}
 				return reportSetup(env, result, "", conn.JSON)

@@ -21,6 +21,7 @@ import (
 	"waypoint/internal/amount"
 	"waypoint/internal/task"
 	"waypoint/machine/admin/drill"
+	"waypoint/machine/admin/procedure"
 )
 
 // drillPhaseLimit bounds the drain of one machine, and also its return.
@@ -104,7 +105,7 @@ func (d *driller) progress(format string, args ...any) {
 func (d *driller) prepare(ctx context.Context) error {
 	list, err := machinepb.NewMachineServiceClient(d.cc).List(ctx, &machinepb.ListRequest{})
 	if err != nil {
-		return explainOldServers("list the machines", err)
+		return procedure.ExplainOldServers("list the machines", err)
 	}
 	d.machines = slices.DeleteFunc(list.GetMachines(), func(s *machinepb.Status) bool { return !s.GetRegistered() })
 	if len(d.machines) == 0 {
@@ -180,9 +181,9 @@ func (d *driller) drainAndResume(ctx context.Context, status *machinepb.Status) 
 	if !status.GetUp() {
 		return "it is down", nil
 	}
-	follower := newDrainFollower(d.cc, func(line string) { d.progress("%s: %s", name, line) })
+	follower := procedure.NewFollower(d.cc, func(line string) { d.progress("%s: %s", name, line) })
 	// The drill must not take over a drain that somebody has started in the meantime, because it would resume it.
-	machine, err := follower.machine(ctx, name)
+	machine, err := follower.Machine(ctx, name)
 	if err != nil {
 		return "", err
 	}
@@ -192,7 +193,7 @@ func (d *driller) drainAndResume(ctx context.Context, status *machinepb.Status) 
 	d.progress("%s: draining", name)
 	draining, cancel := context.WithTimeout(ctx, drillPhaseLimit)
 	defer cancel()
-	err = follower.drain(draining, &machinepb.DrainRequest{Name: name, Reason: machinepb.Drain_REASON_MANUAL})
+	err = follower.Drain(draining, &machinepb.DrainRequest{Name: name, Reason: machinepb.Drain_REASON_MANUAL})
 	if errs.Is(err, errs.Conflict) {
 		return err.Error(), nil
 	}
@@ -206,11 +207,11 @@ func (d *driller) drainAndResume(ctx context.Context, status *machinepb.Status) 
 }
 
 // resume also works after an interrupt, and goes on if one arrives.
-func (d *driller) resume(ctx context.Context, follower *drainFollower, name string) error {
+func (d *driller) resume(ctx context.Context, follower *procedure.Follower, name string) error {
 	d.progress("%s: resuming", name)
 	resuming, cancel := context.WithTimeout(context.WithoutCancel(ctx), drillPhaseLimit)
 	defer cancel()
-	if err := follower.resume(resuming, name); err != nil {
+	if err := follower.Resume(resuming, name); err != nil {
 		return fmt.Errorf(`%w: run "waypoint machine resume %s"`, err, name)
 	}
 	d.progress("%s: back", name)

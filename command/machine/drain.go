@@ -10,6 +10,7 @@ import (
 	"waypoint/api/machinepb"
 	"waypoint/command/cli"
 	"waypoint/command/output"
+	"waypoint/machine/admin/procedure"
 )
 
 // drainPhaseLimit is how long a command waits for a machine to be drained, or to be back, unless -timeout is given.
@@ -72,8 +73,8 @@ func newDrainSession(env *cli.Env, conn *cli.Connection, cc cli.Conn) *drainSess
 	return s
 }
 
-func (s *drainSession) follower(name string) *drainFollower {
-	return newDrainFollower(s.cc, func(line string) { fmt.Fprintf(s.out, "%s: %s\n", name, line) })
+func (s *drainSession) follower(name string) *procedure.Follower {
+	return procedure.NewFollower(s.cc, func(line string) { fmt.Fprintf(s.out, "%s: %s\n", name, line) })
 }
 
 // phase returns the context for waiting for one phase of a drain.
@@ -98,7 +99,7 @@ func (s *drainSession) drain(ctx context.Context, req *machinepb.DrainRequest) e
 	}
 	ctx, cancel := s.phase(ctx)
 	defer cancel()
-	err := s.follower(name).drain(ctx, req)
+	err := s.follower(name).Drain(ctx, req)
 	if err != nil && ctx.Err() != nil {
 		goesOn := "The cluster goes on with the drain"
 		if req.GetReason() == machinepb.Drain_REASON_REBOOT {
@@ -114,7 +115,7 @@ func (s *drainSession) drain(ctx context.Context, req *machinepb.DrainRequest) e
 func (s *drainSession) blockers(ctx context.Context, names []string) (lines []string, err error) {
 	reply, err := s.api.Check(ctx, &machinepb.CheckRequest{})
 	if err != nil {
-		return nil, explainOldServers("check the machines", err)
+		return nil, procedure.ExplainOldServers("check the machines", err)
 	}
 	for _, check := range reply.GetMachines() {
 		for _, finding := range check.GetFindings() {
@@ -132,7 +133,7 @@ func (s *drainSession) finish(ctx context.Context, name, line string) error {
 		_, err := fmt.Fprintln(s.out, line)
 		return err
 	}
-	m, err := s.follower(name).machine(ctx, name)
+	m, err := s.follower(name).Machine(ctx, name)
 	if err != nil {
 		return err
 	}

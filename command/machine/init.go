@@ -3,7 +3,6 @@ package machine
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"net/mail"
 	"net/netip"
 	"slices"
@@ -14,11 +13,9 @@ import (
 
 	"waypoint/api/hostnamepb"
 	"waypoint/api/machinepb"
-	"waypoint/api/versionpb"
 	"waypoint/command/cli"
 	"waypoint/command/operator"
 	"waypoint/machine/admin/setup"
-	"waypoint/machine/admin/ssh"
 )
 
 const initHelp = `It reaches the machines with your ssh, as root or as a user with sudo. It checks all of them, shows
@@ -131,54 +128,4 @@ func (f *initFlags) apply(wishes *setup.Wishes) error {
 		return cli.Usagef("-acme=%s: use letsencrypt, off, or a URL that begins with https://", f.acme)
 	}
 	return nil
-}
-
-// finishAdoption registers the machines that init has only remembered because their cluster was too old, and starts
-// their machine services. It does nothing if there are no such machines.
-func finishAdoption(
-	ctx context.Context, env *cli.Env, conn *cli.Connection, cc cli.Conn, config ssh.Config, progress setup.Progress,
-) error {
-	local, err := setup.OpenLocal(env.Getenv)
-	if err != nil {
-		return nil // Without a home directory, nothing was remembered.
-	}
-	version, err := versionpb.NewVersionClient(cc).Get(ctx, &versionpb.GetRequest{})
-	if err != nil {
-		return fmt.Errorf("get the cluster's ID: %w", err)
-	}
-	known, err := local.Machines(version.GetClusterId())
-	if err != nil || len(known) == 0 {
-		return err
-	}
-	list, err := machinepb.NewMachineServiceClient(cc).List(ctx, &machinepb.ListRequest{})
-	if err != nil {
-		return fmt.Errorf("list the machines: %w", err)
-	}
-	var destinations []string
-	for _, machine := range known {
-		// A machine that the cluster does not list at all was removed, perhaps from another computer.
-		unfinished := func(status *machinepb.Status) bool {
-			isIt := status.GetMachine().GetName() == machine.Name ||
-				machine.Server != "" && status.GetMachine().GetServer() == machine.Server
-			return isIt && status.GetMachine().GetFacts() == nil
-		}
-		if slices.ContainsFunc(list.GetMachines(), unfinished) {
-			destinations = append(destinations, machine.SSH)
-		}
-	}
-	if len(destinations) == 0 {
-		return nil
-	}
-	s, err := setup.Look(ctx, setup.Options{
-		Destinations: destinations, SSH: config, Local: local, Progress: progress, Cluster: clusterOf(conn, cc),
-	})
-	if err != nil {
-		return err
-	}
-	defer s.Close(ctx)
-	for _, note := range s.Plan.Notes {
-		progress("", "Note: "+note)
-	}
-	_, err = s.Apply(ctx)
-	return err
 }

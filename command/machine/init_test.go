@@ -9,6 +9,7 @@ import (
 	"waypoint/api/hostnamepb"
 	"waypoint/command/cli"
 	"waypoint/command/contexts"
+	"waypoint/machine/admin/procedure"
 	"waypoint/machine/admin/setup"
 	"waypoint/test/must"
 )
@@ -50,7 +51,7 @@ func TestInitKeepsTheContextsOfOtherClusters(t *testing.T) {
 	// The second run finds the context of the first.
 	must.NoError(t, logins("").Save(setup.Login{Addrs: []string{"a:1"}, CA: "sha256:bb", Token: "new"}))
 	must.NoError(t, logins("").Save(setup.Login{Addrs: []string{"b:1"}, CA: "sha256:bb", Token: "new"}))
-	must.NoError(t, addServers(env, "sha256:bb", []string{"b:1", "c:1"}))
+	must.NoError(t, saveAddrs(env, "sha256:bb", procedure.AddAddrs("b:1", "c:1")))
 	names, saved := logins("").all()
 	got := fmt.Sprint(names, *saved["default"], *saved[names[0]], logins("").Tokens([]string{"sha256:bb"}))
 	if want := "[cluster-2 default] {[x:1] sha256:aa other []} {[a:1 b:1 c:1] sha256:bb new []} [new]"; got != want {

@@ -2,7 +2,6 @@ package machine
 
 import (
 	"context"
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -13,6 +12,7 @@ import (
 	"waypoint/command/cli"
 	"waypoint/command/output"
 	"waypoint/internal/placement"
+	"waypoint/machine/admin/procedure"
 )
 
 // LabelCommand returns the command "machine label".
@@ -45,7 +45,7 @@ The command refuses a change after which an app could not stay where its instanc
 			return conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
 				reply, err := machinepb.NewMachineServiceClient(cc).Label(ctx, request)
 				if err != nil {
-					return explainOldServers("label machine "+request.GetName(), err)
+					return procedure.ExplainOldServers("label machine "+request.GetName(), err)
 				}
 				has := "no labels"
 				if values := reply.GetLabels().GetValues(); len(values) > 0 {
@@ -75,18 +75,4 @@ func formatLabels(labels map[string]string) string {
 		all = append(all, key+"="+labels[key])
 	}
 	return strings.Join(all, ", ")
-}
-
-// passLabels gives the labels of a machine to its successor, so that apps with a placement can follow their volumes.
-func passLabels(ctx context.Context, cc cli.Conn, from, to string) error {
-	api := machinepb.NewMachineServiceClient(cc)
-	reply, err := api.GetSettings(ctx, &machinepb.GetSettingsRequest{})
-	labels := machinepb.LabelsOf(reply.GetSettings().GetLabels(), from)
-	if len(labels) > 0 && from != to {
-		_, err = api.Label(ctx, &machinepb.LabelRequest{Name: to, Set: labels})
-	}
-	if err != nil {
-		return fmt.Errorf("give the labels of %s to %s: %w", from, to, err)
-	}
-	return nil
 }

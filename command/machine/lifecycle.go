@@ -2,7 +2,6 @@ package machine
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -10,239 +9,81 @@ import (
 	"time"
 
 	"waypoint/api/clusterpb"
-	"waypoint/api/databasepb"
-	"waypoint/api/deploymentpb"
 	"waypoint/api/jobpb"
-	"waypoint/api/machinepb"
-	"waypoint/api/runnerpb"
-	"waypoint/api/versionpb"
-	"waypoint/api/volumepb"
 	"waypoint/command/cli"
-	"waypoint/command/contexts"
+	"waypoint/command/operator"
 	"waypoint/command/output"
-	"waypoint/errs"
-	"waypoint/internal/task"
 	"waypoint/machine/admin/lifecycle"
+	"waypoint/machine/admin/procedure"
 	"waypoint/machine/admin/setup"
 	"waypoint/machine/admin/ssh"
 )
 
 const (
 	// exitTodo is the exit code of a command that has done its part, while something stays down until the user acts.
-	exitTodo = 3
-	// moveLimit is how long a drain or its end may take, and healthLimit how long a restarted service may take.
-	moveLimit   = 10 * time.Minute
-	healthLimit = 3 * time.Minute
-	clusterPoll = time.Second
-	planWidth   = 110
+	exitTodo  = 3
+	planWidth = 110
 )
 
 // JobRunner submits a job to the cluster's runners and shows it. It returns an error unless the job has succeeded.
 type JobRunner func(ctx context.Context, env *cli.Env, cc cli.Conn, spec *jobpb.Spec) error
 
-// lifecycleRun is what upgrade, remove, replace and recover share: their flags, and then their connections.
+// lifecycleRun connects a procedure to the flags, the terminal and the saved contexts. It implements procedure.Cluster.
 type lifecycleRun struct {
 	conn     *cli.Connection
 	approval *cli.Approval
 	runJob   JobRunner
 
-	env      *cli.Env
-	cc       cli.Conn
-	ssh      ssh.Config
-	progress setup.Progress
-	addrs    []string // These are the addresses that cc was dialed with.
-	closers  []func()
-	todos    []*lifecycle.Todo
+	cli.Conn
+	env     *cli.Env
+	addrs   []string // These are the addresses that Conn was dialed with.
+	closers []func()
 }
 
 func lifecycleFlags(f *cli.Flags, runJob JobRunner) *lifecycleRun {
 	return &lifecycleRun{approval: cli.ApprovalFlag(f), conn: cli.CallFlags(f), runJob: runJob}
 }
 
-// run connects to the cluster, calls fn, and closes all connections that fn has opened.
-func (r *lifecycleRun) run(ctx context.Context, env *cli.Env, o *sshOptions, fn func(context.Context) error) error {
+// run connects to the cluster, runs a procedure, prints its result, and closes all connections.
+func (r *lifecycleRun) run(
+	ctx context.Context, env *cli.Env, o *sshOptions,
+	fn func(context.Context, *procedure.Session) (*procedure.Result, error),
+) error {
 	return r.conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
 		r.env = env
-		r.cc = cc
+		r.Conn = cc
 		r.addrs = r.conn.Dialed.Addrs
-		r.ssh = o.config(env)
-		r.progress = newProgress(env)
+		config := o.config(env)
+		s := &procedure.Session{
+			Cluster: r, Confirm: r.confirm, Progress: newProgress(env), Getenv: env.Getenv, Now: env.Now,
+			Dial: func(ctx context.Context, to string) (setup.Shell, error) { return ssh.Dial(ctx, config, to) },
+		}
 		defer func() {
 			for _, closeOne := range r.closers {
 				closeOne()
 			}
+			s.Close(ctx)
 		}()
-		return fn(ctx)
+		result, err := fn(ctx, s)
+		if err != nil {
+			return err
+		}
+		return r.finish(result)
 	})
 }
 
-func (r *lifecycleRun) open(ctx context.Context, destination string) (*setup.Host, error) {
-	shell, err := ssh.Dial(ctx, r.ssh, destination)
-	if err != nil {
-		return nil, err
-	}
-	return setup.NewHost(ctx, shell)
+func (r *lifecycleRun) DrainServer(ctx context.Context, name string, limit time.Duration, progress func(string)) error {
+	return operator.DrainServer(ctx, clusterpb.NewClusterClient(r), name, limit, progress)
 }
 
-// connect connects to a machine with ssh. The connection ends with the command.
-func (r *lifecycleRun) connect(ctx context.Context, destination string) (*setup.Host, error) {
-	h, err := r.open(ctx, destination)
-	if err != nil {
-		return nil, fmt.Errorf("%s: %w", destination, err)
-	}
-	r.closers = append(r.closers, func() { h.Close(ctx) })
-	return h, nil
+func (r *lifecycleRun) RunJob(ctx context.Context, spec *jobpb.Spec) error {
+	env := *r.env
+	env.Stdout = r.text()
+	return r.runJob(ctx, &env, r.Conn, spec)
 }
 
-// reach connects to those of the machines that answer, and returns them by name. It leaves out a machine if another
-// system has taken its address, so that nothing is ever done to that system.
-func (r *lifecycleRun) reach(ctx context.Context, machines ...*machinepb.Machine) map[string]*setup.Host {
-	hosts := make([]*setup.Host, len(machines))
-	var connecting task.WaitGroup
-	for i, m := range machines {
-		if m.GetSsh() != "" {
-			connecting.Go(func() { hosts[i], _ = r.open(ctx, m.GetSsh()) })
-		}
-	}
-	connecting.Wait()
-	reached := map[string]*setup.Host{}
-	for i, h := range hosts {
-		if h == nil {
-			continue
-		}
-		r.closers = append(r.closers, func() { h.Close(ctx) })
-		if isMachine(h.System, machines[i]) {
-			reached[machines[i].GetName()] = h
-		}
-	}
-	return reached
-}
-
-// isMachine reports whether a system is the one that the cluster knows as a machine. A system without Waypoint was
-// installed anew, even if it has kept its ID.
-func isMachine(s *setup.System, m *machinepb.Machine) bool {
-	if m.GetSystemId() == "" {
-		return s.Program != "" && s.Name == m.GetName()
-	}
-	return s.Program != "" && s.ID == m.GetSystemId()
-}
-
-// readMachines returns the cluster with its machines, servers, runners and databases. Where the servers do not know how
-// ssh reaches a machine, as before release 0.3, it uses what "machine init" has kept on this computer.
-func (r *lifecycleRun) readMachines(ctx context.Context) (*lifecycle.Cluster, error) {
-	members, err := clusterpb.NewClusterClient(r.cc).Members(ctx, &clusterpb.MembersRequest{})
-	if err != nil {
-		return nil, fmt.Errorf("list the servers: %w", err)
-	}
-	runners, err := runnerpb.NewRunnerServiceClient(r.cc).List(ctx, &runnerpb.ListRequest{})
-	if err != nil {
-		return nil, fmt.Errorf("list the runners: %w", err)
-	}
-	databases, err := databasepb.NewDatabaseServiceClient(r.cc).ListDatabases(ctx, &databasepb.ListDatabasesRequest{})
-	if err != nil {
-		return nil, fmt.Errorf("list the databases: %w", err)
-	}
-	machines, err := machinepb.NewMachineServiceClient(r.cc).List(ctx, &machinepb.ListRequest{})
-	isOldServer := errs.Is(err, errs.Unimplemented)
-	if err != nil && !isOldServer {
-		return nil, fmt.Errorf("list the machines: %w", err)
-	}
-	c := &lifecycle.Cluster{
-		Machines:  machines.GetMachines(),
-		Members:   members.GetMembers(),
-		Runners:   runners.GetRunners(),
-		Databases: databases.GetDatabases(),
-	}
-	if !isOldServer && !slices.ContainsFunc(c.Machines, func(s *machinepb.Status) bool { return !s.GetRegistered() }) {
-		return c, nil
-	}
-	local, clusterID, err := r.openLocal(ctx)
-	if err != nil {
-		return nil, err
-	}
-	remembered, err := local.Machines(clusterID)
-	for _, known := range remembered {
-		m := &machinepb.Machine{Name: known.Name, Server: known.Server, Ssh: known.SSH}
-		status := c.Machine(known.Name)
-		if isOldServer {
-			c.Machines = append(c.Machines, &machinepb.Status{Machine: m})
-		} else if status != nil && !status.GetRegistered() {
-			status.Machine.Ssh = known.SSH
-		}
-	}
-	return c, err
-}
-
-func (r *lifecycleRun) openLocal(ctx context.Context) (local *setup.Local, clusterID string, err error) {
-	reply, err := versionpb.NewVersionClient(r.cc).Get(ctx, &versionpb.GetRequest{})
-	if err != nil {
-		return nil, "", fmt.Errorf("ask for the cluster's ID: %w", err)
-	}
-	local, err = setup.OpenLocal(r.env.Getenv)
-	return local, reply.GetClusterId(), err
-}
-
-// readAll is readMachines with the apps, the volumes and the check.
-func (r *lifecycleRun) readAll(ctx context.Context) (*lifecycle.Cluster, error) {
-	check, err := machinepb.NewMachineServiceClient(r.cc).Check(ctx, &machinepb.CheckRequest{})
-	if errs.Is(err, errs.Unimplemented) {
-		return nil, errs.New(errs.Unimplemented, `the servers are older than release 0.3: `+
-			`follow the manual steps in docs/operations/troubleshooting.md, or run "waypoint machine upgrade" first`)
-	}
-	if err != nil {
-		return nil, fmt.Errorf("check the machines: %w", err)
-	}
-	apps, err := deploymentpb.NewDeploymentServiceClient(r.cc).Status(ctx, &deploymentpb.StatusRequest{})
-	if err != nil {
-		return nil, fmt.Errorf("list the apps: %w", err)
-	}
-	volumes, err := volumepb.NewVolumeServiceClient(r.cc).List(ctx, &volumepb.ListRequest{})
-	if err != nil {
-		return nil, fmt.Errorf("list the volumes: %w", err)
-	}
-	c, err := r.readMachines(ctx)
-	if err != nil {
-		return nil, err
-	}
-	c.Checks = check.GetMachines()
-	c.Apps = apps.GetApps()
-	c.Volumes = volumes.GetVolumes()
-	return c, nil
-}
-
-// awaitCluster reads the machines until problem returns "", and keeps asking while servers restart. It returns what it
-// has read last, also with an error. After the limit, the error is errs.Deadline with the text of the last problem.
-func (r *lifecycleRun) awaitCluster(
-	ctx context.Context, limit time.Duration, problem func(*lifecycle.Cluster) string,
-) (*lifecycle.Cluster, error) {
-	deadline := time.Now().Add(limit)
-	last := &lifecycle.Cluster{}
-	for {
-		var text string
-		c, err := r.readMachines(ctx)
-		switch {
-		case err == nil:
-			last = c
-			text = problem(c)
-		case ctx.Err() == nil && (cli.StreamBroken(err) || errs.Is(err, errs.Deadline)):
-			text = err.Error()
-		default:
-			return last, err
-		}
-		if text == "" {
-			return last, nil
-		}
-		if time.Now().After(deadline) {
-			return last, errs.New(errs.Deadline, "after %s, %s", limit, text)
-		}
-		if err := task.Sleep(ctx, clusterPoll); err != nil {
-			return last, err
-		}
-	}
-}
-
-// redial makes further calls go to these servers.
-func (r *lifecycleRun) redial(addrs []string) error {
+func (r *lifecycleRun) Redial(change func([]string) []string) error {
+	addrs := change(slices.Clone(r.addrs))
 	if slices.Equal(addrs, r.addrs) {
 		return nil
 	}
@@ -253,31 +94,14 @@ func (r *lifecycleRun) redial(addrs []string) error {
 	if err != nil {
 		return err
 	}
-	r.cc = cc
+	r.Conn = cc
 	r.addrs = addrs
 	r.closers = append(r.closers, func() { _ = cc.Close() })
 	return nil
 }
 
-// dropAddresses makes this command and the saved contexts of its cluster use only the servers that stay.
-func (r *lifecycleRun) dropAddresses(c *lifecycle.Cluster, leaving []string) error {
-	if err := r.redial(c.ServerAddrs(r.addrs, leaving)); err != nil {
-		return err
-	}
-	store, err := contexts.New(r.env.Getenv)
-	if err != nil {
-		return nil // A user without a home directory has no contexts.
-	}
-	names, err := store.Names()
-	for _, name := range names {
-		saved, getErr := store.Get(name)
-		if getErr != nil || cli.CAFingerprint(saved.CA) != cli.CAFingerprint(r.conn.Dialed.CA) {
-			continue
-		}
-		saved.Addrs = c.ServerAddrs(saved.Addrs, leaving)
-		err = errors.Join(err, store.Put(name, saved))
-	}
-	return err
+func (r *lifecycleRun) SaveAddrs(change func([]string) []string) error {
+	return saveAddrs(r.env, r.conn.Dialed.CA, change)
 }
 
 // text returns where plans and the output of jobs go. With -json, standard output has only the result.
@@ -322,19 +146,16 @@ type lifecycleOutput struct {
 }
 
 // finish prints the result and what is left for the user to do.
-func (r *lifecycleRun) finish(plan lifecycle.Summary, result string) error {
-	todos := append([]*lifecycle.Todo{}, r.todos...)
-	for _, loss := range plan.Losses {
-		if loss.Todo != nil {
-			todos = append(todos, loss.Todo)
-		}
+func (r *lifecycleRun) finish(result *procedure.Result) error {
+	if result.Successor != nil {
+		showResult(r.text(), result.Successor)
 	}
-	text := "\n" + output.Wrap(result, "", planWidth) + todoText(todos)
+	text := "\n" + output.Wrap(result.Text, "", planWidth) + todoText(result.Todos)
 	_, err := io.WriteString(output.Escaping(r.text()), text)
 	if err == nil && r.conn.JSON {
-		err = output.Value(r.env.Stdout, lifecycleOutput{Summary: plan, Todo: todos})
+		err = output.Value(r.env.Stdout, lifecycleOutput{Summary: result.Plan, Todo: result.Todos})
 	}
-	if err == nil && len(todos) > 0 {
+	if err == nil && len(result.Todos) > 0 {
 		return cli.ExitCode(exitTodo)
 	}
 	return err
@@ -345,12 +166,4 @@ func todoText(todos []*lifecycle.Todo) (text string) {
 		text += "\n" + output.Wrap(todo.Text, "", planWidth) + "\n  " + strings.Join(todo.Commands, "\n  ") + "\n"
 	}
 	return text
-}
-
-// unfinished adds what to do to the error of a command that has begun to change the cluster. It returns nil for nil.
-func unfinished(err error) error {
-	if err == nil {
-		return nil
-	}
-	return fmt.Errorf("%w\nRun the same command again to go on from here", err)
 }

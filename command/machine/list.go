@@ -15,8 +15,8 @@ import (
 	"waypoint/client/prepare"
 	"waypoint/command/cli"
 	"waypoint/command/output"
-	"waypoint/errs"
 	"waypoint/internal/amount"
+	"waypoint/machine/admin/procedure"
 )
 
 const (
@@ -48,7 +48,7 @@ volumes, and what needs attention. "waypoint top" shows what the instances use.`
 			return conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
 				reply, err := machinepb.NewMachineServiceClient(cc).List(ctx, &machinepb.ListRequest{})
 				if err != nil {
-					return explainOldServers("list the machines", err)
+					return procedure.ExplainOldServers("list the machines", err)
 				}
 				return conn.Show(env, reply, func(w io.Writer) error {
 					return showMachines(w, env.Now(), reply.GetMachines())
@@ -56,15 +56,6 @@ volumes, and what needs attention. "waypoint top" shows what the instances use.`
 			})
 		},
 	}
-}
-
-// explainOldServers wraps the error of an operation, and says what to do if the servers do not know machines yet.
-func explainOldServers(operation string, err error) error {
-	if errs.Is(err, errs.Unimplemented) {
-		return errs.New(errs.Unimplemented, `%s: the servers need release 0.3: `+
-			`until they are upgraded, see "waypoint operator members" and "waypoint runner list"`, operation)
-	}
-	return fmt.Errorf("%s: %w", operation, err)
 }
 
 // completeMachines completes the names of the cluster's machines.

@@ -7,6 +7,7 @@ import (
 	"waypoint/command/cli"
 	"waypoint/command/contexts"
 	"waypoint/errs"
+	"waypoint/machine/admin/procedure"
 	"waypoint/machine/admin/setup"
 )
 
@@ -85,7 +86,7 @@ func (l *savedLogins) Save(login setup.Login) error {
 	}
 	context := &contexts.Context{Addrs: login.Addrs, CA: login.CA, Token: login.Token}
 	if old := saved[l.name]; old != nil {
-		context.Addrs = withAddrs(old.Addrs, login.Addrs)
+		context.Addrs = procedure.AddAddrs(login.Addrs...)(old.Addrs)
 	}
 	if err := l.store.Put(l.name, context); err != nil {
 		return err
@@ -93,30 +94,21 @@ func (l *savedLogins) Save(login setup.Login) error {
 	return l.store.Use(l.name)
 }
 
-// addServers adds addresses to the contexts of the cluster with this certificate authority.
-func addServers(env *cli.Env, ca string, addrs []string) error {
+// saveAddrs changes the addresses in the contexts of the cluster with this certificate authority.
+func saveAddrs(env *cli.Env, ca string, change func([]string) []string) error {
 	store, err := contexts.New(env.Getenv)
-	if err != nil || len(addrs) == 0 {
-		return err
+	if err != nil {
+		return nil // A user without a home directory has no contexts.
 	}
 	_, saved := (&savedLogins{store: store}).all()
 	for name, context := range saved {
 		if cli.CAFingerprint(context.CA) != cli.CAFingerprint(ca) {
 			continue
 		}
-		context.Addrs = withAddrs(context.Addrs, addrs)
+		context.Addrs = change(context.Addrs)
 		if err := store.Put(name, context); err != nil {
 			return err
 		}
 	}
 	return nil
-}
-
-func withAddrs(addrs, more []string) []string {
-	for _, addr := range more {
-		if !slices.Contains(addrs, addr) {
-			addrs = append(addrs, addr)
-		}
-	}
-	return addrs
 }

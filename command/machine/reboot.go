@@ -15,6 +15,7 @@ import (
 	"waypoint/errs"
 	"waypoint/internal/amount"
 	"waypoint/internal/task"
+	"waypoint/machine/admin/procedure"
 )
 
 // rebootSettleLimit is how long the cluster may take after a machine has resumed until it can spare the next one.
@@ -99,7 +100,7 @@ func (r *reboots) run(ctx context.Context) error {
 func (r *reboots) list(ctx context.Context) ([]*machinepb.Status, error) {
 	reply, err := r.api.List(ctx, &machinepb.ListRequest{})
 	if err != nil {
-		return nil, explainOldServers("list the machines", err)
+		return nil, procedure.ExplainOldServers("list the machines", err)
 	}
 	return reply.GetMachines(), nil
 }
@@ -231,7 +232,7 @@ func (r *reboots) awaitReturn(ctx context.Context, before *machinepb.Status, boo
 	ctx, cancel := r.phase(ctx)
 	defer cancel()
 	var staysDrained bool
-	err := r.follower(name).await(ctx, name, "is not back yet", func(m *machinepb.Machine) (bool, error) {
+	err := r.follower(name).Await(ctx, name, "is not back yet", func(m *machinepb.Machine) (bool, error) {
 		drain := m.GetDrain()
 		if m.GetFacts().GetBootId() == bootID {
 			if drain == nil {

@@ -3,15 +3,9 @@ package machine
 import (
 	"context"
 	"fmt"
-	"strings"
 
-	"waypoint/api/authpb"
-	"waypoint/api/clusterpb"
-	"waypoint/api/machinepb"
 	"waypoint/command/cli"
-	"waypoint/errs"
-	"waypoint/machine/admin/lifecycle"
-	"waypoint/machine/admin/setup"
+	"waypoint/machine/admin/procedure"
 )
 
 const lifecycleHelp = `The command shows its plan with all that would be lost, and asks. After Ctrl-C or a failure, the
@@ -20,10 +14,10 @@ same command goes on. The exit code is 3 if something stays down until you run t
 // RemoveCommand returns the command "machine remove".
 func RemoveCommand(runJob JobRunner) *cli.Command {
 	f := cli.NewFlags()
-	r := &removal{}
-	f.Bool(&r.request.Force, "force", "go on although data or the quorum is lost, or something stops")
+	var force bool
+	f.Bool(&force, "force", "go on although data or the quorum is lost, or something stops")
 	sshOptions := sshFlags(f)
-	r.lifecycleRun = lifecycleFlags(f, runJob)
+	r := lifecycleFlags(f, runJob)
 	return &cli.Command{
 		Synopsis: "Take a machine out of the cluster",
 		Args:     "NAME",
@@ -38,229 +32,89 @@ machine that is off can be removed too. To put another one in its place, use "wa
 		Examples: `waypoint machine remove d`,
 		Flags:    f,
 		Complete: completeMachines(f),
-		Run: func(ctx context.Context, env *cli.Env, args []string) (err error) {
-			if r.request.Name, err = cli.OneArg(args, "NAME"); err != nil {
+		Run: func(ctx context.Context, env *cli.Env, args []string) error {
+			name, err := cli.OneArg(args, "NAME")
+			if err != nil {
 				return err
 			}
-			return r.run(ctx, env, sshOptions, r.remove)
+			return r.run(ctx, env, sshOptions, func(ctx context.Context, s *procedure.Session) (*procedure.Result, error) {
+				return procedure.Remove(ctx, s, name, force)
+			})
 		},
 	}
 }
 
-// removal takes one machine out of the cluster, with or without a successor.
-type removal struct {
-	*lifecycleRun
-	request lifecycle.RemovalRequest
-	plan    *lifecycle.Removal
-	host    *setup.Host // It is nil if ssh does not reach the machine.
+// ReplaceCommand returns the command "machine replace".
+func ReplaceCommand(runJob JobRunner) *cli.Command {
+	f := cli.NewFlags()
+	var force bool
+	f.Bool(&force, "force", "go on although the old machine is on, and data that cannot be moved is lost")
+	add := addFlags(f)
+	r := lifecycleFlags(f, runJob)
+	return &cli.Command{
+		Synopsis: "Put a new machine in the place of another one",
+		Args:     "NAME DESTINATION",
+		Help: `It checks the new machine first, as "waypoint machine add" does. If the old machine is gone, the
+command removes it from the servers, the swarm and the private network, and revokes its tokens. Then it sets up
+the new machine, which may have the old name and address. It gets copies of volumes and members of databases,
+and plain volumes are restored there from their backups. Nothing starts with empty data.
+
+If the old machine still runs, the new one is set up first. The old one is then drained, and its volumes are
+handed over or moved through new backups, so that nothing is lost.
+
+` + lifecycleHelp,
+		Examples: `waypoint machine replace b root@e`,
+		Flags:    f,
+		Complete: completeMachines(f),
+		Run: func(ctx context.Context, env *cli.Env, args []string) error {
+			if len(args) != 2 || args[0] == "" {
+				return cli.Usagef("name the old machine, and then the ssh destination of the new one")
+			}
+			prepare := func(ctx context.Context, replaces string) (procedure.Addition, error) {
+				addition, err := add.look(ctx, env, r.conn, r.Conn, args[1:], replaces)
+				if err != nil {
+					return nil, err
+				}
+				r.closers = append(r.closers, func() { addition.Close(ctx) })
+				showPlan(r.text(), addition.Plan)
+				fmt.Fprintln(r.text())
+				return addition.Apply, nil
+			}
+			return r.run(ctx, env, add.ssh, func(ctx context.Context, s *procedure.Session) (*procedure.Result, error) {
+				return procedure.Replace(ctx, s, args[0], args[1], force, prepare)
+			})
+		},
+	}
 }
 
-func (r *removal) remove(ctx context.Context) error {
-	c, err := r.readAll(ctx)
-	if err != nil {
-		return err
-	}
-	if err := r.look(ctx, c); err != nil {
-		return err
-	}
-	name := r.request.Name
-	if r.request.Removed && len(r.plan.Steps) == 0 {
-		r.todos = c.StrandedVolumes()
-		return r.finish(r.plan.Summary, fmt.Sprintf("Machine %s was removed already.", name))
-	}
-	if err := r.confirm(ctx, r.plan.Summary, fmt.Sprintf("Remove %s?", name)); err != nil {
-		return err
-	}
-	if err := r.carryOut(ctx, func() error { return nil }); err != nil {
-		return err
-	}
-	return r.finish(r.plan.Summary, fmt.Sprintf("Machine %s is removed. %s", name, r.describeDisk()))
-}
+// RecoverCommand returns the command "machine recover".
+func RecoverCommand(runJob JobRunner) *cli.Command {
+	f := cli.NewFlags()
+	sshOptions := sshFlags(f)
+	r := lifecycleFlags(f, runJob)
+	return &cli.Command{
+		Synopsis: "Go on with the only machine that is left",
+		Args:     "DESTINATION",
+		Help: `Use it if most machines are lost for good, so that commands fail with "no quorum". It makes the
+server of the remaining machine a cluster of its own, and its Docker engine the only manager of the swarm. It
+removes the lost machines, and restores their plain volumes from backups. A database whose remaining member has all
+confirmed writes serves again. For any other database, and for a volume whose writer is lost, it prints the commands
+that bring them back.
 
-// look finds out how the machine is, and makes the plan.
-func (r *removal) look(ctx context.Context, c *lifecycle.Cluster) (err error) {
-	name := r.request.Name
-	m := c.Machine(name).GetMachine()
-	if m == nil {
-		if err := r.checkWasRemoved(ctx); err != nil {
-			return err
-		}
-		r.request.Removed = true
-	}
-	if !r.request.Removed {
-		r.progress(name, "looking whether it is on")
-		r.host = r.reach(ctx, m)[name]
-	}
-	r.request.Reachable = r.host != nil
-	r.request.Now = r.env.Now()
-	r.plan, err = lifecycle.PlanRemoval(c, r.request)
-	return err
-}
+It refuses while the cluster has a quorum, or another machine with a server responds. A recovery cannot be
+undone: the lost machines must stay off. Afterward, add new ones with "waypoint machine add".
 
-// checkWasRemoved tells the name of a machine that an interrupted run has removed from a mistyped name.
-func (r *removal) checkWasRemoved(ctx context.Context) error {
-	name := r.request.Name
-	reply, err := authpb.NewAuthClient(r.cc).ListTokens(ctx, &authpb.ListTokensRequest{All: true})
-	if err != nil {
-		return fmt.Errorf("list the tokens: %w", err)
+` + lifecycleHelp,
+		Examples: `waypoint machine recover root@a`,
+		Flags:    f,
+		Run: func(ctx context.Context, env *cli.Env, args []string) error {
+			destination, err := cli.OneArg(args, "DESTINATION")
+			if err != nil {
+				return err
+			}
+			return r.run(ctx, env, sshOptions, func(ctx context.Context, s *procedure.Session) (*procedure.Result, error) {
+				return procedure.Recover(ctx, s, destination)
+			})
+		},
 	}
-	for _, t := range reply.GetTokens() {
-		ofService := t.GetKind() == authpb.TokenKind_TOKEN_KIND_MACHINE && t.GetSubject() == name
-		if t.GetRevokedAt() != nil && (ofService || t.GetHost() == name) {
-			return nil
-		}
-	}
-	return errs.New(errs.NotFound, `the cluster has no machine %q: see "waypoint machine list"`, name)
-}
-
-// carryOut takes the steps of the plan. A machine that runs gets its successor first, so that the cluster is never
-// weaker than it was. A machine that is gone leaves first, because the successor may have its name and its address.
-func (r *removal) carryOut(ctx context.Context, addSuccessor func() error) error {
-	evacuate := func() error { return unfinished(r.evacuate(ctx)) }
-	takeOut := func() error { return unfinished(r.takeOut(ctx)) }
-	steps := []func() error{takeOut, addSuccessor}
-	restores := r.plan.Moves
-	switch {
-	case r.plan.Alive:
-		steps = []func() error{addSuccessor, evacuate, takeOut}
-		restores = nil
-	case r.request.Removed:
-		steps = []func() error{addSuccessor}
-	}
-	for _, step := range steps {
-		if err := step(); err != nil {
-			return err
-		}
-	}
-	if err := r.restoreData(ctx, restores, r.plan.Repairs); err != nil {
-		return unfinished(err)
-	}
-	// Until another machine is a manager in its place, the swarm cannot bear the loss of a second one.
-	if err := setup.ChooseManagers(ctx, r.cc, r.progress); err != nil {
-		return fmt.Errorf("%s is removed, but the swarm may still lack a manager: %w", r.request.Name, err)
-	}
-	c, err := r.readAll(ctx)
-	if err != nil {
-		return unfinished(err)
-	}
-	r.todos = append(r.todos, c.StrandedVolumes()...)
-	return nil
-}
-
-// drain returns when the machine is drained.
-func (r *removal) drain(ctx context.Context) error {
-	name := r.request.Name
-	c, err := r.readAll(ctx)
-	if err != nil || c.IsDrained(name) {
-		return err
-	}
-	// The cluster refuses to stop the apps with volumes, to which the user has agreed.
-	stopsOnlyVolumes := len(r.plan.Moves) > 0 && len(c.Blockers(name)) == 0
-	r.progress(name, "draining")
-	ctx, cancel := context.WithTimeout(ctx, moveLimit)
-	defer cancel()
-	follower := newDrainFollower(r.cc, func(line string) { r.progress(name, line) })
-	return follower.drain(ctx, &machinepb.DrainRequest{
-		Name: name, Reason: machinepb.Drain_REASON_MANUAL, Force: r.request.Force || stopsOnlyVolumes,
-	})
-}
-
-// evacuate drains the machine, and moves its volumes.
-func (r *removal) evacuate(ctx context.Context) error {
-	if err := r.drain(ctx); err != nil {
-		return err
-	}
-	if err := r.handOver(ctx); err != nil || len(r.plan.Moves) == 0 {
-		return err
-	}
-	if err := r.checkNoWriters(ctx); err != nil {
-		return err
-	}
-	for _, move := range r.plan.Moves {
-		if err := r.moveVolume(ctx, move); err != nil {
-			return fmt.Errorf(`%w; to keep the machine, run "waypoint machine resume %s"`, err, r.request.Name)
-		}
-	}
-	return nil
-}
-
-// checkNoWriters makes sure that the last backups of the volumes have all their writes. A drain does not stop the
-// containers outside of the swarm.
-func (r *removal) checkNoWriters(ctx context.Context) error {
-	var sources []string
-	for _, move := range r.plan.Moves {
-		sources = append(sources, move.Volume.GetVolume().GetSource())
-	}
-	running, err := r.host.Run(ctx, "volume-users.sh", sources...)
-	if err != nil {
-		return fmt.Errorf("%s: list the containers with volumes: %w", r.request.Name, err)
-	}
-	if running == "" {
-		return nil
-	}
-	return errs.New(errs.Conflict,
-		`containers on %s still use its volumes: %s; wait for them, or run "docker stop" there`,
-		r.request.Name, strings.Join(strings.Fields(running), ", "))
-}
-
-// takeOut removes the machine from the swarm, the servers and the cluster's state. The state comes last, because a
-// repeated command finds the machine there.
-func (r *removal) takeOut(ctx context.Context) error {
-	name := r.request.Name
-	leaving := []string{name}
-	c, err := r.readMachines(ctx)
-	if err != nil {
-		return err
-	}
-	if err := r.dropAddresses(c, leaving); err != nil {
-		return err
-	}
-	if err := r.onHost(ctx, "leaving the swarm", "leave-swarm.sh", r.plan.Heir); err != nil {
-		return err
-	}
-	if r.plan.Server != nil {
-		r.progress(name, "removing its server from the cluster")
-		request := &clusterpb.RemoveNodeRequest{Node: r.plan.Server.GetId(), Force: r.request.Force}
-		if _, err := clusterpb.NewClusterClient(r.cc).RemoveNode(ctx, request); err != nil {
-			return fmt.Errorf("remove server %s: %w", r.plan.Server.GetName(), err)
-		}
-	}
-	if err := r.onHost(ctx, "stopping its services", "stop-services.sh"); err != nil {
-		return err
-	}
-	if c.HasSwarm() {
-		if err := r.expel(ctx, name, leaving); err != nil {
-			return err
-		}
-	}
-	return r.forget(ctx, name)
-}
-
-// onHost runs a script on the machine, if ssh reaches it.
-func (r *removal) onHost(ctx context.Context, doing, script string, args ...string) error {
-	if r.host == nil {
-		return nil
-	}
-	r.progress(r.request.Name, doing)
-	if _, err := r.host.Run(ctx, script, args...); err != nil {
-		return fmt.Errorf("%s: %s: %w", r.request.Name, doing, err)
-	}
-	return nil
-}
-
-// describeDisk says what is left on the machine.
-func (r *removal) describeDisk() string {
-	const dns = " If no other machine has taken its address, remove that address from your DNS records."
-	if r.host == nil {
-		return "If you can reach its disk, wipe it: it holds the cluster's keys." + dns
-	}
-	text := "Its volumes and its members' data stay in Docker's volumes, and backups in /var/lib/waypoint-runner."
-	if store := r.host.System.Store; store != "" {
-		text += " Its copies of volumes stay in " + store + "."
-	}
-	if r.host.System.Node != nil {
-		text += fmt.Sprintf(" %s holds the cluster's keys: wipe it before you give the machine away.",
-			r.host.System.DataDir)
-	}
-	return text + dns
 }

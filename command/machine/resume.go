@@ -32,7 +32,7 @@ The cluster does the work, and goes on if the command is interrupted. Without -t
 				s := newDrainSession(env, conn, cc)
 				ctx, cancel := s.phase(ctx)
 				defer cancel()
-				if err := s.follower(name).resume(ctx, name); err != nil {
+				if err := s.follower(name).Resume(ctx, name); err != nil {
 					return err
 				}
 				return s.finish(ctx, name, fmt.Sprintf("Machine %s is in service.", name))

@@ -11,6 +11,7 @@ import (
 	"waypoint/api/machinepb"
 	"waypoint/command/cli"
 	"waypoint/command/output"
+	"waypoint/machine/admin/procedure"
 )
 
 // SettingsCommand returns "waypoint machine settings".
@@ -77,13 +78,13 @@ func applySettings(
 	if proto.Size(change) == 0 {
 		reply, err := api.GetSettings(ctx, &machinepb.GetSettingsRequest{})
 		if err != nil {
-			return nil, explainOldServers("get the settings", err)
+			return nil, procedure.ExplainOldServers("get the settings", err)
 		}
 		return reply.GetSettings(), nil
 	}
 	reply, err := api.SetSettings(ctx, change)
 	if err != nil {
-		return nil, explainOldServers("change the settings", err)
+		return nil, procedure.ExplainOldServers("change the settings", err)
 	}
 	return reply.GetSettings(), nil
 }

@@ -2,38 +2,18 @@ package machine
 
 import (
 	"context"
-	"errors"
-	"fmt"
-	"maps"
-	"slices"
-	"strings"
-	"time"
 
-	"waypoint/api/clusterpb"
-	"waypoint/api/jobpb"
-	"waypoint/api/machinepb"
-	"waypoint/api/versionpb"
 	"waypoint/command/cli"
-	"waypoint/command/operator"
-	"waypoint/errs"
-	"waypoint/internal/task"
-	"waypoint/machine/admin/lifecycle"
-	"waypoint/machine/admin/scripts"
+	"waypoint/machine/admin/procedure"
 	"waypoint/machine/admin/setup"
-	"waypoint/protocol/upgrade"
 )
-
-// previousDir on each machine has the programs and units that ran before the last upgrade, and the script "restore".
-const previousDir = "/var/lib/waypoint-previous"
-
-// restartLimit is how long the check waits for the restarts that an interrupted run has begun.
-const restartLimit = 20 * time.Second
 
 // UpgradeCommand returns the command "machine upgrade".
 func UpgradeCommand() *cli.Command {
 	f := cli.NewFlags()
 	sshOptions := sshFlags(f)
-	u := &upgrader{from: fromFlag(f), lifecycleRun: lifecycleFlags(f, nil), hosts: map[string]*setup.Host{}}
+	from := fromFlag(f)
+	r := lifecycleFlags(f, nil)
 	return &cli.Command{
 		Synopsis: "Upgrade all machines, one after the other",
 		Help: `It upgrades the server, the runner and the machine service of each machine to the release of this
@@ -42,7 +22,7 @@ Then it drains one machine's server and runner, installs the programs, restarts 
 healthy. The leader comes last. Apps and databases keep running.
 
 It stops at the first machine that does not come back healthy, and prints the way back. The previous programs
-stay in ` + previousDir + `. After Ctrl-C or a failure, the same command goes on.
+stay in ` + procedure.PreviousDir + `. After Ctrl-C or a failure, the same command goes on.
 
 For a cluster that was set up by hand, run "waypoint machine init" first.`,
 		Examples: `waypoint machine upgrade
@@ -52,279 +32,31 @@ For a cluster that was set up by hand, run "waypoint machine init" first.`,
 			if err := cli.NoArgs(args); err != nil {
 				return err
 			}
-			return u.run(ctx, env, sshOptions, u.upgradeAll)
+			return r.run(ctx, env, sshOptions, func(ctx context.Context, s *procedure.Session) (*procedure.Result, error) {
+				source, err := from.open(env)
+				if err != nil {
+					return nil, err
+				}
+				return procedure.Upgrade(ctx, s, source, func(ctx context.Context, options setup.Options) error {
+					options.SSH = sshOptions.config(env)
+					options.Cluster = clusterOf(r.conn, r.Conn)
+					return adopt(ctx, options)
+				})
+			})
 		},
 	}
 }
 
-// upgrader upgrades the machines of a cluster.
-type upgrader struct {
-	*lifecycleRun
-	from   *fromOptions
-	hosts  map[string]*setup.Host // by the name of the machine
-	target *versionpb.Build
-}
-
-func (u *upgrader) upgradeAll(ctx context.Context) error {
-	c, err := u.readMachines(ctx)
+// adopt sets machines up without a question, and shows only the notes of the plan.
+func adopt(ctx context.Context, options setup.Options) error {
+	s, err := setup.Look(ctx, options)
 	if err != nil {
 		return err
 	}
-	// The command must go on while any one server restarts.
-	if err := u.redial(c.ServerAddrs(u.addrs, nil)); err != nil {
-		return err
+	defer s.Close(ctx)
+	for _, note := range s.Plan.Notes {
+		options.Progress("", "Note: "+note)
 	}
-	if err := u.stage(ctx, c); err != nil {
-		return err
-	}
-	release := u.target.GetRelease()
-	u.progress("", "checking the upgrade to "+release)
-	c, err = u.awaitCluster(ctx, restartLimit, func(c *lifecycle.Cluster) string { return u.obstacle(ctx, c) })
-	if err != nil {
-		return fmt.Errorf("no upgrade to %s: %w\nNothing was changed", release, err)
-	}
-	plan, err := lifecycle.PlanUpgrade(c, u.target)
-	if err != nil {
-		return err
-	}
-	summary := lifecycle.DescribeUpgrade(c, plan, release)
-	result := fmt.Sprintf("All machines run %s already.", release)
-	if len(plan) > 0 {
-		for _, name := range u.lackingBuilder() {
-			step := fmt.Sprintf("Install %s on %s.", u.hosts[name].System.BuilderPackages(), name)
-			summary.Steps = slices.Insert(summary.Steps, 0, step)
-		}
-		if err := u.confirm(ctx, summary, fmt.Sprintf("Upgrade to %s?", release)); err != nil {
-			return err
-		}
-		u.installBuilders(ctx)
-		result = fmt.Sprintf(`All machines run %s. Apps and databases get its entrypoint and its supervisor with `+
-			`their next "waypoint up". Upgrade "waypoint" on your colleagues' computers and in CI too.`, release)
-	}
-	// The plan is made again after each machine, because another server may lead by then.
-	for len(plan) > 0 {
-		if c, err = u.upgradeOne(ctx, c, plan[0]); err != nil {
-			return unfinished(err)
-		}
-		if plan, err = lifecycle.PlanUpgrade(c, u.target); err != nil {
-			return unfinished(err)
-		}
-	}
-	if err := finishAdoption(ctx, u.env, u.conn, u.cc, u.ssh, u.progress); err != nil {
-		return unfinished(err)
-	}
-	return u.finish(summary, result)
-}
-
-// lackingBuilder returns the machines whose runners cannot build a Dockerfile. Release 0.3 has left Ubuntu that way.
-func (u *upgrader) lackingBuilder() []string {
-	return slices.DeleteFunc(slices.Sorted(maps.Keys(u.hosts)), func(name string) bool {
-		system := u.hosts[name].System
-		return !system.Runner.Enabled || system.BuilderPackages() == ""
-	})
-}
-
-// installBuilders lets all runners build. A failure is left to the user, because the upgrade does not depend on it.
-func (u *upgrader) installBuilders(ctx context.Context) {
-	for _, name := range u.lackingBuilder() {
-		h := u.hosts[name]
-		u.progress(name, "preparing Docker for builds")
-		if err := h.InstallBuilder(ctx); err != nil {
-			u.todos = append(u.todos, &lifecycle.Todo{
-				Text:     fmt.Sprintf("%s: %v. On that machine, run:", name, err),
-				Commands: []string{"apt-get install " + h.System.BuilderPackages()},
-			})
-		}
-	}
-}
-
-// stage connects to all machines, copies the programs to a temporary directory on each, and sets the target.
-func (u *upgrader) stage(ctx context.Context, c *lifecycle.Cluster) error {
-	all, err := lifecycle.PlanUpgrade(c, nil) // No machine runs this target.
-	if err != nil {
-		return err
-	}
-	source, err := u.from.open(u.env)
-	if err != nil {
-		return err
-	}
-	builds := make([]*versionpb.Build, len(all))
-	failures := make([]error, len(all))
-	var copying task.WaitGroup
-	for i, step := range all {
-		name := step.Machine.GetName()
-		h, err := u.connect(ctx, step.Machine.GetSsh())
-		if err == nil && !isMachine(h.System, step.Machine) {
-			err = errs.New(errs.Conflict, `%s leads to another system than machine %s: `+
-				`correct your ssh configuration, or use "waypoint machine replace"`, step.Machine.GetSsh(), name)
-		}
-		if err != nil {
-			failures[i] = err
-			continue
-		}
-		u.hosts[name] = h
-		u.progress(name, "copying the programs")
-		copying.Go(func() {
-			if builds[i], err = h.Stage(ctx, source); err != nil {
-				failures[i] = fmt.Errorf("%s: %w", name, err)
-			}
-		})
-	}
-	copying.Wait()
-	if err := errors.Join(failures...); err != nil {
-		return fmt.Errorf("%w\nNothing was changed", err)
-	}
-	u.target = builds[0]
-	if slices.ContainsFunc(builds, func(b *versionpb.Build) bool { return !lifecycle.SameBuild(b, u.target) }) {
-		return errs.New(errs.Invalid, "the programs for the machines' CPUs differ: pass one release to -from")
-	}
-	return nil
-}
-
-// obstacle says why the upgrade cannot begin, or returns "": it would cut something off, or a machine is not healthy.
-func (u *upgrader) obstacle(ctx context.Context, c *lifecycle.Cluster) string {
-	components, err := clusterpb.NewClusterClient(u.cc).Components(ctx, &clusterpb.ComponentsRequest{})
-	if err != nil {
-		return "the servers do not say what they talk to: " + err.Error()
-	}
-	assessment := upgrade.Assess(u.target, components)
-	if assessment.Result != upgrade.Safe {
-		return `"waypoint operator upgrade check" says: ` + assessment.Answer
-	}
-	for _, status := range c.Machines {
-		name := status.GetMachine().GetName()
-		h := u.hosts[name]
-		if h != nil && h.System.Runner.Enabled && c.Runner(name) == nil {
-			return fmt.Sprintf(`the runner of %s is not connected: see "journalctl -u waypoint-runner" there`, name)
-		}
-	}
-	return ""
-}
-
-// upgradeOne upgrades a machine, and returns the cluster as it is afterward.
-func (u *upgrader) upgradeOne(
-	ctx context.Context, c *lifecycle.Cluster, step lifecycle.Upgrade,
-) (*lifecycle.Cluster, error) {
-	name := step.Machine.GetName()
-	follower := newDrainFollower(u.cc, func(line string) { u.progress(name, line) })
-	if !step.Unfinished {
-		if err := u.drain(ctx, c, step, follower); err != nil {
-			return nil, err
-		}
-		if err := u.install(ctx, name); err != nil {
-			return nil, u.explainFailure(ctx, c, step, err)
-		}
-	}
-	u.progress(name, "waiting until it is healthy")
-	after, err := u.awaitCluster(ctx, healthLimit, func(now *lifecycle.Cluster) string {
-		return step.Unhealthy(now, u.target)
-	})
-	// A machine that an admin has drained stays drained.
-	if err == nil && after.Machine(name).GetMachine().GetDrain().GetReason() == machinepb.Drain_REASON_UPGRADE {
-		limited, cancel := context.WithTimeout(ctx, moveLimit)
-		defer cancel()
-		err = follower.resume(limited, name)
-	}
-	if err != nil {
-		return nil, u.explainFailure(ctx, c, step, err)
-	}
-	u.progress(name, "runs "+u.target.GetRelease())
-	return u.awaitCluster(ctx, healthLimit, func(*lifecycle.Cluster) string { return "" })
-}
-
-// drain moves the clients of the machine's server away, and lets its runner finish its jobs.
-func (u *upgrader) drain(
-	ctx context.Context, c *lifecycle.Cluster, step lifecycle.Upgrade, follower *drainFollower,
-) error {
-	name := step.Machine.GetName()
-	u.progress(name, "draining its server and its runner")
-	ctx, cancel := context.WithTimeout(ctx, moveLimit)
-	defer cancel()
-	if c.Machine(name).GetRegistered() {
-		request := &machinepb.DrainRequest{Name: name, Reason: machinepb.Drain_REASON_UPGRADE, Force: c.Interrupts()}
-		return follower.drain(ctx, request)
-	}
-	// Servers before release 0.3 know no machines. Their own drain is a lock too, but it leaves the runner alone.
-	if step.Server != nil && !c.Interrupts() {
-		report := func(remaining string) { u.progress(name, "waiting: "+remaining) }
-		err := operator.DrainServer(ctx, clusterpb.NewClusterClient(u.cc), step.Machine.GetServer(), moveLimit, report)
-		if err != nil {
-			return err
-		}
-	}
-	return u.awaitJobs(ctx, step)
-}
-
-// awaitJobs returns when the machine's runner has no job, because its restart would end that job.
-func (u *upgrader) awaitJobs(ctx context.Context, step lifecycle.Upgrade) error {
-	name := step.Machine.GetName()
-	request := &jobpb.ListRequest{States: []jobpb.State{jobpb.State_STATE_RUNNING}}
-	isOwn := func(j *jobpb.Job) bool { return j.GetRunnerId() == step.Runner.GetId() }
-	var shown string
-	for {
-		reply, err := jobpb.NewJobServiceClient(u.cc).List(ctx, request)
-		if err != nil {
-			return fmt.Errorf("list the jobs of %s: %w", name, err)
-		}
-		i := slices.IndexFunc(reply.GetJobs(), isOwn)
-		if i < 0 {
-			return nil
-		}
-		id := reply.GetJobs()[i].GetId()
-		if id != shown {
-			shown = id
-			u.progress(name, "waiting for job "+id)
-		}
-		if err := task.Sleep(ctx, clusterPoll); err != nil {
-			return fmt.Errorf("wait for job %s on %s: %w", id, name, err)
-		}
-	}
-}
-
-// install replaces the programs of a machine, and restarts its services.
-func (u *upgrader) install(ctx context.Context, name string) error {
-	h := u.hosts[name]
-	u.progress(name, "installing "+u.target.GetRelease())
-	if !h.Current() {
-		restore := scripts.Text("restore-previous.sh")
-		if _, err := h.Run(ctx, "keep-previous.sh", previousDir, h.System.Program, restore); err != nil {
-			return fmt.Errorf("keep the previous programs: %w", err)
-		}
-	}
-	if err := h.Install(ctx); err != nil {
-		return err
-	}
-	var units []string
-	add := func(name string, unit setup.Unit) {
-		if unit.Active || unit.Enabled {
-			units = append(units, name)
-		}
-	}
-	add("waypoint-server", h.System.Server)
-	add("waypoint-runner", h.System.Runner)
-	add("waypoint-machine", h.System.Service)
-	u.progress(name, "restarting "+strings.Join(units, ", "))
-	_, err := h.Run(ctx, "restart-units.sh", append([]string{h.System.Program}, units...)...)
+	_, err = s.Apply(ctx)
 	return err
-}
-
-// explainFailure adds the way back to the error of a machine whose programs may have been replaced.
-func (u *upgrader) explainFailure(
-	ctx context.Context, before *lifecycle.Cluster, step lifecycle.Upgrade, err error,
-) error {
-	name := step.Machine.GetName()
-	if ctx.Err() != nil {
-		return fmt.Errorf("upgrade %s: %w", name, err)
-	}
-	c, readErr := u.readMachines(ctx)
-	if readErr != nil {
-		c = before
-	}
-	wayBack := step.WayBack(c, u.target, previousDir+"/restore")
-	if c.Machine(name).GetRegistered() {
-		wayBack += fmt.Sprintf("\nThe machine stays drained until the upgrade goes on, "+
-			"or until \"waypoint machine resume %s\".", name)
-	}
-	return fmt.Errorf("the upgrade has stopped at %s, and the machines after it are unchanged: %w\n\n%s",
-		name, err, wayBack)
 }

@@ -1,4 +1,4 @@
-package machine
+package procedure
 
 import (
 	"context"
@@ -12,7 +12,6 @@ import (
 
 	"waypoint/api/machinepb"
 	"waypoint/client"
-	"waypoint/command/cli"
 	"waypoint/errs"
 	"waypoint/internal/amount"
 	"waypoint/machine/admin/lifecycle"
@@ -30,39 +29,9 @@ const (
 	apiPort     = "9701"
 )
 
-// RecoverCommand returns the command "machine recover".
-func RecoverCommand(runJob JobRunner) *cli.Command {
-	f := cli.NewFlags()
-	sshOptions := sshFlags(f)
-	r := &recovery{lifecycleRun: lifecycleFlags(f, runJob)}
-	return &cli.Command{
-		Synopsis: "Go on with the only machine that is left",
-		Args:     "DESTINATION",
-		Help: `Use it if most machines are lost for good, so that commands fail with "no quorum". It makes the
-server of the remaining machine a cluster of its own, and its Docker engine the only manager of the swarm. It
-removes the lost machines, and restores their plain volumes from backups. A database whose remaining member has all
-confirmed writes serves again. For any other database, and for a volume whose writer is lost, it prints the commands
-that bring them back.
-
-It refuses while the cluster has a quorum, or another machine with a server responds. A recovery cannot be
-undone: the lost machines must stay off. Afterward, add new ones with "waypoint machine add".
-
-` + lifecycleHelp,
-		Examples: `waypoint machine recover root@a`,
-		Flags:    f,
-		Run: func(ctx context.Context, env *cli.Env, args []string) error {
-			destination, err := cli.OneArg(args, "DESTINATION")
-			if err != nil {
-				return err
-			}
-			return r.run(ctx, env, sshOptions, func(ctx context.Context) error { return r.recover(ctx, destination) })
-		},
-	}
-}
-
 // recovery makes a cluster of the only machine with a server that is left.
 type recovery struct {
-	*lifecycleRun
+	*Session
 	request lifecycle.RecoveryRequest
 	host    *setup.Host
 	workers map[string]*setup.Host // These machines are left too.
@@ -70,28 +39,30 @@ type recovery struct {
 	newSwarm bool
 }
 
-func (r *recovery) recover(ctx context.Context, destination string) error {
+// Recover gives up the lost machines, and goes on with the server at an ssh destination.
+func Recover(ctx context.Context, s *Session, destination string) (*Result, error) {
+	r := &recovery{Session: s}
 	if err := r.connectRemaining(ctx, destination); err != nil {
-		return err
+		return nil, err
 	}
 	c, err := r.look(ctx)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	plan, err := lifecycle.PlanRecovery(c, r.request)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	name := r.request.Remaining
 	question := fmt.Sprintf("Give up %s, and go on with %s?", strings.Join(plan.Lost, ", "), name)
-	if err := r.confirm(ctx, plan.Summary, question); err != nil {
-		return err
+	if err := r.Confirm(ctx, plan.Summary, question); err != nil {
+		return nil, err
 	}
 	if err := r.carryOut(ctx, c, plan.Lost); err != nil {
-		return unfinished(err)
+		return nil, unfinished(err)
 	}
-	return r.finish(plan.Summary, fmt.Sprintf(`The cluster is recovered, and stops if %s fails. Add two machines with `+
-		`"waypoint machine add". If your DNS host lists the lost addresses, remove those records.`, name))
+	return r.result(plan.Summary, fmt.Sprintf(`The cluster is recovered, and stops if %s fails. Add two machines with `+
+		`"waypoint machine add". If your DNS host lists the lost addresses, remove those records.`, name)), nil
 }
 
 // connectRemaining connects to the machine, and makes sure that its server runs, which alone knows the cluster.
@@ -111,7 +82,7 @@ func (r *recovery) connectRemaining(ctx context.Context, destination string) (er
 	}
 	r.request.Begun = strings.Fields(begun)
 	if !system.Server.Active {
-		r.progress(system.Name, "starting its server")
+		r.Progress(system.Name, "starting its server")
 	}
 	if _, err := r.host.Run(ctx, "start-last-server.sh", system.Program, system.DataDir, begun); err != nil {
 		return fmt.Errorf("%s: start the server: %w", system.Name, err)
@@ -121,17 +92,13 @@ func (r *recovery) connectRemaining(ctx context.Context, destination string) (er
 		return err
 	}
 	// The context may only have the addresses of lost servers.
-	addr := net.JoinHostPort(hostName, apiPort)
-	if slices.Contains(r.addrs, addr) {
-		return nil
-	}
-	return r.redial(append(slices.Clone(r.addrs), addr))
+	return r.Cluster.Redial(AddAddrs(net.JoinHostPort(hostName, apiPort)))
 }
 
 // look returns what the remaining server knows, and finds out whether there is a quorum and which machines are on.
 func (r *recovery) look(ctx context.Context) (*lifecycle.Cluster, error) {
 	system := r.host.System
-	r.progress(system.Name, "asking its server")
+	r.Progress(system.Name, "asking its server")
 	_, err := r.awaitCluster(client.WithStale(ctx), quorumLimit, func(*lifecycle.Cluster) string { return "" })
 	if err != nil {
 		return nil, fmt.Errorf(`%w; see "journalctl -u waypoint-server" on %s`, err, system.Name)
@@ -146,8 +113,8 @@ func (r *recovery) look(ctx context.Context) (*lifecycle.Cluster, error) {
 	}
 	limited, cancel := context.WithTimeout(ctx, quorumLimit)
 	defer cancel()
-	_, err = machinepb.NewMachineServiceClient(r.cc).GetSettings(limited, &machinepb.GetSettingsRequest{})
-	r.request.Quorum = !cli.StreamBroken(err) && !errs.Is(err, errs.Deadline)
+	_, err = machinepb.NewMachineServiceClient(r.Cluster).GetSettings(limited, &machinepb.GetSettingsRequest{})
+	r.request.Quorum = !isUnanswered(err)
 	c, err := r.readAll(client.WithStale(ctx))
 	if err != nil {
 		return nil, err
@@ -160,11 +127,11 @@ func (r *recovery) look(ctx context.Context) (*lifecycle.Cluster, error) {
 		}
 	}
 	if !r.request.Quorum || len(r.request.Begun) > 0 {
-		r.progress(system.Name, "looking whether the other machines are on")
+		r.Progress(system.Name, "looking whether the other machines are on")
 		r.workers = r.reach(ctx, others...)
 	}
 	r.request.Reachable = slices.Sorted(maps.Keys(r.workers))
-	r.request.Now = r.env.Now()
+	r.request.Now = r.Now()
 	return c, nil
 }
 
@@ -199,7 +166,7 @@ func (r *recovery) carryOut(ctx context.Context, c *lifecycle.Cluster, lost []st
 		return err
 	}
 	plan, err := lifecycle.PlanRecovery(c, lifecycle.RecoveryRequest{
-		Remaining: r.request.Remaining, Quorum: true, Begun: lost, Now: r.env.Now(),
+		Remaining: r.request.Remaining, Quorum: true, Begun: lost, Now: r.Now(),
 	})
 	if err != nil {
 		return err
@@ -218,7 +185,7 @@ func (r *recovery) carryOut(ctx context.Context, c *lifecycle.Cluster, lost []st
 
 func (r *recovery) recoverServer(ctx context.Context, lost []string) error {
 	system := r.host.System
-	r.progress(system.Name, "making its server a cluster of its own")
+	r.Progress(system.Name, "making its server a cluster of its own")
 	printed, err := r.host.Run(ctx, "recover-server.sh",
 		system.Program, system.DataDir, recoveryFile, strings.Join(lost, "\n"))
 	if err != nil {
@@ -231,7 +198,7 @@ func (r *recovery) recoverServer(ctx context.Context, lost []string) error {
 	if err := json.Unmarshal([]byte(printed), &result); err != nil {
 		return fmt.Errorf("%s: read the result of the recovery: %w", system.Name, err)
 	}
-	r.progress(system.Name, fmt.Sprintf("its newest change is of %s UTC; %s may never have been confirmed",
+	r.Progress(system.Name, fmt.Sprintf("its newest change is of %s UTC; %s may never have been confirmed",
 		result.Time.UTC().Format(time.DateTime), amount.Count(len(result.Unconfirmed), "change")))
 	_, err = r.awaitCluster(ctx, healthLimit, func(*lifecycle.Cluster) string { return "" })
 	return err

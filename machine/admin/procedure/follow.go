@@ -1,15 +1,15 @@
-package machine
+package procedure
 
 import (
 	"context"
 	"errors"
+	"fmt"
 	"time"
 
 	"google.golang.org/grpc"
 
 	"waypoint/api/machinepb"
 	"waypoint/client/prepare"
-	"waypoint/command/cli"
 	"waypoint/errs"
 )
 
@@ -19,28 +19,28 @@ const (
 	drainCallLimit = 10 * time.Second
 )
 
-// drainFollower starts and ends drains, and waits for the leader to carry them through. It keeps asking while servers
+// Follower starts and ends drains, and waits for the leader to carry them through. It keeps asking while servers
 // restart. Only its context limits how long it waits.
-type drainFollower struct {
-	api machinepb.MachineServiceClient
-	// progress gets one line whenever the drain waits for something else. The line does not name the machine.
+type Follower struct {
+	api      machinepb.MachineServiceClient
 	progress func(line string)
 }
 
-func newDrainFollower(cc grpc.ClientConnInterface, progress func(line string)) *drainFollower {
-	return &drainFollower{api: machinepb.NewMachineServiceClient(cc), progress: progress}
+// NewFollower calls progress whenever a drain waits for something else. The line does not name the machine.
+func NewFollower(cc grpc.ClientConnInterface, progress func(line string)) *Follower {
+	return &Follower{api: machinepb.NewMachineServiceClient(cc), progress: progress}
 }
 
-// drain starts a drain, or continues the one that the machine has, and returns when the machine is drained. A machine
+// Drain starts a drain, or continues the one that the machine has, and returns when the machine is drained. A machine
 // that is drained for a reboot may already be back by then.
-func (f *drainFollower) drain(ctx context.Context, req *machinepb.DrainRequest) error {
+func (f *Follower) Drain(ctx context.Context, req *machinepb.DrainRequest) error {
 	name := req.GetName()
 	reply, err := f.api.Drain(ctx, req)
 	if err != nil {
-		return explainOldServers("drain machine "+name, err)
+		return ExplainOldServers("drain machine "+name, err)
 	}
 	started := reply.GetMachine().GetDrain()
-	return f.await(ctx, name, "is not drained yet", func(m *machinepb.Machine) (bool, error) {
+	return f.Await(ctx, name, "is not drained yet", func(m *machinepb.Machine) (bool, error) {
 		now := m.GetDrain()
 		ended := now == nil || now.GetPhase() == machinepb.Drain_PHASE_RESUMING
 		rebooted := m.GetFacts().GetBootId() != started.GetBootId()
@@ -51,36 +51,31 @@ func (f *drainFollower) drain(ctx context.Context, req *machinepb.DrainRequest) 
 	})
 }
 
-// resume gives a machine its work back, and returns when its drain is gone. It does nothing if there is no drain.
-func (f *drainFollower) resume(ctx context.Context, name string) error {
-	m, err := f.machine(ctx, name)
+// Resume gives a machine its work back, and returns when its drain is gone. It does nothing if there is no drain.
+func (f *Follower) Resume(ctx context.Context, name string) error {
+	m, err := f.Machine(ctx, name)
 	if err == nil && m.GetDrain() == nil {
 		return nil
 	}
 	_, err = f.api.Resume(ctx, &machinepb.ResumeRequest{Name: name})
 	if err != nil {
-		return explainOldServers("resume machine "+name, err)
+		return ExplainOldServers("resume machine "+name, err)
 	}
-	return f.awaitResumed(ctx, name)
-}
-
-// awaitResumed returns when the machine has no drain any more.
-func (f *drainFollower) awaitResumed(ctx context.Context, name string) error {
-	return f.await(ctx, name, "is not back yet", func(m *machinepb.Machine) (bool, error) {
+	return f.Await(ctx, name, "is not back yet", func(m *machinepb.Machine) (bool, error) {
 		return m.GetDrain() == nil, nil
 	})
 }
 
-// await reads the machine until done returns true or an error. If the context's deadline comes first, the error has
+// Await reads the machine until done returns true or an error. If the context's deadline comes first, the error has
 // the text unfinished, followed by what the drain still waits for.
-func (f *drainFollower) await(
+func (f *Follower) Await(
 	ctx context.Context, name, unfinished string, done func(*machinepb.Machine) (bool, error),
 ) error {
 	ticker := time.NewTicker(drainPoll)
 	defer ticker.Stop()
 	last := "no server has answered"
 	for {
-		m, err := f.machine(ctx, name)
+		m, err := f.Machine(ctx, name)
 		switch {
 		case err == nil:
 			finished, err := done(m)
@@ -92,7 +87,7 @@ func (f *drainFollower) await(
 				last = line
 				f.progress(line)
 			}
-		case ctx.Err() != nil, cli.StreamBroken(err), errs.Is(err, errs.Deadline):
+		case ctx.Err() != nil, isUnanswered(err):
 			// The server may be restarting. If the context has ended, the select below says so.
 		default:
 			return err
@@ -108,17 +103,26 @@ func (f *drainFollower) await(
 	}
 }
 
-// machine reads one machine.
-func (f *drainFollower) machine(ctx context.Context, name string) (*machinepb.Machine, error) {
+// Machine reads one machine.
+func (f *Follower) Machine(ctx context.Context, name string) (*machinepb.Machine, error) {
 	ctx, cancel := context.WithTimeout(ctx, drainCallLimit)
 	defer cancel()
 	reply, err := f.api.List(ctx, &machinepb.ListRequest{})
 	if err != nil {
-		return nil, explainOldServers("list the machines", err)
+		return nil, ExplainOldServers("list the machines", err)
 	}
 	status := prepare.StatusOfMachine(reply.GetMachines(), name)
 	if status == nil {
 		return nil, errs.New(errs.NotFound, `the cluster has no machine %s: see "waypoint machine list"`, name)
 	}
 	return status.GetMachine(), nil
+}
+
+// ExplainOldServers wraps the error of an operation, and says what to do if the servers do not know machines yet.
+func ExplainOldServers(operation string, err error) error {
+	if errs.Is(err, errs.Unimplemented) {
+		return errs.New(errs.Unimplemented, `%s: the servers need release 0.3: `+
+			`until they are upgraded, see "waypoint operator members" and "waypoint runner list"`, operation)
+	}
+	return fmt.Errorf("%s: %w", operation, err)
 }

@@ -1,4 +1,4 @@
-package machine
+package procedure
 
 import (
 	"context"
@@ -14,7 +14,7 @@ import (
 // no drain moves the volumes whose apps are tied to the machine.
 func (r *removal) handOver(ctx context.Context) error {
 	name := r.request.Name
-	api := copiespb.NewCopiesServiceClient(r.cc)
+	api := copiespb.NewCopiesServiceClient(r.Cluster)
 	_, err := r.awaitCluster(ctx, moveLimit, func(*lifecycle.Cluster) string {
 		reply, err := api.List(ctx, &copiespb.ListRequest{})
 		if err != nil {
@@ -37,7 +37,7 @@ func (r *removal) handOver(ctx context.Context) error {
 		return ""
 	})
 	if errs.Is(err, errs.Deadline) && r.request.Force {
-		r.progress(name, "going on anyway: "+err.Error())
+		r.Progress(name, "going on anyway: "+err.Error())
 		return nil
 	}
 	return err
@@ -45,14 +45,14 @@ func (r *removal) handOver(ctx context.Context) error {
 
 // targetOf returns the machine on which to restore a plain volume. If its app also has a volume with copies, that is
 // the new writer of that volume, because the app can run nowhere else.
-func (r *lifecycleRun) targetOf(ctx context.Context, move lifecycle.Move) (string, error) {
+func (s *Session) targetOf(ctx context.Context, move lifecycle.Move) (string, error) {
 	target := move.To
 	if move.Beside == "" {
 		return target, nil
 	}
 	const takeoverLimit = 2 * time.Minute
-	_, err := r.awaitCluster(ctx, takeoverLimit, func(*lifecycle.Cluster) string {
-		reply, err := copiespb.NewCopiesServiceClient(r.cc).Get(ctx, &copiespb.GetRequest{Id: move.Beside})
+	_, err := s.awaitCluster(ctx, takeoverLimit, func(*lifecycle.Cluster) string {
+		reply, err := copiespb.NewCopiesServiceClient(s.Cluster).Get(ctx, &copiespb.GetRequest{Id: move.Beside})
 		v := reply.GetVolume()
 		switch {
 		case errs.Is(err, errs.NotFound) || v.GetRemoved() || lifecycle.IsStranded(v):

@@ -1,4 +1,4 @@
-package machine
+package procedure
 
 import (
 	"cmp"
@@ -19,7 +19,7 @@ func (r *recovery) recoverSwarm(ctx context.Context, c *lifecycle.Cluster, lost 
 	hasManager := false
 	for _, name := range slices.Concat([]string{remaining}, r.request.Reachable) {
 		m := c.Machine(name).GetMachine()
-		r.progress(name, "recovering the swarm")
+		r.Progress(name, "recovering the swarm")
 		role, err := hosts[name].Run(ctx, "recover-swarm.sh", cmp.Or(m.GetMeshAddr(), m.GetAddr()))
 		hasManager = role != "worker"
 		if err == nil && hasManager {
@@ -51,7 +51,7 @@ func (r *recovery) recoverSwarm(ctx context.Context, c *lifecycle.Cluster, lost 
 // makeNewSwarm gives up the old swarm, all of whose managers are lost.
 func (r *recovery) makeNewSwarm(ctx context.Context, hosts map[string]*setup.Host) error {
 	remaining := r.request.Remaining
-	r.progress(remaining, "no manager is left: making a new swarm")
+	r.Progress(remaining, "no manager is left: making a new swarm")
 	for name, h := range hosts {
 		if _, err := h.Run(ctx, "abandon-swarm.sh"); err != nil {
 			return fmt.Errorf("%s: leave the old swarm: %w", name, err)
