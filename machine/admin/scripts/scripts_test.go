@@ -1,0 +1,93 @@
+package scripts
+
+import (
+	"io/fs"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"runtime"
+	"strings"
+	"testing"
+
+	"waypoint/test/must"
+)
+
+func TestTheCodeNamesExactlyTheScriptsThatExist(t *testing.T) {
+	sources, err := filepath.Glob("../*/*.go")
+	must.NoError(t, err)
+	named := map[string]bool{}
+	literal := regexp.MustCompile(`"([\w-]+\.sh)"`)
+	for _, path := range sources {
+		if strings.HasSuffix(path, "_test.go") {
+			continue
+		}
+		code, err := os.ReadFile(path)
+		must.NoError(t, err)
+		for _, match := range literal.FindAllStringSubmatch(string(code), -1) {
+			named[match[1]] = true
+			if strings.Contains(Text(match[1]), ". ./") {
+				t.Errorf("%s reads a file that machines do not have", match[1])
+			}
+		}
+	}
+	names, err := fs.Glob(files, "*.sh")
+	must.NoError(t, err)
+	for _, name := range names {
+		if !named[name] {
+			t.Errorf("nothing runs %s", name)
+		}
+	}
+}
+
+// ShellCheck takes a function that was not included for a program.
+func TestScriptsIncludeTheFunctionsThatTheyCall(t *testing.T) {
+	names, err := fs.Glob(files, "*.sh")
+	must.NoError(t, err)
+	call := regexp.MustCompile(`(?m)(?:^|[|;(&]|then|else)[ \t]*(write|rewrite|launch|logged|show|builder_packages)\b`)
+	for _, name := range names {
+		for _, match := range call.FindAllStringSubmatch(Text(name), -1) {
+			if !strings.Contains(Text(name), "\n"+match[1]+"() ") {
+				t.Errorf("%s lacks the function %s", name, match[1])
+			}
+		}
+	}
+}
+
+// run runs a script in a directory, without systemd.
+func run(t *testing.T, dir, name string, args ...string) string {
+	t.Helper()
+	if runtime.GOOS != "linux" {
+		t.Skip("the scripts are for Linux")
+	}
+	const standIns = "systemctl() { :; }\nsync() { :; }\n"
+	cmd := exec.CommandContext(t.Context(), "sh", append([]string{"-euc", standIns + Text(name), name}, args...)...)
+	cmd.Dir = dir
+	output, err := cmd.CombinedOutput()
+	if err != nil {
+		t.Fatalf("%s: %v: %s", name, err, output)
+	}
+	return string(output)
+}
+
+func TestWordsOfCommandsStayAsTheyAre(t *testing.T) {
+	got := run(t, ".", "run-each.sh", "printf\n<%s>\na b\n*\n$(echo c); 'd'", "printf\nend")
+	if want := "<a b><*><$(echo c); 'd'>end"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+func TestHalfAnInstallationDoesNotSpoilThePreviousPrograms(t *testing.T) {
+	dir := t.TempDir()
+	restore := Text("restore-previous.sh")
+	must.NoError(t, os.WriteFile(filepath.Join(dir, "waypoint"), []byte("old"), 0o600))
+	for _, content := range []string{"old", "new"} {
+		must.NoError(t, os.WriteFile(filepath.Join(dir, "waypoint-member"), []byte(content), 0o600))
+		run(t, dir, "keep-previous.sh", "previous", "waypoint", restore)
+	}
+	for path, want := range map[string]string{"previous/bin/waypoint-member": "old", "previous/restore": restore} {
+		if got := run(t, dir, "read-file.sh", path); got != want {
+			t.Errorf("%s has %q, want %q", path, got, want)
+		}
+	}
+}
