@@ -60,7 +60,7 @@ type departure struct {
 	cluster *Cluster
 	hosts   []string
 	alive   bool // The machines still run, so their volumes can be backed up once more.
-	// removed means that an earlier run has removed the machines. A new machine may have one of their names by now, so
+	// removed means that an earlier run has removed the machines. If a new machine has one of their names by now,
 	// only what is known to be missing counts as theirs.
 	removed bool
 	// hasSuccessor means that a new machine joins. Stale means that the cluster's state may lack its last changes.
@@ -78,7 +78,8 @@ func (d departure) planVolumes(s *Summary) []Move {
 			continue
 		}
 		v := record.GetVolume()
-		if !slices.Contains(d.hosts, v.Agent()) || d.removed && !v.Missing() {
+		isOnSuccessor := d.removed && !v.Missing() && d.cluster.Machine(v.Agent()) != nil
+		if !slices.Contains(d.hosts, v.Agent()) || isOnSuccessor {
 			continue
 		}
 		name := "volume " + path(VolumeRef(record))

@@ -57,6 +57,11 @@ func (s *Session) forget(ctx context.Context, name string) error {
 	if err != nil {
 		return fmt.Errorf("remove machine %s: %w", name, err)
 	}
+	return s.forgetLocally(ctx, name)
+}
+
+// forgetLocally takes a machine off the list that this computer keeps.
+func (s *Session) forgetLocally(ctx context.Context, name string) error {
 	local, clusterID, err := s.openLocal(ctx)
 	if err != nil {
 		return err

@@ -61,6 +61,13 @@ func Recover(ctx context.Context, s *Session, destination string) (*Result, erro
 	if err := r.carryOut(ctx, c, plan.Lost); err != nil {
 		return nil, unfinished(err)
 	}
+	// The files may be gone although this step fails. A repeated command then refuses, and would never print the result.
+	if _, err := r.host.Run(ctx, "remove-files.sh", newSwarmFile, recoveryFile); err != nil {
+		r.todos = append(r.todos, &lifecycle.Todo{
+			Text:     fmt.Sprintf("%s: mark the recovery as finished: %v. On that machine, run as root:", name, err),
+			Commands: []string{"rm -f " + newSwarmFile + " " + recoveryFile},
+		})
+	}
 	return r.result(plan.Summary, fmt.Sprintf(`The cluster is recovered, and stops if %s fails. Add two machines with `+
 		`"waypoint machine add". If your DNS host lists the lost addresses, remove those records.`, name)), nil
 }
@@ -176,11 +183,7 @@ func (r *recovery) carryOut(ctx context.Context, c *lifecycle.Cluster, lost []st
 		plan.Repairs = nil // Only a deployment moves a database into another swarm.
 	}
 	r.todos = append(r.todos, c.StrandedVolumes()...)
-	if err := r.restoreData(ctx, plan.Moves, plan.Repairs); err != nil {
-		return err
-	}
-	_, err = r.host.Run(ctx, "remove-files.sh", newSwarmFile, recoveryFile)
-	return err
+	return r.restoreData(ctx, plan.Moves, plan.Repairs)
 }
 
 func (r *recovery) recoverServer(ctx context.Context, lost []string) error {

@@ -31,17 +31,17 @@ func Remove(ctx context.Context, s *Session, name string, force bool) (*Result, 
 	if err := r.look(ctx, c); err != nil {
 		return nil, err
 	}
+	text := fmt.Sprintf("Machine %s is removed. %s", name, r.describeDisk())
 	if r.request.Removed && len(r.plan.Steps) == 0 {
-		r.todos = c.StrandedVolumes()
-		return r.result(r.plan.Summary, fmt.Sprintf("Machine %s was removed already.", name)), nil
-	}
-	if err := r.Confirm(ctx, r.plan.Summary, fmt.Sprintf("Remove %s?", name)); err != nil {
+		// The swarm may still lack a manager, which needs no consent.
+		text = fmt.Sprintf("Machine %s was removed already.", name)
+	} else if err := r.Confirm(ctx, r.plan.Summary, fmt.Sprintf("Remove %s?", name)); err != nil {
 		return nil, err
 	}
 	if err := r.carryOut(ctx, func() error { return nil }); err != nil {
 		return nil, err
 	}
-	return r.result(r.plan.Summary, fmt.Sprintf("Machine %s is removed. %s", name, r.describeDisk())), nil
+	return r.result(r.plan.Summary, text), nil
 }
 
 // look finds out how the machine is, and makes the plan.
@@ -53,6 +53,8 @@ func (r *removal) look(ctx context.Context, c *lifecycle.Cluster) (err error) {
 			return err
 		}
 		r.request.Removed = true
+		// An earlier run may have ended before this step. Nothing depends on it, and a user may have no such list.
+		_ = r.forgetLocally(ctx, name)
 	}
 	if !r.request.Removed {
 		r.Progress(name, "looking whether it is on")

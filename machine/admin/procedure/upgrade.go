@@ -64,18 +64,22 @@ func Upgrade(ctx context.Context, s *Session, source *programs.Source, adopt Ado
 	}
 	summary := lifecycle.DescribeUpgrade(c, plan, release)
 	result := fmt.Sprintf("All machines run %s already.", release)
+	question := "Install Docker's plugin buildx?"
 	if len(plan) > 0 {
-		for _, name := range u.lackingBuilder() {
-			step := fmt.Sprintf("Install %s on %s.", u.hosts[name].System.BuilderPackages(), name)
-			summary.Steps = slices.Insert(summary.Steps, 0, step)
-		}
-		if err := u.Confirm(ctx, summary, fmt.Sprintf("Upgrade to %s?", release)); err != nil {
-			return nil, err
-		}
-		u.installBuilders(ctx)
+		question = fmt.Sprintf("Upgrade to %s?", release)
 		result = fmt.Sprintf(`All machines run %s. Apps and databases get its entrypoint and its supervisor with `+
 			`their next "waypoint up". Upgrade "waypoint" on your colleagues' computers and in CI too.`, release)
 	}
+	for _, name := range u.lackingBuilder() {
+		step := fmt.Sprintf("Install %s on %s.", u.hosts[name].System.BuilderPackages(), name)
+		summary.Steps = slices.Insert(summary.Steps, 0, step)
+	}
+	if len(summary.Steps) > 0 {
+		if err := u.Confirm(ctx, summary, question); err != nil {
+			return nil, err
+		}
+	}
+	u.installBuilders(ctx)
 	// The plan is made again after each machine, because another server may lead by then.
 	for len(plan) > 0 {
 		if c, err = u.upgradeOne(ctx, c, plan[0]); err != nil {

@@ -1,0 +1,231 @@
+package procedure
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"waypoint/api/apppb"
+	"waypoint/api/authpb"
+	"waypoint/api/clusterpb"
+	"waypoint/api/copiespb"
+	"waypoint/api/databasepb"
+	"waypoint/api/deploymentpb"
+	"waypoint/api/jobpb"
+	"waypoint/api/machinepb"
+	"waypoint/api/runnerpb"
+	"waypoint/api/versionpb"
+	"waypoint/api/volumepb"
+	"waypoint/errs"
+)
+
+// This file lets a world be the Cluster of a session.
+
+func ref(name string) *apppb.Ref { return &apppb.Ref{Project: "shop", App: name, Workspace: "default"} }
+
+func (w *world) NewStream(context.Context, *grpc.StreamDesc, string, ...grpc.CallOption) (grpc.ClientStream, error) {
+	return nil, errors.ErrUnsupported
+}
+
+func (w *world) Redial(func([]string) []string) error { return nil }
+
+func (w *world) SaveAddrs(change func([]string) []string) error {
+	return w.step(w.t.Context(), "save the context", func() error {
+		w.saved = change(w.saved)
+		return nil
+	})
+}
+
+func (w *world) DrainServer(ctx context.Context, name string, _ time.Duration, _ func(string)) error {
+	return w.step(ctx, "drain server "+name, func() error {
+		w.box(name).drain = &machinepb.Drain{Phase: machinepb.Drain_PHASE_DRAINED}
+		return nil
+	})
+}
+
+func (w *world) hasQuorum() bool {
+	up := w.where(func(b *box) bool { return b.member && b.serverUp })
+	return 2*len(up) > len(w.where(func(b *box) bool { return b.member }))
+}
+
+func (w *world) Invoke(ctx context.Context, _ string, request, reply any, _ ...grpc.CallOption) error {
+	return w.step(ctx, fmt.Sprintf("%T", request), func() error {
+		if w.read(reply) {
+			return nil
+		}
+		if !w.hasQuorum() {
+			return errs.New(errs.Unavailable, "no quorum")
+		}
+		w.lead(request, reply)
+		return nil
+	})
+}
+
+// read answers the calls that need no quorum, and reports false for the others.
+func (w *world) read(reply any) bool {
+	switch reply := reply.(type) {
+	case *machinepb.CheckResponse, *clusterpb.ComponentsResponse, *jobpb.ListResponse:
+	case *versionpb.GetResponse:
+		reply.ClusterId = clusterID
+	case *clusterpb.MembersResponse:
+		for i, b := range w.where(func(b *box) bool { return b.member }) {
+			node := &clusterpb.Node{Id: b.id, Name: b.name, Addr: b.name + ":9701", Build: b.build()}
+			member := &clusterpb.Member{Node: node, Suffrage: "voter", Leader: i == 0}
+			if b.serverUp {
+				member.Gossip = "alive"
+			}
+			reply.Members = append(reply.Members, member)
+		}
+	case *runnerpb.ListResponse:
+		for _, b := range w.where(func(b *box) bool { return b.listed }) {
+			runner := &runnerpb.Runner{Id: b.id, Host: b.name, Build: b.build()}
+			if b.runnerUp {
+				runner.State = runnerpb.State_STATE_ATTACHED
+			}
+			if !w.noSwarm {
+				runner.SwarmRole = b.role
+			}
+			reply.Runners = append(reply.Runners, runner)
+		}
+	case *machinepb.ListResponse:
+		for _, b := range w.where(func(b *box) bool { return b.listed || b.member }) {
+			reply.Machines = append(reply.Machines, w.status(b))
+			b.advanceDrain()
+		}
+	case *deploymentpb.StatusResponse:
+		reply.Apps = []*deploymentpb.AppStatus{{Deployment: &deploymentpb.Deployment{App: ref("web"), Plugin: "docker"}}}
+	case *databasepb.ListDatabasesResponse:
+		status := &databasepb.Status{Database: &databasepb.Database{App: ref("db")}}
+		for i, b := range w.database {
+			member := &databasepb.MemberStatus{Member: &databasepb.Member{Host: b.name}}
+			if b.on && b.inSwarm {
+				member.Role = databasepb.Role(i + 1)
+			}
+			status.Members = append(status.Members, member)
+		}
+		reply.Databases = []*databasepb.Status{status}
+	case *volumepb.ListResponse:
+		reply.Volumes = w.volumes()
+	case *copiespb.ListResponse:
+		reply.Volumes = []*copiespb.Volume{w.copies()}
+	default:
+		return false
+	}
+	return true
+}
+
+func (b *box) build() *versionpb.Build { return &versionpb.Build{Release: b.running} }
+
+// advanceDrain ends a phase that a client has seen once.
+func (b *box) advanceDrain() {
+	switch b.drain.GetPhase() {
+	case machinepb.Drain_PHASE_DRAINING:
+		b.drain = &machinepb.Drain{Reason: b.drain.GetReason(), Phase: machinepb.Drain_PHASE_DRAINED}
+	case machinepb.Drain_PHASE_RESUMING:
+		b.drain = nil
+	}
+}
+
+func (w *world) status(b *box) *machinepb.Status {
+	m := &machinepb.Machine{Name: b.name}
+	if b.member {
+		m.Server = b.name
+	}
+	registered := b.listed && !w.byHand
+	if registered {
+		m.Ssh, m.SystemId, m.Drain, m.Facts = b.name, b.id, b.drain, &machinepb.Facts{Build: b.build()}
+	}
+	return &machinepb.Status{Machine: m, Registered: registered, Up: b.member && b.serverUp || b.runnerUp}
+}
+
+func (w *world) volumes() []*volumepb.Volume {
+	plain := &deploymentpb.Volume{Workspace: "default", Name: "uploads", Host: w.volume.name}
+	if w.missing {
+		plain.MissingSince = timestamppb.Now()
+	}
+	backups := &volumepb.Backups{App: ref("web"), Keepers: []*volumepb.Keeper{{Host: "a", BackedUpAt: timestamppb.Now()}}}
+	return []*volumepb.Volume{
+		{Project: "shop", Volume: plain, Backups: backups},
+		{Project: "shop", Volume: &deploymentpb.Volume{Workspace: "default", Name: "pages"}, Copies: w.copies()},
+	}
+}
+
+// copies returns a volume of which a, b and c have copies. Only b is known to have all confirmed writes.
+func (w *world) copies() *copiespb.Volume {
+	v := &copiespb.Volume{Writer: w.writer.name, Confirmers: []string{"b"}, Phase: copiespb.Volume_PHASE_ACTIVE}
+	for _, b := range w.boxes[:3] {
+		if b.listed {
+			v.Holders = append(v.Holders, &copiespb.Holder{Machine: b.name})
+		}
+	}
+	return v
+}
+
+// lead answers the calls that need a leader.
+func (w *world) lead(request, reply any) {
+	switch request := request.(type) {
+	case *machinepb.GetSettingsRequest:
+		reply.(*machinepb.GetSettingsResponse).Settings = &machinepb.Settings{Labels: w.labels}
+	case *authpb.ListTokensRequest:
+		reply := reply.(*authpb.ListTokensResponse)
+		for _, name := range w.revoked {
+			reply.Tokens = append(reply.Tokens, &authpb.Token{Host: name, RevokedAt: timestamppb.Now()})
+		}
+	case *machinepb.LabelRequest:
+		w.labels = append(w.labels, &machinepb.Labels{Machine: request.GetName(), Values: request.GetSet()})
+	case *machinepb.DrainRequest:
+		w.box(request.GetName()).drain = &machinepb.Drain{Reason: request.GetReason(), Phase: machinepb.Drain_PHASE_DRAINING}
+		w.forbid(len(w.where(func(b *box) bool { return b.drain != nil })) > 1, "drains a second machine")
+	case *machinepb.ResumeRequest:
+		b := w.box(request.GetName())
+		b.drain = &machinepb.Drain{Reason: b.drain.GetReason(), Phase: machinepb.Drain_PHASE_RESUMING}
+	case *copiespb.MoveRequest:
+		w.writer = w.box("b")
+	case *clusterpb.RemoveNodeRequest:
+		w.where(func(b *box) bool { return b.id == request.GetNode() })[0].member = false
+	case *machinepb.RemoveRequest:
+		b := w.box(request.GetName())
+		w.forbid(b.member || b.serverUp || b.runnerUp, "forgets a machine that still takes part")
+		b.listed = false
+		w.revoked = append(w.revoked, request.GetName())
+		if b == w.writer && w.box("b").on {
+			w.writer = w.box("b")
+		}
+	case *jobpb.SubmitRequest: // The runners choose another manager.
+		w.box("d").role = manager
+		reply.(*jobpb.SubmitResponse).Job = &jobpb.Job{State: jobpb.State_STATE_SUCCEEDED, EndedAt: timestamppb.Now()}
+	default:
+		w.forbid(true, "is unknown")
+	}
+}
+
+func (w *world) RunJob(ctx context.Context, spec *jobpb.Spec) error {
+	return w.step(ctx, spec.GetOperation().String(), func() error {
+		w.forbid(!w.hasQuorum(), "needs a quorum")
+		target := w.box(spec.GetTarget().GetHost())
+		switch spec.GetOperation() {
+		case jobpb.Operation_OPERATION_SWARM:
+			lost := w.box(spec.GetLostMachine())
+			w.forbid(lost.runnerUp || target.role != manager, "cannot expel the machine")
+			lost.inSwarm = false
+			w.missing = w.missing || lost == w.volume
+		case jobpb.Operation_OPERATION_VOLUME_BACKUP:
+			w.forbid(target != w.volume, "backs up a machine without the volume")
+			w.backedUp = w.writes
+		case jobpb.Operation_OPERATION_VOLUME_RESTORE:
+			w.forbid(w.backedUp < w.writes, "replaces files with an older backup")
+			w.volume, w.missing = target, false
+		case jobpb.Operation_OPERATION_DATABASE_REPAIR:
+			free := w.where(func(b *box) bool { return b.listed })
+			w.database = slices.Clone(free[:min(3, len(free))])
+		default:
+			w.forbid(true, "is unknown")
+		}
+		return nil
+	})
+}
