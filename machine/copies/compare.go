@@ -10,6 +10,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/moby/moby/client"
+
 	"waypoint/api/linkpb"
 	"waypoint/errs"
 	"waypoint/internal/task"
@@ -44,7 +46,9 @@ func (c comparer) run(ctx context.Context) error {
 					due = time.Now().Add(interval)
 				}
 			}
-			w.service.health.changeVolume(w.id, func(h *volumeHealth) { h.CompareAt = replaced(h.CompareAt, machine, &due) })
+			w.service.health.changeVolume(w.id, func(h *volumeHealth) {
+				h.CompareAt = replaced(h.CompareAt, machine, &due)
+			})
 		}
 	}
 	return ctx.Err()
