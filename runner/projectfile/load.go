@@ -1,6 +1,7 @@
 package projectfile
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"path/filepath"
@@ -89,12 +90,24 @@ func newLoader(path string, options Options) (*loader, []byte, error) {
 	return l, src, l.project.CheckPath(abs)
 }
 
-// load evaluates the content of the project file into l.project.
-func (l *loader) load(src []byte) hcl.Diagnostics {
-	root, diags := parse(l.evaluator, src, l.path, l.translation)
+// evaluate parses the content of the project file, and runs fn on it in the evaluator. If there are mistakes, it closes
+// the project and returns them as one error.
+func (l *loader) evaluate(src []byte, fn func(*rootBlock) hcl.Diagnostics) error {
+	diags := l.evaluator.Run(func() hcl.Diagnostics {
+		root, diags := parse(l.evaluator, src, l.path, l.translation)
+		if diags.HasErrors() {
+			return diags
+		}
+		return fn(root)
+	})
 	if diags.HasErrors() {
-		return diags
+		return errors.Join(diagnosticsError(diags, l.dir), l.project.Close())
 	}
+	return nil
+}
+
+// load evaluates the whole project file into l.project.
+func (l *loader) load(root *rootBlock) hcl.Diagnostics {
 	scope := l.evaluator.Root(l.options.Workspace)
 	name, diags := root.name(scope)
 	values, d := l.variables(root)

@@ -1,7 +1,6 @@
 package projectfile
 
 import (
-	"errors"
 	"slices"
 	"strconv"
 	"strings"
@@ -45,15 +44,8 @@ func LoadPreviews(path string, options Options) (*previewpb.Settings, error) {
 	if err != nil {
 		return nil, err
 	}
-	diags := l.evaluator.Run(func() hcl.Diagnostics {
-		root, diags := parse(l.evaluator, src, l.path, l.translation)
-		if diags.HasErrors() {
-			return diags
-		}
-		return l.addPreviews(root)
-	})
-	if diags.HasErrors() {
-		return nil, errors.Join(diagnosticsError(diags, l.dir), l.project.Close())
+	if err := l.evaluate(src, l.addPreviews); err != nil {
+		return nil, err
 	}
 	return l.project.Previews, l.project.Close()
 }

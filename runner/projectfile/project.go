@@ -252,9 +252,8 @@ func LoadProject(path string, options Options) (*Project, error) {
 	if err != nil {
 		return nil, err
 	}
-	diags := l.evaluator.Run(func() hcl.Diagnostics { return l.load(src) })
-	if diags.HasErrors() {
-		return nil, errors.Join(diagnosticsError(diags, l.dir), l.project.Close())
+	if err := l.evaluate(src, l.load); err != nil {
+		return nil, err
 	}
 	if err := l.addComposeProblems(); err != nil {
 		return nil, errors.Join(err, l.project.Close())
@@ -271,15 +270,12 @@ func MissingVariables(path string, options Options) (missing, deferred []string,
 	if err != nil {
 		return nil, nil, err
 	}
-	diags := l.evaluator.Run(func() hcl.Diagnostics {
-		root, diags := parse(l.evaluator, src, l.path, l.translation)
-		if !diags.HasErrors() {
-			_, diags = l.variables(root)
-		}
+	err = l.evaluate(src, func(root *rootBlock) hcl.Diagnostics {
+		_, diags := l.variables(root)
 		return diags
 	})
-	if diags.HasErrors() {
-		return nil, nil, diagnosticsError(diags, l.dir)
+	if err != nil {
+		return nil, nil, err
 	}
 	return l.project.Missing, l.project.Deferred, nil
 }

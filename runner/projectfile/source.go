@@ -1,7 +1,6 @@
 package projectfile
 
 import (
-	"errors"
 	"slices"
 	"strconv"
 	"time"
@@ -97,16 +96,14 @@ func LoadSource(path string, options Options) (*Source, error) {
 	// Variables without a value must not fail the evaluation. loader.source makes them unknown.
 	l.options.Placeholders = true
 	var source *Source
-	diags := l.evaluator.Run(func() (diags hcl.Diagnostics) {
-		root, diags := parse(l.evaluator, src, l.path, l.translation)
-		if diags.HasErrors() || len(root.Runner) == 0 {
-			return diags
+	err = l.evaluate(src, func(root *rootBlock) (diags hcl.Diagnostics) {
+		if len(root.Runner) > 0 {
+			source, diags = l.source(root)
 		}
-		source, diags = l.source(root)
 		return diags
 	})
-	if diags.HasErrors() {
-		return nil, errors.Join(diagnosticsError(diags, l.dir), l.project.Close())
+	if err != nil {
+		return nil, err
 	}
 	return source, l.project.Close()
 }

@@ -220,14 +220,7 @@ func (s *service) isUnusedDirectory(dir string) bool {
 // checkDatabaseUsers refuses if another service uses more of this one than its name and its port.
 func (s *service) checkDatabaseUsers(block *databaseBlock) error {
 	c := s.config
-	aliases := append([]string{c.ContainerName, c.Hostname}, s.topology().links[c.Name]...)
-	for _, network := range c.Networks {
-		if network != nil {
-			aliases = append(aliases, network.Aliases...)
-		}
-	}
-	aliases = slices.DeleteFunc(aliases, func(name string) bool { return name == "" || name == c.Name })
-	aliases = slices.Compact(slices.Sorted(slices.Values(aliases)))
+	aliases := s.aliases()
 	for _, name := range s.project.ServiceNames() {
 		other := s.serviceNamed(name)
 		if name == c.Name {

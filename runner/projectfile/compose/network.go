@@ -81,15 +81,8 @@ func (s *service) writeNames(w *writer) {
 		}
 		return
 	}
-	aliases := append([]string{c.ContainerName, c.Hostname}, s.topology().links[c.Name]...)
-	for _, network := range c.Networks {
-		if network != nil {
-			aliases = append(aliases, network.Aliases...)
-		}
-	}
-	aliases = slices.DeleteFunc(aliases, func(name string) bool { return name == "" || name == c.Name })
 	w.text("hostname", c.Hostname)
-	w.set("aliases", list(slices.Compact(slices.Sorted(slices.Values(aliases))), quote))
+	w.set("aliases", list(s.aliases(), quote))
 	segments, internal := s.segments()
 	w.set("segments", list(segments, quote))
 	w.set("internal_segments", list(internal, quote))
@@ -168,4 +161,17 @@ func (s *service) checkNetworks() {
 			}
 		}
 	}
+}
+
+// aliases returns the sorted names that the service has in its networks besides its own.
+func (s *service) aliases() []string {
+	c := s.config
+	aliases := append([]string{c.ContainerName, c.Hostname}, s.topology().links[c.Name]...)
+	for _, network := range c.Networks {
+		if network != nil {
+			aliases = append(aliases, network.Aliases...)
+		}
+	}
+	aliases = slices.DeleteFunc(aliases, func(name string) bool { return name == "" || name == c.Name })
+	return slices.Compact(slices.Sorted(slices.Values(aliases)))
 }
