@@ -48,7 +48,7 @@ func (j *job) apps(ctx context.Context) ([]*app, error) {
 	if err != nil {
 		return nil, err
 	}
-	nodes, err := j.nodes(ctx)
+	nodes, err := j.engine.Managers.Nodes(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -147,7 +147,7 @@ func (a *app) look(ctx context.Context) (layout, error) {
 	if err != nil {
 		return layout{}, err
 	}
-	nodes, err := a.nodes(ctx)
+	nodes, err := a.engine.Managers.Nodes(ctx)
 	if err != nil {
 		return layout{}, err
 	}

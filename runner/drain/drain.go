@@ -57,7 +57,7 @@ func Run(ctx context.Context, work *jobpb.MachineWork, cluster Cluster, output i
 	}
 	defer e.Close()
 	j := &job{engine: e, cluster: cluster, output: output, force: work.GetForce(), host: work.GetHost()}
-	nodes, err := j.nodes(ctx)
+	nodes, err := j.engine.Managers.Nodes(ctx)
 	if err != nil {
 		return "", err
 	}

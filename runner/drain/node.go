@@ -22,14 +22,6 @@ const (
 	stopMargin = time.Minute
 )
 
-func (j *job) nodes(ctx context.Context) ([]swarm.Node, error) {
-	found, err := j.engine.Managers.NodeList(ctx, client.NodeListOptions{})
-	if err != nil {
-		return nil, errs.New(errs.Unavailable, "list the machines of the swarm: %w", err)
-	}
-	return found.Items, nil
-}
-
 // findNode returns the ID of a machine's node, or "".
 func findNode(nodes []swarm.Node, host string) string {
 	if node := engine.NodeNamed(nodes, host); node != nil {
@@ -82,7 +74,7 @@ func (j *job) drainNode(ctx context.Context) error {
 		return err
 	}
 	return await(ctx, engine.StopSeconds*time.Second+stopMargin, func() (string, error) {
-		nodes, err := j.nodes(ctx)
+		nodes, err := j.engine.Managers.Nodes(ctx)
 		if err != nil {
 			return "", err
 		}
@@ -105,7 +97,7 @@ func (j *job) awaitNode(ctx context.Context) error {
 		return n.ID == j.node && n.Status.State == swarm.NodeStateReady && reachable
 	}
 	return await(ctx, nodeLimit, func() (string, error) {
-		nodes, err := j.nodes(ctx)
+		nodes, err := j.engine.Managers.Nodes(ctx)
 		if slices.ContainsFunc(nodes, isBack) {
 			return "", nil
 		}

@@ -28,7 +28,7 @@ func (j *job) spread(ctx context.Context) (int, error) {
 	if err := j.activate(ctx); err != nil {
 		return 0, err
 	}
-	nodes, err := j.nodes(ctx)
+	nodes, err := j.engine.Managers.Nodes(ctx)
 	if !slices.ContainsFunc(nodes, func(n swarm.Node) bool { return n.ID == j.node && takesTasks(n) }) {
 		return 0, err
 	}

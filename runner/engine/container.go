@@ -203,3 +203,20 @@ func (e *Engine) exec(
 		}
 	}
 }
+
+// VolumeAt returns the mount of a volume that does not get the files which the image has at the target. An empty name
+// means an anonymous volume.
+func VolumeAt(name, target string, labels map[string]string) mount.Mount {
+	return mount.Mount{
+		Type:          mount.TypeVolume,
+		Source:        name,
+		Target:        target,
+		VolumeOptions: &mount.VolumeOptions{NoCopy: true, Labels: labels},
+	}
+}
+
+// ReadOnly returns a mount without the right to write.
+func ReadOnly(m mount.Mount) mount.Mount {
+	m.ReadOnly = true
+	return m
+}

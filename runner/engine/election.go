@@ -55,9 +55,15 @@ func errNoLeader(last error) error {
 // swarm elects a leader.
 type Managers struct{ api *client.Client }
 
-// NodeList lists the nodes of the swarm.
-func (m Managers) NodeList(ctx context.Context, options client.NodeListOptions) (client.NodeListResult, error) {
-	return withLeader(ctx, func() (client.NodeListResult, error) { return m.api.NodeList(ctx, options) })
+// Nodes returns the nodes of the swarm.
+func (m Managers) Nodes(ctx context.Context) ([]swarm.Node, error) {
+	found, err := withLeader(ctx, func() (client.NodeListResult, error) {
+		return m.api.NodeList(ctx, client.NodeListOptions{})
+	})
+	if err != nil {
+		return nil, errs.New(errs.Unavailable, "list the machines of the swarm: %w", err)
+	}
+	return found.Items, nil
 }
 
 // NodeInspect returns a node of the swarm.

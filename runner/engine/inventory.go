@@ -3,6 +3,7 @@ package engine
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"strconv"
 
@@ -157,6 +158,21 @@ func RemoveVolume(ctx context.Context, e *Engine, name string) error {
 		return errs.New(errs.Unavailable, "remove volume %s: %w", name, err)
 	}
 	return nil
+}
+
+// RemoveUnusedVolumes removes the volumes whose label has this value, except those that a container has.
+func (e *Engine) RemoveUnusedVolumes(ctx context.Context, label, value string) error {
+	found, err := e.VolumeList(ctx, client.VolumeListOptions{Filters: WithLabels(map[string]string{label: value})})
+	if err != nil {
+		return errs.New(errs.Unavailable, "list volumes: %w", err)
+	}
+	var failed []error
+	for _, v := range found.Items {
+		if err := RemoveVolume(ctx, e, v.Name); !errdefs.IsConflict(err) {
+			failed = append(failed, err)
+		}
+	}
+	return errors.Join(failed...)
 }
 
 // FindVolumes compares recorded volumes with the engine of this machine, and gives an ID to each volume that it finds

@@ -33,15 +33,7 @@ const (
 )
 
 // ServersMount returns the mount of the volume with the list of servers.
-func ServersMount() mount.Mount {
-	return mount.Mount{
-		Type:          mount.TypeVolume,
-		Source:        serversVolume,
-		Target:        serversTarget,
-		ReadOnly:      true,
-		VolumeOptions: &mount.VolumeOptions{NoCopy: true},
-	}
-}
+func ServersMount() mount.Mount { return ReadOnly(VolumeAt(serversVolume, serversTarget, nil)) }
 
 // PublishServers keeps the newest of the lists in the volume of ServersMount. It passes failures to report and tries
 // again. It returns when ctx ends.

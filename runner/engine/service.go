@@ -179,12 +179,12 @@ func (s *Service) countUnfinished(ctx context.Context) (unfinished, staying int,
 	if err != nil {
 		return 0, 0, err
 	}
-	nodes, err := s.Engine.Managers.NodeList(ctx, client.NodeListOptions{})
+	nodes, err := s.Engine.Managers.Nodes(ctx)
 	if err != nil {
-		return 0, 0, errs.New(errs.Unavailable, "list the machines of the swarm: %w", err)
+		return 0, 0, err
 	}
 	down := map[string]bool{}
-	for _, n := range nodes.Items {
+	for _, n := range nodes {
 		down[n.ID] = n.Status.State == swarm.NodeStateDown
 	}
 	for _, t := range tasks {

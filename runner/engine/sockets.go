@@ -21,15 +21,7 @@ const (
 )
 
 // SocketsMount returns the mount of the volume with the servers' sockets.
-func SocketsMount() mount.Mount {
-	return mount.Mount{
-		Type:          mount.TypeVolume,
-		Source:        socketsVolume,
-		Target:        socketsTarget,
-		ReadOnly:      true,
-		VolumeOptions: &mount.VolumeOptions{NoCopy: true},
-	}
-}
+func SocketsMount() mount.Mount { return ReadOnly(VolumeAt(socketsVolume, socketsTarget, nil)) }
 
 // leadsToServers reports whether a mount has the list of servers, their sockets, or those of a relay.
 func leadsToServers(m mount.Mount) bool {

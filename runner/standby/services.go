@@ -3,12 +3,10 @@ package standby
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"slices"
 
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/swarm"
-	"github.com/moby/moby/client"
 	"google.golang.org/protobuf/proto"
 
 	"waypoint/api/runnerpb"
@@ -30,14 +28,14 @@ func (s *Standby) lookAtServices(ctx context.Context) error {
 		return err
 	}
 	defer e.Close()
-	nodes, err := e.Managers.NodeList(ctx, client.NodeListOptions{})
+	nodes, err := e.Managers.Nodes(ctx)
 	if errdefs.IsUnavailable(err) { // The engine is not a manager.
 		s.cfg.Registry.Keep(images.Needs{})
 		s.setReport(&runnerpb.ServiceReport{})
 		return nil
 	}
 	if err != nil {
-		return fmt.Errorf("list the machines of the swarm: %w", err)
+		return err
 	}
 	services, err := e.Services(ctx, nil)
 	if err != nil {
@@ -47,7 +45,7 @@ func (s *Standby) lookAtServices(ctx context.Context) error {
 	slices.SortFunc(services, func(a, b *engine.Service) int {
 		return cmp.Or(cmp.Compare(ownerOf(a), ownerOf(b)), cmp.Compare(a.ID, b.ID))
 	})
-	needs := images.Needs{Helpers: helpers(nodes.Items)}
+	needs := images.Needs{Helpers: helpers(nodes)}
 	for _, service := range services {
 		needs.Images = append(needs.Images, images.Need{Name: imageOf(service), Owner: ownerOf(service)})
 	}

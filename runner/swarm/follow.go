@@ -8,7 +8,6 @@ import (
 
 	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/api/types/swarm"
-	"github.com/moby/moby/client"
 
 	"waypoint/api/volumepb"
 	"waypoint/errs"
@@ -94,12 +93,12 @@ func (Docker) Stranded(ctx context.Context) ([]Stranded, error) {
 		return nil, err
 	}
 	defer e.Close()
-	nodes, err := e.Managers.NodeList(ctx, client.NodeListOptions{})
+	nodes, err := e.Managers.Nodes(ctx)
 	if err != nil {
-		return nil, errs.New(errs.Unavailable, "list the nodes of the swarm: %w", err)
+		return nil, err
 	}
 	runsTasks := map[string]bool{}
-	for _, n := range nodes.Items {
+	for _, n := range nodes {
 		runsTasks[n.ID] = n.Status.State != swarm.NodeStateDown && n.Spec.Availability != swarm.NodeAvailabilityDrain
 	}
 	services, err := e.Services(ctx, nil)

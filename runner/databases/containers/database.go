@@ -7,13 +7,10 @@ package containers
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"io"
 	"slices"
 	"strings"
 
-	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/swarm"
 	"github.com/moby/moby/client"
 
@@ -78,7 +75,7 @@ func (d *Database) Remove(ctx context.Context) error {
 	if err := removeAll(ctx, e, d.labels()); err != nil {
 		return err
 	}
-	if err := removeDatabaseVolumes(ctx, e, d.ID); err != nil {
+	if err := e.RemoveUnusedVolumes(ctx, labelDatabase, d.ID); err != nil {
 		return err
 	}
 	ownImages := client.Filters{}.Add("reference", image.Repository(d.firstApp())+":"+d.ID+"-*")
@@ -128,23 +125,6 @@ func removeLabeledContainers(ctx context.Context, e *engine.Engine, labels map[s
 	return e.RemoveContainers(ctx, list)
 }
 
-// removeDatabaseVolumes removes the volumes of a database that no container uses.
-func removeDatabaseVolumes(ctx context.Context, e *engine.Engine, id string) error {
-	ofDatabase := engine.WithLabels(map[string]string{labelDatabase: id})
-	found, err := e.VolumeList(ctx, client.VolumeListOptions{Filters: ofDatabase})
-	if err != nil {
-		return errs.New(errs.Unavailable, "list volumes: %w", err)
-	}
-	var failed []error
-	for _, v := range found.Items {
-		_, err := e.VolumeRemove(ctx, v.Name, client.VolumeRemoveOptions{})
-		if err != nil && !errdefs.IsNotFound(err) && !errdefs.IsConflict(err) {
-			failed = append(failed, fmt.Errorf("remove volume %s: %w", v.Name, err))
-		}
-	}
-	return errors.Join(failed...)
-}
-
 // Pool is the set of machines on which a runner can start members.
 type Pool struct {
 	Swarm    string    // the swarm's ID; empty if the engine is in no swarm
@@ -175,15 +155,15 @@ func FindPool(ctx context.Context) (*Pool, error) {
 	if id == "" {
 		return &Pool{Machines: []Machine{{ID: settings.ID, Host: settings.Name, Ready: true}}}, nil
 	}
-	nodes, err := e.Managers.NodeList(ctx, client.NodeListOptions{})
+	nodes, err := e.Managers.Nodes(ctx)
 	if err != nil {
-		return nil, errs.New(errs.Unavailable, "list the machines of the swarm: %w", err)
+		return nil, err
 	}
-	slices.SortFunc(nodes.Items, func(a, b swarm.Node) int {
+	slices.SortFunc(nodes, func(a, b swarm.Node) int {
 		return strings.Compare(a.Description.Hostname, b.Description.Hostname)
 	})
 	pool := &Pool{Swarm: id}
-	for _, n := range nodes.Items {
+	for _, n := range nodes {
 		ready := n.Status.State == swarm.NodeStateReady && n.Spec.Availability == swarm.NodeAvailabilityActive
 		m := Machine{ID: n.ID, Host: n.Description.Hostname, Ready: ready}
 		if n.ID == settings.Swarm.NodeID {

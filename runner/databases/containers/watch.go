@@ -30,7 +30,7 @@ func WatchDatabases(ctx context.Context, report Report) error {
 		if err != nil || !destroyed {
 			return err
 		}
-		return removeDatabaseVolumes(ctx, e, database)
+		return e.RemoveUnusedVolumes(ctx, labelDatabase, database)
 	}
 	ofDatabases := client.Filters{}.Add("label", labelDatabase)
 	endedContainers := ofDatabases.Clone().

@@ -221,7 +221,7 @@ func (Platform) Destroy(ctx context.Context, req *plugin.DestroyRequest) error {
 	if err := storage.RemoveProbe(ctx, e, req.ID); err != nil {
 		return err
 	}
-	if err := removeEntrypoints(ctx, e); err != nil {
+	if err := e.RemoveUnusedVolumes(ctx, labelEntrypoint, "true"); err != nil {
 		return err
 	}
 	e.Images.Prune(ctx, req.App, req.Output, imagesOf(found)...)

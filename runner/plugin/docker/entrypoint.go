@@ -40,14 +40,9 @@ func newEntrypointVolume(i *engine.Image, find plugin.Binary) (*entrypointVolume
 		return nil, errs.New(errs.Invalid, "read the entrypoint: %w", err)
 	}
 	sum := sha256.Sum256(program)
-	volume := mount.Mount{
-		Type:          mount.TypeVolume,
-		Source:        "waypoint-entrypoint-" + hex.EncodeToString(sum[:8]),
-		Target:        path.Dir(image.EntrypointPath),
-		ReadOnly:      true,
-		VolumeOptions: &mount.VolumeOptions{NoCopy: true, Labels: map[string]string{labelEntrypoint: "true"}},
-	}
-	return &entrypointVolume{program: program, mount: volume}, nil
+	name := "waypoint-entrypoint-" + hex.EncodeToString(sum[:8])
+	volume := engine.VolumeAt(name, path.Dir(image.EntrypointPath), map[string]string{labelEntrypoint: "true"})
+	return &entrypointVolume{program: program, mount: engine.ReadOnly(volume)}, nil
 }
 
 // provide writes the program to the volume, unless it is there. The container with the given ID must mount the volume,
@@ -74,22 +69,6 @@ func (v *entrypointVolume) provide(ctx context.Context, e *engine.Engine, contai
 	_, removeErr := e.ContainerRemove(ctx, writer.ID, client.ContainerRemoveOptions{RemoveVolumes: true})
 	if err := errors.Join(copyErr, removeErr); err != nil {
 		return errs.New(errs.Invalid, "copy the entrypoint to volume %s: %w", v.mount.Source, err)
-	}
-	return nil
-}
-
-// removeEntrypoints removes the volumes with entrypoints that no container uses.
-func removeEntrypoints(ctx context.Context, e *engine.Engine) error {
-	ofEntrypoints := engine.WithLabels(map[string]string{labelEntrypoint: "true"})
-	found, err := e.VolumeList(ctx, client.VolumeListOptions{Filters: ofEntrypoints})
-	if err != nil {
-		return errs.New(errs.Unavailable, "list volumes: %w", err)
-	}
-	for _, v := range found.Items {
-		_, err := e.VolumeRemove(ctx, v.Name, client.VolumeRemoveOptions{})
-		if err != nil && !errdefs.IsNotFound(err) && !errdefs.IsConflict(err) {
-			return errs.New(errs.Unavailable, "remove volume %s: %w", v.Name, err)
-		}
 	}
 	return nil
 }

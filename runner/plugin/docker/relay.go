@@ -6,7 +6,6 @@ import (
 	"path"
 	"slices"
 
-	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/api/types/network"
@@ -33,14 +32,7 @@ const (
 func (r relay) labels() map[string]string { return map[string]string{engine.LabelRelay: r.deployment} }
 
 // sockets returns the relay's own mount of the volume with a name.
-func (r relay) sockets(name string) mount.Mount {
-	return mount.Mount{
-		Type:          mount.TypeVolume,
-		Source:        name,
-		Target:        relayDir,
-		VolumeOptions: &mount.VolumeOptions{NoCopy: true, Labels: r.labels()},
-	}
-}
+func (r relay) sockets(name string) mount.Mount { return engine.VolumeAt(name, relayDir, r.labels()) }
 
 // relayCommand returns the command of the relay for instances with a command, which begins with the entrypoint.
 func relayCommand(ofInstances, servers []string) []string {
@@ -78,8 +70,7 @@ func (r relay) create(ctx context.Context, servers []string, t *template) error 
 	if err != nil {
 		return errs.New(errs.Invalid, "create container %s: %w", name, err)
 	}
-	sockets.ReadOnly = true
-	t.host.Mounts = append(t.host.Mounts, sockets)
+	t.host.Mounts = append(t.host.Mounts, engine.ReadOnly(sockets))
 	return nil
 }
 
@@ -110,16 +101,5 @@ func (r relay) remove(ctx context.Context) error {
 		// The tasks still have their volumes, which engine.PruneRelays removes later.
 		return engine.Each(services, func(s *engine.Service) error { return s.Remove(ctx) })
 	}
-	ofRelay := engine.WithLabels(r.labels())
-	found, err := r.engine.VolumeList(ctx, client.VolumeListOptions{Filters: ofRelay})
-	if err != nil {
-		return errs.New(errs.Unavailable, "list volumes: %w", err)
-	}
-	for _, v := range found.Items {
-		_, err := r.engine.VolumeRemove(ctx, v.Name, client.VolumeRemoveOptions{})
-		if err != nil && !errdefs.IsNotFound(err) && !errdefs.IsConflict(err) {
-			return errs.New(errs.Unavailable, "remove volume %s: %w", v.Name, err)
-		}
-	}
-	return nil
+	return r.engine.RemoveUnusedVolumes(ctx, engine.LabelRelay, r.deployment)
 }

@@ -52,8 +52,7 @@ func (r relay) createService(
 	if _, err := r.engine.Managers.ServiceCreate(ctx, options); err != nil {
 		return errs.New(errs.Invalid, "create service %s: %w", name, err)
 	}
-	sockets.ReadOnly = true
-	instance.Mounts = append(instance.Mounts, sockets)
+	instance.Mounts = append(instance.Mounts, engine.ReadOnly(sockets))
 	return nil
 }
 

@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"github.com/moby/moby/api/types/swarm"
-	"github.com/moby/moby/client"
 
 	"waypoint/runner/engine"
 	"waypoint/runner/plugin"
@@ -98,8 +97,8 @@ func shareOwn(ctx context.Context, req *plugin.DeployRequest, own *engine.Image)
 
 // isMixedSwarm reports whether the machines have different architectures. In doubt it returns true.
 func isMixedSwarm(ctx context.Context, e *engine.Engine) bool {
-	nodes, err := e.Managers.NodeList(ctx, client.NodeListOptions{})
-	return err != nil || slices.ContainsFunc(nodes.Items, func(n swarm.Node) bool {
-		return n.Description.Platform != nodes.Items[0].Description.Platform
+	nodes, err := e.Managers.Nodes(ctx)
+	return err != nil || slices.ContainsFunc(nodes, func(n swarm.Node) bool {
+		return n.Description.Platform != nodes[0].Description.Platform
 	})
 }

@@ -45,7 +45,7 @@ func (v *Volume) Fork(ctx context.Context, f Fork) (plugin.Volume, error) {
 	source := engine.ObjectName(v.app.Project, v.app.Workspace+"_"+f.Name, strings.ToLower(id[len(id)-8:]))
 	labels := v.forkLabels(f.Name)
 	labels[engine.LabelVolumeID] = id
-	if err := v.copyInto(ctx, f, volumeAt(source, forkDir, labels)); err != nil {
+	if err := v.copyInto(ctx, f, engine.VolumeAt(source, forkDir, labels)); err != nil {
 		err = fmt.Errorf("copy volume %s on %s: %w", v.name, v.Host, err)
 		return plugin.Volume{}, errors.Join(err, v.RemoveForks(context.WithoutCancel(ctx), f.Name))
 	}
@@ -100,9 +100,7 @@ func (v *Volume) copyInto(ctx context.Context, f Fork, target mount.Mount) error
 		from = ScratchDir + DataDir
 		host.VolumesFrom = []string{f.From.id}
 	} else {
-		data := volumeAt(v.name, DataDir, nil)
-		data.ReadOnly = true
-		host.Mounts = append(host.Mounts, data)
+		host.Mounts = append(host.Mounts, engine.ReadOnly(engine.VolumeAt(v.name, DataDir, nil)))
 	}
 	config := &container.Config{
 		Image:      name,

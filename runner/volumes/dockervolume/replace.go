@@ -263,7 +263,7 @@ func (v *Volume) swap(ctx context.Context, r Replacement) (intact bool, err erro
 	labels[engine.LabelVolumeID] = ids.New()
 	t, err := v.startToolbox(ctx, r.Image, container.HostConfig{
 		VolumesFrom: []string{r.From.id},
-		Mounts:      []mount.Mount{volumeAt(v.name, DataDir, labels), volumeAt(before, "/before", nil)},
+		Mounts:      []mount.Mount{engine.VolumeAt(v.name, DataDir, labels), engine.VolumeAt(before, "/before", nil)},
 	})
 	if err != nil {
 		return true, err
@@ -299,7 +299,7 @@ func (v *Volume) swapCopies(ctx context.Context, r Replacement) (intact bool, er
 	if err != nil {
 		return true, err
 	}
-	data := engine.WithCopies(volumeAt(r.Copies.Source, DataDir, nil), r.Copies.ID, r.Copies.Path)
+	data := engine.WithCopies(engine.VolumeAt(r.Copies.Source, DataDir, nil), r.Copies.ID, r.Copies.Path)
 	data.VolumeOptions.NoCopy = true
 	before := mount.Mount{Type: mount.TypeBind, Source: snapshot, Target: "/before", ReadOnly: true}
 	host := container.HostConfig{VolumesFrom: []string{r.From.id}, Mounts: []mount.Mount{data, before}}

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/moby/moby/api/types/container"
-	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/api/types/network"
 	"github.com/moby/moby/client"
 
@@ -81,17 +80,6 @@ func (t *Toolbox) start(ctx context.Context) error {
 	}
 	t.input = input
 	return nil
-}
-
-// volumeAt returns the mount of a volume that does not get the files which the image has at the target. An empty name
-// means an anonymous volume.
-func volumeAt(name, target string, labels map[string]string) mount.Mount {
-	return mount.Mount{
-		Type:          mount.TypeVolume,
-		Source:        name,
-		Target:        target,
-		VolumeOptions: &mount.VolumeOptions{NoCopy: true, Labels: labels},
-	}
 }
 
 // Run runs a command with additional variables, and returns its exit code. If ctx ends first, the command runs on until

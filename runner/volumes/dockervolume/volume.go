@@ -93,7 +93,7 @@ func (v *Volume) Identify(ctx context.Context) (string, error) {
 // Reader starts a toolbox with CacheDir and a read-only DataDir. The volume must exist, or the engine would create an
 // empty volume.
 func (v *Volume) Reader(ctx context.Context, image string) (*Toolbox, error) {
-	return v.startReader(ctx, image, volumeAt(v.name, DataDir, nil))
+	return v.startReader(ctx, image, engine.VolumeAt(v.name, DataDir, nil))
 }
 
 // SnapshotReader is like Reader, but DataDir has the snapshot in a directory of the machine.
@@ -103,11 +103,11 @@ func (v *Volume) SnapshotReader(ctx context.Context, image, dir string) (*Toolbo
 
 func (v *Volume) startReader(ctx context.Context, image string, data mount.Mount) (*Toolbox, error) {
 	data.ReadOnly = true
-	cache := volumeAt(cacheVolume, CacheDir, nil)
+	cache := engine.VolumeAt(cacheVolume, CacheDir, nil)
 	return v.startToolbox(ctx, image, container.HostConfig{Mounts: []mount.Mount{data, cache}})
 }
 
 // Scratch starts a toolbox with ScratchDir, and without the volume.
 func (v *Volume) Scratch(ctx context.Context, image string) (*Toolbox, error) {
-	return v.startToolbox(ctx, image, container.HostConfig{Mounts: []mount.Mount{volumeAt("", ScratchDir, nil)}})
+	return v.startToolbox(ctx, image, container.HostConfig{Mounts: []mount.Mount{engine.VolumeAt("", ScratchDir, nil)}})
 }

@@ -16,7 +16,6 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/client"
@@ -65,13 +64,7 @@ func (p *directoryPlanner) createDirectory(ctx context.Context, dir string) (plu
 func (p *directoryPlanner) fillDirectory(ctx context.Context, project fs.FS, dir, name string) (plugin.Volume, error) {
 	source := ownName(p.req.App, name) + ".waypoint-fill"
 	plain := plugin.Volume{Name: name, Source: source, Host: p.locator.Settings.Name}
-	remove := func(ctx context.Context) error {
-		_, err := p.locator.Engine.VolumeRemove(ctx, plain.Source, client.VolumeRemoveOptions{})
-		if err != nil && !errdefs.IsNotFound(err) {
-			return errs.New(errs.Unavailable, "remove volume %s: %w", plain.Source, err)
-		}
-		return nil
-	}
+	remove := func(ctx context.Context) error { return engine.RemoveVolume(ctx, p.locator.Engine, source) }
 	if err := remove(ctx); err != nil { // An interrupted job may have left other files.
 		return plugin.Volume{}, err
 	}
@@ -94,8 +87,7 @@ func (p *directoryPlanner) upload(ctx context.Context, project fs.FS, dir, sourc
 	if err != nil {
 		return err
 	}
-	options := &mount.VolumeOptions{NoCopy: true, Labels: engine.VolumeLabels(p.req.App)}
-	volume := mount.Mount{Type: mount.TypeVolume, Source: source, Target: "/" + target, VolumeOptions: options}
+	volume := engine.VolumeAt(source, "/"+target, engine.VolumeLabels(p.req.App))
 	return withContainer(ctx, p.locator.Engine, image, []mount.Mount{volume}, func(id string) error {
 		owner := findOwner(ctx, p.locator.Engine, id, cmp.Or(p.req.Spec.User, image.Config.User))
 		write := func(w *tar.Writer) error { return writeTree(w, project, dir, target, owner) }

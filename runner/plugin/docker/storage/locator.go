@@ -59,11 +59,11 @@ func newLocator(ctx context.Context, e *engine.Engine, req *Request, inSwarm boo
 	if err != nil {
 		return nil, err
 	}
-	nodes, err := e.Managers.NodeList(ctx, client.NodeListOptions{})
+	nodes, err := e.Managers.Nodes(ctx)
 	if err != nil {
-		return nil, errs.New(errs.Unavailable, "list the machines of the swarm: %w", err)
+		return nil, err
 	}
-	return &locator{Inventory: inventory, req: req, services: services, nodes: nodes.Items}, nil
+	return &locator{Inventory: inventory, req: req, services: services, nodes: nodes}, nil
 }
 
 // usedVolume is a volume of the project that a deployment mounts.
