@@ -7,9 +7,11 @@ import (
 
 	"waypoint/api/authpb"
 	"waypoint/api/commandpb"
+	"waypoint/api/machinepb"
 	"waypoint/api/notifypb"
 	"waypoint/api/runnerpb"
 	"waypoint/internal/ids"
+	"waypoint/internal/task"
 )
 
 // connectRunner attaches a runner on a host, and returns functions that cut and restore its connection.
@@ -73,6 +75,11 @@ func TestAMachineThatIsOffIsOneMessageAndItsReturnAnother(t *testing.T) {
 		reconnectRunner()
 		w.hears(40 * time.Second)
 		w.instance("web", ready)
+		go func() { // Its machine service is back too.
+			for task.Sleep(w.t.Context(), time.Minute) == nil {
+				w.Report("n2", &machinepb.Facts{BootId: "boot1"})
+			}
+		}()
 		w.hearsOneCause("Machine n2 is back", "app", "quorum", "runner", "server")
 	})
 }
