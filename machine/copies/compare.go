@@ -10,8 +10,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/moby/moby/client"
-
 	"waypoint/api/linkpb"
 	"waypoint/errs"
 	"waypoint/internal/task"
