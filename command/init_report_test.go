@@ -59,6 +59,40 @@ Registered project shop with no apps. Next: get the allowances, then waypoint up
 	}
 }
 
+func TestInitKnowsWhatKeepsAnAppOnItsMachine(t *testing.T) {
+	w := newTestEnv(t)
+	w.Cluster.Answer(projects+"ApplyProject", &projectpb.ApplyProjectResponse{Project: &projectpb.Project{Name: "radio"}})
+	w.WriteFile("proxy.conf", "")
+	w.WriteFile("compose.yaml", `name: radio
+services:
+  archive: { image: x, volumes: ["old:/old:ro"] }
+  clock: { image: x, volumes: ["/etc/localtime:/etc/localtime:ro"] }
+  covers: { image: x, volumes: ["tags:/tags:ro", "./covers:/covers"] }
+  gallery: { image: x, volumes: ["./covers:/covers:ro"] }
+  mixer: { image: x, deploy: { placement: { constraints: ["node.labels.sound == yes"] } } }
+  notes: { image: x, volumes: ["notes:/notes", "/etc/localtime:/etc/localtime:ro"] }
+  player: { image: x, volumes: ["/mnt/music:/music:ro", "tags:/tags"] }
+  proxy: { image: x, volumes: ["./proxy.conf:/proxy.conf:ro"] }
+  stats: { image: x, volumes: ["counts:/counts:ro"] }
+  worker: { image: x }
+volumes:
+  counts: { x-waypoint: { copies: 1 } }
+  notes:
+  old: { external: true }
+  tags:
+`)
+	const want = `What it survives:
+  worker: a crash, a reboot and, in a cluster of several machines, the loss of a machine.
+  notes, proxy: a crash, a reboot and, only in a cluster made with "waypoint machine init", the loss of a machine.
+  mixer: a crash and a reboot, but not the loss of the machine unless another one matches the placement.
+  archive, covers, gallery, player, stats: a crash and a reboot, but not the loss of the one machine that has the data.
+  clock: a crash and a reboot, but not the loss of the machine, because a bind keeps the app there.
+`
+	if stdout, _ := w.Exits(cli.ExitSuccess, "init"); !strings.Contains(stdout, want) {
+		t.Errorf("init printed\n%s", stdout)
+	}
+}
+
 func TestInitLeavesNothingBehindIfItRefuses(t *testing.T) {
 	for attribute, want := range map[string]string{
 		"healthcheck: { test: " + strings.Repeat("a", 5000) + " }": "compose.yaml:2,3: Too large",

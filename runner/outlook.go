@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"waypoint/internal/mobility"
 	"waypoint/runner/plugin"
 	"waypoint/runner/projectfile"
 )
@@ -30,34 +31,14 @@ func outlookOf(
 	if filepath.Base(project.Path) == projectfile.FileName {
 		toDatabases = `remove waypoint.hcl and run "waypoint init -databases".`
 	}
-	var stateless, withCopies, pinned, standalone, fragile []string
 	backedUp := map[string]bool{}
 	for _, app := range project.Apps {
 		for _, backup := range app.Backups {
 			backedUp[backup.Volume] = true
 		}
 	}
-	staysOnMachine := func(d plugin.Data) bool {
-		isPlain := func(v projectfile.Volume) bool { return v.Name == d.Volume && v.Copies == 1 }
-		return d.Volume == "" || slices.ContainsFunc(project.Volumes, isPlain)
-	}
-	for _, app := range project.Apps {
-		lasting, isKnown := durability[app.Name]
-		places := lasting.Data
-		switch {
-		case !isKnown || app.Task:
-		case !lasting.Restarts:
-			fragile = append(fragile, app.Name)
-		case demands[app.Name].Standalone:
-			standalone = append(standalone, app.Name)
-		case len(places) == 0 && !slices.Contains(databaseApps, app.Name): // A database's image has a VOLUME.
-			stateless = append(stateless, app.Name)
-		case slices.ContainsFunc(places, staysOnMachine):
-			pinned = append(pinned, app.Name)
-		default:
-			withCopies = append(withCopies, app.Name)
-		}
-		for _, place := range places {
+	for _, lasting := range durability {
+		for _, place := range lasting.Data {
 			if !backedUp[place.Volume] {
 				o.NoBackup = append(o.NoBackup, place.Name)
 			}
@@ -72,12 +53,7 @@ func outlookOf(
 		}
 	}
 	o.Survives = slices.Concat(
-		about(stateless, "a crash, a reboot and, in a cluster of several machines, the loss of a machine."),
-		about(withCopies, `a crash, a reboot and, only in a cluster made with "waypoint machine init", `+
-			`the loss of a machine.`),
-		about(pinned, "a crash and a reboot, but not the loss of the one machine that has the data."),
-		about(standalone, "a crash and a reboot, but not the loss of the machine, because the app is standalone."),
-		about(fragile, `neither a crash nor a reboot, because of restart = "never".`),
+		appsSurvive(project, durability, demands),
 		about(databases, "a crash, a reboot and, with three members on three machines, the loss of a machine."),
 		about(databaseApps, `a database in a single container, without failover. For PostgreSQL and Redis, `+
 			toDatabases),
@@ -90,6 +66,89 @@ func outlookOf(
 		o.Backups = append(o.Backups, "What an image keeps in a VOLUME that the files do not name has no backup.")
 	}
 	return o
+}
+
+// appsSurvive returns sentences that say what the apps survive.
+func appsSurvive(
+	project *projectfile.Project, durability map[string]plugin.Durability, demands map[string]plugin.Demands,
+) []string {
+	moves := volumesMove(project, durability)
+	var stateless, withCopies, placed, tied, pinned, standalone, fragile []string
+	for _, app := range project.Apps {
+		lasting, isKnown := durability[app.Name]
+		facts := mountFacts(lasting, moves)
+		facts.Standalone = demands[app.Name].Standalone
+		if project.Translation != nil && slices.Contains(project.Translation.DatabaseApps, app.Name) {
+			facts.Copies = true // A database's image has a VOLUME.
+		}
+		switch platform := mobility.Of(facts); {
+		case !isKnown || app.Task:
+		case !lasting.Restarts:
+			fragile = append(fragile, app.Name)
+		case platform == mobility.Containers:
+			standalone = append(standalone, app.Name)
+		case !platform.Moves() && facts.Tied:
+			tied = append(tied, app.Name)
+		case !platform.Moves():
+			pinned = append(pinned, app.Name)
+		case len(demands[app.Name].Placement) > 0:
+			placed = append(placed, app.Name)
+		case platform == mobility.OnCopies || len(lasting.Sources) > 0: // Other clusters mount sources from a machine.
+			withCopies = append(withCopies, app.Name)
+		default:
+			stateless = append(stateless, app.Name)
+		}
+	}
+	return slices.Concat(
+		about(stateless, "a crash, a reboot and, in a cluster of several machines, the loss of a machine."),
+		about(withCopies, `a crash, a reboot and, only in a cluster made with "waypoint machine init", `+
+			`the loss of a machine.`),
+		about(placed, "a crash and a reboot, but not the loss of the machine unless another one matches the placement."),
+		about(tied, "a crash and a reboot, but not the loss of the one machine that has the data."),
+		about(pinned, "a crash and a reboot, but not the loss of the machine, because a bind keeps the app there."),
+		about(standalone, "a crash and a reboot, but not the loss of the machine, because the app is standalone."),
+		about(fragile, `neither a crash nor a reboot, because of restart = "never".`),
+	)
+}
+
+// volumesMove says for each volume of a project whether another machine can take it over. An app that is tied to its
+// machine keeps its volumes there, and these tie the other apps that mount them.
+func volumesMove(project *projectfile.Project, durability map[string]plugin.Durability) map[string]bool {
+	moves := map[string]bool{}
+	for _, lasting := range durability {
+		for _, name := range lasting.Volumes {
+			moves[name] = true
+		}
+	}
+	for _, v := range project.Volumes {
+		moves[v.Name] = v.Copies != 1
+	}
+	for changed := true; changed; {
+		changed = false
+		for _, lasting := range durability {
+			isTied := mountFacts(lasting, moves).Tied
+			for _, name := range slices.Concat(lasting.Volumes, lasting.Sources) {
+				if isTied && moves[name] {
+					moves[name] = false
+					changed = true
+				}
+			}
+		}
+	}
+	return moves
+}
+
+// mountFacts returns the facts about the mounts of an app. The map is that of volumesMove.
+func mountFacts(lasting plugin.Durability, moves map[string]bool) mobility.Facts {
+	facts := mobility.Facts{Tied: lasting.Tied, MachinePaths: lasting.MachinePaths}
+	for _, name := range slices.Concat(lasting.Volumes, lasting.Sources) {
+		if canMove, isVolume := moves[name]; canMove {
+			facts.Copies = true
+		} else if isVolume {
+			facts.Tied = true
+		}
+	}
+	return facts
 }
 
 // about returns a sentence about some names, or none if there are no names.

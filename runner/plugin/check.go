@@ -76,6 +76,11 @@ type Keeper interface {
 type Durability struct {
 	Restarts bool
 	Data     []Data
+	// Volumes are the names of the project's volumes that the app mounts, even if it only reads them. Sources are the
+	// names that the files and directories which it only reads from the project have if they become volumes.
+	Volumes, Sources []string
+	// Tied and MachinePaths are as in mobility.Facts, for the app's other mounts.
+	Tied, MachinePaths bool
 	// ImageVolumes is how the names of the volumes that the image declares begin. It is empty if they keep no data.
 	ImageVolumes string
 	// Command, which begins with the entrypoint, and Env can tell when the app writes its data.

@@ -16,6 +16,7 @@ import (
 	"waypoint/api/deploymentpb"
 	"waypoint/api/machinepb"
 	"waypoint/fsm/state"
+	"waypoint/internal/mobility"
 	"waypoint/rpc/diagnosis/inventory"
 )
 
@@ -81,7 +82,7 @@ func TestWhatIsSaidAboutAMachine(t *testing.T) {
 			c.Apps = []inventory.App{{Ref: ref("web"), Replicas: 1, Former: former}}
 		}, `Moved: \. Waiting: the servers \(2 of 3 up, no other may fail\)\.`},
 		"an app needs it": {func(c *inventory.Cluster, _ *inventory.Machine) {
-			c.Apps = []inventory.App{{Ref: ref("web"), Replicas: 1, Platform: inventory.Pinned, Home: "a"}}
+			c.Apps = []inventory.App{{Ref: ref("web"), Replicas: 1, Platform: mobility.Pinned, Home: "a"}}
 		}, `Waiting: app shop/web \(down\), the servers`},
 		"a primary was taken over":      {failover(time.Minute), `Moved: database shop/db \(primary to b\)`},
 		"a primary left it long before": {failover(time.Hour), `Moved: \.`},

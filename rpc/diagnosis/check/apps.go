@@ -6,6 +6,7 @@ import (
 
 	"waypoint/api/runnerpb"
 	"waypoint/internal/amount"
+	"waypoint/internal/mobility"
 	"waypoint/internal/placement"
 	"waypoint/rpc/diagnosis/inventory"
 )
@@ -24,11 +25,11 @@ func (k *checker) checkApps() {
 	for _, app := range k.Apps {
 		switch {
 		case app.Replicas == 0:
-		case app.Platform == inventory.OnCopies:
+		case app.Platform == mobility.OnCopies:
 			k.checkAppOnCopies(app)
-		case app.Platform != inventory.Swarm && app.Home != "":
+		case app.Platform != mobility.Swarm && app.Home != "":
 			k.checkBoundApp(app)
-		case app.Platform != inventory.Swarm || app.Untracked:
+		case app.Platform != mobility.Swarm || app.Untracked:
 			k.checkUntrackedApp(app)
 		case len(app.Placement) > 0:
 			k.checkPlacedService(app, targets)
@@ -42,10 +43,10 @@ func (k *checker) checkApps() {
 func (k *checker) checkBoundApp(app inventory.App) {
 	var why, remedy string
 	switch app.Platform {
-	case inventory.Processes:
+	case mobility.Processes:
 		why = `the platform "local" runs it on this machine only`
 		remedy = `deploy it with use "docker", so that the swarm runs it`
-	case inventory.Containers:
+	case mobility.Containers:
 		why = "it runs in plain containers on this machine only"
 		remedy = "deploy it again with a runner that is in the swarm, and without what makes it standalone"
 	default:
@@ -63,12 +64,12 @@ func (k *checker) checkUntrackedApp(app inventory.App) {
 	const remedy = `deploy it with the entrypoint, or look with "docker service ps"`
 	name := inventory.Title("app", app.Ref)
 	f := note(NotChecked, app.Ref, "it is not known on which machines "+name+" runs", remedy)
-	if app.Platform == inventory.Pinned {
+	if app.Platform == mobility.Pinned {
 		f = outage(BoundApp, app.Ref, name+" stops with the machine that has its directories, which is not known", remedy)
 	} else if app.Replicas == 1 {
 		f = outage(SingleReplica, app.Ref, name+" has one replica, on a machine that is not known", moreReplicas)
 		canRun := func(m *inventory.Machine) bool { return takesInstances(m) && m.Matches(app.Placement) }
-		if app.Platform == inventory.Swarm && len(k.where(canRun)) > 1 {
+		if app.Platform == mobility.Swarm && len(k.where(canRun)) > 1 {
 			f.PauseSeconds = restartSeconds
 		}
 	}
@@ -175,7 +176,7 @@ func NeedsMemory(c *inventory.Cluster) bool {
 func (k *checker) checkMemory() {
 	used := map[string]uint64{}
 	for _, app := range k.Apps {
-		if app.Platform != inventory.Swarm && app.Platform != inventory.OnCopies {
+		if !app.Platform.Moves() {
 			continue
 		}
 		for _, instance := range app.Instances {

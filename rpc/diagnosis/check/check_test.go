@@ -12,6 +12,7 @@ import (
 	"waypoint/api/apppb"
 	"waypoint/api/machinepb"
 	"waypoint/api/runnerpb"
+	"waypoint/internal/mobility"
 	"waypoint/rpc/diagnosis/inventory"
 )
 
@@ -190,20 +191,20 @@ func TestApps(t *testing.T) {
 		{name: "two on one machine", change: app(inventory.App{Replicas: 2}, "b", "b"), want: "b stops replicas-together"},
 		{name: "the other is not ready", change: app(inventory.App{Replicas: 2}, "a starting", "b"),
 			want: "b stops replicas-together"},
-		{name: "scaled to zero", change: app(inventory.App{Platform: inventory.Pinned, Home: "a"})},
+		{name: "scaled to zero", change: app(inventory.App{Platform: mobility.Pinned, Home: "a"})},
 		{name: "down already", change: app(inventory.App{Replicas: 1}), want: "* stops already-down",
 			says: "Not every machine can go off: an app is down already."},
-		{name: "pinned", change: app(inventory.App{Replicas: 2, Platform: inventory.Pinned, Home: "c"}, "c", "c"),
+		{name: "pinned", change: app(inventory.App{Replicas: 2, Platform: mobility.Pinned, Home: "c"}, "c", "c"),
 			want: "c stops bound-app blocks", says: "volumes or directories"},
-		{name: "processes", change: app(inventory.App{Replicas: 1, Platform: inventory.Processes, Home: "a"}),
+		{name: "processes", change: app(inventory.App{Replicas: 1, Platform: mobility.Processes, Home: "a"}),
 			want: "a stops bound-app blocks", says: `platform "local"`},
-		{name: "plain containers", change: app(inventory.App{Replicas: 1, Platform: inventory.Containers, Home: "a"}),
+		{name: "plain containers", change: app(inventory.App{Replicas: 1, Platform: mobility.Containers, Home: "a"}),
 			want: "a stops bound-app blocks", says: "plain containers"},
-		{name: "on a laptop", change: app(inventory.App{Replicas: 1, Platform: inventory.Processes, Home: "laptop"}),
+		{name: "on a laptop", change: app(inventory.App{Replicas: 1, Platform: mobility.Processes, Home: "laptop"}),
 			want: "* note bound-app", says: "if laptop goes off"},
 		{name: "one replica without the entrypoint", change: app(inventory.App{Replicas: 1, Untracked: true}),
 			want: "* stops single-replica", says: "Any one machine can go off."},
-		{name: "pinned without the entrypoint", change: app(inventory.App{Replicas: 1, Platform: inventory.Pinned, Untracked: true}),
+		{name: "pinned without the entrypoint", change: app(inventory.App{Replicas: 1, Platform: mobility.Pinned, Untracked: true}),
 			want: "* stops bound-app", says: "Not every machine can go off: an app stops with its machine."},
 		{name: "several without the entrypoint", change: app(inventory.App{Replicas: 3, Untracked: true}),
 			want: "* note not-checked"},
@@ -212,7 +213,7 @@ func TestApps(t *testing.T) {
 
 func TestMemory(t *testing.T) {
 	// The instance on a uses the bytes, and b and c have 1 GiB free each.
-	using := func(bytes uint64, platform inventory.Platform) func(*inventory.Cluster) {
+	using := func(bytes uint64, platform mobility.Platform) func(*inventory.Cluster) {
 		return func(c *inventory.Cluster) {
 			for _, m := range c.Machines {
 				m.Row.Facts.MemoryAvailableBytes = gibibyte
@@ -222,10 +223,10 @@ func TestMemory(t *testing.T) {
 		}
 	}
 	runScenarios(t, []scenario{
-		{name: "it just fits", change: using(2*gibibyte, inventory.Swarm)},
-		{name: "it does not fit", change: using(3*gibibyte, inventory.Swarm), want: "a stops memory blocks",
+		{name: "it just fits", change: using(2*gibibyte, mobility.Swarm)},
+		{name: "it does not fit", change: using(3*gibibyte, mobility.Swarm), want: "a stops memory blocks",
 			says: "use 3 GiB of memory, but the other machines have only 2 GiB free"},
-		{name: "it does not move", change: using(3*gibibyte, inventory.Pinned)},
+		{name: "it does not move", change: using(3*gibibyte, mobility.Pinned)},
 		{name: "set up by hand", change: func(c *inventory.Cluster) { c.Machines[1].Row = nil },
 			want: "* note not-checked", says: "no machine service reports from b"},
 		{name: "old reports", change: func(c *inventory.Cluster) { c.Now = c.Now.Add(time.Hour) }, want: "* note not-checked"},
@@ -234,7 +235,7 @@ func TestMemory(t *testing.T) {
 	if NeedsMemory(c) {
 		t.Error("the servers are asked for memory, although each machine's whole use fits on the others")
 	}
-	using(0, inventory.Swarm)(c)
+	using(0, mobility.Swarm)(c)
 	if !NeedsMemory(c) {
 		t.Error("the servers are not asked for memory, although it is short")
 	}
@@ -309,7 +310,7 @@ func TestManyFindingsHideNoBlocker(t *testing.T) {
 	for range 2 * maxFindings {
 		c.Apps = append(c.Apps, inventory.App{Replicas: 1, Instances: []inventory.Instance{{Machine: "a", Serves: true}}})
 	}
-	c.Apps = append(c.Apps, inventory.App{Replicas: 1, Platform: inventory.Pinned, Home: "a"})
+	c.Apps = append(c.Apps, inventory.App{Replicas: 1, Platform: mobility.Pinned, Home: "a"})
 	result := Run(c)
 	if n := len(result.GetMachines()[0].GetFindings()); n != maxFindings {
 		t.Errorf("there are %d findings", n)

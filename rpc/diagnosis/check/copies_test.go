@@ -7,13 +7,14 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"waypoint/api/copiespb"
+	"waypoint/internal/mobility"
 	"waypoint/rpc/diagnosis/inventory"
 )
 
 // withCopies adds the app wiki, whose volume is written on a and confirmed by b and c, and then lets change alter them.
 func withCopies(change func(*inventory.App, *copiespb.Volume)) func(*inventory.Cluster) {
 	return func(c *inventory.Cluster) {
-		app := inventory.App{Ref: ref("wiki"), Platform: inventory.OnCopies, Replicas: 1, Home: "a"}
+		app := inventory.App{Ref: ref("wiki"), Platform: mobility.OnCopies, Replicas: 1, Home: "a"}
 		app.Instances = []inventory.Instance{{ID: "wiki-a", Machine: "a", Serves: true}}
 		copies := &copiespb.Volume{Writer: "a", Confirmers: []string{"b", "c"}}
 		for _, name := range []string{"a", "b", "c"} {

@@ -5,6 +5,7 @@ import (
 
 	"waypoint/api/apppb"
 	"waypoint/api/machinepb"
+	"waypoint/internal/mobility"
 	"waypoint/rpc/diagnosis/inventory"
 )
 
@@ -72,10 +73,10 @@ func movesTo(machines []string) (machinepb.Workload_Outcome, []string) {
 }
 
 func (f forecast) ofApp(app inventory.App) (machinepb.Workload_Outcome, []string) {
-	takenOver := app.Platform == inventory.OnCopies && app.Obstacle == "" && !f.has(ServerQuorum, nil)
+	takenOver := app.Platform == mobility.OnCopies && app.Obstacle == "" && !f.has(ServerQuorum, nil)
 	var machines []string
 	for _, m := range f.targets {
-		canMove := app.Platform == inventory.Swarm || (takenOver && slices.Contains(app.Standbys, m.Name))
+		canMove := app.Platform == mobility.Swarm || (takenOver && slices.Contains(app.Standbys, m.Name))
 		if canMove && m.Matches(app.Placement) && !f.has(ManagerQuorum, nil) && !f.has(OnlyImage, app.Ref) {
 			machines = append(machines, m.Name)
 		}

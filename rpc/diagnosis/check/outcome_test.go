@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"waypoint/api/copiespb"
+	"waypoint/internal/mobility"
 	"waypoint/rpc/diagnosis/inventory"
 	"waypoint/rpc/machine/list"
 )
@@ -14,8 +15,8 @@ func TestWhatWouldBecomeOfEachWorkload(t *testing.T) {
 	c := healthy("a", "b", "c")
 	onA := []inventory.Instance{{Machine: "a", Serves: true}}
 	c.Apps = append(c.Apps,
-		inventory.App{Ref: ref("wiki"), Replicas: 1, Platform: inventory.Pinned, Home: "a", Instances: onA},
-		inventory.App{Ref: ref("blog"), Replicas: 1, Platform: inventory.OnCopies, Home: "a", Instances: onA, Standbys: []string{"b"}})
+		inventory.App{Ref: ref("wiki"), Replicas: 1, Platform: mobility.Pinned, Home: "a", Instances: onA},
+		inventory.App{Ref: ref("blog"), Replicas: 1, Platform: mobility.OnCopies, Home: "a", Instances: onA, Standbys: []string{"b"}})
 	copies := &copiespb.Volume{Writer: "a", Confirmers: []string{"b"}, Holders: []*copiespb.Holder{{Machine: "a"}, {Machine: "b"}}}
 	c.Volumes = []inventory.Volume{{Ref: ref("plain"), Machine: "a"}, {Ref: ref("files"), Machine: "a", Copies: copies}}
 	expect := func(machine int, want string) {

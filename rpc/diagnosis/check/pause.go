@@ -5,6 +5,7 @@ import (
 
 	"waypoint/api/apppb"
 	"waypoint/api/machinepb"
+	"waypoint/internal/mobility"
 	"waypoint/rpc/diagnosis/inventory"
 )
 
@@ -21,7 +22,7 @@ func (k *checker) checkPauses(f forecast) {
 		if app.Replicas == 0 || !f.restarts(app) {
 			continue
 		}
-		if app.Platform == inventory.OnCopies && app.Home == f.machine {
+		if app.Platform == mobility.OnCopies && app.Home == f.machine {
 			text := inventory.Title("app", app.Ref) + " moves to a machine with a copy of its volumes"
 			k.add(f.machine, pause(Takeover, app.Ref, text, takeoverSeconds))
 		}

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"waypoint/api/machinepb"
+	"waypoint/internal/mobility"
 	"waypoint/rpc/diagnosis/inventory"
 )
 
@@ -22,7 +23,7 @@ func randomCluster(r *rand.Rand) *inventory.Cluster {
 	for i := range r.IntN(3) {
 		app := inventory.App{Ref: ref(fmt.Sprint("api", i)), Replicas: 1 + r.IntN(4)}
 		if rarely() {
-			app.Platform = inventory.Pinned
+			app.Platform = mobility.Pinned
 			app.Home = names[r.IntN(len(names))]
 		}
 		for range app.Replicas {

@@ -13,8 +13,7 @@ const awaitImage = `wait until the other machines have copied it; "journalctl -u
 // checkStarts checks what a start on another machine needs: the image, and the address of a server that is up.
 func (k *checker) checkStarts() {
 	for _, app := range k.Apps {
-		canMove := app.Platform == inventory.Swarm || app.Platform == inventory.OnCopies
-		if !canMove || app.Replicas == 0 {
+		if !app.Platform.Moves() || app.Replicas == 0 {
 			continue
 		}
 		k.checkImage(inventory.Title("app", app.Ref), app.Ref, app.Deployment)

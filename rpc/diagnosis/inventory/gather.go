@@ -20,6 +20,7 @@ import (
 	"waypoint/database/engines"
 	"waypoint/database/members"
 	"waypoint/fsm/state"
+	"waypoint/internal/mobility"
 	"waypoint/protocol"
 )
 
@@ -176,7 +177,7 @@ func (g *gatherer) addApp(project *projectpb.Project, ref *apppb.Ref) {
 			app.ServersFixedAt = timeOf(d.GetCreatedAt())
 		}
 	}
-	if platform == OnCopies {
+	if platform == mobility.OnCopies {
 		g.addCopiesTo(&app, d.GetStorage().GetMountedCopies())
 	}
 	if volumes := d.GetStorage().GetVolumes(); app.Home == "" && len(volumes) > 0 {
@@ -203,7 +204,7 @@ func (g *gatherer) addInstance(app *App, i *deploymentpb.Instance, serving bool)
 		app.Untracked = app.Untracked || serving
 		return
 	}
-	if serving && app.Platform == Pinned {
+	if serving && app.Platform == mobility.Pinned {
 		app.Home = machine
 	}
 	phase := i.GetPhase()
@@ -255,26 +256,23 @@ func (g *gatherer) addCopiesTo(app *App, ids []string) {
 }
 
 // platformOf returns what runs a deployment, and false if the cluster's machines do not run it.
-func platformOf(d *deploymentpb.Deployment) (Platform, bool) {
-	switch {
-	case d.GetPlugin() == "local":
-		return Processes, true
-	case d.GetPlugin() != "docker":
+func platformOf(d *deploymentpb.Deployment) (mobility.Platform, bool) {
+	if d.GetPlugin() != "local" && d.GetPlugin() != "docker" {
 		return 0, false
-	case d.GetHost() != "":
-		return Containers, true
-	case len(d.GetStorage().GetMountedCopies()) > 0 && d.GetStorage().GetTiedBy() == "":
-		return OnCopies, true
 	}
 	// Only the plugin's own data says that a service is pinned for the sake of a directory that it merely reads.
 	var data struct {
 		Node string `json:"node"`
 	}
 	_ = json.Unmarshal(d.GetData(), &data) // Without that data, the storage decides alone.
-	if data.Node != "" || len(d.GetStorage().GetShared())+len(d.GetStorage().GetVolumes()) > 0 {
-		return Pinned, true
-	}
-	return Swarm, true
+	storage := d.GetStorage()
+	return mobility.Of(mobility.Facts{
+		Processes:    d.GetPlugin() == "local",
+		Standalone:   d.GetHost() != "",
+		Copies:       len(storage.GetMountedCopies()) > 0,
+		Tied:         storage.GetTiedBy() != "",
+		MachinePaths: data.Node != "" || len(storage.GetShared())+len(storage.GetVolumes()) > 0,
+	}), true
 }
 
 func (g *gatherer) addVolumes(project *projectpb.Project) {

@@ -14,6 +14,7 @@ import (
 	"waypoint/api/machinepb"
 	"waypoint/api/runnerpb"
 	"waypoint/fsm/state"
+	"waypoint/internal/mobility"
 	"waypoint/internal/placement"
 )
 
@@ -152,29 +153,12 @@ func (m *Machine) Drained() bool {
 	return drain != nil && drain.GetPhase() != machinepb.Drain_PHASE_RESUMING
 }
 
-// Platform says what runs an app, as far as that decides whether the app can move to another machine.
-type Platform int
-
-// The values of Platform.
-const (
-	// Swarm is a service of the swarm that can run on any machine.
-	Swarm Platform = iota
-	// Pinned is a service of the swarm that must run on the machine with its volumes or directories.
-	Pinned
-	// OnCopies is a service of the swarm that runs on the writer of its volumes with copies, and moves with them.
-	OnCopies
-	// Containers are plain containers on one machine.
-	Containers
-	// Processes are those of the platform "local".
-	Processes
-)
-
 // App is an app in a workspace, as its serving deployment runs it. Apps on other platforms, such as Kubernetes, do
 // not depend on the machines and are left out.
 type App struct {
 	Ref        *apppb.Ref
 	Deployment string // the ID of the serving deployment
-	Platform   Platform
+	Platform   mobility.Platform
 	Replicas   int // how many instances the app should have
 	// Placement has the rules that a machine must match to run the app.
 	Placement []string

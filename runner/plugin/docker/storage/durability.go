@@ -5,40 +5,53 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/moby/moby/api/types/mount"
+
 	"waypoint/runner/plugin"
 )
 
-// Durability returns the fields Data and ImageVolumes. It cannot know the volumes that the image declares.
+// Durability returns the fields about mounts. It cannot know the volumes that the image declares.
 func (s Spec) Durability(app plugin.App, projectDir string) plugin.Durability {
-	var all []plugin.Data
+	lasting := plugin.Durability{Tied: len(s.ExternalVolumes) > 0}
 	for i, text := range slices.Concat(s.Volumes, s.ExternalVolumes) {
 		m, err := parseMount("volumes", text)
-		if err != nil || m.ReadOnly {
+		if err != nil {
 			continue
 		}
 		data := plugin.Data{Name: m.Source, Target: m.Target}
 		if i < len(s.Volumes) {
 			data.Volume = m.Source
+			lasting.Volumes = append(lasting.Volumes, m.Source)
 		}
-		all = append(all, data)
+		if !m.ReadOnly {
+			lasting.Data = append(lasting.Data, data)
+		}
 	}
 	for _, text := range s.Binds {
 		m, err := parseMount("binds", text)
-		if err != nil || m.ReadOnly || isSystemPath(m.Source) {
+		if err != nil {
 			continue
 		}
-		data := plugin.Data{Name: m.Source, Target: m.Target}
+		var b projectBind // It stays empty for an absolute path.
 		if binds := projectBinds(app, projectDir, []string{text}); len(binds) > 0 {
-			if binds[0].isFile {
-				continue // It is a part of the project's sources.
-			}
-			if binds[0].canBeVolume() {
-				data.Volume = directoryVolume(binds[0].path)
-			}
+			b = binds[0]
 		}
-		all = append(all, data)
+		data := plugin.Data{Name: m.Source, Target: m.Target}
+		switch {
+		case m.ReadOnly && filepath.IsLocal(b.path):
+			lasting.Sources = append(lasting.Sources, directoryVolume(b.path))
+		case b.canBeVolume():
+			data.Volume = directoryVolume(b.path)
+			lasting.Volumes = append(lasting.Volumes, data.Volume)
+		default:
+			m.Type = mount.TypeBind
+			lasting.MachinePaths = true
+			lasting.Tied = lasting.Tied || ties(m)
+		}
+		if !m.ReadOnly && !isSystemPath(m.Source) && !b.isFile { // A file is a part of the project's sources.
+			lasting.Data = append(lasting.Data, data)
+		}
 	}
-	lasting := plugin.Durability{Data: all}
 	isForData := func(dir string) bool { return strings.HasPrefix(dir, "/data") || strings.HasPrefix(dir, "/var/lib/") }
 	if s.KeepImageVolumes && !slices.ContainsFunc(s.ScratchPath, isForData) {
 		lasting.ImageVolumes = notInName.ReplaceAllString(app.Name+"/", "-")
