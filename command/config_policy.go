@@ -82,10 +82,7 @@ policy with the one in the file.`,
 			waypoint config policy -app=web -reload=signal -signal=HUP
 			waypoint config policy -app=web -reload=restart -max-unavailable=1`,
 		Flags: f,
-		Run: func(ctx context.Context, env *cli.Env, args []string) error {
-			if err := cli.NoArgs(args); err != nil {
-				return err
-			}
+		Run: func(ctx context.Context, env *cli.Env, _ []string) error {
 			if err := change.check(); err != nil {
 				return err
 			}

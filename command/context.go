@@ -51,10 +51,7 @@ func contextListCommand() *cli.Command {
 		Help:     `The star marks the default, which commands use without -context and WAYPOINT_CONTEXT.`,
 		Examples: `waypoint context list`,
 		Flags:    f,
-		Run: func(_ context.Context, env *cli.Env, args []string) error {
-			if err := cli.NoArgs(args); err != nil {
-				return err
-			}
+		Run: func(_ context.Context, env *cli.Env, _ []string) error {
 			store, err := contexts.New(env.Getenv)
 			if err != nil {
 				return err

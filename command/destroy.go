@@ -32,10 +32,7 @@ A deployment on another machine is destroyed by a runner on that machine.` + "\n
 			waypoint destroy -app=web -deployment=v3 -auto-approve`,
 		Flags:   f,
 		Signals: true,
-		Run: func(ctx context.Context, env *cli.Env, args []string) error {
-			if err := cli.NoArgs(args); err != nil {
-				return err
-			}
+		Run: func(ctx context.Context, env *cli.Env, _ []string) error {
 			sel, err := opts.scope.Select(env)
 			if err != nil {
 				return err

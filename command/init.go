@@ -59,10 +59,7 @@ For Compose files, and for a project with data, it ends with what the project su
 			waypoint init -from=https://github.com/Dokploy/templates/tree/main/blueprints/ghost
 			waypoint init -workspace=production`,
 		Flags: f,
-		Run: func(ctx context.Context, env *cli.Env, args []string) error {
-			if err := cli.NoArgs(args); err != nil {
-				return err
-			}
+		Run: func(ctx context.Context, env *cli.Env, _ []string) error {
 			if opts.name != "" && !projectfile.ValidName(opts.name) {
 				return cli.Usagef("-name=%s: a name %s", opts.name, projectfile.NameRule)
 			}

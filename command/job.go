@@ -31,10 +31,7 @@ func jobListCommand() *cli.Command {
 		Examples: `waypoint job list -all
 			waypoint job list -state=queued -state=running`,
 		Flags: f,
-		Run: func(ctx context.Context, env *cli.Env, args []string) error {
-			if err := cli.NoArgs(args); err != nil {
-				return err
-			}
+		Run: func(ctx context.Context, env *cli.Env, _ []string) error {
 			ref, err := jobFilter(env, list.scope, all)
 			if err != nil {
 				return err

@@ -52,10 +52,7 @@ flags to update them. To replace the token of the selected context, pass only -t
 			waypoint login -addr=10.0.0.1:9701,10.0.0.2:9701 -ca=sha256:4f6c...
 			waypoint login -addr=10.0.0.1:9701 -ca=sha256:4f6c... -context=staging <token.txt`,
 		Flags: f,
-		Run: func(ctx context.Context, env *cli.Env, args []string) error {
-			if err := cli.NoArgs(args); err != nil {
-				return err
-			}
+		Run: func(ctx context.Context, env *cli.Env, _ []string) error {
 			if token != "" && ssoFlags.forced() {
 				return cli.Usagef("-token excludes -sso and -no-browser")
 			}

@@ -70,10 +70,7 @@ func logsCommand() *cli.Command {
 			waypoint logs -source=edge -json
 			waypoint logs -app=web -deployment=v3 -n=100`,
 		Flags: f,
-		Run: func(ctx context.Context, env *cli.Env, args []string) (err error) {
-			if err := cli.NoArgs(args); err != nil {
-				return err
-			}
+		Run: func(ctx context.Context, env *cli.Env, _ []string) (err error) {
 			if since < 0 {
 				return cli.Usagef("-since=%s: use a positive duration", since)
 			}

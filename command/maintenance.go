@@ -46,10 +46,7 @@ func maintenanceOffCommand() *cli.Command {
 func setMaintenance(f *cli.Flags, done string, fill func(*hostnamepb.SetMaintenanceRequest)) cli.RunFunc {
 	scope := cli.ScopeFlags(f, "the `app`; default: the project's only app", cli.DefaultWorkspaceUsage)
 	conn := cli.CallFlags(f)
-	return func(ctx context.Context, env *cli.Env, args []string) error {
-		if err := cli.NoArgs(args); err != nil {
-			return err
-		}
+	return func(ctx context.Context, env *cli.Env, _ []string) error {
 		sel, err := scope.Select(env)
 		if err != nil {
 			return err

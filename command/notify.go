@@ -33,6 +33,7 @@ func notifyAddCommand() *cli.Command {
 	conn := cli.CallFlags(f)
 	return &cli.Command{
 		Synopsis: "Send notifications to a chat, by email or to a webhook",
+		Args:     "-to=URL",
 		Help: `The URL is that of a webhook of Slack, Discord or Teams, of a topic at ntfy.sh, or of a mail
 server. Any other gets JSON, unless slack+, discord+, teams+ or ntfy+ stands before it. The URL is stored
 encrypted and never shown again.
@@ -87,10 +88,7 @@ func notifyListCommand() *cli.Command {
 		Help:     `Those that get no messages are marked with "!" and explained below the table.`,
 		Examples: `waypoint notify list`,
 		Flags:    f,
-		Run: func(ctx context.Context, env *cli.Env, args []string) error {
-			if err := cli.NoArgs(args); err != nil {
-				return err
-			}
+		Run: func(ctx context.Context, env *cli.Env, _ []string) error {
 			return conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
 				reply, err := notifypb.NewNotifyServiceClient(cc).ListTargets(ctx, request)
 				if err != nil {

@@ -25,10 +25,7 @@ func openCommand() *cli.Command {
 		Examples: `waypoint open
 			waypoint open -app=web -deployment=v3`,
 		Flags: f,
-		Run: func(ctx context.Context, env *cli.Env, args []string) error {
-			if err := cli.NoArgs(args); err != nil {
-				return err
-			}
+		Run: func(ctx context.Context, env *cli.Env, _ []string) error {
 			sel, err := scope.Select(env)
 			if err != nil {
 				return err

@@ -37,10 +37,7 @@ to workspaces cannot change it, and all servers need release 0.3.`,
 		Examples: `waypoint preview list
 			waypoint preview list -project=shop -json`,
 		Flags: f,
-		Run: func(ctx context.Context, env *cli.Env, args []string) error {
-			if err := cli.NoArgs(args); err != nil {
-				return err
-			}
+		Run: func(ctx context.Context, env *cli.Env, _ []string) error {
 			sel, err := scope.Select(env)
 			if err != nil {
 				return err

@@ -20,10 +20,7 @@ func projectListCommand() *cli.Command {
 		Synopsis: "List projects",
 		Examples: `waypoint project list`,
 		Flags:    f,
-		Run: func(ctx context.Context, env *cli.Env, args []string) error {
-			if err := cli.NoArgs(args); err != nil {
-				return err
-			}
+		Run: func(ctx context.Context, env *cli.Env, _ []string) error {
 			return conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
 				reply, err := projectpb.NewProjectServiceClient(cc).ListProjects(ctx, &projectpb.ListProjectsRequest{})
 				if err != nil {

@@ -43,10 +43,7 @@ Ctrl-C ends the command; the restart continues.`,
 		Examples: `waypoint restart
 			waypoint restart -app=web -deployment=v3 -detach`,
 		Flags: f,
-		Run: func(ctx context.Context, env *cli.Env, args []string) error {
-			if err := cli.NoArgs(args); err != nil {
-				return err
-			}
+		Run: func(ctx context.Context, env *cli.Env, _ []string) error {
 			sel, err := scope.Select(env)
 			if err != nil {
 				return err

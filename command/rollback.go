@@ -26,10 +26,7 @@ It does not need the project's directory: select another project with -p.
 			waypoint rollback -p=shop -app=web`,
 		Flags:   f,
 		Signals: true,
-		Run: func(ctx context.Context, env *cli.Env, args []string) error {
-			if err := cli.NoArgs(args); err != nil {
-				return err
-			}
+		Run: func(ctx context.Context, env *cli.Env, _ []string) error {
 			sel, err := opts.scope.Select(env)
 			if err != nil {
 				return err

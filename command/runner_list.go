@@ -37,10 +37,7 @@ SWARM is what the runner's Docker engine is in the cluster's swarm. Only runners
 without -swarm, take jobs that are not for a certain host.`,
 		Examples: `waypoint runner list`,
 		Flags:    f,
-		Run: func(ctx context.Context, env *cli.Env, args []string) error {
-			if err := cli.NoArgs(args); err != nil {
-				return err
-			}
+		Run: func(ctx context.Context, env *cli.Env, _ []string) error {
 			return conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
 				reply, err := runnerpb.NewRunnerServiceClient(cc).List(ctx, &runnerpb.ListRequest{All: all})
 				if err != nil {

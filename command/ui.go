@@ -33,10 +33,7 @@ or by single sign-on.`,
 		Examples: `waypoint ui
 			waypoint ui -no-open -address=127.0.0.1:8080`,
 		Flags: f,
-		Run: func(ctx context.Context, env *cli.Env, args []string) error {
-			if err := cli.NoArgs(args); err != nil {
-				return err
-			}
+		Run: func(ctx context.Context, env *cli.Env, _ []string) error {
 			to, err := conn.Target(env)
 			if err != nil {
 				return err

@@ -30,10 +30,7 @@ unknown.`,
 		Examples: `waypoint version
 			waypoint version -client -json`,
 		Flags: f,
-		Run: func(ctx context.Context, env *cli.Env, args []string) error {
-			if err := cli.NoArgs(args); err != nil {
-				return err
-			}
+		Run: func(ctx context.Context, env *cli.Env, _ []string) error {
 			if clientOnly {
 				return showVersion(env, conn, &versions{})
 			}

@@ -28,10 +28,7 @@ func workspaceListCommand() *cli.Command {
 		Help:     `The first operation in a workspace creates it: "waypoint up -workspace=staging".`,
 		Examples: `waypoint workspace list -project=hello`,
 		Flags:    f,
-		Run: func(ctx context.Context, env *cli.Env, args []string) error {
-			if err := cli.NoArgs(args); err != nil {
-				return err
-			}
+		Run: func(ctx context.Context, env *cli.Env, _ []string) error {
 			return conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
 				request := &projectpb.ListWorkspacesRequest{Project: project}
 				reply, err := projectpb.NewProjectServiceClient(cc).ListWorkspaces(ctx, request)

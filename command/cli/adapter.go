@@ -66,6 +66,9 @@ func (a *adapter) Run(args []string) int {
 		// The library would have run the subcommand if the word were one.
 		err = Usagef("%s", a.table.unknownCommand(a.name, args[0]))
 	}
+	if err == nil && a.cmd.Args == "" {
+		err = NoArgs(rest)
+	}
 	if err == nil {
 		err = a.run(rest)
 	}

@@ -14,7 +14,7 @@ import (
 // Command is one command, such as "config set".
 type Command struct {
 	Synopsis string // one line, at most 60 characters
-	Args     string // the arguments in the usage line: "NAME=VALUE..."
+	Args     string // the arguments in the usage line: "NAME=VALUE..."; if it is empty, arguments are refused
 	Help     string // paragraphs with more detail; their lines are wrapped anew, unless they begin with a space
 	Examples string // one command line per line, at least one; each begins with "waypoint"
 	Flags    *Flags

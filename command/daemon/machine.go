@@ -76,10 +76,7 @@ server. When it stops, the firewall rules, the mesh's interface and the mounted 
 		Examples: `waypoint machine agent
 			waypoint machine agent -log-level=debug`,
 		Flags: given.Flags,
-		Run: func(ctx context.Context, env *cli.Env, args []string) error {
-			if err := cli.NoArgs(args); err != nil {
-				return err
-			}
+		Run: func(ctx context.Context, env *cli.Env, _ []string) error {
 			s, err := given.load(env)
 			if err != nil {
 				return err

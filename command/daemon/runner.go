@@ -93,10 +93,7 @@ gets. With a user token, the runner creates its own token and revokes it when it
 			waypoint runner agent -swarm
 			waypoint runner agent -config=/etc/waypoint/runner.hcl`,
 		Flags: given.Flags,
-		Run: func(ctx context.Context, env *cli.Env, args []string) error {
-			if err := cli.NoArgs(args); err != nil {
-				return err
-			}
+		Run: func(ctx context.Context, env *cli.Env, _ []string) error {
 			s, err := given.load(env)
 			if err != nil {
 				return err

@@ -59,10 +59,7 @@ func ServerRunCommand() *cli.Command {
 			waypoint server run -data-dir=n1
 			waypoint server run -config=/etc/waypoint/server.hcl`,
 		Flags: given.Flags,
-		Run: func(ctx context.Context, env *cli.Env, args []string) error {
-			if err := cli.NoArgs(args); err != nil {
-				return err
-			}
+		Run: func(ctx context.Context, env *cli.Env, _ []string) error {
 			s, err := given.load(env)
 			if err != nil {
 				return err

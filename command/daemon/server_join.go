@@ -26,10 +26,7 @@ func ServerJoinTokenCommand() *cli.Command {
 cluster's certificate authority and a secret. Standard output has only the token.`,
 		Examples: `waypoint server join-token -lifetime=10m >join.txt`,
 		Flags:    f,
-		Run: func(ctx context.Context, env *cli.Env, args []string) error {
-			if err := cli.NoArgs(args); err != nil {
-				return err
-			}
+		Run: func(ctx context.Context, env *cli.Env, _ []string) error {
 			request := &clusterpb.CreateJoinTokenRequest{}
 			if lifetime < 0 {
 				return cli.Usagef("-lifetime=%s: use a positive duration", lifetime)

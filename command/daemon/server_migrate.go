@@ -47,10 +47,7 @@ func ServerMigrateLogCommand() *cli.Command {
 		Help:     serverMigrateLogHelp,
 		Examples: `waypoint server migrate-log -data-dir=/var/lib/waypoint -to=wal`,
 		Flags:    f,
-		Run: func(ctx context.Context, env *cli.Env, args []string) error {
-			if err := cli.NoArgs(args); err != nil {
-				return err
-			}
+		Run: func(ctx context.Context, env *cli.Env, _ []string) error {
 			if dataDir == "" {
 				return cli.Usagef("-data-dir is missing: the data directory of a stopped node")
 			}

@@ -62,10 +62,7 @@ func ServerRecoverCommand() *cli.Command {
 		Help:     serverRecoverHelp,
 		Examples: `waypoint server recover -data-dir=/var/lib/waypoint`,
 		Flags:    f,
-		Run: func(ctx context.Context, env *cli.Env, args []string) error {
-			if err := cli.NoArgs(args); err != nil {
-				return err
-			}
+		Run: func(ctx context.Context, env *cli.Env, _ []string) error {
 			if dataDir == "" {
 				return cli.Usagef("-data-dir is missing: the data directory of a stopped node")
 			}

@@ -60,10 +60,7 @@ Exit code 0: any one machine can go off with nothing worse than pauses, or no re
 	}
 }
 
-func (o *checkOptions) run(ctx context.Context, env *cli.Env, args []string) error {
-	if err := cli.NoArgs(args); err != nil {
-		return err
-	}
+func (o *checkOptions) run(ctx context.Context, env *cli.Env, _ []string) error {
 	// If the system names no resolver, the check notes that DNS does not answer.
 	resolvers, err := operator.Resolvers(o.resolver)
 	if err != nil && o.resolver != "" {

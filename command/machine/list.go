@@ -41,10 +41,7 @@ volumes, and what needs attention. "waypoint top" shows what the instances use.`
 		Examples: `waypoint machine list
 			waypoint machine list -json`,
 		Flags: f,
-		Run: func(ctx context.Context, env *cli.Env, args []string) error {
-			if err := cli.NoArgs(args); err != nil {
-				return err
-			}
+		Run: func(ctx context.Context, env *cli.Env, _ []string) error {
 			return conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
 				reply, err := machinepb.NewMachineServiceClient(cc).List(ctx, &machinepb.ListRequest{})
 				if err != nil {

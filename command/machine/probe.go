@@ -18,10 +18,7 @@ input, and changes nothing.`,
 		Flags:    cli.NewFlags(),
 		// The default effect of a signal ends the probe at once, even while it waits for a request.
 		Signals: true,
-		Run: func(ctx context.Context, env *cli.Env, args []string) error {
-			if err := cli.NoArgs(args); err != nil {
-				return err
-			}
+		Run: func(ctx context.Context, env *cli.Env, _ []string) error {
 			return probe.Serve(ctx, env.Stdin, env.Stdout)
 		},
 	}

@@ -41,10 +41,7 @@ Changing the number does not change the machines that the cluster has.
 			waypoint machine settings -servers=5
 			waypoint machine settings -volume-copies=3`,
 		Flags: f,
-		Run: func(ctx context.Context, env *cli.Env, args []string) error {
-			if err := cli.NoArgs(args); err != nil {
-				return err
-			}
+		Run: func(ctx context.Context, env *cli.Env, _ []string) error {
 			if f.IsSet("servers") && servers%2 == 0 {
 				return cli.Usagef("-servers must be an odd number, such as 3 or 5: " +
 					"an even number survives no more failures than one server less")

@@ -28,10 +28,7 @@ For a cluster that was set up by hand, run "waypoint machine init" first.`,
 		Examples: `waypoint machine upgrade
 			waypoint machine upgrade -from=waypoint_0.3.0_amd64.deb`,
 		Flags: f,
-		Run: func(ctx context.Context, env *cli.Env, args []string) error {
-			if err := cli.NoArgs(args); err != nil {
-				return err
-			}
+		Run: func(ctx context.Context, env *cli.Env, _ []string) error {
 			return r.run(ctx, env, sshOptions, func(ctx context.Context, s *procedure.Session) (*procedure.Result, error) {
 				source, err := from.open(env)
 				if err != nil {

@@ -26,10 +26,7 @@ func CAListCommand() *cli.Command {
 		Help:     authorityListHelp,
 		Examples: `waypoint operator ca list`,
 		Flags:    f,
-		Run: func(ctx context.Context, env *cli.Env, args []string) error {
-			if err := cli.NoArgs(args); err != nil {
-				return err
-			}
+		Run: func(ctx context.Context, env *cli.Env, _ []string) error {
 			return conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
 				reply, err := clusterpb.NewClusterClient(cc).ListAuthorities(ctx, &clusterpb.ListAuthoritiesRequest{})
 				if err != nil {
@@ -59,10 +56,7 @@ func CARotateCommand() *cli.Command {
 		Examples: `waypoint operator ca rotate
 			waypoint operator ca rotate -auto-approve`,
 		Flags: f,
-		Run: func(ctx context.Context, env *cli.Env, args []string) error {
-			if err := cli.NoArgs(args); err != nil {
-				return err
-			}
+		Run: func(ctx context.Context, env *cli.Env, _ []string) error {
 			return conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
 				client := clusterpb.NewClusterClient(cc)
 				const question = "Replace the certificate authority?"

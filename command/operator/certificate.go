@@ -32,10 +32,7 @@ The file has your certificate first, then the intermediate ones. The key has no 
 clients would refuse is added with a warning.`,
 		Examples: `waypoint operator certificate add -cert=fullchain.pem -key=privkey.pem`,
 		Flags:    f,
-		Run: func(ctx context.Context, env *cli.Env, args []string) error {
-			if err := cli.NoArgs(args); err != nil {
-				return err
-			}
+		Run: func(ctx context.Context, env *cli.Env, _ []string) error {
 			if cert == "" || key == "" {
 				return cli.Usagef("-cert and -key are required")
 			}
@@ -102,10 +99,7 @@ func CertificateListCommand() *cli.Command {
 		Synopsis: "List the certificates of URLs",
 		Examples: `waypoint operator certificate list`,
 		Flags:    f,
-		Run: func(ctx context.Context, env *cli.Env, args []string) error {
-			if err := cli.NoArgs(args); err != nil {
-				return err
-			}
+		Run: func(ctx context.Context, env *cli.Env, _ []string) error {
 			return conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
 				request := &hostnamepb.ListCertificatesRequest{}
 				reply, err := hostnamepb.NewHostnameServiceClient(cc).ListCertificates(ctx, request)

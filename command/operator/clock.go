@@ -30,10 +30,7 @@ func ClockAcceptCommand() *cli.Command {
 		Examples: `waypoint operator clock accept -check
 			waypoint operator clock accept`,
 		Flags: f,
-		Run: func(ctx context.Context, env *cli.Env, args []string) error {
-			if err := cli.NoArgs(args); err != nil {
-				return err
-			}
+		Run: func(ctx context.Context, env *cli.Env, _ []string) error {
 			return conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
 				reply, err := clusterpb.NewClusterClient(cc).AcceptClock(ctx, request)
 				if err != nil {

@@ -136,10 +136,7 @@ func KeyringRotateCommand() *cli.Command {
 		Help:     keyringRotateHelp,
 		Examples: `waypoint operator keyring rotate -data-dir=/var/lib/waypoint`,
 		Flags:    f.Flags,
-		Run: func(ctx context.Context, env *cli.Env, args []string) error {
-			if err := cli.NoArgs(args); err != nil {
-				return err
-			}
+		Run: func(ctx context.Context, env *cli.Env, _ []string) error {
 			reply, err := f.call(ctx, env, &nodepb.RootKeysRequest{Replace: true})
 			if err != nil {
 				return fmt.Errorf("replace the root key: %w", err)

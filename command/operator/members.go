@@ -25,10 +25,7 @@ The star marks the leader.
 A second table shows the log history and the drains of nodes that have any. It counts lines since the node started.`,
 		Examples: `waypoint operator members`,
 		Flags:    f,
-		Run: func(ctx context.Context, env *cli.Env, args []string) error {
-			if err := cli.NoArgs(args); err != nil {
-				return err
-			}
+		Run: func(ctx context.Context, env *cli.Env, _ []string) error {
 			return conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
 				reply, err := clusterpb.NewClusterClient(cc).Members(ctx, &clusterpb.MembersRequest{Status: true})
 				if err != nil {

@@ -20,10 +20,7 @@ func RaftListPeersCommand() *cli.Command {
 since the leader last heard from a follower; only the leader reports it.`,
 		Examples: `waypoint operator raft list-peers`,
 		Flags:    f,
-		Run: func(ctx context.Context, env *cli.Env, args []string) error {
-			if err := cli.NoArgs(args); err != nil {
-				return err
-			}
+		Run: func(ctx context.Context, env *cli.Env, _ []string) error {
 			return conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
 				reply, err := clusterpb.NewClusterClient(cc).RaftPeers(ctx, &clusterpb.RaftPeersRequest{})
 				if err != nil {

@@ -123,10 +123,7 @@ role of a person counts. Changes do not affect tokens that people have: see "way
 			waypoint operator sso -allow=group:ops=admin -allow='group:dev=developer:shop@staging,pr-*'
 			waypoint operator sso -off`,
 		Flags: f,
-		Run: func(ctx context.Context, env *cli.Env, args []string) error {
-			if err := cli.NoArgs(args); err != nil {
-				return err
-			}
+		Run: func(ctx context.Context, env *cli.Env, _ []string) error {
 			change, err := settings.change(env, f)
 			if err != nil {
 				return err

@@ -123,10 +123,7 @@ Runners with a runner token get the jobs for its host and its labels. Create one
 			waypoint token create -subject=prometheus -role=viewer
 			waypoint token create -kind=runner -subject=build-1 -label=zone=a -lifetime=720h`,
 		Flags: f,
-		Run: func(ctx context.Context, env *cli.Env, args []string) error {
-			if err := cli.NoArgs(args); err != nil {
-				return err
-			}
+		Run: func(ctx context.Context, env *cli.Env, _ []string) error {
 			conflictsWithJSON := conn.JSON && format != formatToken
 			if !slices.Contains(formats, format) || conflictsWithJSON {
 				return cli.Usagef("-format=%s: use token, command or env, and not with -json", format)
@@ -193,10 +190,7 @@ func TokenListCommand() *cli.Command {
 		Help:     `It lists IDs, not the tokens themselves, which are not stored.`,
 		Examples: `waypoint token list -all`,
 		Flags:    f,
-		Run: func(ctx context.Context, env *cli.Env, args []string) error {
-			if err := cli.NoArgs(args); err != nil {
-				return err
-			}
+		Run: func(ctx context.Context, env *cli.Env, _ []string) error {
 			return conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
 				reply, err := authpb.NewAuthClient(cc).ListTokens(ctx, &authpb.ListTokensRequest{All: all})
 				if err != nil {

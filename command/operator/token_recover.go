@@ -29,10 +29,7 @@ func TokenRecoverCommand() *cli.Command {
 directory, but no token. Revoke the lost token afterwards.`,
 		Examples: `waypoint operator token recover -data-dir=/var/lib/waypoint`,
 		Flags:    f,
-		Run: func(ctx context.Context, env *cli.Env, args []string) error {
-			if err := cli.NoArgs(args); err != nil {
-				return err
-			}
+		Run: func(ctx context.Context, env *cli.Env, _ []string) error {
 			if dataDir == "" {
 				return cli.Usagef("-data-dir is missing: the data directory of a running node on this host")
 			}

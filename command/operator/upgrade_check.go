@@ -43,10 +43,7 @@ because a server does not respond.`,
 		Examples: `waypoint operator upgrade check -target=./waypoint-new
 			waypoint operator upgrade check -target=version.json -json`,
 		Flags: f,
-		Run: func(ctx context.Context, env *cli.Env, args []string) error {
-			if err := cli.NoArgs(args); err != nil {
-				return err
-			}
+		Run: func(ctx context.Context, env *cli.Env, _ []string) error {
 			a, reply, err := assess(ctx, env, conn, target)
 			if err != nil {
 				return asUnclear(err)

@@ -28,10 +28,7 @@ that are upgraded already.
 It refuses what "waypoint operator upgrade check" does not find safe, with the same exit codes.`,
 		Examples: `waypoint operator upgrade plan -target=./waypoint-new`,
 		Flags:    f,
-		Run: func(ctx context.Context, env *cli.Env, args []string) error {
-			if err := cli.NoArgs(args); err != nil {
-				return err
-			}
+		Run: func(ctx context.Context, env *cli.Env, _ []string) error {
 			a, reply, err := assess(ctx, env, conn, target)
 			if err != nil {
 				return asUnclear(err)

@@ -50,10 +50,7 @@ When -acme changes, all certificates are ordered again. Each old one serves unti
 			waypoint operator url -acme=https://acme.zerossl.com/v2/DV90 -acme-eab-id=f8Xk2 -acme-eab-key=@eab.key
 			waypoint operator url -off`,
 		Flags: f,
-		Run: func(ctx context.Context, env *cli.Env, args []string) error {
-			if err := cli.NoArgs(args); err != nil {
-				return err
-			}
+		Run: func(ctx context.Context, env *cli.Env, _ []string) error {
 			if off && domain != "" {
 				return cli.Usagef("-off and -domain exclude each other")
 			}

@@ -38,10 +38,7 @@ Exit code 0: everything works. 1: something does not. 3: the cluster could not b
 		Examples: `waypoint operator url check
 			waypoint operator url check -resolver=192.0.2.53 -json`,
 		Flags: f,
-		Run: func(ctx context.Context, env *cli.Env, args []string) (err error) {
-			if err := cli.NoArgs(args); err != nil {
-				return err
-			}
+		Run: func(ctx context.Context, env *cli.Env, _ []string) (err error) {
 			checker := check.Checker{Dial: (&net.Dialer{}).DialContext}
 			if checker.Resolvers, err = Resolvers(resolver); err != nil {
 				return err
