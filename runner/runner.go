@@ -22,6 +22,7 @@ import (
 	"waypoint/client/attach"
 	"waypoint/errs"
 	"waypoint/internal/ids"
+	"waypoint/internal/task"
 	"waypoint/runner/databases"
 	"waypoint/runner/engine"
 	"waypoint/runner/images"
@@ -308,15 +309,7 @@ func (r *Runner) currentAttempts() []*attempt {
 }
 
 // signal wakes the stream because there may be something to send.
-func (r *Runner) signal() { notify(r.wake) }
-
-// notify puts a value into a channel of capacity 1.
-func notify(ch chan<- struct{}) {
-	select {
-	case ch <- struct{}{}:
-	default:
-	}
-}
+func (r *Runner) signal() { task.Wake(r.wake) }
 
 // isPermanent reports whether retrying cannot fix an error.
 func isPermanent(err error) bool {

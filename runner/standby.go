@@ -1,6 +1,9 @@
 package runner
 
-import "waypoint/runner/standby"
+import (
+	"waypoint/internal/task"
+	"waypoint/runner/standby"
+)
 
 // newStandby returns what keeps this machine ready for the work of others. It needs the runner's registry.
 func (r *Runner) newStandby() *standby.Standby {
@@ -9,7 +12,7 @@ func (r *Runner) newStandby() *standby.Standby {
 		ServersFile: r.config.ServersFile,
 		InSwarm:     r.swarm != nil && r.config.Swarm.Engine == nil,
 		Registry:    r.registry,
-		OnReport:    func() { notify(r.swarm.changed) },
+		OnReport:    func() { task.Wake(r.swarm.changed) },
 		Logger:      r.config.Logger,
 	})
 }

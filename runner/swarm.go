@@ -9,6 +9,7 @@ import (
 	"waypoint/api/runnerpb"
 	"waypoint/errs"
 	"waypoint/internal/backoff"
+	"waypoint/internal/task"
 	"waypoint/runner/swarm"
 )
 
@@ -95,7 +96,7 @@ func (m *swarmMember) look(ctx context.Context) (due bool, err error) {
 	role, due, err := m.Look(ctx)
 	if m.role.Swap(int32(role)) != int32(role) {
 		m.runner.config.Logger.Info("the role of this machine's Docker engine in the swarm has changed", "role", role)
-		notify(m.changed)
+		task.Wake(m.changed)
 	}
 	return due, err
 }
@@ -134,7 +135,7 @@ func (s swarmStage) run(ctx context.Context) error {
 	if m == nil {
 		return errs.New(errs.Invalid, "this runner leaves its Docker engine alone: start it with -swarm")
 	}
-	defer notify(m.jobEnded)
+	defer task.Wake(m.jobEnded)
 	return s.stage("swarm", "", func() (string, error) {
 		if lost := s.spec.GetLostMachine(); lost != "" {
 			return s.removeMachine(ctx, m.Member, lost)

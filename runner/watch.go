@@ -31,7 +31,7 @@ func (d deployment) watch(ctx context.Context, changed chan<- struct{}) {
 			if err == nil {
 				progress()
 			}
-			notify(changed)
+			task.Wake(changed)
 		}
 		return err
 	})
@@ -43,7 +43,7 @@ func (d deployment) watch(ctx context.Context, changed chan<- struct{}) {
 func pollEvery(interval time.Duration) watcher {
 	return func(ctx context.Context, changed chan<- struct{}) {
 		for task.Sleep(ctx, interval) == nil {
-			notify(changed)
+			task.Wake(changed)
 		}
 	}
 }

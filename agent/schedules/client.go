@@ -9,6 +9,7 @@ import (
 	"waypoint/api/commandpb"
 	"waypoint/api/execpb"
 	"waypoint/api/schedulepb"
+	"waypoint/internal/task"
 	"waypoint/internal/window"
 )
 
@@ -105,10 +106,7 @@ func (o *output) add(stream int, offset uint64, data []byte) {
 	o.tail = o.tail[max(0, len(o.tail)-schedulepb.MaxOutput):]
 	if o.received[stream]-o.acked[stream] >= unacked+window.AckInterval {
 		o.acked[stream] = o.received[stream] - unacked
-		select {
-		case o.ackDue <- struct{}{}:
-		default:
-		}
+		task.Wake(o.ackDue)
 	}
 }
 

@@ -3,6 +3,8 @@ package consensus
 import (
 	"context"
 	"sync"
+
+	"waypoint/internal/task"
 )
 
 // readIndexBatcher lets many readers share one read index. A reader never gets an
@@ -33,10 +35,7 @@ func (b *readIndexBatcher) get(ctx context.Context) (readIndex, error) {
 	b.mu.Lock()
 	if b.next == nil {
 		b.next = &readBatch{done: make(chan struct{})}
-		select {
-		case b.wake <- struct{}{}:
-		default:
-		}
+		task.Wake(b.wake)
 	}
 	batch := b.next
 	b.mu.Unlock()

@@ -171,10 +171,7 @@ func (l *leadership) receiveNotifications(ctx context.Context) error {
 		}
 		l.notifyChanged()
 		l.mu.Unlock()
-		select {
-		case l.notified <- struct{}{}:
-		default:
-		}
+		task.Wake(l.notified)
 	}
 }
 

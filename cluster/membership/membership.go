@@ -53,10 +53,7 @@ type Changes chan struct{}
 
 // Notify reports a change. It does not block.
 func (c Changes) Notify() {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
+	task.Wake(c)
 }
 
 // Membership is the list of nodes and its changes.

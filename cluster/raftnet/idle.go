@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"waypoint/internal/task"
 )
 
 const (
@@ -74,8 +76,5 @@ func (g *idleGate) heartbeat(ok bool) {
 
 // resume ends the current pause, or the next one.
 func (g *idleGate) resume() {
-	select {
-	case g.resumed <- struct{}{}:
-	default:
-	}
+	task.Wake(g.resumed)
 }

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"waypoint/internal/task"
 )
 
 // errRefused is returned by a pipeline after the follower refused an entry.
@@ -164,10 +166,7 @@ func (p *pipeline) pushCommit(term, commit uint64, now bool) {
 }
 
 func (p *pipeline) wakeUp() {
-	select {
-	case p.wake <- struct{}{}:
-	default:
-	}
+	task.Wake(p.wake)
 }
 
 // push sends commit indexes until the pipeline is closed.

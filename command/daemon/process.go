@@ -11,6 +11,7 @@ import (
 
 	"waypoint/command/cli"
 	"waypoint/internal/sdnotify"
+	"waypoint/internal/task"
 )
 
 // process is a server, runner or machine service that runs until it is interrupted.
@@ -51,7 +52,7 @@ func (p *process) serve(ctx context.Context, env *cli.Env) error {
 			p.notify(env, sdnotify.Alive)
 		case err := <-done:
 			// A node that stops right after its first start must still say where the first user token is.
-			if ready != nil && p.isReady() {
+			if ready != nil && task.IsClosed(p.ready) {
 				showErr = p.showReady(env)
 			}
 			interrupted := errors.Is(context.Cause(ctx), cli.ErrInterrupted)
@@ -68,15 +69,6 @@ func (p *process) showReady(env *cli.Env) error {
 	return p.show()
 }
 
-func (p *process) isReady() bool {
-	select {
-	case <-p.ready:
-		return true
-	default:
-		return false
-	}
-}
-
 func (p *process) notify(env *cli.Env, states ...string) {
 	if err := sdnotify.Send(env.Getenv(sdnotify.Variable), states...); err != nil {
 		p.logger.Warn("failed to report the state of this process", "error", err)
@@ -86,7 +78,7 @@ func (p *process) notify(env *cli.Env, states ...string) {
 // reloadSettings applies the changed settings. If any setting is invalid, all settings stay as they are.
 func (p *process) reloadSettings(env *cli.Env) {
 	// The end of a reload is reported as READY. During the start, systemd would take that for the end of the start.
-	if p.isReady() {
+	if task.IsClosed(p.ready) {
 		p.notify(env, sdnotify.Reloading())
 		defer p.notify(env, sdnotify.Ready)
 	}

@@ -9,6 +9,7 @@ import (
 
 	"waypoint/api/lockpb"
 	"waypoint/fsm/state"
+	"waypoint/internal/task"
 )
 
 // sendLimit is how long the client of a watch may take to read a message.
@@ -38,7 +39,7 @@ func (s *Server) watch(ctx context.Context, w http.ResponseWriter, from caller, 
 		changes.Also(s.watchesEnd)
 		tx := s.cfg.Store.Read().Watch(changes)
 		message := position.advance(tx, from.namespace)
-		if !valid(tx.Token(from.tokenID), s.cfg.Now()) || s.watchesEnded() {
+		if !valid(tx.Token(from.tokenID), s.cfg.Now()) || task.IsClosed(s.watchesEnd) {
 			message = &lockpb.WatchResponse{Canceled: true}
 		}
 		// The answer has begun, so an error cannot be sent any more.
@@ -48,15 +49,6 @@ func (s *Server) watch(ctx context.Context, w http.ResponseWriter, from caller, 
 		if message.GetCanceled() || changes.Wait(ctx) != nil {
 			return nil
 		}
-	}
-}
-
-func (s *Server) watchesEnded() bool {
-	select {
-	case <-s.watchesEnd:
-		return true
-	default:
-		return false
 	}
 }
 

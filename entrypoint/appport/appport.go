@@ -20,6 +20,7 @@ import (
 	"waypoint/entrypoint/relay"
 	"waypoint/internal/loopback"
 	"waypoint/internal/splice"
+	"waypoint/internal/task"
 )
 
 const (
@@ -102,10 +103,7 @@ func (f *Finder) restart(child *entrypointpb.ChildState) {
 }
 
 func (f *Finder) wake() {
-	select {
-	case f.changed <- struct{}{}:
-	default:
-	}
+	task.Wake(f.changed)
 }
 
 func (f *Finder) publish() {

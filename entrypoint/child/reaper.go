@@ -128,10 +128,7 @@ func (r *Reaper) recordEarly(p *Process) {
 
 func (r *Reaper) record(p *Process, status syscall.WaitStatus) {
 	if status.Stopped() {
-		select {
-		case p.paused <- struct{}{}:
-		default:
-		}
+		task.Wake(p.paused)
 		return
 	}
 	delete(r.started, p.PID)
@@ -171,10 +168,7 @@ func (r *Reaper) reap() {
 			r.early[pid] = status
 		}
 	}
-	select {
-	case r.changed <- struct{}{}:
-	default:
-	}
+	task.Wake(r.changed)
 }
 
 // Stop asks p to end, unless it has exited; see procgroup.Group.

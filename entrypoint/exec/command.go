@@ -10,6 +10,7 @@ import (
 	"waypoint/api/execpb"
 	"waypoint/entrypoint/child"
 	"waypoint/internal/procgroup"
+	"waypoint/internal/task"
 	"waypoint/internal/terminal"
 )
 
@@ -139,10 +140,7 @@ func (c *command) resize(size *execpb.WindowSize) {
 
 // requestClose has the session end its command.
 func (c *command) requestClose() {
-	select {
-	case c.closing <- struct{}{}:
-	default:
-	}
+	task.Wake(c.closing)
 }
 
 // signal sends a signal to the foreground of the command's terminal, or to the command if it has no terminal.

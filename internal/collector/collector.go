@@ -17,6 +17,8 @@ import (
 	"runtime/debug"
 	"runtime/metrics"
 	"time"
+
+	"waypoint/internal/task"
 )
 
 const (
@@ -105,10 +107,7 @@ func (p *Pace) Run(ctx context.Context, started <-chan struct{}) error {
 func notify(ctx context.Context, collected chan<- struct{}) {
 	mark := new([16]byte) // smaller objects may share their memory with live ones
 	runtime.AddCleanup(mark, func(struct{}) {
-		select {
-		case collected <- struct{}{}:
-		default:
-		}
+		task.Wake(collected)
 		if ctx.Err() == nil {
 			notify(ctx, collected)
 		}

@@ -60,10 +60,7 @@ func (l *Log) Add(line []byte) {
 		return
 	}
 	l.waiting = append(append(l.waiting, line...), '\n')
-	select {
-	case l.wake <- struct{}{}:
-	default:
-	}
+	task.Wake(l.wake)
 }
 
 // Dropped returns how many lines will never be in the file.

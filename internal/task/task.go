@@ -1,6 +1,6 @@
 // Package task runs functions concurrently and waits for all of them. The first error
 // cancels the others, and a panic becomes an error. Sleep is the pause that such functions
-// can make without missing their cancellation.
+// can make without missing their cancellation, and Wake is how one tells another to look again.
 package task
 
 import (

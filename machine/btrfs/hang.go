@@ -40,10 +40,7 @@ type watchdog struct {
 func (w *watchdog) begin() (end func()) {
 	timer := time.AfterFunc(overdueAfter, func() {
 		w.overdue.Add(1)
-		select {
-		case w.alarm <- struct{}{}:
-		default:
-		}
+		task.Wake(w.alarm)
 	})
 	return func() {
 		if !timer.Stop() {

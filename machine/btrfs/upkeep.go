@@ -120,8 +120,5 @@ func (s *Store) keepCleaning(ctx context.Context) error {
 
 // noteDeletion does not block.
 func (s *Store) noteDeletion() {
-	select {
-	case s.deleted <- struct{}{}:
-	default:
-	}
+	task.Wake(s.deleted)
 }

@@ -171,12 +171,7 @@ func (w *writer) confirm(ctx context.Context) error {
 var errWriterEnded = errors.New("the machine has stopped writing")
 
 func (w *writer) hasEnded() bool {
-	select {
-	case <-w.ended:
-		return true
-	default:
-		return false
-	}
+	return task.IsClosed(w.ended)
 }
 
 // look returns the newest ticket, and a round with all that was written before that ticket. The round is kept until

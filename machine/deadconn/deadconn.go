@@ -81,10 +81,7 @@ func New(cfg Config) *Reaper {
 
 // Alert says that connections may have died. A false alert aborts nothing. Alert does not block.
 func (r *Reaper) Alert() {
-	select {
-	case r.alerts <- struct{}{}:
-	default:
-	}
+	task.Wake(r.alerts)
 }
 
 // Run checks the connections for a while after each alert, until ctx ends. It rests in between, because the kernel

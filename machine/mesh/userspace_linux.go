@@ -14,6 +14,7 @@ import (
 	"golang.zx2c4.com/wireguard/tun"
 
 	"waypoint/internal/logonce"
+	"waypoint/internal/task"
 )
 
 // userspace is wireguard-go in this process.
@@ -95,12 +96,7 @@ func (u *userspace) serve() {
 
 // isRunning is false once the device has stopped, as it does when somebody deletes its interface.
 func (u *userspace) isRunning() bool {
-	select {
-	case <-u.device.Wait():
-		return false
-	default:
-		return true
-	}
+	return !task.IsClosed(u.device.Wait())
 }
 
 func (u *userspace) close() {

@@ -69,10 +69,7 @@ func (f *follower) release(count *int) {
 	f.mu.Lock()
 	*count--
 	f.mu.Unlock()
-	select {
-	case f.ended <- struct{}{}:
-	default:
-	}
+	task.Wake(f.ended)
 }
 
 // run returns when no more matching lines can arrive.

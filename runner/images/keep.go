@@ -13,6 +13,7 @@ import (
 
 	"waypoint/internal/backoff"
 	"waypoint/internal/logonce"
+	"waypoint/internal/task"
 )
 
 // Need is an image that a deployment or a database runs.
@@ -54,10 +55,7 @@ func (r *Registry) Keep(needs Needs) (missing []string) {
 	if !isSame || !slices.Equal(missing, k.missing) {
 		k.needs = needs
 		k.missing = missing
-		select {
-		case k.changed <- struct{}{}:
-		default:
-		}
+		task.Wake(k.changed)
 	}
 	return missing
 }

@@ -87,10 +87,7 @@ func (f *inflight) start(ctx context.Context, job string, a assignment, cmd *com
 		f.mu.Lock()
 		delete(f.byJob, job)
 		f.mu.Unlock()
-		select {
-		case f.done <- struct{}{}:
-		default:
-		}
+		task.Wake(f.done)
 	})
 	return true
 }

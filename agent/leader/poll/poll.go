@@ -24,6 +24,7 @@ import (
 	"waypoint/errs"
 	"waypoint/fsm/state"
 	"waypoint/internal/git/remote"
+	"waypoint/internal/task"
 )
 
 // Config configures the task.
@@ -220,10 +221,7 @@ func (p *poller) poll(ctx context.Context, repo *repository, projects []*project
 		repo.failures = 0
 	}
 	p.mu.Unlock()
-	select {
-	case p.ended <- struct{}{}:
-	default:
-	}
+	task.Wake(p.ended)
 }
 
 // list asks the repository for the branches of all its projects. It uses the credentials of the first

@@ -12,6 +12,7 @@ import (
 	"waypoint/api/projectpb"
 	"waypoint/fsm/state"
 	"waypoint/internal/githost"
+	"waypoint/internal/task"
 )
 
 const (
@@ -49,10 +50,7 @@ func (t Tasks) Compare(ctx context.Context, term leader.Term) error {
 		slots <- struct{}{}
 		s.end(t.compare(ctx, term, s))
 		<-slots
-		select {
-		case ended <- struct{}{}:
-		default:
-		}
+		task.Wake(ended)
 	}
 	for ctx.Err() == nil {
 		watch := state.NewWatchSet()

@@ -5,6 +5,7 @@ import (
 	"sync"
 
 	"waypoint/api/loghistorypb"
+	"waypoint/internal/task"
 )
 
 // Sizes in bytes.
@@ -44,10 +45,7 @@ func (q *Queue) Put(blocks []*loghistorypb.Block) (dropped uint64) {
 	for q.size > queueBytes {
 		dropped += Lines(q.pop().GetHeader())
 	}
-	select {
-	case q.ready <- struct{}{}:
-	default:
-	}
+	task.Wake(q.ready)
 	return dropped
 }
 

@@ -125,10 +125,7 @@ func (c *Collector) Add(deploymentID, instanceID string, lines ...*logspb.Line) 
 		return
 	}
 	if c.size == 0 {
-		select {
-		case c.added <- struct{}{}:
-		default:
-		}
+		task.Wake(c.added)
 	}
 	from := origin{deploymentID, instanceID}
 	c.pending[from] = append(c.pending[from], lines...)

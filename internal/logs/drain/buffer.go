@@ -13,6 +13,7 @@ import (
 
 	"waypoint/api/loghistorypb"
 	"waypoint/internal/logs/block"
+	"waypoint/internal/task"
 )
 
 const (
@@ -115,10 +116,7 @@ func (b *buffer) put(blocks []*loghistorypb.Block) error {
 		size -= b.files[1].size
 		b.remove(1) // not the first file, whose lines may be on their way
 	}
-	select {
-	case b.added <- struct{}{}:
-	default:
-	}
+	task.Wake(b.added)
 	return err
 }
 

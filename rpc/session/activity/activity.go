@@ -90,10 +90,7 @@ func (t *Tracker) Wake(id string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.wanted[id] = true
-	select {
-	case t.hasWanted <- struct{}{}:
-	default:
-	}
+	task.Wake(t.hasWanted)
 }
 
 // QuorumLost reports whether Wake has no chance. Home nodes then start all sleeping apps without a record.

@@ -135,10 +135,7 @@ func pumpInput(ctx context.Context, client Client, stream Stream, closed chan<- 
 			return errLost(err)
 		}
 		if message.GetClose() {
-			select {
-			case closed <- struct{}{}:
-			default:
-			}
+			task.Wake(closed)
 		}
 		if message.GetAck().GetExit() {
 			return nil

@@ -14,6 +14,7 @@ import (
 	"waypoint/errs"
 	"waypoint/fsm/state"
 	"waypoint/internal/headtail"
+	"waypoint/internal/task"
 	"waypoint/rpc/session/attach"
 )
 
@@ -145,7 +146,7 @@ func (r *Registry) admit(s *attachment, hello *runnerpb.Hello) error {
 		return err
 	}
 	s.push(&runnerpb.Down{Kind: &runnerpb.Down_Welcome{Welcome: welcome}})
-	signal(r.attached)
+	task.Wake(r.attached)
 	return nil
 }
 

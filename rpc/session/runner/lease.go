@@ -25,7 +25,7 @@ func (r *Registry) queueRenewal(s *attachment, renew *runnerpb.Renew) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.renewals[s] = renew
-	signal(r.renewing)
+	task.Wake(r.renewing)
 }
 
 // renew sends the waiting renewals of all runners to the leader, in one message.
@@ -61,7 +61,7 @@ func (r *Registry) requeueRenewals(batch map[*attachment]*runnerpb.Renew) {
 			r.renewals[s] = renew
 		}
 	}
-	signal(r.renewing)
+	task.Wake(r.renewing)
 }
 
 // knownAttempts drops the attempts that this node's state does not have. They get no answer, because

@@ -135,11 +135,3 @@ func (r *Registry) Attached() int { return r.streams.Len() }
 func (r *Registry) Drain(ctx context.Context) int {
 	return r.streams.Drain(ctx, r.cfg.Node.OtherServers(), move("node is shutting down"))
 }
-
-// signal puts a token into a channel of capacity 1.
-func signal(ch chan<- struct{}) {
-	select {
-	case ch <- struct{}{}:
-	default:
-	}
-}
