@@ -1,6 +1,7 @@
 package command
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -46,9 +47,7 @@ type versions struct {
 }
 
 func serverVersion(ctx context.Context, env *cli.Env, conn *cli.Connection) *versions {
-	if conn.Timeout == 0 {
-		conn.Timeout = versionTimeout
-	}
+	conn.Timeout = cmp.Or(conn.Timeout, versionTimeout)
 	v := &versions{}
 	v.err = conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) (err error) {
 		if v.server, err = versionpb.NewVersionClient(cc).Get(ctx, &versionpb.GetRequest{}); err != nil {

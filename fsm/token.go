@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"cmp"
 	"crypto/subtle"
 
 	"google.golang.org/protobuf/proto"
@@ -55,9 +56,7 @@ func insertToken(o *op, token *authpb.Token, creator string) error {
 		row.DestroyedProjects = token.GetDestroyedProjects()
 		row.Workspaces = token.GetWorkspaces()
 	}
-	if row.CreatedBy == "" {
-		row.CreatedBy = creator
-	}
+	row.CreatedBy = cmp.Or(row.CreatedBy, creator)
 	state.Put(o.WriteTx, row)
 	return nil
 }

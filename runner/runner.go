@@ -7,10 +7,13 @@
 package runner
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -112,15 +115,9 @@ func New(config Config) *Runner {
 	if err != nil {
 		host = "unknown"
 	}
-	if config.Host == "" {
-		config.Host = host
-	}
-	if config.Name == "" {
-		config.Name = config.Host
-	}
-	if config.Slots == 0 {
-		config.Slots = 1
-	}
+	config.Host = cmp.Or(config.Host, host)
+	config.Name = cmp.Or(config.Name, config.Host)
+	config.Slots = cmp.Or(config.Slots, 1)
 	if config.Logger == nil {
 		config.Logger = hclog.NewNullLogger()
 	}
@@ -301,11 +298,7 @@ func (r *Runner) attempt(key attemptKey) *attempt {
 func (r *Runner) currentAttempts() []*attempt {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	list := make([]*attempt, 0, len(r.attempts))
-	for _, a := range r.attempts {
-		list = append(list, a)
-	}
-	return list
+	return slices.Collect(maps.Values(r.attempts))
 }
 
 // signal wakes the stream because there may be something to send.

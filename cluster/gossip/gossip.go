@@ -4,6 +4,7 @@
 package gossip
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -165,9 +166,7 @@ func split(addr string) (host string, port int, err error) {
 	if port, err = strconv.Atoi(text); err != nil {
 		return "", 0, fmt.Errorf("port of %q: %w", addr, err)
 	}
-	if host == "" {
-		host = "0.0.0.0"
-	}
+	host = cmp.Or(host, "0.0.0.0")
 	return host, port, nil
 }
 

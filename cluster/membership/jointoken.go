@@ -1,6 +1,7 @@
 package membership
 
 import (
+	"cmp"
 	"context"
 	"encoding/base64"
 	"encoding/json"
@@ -78,9 +79,7 @@ type Admission struct {
 func (a *Admission) CreateJoinToken(
 	ctx context.Context, requestID, tokenID string, lifetime time.Duration, secretHash []byte,
 ) (*clusterpb.CreateJoinTokenResponse, error) {
-	if lifetime == 0 {
-		lifetime = joinLifetime
-	}
+	lifetime = cmp.Or(lifetime, joinLifetime)
 	if lifetime < 0 || lifetime > maxJoinLifetime {
 		return nil, errs.New(errs.Invalid, "a join token cannot be valid for %v: at most %v", lifetime, maxJoinLifetime)
 	}

@@ -1,6 +1,7 @@
 package membership
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -28,9 +29,7 @@ func (l *Leadership) Transfer(ctx context.Context, to string) (former, leader st
 	asked := "" // the leader that was last asked to transfer leadership
 	err = l.cfg.Consensus.CallLeader(ctx, consensus.ApplyLimit, func(ctx context.Context) error {
 		leader = l.cfg.Consensus.LeaderID()
-		if former == "" {
-			former = leader
-		}
+		former = cmp.Or(former, leader)
 		movedAway := to == "" && asked != "" && leader != asked
 		if leader != "" && (leader == to || movedAway) {
 			return nil

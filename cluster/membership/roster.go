@@ -1,6 +1,7 @@
 package membership
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -27,9 +28,7 @@ func (r *Roster) Members() []*clusterpb.Member {
 			Leader:   leader == n.GetId(),
 			Self:     n.GetId() == r.cfg.Self.GetId(),
 		}
-		if m.Suffrage == "" {
-			m.Suffrage = "none"
-		}
+		m.Suffrage = cmp.Or(m.Suffrage, "none")
 		out = append(out, m)
 	}
 	return out

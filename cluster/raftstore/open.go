@@ -1,6 +1,7 @@
 package raftstore
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -136,9 +137,7 @@ func (s *Stores) openLog(path, segments string, opts Options) (err error) {
 // create makes an empty log. Its kind is written last and makes the file valid.
 func (s *Stores) create(path, segments string, opts Options) error {
 	s.Kind = opts.Kind
-	if s.Kind == "" {
-		s.Kind = Default
-	}
+	s.Kind = cmp.Or(s.Kind, Default)
 	if s.Kind == WAL {
 		if err := createSegmentLog(segments, s.bolt); err != nil {
 			return fmt.Errorf("make Raft log: %w", err)

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -149,12 +150,8 @@ func (t *Target) FillFrom(from Target) {
 		t.Addrs = from.Addrs
 		t.Learned = from.Learned
 	}
-	if t.CA == "" {
-		t.CA = from.CA
-	}
-	if t.Token == "" {
-		t.Token = from.Token
-	}
+	t.CA = cmp.Or(t.CA, from.CA)
+	t.Token = cmp.Or(t.Token, from.Token)
 }
 
 // SavedContext returns the context with this name, or the default context if name is empty, and the context's name.

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -97,9 +98,7 @@ func (s *Scope) Select(env *Env) (*Selection, error) {
 	if err != nil {
 		return nil, err
 	}
-	if sel.Workspace == "" {
-		sel.Workspace = projectfile.DefaultWorkspace
-	}
+	sel.Workspace = cmp.Or(sel.Workspace, projectfile.DefaultWorkspace)
 	if sel.CheckAppInFile() == nil {
 		return sel, nil
 	}

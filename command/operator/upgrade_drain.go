@@ -1,6 +1,7 @@
 package operator
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -61,9 +62,7 @@ func UpgradeDrainCommand() *cli.Command {
 			if err != nil {
 				return err
 			}
-			if conn.Timeout == 0 {
-				conn.Timeout = nodeDrainTimeout
-			}
+			conn.Timeout = cmp.Or(conn.Timeout, nodeDrainTimeout)
 			return conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
 				api := clusterpb.NewClusterClient(cc)
 				reply, err := api.Drain(ctx, &clusterpb.DrainRequest{Node: node, Cancel: cancel})

@@ -1,8 +1,10 @@
 package child
 
 import (
+	"cmp"
 	"errors"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -34,12 +36,7 @@ func Environ(base []string, vars []*entrypointpb.EnvVar) (env, invalid []string)
 			env = append(env, kv)
 		}
 	}
-	names := make([]string, 0, len(set))
-	for name := range set {
-		names = append(names, name)
-	}
-	slices.Sort(names)
-	for _, name := range names {
+	for _, name := range slices.Sorted(maps.Keys(set)) {
 		env = append(env, name+"="+set[name])
 	}
 	return env, invalid
@@ -61,9 +58,7 @@ func LookPath(env []string, command string) (string, error) {
 		return command, nil
 	}
 	path := Getenv(env, "PATH")
-	if path == "" {
-		path = defaultPath
-	}
+	path = cmp.Or(path, defaultPath)
 	result := fs.ErrNotExist
 	for _, dir := range filepath.SplitList(path) {
 		candidate := filepath.Join(dir, command)

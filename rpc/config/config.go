@@ -5,6 +5,7 @@
 package config
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
@@ -109,9 +110,7 @@ func fileOf(change *configpb.Change) *configpb.File {
 		return nil
 	}
 	mode := file.GetMode()
-	if mode == 0 {
-		mode = defaultMode
-	}
+	mode = cmp.Or(mode, defaultMode)
 	return &configpb.File{Path: file.GetPath(), Mode: mode, Owner: file.GetOwner()}
 }
 

@@ -4,6 +4,7 @@
 package image
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -40,12 +41,8 @@ type Service struct {
 
 // New returns the service. Run ends its streams.
 func New(cfg Config) *Service {
-	if cfg.Silence == 0 {
-		cfg.Silence = 30 * time.Second
-	}
-	if cfg.Patience == 0 {
-		cfg.Patience = time.Second
-	}
+	cfg.Silence = cmp.Or(cfg.Silence, 30*time.Second)
+	cfg.Patience = cmp.Or(cfg.Patience, time.Second)
 	return &Service{cfg: cfg, offers: newOffers(), life: attach.NewLifetime(cfg.Logger)}
 }
 

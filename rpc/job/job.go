@@ -4,6 +4,7 @@
 package job
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -66,9 +67,7 @@ type Service struct {
 
 // New returns the service.
 func New(cfg Config) *Service {
-	if cfg.Heartbeat == 0 {
-		cfg.Heartbeat = protocol.Heartbeat
-	}
+	cfg.Heartbeat = cmp.Or(cfg.Heartbeat, protocol.Heartbeat)
 	if cfg.Logger == nil {
 		cfg.Logger = hclog.NewNullLogger()
 	}

@@ -69,12 +69,8 @@ type Service struct {
 
 // New returns the service.
 func New(cfg Config) *Service {
-	if cfg.Hold == 0 {
-		cfg.Hold = 200 * time.Millisecond
-	}
-	if cfg.Heartbeat == 0 {
-		cfg.Heartbeat = protocol.Heartbeat
-	}
+	cfg.Hold = cmp.Or(cfg.Hold, 200*time.Millisecond)
+	cfg.Heartbeat = cmp.Or(cfg.Heartbeat, protocol.Heartbeat)
 	return &Service{cfg: cfg}
 }
 

@@ -3,6 +3,7 @@
 package names
 
 import (
+	"cmp"
 	"regexp"
 	"strings"
 
@@ -48,9 +49,7 @@ func Ref(ref *apppb.Ref) (*apppb.Ref, error) {
 		App:       ref.GetApp(),
 		Workspace: ref.GetWorkspace(),
 	}
-	if full.Workspace == "" {
-		full.Workspace = DefaultWorkspace
-	}
+	full.Workspace = cmp.Or(full.Workspace, DefaultWorkspace)
 	if err := Check("project", full.Project); err != nil {
 		return nil, err
 	}

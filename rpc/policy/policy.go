@@ -6,6 +6,7 @@ package policy
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -114,12 +115,7 @@ func (t *Table) Lookup(method string) *policypb.Policy { return t.methods[method
 
 // Methods returns the names of all methods of the table, sorted.
 func (t *Table) Methods() []string {
-	names := make([]string, 0, len(t.methods))
-	for name := range t.methods {
-		names = append(names, name)
-	}
-	slices.Sort(names)
-	return names
+	return slices.Sorted(maps.Keys(t.methods))
 }
 
 // Check fails if the server has a method without a policy.

@@ -5,6 +5,7 @@
 package upload
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -47,9 +48,7 @@ type Service struct {
 
 // New returns the service.
 func New(cfg Config) *Service {
-	if cfg.Silence == 0 {
-		cfg.Silence = 30 * time.Second
-	}
+	cfg.Silence = cmp.Or(cfg.Silence, 30*time.Second)
 	return &Service{cfg: cfg, puts: make(chan struct{}, maxPuts), gets: make(chan struct{}, maxGets)}
 }
 

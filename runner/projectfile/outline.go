@@ -1,6 +1,7 @@
 package projectfile
 
 import (
+	"cmp"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -45,9 +46,7 @@ func LoadOutline(path, workspace string) (*Outline, error) {
 // outlineOf returns the outline of src, the content of the project file at the absolute path abs. The translation is
 // as for parse.
 func outlineOf(abs string, src []byte, workspace string, translation *compose.Translation) (*Outline, error) {
-	if workspace == "" {
-		workspace = DefaultWorkspace
-	}
+	workspace = cmp.Or(workspace, DefaultWorkspace)
 	outline := &Outline{Path: abs, Dir: filepath.Dir(abs)}
 	evaluator := eval.New(outline.Dir, nil)
 	diags := evaluator.Run(func() hcl.Diagnostics {

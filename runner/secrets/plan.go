@@ -1,6 +1,7 @@
 package secrets
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -50,9 +51,7 @@ func (p *plan) add(variable projectfile.Generated) error {
 	secret := projectpb.SecretNamed(p.stored.GetSecrets(), name)
 	current := secret.Current()
 	key := variable.Key
-	if key == "" {
-		key = p.values[recipe.SignedWith]
-	}
+	key = cmp.Or(key, p.values[recipe.SignedWith])
 	isGeneratedToken := recipe.Kind == generate.JWT && current.GetRecipe() == recipe.String()
 
 	switch {

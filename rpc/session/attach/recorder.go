@@ -2,6 +2,7 @@ package attach
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -132,10 +133,7 @@ func (r *Recorder) Len() int {
 // gives up when ctx ends or the cluster takes no more commands.
 func (r *Recorder) Flush(ctx context.Context) {
 	r.mu.Lock()
-	var left []*queue
-	for _, q := range r.queues {
-		left = append(left, q)
-	}
+	left := slices.Collect(maps.Values(r.queues))
 	r.mu.Unlock()
 	for _, q := range left {
 		for {

@@ -1,6 +1,7 @@
 package local
 
 import (
+	"cmp"
 	"maps"
 	"os"
 	"regexp"
@@ -54,9 +55,7 @@ func newLaunch(req *plugin.DeployRequest, body *Body) (*launch, error) {
 		Log:        body.Log,
 		StopSignal: body.StopSignal,
 	}
-	if l.Restart == "" {
-		l.Restart = always
-	}
+	l.Restart = cmp.Or(l.Restart, always)
 	l.Env = append(l.Env,
 		"WAYPOINT_SERVER_CA="+req.Entrypoint.ServerCA,
 		envDeployment+"="+req.ID,

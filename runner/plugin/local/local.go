@@ -8,8 +8,10 @@
 package local
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -80,12 +82,8 @@ const maxInstances = 1000
 
 // New returns the platform.
 func New(config Config) *Platform {
-	if config.Grace == 0 {
-		config.Grace = 30 * time.Second
-	}
-	if config.Poll == 0 {
-		config.Poll = 50 * time.Millisecond
-	}
+	config.Grace = cmp.Or(config.Grace, 30*time.Second)
+	config.Poll = cmp.Or(config.Poll, 50*time.Millisecond)
 	return &Platform{config: config, children: map[int]syscall.WaitStatus{}}
 }
 
@@ -134,9 +132,7 @@ func (p *Platform) Plan(_ context.Context, req *plugin.DeployRequest) (*plugin.P
 func (p *Platform) decode(req *plugin.DeployRequest, id string) (*Body, error) {
 	dir := p.dir(id)
 	artifact := make(map[string]string)
-	for name, value := range req.Artifact.Values {
-		artifact[name] = value
-	}
+	maps.Copy(artifact, req.Artifact.Values)
 	if path := artifact["path"]; path != "" {
 		artifact["path"] = copyPath(dir, path)
 	}
@@ -150,9 +146,7 @@ func (p *Platform) decode(req *plugin.DeployRequest, id string) (*Body, error) {
 	if len(body.Command) == 0 && artifact["path"] != "" {
 		body.Command = []string{artifact["path"]}
 	}
-	if body.Dir == "" {
-		body.Dir = dir
-	}
+	body.Dir = cmp.Or(body.Dir, dir)
 	return &body, body.complete(req.App, req.Port)
 }
 

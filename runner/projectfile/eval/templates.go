@@ -94,9 +94,7 @@ func templateVariables(args []cty.Value) (map[string]cty.Value, error) {
 		if !arg.Type().IsObjectType() && !arg.Type().IsMapType() {
 			return nil, errors.New("the variables of a template must be a map, such as { name = \"value\" }")
 		}
-		for name, value := range arg.AsValueMap() {
-			all[name] = value
-		}
+		maps.Copy(all, arg.AsValueMap())
 	}
 	return all, nil
 }
