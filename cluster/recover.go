@@ -190,7 +190,7 @@ func (r *Recovery) Commit() error {
 	}
 	m := *r.material
 	meta := r.cfg.Store.Meta()
-	now := later(clock.Now(), meta.Time)
+	now := clock.Later(clock.Now(), meta.Time)
 	m.Node.NodeID = ids.New()
 	m.Node.Epoch = nextEpoch(meta, now)
 	m.Trusted = state.Trusted(r.cfg.Store.Read().Authority())
@@ -242,14 +242,7 @@ func recoverEntry(node *clusterpb.Node, epoch string, now time.Time) ([]byte, er
 // nextEpoch returns an epoch that is newer than the state's epoch, even if a clock was ahead back then.
 func nextEpoch(meta state.Meta, now time.Time) string {
 	if last, err := ids.Time(meta.Epoch); err == nil {
-		now = later(now, last.Add(time.Millisecond))
+		now = clock.Later(now, last.Add(time.Millisecond))
 	}
 	return ids.At(now)
-}
-
-func later(a, b time.Time) time.Time {
-	if a.After(b) {
-		return a
-	}
-	return b
 }

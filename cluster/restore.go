@@ -112,7 +112,7 @@ func restore(ctx context.Context, cfg *Config, path, keyring string) error {
 // create makes the node in dir.
 func (a *Archived) create(cfg *Config, dir *datadir.Dir) error {
 	meta := a.Store.Meta()
-	now := later(clock.Now(), meta.Time)
+	now := clock.Later(clock.Now(), meta.Time)
 	m := &datadir.Material{
 		Node: datadir.Node{
 			ClusterID: meta.ClusterID,

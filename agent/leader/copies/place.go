@@ -9,6 +9,7 @@ import (
 	"waypoint/api/jobpb"
 	"waypoint/fsm/state"
 	"waypoint/fsm/state/handover"
+	"waypoint/internal/clock"
 	"waypoint/internal/ids"
 )
 
@@ -32,7 +33,7 @@ func planPlacing(tx *state.Tx, world handover.World, volumes []*copiespb.Volume)
 	})
 	var since time.Time // only the jobs from then on know of all that is to be placed
 	for _, v := range volumes {
-		since = later(since, unplacedSince(tx, world, v, volumes, jobs))
+		since = clock.Later(since, unplacedSince(tx, world, v, volumes, jobs))
 	}
 	if since.IsZero() {
 		return nil, idleWait
@@ -46,7 +47,7 @@ func planPlacing(tx *state.Tx, world handover.World, volumes []*copiespb.Volume)
 		switch {
 		case state.JobEnded(job) && isCurrent:
 			failures++
-			retryAt = later(retryAt, job.GetEndedAt().AsTime())
+			retryAt = clock.Later(retryAt, job.GetEndedAt().AsTime())
 		case state.JobEnded(job), job.GetCancelRequested():
 		case job.GetState() == jobpb.State_STATE_QUEUED, isCurrent && !runnerIsDown:
 			return nil, idleWait
@@ -102,15 +103,8 @@ func lastSwarmJob(tx *state.Tx, machine string) (endedAt time.Time) {
 		spec := job.GetSpec()
 		isAboutIt := spec.GetOperation() == jobpb.Operation_OPERATION_SWARM && spec.GetTarget().GetHost() == machine
 		if isAboutIt && job.GetState() == jobpb.State_STATE_SUCCEEDED {
-			endedAt = later(endedAt, job.GetEndedAt().AsTime())
+			endedAt = clock.Later(endedAt, job.GetEndedAt().AsTime())
 		}
 	}
 	return endedAt
-}
-
-func later(a, b time.Time) time.Time {
-	if b.After(a) {
-		return b
-	}
-	return a
 }

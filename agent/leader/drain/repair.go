@@ -7,6 +7,7 @@ import (
 	"waypoint/api/jobpb"
 	"waypoint/database/members"
 	"waypoint/fsm/state"
+	"waypoint/internal/clock"
 )
 
 const (
@@ -25,10 +26,10 @@ func dueRepairs(tx *state.Tx, now time.Time) []*jobpb.Spec {
 		if m.GetDrain() != nil || isJoining {
 			return nil
 		}
-		changedAt = latest(changedAt, createdAt)
+		changedAt = clock.Later(changedAt, createdAt)
 	}
 	for _, job := range tx.MachineJobs() {
-		changedAt = latest(changedAt, job.GetCreatedAt().AsTime())
+		changedAt = clock.Later(changedAt, job.GetCreatedAt().AsTime())
 	}
 	return slices.DeleteFunc(members.Repairs(tx), func(spec *jobpb.Spec) bool {
 		return !isRepairDue(spec, tx.JobsOfProject(spec.GetProject()), changedAt, now)
@@ -56,11 +57,4 @@ func isRepairDue(spec *jobpb.Spec, jobs []*jobpb.Job, since, now time.Time) bool
 		}
 	}
 	return tries == 0 || (tries < maxRepairs && isRetryDue(last, tries, retryLater, now))
-}
-
-func latest(a, b time.Time) time.Time {
-	if b.After(a) {
-		return b
-	}
-	return a
 }
