@@ -188,6 +188,10 @@ func TestTheRowOfAVolumeSaysWhatIsWrong(t *testing.T) {
 	cards.addVolume(volume)
 	cards.mark(&attention{problems: []*deploymentpb.Problem{{Subject: subject, Detail: "the copy on a does not answer"}}})
 	equal(t, cards["shop"].Rows[0].State.Word, "on b; the copy on a does not answer")
+
+	cards.addVolume(volume)
+	cards.mark(&attention{problems: []*deploymentpb.Problem{{Subject: subject, Title: "Behind", Detail: "a full store", Cause: "disk/"}}})
+	equal(t, cards["shop"].Rows[1].State.Word, "on b; Behind")
 }
 
 type bootingServer struct {

@@ -1,7 +1,6 @@
 package ui
 
 import (
-	"cmp"
 	"maps"
 	"slices"
 	"strings"
@@ -80,9 +79,14 @@ func (p projectCards) mark(a *attention) {
 	for _, card := range p {
 		for _, row := range card.Rows {
 			problem := a.worst(row.Kind, appName(row.Ref))
-			if problem != nil && (row.Kind == "volume" || !row.needsAttention()) {
-				row.State = problemState(problem, row.State.Word+"; "+cmp.Or(problem.GetDetail(), problem.GetTitle()))
+			if problem == nil || (row.Kind != "volume" && row.needsAttention()) {
+				continue
 			}
+			why := problem.GetDetail()
+			if why == "" || problem.GetCause() != "" {
+				why = problem.GetTitle() // The details of symptoms would repeat their cause in every row.
+			}
+			row.State = problemState(problem, row.State.Word+"; "+why)
 		}
 	}
 }
