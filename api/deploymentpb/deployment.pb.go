@@ -4675,8 +4675,8 @@ type StatusResponse struct {
 	// causes are set together with machine_check or problems. They cover all that the caller may see, whatever the
 	// request's app.
 	Causes []*Cause `protobuf:"bytes,261,rep,name=causes,proto3" json:"causes,omitempty"`
-	// problems are on the first page, if they were requested: those of the cluster, and those of the request's project
-	// and workspace, as far as the caller may see them. The most severe come first.
+	// problems are on the first page, if they were requested: those of the cluster, and those of the request's project,
+	// app and workspace, as far as the caller may see them. The most severe come first, and there are at most 500.
 	Problems []*Problem `protobuf:"bytes,550,rep,name=problems,proto3" json:"problems,omitempty"`
 	// problems_known is false if problems were not requested, and with servers before release 0.4.
 	ProblemsKnown bool `protobuf:"varint,551,opt,name=problems_known,json=problemsKnown,proto3" json:"problems_known,omitempty"`
@@ -4892,7 +4892,7 @@ type Subject struct {
 	// app is set for a project and for all that belongs to one. It has the name of a database or volume in place of the
 	// name of an app.
 	App *apppb.Ref `protobuf:"bytes,2,opt,name=app,proto3" json:"app,omitempty"`
-	// name is the name of a machine, a server, a certificate or a schedule, or the ID of a token or a job.
+	// name names a machine, server, certificate or schedule, or the app that backs a volume up. Tokens and jobs have IDs.
 	Name          string `protobuf:"bytes,3,opt,name=name,proto3" json:"name,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
