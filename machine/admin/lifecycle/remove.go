@@ -130,25 +130,22 @@ func (p *Removal) checkMachine(c *Cluster, req RemovalRequest) error {
 	case p.Server == nil:
 		return nil
 	}
-	voters, alive := 0, 0
+	var left clusterpb.Quorum
 	for _, m := range c.Members {
-		if isVoter(m) && m.GetNode().GetId() != p.Server.GetId() {
-			voters++
-			if isAlive(m) {
-				alive++
-			}
+		if m.GetNode().GetId() != p.Server.GetId() {
+			left.Count(isVoter(m), isAlive(m))
 		}
 	}
 	switch {
 	case p.Alive && req.Successor != "": // The successor's server votes before this one leaves.
-	case voters == 0:
+	case left.Voters == 0:
 		return errs.New(errs.Conflict, `%s has the only server: add another machine first, or use `+
 			`"waypoint machine replace"`, req.Name)
-	case alive <= voters/2 && !req.Force:
+	case left.Spare() < 0 && !req.Force:
 		return errs.New(errs.Conflict, "without %s, the servers have no quorum (%d of %d are up, %d needed): "+
 			"start the others, or remove those that are lost first. -force removes it anyway",
-			req.Name, alive, voters, voters/2+1)
-	case voters < 3 && req.Successor == "":
+			req.Name, left.Up, left.Voters, left.Needed())
+	case left.Voters < 3 && req.Successor == "":
 		p.note(`With fewer than three servers, the cluster stops when one of them fails: see "waypoint machine add".`)
 	}
 	return nil
