@@ -1,0 +1,265 @@
+package problems_test
+
+import (
+	"maps"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	"waypoint/api/actorpb"
+	"waypoint/api/backuppb"
+	"waypoint/api/clusterpb"
+	"waypoint/api/commandpb"
+	"waypoint/api/copiespb"
+	"waypoint/api/databasepb"
+	"waypoint/api/deploymentpb"
+	"waypoint/api/gitpb"
+	"waypoint/api/hostnamepb"
+	"waypoint/api/jobpb"
+	"waypoint/api/lockpb"
+	"waypoint/api/machinepb"
+	"waypoint/api/nodepb"
+	"waypoint/api/notifypb"
+	"waypoint/api/projectpb"
+	"waypoint/api/runnerpb"
+	"waypoint/api/schedulepb"
+	"waypoint/api/volumepb"
+	"waypoint/rpc/diagnosis/problems"
+	"waypoint/test/must"
+)
+
+// example raises a problem of one kind.
+type example struct {
+	key   string // is spelled out, because alerts that an earlier release has stored must keep matching
+	says  string
+	raise func(w *world)
+}
+
+// examples has a row for each kind.
+func examples() map[problems.Kind]example {
+	all := machineExamples()
+	maps.Copy(all, expiryExamples())
+	maps.Copy(all, projectExamples())
+	maps.Copy(all, dataExamples())
+	return all
+}
+
+func machineExamples() map[problems.Kind]example {
+	return map[problems.Kind]example{
+		problems.MachineOff: {"machine/c/", "Machine c has been off", func(w *world) {
+			w.servers[2].Gossip = "dead"
+			w.cutRunner("c")
+		}},
+		problems.MachineDrained: {"server/drained/c/", "Machine c has been drained", func(w *world) {
+			w.machine("c", func(m *machinepb.Machine) {
+				m.Drain = &machinepb.Drain{Phase: machinepb.Drain_PHASE_DRAINED, Reason: machinepb.Drain_REASON_MANUAL, PhaseAt: in(0)}
+			})
+		}},
+		problems.MachineUnhealthy: {"server/machine/b/", "its machine service has not reported", func(w *world) {
+			w.machine("b", func(m *machinepb.Machine) { m.ReportedAt = in(-time.Hour) })
+		}},
+		problems.StoreUnhealthy: {"disk/store/b/", "the store on b is nearly full", func(w *world) { w.fillStore("b") }},
+		problems.RunnerLost:     {"runner/b/", "The runner on b is lost", func(w *world) { w.cutRunner("b") }},
+		problems.ServerLost:     {"server/id-b/", "Server b is lost", func(w *world) { w.servers[1].Gossip = "dead" }},
+		problems.ServerDrained: {"server/id-b/drained/", "Server b is drained", func(w *world) {
+			w.servers[1].Node.DrainedAt = in(0)
+		}},
+		problems.QuorumAtRisk: {"quorum/cluster/", "add a third", func(w *world) { w.servers[2].Suffrage = "nonvoter" }},
+		problems.ArchivesLate: {"backup/archives/id-b/", "archives of server b are late", func(w *world) {
+			w.vitals["id-b"].Archives = &clusterpb.ArchiveStatus{Every: durationpb.New(time.Hour), Error: "no space"}
+		}},
+		problems.DiskFull: {"disk/server/id-b//data//", "/data is 98% full", func(w *world) {
+			w.vitals["id-b"].Vitals.Disks = []*runnerpb.Disk{{Path: "/data", Used: 98, Free: 2}}
+		}},
+	}
+}
+
+func expiryExamples() map[problems.Kind]example {
+	return map[problems.Kind]example{
+		problems.CertificateExpiring: {"expiry/certificate/shop.test/", "shop.test has expired", func(w *world) {
+			w.expireCertificate("shop.test")
+		}},
+		problems.CertificateMissing: {"expiry/order/shop.test/", "No certificate was issued", func(w *world) {
+			settings := &hostnamepb.Settings{AcmeDirectory: proto.String("https://acme.test/")}
+			w.Do(&commandpb.Command_UrlSettingsSet{UrlSettingsSet: &commandpb.URLSettingsSet{Settings: settings}})
+			put(w, &hostnamepb.Certificate{Name: "shop.test", Ordered: true, Failures: 1})
+		}},
+		problems.ServerCertificateExpiring: {"expiry/server/id-b/ca/", "authority of server b expires", func(w *world) {
+			w.vitals["id-b"].Vitals.Certificates = map[string]*nodepb.Validity{"ca": {NotBefore: in(-900 * day), NotAfter: in(day)}}
+		}},
+		problems.TokenExpiring: {"expiry/token/ci/", "The token of user ci expires", (*world).expiringToken},
+		problems.TargetExpiring: {"expiry/target/team/", "Notifications to shop/team end", func(w *world) {
+			w.expiringToken()
+			put(w, &notifypb.Target{Id: "team", Name: "team", Project: "shop", Restricted: true, Outbox: &notifypb.Outbox{}, Actor: &actorpb.Actor{TokenId: "ci"}})
+		}},
+	}
+}
+
+func projectExamples() map[problems.Kind]example {
+	return map[problems.Kind]example{
+		problems.JobFailed: {"deployment/job/shop/web/default/", "the build broke", func(w *world) {
+			w.job("1", jobpb.Operation_OPERATION_UP, "web", jobpb.State_STATE_FAILED)
+		}},
+		problems.RepositoryUnreadable: {"deployment/repository/shop/", "wrong password", func(w *world) {
+			w.project(func(p *projectpb.Project) { p.Source = &gitpb.Source{Problem: "wrong password"} })
+		}},
+		problems.PostsFailing: {"deployment/comments/shop/", "does not get comments", func(w *world) {
+			put(w, &notifypb.HostOutbox{Project: "shop", Comments: &notifypb.Status{FailingSince: in(0)}})
+		}},
+		problems.ScheduleFailed: {"schedule/shop/web/default/report/", "run 1 failed", func(w *world) {
+			spec := &deploymentpb.ScheduleSpec{Name: "report"}
+			put(w, &schedulepb.Schedule{App: shop("web"), Spec: spec})
+			put(w, &schedulepb.Run{Id: "1", App: shop("web"), Name: "report", Sequence: 1, State: schedulepb.State_STATE_FAILED})
+		}},
+		problems.AppDown:     {"app/shop/web/default/down/", "shop/web is down", func(w *world) { w.exit("web1", "web2") }},
+		problems.AppDegraded: {"app/shop/web/default/degraded/", "lacks an instance", func(w *world) { w.exit("web1") }},
+		problems.AppRestarting: {"app/shop/web/default/restarts/", "restarts again and again", func(w *world) {
+			w.exit("old1", "old2", "old3", "old4")
+		}},
+		problems.SiteFailing: {siteKey, "shop/web fails its visitors", (*world).failVisitors},
+		problems.AppInMaintenance: {"app/shop/web/default/maintenance/", "shop/web is in maintenance", func(w *world) {
+			put(w, &hostnamepb.Site{App: shop("web"), Maintenance: &hostnamepb.Maintenance{Since: in(0)}})
+		}},
+		problems.AppWithoutURL: {"app/shop/web/default/url/", "the cluster has no domain", func(w *world) { w.noDomain = true }},
+		problems.PortUnpublished: {"app/shop/web/default/port/2377/tcp/", "publish another port", func(w *world) {
+			edit(w, w.Store.Read().Deployment("web"), func(d *deploymentpb.Deployment) {
+				d.Ports = []*deploymentpb.PortSpec{{Protocol: "tcp", Published: 2377, Target: 80}}
+			})
+		}},
+	}
+}
+
+// addDatabase records a database whose two members are down.
+func (w *world) addDatabase() {
+	placement := &databasepb.Placement{Members: []*databasepb.Member{{Name: "db-1", Host: "a"}, {Name: "db-2", Host: "b"}}}
+	spec := &databasepb.Spec{Engine: "postgres", Placement: placement, Disposable: true}
+	put(w, &databasepb.Database{Id: "db", App: shop("db"), State: databasepb.State_STATE_READY, Spec: spec})
+}
+
+func dataExamples() map[problems.Kind]example {
+	damage := &copiespb.Damage{Files: []string{"scan.pdf"}}
+	return map[problems.Kind]example{
+		problems.DatabaseDown: {"database/shop/db/default/down/", "Database db of shop is down", (*world).addDatabase},
+		problems.DatabaseDegraded: {"database/shop/db/default/degraded/", "lacks a member", func(w *world) {
+			w.addDatabase()
+			put(w, &deploymentpb.Instance{
+				Id: "db-1", App: shop("db"), DeploymentId: "db", Host: "db-1", State: deploymentpb.InstanceState_INSTANCE_STATE_ATTACHED,
+			})
+			for key, value := range map[string]string{"db/leader": "db-1", "db/members/db-1": `{"state": "running", "role": "primary"}`} {
+				put(w, &lockpb.Key{Namespace: "db", Key: []byte(key), Value: []byte(value)})
+			}
+		}},
+		problems.BackupsFailing: {"backup/volume/shop/default/data/", "no backup for", func(w *world) {
+			schedule := &volumepb.Schedule{Volume: "data", Every: durationpb.New(time.Hour), Store: &backuppb.Store{Bucket: "b"}}
+			backups := &volumepb.Backups{App: shop("web"), Schedule: schedule, Status: &backuppb.Status{BackedUpAt: in(-day)}}
+			w.project(func(p *projectpb.Project) { p.Backups = append(p.Backups, backups) })
+		}},
+		problems.VolumeMissing: {"volume/missing/shop/default/data/", "waypoint up -volumes-here", func(w *world) {
+			w.project(func(p *projectpb.Project) { p.Volumes[0].MissingSince = in(0) })
+		}},
+		problems.VolumeStopped: {"volume/stopped/data/", "has no writer", func(w *world) {
+			w.machine("a", func(m *machinepb.Machine) { m.DownSince, m.Lost = in(-time.Minute), true })
+			w.volume("data", func(v *copiespb.Volume) { v.Confirmers = nil })
+		}},
+		problems.VolumeAlone: {"volume/alone/data/", "is on one machine only", func(w *world) {
+			w.volume("data", func(v *copiespb.Volume) { v.Confirmers = nil })
+		}},
+		problems.VolumeBehind: {"volume/behind/data/", "has a copy that is behind", func(w *world) { w.lag("data", "b", "") }},
+		problems.VolumeDamaged: {"volume/damaged/data/", "has damaged files", func(w *world) {
+			w.volume("data", func(v *copiespb.Volume) { v.Holder("b").Holding.Integrity = &copiespb.Integrity{Damage: damage} })
+		}},
+		problems.VolumeRebuilt: {"volume/rebuilt/data/", "had a bad copy", func(w *world) {
+			w.volume("data", func(v *copiespb.Volume) { v.Holder("b").Holding.Integrity = &copiespb.Integrity{Repaired: damage} })
+		}},
+		problems.VolumeAside: {"volume/aside/data/", "b keeps its former files in /old", func(w *world) {
+			w.volume("data", func(v *copiespb.Volume) {
+				v.Handover = &copiespb.Handover{Reason: copiespb.Handover_REASON_FORCED}
+				v.Holder("b").Holding.Asides = []*copiespb.Aside{{Path: "/old", KeptUntil: in(day)}}
+			})
+		}},
+		problems.VolumeTakenOver: {"volume/takeover/data/", "was taken over by a", func(w *world) {
+			w.volume("data", func(v *copiespb.Volume) {
+				v.Handover = &copiespb.Handover{Reason: copiespb.Handover_REASON_TAKEOVER, From: "b"}
+			})
+		}},
+	}
+}
+
+func TestEachKindHasAnExample(t *testing.T) {
+	files, err := filepath.Glob("../../rpc/diagnosis/problems/*.go")
+	must.NoError(t, err)
+	var declared []string
+	for _, file := range files {
+		source, err := os.ReadFile(file)
+		must.NoError(t, err)
+		for _, match := range regexp.MustCompile(`(\w+) +Kind += `).FindAllSubmatch(source, -1) {
+			declared = append(declared, string(match[1]))
+		}
+		if regexp.MustCompile(`\.Kind = "|\t[Kk]ind: +"`).Match(source) {
+			t.Errorf("%s has a kind that is no constant", file)
+		}
+	}
+	if len(declared) != len(examples()) {
+		t.Errorf("there are %d examples for these %d kinds: %v", len(examples()), len(declared), declared)
+	}
+}
+
+func TestEachKindIsInTheStatusAndOnTheStartPage(t *testing.T) {
+	w := newWorld(t)
+	admin := w.login(w.User)
+	admin.sees(nil)
+	healthy := admin.status() + admin.startPage()
+	for kind, x := range examples() {
+		t.Run(string(kind), func(t *testing.T) {
+			w := newWorld(t)
+			x.raise(w)
+			admin := w.login(w.User)
+			found := admin.ask(nil).GetProblems()
+			isIt := func(p *deploymentpb.Problem) bool {
+				return p.GetKind() == string(kind) && p.GetKey() == x.key && p.GetCause() == "" && p.GetSubject() != nil
+			}
+			if !slices.ContainsFunc(found, isIt) {
+				t.Fatalf("the problems are %v", found)
+			}
+			for _, text := range []string{admin.status(), admin.startPage()} {
+				if !strings.Contains(text, x.says) || strings.Contains(text, "all right") || strings.Contains(healthy, x.says) {
+					t.Errorf("%q is no news in:\n%s", x.says, text)
+				}
+			}
+		})
+	}
+}
+
+func TestEachKindIsInANotification(t *testing.T) {
+	for kind, x := range examples() {
+		t.Run(string(kind), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				w := newWorld(t)
+				x.raise(w)
+				isIt := func(e *notifypb.Event) bool {
+					canBeChosen := slices.Contains(notifypb.Types(), e.GetType())
+					return e.GetKey() == x.key && canBeChosen && strings.Contains(e.GetTitle()+e.GetDetail(), x.says)
+				}
+				messages := w.listen()
+				timeout := time.After(time.Hour)
+				var heard []*notifypb.Event
+				for !slices.ContainsFunc(heard, isIt) {
+					select {
+					case m := <-messages:
+						heard = append(heard, m.GetEvents()...)
+					case <-timeout:
+						t.Fatalf("the events are %v", heard)
+					}
+				}
+			})
+		})
+	}
+}
