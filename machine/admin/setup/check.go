@@ -207,7 +207,8 @@ func checkSwarms(s *survey, p *Plan) (problems Problems) {
 		if !f.docker.inSwarm() || f == model || !m.newRunner || ofCluster(f) {
 			continue
 		}
-		if model == nil || !f.docker.sharesManager(model.docker) || p.mesh() {
+		outsideMesh := p.mesh() && !p.meshPrefix.Contains(parseAddr(f.docker.info.Swarm.NodeAddr))
+		if model == nil || !f.docker.sharesManager(model.docker) || outsideMesh {
 			problems.addf(f.label(), `its Docker engine is in another swarm than the cluster's: `+
 				`run "docker swarm leave --force" there, which ends that swarm's containers on it`)
 		}

@@ -91,6 +91,19 @@ func TestMachineGetsItsLostServerBack(t *testing.T) {
 	wantEqual(t, roles(planOf(t, s)), "c:worker")
 }
 
+func TestRevokedRunnerGetsATokenAndStaysInTheSwarm(t *testing.T) {
+	s := finished(t, empty(t, "a", "b", "c")...)
+	s.cluster.runners = s.cluster.runners[:2]
+	revoked := s.machines[2]
+	revoked.runnerLogin.tokenID = "revoked"
+	revoked.docker.info.Swarm.NodeAddr = "10.197.0.3"
+	wantEqual(t, planOf(t, s).Machines[2].newRunner, true)
+
+	revoked.docker.info.Swarm.NodeAddr = "203.0.113.3"
+	_, problems := decide(s)
+	wantText(t, fmt.Sprint(problems), "another swarm")
+}
+
 func TestAddedServerFollowsTheOthers(t *testing.T) {
 	s := adding(t, "a", "b")
 	s.peers[0].data.addresses.Configured.Profile = "wan"
