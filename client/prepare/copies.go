@@ -55,7 +55,7 @@ func describeLack(v *copiespb.Volume, holder *copiespb.Holder, now time.Time) st
 	case round != nil:
 		return "may lack the changes since " + when(round.Time())
 	}
-	return "has not reported any files"
+	return "is behind, and has not reported by how much"
 }
 
 // Restorable returns the snapshots to which a volume can go back, newest first.
