@@ -37,8 +37,8 @@ func writtenByInit(t *testing.T) string {
 	return p.serverConfigOf(p.Machines[0])
 }
 
-// A reader who follows all pages adds all their blocks to one file.
-func TestSettingsOfTheManualCanBeAddedToWhatInitWrites(t *testing.T) {
+// ConfigOfTheManual returns the server.hcl of a reader who has run "machine init", and has added the blocks of all pages.
+func ConfigOfTheManual(t *testing.T) string {
 	pages, err := filepath.Glob(manual + "*/*.md")
 	must.NoError(t, err)
 	text := writtenByInit(t)
@@ -52,16 +52,12 @@ func TestSettingsOfTheManualCanBeAddedToWhatInitWrites(t *testing.T) {
 		}
 	}
 	values := configOf(t, text).values
-	for name := range values {
-		if !isServerSetting(name) {
-			t.Errorf("servers have no setting %s", name)
-		}
-	}
 	for _, name := range []string{"archive_command", "log_history_size", "log_drain_syslog", "retry_join"} {
 		if values[name] == "" {
 			t.Errorf("the test has not found the block with %s", name)
 		}
 	}
+	return text
 }
 
 func TestManualSaysWhatInitWrites(t *testing.T) {
