@@ -102,9 +102,7 @@ func maxAttempts(spec *jobpb.Spec) uint32 {
 	if spec.GetMaxAttempts() > 0 {
 		return spec.GetMaxAttempts()
 	}
-	switch spec.GetOperation() {
-	case jobpb.Operation_OPERATION_NOOP, jobpb.Operation_OPERATION_BUILD,
-		jobpb.Operation_OPERATION_WORKSPACE_FORK, jobpb.Operation_OPERATION_WORKSPACE_DESTROY:
+	if spec.IsRepeatable() {
 		return 3
 	}
 	return 1

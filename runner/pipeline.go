@@ -90,7 +90,7 @@ func (p *pipeline) runProject(ctx context.Context) error {
 	if err := p.register(ctx); err != nil {
 		return err
 	}
-	if op == jobpb.Operation_OPERATION_UP || op == jobpb.Operation_OPERATION_DEPLOY {
+	if p.spec.Deploys() {
 		if err := (previewStage{p.operation, p.project}).begin(ctx, apps); err != nil {
 			return err
 		}

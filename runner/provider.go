@@ -3,7 +3,6 @@ package runner
 import (
 	"context"
 
-	"waypoint/api/jobpb"
 	"waypoint/runner/projectfile"
 	"waypoint/runner/secrets"
 )
@@ -24,12 +23,11 @@ func (p valueProvider) Run(args []string, dir string) (string, error) {
 func (p valueProvider) Generate(variables []projectfile.Generated) (map[string]string, error) {
 	ctx, cancel := context.WithTimeout(p.ctx, callTimeout)
 	defer cancel()
-	operation := p.op.spec.GetOperation()
 	job := &secrets.Job{
 		API:       p.op.projects,
 		Project:   p.op.spec.GetProject(),
 		Workspace: p.op.spec.GetWorkspace(),
-		Deploys:   operation == jobpb.Operation_OPERATION_UP || operation == jobpb.Operation_OPERATION_DEPLOY,
+		Deploys:   p.op.spec.Deploys(),
 		Output:    p.op.attempt,
 	}
 	return job.Generate(ctx, variables)

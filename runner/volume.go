@@ -73,9 +73,7 @@ func (r *Runner) watchVolumes(ctx context.Context) {
 // machines without a permanent runner, where nothing calls watchVolumes. A failure does not matter, because the
 // platform looks at the volumes itself.
 func (p *pipeline) observeVolumes(ctx context.Context, recorded []*deploymentpb.Volume) {
-	op := p.spec.GetOperation()
-	deploys := op == jobpb.Operation_OPERATION_UP || op == jobpb.Operation_OPERATION_DEPLOY
-	if !deploys || !p.attempt.registration.GetRecordsVolumeIds() {
+	if !p.spec.Deploys() || !p.attempt.registration.GetRecordsVolumeIds() {
 		return
 	}
 	var own []*volumepb.Volume

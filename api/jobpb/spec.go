@@ -10,12 +10,45 @@ func (x *Spec) Verb() string {
 	return strings.ReplaceAll(strings.ToLower(strings.TrimPrefix(x.GetOperation().String(), "OPERATION_")), "_", " ")
 }
 
+// Deploys reports whether the job makes new deployments.
+func (x *Spec) Deploys() bool { return x.has(deploys) }
+
+// ReadsProjectFile reports whether the job needs the project's folder.
+func (x *Spec) ReadsProjectFile() bool { return x.has(readsProjectFile) }
+
+// IsRepeatable reports whether another runner may repeat the job without a request for that.
+func (x *Spec) IsRepeatable() bool { return x.has(repeatable) }
+
+// IsExclusive reports whether the job needs exclusive use of its app in its workspace, or of all apps of its project in
+// that workspace. Jobs about the swarm have no project, so they exclude each other.
+func (x *Spec) IsExclusive() bool { return !x.has(sharesWorkspace) }
+
+// NeedsSlot reports whether the job waits until a runner has a free slot.
+func (x *Spec) NeedsSlot() bool { return !x.has(needsNoSlot) }
+
+// ChangesInstances reports whether the job may start or stop instances of its project.
+func (x *Spec) ChangesInstances() bool { return x.GetProject() != "" && !x.has(leavesInstances) }
+
+// NeedsAppsAwake reports whether the apps of the job's workspace must not sleep while the job runs.
+func (x *Spec) NeedsAppsAwake() bool { return x.ChangesInstances() && !x.has(letsAppsSleep) }
+
 // AboutDatabase reports whether the job works on a database, without a project file.
-func (x *Spec) AboutDatabase() bool {
-	switch x.GetOperation() {
-	case Operation_OPERATION_DATABASE_RESTORE, Operation_OPERATION_DATABASE_DESTROY,
-		Operation_OPERATION_DATABASE_REPLACE, Operation_OPERATION_DATABASE_REPAIR:
-		return true
-	}
-	return false
-}
+func (x *Spec) AboutDatabase() bool { return x.has(aboutDatabase) }
+
+// AboutVolume reports whether the job backs up, tests or restores the volume that it names.
+func (x *Spec) AboutVolume() bool { return x.has(aboutVolume) }
+
+// BesideApps reports whether the job only reads its volume, so that apps can be deployed meanwhile.
+func (x *Spec) BesideApps() bool { return x.has(aboutVolume | leavesInstances) }
+
+// HasParts reports whether the job may submit parts.
+func (x *Spec) HasParts() bool { return x.has(hasParts) }
+
+// IsPart reports whether the job does, on one machine, a part of a job that forks or destroys a workspace.
+func (x *Spec) IsPart() bool { return x.GetOperation() == Operation_OPERATION_WORKSPACE_PART }
+
+// AboutMachine reports whether the job moves the swarm's instances off a machine or onto it.
+func (x *Spec) AboutMachine() bool { return x.GetOperation() == Operation_OPERATION_MACHINE }
+
+// PlacesVolumes reports whether the job sends the apps of a workspace to the writers of their volumes with copies.
+func (x *Spec) PlacesVolumes() bool { return x.GetOperation() == Operation_OPERATION_VOLUME_PLACE }

@@ -40,7 +40,7 @@ func jobTable() *table[*jobpb.Job] {
 			{
 				name: "operation",
 				key: func(k key, j *jobpb.Job) key {
-					if JobEnded(j) || !Exclusive(j.GetSpec()) {
+					if JobEnded(j) || !j.GetSpec().IsExclusive() {
 						return nil
 					}
 					return k.operation(j.GetSpec(), j.GetState()).time(j.GetCreatedAt())
@@ -81,18 +81,6 @@ func JobEnded(j *jobpb.Job) bool { return endState(j.GetState()) }
 
 func endState(s jobpb.State) bool {
 	return s == jobpb.State_STATE_SUCCEEDED || s == jobpb.State_STATE_FAILED || s == jobpb.State_STATE_CANCELED
-}
-
-// Exclusive reports whether a job needs exclusive use of its app in its workspace, or of all apps of its
-// project in that workspace. Jobs about the swarm have no project, so they exclude each other. A job that
-// places volumes waits for no other job, because apps are down until it has run. A part runs while the job
-// that has submitted it has the workspace.
-func Exclusive(spec *jobpb.Spec) bool {
-	switch spec.GetOperation() {
-	case jobpb.Operation_OPERATION_NOOP, jobpb.Operation_OPERATION_INIT:
-		return false
-	}
-	return !spec.PlacesVolumes() && !spec.IsPart()
 }
 
 func (k key) operation(spec *jobpb.Spec, state jobpb.State) key {
@@ -183,7 +171,7 @@ func (tx *Tx) QueuedJobs() iter.Seq[*jobpb.Job] {
 // The state selects either the queued or the running jobs.
 func (tx *Tx) Operations(spec *jobpb.Spec, state jobpb.State) iter.Seq[*jobpb.Job] {
 	return func(more func(*jobpb.Job) bool) {
-		if !Exclusive(spec) {
+		if !spec.IsExclusive() {
 			return
 		}
 		for j := range tx.tables.jobs.ascend(tx, "operation", key{}.operation(spec, state)) {

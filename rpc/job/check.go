@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"path/filepath"
-	"slices"
 
 	"google.golang.org/protobuf/proto"
 
@@ -100,11 +99,7 @@ func checkOperation(ctx context.Context, spec *jobpb.Spec) error {
 	if spec.AboutDatabase() {
 		return names.Check("database", spec.GetDatabase().GetName())
 	}
-	needsFolder := slices.Contains([]jobpb.Operation{
-		jobpb.Operation_OPERATION_BUILD, jobpb.Operation_OPERATION_DEPLOY,
-		jobpb.Operation_OPERATION_RELEASE, jobpb.Operation_OPERATION_UP, jobpb.Operation_OPERATION_INIT,
-	}, op)
-	return checkFolder(spec, needsFolder)
+	return checkFolder(spec, spec.ReadsProjectFile())
 }
 
 // checkFolder checks where the runner gets the project's folder from.

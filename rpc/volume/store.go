@@ -7,7 +7,6 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"waypoint/api/backuppb"
-	"waypoint/api/jobpb"
 	"waypoint/api/volumepb"
 	"waypoint/errs"
 	"waypoint/fsm/state"
@@ -22,7 +21,7 @@ func (s *Service) GetStore(ctx context.Context, req *volumepb.GetStoreRequest) (
 		return nil, err
 	}
 	spec := tx.Job(call.From(ctx).Attempt.GetJobId()).GetSpec()
-	if op := spec.GetOperation(); op != jobpb.Operation_OPERATION_UP && op != jobpb.Operation_OPERATION_DEPLOY {
+	if !spec.Deploys() {
 		return nil, errs.New(errs.Invalid, "only a job that deploys can do this")
 	}
 	b := tx.Project(spec.GetProject()).BackupsOf(spec.GetWorkspace(), req.GetName())

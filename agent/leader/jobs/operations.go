@@ -2,7 +2,6 @@ package jobs
 
 import (
 	"waypoint/api/jobpb"
-	"waypoint/fsm/state"
 )
 
 // operations holds the names of the apps and volumes that jobs work on or wait for. The name ""
@@ -31,7 +30,7 @@ func newOperations(running []*jobpb.Job, assigning map[string]assignment) operat
 
 // add adds the apps of a job and reports whether all of them were free.
 func (ops operations) add(spec *jobpb.Spec) bool {
-	if !state.Exclusive(spec) {
+	if !spec.IsExclusive() {
 		return true
 	}
 	apps := scope{project: spec.GetProject(), workspace: spec.GetWorkspace()}

@@ -110,7 +110,7 @@ func (p *deployPage) useCheck(job *jobpb.Job) {
 func foreignJob(newestFirst []*jobpb.Job, next *jobpb.Spec) *jobpb.Job {
 	for _, job := range newestFirst {
 		spec := job.GetSpec()
-		if op := spec.GetOperation(); op != jobpb.Operation_OPERATION_UP && op != jobpb.Operation_OPERATION_DEPLOY {
+		if !spec.Deploys() {
 			continue
 		}
 		isFromFolder := spec.GetFolder() != "" || spec.GetUploadId() != ""

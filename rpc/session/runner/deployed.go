@@ -13,7 +13,7 @@ const maxNamed = 5
 // deployed returns what runs in the workspace of a job that deploys, so that the runner can tell what has been removed
 // from the project file. The credential of a job for one app is not allowed to look that up.
 func deployed(tx *state.Tx, spec *jobpb.Spec) *runnerpb.Deployed {
-	if op := spec.GetOperation(); op != jobpb.Operation_OPERATION_UP && op != jobpb.Operation_OPERATION_DEPLOY {
+	if !spec.Deploys() {
 		return nil
 	}
 	workspace := &apppb.Ref{Project: spec.GetProject(), Workspace: spec.GetWorkspace()}
