@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"io"
 	"os"
 	"strconv"
 	"strings"
@@ -67,6 +68,11 @@ func (e *execFlags) run(ctx context.Context, env *cli.Env, args []string, find d
 			return err
 		}
 	}
+	if !e.stdin && !e.both && isRedirected(env.Stdin) {
+		// Forwarding it unasked would break scripts that run this command in a loop over their own input.
+		fmt.Fprintln(env.Stderr, "Warning: the command does not get your standard input. "+
+			"Pass -i to forward it, or add </dev/null if the command needs none.")
+	}
 	return e.conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
 		api := deploymentpb.NewDeploymentServiceClient(cc)
 		open := &execpb.Open{SessionId: ids.New(), App: ref, Argv: args, Stdin: e.stdin || e.both, Tty: e.tty || e.both}
@@ -83,6 +89,16 @@ func (e *execFlags) run(ctx context.Context, env *cli.Env, args []string, find d
 		}
 		return runExec(ctx, env, cc, open)
 	})
+}
+
+// isRedirected reports whether stdin is a file or a pipe, and not a device such as a terminal or /dev/null.
+func isRedirected(stdin io.Reader) bool {
+	file, isFile := stdin.(*os.File)
+	if !isFile {
+		return false
+	}
+	info, err := file.Stat()
+	return err == nil && info.Mode()&os.ModeCharDevice == 0
 }
 
 func execCommand() *cli.Command {

@@ -3,6 +3,7 @@ package command
 import (
 	"errors"
 	"io"
+	"os"
 	"strings"
 	"syscall"
 	"testing"
@@ -18,6 +19,7 @@ import (
 	"waypoint/command/cli"
 	"waypoint/errs"
 	"waypoint/test/clitest"
+	"waypoint/test/must"
 )
 
 const execStart = "waypoint.exec.Exec/Start"
@@ -266,4 +268,41 @@ func TestExecRunsProgramNamedList(t *testing.T) {
 	w.Prints("list", "exec", "--", "list")
 	w.Prints("list|x", "exec", "-app=web", "list", "x")
 	w.Prints("list|x", "exec", "--", "list", "x")
+}
+
+func TestExecWarnsAboutInputThatItDoesNotForward(t *testing.T) {
+	open := func(name string) *os.File {
+		file, err := os.Open(name)
+		must.NoError(t, err)
+		t.Cleanup(func() { file.Close() })
+		return file
+	}
+	pipe, writer, err := os.Pipe()
+	must.NoError(t, err)
+	defer pipe.Close()
+	_, err = writer.WriteString("next line")
+	must.NoError(t, errors.Join(err, writer.Close()))
+
+	for _, c := range []struct {
+		args  string
+		stdin *os.File
+		warns bool
+	}{
+		{"exec ls", pipe, true},
+		{"exec -- psql", open("exec.go"), true},
+		{"exec -i -- psql", open("exec.go"), false},
+		{"exec -- psql", open(os.DevNull), false},
+	} {
+		w := execWorld(t)
+		w.Stdin = c.stdin
+		serves(w.Cluster, func(_ *execpb.Open, _ func() (*execpb.Input, error), send func(*execpb.Output) error) error {
+			return send(exit(0))
+		})
+		if _, stderr := w.Succeeds(strings.Fields(c.args)...); strings.Contains(stderr, "Pass -i") != c.warns {
+			t.Errorf("waypoint %s <%s printed %q", c.args, c.stdin.Name(), stderr)
+		}
+	}
+	if left, err := io.ReadAll(pipe); string(left) != "next line" {
+		t.Errorf("the calling script has %q left of its input: %v", left, err)
+	}
 }
