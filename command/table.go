@@ -18,13 +18,50 @@ const (
 	headingRunning = "Running apps"
 	headingRecords = "Records"
 	headingCluster = "Cluster"
+	headingByHand  = "By hand, without the machine commands"
 )
 
 // commands returns the table of all commands.
-func commands() cli.Table { return slices.Concat(appCommands(), recordCommands(), clusterCommands()) }
+func commands() cli.Table {
+	table := slices.Concat(startCommands(), appCommands(), recordCommands(), clusterCommands())
+	for i, e := range table {
+		table[i].Aliases = append(e.Aliases, synonyms(e.Name)...)
+	}
+	return table
+}
 
-func appCommands() cli.Table {
+// synonyms returns the words that stand for the verb of a command. "destroy" has none, because it deletes data.
+func synonyms(name string) []string {
+	switch {
+	case name == "exec list": // "waypoint exec ls" runs the program ls.
+	case strings.HasSuffix(name, " list"):
+		return []string{"ls"}
+	case strings.HasSuffix(name, " remove"):
+		return []string{"delete", "rm"}
+	case strings.HasSuffix(name, " delete"):
+		return []string{"remove", "rm"}
+	}
+	return nil
+}
+
+func startCommands() cli.Table {
 	return cli.Table{
+		group(headingStart, "machine", "Set up and look after the machines", "waypoint machine list"),
+		{Name: "machine init", New: machine.InitCommand},
+		{Name: "machine add", New: machine.AddCommand},
+		{Name: "machine list", New: machine.ListCommand, Aliases: []string{"status"}},
+		{Name: "machine check", New: machine.CheckCommand},
+		{Name: "machine label", New: machine.LabelCommand},
+		{Name: "machine drain", New: machine.DrainCommand},
+		{Name: "machine resume", New: machine.ResumeCommand},
+		{Name: "machine reboot", New: machine.RebootCommand},
+		{Name: "machine upgrade", New: machine.UpgradeCommand},
+		{Name: "machine replace", New: withJobs(machine.ReplaceCommand)},
+		{Name: "machine remove", New: withJobs(machine.RemoveCommand)},
+		{Name: "machine recover", New: withJobs(machine.RecoverCommand)},
+		{Name: "machine agent", New: daemon.MachineAgentCommand},
+		{Name: "machine probe", New: machine.ProbeCommand, Hidden: true},
+		{Name: "machine settings", New: machine.SettingsCommand},
 		{Name: "login", Heading: headingStart, New: loginCommand},
 		{Name: "init", Heading: headingStart, New: initCommand},
 		{Name: "help", Heading: headingStart, New: helpCommand},
@@ -34,7 +71,11 @@ func appCommands() cli.Table {
 		{Name: "context create", New: contextCreateCommand},
 		{Name: "context delete", New: contextDeleteCommand},
 		{Name: "context inspect", New: contextInspectCommand},
+	}
+}
 
+func appCommands() cli.Table {
+	return cli.Table{
 		{Name: "up", Heading: headingDeploy, New: upCommand},
 		{Name: "build", Heading: headingDeploy, New: buildCommand},
 		{Name: "build list", New: buildListCommand},
@@ -44,6 +85,14 @@ func appCommands() cli.Table {
 		{Name: "rollback", Heading: headingDeploy, New: rollbackCommand},
 		{Name: "run", Heading: headingDeploy, New: runCommand},
 		{Name: "destroy", Heading: headingDeploy, New: destroyCommand},
+		group(headingDeploy, "preview", "Manage the previews of pull requests", "waypoint preview list"),
+		{Name: "preview list", New: previewListCommand},
+		{Name: "preview up", New: previewUpCommand},
+		{Name: "preview destroy", New: previewDestroyCommand},
+		group(headingDeploy, "workspace", "List, fork and destroy workspaces", "waypoint workspace list"),
+		{Name: "workspace list", New: workspaceListCommand},
+		{Name: "workspace fork", New: workspaceForkCommand},
+		{Name: "workspace destroy", New: workspaceDestroyCommand},
 
 		{Name: "status", Heading: headingRunning, New: statusCommand},
 		{Name: "top", Heading: headingRunning, New: topCommand},
@@ -56,7 +105,7 @@ func appCommands() cli.Table {
 		{Name: "open", Heading: headingRunning, New: openCommand},
 		{Name: "ui", Heading: headingRunning, New: uiCommand},
 		group(headingRunning, "database", "Look after the project's databases", "waypoint database status"),
-		{Name: "database status", New: databaseStatusCommand},
+		{Name: "database status", New: databaseStatusCommand, Aliases: []string{"list", "ls"}},
 		{Name: "database connect", New: databaseConnectCommand},
 		{Name: "database backup", New: databaseBackupCommand},
 		{Name: "database restore", New: databaseRestoreCommand},
@@ -115,14 +164,6 @@ func recordCommands() cli.Table {
 		{Name: "project allow", New: projectAllowCommand},
 		{Name: "project deny", New: projectDenyCommand},
 		{Name: "project destroy", New: projectDestroyCommand},
-		group(headingRecords, "preview", "Manage the previews of pull requests", "waypoint preview list"),
-		{Name: "preview list", New: previewListCommand},
-		{Name: "preview up", New: previewUpCommand},
-		{Name: "preview destroy", New: previewDestroyCommand},
-		group(headingRecords, "workspace", "List, fork and destroy workspaces", "waypoint workspace list"),
-		{Name: "workspace list", New: workspaceListCommand},
-		{Name: "workspace fork", New: workspaceForkCommand},
-		{Name: "workspace destroy", New: workspaceDestroyCommand},
 		group(headingRecords, "deployment", "List and compare deployments", "waypoint deployment list"),
 		{Name: "deployment list", New: deploymentListCommand},
 		{Name: "deployment diff", New: deploymentDiffCommand},
@@ -138,33 +179,15 @@ func recordCommands() cli.Table {
 
 func clusterCommands() cli.Table {
 	return cli.Table{
-		group(headingCluster, "machine", "Set up and look after the machines", "waypoint machine list"),
-		{Name: "machine init", New: machine.InitCommand},
-		{Name: "machine add", New: machine.AddCommand},
-		{Name: "machine list", New: machine.ListCommand},
-		{Name: "machine check", New: machine.CheckCommand},
-		{Name: "machine label", New: machine.LabelCommand},
-		{Name: "machine drain", New: machine.DrainCommand},
-		{Name: "machine resume", New: machine.ResumeCommand},
-		{Name: "machine reboot", New: machine.RebootCommand},
-		{Name: "machine upgrade", New: machine.UpgradeCommand},
-		{Name: "machine replace", New: withJobs(machine.ReplaceCommand)},
-		{Name: "machine remove", New: withJobs(machine.RemoveCommand)},
-		{Name: "machine recover", New: withJobs(machine.RecoverCommand)},
-		{Name: "machine agent", New: daemon.MachineAgentCommand},
-		{Name: "machine probe", New: machine.ProbeCommand},
-		{Name: "machine settings", New: machine.SettingsCommand},
 		group(headingCluster, "server", "Run and add server nodes", "waypoint server run -bootstrap -data-dir=n1"),
 		{Name: "server run", New: daemon.ServerRunCommand},
 		{Name: "server validate-config", New: daemon.ServerValidateConfigCommand},
 		{Name: "server join-token", New: daemon.ServerJoinTokenCommand},
 		{Name: "server migrate-log", New: daemon.ServerMigrateLogCommand},
-		{Name: "server recover", New: daemon.ServerRecoverCommand},
 		group(headingCluster, "runner", "Run and list runners, which execute jobs", "waypoint runner list"),
 		{Name: "runner agent", New: daemon.RunnerAgentCommand},
 		{Name: "runner validate-config", New: daemon.RunnerValidateConfigCommand},
 		{Name: "runner list", New: runnerListCommand},
-		{Name: "runner remove", New: runnerRemoveCommand},
 		group(headingCluster, "notify", "Be told of problems in a chat, by email or a webhook", "waypoint notify list"),
 		{Name: "notify add", New: notifyAddCommand},
 		{Name: "notify list", New: notifyListCommand},
@@ -206,12 +229,15 @@ func clusterCommands() cli.Table {
 		group("", "operator upgrade", "Prepare and perform upgrades of the servers", "waypoint operator upgrade check"),
 		{Name: "operator upgrade check", New: operator.UpgradeCheckCommand},
 		{Name: "operator upgrade plan", New: operator.UpgradePlanCommand},
-		{Name: "operator upgrade drain", New: operator.UpgradeDrainCommand},
 		group(headingCluster, "token", "Manage tokens for users and runners", "waypoint token list"),
 		{Name: "token create", New: operator.TokenCreateCommand},
 		{Name: "token list", New: operator.TokenListCommand},
 		{Name: "token revoke", New: operator.TokenRevokeCommand},
 		{Name: "version", Heading: headingCluster, New: versionCommand},
+
+		{Name: "runner remove", Heading: headingByHand, New: runnerRemoveCommand},
+		{Name: "server recover", Heading: headingByHand, New: daemon.ServerRecoverCommand},
+		{Name: "operator upgrade drain", Heading: headingByHand, New: operator.UpgradeDrainCommand},
 	}
 }
 

@@ -18,11 +18,12 @@ import (
 
 // adapter makes a Command a command of mitchellh/cli.
 type adapter struct {
-	ctx   context.Context
-	env   *Env
-	table Table
-	name  string
-	cmd   *Command
+	ctx     context.Context
+	env     *Env
+	table   Table
+	name    string
+	aliases []string
+	cmd     *Command
 }
 
 var (
@@ -32,7 +33,7 @@ var (
 
 func (a *adapter) Synopsis() string { return a.cmd.Synopsis }
 
-func (a *adapter) Help() string { return a.cmd.HelpText(a.name) }
+func (a *adapter) Help() string { return a.cmd.HelpText(a.name, a.aliases...) }
 
 func (a *adapter) AutocompleteFlags() complete.Flags {
 	all := a.cmd.Flags.predictors()

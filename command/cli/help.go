@@ -7,7 +7,10 @@ import (
 	"waypoint/command/output"
 )
 
-const helpWidth = 80
+const (
+	helpWidth    = 80
+	minNameWidth = 12 // of the column of names in the overview
+)
 
 const (
 	overviewUsage       = "waypoint COMMAND [flags] [arguments]"
@@ -17,7 +20,7 @@ WAYPOINT_CONTEXT set the defaults of -addr, -ca, -token and -context.`
 )
 
 // HelpText returns the output of "waypoint COMMAND -h".
-func (c *Command) HelpText(name string) string {
+func (c *Command) HelpText(name string, aliases ...string) string {
 	var b strings.Builder
 	b.WriteString(c.usage(name) + "\n\n")
 	b.WriteString(output.Paragraph(c.Synopsis+".", "  ", helpWidth))
@@ -25,6 +28,9 @@ func (c *Command) HelpText(name string) string {
 		if paragraph != "" {
 			b.WriteString("\n" + output.Paragraph(paragraph, "  ", helpWidth))
 		}
+	}
+	if len(aliases) > 0 {
+		b.WriteString("\nAliases: " + strings.Join(aliases, ", ") + "\n")
 	}
 	if c.Examples != "" {
 		b.WriteString("\nExamples:\n")
@@ -45,11 +51,9 @@ func (c *Command) HelpText(name string) string {
 func (t Table) overview() string {
 	var b strings.Builder
 	b.WriteString("Usage: " + overviewUsage + "\n\n" + overviewSummary + "\n")
-	width := 0
+	widths := map[string]int{} // of the names under each heading
 	for _, e := range t {
-		if e.Heading != "" {
-			width = max(width, len(e.Name))
-		}
+		widths[e.Heading] = max(widths[e.Heading], len(e.Name), minNameWidth)
 	}
 	heading := ""
 	for _, e := range t {
@@ -60,7 +64,7 @@ func (t Table) overview() string {
 			fmt.Fprintf(&b, "\n%s\n", e.Heading)
 			heading = e.Heading
 		}
-		fmt.Fprintf(&b, "  %-*s  %s\n", width, e.Name, e.New().Synopsis)
+		fmt.Fprintf(&b, "  %-*s  %s\n", widths[heading], e.Name, e.New().Synopsis)
 	}
 	b.WriteString(`
 Help for a command: waypoint help COMMAND

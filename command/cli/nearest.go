@@ -70,7 +70,7 @@ func (t Table) unknownCommand(group, word string) string {
 	var deeper []string  // commands further below that end with the word, such as "config set" for "set"
 	for _, e := range t {
 		member, inGroup := strings.CutPrefix(e.Name, prefix)
-		if !inGroup {
+		if !inGroup || e.Hidden {
 			continue
 		}
 		if !strings.Contains(member, " ") {

@@ -25,7 +25,14 @@ func (t Table) Run(ctx context.Context, env *Env, args []string) int {
 	c.Commands = make(map[string]mcli.CommandFactory, len(t))
 	for _, e := range t {
 		c.Commands[e.Name] = func() (mcli.Command, error) {
-			return &adapter{ctx: ctx, env: env, table: t, name: e.Name, cmd: e.New()}, nil
+			return &adapter{ctx: ctx, env: env, table: t, name: e.Name, aliases: e.aliasNames(), cmd: e.New()}, nil
+		}
+		for _, alias := range e.aliasNames() {
+			c.Commands[alias] = c.Commands[e.Name]
+			c.HiddenCommands = append(c.HiddenCommands, alias)
+		}
+		if e.Hidden {
+			c.HiddenCommands = append(c.HiddenCommands, e.Name)
 		}
 	}
 	if code, done := t.checkUsage(c, env, args); done {
@@ -76,6 +83,18 @@ type Entry struct {
 	Name    string // the words of the command, such as "config set"
 	Heading string // under which the overview lists the command; if it is empty, the overview leaves the command out
 	New     func() *Command
+
+	Aliases []string // other words in place of the last word of Name
+	Hidden  bool     // only programs run the command, so lists of commands and completion leave it out
+}
+
+// aliasNames returns the other names of the command, with all their words.
+func (e Entry) aliasNames() (names []string) {
+	group := e.Name[:strings.LastIndex(e.Name, " ")+1]
+	for _, alias := range e.Aliases {
+		names = append(names, group+alias)
+	}
+	return names
 }
 
 // GroupArgs is Command.Args of a command that only has subcommands.
@@ -86,7 +105,7 @@ func (t Table) Subcommands(name string) []string {
 	var members []string
 	for _, e := range t {
 		member, ok := strings.CutPrefix(e.Name, name+" ")
-		if ok && !strings.Contains(member, " ") {
+		if ok && !e.Hidden && !strings.Contains(member, " ") {
 			members = append(members, member)
 		}
 	}
