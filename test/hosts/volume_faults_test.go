@@ -147,9 +147,10 @@ func (r *trial) cutOffWriter(sending, receiving bool) {
 	if sending {
 		undos = append(undos, drop(r.copy, "ip saddr "+r.writer.Addr), drop(r.second, "ip saddr "+r.writer.Addr))
 	}
-	// Only the old writer has this file.
+	// Only the old writer has this file. A writer that can still send would get a small file to its copies, but TCP
+	// sends at most 4 MiB without an acknowledgment.
 	mark := fmt.Sprint("/alone-in-", r.before.GetGeneration())
-	r.writer.Run("touch " + copiespb.Path(r.before.GetId()) + mark)
+	r.writer.Run("cd " + copiespb.Path(r.before.GetId()) + " && head -c 8M /dev/urandom >unsent && mv unsent ." + mark)
 	r.awaitTakeover()
 	for _, undo := range undos {
 		undo()
