@@ -206,6 +206,8 @@ func TestAFullStoreRefusesWritesAndRecovers(t *testing.T) {
 	wantSnapshots(t, incoming.copy)
 
 	must.NoError(t, os.Remove(p.path("ballast")))
+	// The refused write has changed the time of this file only in memory, so no snapshot has that time.
+	must.NoError(t, os.Chtimes(p.path("last"), time.Time{}, time.Now()))
 	parent := p.last
 	p.round()
 	must.NoError(t, p.writer.Delete(parent))
