@@ -226,6 +226,12 @@ func (w *writer) propose(ctx context.Context, set []string) {
 	if len(set) == 0 && len(w.ledger.get().confirmers) > 0 {
 		// The copies are late too if this store hangs. The call then waits, and they can take over.
 		_ = w.service.own.get().store.Probe()
+		// They are also late if this machine receives nothing. Its proposal would still arrive, and prevent a takeover.
+		if err := w.checkGeneration(ctx); err != nil {
+			w.warn(ctx, "failed to reach the servers in order to go on without copies", err)
+			_ = task.Sleep(ctx, retryPause)
+			return
+		}
 	}
 	if len(set) == 0 && !w.canTakeRounds() {
 		_ = task.Sleep(ctx, pollInterval) // The fault is the writer's own, and the copies may have to take over.

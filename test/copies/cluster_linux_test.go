@@ -61,6 +61,7 @@ type machine struct {
 	service *copies.Service // nil while the machine is off
 	stop    func()
 	isAway  bool // it has no contact with the servers
+	isDeaf  bool // its calls arrive at the servers, but it hears nothing from them
 	isLost  bool // the servers have given it up
 	stops   int  // how often its apps were stopped
 }
@@ -180,7 +181,7 @@ func (c *cluster) do(change func(handover.World)) {
 				wish.Peers = append(wish.Peers, &machinepb.Peer{Name: p.name, Addr: p.addr, StoreKey: p.key, Down: p.isLost})
 			}
 		}
-		if m.service != nil && !m.isAway {
+		if m.service != nil && !m.isAway && !m.isDeaf {
 			m.service.Follow(wish)
 		}
 	}
@@ -200,6 +201,10 @@ func (m *machine) call(fn func(handover.World, *copiespb.Volume) error) (answer 
 			return
 		}
 		err = fn(w, m.cluster.volume)
+		if m.isDeaf {
+			err = errs.New(errs.Unavailable, "no answer has arrived")
+			return
+		}
 		answer = &copiespb.VolumeResponse{Volume: proto.CloneOf(m.cluster.volume)}
 	})
 	return answer, err

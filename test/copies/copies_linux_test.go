@@ -199,3 +199,21 @@ func TestOnlyServersConfirmAndOnlyTheWriterSends(t *testing.T) {
 		t.Errorf("a machine with another key was asked: %v", err)
 	}
 }
+
+func TestAWriterThatReceivesNothingKeepsItsConfirmers(t *testing.T) {
+	t.Parallel()
+	c := start(t)
+	c.post("kept")
+	c.awaitWriter("a", "b", "c")
+	a := c.machine("a")
+	c.do(func(handover.World) { a.isDeaf = true })
+	c.machine("b").off()
+	c.machine("c").off()
+	// After 5 s without its copies, a writer wants to go on alone.
+	if err := a.post("unconfirmed", c.state().GetGeneration(), 8*time.Second); err == nil {
+		t.Error("the write is confirmed")
+	}
+	if len(c.state().GetConfirmers()) == 0 {
+		t.Error("the volume has no confirmers, so no copy can take over")
+	}
+}
