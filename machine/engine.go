@@ -47,6 +47,10 @@ func (s *Service) watchEngine(ctx context.Context) error {
 	}
 }
 
+func (s *Service) syncImages(ctx context.Context) error {
+	return docker.Engine{}.SyncImages(ctx, s.cfg.Logger)
+}
+
 // surveyEngine returns what it has found out, also with an error.
 func surveyEngine(ctx context.Context) (survey, error) {
 	ctx, cancel := context.WithTimeout(ctx, surveyTimeout)

@@ -146,7 +146,7 @@ func (s *Service) Run(ctx context.Context) error {
 	s.repair(ctx)
 	close(s.ready)
 	return task.Run(ctx, s.keep, s.follow, s.report, s.watchEngine, s.watchRules, s.openPorts,
-		s.watchContacts, s.reaper.Run, s.cfg.Volumes.Run)
+		s.watchContacts, s.syncImages, s.reaper.Run, s.cfg.Volumes.Run)
 }
 
 // restore reads what the service has kept on disk. If that is lost, the cluster and the engine tell it again.

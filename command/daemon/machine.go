@@ -107,6 +107,7 @@ func (s *machineSettings) run(ctx context.Context, env *cli.Env) error {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return fmt.Errorf("create the data directory: %w", err)
 	}
+	docker.PrepareStart(logger)
 	cfg.Volumes = s.newCopies(env, cluster, logger.Named("volumes"))
 	service := machine.New(cfg)
 	const ready = "The machine service is running."

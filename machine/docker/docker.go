@@ -1,5 +1,5 @@
-// Package docker is the machine service's access to Docker. It stops the containers of a volume with copies, and reads
-// the plain volume from which one is filled.
+// Package docker is the machine service's access to Docker. It stops the containers of a volume with copies, reads the
+// plain volume from which one is filled, and protects Docker's own files from power cuts.
 //
 // It must not know the swarm's services, nor why a volume moves.
 package docker

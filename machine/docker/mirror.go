@@ -40,8 +40,8 @@ const (
 func mirror(ctx context.Context, source, target string, begun time.Time) error {
 	// Size and time do not show all changes: a write through mmap sets the time only if its page was clean. So all pages
 	// are made clean now, and the files that have changed since before the first call are always copied again.
-	if output, err := exec.CommandContext(ctx, "sync", "-f", source).CombinedOutput(); err != nil {
-		return fmt.Errorf("sync: %w: %s", err, strings.TrimSpace(string(output)))
+	if err := syncFileSystem(ctx, source); err != nil {
+		return err
 	}
 	if err := outdate(ctx, target, begun.Add(-clockMargin)); err != nil {
 		return err
