@@ -13,6 +13,8 @@ import (
 	"path/filepath"
 	"slices"
 
+	"go.etcd.io/bbolt"
+
 	"waypoint/test/harness"
 )
 
@@ -72,7 +74,7 @@ func (s *injection) damage(ctx context.Context, what string, change func(f *os.F
 	if err != nil {
 		return nil, err
 	}
-	if used < pageSize { // as after a snapshot has replaced the log
+	if used < pageSize || isEmptyBolt(path) { // as after a snapshot has replaced the log
 		s.timeline.note("%s of %s has too few entries to damage", filepath.Base(path), n.Name)
 		return func(ctx context.Context) error { return s.startAgain(ctx, n) }, nil
 	}
@@ -108,4 +110,19 @@ func newestLog(n *harness.Node) (string, error) {
 func usedBytes(f *os.File) (int64, error) {
 	all, err := io.ReadAll(f)
 	return int64(len(bytes.TrimRight(all, "\x00"))), err
+}
+
+// isEmptyBolt reports whether a file of bolt has so few entries that damage may only hit free space. Bolt does not clear
+// the pages of deleted entries.
+func isEmptyBolt(path string) (isEmpty bool) {
+	db, err := bbolt.Open(path, 0, &bbolt.Options{ReadOnly: true})
+	if err != nil {
+		return false // The log is of the other kind.
+	}
+	defer db.Close()
+	_ = db.View(func(tx *bbolt.Tx) error {
+		isEmpty = tx.Bucket([]byte("logs")).Stats().LeafInuse < 16*pageSize
+		return nil
+	})
+	return isEmpty
 }

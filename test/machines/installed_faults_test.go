@@ -79,6 +79,9 @@ func startInstallation(t *testing.T, deployFrom string) *installation {
 	in.addMachine(t, "n2")
 	in.addMachine(t, "n3")
 	in.awaitManagers(t)
+	// An engine acts as a manager a moment after the swarm lists it as one.
+	deployer := machines.Swarm{User: in.machines[deployFrom]}
+	within(t, t.Context(), patience, func() error { return deployer.Managers(t.Context(), 3) })
 
 	in.run(t, laptop, `sed -i 's/"17"/"`+dockerd.PostgresMajor()+`"/' waypoint.hcl
 		waypoint up -remote -host=`+deployFrom+`
