@@ -227,7 +227,9 @@ func (l *Lab) logJournals() {
 		for unit in waypoint-server waypoint-runner waypoint-machine waypoint-shutdown docker; do
 			echo "--- $unit"; journalctl --quiet --no-hostname --output=short-precise --lines=300 --unit=$unit
 		done
-		timeout 10 docker ps --all --format='{{.Names}} {{.Status}}'`
+		timeout 10 docker ps --all --format='{{.Names}} {{.Status}}' | while read -r name status; do
+			echo "--- $name $status"; timeout 10 docker logs --timestamps --tail=200 "$name"
+		done`
 	for _, m := range l.Machines {
 		// The test's context has ended by now, and the output tells of errors.
 		out, _ := l.command(context.Background(), "run", m.Name, journals).CombinedOutput()

@@ -68,6 +68,9 @@ func TestAnOrdinaryRebootDrains(t *testing.T) {
 	awaitSwarm(l, "10.197.0.")
 	awaitSpread(l)
 	stop().WantUnnoticed(t)
+	if t.Failed() {
+		return // Machines that are off show no logs.
+	}
 
 	t.Log("Without a quorum, the shutdown does not wait for a drain.")
 	l.PowerOff(others[0].Name, others[1].Name)
