@@ -13,6 +13,9 @@ func (x *Spec) Verb() string {
 // Deploys reports whether the job makes new deployments.
 func (x *Spec) Deploys() bool { return x.has(deploys) }
 
+// ChangesVersion reports whether the job changes which version of an app runs.
+func (x *Spec) ChangesVersion() bool { return x.has(changesVersion) }
+
 // ReadsProjectFile reports whether the job needs the project's folder.
 func (x *Spec) ReadsProjectFile() bool { return x.has(readsProjectFile) }
 

@@ -5,6 +5,7 @@ type traits uint
 
 const (
 	deploys traits = 1 << iota
+	changesVersion
 	readsProjectFile
 	repeatable
 	sharesWorkspace
@@ -23,11 +24,11 @@ var operationTraits = map[Operation]traits{
 	Operation_OPERATION_NOOP:        leavesInstances | sharesWorkspace | repeatable,
 	Operation_OPERATION_INIT:        readsProjectFile | leavesInstances | sharesWorkspace,
 	Operation_OPERATION_BUILD:       readsProjectFile | leavesInstances | repeatable,
-	Operation_OPERATION_DEPLOY:      readsProjectFile | deploys,
-	Operation_OPERATION_RELEASE:     readsProjectFile,
-	Operation_OPERATION_UP:          readsProjectFile | deploys,
+	Operation_OPERATION_DEPLOY:      readsProjectFile | deploys | changesVersion,
+	Operation_OPERATION_RELEASE:     readsProjectFile | changesVersion,
+	Operation_OPERATION_UP:          readsProjectFile | deploys | changesVersion,
 	Operation_OPERATION_DESTROY:     letsAppsSleep,
-	Operation_OPERATION_ROLLBACK:    0,
+	Operation_OPERATION_ROLLBACK:    changesVersion,
 	Operation_OPERATION_RESTORE:     0,
 	Operation_OPERATION_SCALE:       0,
 	Operation_OPERATION_SWARM:       0,

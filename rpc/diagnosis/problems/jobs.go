@@ -83,21 +83,11 @@ func OfFailedJob(tx *state.Tx, job *jobpb.Job) *Problem {
 	if ref.GetProject() != "" {
 		p.Subject.App = ref
 	}
-	if Deploys(spec) {
+	if spec.ChangesVersion() {
 		p.Title = "Deployment of " + AppName(ref) + " failed"
 		p.Impact = Serving(tx, ref)
 	}
 	return p
-}
-
-// Deploys reports whether a job changes which version of an app runs.
-func Deploys(spec *jobpb.Spec) bool {
-	switch spec.GetOperation() {
-	case jobpb.Operation_OPERATION_UP, jobpb.Operation_OPERATION_DEPLOY,
-		jobpb.Operation_OPERATION_RELEASE, jobpb.Operation_OPERATION_ROLLBACK:
-		return true
-	}
-	return false
 }
 
 // Exists reports whether a project exists, and has the app if ref names one.
