@@ -6,7 +6,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"waypoint/cluster/consensus"
+	"waypoint/api/clusterpb"
 )
 
 // peers returns the metrics of what only the leader knows of the other nodes. On followers these metrics have
@@ -31,14 +31,14 @@ func (c Config) peers() []family {
 			}, "peer"),
 		gauges("waypoint_raft_voters", "Nodes that vote, whether they are up or not.",
 			func(emit emit) {
-				if voters, _ := c.voters(); voters > 0 {
-					emit(float64(voters))
+				if q := c.quorum(); q.Voters > 0 {
+					emit(float64(q.Voters))
 				}
 			}),
 		gauges("waypoint_raft_failure_tolerance", "How many more voters can fail before the cluster has no quorum.",
 			func(emit emit) {
-				if voters, up := c.voters(); voters > 0 {
-					emit(float64(up - consensus.Majority(voters)))
+				if q := c.quorum(); q.Voters > 0 {
+					emit(float64(q.Spare()))
 				}
 			}),
 	}
@@ -84,21 +84,14 @@ func (c Config) followers() []follower {
 	return all
 }
 
-// voters counts all voters, and the voters that are up. It returns 0, 0 unless this node leads.
-func (c Config) voters() (all, up int) {
+// quorum has no voters unless this node leads.
+func (c Config) quorum() (q clusterpb.Quorum) {
 	if !c.leads() {
-		return 0, 0
+		return q
 	}
-	// This node votes and is up.
-	all = 1
-	up = 1
+	q.Count(true, true) // This node votes and is up.
 	for _, f := range c.followers() {
-		if f.votes {
-			all++
-			if f.up {
-				up++
-			}
-		}
+		q.Count(f.votes, f.up)
 	}
-	return all, up
+	return q
 }

@@ -107,7 +107,3 @@ func (c *Cluster) storage(ref *apppb.Ref) *deploymentpb.Storage {
 func isConnected(r *runnerpb.Runner) bool {
 	return r.GetState() == runnerpb.State_STATE_ATTACHED && !r.GetLocal()
 }
-
-func isVoter(m *clusterpb.Member) bool { return m.GetSuffrage() == "voter" }
-
-func isAlive(m *clusterpb.Member) bool { return m.GetGossip() == "alive" }

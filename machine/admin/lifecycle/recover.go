@@ -85,7 +85,7 @@ func checkRecovery(c *Cluster, req RecoveryRequest) error {
 			`see "journalctl -u waypoint-server" there`, req.Remaining)
 	}
 	for _, member := range c.Members {
-		if member != own && (isAlive(member) || member.GetSelf()) {
+		if member != own && (member.Responds() || member.GetSelf()) {
 			return errs.New(errs.Conflict, "the server %s responds too: "+
 				"if it has just gone off, try again in a minute. If several servers are left, "+
 				"choose one as docs/operations/recovery.md says, and switch the others off",

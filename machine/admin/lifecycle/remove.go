@@ -51,7 +51,7 @@ func PlanRemoval(c *Cluster, req RemovalRequest) (*Removal, error) {
 		server := c.Member(status.GetMachine().GetServer())
 		p.Server = server.GetNode()
 		// The servers notice the loss of a server well before that of a runner.
-		hasJustFailed := server != nil && !isAlive(server) && !req.Reachable
+		hasJustFailed := server != nil && !server.Responds() && !req.Reachable
 		p.Alive = status.GetUp() && !hasJustFailed
 		if err := p.checkMachine(c, req); err != nil {
 			return nil, err
@@ -133,7 +133,7 @@ func (p *Removal) checkMachine(c *Cluster, req RemovalRequest) error {
 	var left clusterpb.Quorum
 	for _, m := range c.Members {
 		if m.GetNode().GetId() != p.Server.GetId() {
-			left.Count(isVoter(m), isAlive(m))
+			left.Count(m.Votes(), m.Responds())
 		}
 	}
 	switch {

@@ -104,7 +104,7 @@ func (u Upgrade) Role() string {
 		return "worker"
 	case u.Server.GetLeader():
 		return "leader"
-	case isVoter(u.Server):
+	case u.Server.Votes():
 		return "follower"
 	}
 	return "nonvoter"
@@ -120,8 +120,7 @@ func (u Upgrade) rank() int {
 
 // Interrupts reports whether the cluster has no quorum while one of its servers restarts.
 func (c *Cluster) Interrupts() bool {
-	voters := slices.DeleteFunc(slices.Clone(c.Members), func(m *clusterpb.Member) bool { return !isVoter(m) })
-	return len(voters) < 3
+	return clusterpb.QuorumOf(c.Members).Voters < 3
 }
 
 // Unhealthy returns what is still wrong with the machine after its restart, or "" if it runs the target and works as
@@ -135,9 +134,9 @@ func (u Upgrade) Unhealthy(c *Cluster, target *versionpb.Build) string {
 	switch {
 	case u.Server != nil && !SameBuild(server.GetNode().GetBuild(), target):
 		return "its server does not run " + target.GetRelease()
-	case u.Server != nil && !isAlive(server):
+	case u.Server != nil && !server.Responds():
 		return "its server does not respond"
-	case isVoter(u.Server) && !isVoter(server):
+	case u.Server.Votes() && !server.Votes():
 		return "its server does not vote"
 	case server.GetNode().GetUrlDownAt() != nil:
 		return "its server does not serve URLs"

@@ -115,7 +115,7 @@ func (s *Setup) awaitVoters(ctx context.Context) error {
 	return s.session.await(ctx, func(c *clusterState) string {
 		for _, m := range s.Plan.Machines {
 			votes := func(member *clusterpb.Member) bool {
-				return member.GetNode().GetName() == m.Server && member.GetSuffrage() == "voter"
+				return member.GetNode().GetName() == m.Server && member.Votes()
 			}
 			if m.Server != "" && !slices.ContainsFunc(c.members, votes) {
 				return fmt.Sprintf(`the server %s does not vote: see "waypoint operator members"`, m.Server)

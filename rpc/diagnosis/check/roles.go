@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"waypoint/api/clusterpb"
 	"waypoint/api/runnerpb"
 	"waypoint/rpc/diagnosis/inventory"
 )
@@ -61,15 +62,14 @@ func (g group) remedy(m *inventory.Machine, otherwise string) string {
 
 func (k *checker) checkServers() {
 	voters := k.newGroup(func(m *inventory.Machine) bool { return m.Server != nil && m.Server.Voter }, serverAvailable)
-	total := len(voters.machines)
 	for _, m := range voters.machines {
-		left := voters.without(m)
-		if left > total/2 {
+		left := clusterpb.Quorum{Voters: len(voters.machines), Up: voters.without(m)}
+		if left.Spare() >= 0 {
 			continue
 		}
 		text := fmt.Sprintf("the servers lose their quorum (%d of %d left): nothing can be deployed or changed, "+
-			"and PostgreSQL cannot fail over", left, total)
-		if total == 1 {
+			"and PostgreSQL cannot fail over", left.Up, left.Voters)
+		if left.Voters == 1 {
 			text = "the only server stops, and with it the URLs of all apps"
 		}
 		k.add(m.Name, outage(ServerQuorum, nil, text, voters.remedy(m, addMachines)))
