@@ -9,6 +9,8 @@ import (
 	"strings"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	"waypoint/api/apppb"
 	"waypoint/api/copiespb"
 	"waypoint/api/deploymentpb"
@@ -77,7 +79,7 @@ func showStatus(w io.Writer, env *cli.Env, status *deploymentpb.StatusResponse, 
 		name := output.AppPath(a.GetApp())
 		workspace := a.GetApp().GetWorkspace()
 		mark := "!"
-		if a.GetHealthy() {
+		if a.GetHealthy() && !failsVisitors(status, a) {
 			mark = "+"
 		}
 		if a.GetDeployment() == nil {
@@ -118,6 +120,14 @@ func showStatus(w io.Writer, env *cli.Env, status *deploymentpb.StatusResponse, 
 		return err
 	}
 	return showURLs(w, apps)
+}
+
+// failsVisitors reports whether an app has an outage, which it can have although all its instances are ready.
+func failsVisitors(status *deploymentpb.StatusResponse, a *deploymentpb.AppStatus) bool {
+	return slices.ContainsFunc(status.GetProblems(), func(p *deploymentpb.Problem) bool {
+		isAboutApp := p.GetSubject().GetKind() == "app" && proto.Equal(p.GetSubject().GetApp(), a.GetApp())
+		return isAboutApp && p.GetSeverity() == deploymentpb.Problem_SEVERITY_OUTAGE
+	})
 }
 
 // formatInstances counts the connected instances of the app's deployment and, if there are any, the connected

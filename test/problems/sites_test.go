@@ -51,3 +51,11 @@ func TestTheRequestsOfAllServersCount(t *testing.T) {
 		}
 	}
 }
+
+func TestTheRowOfAFailingSiteIsMarked(t *testing.T) {
+	w := newWorld(t)
+	w.failVisitors()
+	if got := w.login(w.User).status(); !strings.Contains(got, "\n!  shop/web") {
+		t.Errorf("the status is:\n%s", got)
+	}
+}
