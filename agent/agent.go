@@ -19,6 +19,7 @@ import (
 	"waypoint/agent/archiver"
 	"waypoint/agent/edge"
 	"waypoint/agent/leader/jobs"
+	"waypoint/agent/leader/notify"
 	"waypoint/api/nodepb"
 	"waypoint/cluster"
 	"waypoint/errs"
@@ -58,6 +59,7 @@ type Agent struct {
 	images    *rpcimage.Service
 	archives  *archiver.Archiver
 	allVitals *vitals.Cache
+	restarts  *notify.RestartCounter
 	lock      lockService
 	audit     *logfile.Log       // nil if the audit log is off
 	appLogs   *collect.Collector // keeps the log lines of apps and sends them to log drains
@@ -266,6 +268,7 @@ func (a *Agent) Run(ctx context.Context) error {
 	group.Go("zone", func(context.Context) error { return a.serveZone(sessions) })
 	group.Go("uploads", func(context.Context) error { return a.uploads.Run(sessions) })
 	group.Go("vitals", func(context.Context) error { return a.allVitals.Run(sessions) })
+	group.Go("restarts", func(context.Context) error { return a.restarts.Run(sessions) })
 	group.Go("archives", func(context.Context) error { return a.archives.Run(sessions) })
 	group.Go("databases", func(context.Context) error { return a.maintainDatabases(sessions) })
 	group.Go("schedules", func(context.Context) error { return a.runSchedules(sessions) })

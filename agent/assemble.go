@@ -12,6 +12,7 @@ import (
 	"waypoint/agent/leader"
 	"waypoint/agent/leader/backups"
 	"waypoint/agent/leader/jobs"
+	"waypoint/agent/leader/notify"
 	"waypoint/agent/leader/notify/send"
 	"waypoint/agent/leader/poll"
 	"waypoint/agent/leader/previews"
@@ -78,6 +79,7 @@ func (a *Agent) assemble(cfg Config, store *state.Store) (err error) {
 		return err
 	}
 	a.allVitals = a.newVitalsCache(cfg.DataDir)
+	a.restarts = &notify.RestartCounter{Store: store, Now: c.Consensus.Clock.Now}
 	a.newLeaderTasks(cfg, store)
 	a.archives = a.newArchiver(cfg.Archives, store)
 
@@ -248,6 +250,7 @@ func (a *Agent) stateServices(replicated *call.State) []service {
 			Now:           now,
 			Members:       a.cluster.Membership.Roster.Members,
 			Vitals:        a.allVitals.Latest,
+			Restarts:      a.restarts.Latest,
 			CheckMachines: machines.Summary,
 		}),
 		rpcdatabase.New(rpcdatabase.Config{

@@ -17,6 +17,7 @@ import (
 	"waypoint/errs"
 	"waypoint/fsm/state"
 	"waypoint/rpc/call"
+	"waypoint/rpc/diagnosis/problems"
 )
 
 // Config holds the dependencies of the service.
@@ -31,6 +32,8 @@ type Config struct {
 	// Members lists the servers, and Vitals returns their last answers by their IDs, without waiting. Default: none.
 	Members func() []*clusterpb.Member
 	Vitals  func() map[string]*nodepb.StatusResponse
+	// Restarts returns what this server has counted. It may be nil.
+	Restarts func() *problems.Restarts
 	// CheckMachines says whether any one machine can go off, and finds causes. Both may be nil. Default: no such check.
 	CheckMachines func(context.Context, *state.Tx) (*deploymentpb.MachineCheck, []*deploymentpb.Cause)
 }

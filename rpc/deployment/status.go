@@ -41,6 +41,9 @@ func (s *Service) Status(ctx context.Context, req *deploymentpb.StatusRequest) (
 	if answer.GetProblemsKnown() {
 		in.Servers = s.cfg.Members()
 		in.Vitals = s.cfg.Vitals()
+		if s.cfg.Restarts != nil {
+			in.Restarts = s.cfg.Restarts()
+		}
 		report = problems.Find(in)
 		answer.Problems = report.List(tx, tx.Token(call.From(ctx).TokenID))
 		answer.Causes = report.Causes

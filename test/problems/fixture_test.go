@@ -58,6 +58,7 @@ type world struct {
 	t        *testing.T
 	servers  []*clusterpb.Member
 	vitals   map[string]*nodepb.StatusResponse
+	restarts notify.RestartCounter
 	noDomain bool
 }
 
@@ -237,6 +238,7 @@ func (w *world) login(token string) user {
 		database.New(database.Config{State: w.State(), Now: time.Now}),
 		deployment.New(deployment.Config{
 			State: w.State(), URL: w.URL, Members: w.Members, Vitals: w.Vitals, CheckMachines: machines.Summary,
+			Restarts: w.restarts.Latest,
 		}),
 	)
 	return user{server.Dial(token), w.t}

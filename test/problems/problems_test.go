@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -20,6 +21,7 @@ import (
 	"waypoint/api/notifypb"
 	"waypoint/api/projectpb"
 	"waypoint/api/runnerpb"
+	"waypoint/internal/wait"
 	"waypoint/rpc/diagnosis/problems"
 	"waypoint/test/must"
 )
@@ -204,4 +206,18 @@ func TestTheStatusShowsTheRestartsThatTheLeaderHasCounted(t *testing.T) {
 	key := examples()[problems.AppRestarting].key
 	put(w, &notifypb.Alert{Event: &notifypb.Event{Key: key, Detail: "an instance has started the app 9 times", Since: in(0)}})
 	w.login(w.User).sees(nil, key)
+}
+
+func TestTheStatusShowsRestartsWithoutATarget(t *testing.T) {
+	w := newWorld(t)
+	w.restarts.Store = w.Store
+	w.restarts.Now = time.Now
+	var counting sync.WaitGroup
+	counting.Go(func() { _ = w.restarts.Run(t.Context()) })
+	t.Cleanup(counting.Wait)
+	wait.For(t, time.Minute, "the first count", func() bool { return w.restarts.Latest() != nil })
+	w.login(w.User).sees(nil)
+	edit(w, w.Store.Read().Instance("web1"), func(i *deploymentpb.Instance) { i.ChildStarts = 9 })
+	wait.For(t, time.Minute, "the next count", func() bool { return len(w.restarts.Latest().Times["web1"]) > 0 })
+	w.login(w.User).sees(nil, examples()[problems.AppRestarting].key)
 }

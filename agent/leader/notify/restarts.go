@@ -1,10 +1,14 @@
 package notify
 
 import (
+	"context"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"waypoint/api/deploymentpb"
+	"waypoint/fsm/state"
+	"waypoint/internal/task"
 	"waypoint/rpc/diagnosis/problems"
 )
 
@@ -15,22 +19,49 @@ type restarts struct {
 	times  []time.Time // when the latest restarts were noticed
 }
 
-// countRestarts updates the restarts of all instances.
-func (s *scan) countRestarts() *problems.Restarts {
-	counted := &problems.Restarts{Since: s.began, Times: map[string][]time.Time{}}
-	next := map[string]restarts{}
-	for _, i := range s.tx.Instances(nil, "", true) {
-		next[i.GetId()] = s.addRestarts(i)
-		counted.Times[i.GetId()] = next[i.GetId()].times
+// RestartCounter notes when entrypoints restart their apps. Each server runs one for its status, because the leader's
+// scans run only while there are targets.
+type RestartCounter struct {
+	// Store and Now are needed only by Run.
+	Store *state.Store
+	Now   func() time.Time
+
+	began    time.Time
+	restarts map[string]restarts // by instance ID
+	latest   atomic.Pointer[problems.Restarts]
+}
+
+// Run counts until ctx ends.
+func (c *RestartCounter) Run(ctx context.Context) error {
+	// The pause comes first, because a server that has just started replays old restarts.
+	for task.Sleep(ctx, scanEvery) == nil {
+		c.latest.Store(c.count(c.Store.Read(), c.Now()))
 	}
-	s.restarts = next
+	return nil
+}
+
+// Latest returns what Run has counted, or nil. The caller must not change it.
+func (c *RestartCounter) Latest() *problems.Restarts { return c.latest.Load() }
+
+// count updates the restarts of all instances.
+func (c *RestartCounter) count(tx *state.Tx, now time.Time) *problems.Restarts {
+	if c.began.IsZero() {
+		c.began = now
+	}
+	counted := &problems.Restarts{Since: c.began, Times: map[string][]time.Time{}}
+	next := map[string]restarts{}
+	for _, i := range tx.Instances(nil, "", true) {
+		next[i.GetId()] = c.addRestarts(i, now)
+		counted.Times[i.GetId()] = slices.Clone(next[i.GetId()].times)
+	}
+	c.restarts = next
 	return counted
 }
 
 // addRestarts adds an instance's restarts since the last scan, except for a restart that was granted, and for
 // starts after sleep.
-func (s *scan) addRestarts(i *deploymentpb.Instance) restarts {
-	r, known := s.restarts[i.GetId()]
+func (c *RestartCounter) addRestarts(i *deploymentpb.Instance, now time.Time) restarts {
+	r, known := c.restarts[i.GetId()]
 	before := max(r.starts, 1) // The first start is no restart.
 	wakes := r.wakes
 	if i.GetChildPid() != 0 && i.GetPhase() != deploymentpb.Phase_PHASE_ASLEEP {
@@ -46,11 +77,11 @@ func (s *scan) addRestarts(i *deploymentpb.Instance) restarts {
 		}
 		added -= min(added, wakes-r.wakes)
 		for range min(added, problems.ManyRestarts) {
-			r.times = append(r.times, s.now)
+			r.times = append(r.times, now)
 		}
 	}
 	latest := r.times[max(len(r.times)-problems.ManyRestarts, 0):]
-	r.times = slices.DeleteFunc(latest, func(t time.Time) bool { return s.now.Sub(t) > problems.RestartWindow })
+	r.times = slices.DeleteFunc(latest, func(t time.Time) bool { return now.Sub(t) > problems.RestartWindow })
 	r.starts = i.GetChildStarts()
 	r.wakes = wakes
 	return r

@@ -62,7 +62,7 @@ func (n Notifier) watch(ctx context.Context, term leader.Term) error {
 			continue
 		}
 		if w == nil {
-			w = &watcher{Notifier: n, began: n.Now()}
+			w = &watcher{Notifier: n}
 		}
 		result := w.scan()
 		if err := result.record(ctx, term); err != nil && ctx.Err() == nil {
@@ -76,9 +76,8 @@ func (n Notifier) watch(ctx context.Context, term leader.Term) error {
 // watcher is what a leader remembers from scan to scan. Losing this memory only delays alerts.
 type watcher struct {
 	Notifier
-	began    time.Time
-	streaks  map[string]streak   // by the key of the problem
-	restarts map[string]restarts // by instance ID
+	streaks  map[string]streak // by the key of the problem
+	restarts RestartCounter
 }
 
 // streak says since when every scan has found a problem present, or every scan has found it absent.
@@ -114,12 +113,13 @@ func (w *watcher) scan() *scan {
 		s.counts[group(a.GetEvent())]++
 	}
 	report := problems.Find(problems.Input{
-		State:    s.tx,
-		Now:      s.now,
-		Servers:  w.servers(),
-		Vitals:   w.Vitals(),
-		URL:      w.URL,
-		Restarts: s.countRestarts(),
+		State:     s.tx,
+		Now:       s.now,
+		Servers:   w.servers(),
+		Vitals:    w.Vitals(),
+		URL:       w.URL,
+		Restarts:  w.restarts.count(s.tx, s.now),
+		ForAlerts: true,
 	})
 	s.reportAll(report)
 	s.checkDeployments()

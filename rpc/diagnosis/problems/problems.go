@@ -71,6 +71,9 @@ type Input struct {
 	URL      func(host string) string          // returns the URL of an app's host, or ""
 	Only     *apppb.Ref                        // selects projects, apps and workspaces; empty fields match all
 	Restarts *Restarts                         // nil if the caller does not count them
+
+	// ForAlerts says that the report decides which alerts end, so an open alert is no evidence of its problem.
+	ForAlerts bool
 }
 
 // Report is the result of Find.

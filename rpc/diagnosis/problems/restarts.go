@@ -57,7 +57,7 @@ func (s *scan) checkRestarts(d *deploymentpb.Deployment, instances []*deployment
 
 	ref := d.GetApp()
 	key := appKey(notifypb.TypeApp, ref, "restarts")
-	if detail == "" && s.Restarts == nil && s.isOpen(key) { // The leader has counted them.
+	if detail == "" && !s.ForAlerts && s.isOpen(key) { // The leader has counted for longer.
 		detail = s.alerts[key].GetDetail()
 		recent = append(recent, s.alerts[key].GetSince().AsTime())
 	}
