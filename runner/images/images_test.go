@@ -45,7 +45,7 @@ func TestImageSurvivesTheLossOfItsMachine(t *testing.T) {
 	}
 	wait.For(t, patience, "a copy of the pushed image", func() bool {
 		machines[0].push(made, "app:"+ids.New()) // the others may not have connected yet
-		return copies() == 2
+		return copies() >= 2                     // a second registry is asked too if the first is slow
 	})
 	machines[0].stop()
 	for _, m := range machines[1:] {
