@@ -46,25 +46,26 @@ import (
 
 // Agent is one node. Make it with New and run it once.
 type Agent struct {
-	logger    hclog.Logger
-	userToken string // set only if this process has bootstrapped the cluster
-	cluster   *cluster.Cluster
-	server    *serve.Server // serves the gRPC API
-	jobs      *jobs.Jobs
-	edge      *edge.Edge
-	appPorts  *edge.Ports // nil if the node serves no URLs
-	links     *link.Pool  // connects the edge to the writers of volumes
-	hostnames *rpchostname.Service
-	uploads   *uploads.Store
-	images    *rpcimage.Service
-	archives  *archiver.Archiver
-	allVitals *vitals.Cache
-	restarts  *notify.RestartCounter
-	lock      lockService
-	audit     *logfile.Log       // nil if the audit log is off
-	appLogs   *collect.Collector // keeps the log lines of apps and sends them to log drains
-	urls      urlPorts
-	http      httpPort
+	logger         hclog.Logger
+	userToken      string // set only if this process has bootstrapped the cluster
+	cluster        *cluster.Cluster
+	server         *serve.Server // serves the gRPC API
+	jobs           *jobs.Jobs
+	edge           *edge.Edge
+	appPorts       *edge.Ports // nil if the node serves no URLs
+	links          *link.Pool  // connects the edge to the writers of volumes
+	hostnames      *rpchostname.Service
+	uploads        *uploads.Store
+	images         *rpcimage.Service
+	archives       *archiver.Archiver
+	allVitals      *vitals.Cache
+	restarts       *notify.RestartCounter
+	silentMachines func() []string
+	lock           lockService
+	audit          *logfile.Log       // nil if the audit log is off
+	appLogs        *collect.Collector // keeps the log lines of apps and sends them to log drains
+	urls           urlPorts
+	http           httpPort
 
 	// Sessions are the streams of the instances, runners and users that are attached to this node.
 	node        attach.Node // what the sessions know of this node

@@ -210,7 +210,7 @@ func (a *Agent) whileLeader(name string, run func(context.Context, leader.Term) 
 func (a *Agent) services(cfg Config, store *state.Store) []service {
 	replicated := call.NewState(store, a.cluster.Consensus)
 	return slices.Concat(
-		a.stateServices(replicated),
+		a.stateServices(replicated, store),
 		a.forwardingServices(replicated, store),
 		a.clusterServices(replicated, store, cfg.DataDir),
 	)
@@ -218,7 +218,7 @@ func (a *Agent) services(cfg Config, store *state.Store) []service {
 
 // stateServices returns the services that answer from the replicated state and from this node alone. The
 // exception is the usage of instances, which is here because the check of machines needs it.
-func (a *Agent) stateServices(replicated *call.State) []service {
+func (a *Agent) stateServices(replicated *call.State, store *state.Store) []service {
 	keyring := a.cluster.Secrets.Keyring
 	servers := a.cluster.Membership.Roster.Servers
 	now := a.cluster.Consensus.Clock.Now
@@ -236,6 +236,7 @@ func (a *Agent) stateServices(replicated *call.State) []service {
 		Servers: servers,
 		Now:     now,
 	})
+	a.silentMachines = func() []string { return machines.Silent(store.Read()) }
 	return []service{
 		rpcversion.New(rpcversion.Config{State: replicated, NodeID: a.cluster.Self.GetId(), Servers: servers}),
 		rpcauth.New(rpcauth.Config{State: replicated}),

@@ -84,9 +84,10 @@ func (a *Agent) askVitals(ctx context.Context, nodeID, dataDir string) (*nodepb.
 }
 
 // vitals returns what may run out on this node and its runners: disk space and the validity of certificates. It
-// adds what the visitors of this node get.
+// adds what the visitors of this node get, and which machine services it does not hear from.
 func (a *Agent) vitals(dataDir string) *nodepb.Vitals {
 	v := &nodepb.Vitals{Runners: a.runners.Disks(), Certificates: map[string]*nodepb.Validity{}, Sites: a.edge.Sites()}
+	v.SilentMachines = a.silentMachines()
 	for _, u := range diskspace.Of(dataDir) {
 		v.Disks = append(v.Disks, &runnerpb.Disk{Path: "its data directory", Used: u.Used, Free: u.Free})
 	}

@@ -970,13 +970,14 @@ func (x *StatusResponse) GetUnusedFor() []int64 {
 
 // Vitals are what may run out on a node and its runners, and what the node's visitors get.
 type Vitals struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Disks         []*runnerpb.Disk       `protobuf:"bytes,1,rep,name=disks,proto3" json:"disks,omitempty"`
-	Runners       []*runnerpb.Disks      `protobuf:"bytes,2,rep,name=runners,proto3" json:"runners,omitempty"`                                                                                     // as they have answered the request before this one
-	Certificates  map[string]*Validity   `protobuf:"bytes,3,rep,name=certificates,proto3" json:"certificates,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // "node", "ca", and "https" if that is another one
-	Sites         []*SiteRequests        `protobuf:"bytes,4,rep,name=sites,proto3" json:"sites,omitempty"`                                                                                         // the apps that have lately had requests; since release 0.4
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state          protoimpl.MessageState `protogen:"open.v1"`
+	Disks          []*runnerpb.Disk       `protobuf:"bytes,1,rep,name=disks,proto3" json:"disks,omitempty"`
+	Runners        []*runnerpb.Disks      `protobuf:"bytes,2,rep,name=runners,proto3" json:"runners,omitempty"`                                                                                     // as they have answered the request before this one
+	Certificates   map[string]*Validity   `protobuf:"bytes,3,rep,name=certificates,proto3" json:"certificates,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // "node", "ca", and "https" if that is another one
+	Sites          []*SiteRequests        `protobuf:"bytes,4,rep,name=sites,proto3" json:"sites,omitempty"`                                                                                         // the apps that have lately had requests; since release 0.4
+	SilentMachines []string               `protobuf:"bytes,5,rep,name=silent_machines,json=silentMachines,proto3" json:"silent_machines,omitempty"`                                                 // whose services are not connected to this node; since release 0.4
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *Vitals) Reset() {
@@ -1033,6 +1034,13 @@ func (x *Vitals) GetCertificates() map[string]*Validity {
 func (x *Vitals) GetSites() []*SiteRequests {
 	if x != nil {
 		return x.Sites
+	}
+	return nil
+}
+
+func (x *Vitals) GetSilentMachines() []string {
+	if x != nil {
+		return x.SilentMachines
 	}
 	return nil
 }
@@ -2240,12 +2248,13 @@ const file_api_nodepb_node_proto_rawDesc = "" +
 	"\x04logs\x18\x0f \x01(\v2\x1b.waypoint.cluster.LogStatusR\x04logs\x12-\n" +
 	"\x06vitals\x18\x14 \x01(\v2\x15.waypoint.node.VitalsR\x06vitals\x12\x1e\n" +
 	"\n" +
-	"unused_for\x18\xcc\x03 \x03(\x03R\tunusedFor\"\xc1\x02\n" +
+	"unused_for\x18\xcc\x03 \x03(\x03R\tunusedFor\"\xea\x02\n" +
 	"\x06Vitals\x12+\n" +
 	"\x05disks\x18\x01 \x03(\v2\x15.waypoint.runner.DiskR\x05disks\x120\n" +
 	"\arunners\x18\x02 \x03(\v2\x16.waypoint.runner.DisksR\arunners\x12K\n" +
 	"\fcertificates\x18\x03 \x03(\v2'.waypoint.node.Vitals.CertificatesEntryR\fcertificates\x121\n" +
-	"\x05sites\x18\x04 \x03(\v2\x1b.waypoint.node.SiteRequestsR\x05sites\x1aX\n" +
+	"\x05sites\x18\x04 \x03(\v2\x1b.waypoint.node.SiteRequestsR\x05sites\x12'\n" +
+	"\x0fsilent_machines\x18\x05 \x03(\tR\x0esilentMachines\x1aX\n" +
 	"\x11CertificatesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12-\n" +
 	"\x05value\x18\x02 \x01(\v2\x17.waypoint.node.ValidityR\x05value:\x028\x01\"b\n" +

@@ -5,6 +5,7 @@ package machine
 
 import (
 	"context"
+	"sync"
 	"time"
 
 	"google.golang.org/grpc"
@@ -42,11 +43,13 @@ type Config struct {
 // Service answers for package waypoint.machine.
 type Service struct {
 	machinepb.UnimplementedMachineServiceServer
-	cfg Config
+	cfg       Config
+	startedAt time.Time
+	watchedAt sync.Map // by the ID of a machine's token: the time.Time of the last round of its Watch
 }
 
 // New returns the service.
-func New(cfg Config) *Service { return &Service{cfg: cfg} }
+func New(cfg Config) *Service { return &Service{cfg: cfg, startedAt: time.Now()} }
 
 // Register adds the service to a server.
 func (s *Service) Register(r grpc.ServiceRegistrar) {

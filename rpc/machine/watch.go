@@ -44,6 +44,7 @@ func (s *Service) Watch(_ *machinepb.WatchRequest, stream grpc.ServerStreamingSe
 	ctx := stream.Context()
 	var sent *machinepb.WatchResponse
 	for {
+		s.watchedAt.Store(call.From(ctx).TokenID, time.Now())
 		// The read also fails on a server that is cut off, and the machine service then turns to another one.
 		tx, err := s.cfg.State.Read(ctx)
 		if err != nil {

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"waypoint/api/copiespb"
 	"waypoint/test/harness"
@@ -36,6 +37,9 @@ func serviceIsStopped(l *Lab) {
 	o.write("before-stop")
 	o.writer.Run("systemctl stop waypoint-machine")
 	o.follow(t, "The outcome of a request is unknown", nil)
+	l.Until(2*time.Minute, func() error {
+		return l.wantOutput("Machine "+o.writer.Name+" .*its machine service is not connected", "status", "-project=shop")
+	})
 	o.follow(t, "The machine service is stopped", nil)
 	o.write("after-stop")
 }

@@ -221,3 +221,14 @@ func TestTheStatusShowsRestartsWithoutATarget(t *testing.T) {
 	wait.For(t, time.Minute, "the next count", func() bool { return len(w.restarts.Latest().Times["web1"]) > 0 })
 	w.login(w.User).sees(nil, examples()[problems.AppRestarting].key)
 }
+
+func TestAMachineServiceThatNoServerHearsIsAProblem(t *testing.T) {
+	w := newWorld(t)
+	w.vitals["id-a"].Vitals.SilentMachines = []string{"b", "c"}
+	w.vitals["id-b"].Vitals.SilentMachines = []string{"a", "b", "c"}
+	w.login(w.User).sees(nil) // The server c hears b, or is of an older release.
+	w.vitals["id-c"].Vitals.SilentMachines = []string{"a", "b"}
+	w.login(w.User).sees(nil, "server/machine/b/")
+	w.machine("b", func(m *machinepb.Machine) { m.ReportedAt = in(0) })
+	w.login(w.User).sees(nil)
+}

@@ -5,8 +5,10 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"waypoint/api/authpb"
+	"waypoint/api/clusterpb"
 	"waypoint/api/deploymentpb"
 	"waypoint/api/notifypb"
 	"waypoint/api/runnerpb"
@@ -21,6 +23,9 @@ const (
 	StoreUnhealthy   Kind = "store-unhealthy"
 	RunnerLost       Kind = "runner-lost"
 )
+
+// vitalsAge is more than the age that the vitals of a server reach.
+const vitalsAge = 20 * time.Second
 
 func unhealthyKey(machine string) string { return keyOf(notifypb.TypeServer, "machine", machine) }
 
@@ -81,16 +86,20 @@ func (s *scan) checkMachines() {
 			continue
 		}
 		s.ended(drainedKey(m.Name), "Machine "+m.Name+" has its work back", "")
-		if len(OfMachine(s.cluster, m)) == 0 {
+		isSilent := s.isSilent(m)
+		if len(OfMachine(s.cluster, m)) == 0 && !isSilent {
 			s.ended(key, "Machine "+m.Name+" is fine again", "")
 			continue
 		}
 		all := faults(s.cluster, m, s.byKey)
+		if isSilent {
+			all = append(all, "its machine service is not connected")
+		}
 		if len(all) == 0 {
 			s.unknown(key)
 			continue
 		}
-		s.add(&Problem{
+		p := &Problem{
 			Key:     key,
 			Kind:    MachineUnhealthy,
 			Subject: named("machine", m.Name),
@@ -98,8 +107,24 @@ func (s *scan) checkMachines() {
 			Detail:  strings.Join(all, "; "),
 			Remedy:  "waypoint machine list",
 			Hold:    SlowGrace,
-		})
+		}
+		if isSilent {
+			p.Impact = "Writes to its volumes are neither copied nor confirmed."
+			p.Remedy = "on that machine: systemctl status waypoint-machine"
+			p.Hold = Grace
+		}
+		s.add(p)
 	}
+}
+
+// isSilent reports whether no server hears from the service of a machine. The age of its report shows that much later.
+func (s *scan) isSilent(m *inventory.Machine) bool {
+	mayHear := func(server *clusterpb.Member) bool {
+		silent := s.Vitals[server.GetNode().GetId()].GetVitals().GetSilentMachines()
+		return server.Responds() && !slices.Contains(silent, m.Name)
+	}
+	hasJustReported := s.Now.Sub(m.Row.GetReportedAt().AsTime()) < vitalsAge
+	return len(s.Vitals) > 0 && !hasJustReported && !slices.ContainsFunc(s.Servers, mayHear)
 }
 
 func (s *scan) checkStore(m *inventory.Machine) {
