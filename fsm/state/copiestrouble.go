@@ -53,7 +53,7 @@ func (tx *Tx) CopiesTroubles(v *copiespb.Volume, now time.Time) (troubles []Trou
 	if v == nil || v.GetRemoved() || v.GetFill() != nil {
 		return nil
 	}
-	world := tx.CopiesWorld(v.GetProject(), v.GetWorkspace(), now)
+	world := tx.worldWithoutLoads(v.GetProject(), v.GetWorkspace(), now)
 	if world.IsStranded(v) || isChanging(v) {
 		troubles = tx.stopped(v, world)
 	} else {

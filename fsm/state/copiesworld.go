@@ -13,9 +13,6 @@ import (
 
 // CopiesWorld returns what the decisions about the volumes with copies of a workspace depend on.
 func (tx *Tx) CopiesWorld(project, workspace string, now time.Time) handover.World {
-	world := handover.World{Now: now, Mounted: map[string]bool{}, TiedBy: map[string]string{}}
-	world.BeforeVersion6 = tx.Meta().NodeVersion < 6
-	world.Placement = map[string][]string{}
 	holds, writes := map[string]int{}, map[string]int{}
 	for v := range tx.tables.copies.ascend(tx, primary, nil) {
 		writes[handover.Home(v)]++
@@ -23,6 +20,20 @@ func (tx *Tx) CopiesWorld(project, workspace string, now time.Time) handover.Wor
 			holds[h.GetMachine()]++
 		}
 	}
+	world := tx.worldWithoutLoads(project, workspace, now)
+	for i := range world.Machines {
+		m := &world.Machines[i]
+		m.Holds = holds[m.Name]
+		m.Writes = writes[m.Name]
+	}
+	return world
+}
+
+// worldWithoutLoads is CopiesWorld for callers that choose no machine. It does not read the other workspaces' volumes.
+func (tx *Tx) worldWithoutLoads(project, workspace string, now time.Time) handover.World {
+	world := handover.World{Now: now, Mounted: map[string]bool{}, TiedBy: map[string]string{}}
+	world.BeforeVersion6 = tx.Meta().NodeVersion < 6
+	world.Placement = map[string][]string{}
 	for _, m := range tx.Machines() {
 		name := m.GetName()
 		store := m.GetFacts().GetStore()
@@ -33,8 +44,6 @@ func (tx *Tx) CopiesWorld(project, workspace string, now time.Time) handover.Wor
 			Lost:     m.GetLost(),
 			Emptied:  tx.Emptied(name),
 			Working:  !tx.Drained(name) && tx.MachineRunner(name) != nil,
-			Holds:    holds[name],
-			Writes:   writes[name],
 			Traits:   tx.PlacementOf(name),
 		})
 	}
