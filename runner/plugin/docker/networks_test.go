@@ -48,7 +48,7 @@ func (b *fixture) deployIsolated(image *plugin.Artifact, set body[Body]) plugin.
 		}
 	})
 	// Old engines give the container a default route into the segment itself, and stop its packets with the firewall.
-	const script = `ls /sys/class/net | grep -c eth; ls /.waypoint-relay; grep search /etc/resolv.conf`
+	const script = `ls /sys/class/net | grep -c eth; ls /.waypoint-relay; grep ^search /etc/resolv.conf`
 	if got, want := b.runIn(d, script), "1\n"+server.Addr().String()+"\nsearch example.test"; got != want {
 		b.Errorf("the container has %q, want %q", got, want)
 	}
