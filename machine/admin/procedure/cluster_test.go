@@ -82,6 +82,9 @@ func (w *world) read(reply any) bool {
 			reply.Members = append(reply.Members, member)
 		}
 	case *runnerpb.ListResponse:
+		if time.Now().Before(w.runnersReturnAt) {
+			break
+		}
 		for _, b := range w.where(func(b *box) bool { return b.listed }) {
 			runner := &runnerpb.Runner{Id: b.id, Host: b.name, Build: b.build()}
 			if b.runnerUp {

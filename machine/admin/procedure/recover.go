@@ -26,6 +26,8 @@ const (
 	newSwarmFile = recoveryFile + "-new-swarm"
 	// quorumLimit is longer than an election takes.
 	quorumLimit = 8 * time.Second
+	// runnerLimit is longer than a runner pauses between two attempts to connect.
+	runnerLimit = time.Minute
 	apiPort     = "9701"
 )
 
@@ -139,7 +141,35 @@ func (r *recovery) look(ctx context.Context) (*lifecycle.Cluster, error) {
 	}
 	r.request.Reachable = slices.Sorted(maps.Keys(r.workers))
 	r.request.Now = r.Now()
-	return c, nil
+	if !r.request.Quorum || len(r.request.Begun) == 0 {
+		return c, nil
+	}
+	if err := r.awaitRunners(ctx); err != nil {
+		return nil, unfinished(err)
+	}
+	return r.readAll(ctx)
+}
+
+// awaitRunners waits for the runners of the remaining machines. A recovered server knows none until they connect again,
+// and a plan without them would have neither the swarm nor the backups that they keep.
+func (r *recovery) awaitRunners(ctx context.Context) error {
+	lacks := func(c *lifecycle.Cluster, h *setup.Host) bool {
+		return h.System.Runner.Enabled && c.Runner(h.System.Name) == nil
+	}
+	hosts := slices.AppendSeq([]*setup.Host{r.host}, maps.Values(r.workers))
+	c, err := r.awaitCluster(ctx, runnerLimit, func(c *lifecycle.Cluster) string {
+		for _, h := range hosts {
+			if lacks(c, h) {
+				return "the runner of " + h.System.Name + ` is not connected: see "systemctl status waypoint-runner" there`
+			}
+		}
+		return ""
+	})
+	if errs.Is(err, errs.Deadline) && !lacks(c, r.host) {
+		r.Progress("", err.Error()) // A broken worker must not prevent the recovery.
+		return nil
+	}
+	return err
 }
 
 // carryOut repairs the servers, the swarm and the data, each of which needs the one before it.
@@ -166,6 +196,9 @@ func (r *recovery) carryOut(ctx context.Context, c *lifecycle.Cluster, lost []st
 		if err := r.forget(ctx, name); err != nil {
 			return err
 		}
+	}
+	if err := r.awaitRunners(ctx); err != nil {
+		return err
 	}
 	// The server may know of newer backups than it has shown without a quorum.
 	c, err := r.readAll(ctx)

@@ -6,6 +6,7 @@ import (
 	"io"
 	"path/filepath"
 	"sync"
+	"time"
 
 	"waypoint/api/machinepb"
 	"waypoint/errs"
@@ -126,6 +127,7 @@ func (s *shell) change(script string, args []string) {
 	case "recover-server.sh":
 		w.forbid(w.hasQuorum(), "recovers a cluster that works")
 		b.files[args[2]] = args[3]
+		w.runnersReturnAt = time.Now().Add(5 * time.Second)
 		for _, other := range w.boxes {
 			other.member = other == b
 		}

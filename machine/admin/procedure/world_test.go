@@ -69,6 +69,8 @@ type world struct {
 	counts    map[string]int
 	fault     fault
 	interrupt context.CancelFunc
+
+	runnersReturnAt time.Time // A recovered server knows no runners until they connect again.
 }
 
 // fault says what happens to one step.
