@@ -17,8 +17,8 @@ const proxyWait = protocol.DrainTimeout + 30*time.Second
 // awaitProxies is called after the release of d. It waits until the apps that have d's app in restart_with have been
 // restarted, so that the job does not end while they lead nowhere. The cluster restarts them also if nobody waits.
 func (d deployment) awaitProxies(ctx context.Context) {
-	if d.suspender() == nil || !d.row.GetEntrypoint() || d.row.MayEnd() {
-		return // The old version keeps running, or the new version may have no instance to move to.
+	if d.suspender() == nil || !d.row.GetEntrypoint() || d.row.IsTask() {
+		return // The old version keeps running, or the new version has no instance to move to.
 	}
 	list, err := d.deployments.ListDeployments(ctx, &deploymentpb.ListDeploymentsRequest{App: d.appRef("")})
 	if err != nil {
@@ -33,10 +33,20 @@ func (d deployment) awaitProxies(ctx context.Context) {
 		name := row.GetApp().GetApp()
 		d.printf("%s restarts, so that it looks up %s again\n", name, d.row.GetApp().GetApp())
 		watchers := []watcher{proxy.watch, pollEvery(failurePoll)}
-		if !waitUntil(ctx, proxyWait, watchers, func() bool { return proxy.hasFollowed(ctx, d) }) {
+		isDone := func() bool { return proxy.hasFollowed(ctx, d) || d.isOverNow(ctx) }
+		if !waitUntil(ctx, proxyWait, watchers, isDone) {
 			d.printf("%s is not ready again yet: see \"waypoint status\"\n", name)
 		}
 	}
+}
+
+// isOverNow reports whether all instances have completed, which those of a Compose service may do at any time.
+func (d deployment) isOverNow(ctx context.Context) bool {
+	if !d.row.MayEnd() {
+		return false
+	}
+	row, err := d.getDeployment(ctx, d.row.GetId())
+	return err == nil && row.IsOver()
 }
 
 // asBackendOf returns what a proxy's deployment has recorded about d's app, or nil if that is not one of its backends.
