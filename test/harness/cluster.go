@@ -206,7 +206,8 @@ func (e *CommandError) Error() string {
 // Run calls the CLI and returns its standard output. A failure is a
 // *CommandError.
 func (c *Cluster) Run(ctx context.Context, args ...string) (string, error) {
-	ctx, cancel := context.WithTimeout(ctx, 2*time.Minute)
+	// A first "up" may install the packages of two databases.
+	ctx, cancel := context.WithTimeout(ctx, 5*time.Minute)
 	defer cancel()
 	cmd := c.Command(ctx, args...)
 	var stderr strings.Builder
