@@ -63,9 +63,11 @@ type Pool struct {
 type conn struct {
 	*grpc.ClientConn
 	key []byte
+	own *tls.Certificate // the pool's certificate when the connection was made
 }
 
-// NewPool returns a pool whose connections show the certificate that a function returns.
+// NewPool returns a pool whose connections show the certificate that a function returns. When that is another
+// one, the pool connects again, because a machine refuses each call with a certificate whose authority was replaced.
 func NewPool(certificate func() *tls.Certificate) *Pool {
 	return &Pool{certificate: certificate, conns: map[string]conn{}}
 }
@@ -75,24 +77,25 @@ func (p *Pool) Client(t Target) (linkpb.LinkServiceClient, error) {
 	if t.Addr == "" || len(t.Key) == 0 {
 		return nil, errors.New("the machine's service has not reported its key yet")
 	}
+	own := p.certificate()
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.closed {
 		return nil, net.ErrClosed
 	}
 	known, ok := p.conns[t.Addr]
-	if ok && bytes.Equal(known.key, t.Key) {
+	if ok && bytes.Equal(known.key, t.Key) && known.own == own {
 		return linkpb.NewLinkServiceClient(known), nil
 	}
 	if ok {
-		_ = known.Close() // Another machine has the address now.
+		_ = known.Close() // One of its ends has another identity now.
 		delete(p.conns, t.Addr)
 	}
 	opened, err := p.dial(t)
 	if err != nil {
 		return nil, fmt.Errorf("connect to %s: %w", t.Addr, err)
 	}
-	p.conns[t.Addr] = conn{ClientConn: opened, key: t.Key}
+	p.conns[t.Addr] = conn{ClientConn: opened, key: t.Key, own: own}
 	return linkpb.NewLinkServiceClient(opened), nil
 }
 

@@ -2,6 +2,7 @@ package copies
 
 import (
 	"context"
+	"crypto/tls"
 	"fmt"
 	"net"
 	"testing"
@@ -17,7 +18,7 @@ func TestAReportSaysPlainlyThatAMachineCannotBeReached(t *testing.T) {
 	silent, err := net.Listen("tcp", "127.0.0.1:0")
 	must.NoError(t, err)
 	defer silent.Close()
-	pool := link.NewPool(nil)
+	pool := link.NewPool(func() *tls.Certificate { return nil })
 	defer pool.Close()
 	client, err := pool.Client(link.Target{Addr: silent.Addr().String(), Key: []byte("key")})
 	must.NoError(t, err)

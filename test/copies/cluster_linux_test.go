@@ -43,6 +43,8 @@ type cluster struct {
 	machines []*machine
 	fills    chan struct{} // a fill takes one value when it begins, and one before it ends
 
+	certificate atomic.Pointer[tls.Certificate] // of the edge
+
 	mu     sync.Mutex // also guards the fields of the machines that change
 	volume *copiespb.Volume
 }
@@ -78,7 +80,8 @@ func start(t *testing.T) *cluster {
 func newCluster(t *testing.T) *cluster {
 	c := &cluster{t: t, ca: testcert.NewCA(t)}
 	certificate := c.ca.Issue(t, "server")
-	c.edge = link.NewPool(func() *tls.Certificate { return &certificate })
+	c.certificate.Store(&certificate)
+	c.edge = link.NewPool(c.certificate.Load)
 	t.Cleanup(c.edge.Close)
 	for _, name := range []string{"a", "b", "c"} {
 		dir := t.TempDir()

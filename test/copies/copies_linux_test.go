@@ -217,3 +217,14 @@ func TestAWriterThatReceivesNothingKeepsItsConfirmers(t *testing.T) {
 		t.Error("the volume has no confirmers, so no copy can take over")
 	}
 }
+
+func TestWritesAreConfirmedAfterTheAuthorityWasReplaced(t *testing.T) {
+	t.Parallel()
+	c := start(t)
+	c.post("before")
+	next := testcert.NewCA(t)
+	certificate := next.Issue(t, "server")
+	c.certificate.Store(&certificate)
+	c.do(func(handover.World) { c.ca = next })
+	c.post("after")
+}
