@@ -82,6 +82,7 @@ func changeAllAddresses(l *Lab) {
 		add = append(add, "root@"+m.Addr, "-advertise="+m.Name+"="+m.Addr)
 		m.Run(`systemctl stop ` + services + `; route=$(ip route show default); ip -4 address flush dev eth0
 			ip address add ` + m.Addr + `/24 dev eth0; ip route add $route`)
+		l.show(l.Laptop("ssh", "-o", "StrictHostKeyChecking=accept-new", "root@"+m.Addr, "true"))
 	}
 	for _, m := range l.Machines {
 		m.Run(`cd /etc/waypoint; ` + renumber + `server.hcl runner.env machine.env
