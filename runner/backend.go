@@ -6,16 +6,15 @@ import (
 	"time"
 
 	"waypoint/api/deploymentpb"
-	"waypoint/protocol"
 	"waypoint/runner/projectfile"
 )
 
-// proxyWait is how long a release waits for the apps that restart with it. Such an app first waits for its open
-// requests, which may hang on the old address.
-const proxyWait = protocol.DrainTimeout + 30*time.Second
+// proxyWait is how long a release waits for the apps that restart with it.
+const proxyWait = 30 * time.Second
 
 // awaitProxies is called after the release of d. It waits until the apps that have d's app in restart_with have been
-// restarted, so that the job does not end while they lead nowhere. The cluster restarts them also if nobody waits.
+// restarted, so that the job does not end while they lead nowhere. The cluster restarts them also if nobody waits,
+// as after a job for one app, which cannot see the others.
 func (d deployment) awaitProxies(ctx context.Context) {
 	if d.suspender() == nil || !d.row.GetEntrypoint() || d.row.IsTask() {
 		return // The old version keeps running, or the new version has no instance to move to.

@@ -12,10 +12,15 @@ import (
 	"waypoint/api/schedulepb"
 	"waypoint/errs"
 	"waypoint/fsm/state"
+	"waypoint/internal/access"
 	"waypoint/internal/task"
 	"waypoint/protocol"
 	"waypoint/rpc/names"
 )
+
+// staleProxyTime is how long a proxy may finish its requests before it restarts because its backend has moved. Those
+// for the backend hang on the old address, and all new requests wait meanwhile.
+const staleProxyTime = 3 * time.Second
 
 // answerTime is how long another node may take to answer after protocol.DrainTimeout.
 const answerTime = 2 * time.Second
@@ -78,6 +83,12 @@ func (s *Service) DrainInstance(ctx context.Context, instance *deploymentpb.Inst
 	if !stopping {
 		req.Epoch = tx.Meta().Epoch
 		req.Index = tx.Meta().Index
+	}
+	movedAt := tx.For(access.Everything()).Deployment(instance.GetDeploymentId()).GetBackendMovedAt()
+	if !stopping && instance.GetChildSince().AsTime().Before(movedAt.AsTime()) {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, staleProxyTime)
+		defer cancel()
 	}
 	if left := s.awaitRequests(ctx, tx, req); left > 0 {
 		s.cfg.Logger.Warn("an instance ends or restarts although it has requests",
