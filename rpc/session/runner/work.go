@@ -160,6 +160,9 @@ func (s *attachment) report(key workKey, up *runnerpb.Up) error {
 	defer s.mu.Unlock()
 	w := s.works[key]
 	switch {
+	case !fences:
+		s.record(&work{workKey: key}, up)
+		return nil
 	case w == nil:
 		if up.GetFinish() != nil {
 			s.answerFinish(key, "the attempt is over")

@@ -25,26 +25,30 @@ func TestCheckerFindsRequestsThatAreDoneTwice(t *testing.T) {
 
 // checkDetects runs a test case with the defect of a build tag and without it.
 func checkDetects(t *testing.T, tag string, nodes int, says string, situation func(*testing.T, *harness.Cluster) *check.Verdict) {
-	verdict := func(t *testing.T, defect string) *check.Verdict {
-		c := harness.ForTest(t, t.TempDir())
-		must.NoError(t, harness.BuildServer(c.Bin, defect))
-		must.NoError(t, c.Start(t.Context(), nodes))
-		v := situation(t, c)
-		t.Logf("%s", v)
-		return v
-	}
-	t.Run("without a defect", func(t *testing.T) { must.NoError(t, verdict(t, "").Err()) })
-	// Some defects do harm only if a resumed leader handles a message before it learns that it no longer leads.
-	const attempts = 4
-	isReported := false
-	for i := 0; i < attempts && !isReported; i++ {
-		t.Run(tag, func(t *testing.T) {
-			v := verdict(t, tag)
-			isReported = v.Err() != nil && strings.Contains(v.String(), says)
-		})
-	}
-	if !isReported {
-		t.Errorf("the checker does not report %q", says)
+	for _, broken := range []string{"", tag} {
+		name := "without a defect"
+		if broken != "" {
+			name = broken
+		}
+		var v *check.Verdict // stays nil if the situation has not come about
+		for attempt := 0; attempt < 8 && v == nil && !t.Failed(); attempt++ {
+			t.Run(name, func(t *testing.T) {
+				c := harness.ForTest(t, t.TempDir())
+				must.NoError(t, harness.BuildServer(c.Bin, broken))
+				must.NoError(t, c.Start(t.Context(), nodes))
+				v = situation(t, c)
+			})
+		}
+		if v == nil {
+			t.Fatalf("%s: the situation has not come about", name)
+		}
+		t.Logf("%s: %s", name, v)
+		switch err := v.Err(); {
+		case broken == "" && err != nil:
+			t.Errorf("without a defect: %v", err)
+		case broken != "" && (err == nil || !strings.Contains(v.String(), says)):
+			t.Errorf("the checker does not report %q", says)
+		}
 	}
 }
 
