@@ -91,3 +91,19 @@ func TestHalfAnInstallationDoesNotSpoilThePreviousPrograms(t *testing.T) {
 		}
 	}
 }
+
+func TestDockerRestartsOnlyIfItKeepsThePortOfItsOldSwarm(t *testing.T) {
+	const standIns = `docker() { echo inactive; }; sleep() { :; }; timeout() { echo "$3 $4"; }
+		grep() { echo "$SOCKET" | command grep "$1" "$2"; }
+	`
+	for socket, want := range map[string]string{
+		"0: 00000000000000000000000000000000:1F0A 00000000000000000000000000000000:0000 0A": "restart docker.service\n",
+		"0: 0100007F:1F0A 0100007F:9C40 06":                                                 "", // a closed connection
+	} {
+		cmd := exec.CommandContext(t.Context(), "sh", "-euc", standIns+Text("abandon-swarm.sh"))
+		cmd.Env = append(os.Environ(), "SOCKET="+socket)
+		if got, err := cmd.CombinedOutput(); err != nil || string(got) != want {
+			t.Errorf("with the socket %s, it prints %q: %v", socket, got, err)
+		}
+	}
+}
