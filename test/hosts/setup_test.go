@@ -124,6 +124,8 @@ func interruptInit(t *testing.T, l *Lab, steps []string, delay time.Duration, si
 
 func TestInitGoesOnAfterAnInterruptAtEachStep(t *testing.T) {
 	l := Start(t, Empty)
+	// This machine loses power during an installation, so its dpkg must sync as on a real machine.
+	l.Machine("b").Run("sed -i /force-unsafe-io/d /etc/dpkg/dpkg.cfg.d/slim && sync")
 	l.Waypoint("context", "create", "default", "-addr=192.0.2.1:9701", "-ca=sha256:"+strings.Repeat("0", 64), "-token=other")
 	steps := []string{
 		"copying the programs", "checking ports", "installing packages", "installing Waypoint", "creating the cluster",
