@@ -959,6 +959,7 @@ type Service struct {
 	Private       bool                   `protobuf:"varint,4,opt,name=private,proto3" json:"private,omitempty"`                              // the deployment's own URL needs a ticket
 	Health        *HealthCheck           `protobuf:"bytes,5,opt,name=health,proto3" json:"health,omitempty"`                                 // unset: an instance is ready when its port accepts connections
 	StartTimeout  *durationpb.Duration   `protobuf:"bytes,6,opt,name=start_timeout,json=startTimeout,proto3" json:"start_timeout,omitempty"` // an instance must be ready within it
+	OwnAddress    bool                   `protobuf:"varint,7,opt,name=own_address,json=ownAddress,proto3" json:"own_address,omitempty"`      // visitors reach the app at its instance's own address, and not through loopback
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1033,6 +1034,13 @@ func (x *Service) GetStartTimeout() *durationpb.Duration {
 		return x.StartTimeout
 	}
 	return nil
+}
+
+func (x *Service) GetOwnAddress() bool {
+	if x != nil {
+		return x.OwnAddress
+	}
+	return false
 }
 
 // HealthCheck is a check of an instance. Exactly one of http, tcp and command is set.
@@ -5572,7 +5580,7 @@ const file_api_deploymentpb_deployment_proto_rawDesc = "" +
 	"entrypoint\x12\x14\n" +
 	"\x05built\x18\x05 \x01(\tR\x05built\x12\x19\n" +
 	"\benv_port\x18\x06 \x01(\rR\aenvPort\x12!\n" +
-	"\fexposed_port\x18\a \x01(\rR\vexposedPort\"\xea\x01\n" +
+	"\fexposed_port\x18\a \x01(\rR\vexposedPort\"\x8b\x02\n" +
 	"\aService\x12\x12\n" +
 	"\x04port\x18\x01 \x01(\rR\x04port\x12\x16\n" +
 	"\x06worker\x18\x02 \x01(\bR\x06worker\x12\x1f\n" +
@@ -5580,7 +5588,9 @@ const file_api_deploymentpb_deployment_proto_rawDesc = "" +
 	"noHostname\x12\x18\n" +
 	"\aprivate\x18\x04 \x01(\bR\aprivate\x128\n" +
 	"\x06health\x18\x05 \x01(\v2 .waypoint.deployment.HealthCheckR\x06health\x12>\n" +
-	"\rstart_timeout\x18\x06 \x01(\v2\x19.google.protobuf.DurationR\fstartTimeout\"\xe0\x01\n" +
+	"\rstart_timeout\x18\x06 \x01(\v2\x19.google.protobuf.DurationR\fstartTimeout\x12\x1f\n" +
+	"\vown_address\x18\a \x01(\bR\n" +
+	"ownAddress\"\xe0\x01\n" +
 	"\vHealthCheck\x12\x19\n" +
 	"\x04http\x18\x01 \x01(\tB\x05\xf8\xe0\x18\x80\x10R\x04http\x12\x10\n" +
 	"\x03tcp\x18\x02 \x01(\bR\x03tcp\x12$\n" +
