@@ -22,8 +22,15 @@ func projectAllow(o *op, c *commandpb.ProjectAllow) (*commandpb.Result, error) {
 	}
 	old := o.Project(request.GetProject())
 	names := slices.Concat(old.GetAllowances().Granted(), request.GetAllow())
+	confines := old.GetAllowances().GetConfines()
+	isDecision := allowance.AnyOfConfined(slices.Concat(request.GetAllow(), request.GetDeny()))
+	if isDecision && !confines && o.active(nodeVersion6) {
+		// The project keeps those that it has had since the upgrade, unless the request takes them away.
+		names = append(names, allowance.OfConfined()...)
+		confines = true
+	}
 	row := proto.CloneOf(old)
-	row.Allowances = &projectpb.Allowances{Names: allowance.Missing(names, request.GetDeny())}
+	row.Allowances = &projectpb.Allowances{Names: allowance.Missing(names, request.GetDeny()), Confines: confines}
 	if proto.Equal(row, old) {
 		return unchanged(row.GetName()), nil
 	}

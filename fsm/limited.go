@@ -3,6 +3,7 @@ package fsm
 import (
 	"slices"
 
+	"waypoint/api/authpb"
 	"waypoint/api/copiespb"
 	"waypoint/api/deploymentpb"
 	"waypoint/api/gitpb"
@@ -16,6 +17,13 @@ import (
 
 // isLimited reports whether the caller has a token that is limited to workspaces, or is a job of such a token.
 func (c caller) isLimited() bool { return c.scope.LimitedToWorkspaces() || c.job.GetLimited() }
+
+// hasLimitedToken reports whether the caller has a token that is limited to projects or to workspaces, or is a job of
+// such a token. With the power of a runner's user, either could leave its limit.
+func (o *op) hasLimitedToken() bool {
+	isForProjects := o.caller.kind() == authpb.TokenKind_TOKEN_KIND_USER && !o.caller.scope.All()
+	return o.active(nodeVersion6) && (isForProjects || o.caller.isLimited() || o.caller.job.GetConfined())
+}
 
 // isConfined reports whether the caller must leave alone what all workspaces share. Other jobs record some of that
 // from their project file.

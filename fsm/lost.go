@@ -38,6 +38,7 @@ func restoreAfter(o *op, lost *jobpb.Job, id string) {
 		CreatedAt: lost.GetCreatedAt(),
 		Actor:     automaticActor(o, actorpb.Kind_KIND_CLUSTER),
 		Limited:   lost.GetLimited(),
+		Confined:  lost.GetConfined(),
 	})
 }
 

@@ -36,7 +36,8 @@ func projectApply(o *op, c *commandpb.ProjectApply) (*commandpb.Result, error) {
 	if old != nil {
 		row = proto.CloneOf(old)
 	} else if o.active(nodeVersion5) {
-		row.Allowances = &projectpb.Allowances{} // Without the field, it would count as a project of release 0.2.
+		// Without the field, it would count as a project of release 0.2.
+		row.Allowances = &projectpb.Allowances{Confines: o.active(nodeVersion6)}
 	}
 	for _, name := range c.GetApps() {
 		if !hasApp(row, name) {

@@ -169,6 +169,7 @@ func (o *operation) appOf(ref *apppb.Ref) plugin.App {
 		Workspace:  ref.GetWorkspace(),
 		Secrets:    o.secrets,
 		Generation: o.attempt.registration.GetPredecessor().NextGeneration(),
+		Forbidden:  o.attempt.registration.GetForbidden(),
 	}
 }
 

@@ -1163,8 +1163,11 @@ type Deployment struct {
 	Uses           []string               `protobuf:"bytes,60,rep,name=uses,proto3" json:"uses,omitempty"`                                             // the apps and databases that its configuration names, for display; since node version 5
 	SleepSpec      *SleepSpec             `protobuf:"bytes,460,opt,name=sleep_spec,json=sleepSpec,proto3" json:"sleep_spec,omitempty"`                 // since node version 5
 	Sleep          *Sleep                 `protobuf:"bytes,461,opt,name=sleep,proto3" json:"sleep,omitempty"`                                          // unset: it has always been awake
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// only_marked_values says that a token which is limited to workspaces has made it. Of the configuration without a
+	// workspace, it gets only what is marked for previews. Since node version 6.
+	OnlyMarkedValues bool `protobuf:"varint,560,opt,name=only_marked_values,json=onlyMarkedValues,proto3" json:"only_marked_values,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *Deployment) Reset() {
@@ -1426,6 +1429,13 @@ func (x *Deployment) GetSleep() *Sleep {
 		return x.Sleep
 	}
 	return nil
+}
+
+func (x *Deployment) GetOnlyMarkedValues() bool {
+	if x != nil {
+		return x.OnlyMarkedValues
+	}
+	return false
 }
 
 // SleepSpec is what the project file and the platform say about the sleep of a deployment.
@@ -5598,8 +5608,7 @@ const file_api_deploymentpb_deployment_proto_rawDesc = "" +
 	"\xf8\xe0\x18\x80 \x80\xe1\x18\x80\x02R\acommand\x125\n" +
 	"\binterval\x18\x04 \x01(\v2\x19.google.protobuf.DurationR\binterval\x123\n" +
 	"\atimeout\x18\x05 \x01(\v2\x19.google.protobuf.DurationR\atimeout\x12\x12\n" +
-	"\x04host\x18\x06 \x01(\tR\x04host\"\xf5\n" +
-	"\n" +
+	"\x04host\x18\x06 \x01(\tR\x04host\"\xa4\v\n" +
 	"\n" +
 	"Deployment\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12#\n" +
@@ -5640,7 +5649,8 @@ const file_api_deploymentpb_deployment_proto_rawDesc = "" +
 	"\x04uses\x18< \x03(\tR\x04uses\x12>\n" +
 	"\n" +
 	"sleep_spec\x18\xcc\x03 \x01(\v2\x1e.waypoint.deployment.SleepSpecR\tsleepSpec\x121\n" +
-	"\x05sleep\x18\xcd\x03 \x01(\v2\x1a.waypoint.deployment.SleepR\x05sleep\"s\n" +
+	"\x05sleep\x18\xcd\x03 \x01(\v2\x1a.waypoint.deployment.SleepR\x05sleep\x12-\n" +
+	"\x12only_marked_values\x18\xb0\x04 \x01(\bR\x10onlyMarkedValues\"s\n" +
 	"\tSleepSpec\x12-\n" +
 	"\x04idle\x18\x01 \x01(\v2\x19.google.protobuf.DurationR\x04idle\x12\x1b\n" +
 	"\x05after\x18\x02 \x03(\tB\x05\x80\xe1\x18\x80\bR\x05after\x12\x1a\n" +

@@ -1077,6 +1077,7 @@ type Job struct {
 	Report            *Report                `protobuf:"bytes,290,opt,name=report,proto3" json:"report,omitempty"`            // of an init job that has succeeded
 	Interrupted       bool                   `protobuf:"varint,440,opt,name=interrupted,proto3" json:"interrupted,omitempty"` // it has failed because its runner or a service was away, so another try may succeed
 	Limited           bool                   `protobuf:"varint,400,opt,name=limited,proto3" json:"limited,omitempty"`         // the token that has submitted it is limited to workspaces; since node version 5
+	Confined          bool                   `protobuf:"varint,560,opt,name=confined,proto3" json:"confined,omitempty"`       // a token that is limited to projects or workspaces has caused it; since node version 6
 	unknownFields     protoimpl.UnknownFields
 	sizeCache         protoimpl.SizeCache
 }
@@ -1261,6 +1262,13 @@ func (x *Job) GetInterrupted() bool {
 func (x *Job) GetLimited() bool {
 	if x != nil {
 		return x.Limited
+	}
+	return false
+}
+
+func (x *Job) GetConfined() bool {
+	if x != nil {
+		return x.Confined
 	}
 	return false
 }
@@ -2228,7 +2236,7 @@ const file_api_jobpb_job_proto_rawDesc = "" +
 	"\n" +
 	"started_at\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\tstartedAt\x125\n" +
 	"\bended_at\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\aendedAt\x12\x17\n" +
-	"\x06commit\x18\x9a\x03 \x01(\tR\x06commit\"\xdf\x06\n" +
+	"\x06commit\x18\x9a\x03 \x01(\tR\x06commit\"\xfc\x06\n" +
 	"\x03Job\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12&\n" +
 	"\x04spec\x18\x02 \x01(\v2\x12.waypoint.job.SpecR\x04spec\x12)\n" +
@@ -2257,7 +2265,8 @@ const file_api_jobpb_job_proto_rawDesc = "" +
 	"\x06commit\x18\x9a\x03 \x01(\tR\x06commit\x12-\n" +
 	"\x06report\x18\xa2\x02 \x01(\v2\x14.waypoint.job.ReportR\x06report\x12!\n" +
 	"\vinterrupted\x18\xb8\x03 \x01(\bR\vinterrupted\x12\x19\n" +
-	"\alimited\x18\x90\x03 \x01(\bR\alimited\"\xd4\x02\n" +
+	"\alimited\x18\x90\x03 \x01(\bR\alimited\x12\x1b\n" +
+	"\bconfined\x18\xb0\x04 \x01(\bR\bconfined\"\xd4\x02\n" +
 	"\x06Report\x12 \n" +
 	"\x05files\x18\x01 \x03(\tB\n" +
 	"\xf8\xe0\x18\x80 \x80\xe1\x18\x80\x02R\x05files\x12\x1e\n" +

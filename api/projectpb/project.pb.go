@@ -46,6 +46,7 @@ type Project struct {
 	Volumes          []*deploymentpb.Volume `protobuf:"bytes,8,rep,name=volumes,proto3" json:"volumes,omitempty"`                                             // sorted by workspace and name
 	Backups          []*volumepb.Backups    `protobuf:"bytes,20,rep,name=backups,proto3" json:"backups,omitempty"`                                            // of the volumes, only in the state
 	Allowances       *Allowances            `protobuf:"bytes,280,opt,name=allowances,proto3" json:"allowances,omitempty"`                                     // unset: the project is older than node version 5, and no admin has changed them
+	SourceConfined   bool                   `protobuf:"varint,560,opt,name=source_confined,json=sourceConfined,proto3" json:"source_confined,omitempty"`      // a limited token has set source, so the jobs for its pushes are confined; since node version 6
 	Files            *StoredFiles           `protobuf:"bytes,290,opt,name=files,proto3" json:"files,omitempty"`                                               // never together with source; since node version 5
 	Previews         *previewpb.Settings    `protobuf:"bytes,300,opt,name=previews,proto3" json:"previews,omitempty"`                                         // unset: they are off; since node version 5
 	PullRequests     *previewpb.Comparison  `protobuf:"bytes,440,opt,name=pull_requests,json=pullRequests,proto3" json:"pull_requests,omitempty"`             // only in the state; since node version 5
@@ -158,6 +159,13 @@ func (x *Project) GetAllowances() *Allowances {
 		return x.Allowances
 	}
 	return nil
+}
+
+func (x *Project) GetSourceConfined() bool {
+	if x != nil {
+		return x.SourceConfined
+	}
+	return false
 }
 
 func (x *Project) GetFiles() *StoredFiles {
@@ -305,8 +313,11 @@ func (x *Files) GetTexts() map[string]string {
 
 // Allowances are the kinds of power over their machines that an admin has given to the apps of a project.
 type Allowances struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Names         []string               `protobuf:"bytes,1,rep,name=names,proto3" json:"names,omitempty"` // sorted, such as "docker-socket"
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Names []string               `protobuf:"bytes,1,rep,name=names,proto3" json:"names,omitempty"` // sorted, such as "docker-socket"
+	// confines says that names also lists the allowances of confined jobs. Otherwise the project is older than node
+	// version 6, and has all of those.
+	Confines      bool `protobuf:"varint,2,opt,name=confines,proto3" json:"confines,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -348,13 +359,20 @@ func (x *Allowances) GetNames() []string {
 	return nil
 }
 
+func (x *Allowances) GetConfines() bool {
+	if x != nil {
+		return x.Confines
+	}
+	return false
+}
+
 // Variable is a value of a variable of the project file. Only runners get it, with a job.
 type Variable struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	Sealed        []byte                 `protobuf:"bytes,2,opt,name=sealed,proto3" json:"sealed,omitempty"` // empty in answers
 	UpdatedAt     *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=updated_at,json=updatedAt,proto3" json:"updated_at,omitempty"`
-	Previews      bool                   `protobuf:"varint,4,opt,name=previews,proto3" json:"previews,omitempty"` // previews get it too; since node version 5
+	Previews      bool                   `protobuf:"varint,4,opt,name=previews,proto3" json:"previews,omitempty"` // previews and tokens that are limited to workspaces get it too; since node version 5
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2336,7 +2354,7 @@ var File_api_projectpb_project_proto protoreflect.FileDescriptor
 
 const file_api_projectpb_project_proto_rawDesc = "" +
 	"\n" +
-	"\x1bapi/projectpb/project.proto\x12\x10waypoint.project\x1a\x17api/actorpb/actor.proto\x1a\x19api/configpb/config.proto\x1a!api/deploymentpb/deployment.proto\x1a\x13api/gitpb/git.proto\x1a\x19api/policypb/policy.proto\x1a\x1bapi/previewpb/preview.proto\x1a\x19api/volumepb/volume.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xe7\x05\n" +
+	"\x1bapi/projectpb/project.proto\x12\x10waypoint.project\x1a\x17api/actorpb/actor.proto\x1a\x19api/configpb/config.proto\x1a!api/deploymentpb/deployment.proto\x1a\x13api/gitpb/git.proto\x1a\x19api/policypb/policy.proto\x1a\x1bapi/previewpb/preview.proto\x1a\x19api/volumepb/volume.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x91\x06\n" +
 	"\aProject\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\x04R\aversion\x129\n" +
@@ -2352,7 +2370,8 @@ const file_api_projectpb_project_proto_rawDesc = "" +
 	"\abackups\x18\x14 \x03(\v2\x18.waypoint.volume.BackupsR\abackups\x12=\n" +
 	"\n" +
 	"allowances\x18\x98\x02 \x01(\v2\x1c.waypoint.project.AllowancesR\n" +
-	"allowances\x124\n" +
+	"allowances\x12(\n" +
+	"\x0fsource_confined\x18\xb0\x04 \x01(\bR\x0esourceConfined\x124\n" +
 	"\x05files\x18\xa2\x02 \x01(\v2\x1d.waypoint.project.StoredFilesR\x05files\x127\n" +
 	"\bpreviews\x18\xac\x02 \x01(\v2\x1a.waypoint.preview.SettingsR\bpreviews\x12B\n" +
 	"\rpull_requests\x18\xb8\x03 \x01(\v2\x1c.waypoint.preview.ComparisonR\fpullRequests\"\xb1\x01\n" +
@@ -2370,10 +2389,11 @@ const file_api_projectpb_project_proto_rawDesc = "" +
 	"\n" +
 	"TextsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\"\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\">\n" +
 	"\n" +
 	"Allowances\x12\x14\n" +
-	"\x05names\x18\x01 \x03(\tR\x05names\"\x8d\x01\n" +
+	"\x05names\x18\x01 \x03(\tR\x05names\x12\x1a\n" +
+	"\bconfines\x18\x02 \x01(\bR\bconfines\"\x8d\x01\n" +
 	"\bVariable\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06sealed\x18\x02 \x01(\fR\x06sealed\x129\n" +

@@ -10,6 +10,7 @@ import (
 	"waypoint/api/jobpb"
 	"waypoint/api/previewpb"
 	"waypoint/api/runnerpb"
+	"waypoint/internal/allowance"
 	"waypoint/protocol"
 )
 
@@ -26,6 +27,17 @@ func (tx *Tx) isOfPreview(s *configpb.Scope) bool {
 // ForPreview removes the variables that the preview with this workspace must not have.
 func ForPreview(list []*configpb.Variable, workspace string) []*configpb.Variable {
 	return slices.DeleteFunc(list, func(v *configpb.Variable) bool { return !v.ReachesPreview(workspace) })
+}
+
+// Forbidden returns the allowances that a job must do without on a runner. The jobs of previews and of limited tokens
+// are confined, except on the computer of whoever has submitted them.
+func (tx *Tx) Forbidden(runner *runnerpb.Runner, job *jobpb.Job) []string {
+	spec := job.GetSpec()
+	isConfined := job.GetConfined() || job.GetLimited() || tx.Preview(spec.GetProject(), spec.GetWorkspace()) != nil
+	if !isConfined || runner.GetLocal() {
+		return nil
+	}
+	return allowance.Forbidden(tx.Project(spec.GetProject()).GetAllowances())
 }
 
 // Confines reports whether a runner keeps a job within its preview, or need not. A runner before release 0.3 would

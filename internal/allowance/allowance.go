@@ -1,4 +1,4 @@
-// Package allowance names the kinds of power over a machine that the apps of a project get only from an admin.
+// Package allowance names the kinds of power over a machine that a project gets only from an admin.
 //
 // It must not know where allowances are stored, nor which settings of a platform need them.
 package allowance
@@ -7,6 +7,9 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"waypoint/api/projectpb"
+	"waypoint/errs"
 )
 
 // These are the names of the allowances. They are stored, and users type them.
@@ -18,8 +21,41 @@ const (
 	Privileged   = "privileged"
 )
 
+// These allowances matter only for confined jobs, which are those of previews and of limited tokens.
+const (
+	Directories      = "directories"       // files and directories of the machine in containers
+	MachineAddresses = "machine-addresses" // link-local addresses and the ports of the machines
+	OtherNetworks    = "other-networks"    // networks that do not belong to the workspace
+	OtherVolumes     = "other-volumes"     // volumes that do not belong to the workspace
+	RunnerUser       = "runner-user"       // the runner's user, with its files, environment and logins
+	SharedValues     = "shared-values"     // values that have no workspace and are not marked
+)
+
+// OfConfined returns the sorted names of the allowances that matter only for confined jobs.
+func OfConfined() []string {
+	return []string{Directories, MachineAddresses, OtherNetworks, OtherVolumes, RunnerUser, SharedValues}
+}
+
 // All returns the sorted names of all allowances.
-func All() []string { return []string{Capabilities, Devices, DockerSocket, HostNetwork, Privileged} }
+func All() []string {
+	names := append(OfConfined(), Capabilities, Devices, DockerSocket, HostNetwork, Privileged)
+	slices.Sort(names)
+	return names
+}
+
+// Forbidden returns the sorted allowances that the confined jobs of a project must do without. A project from before
+// release 0.4 lacks none, until an admin decides about them.
+func Forbidden(has *projectpb.Allowances) []string {
+	if !has.GetConfines() {
+		return nil
+	}
+	return Missing(OfConfined(), has.GetNames())
+}
+
+// AnyOfConfined reports whether any of the names is in OfConfined.
+func AnyOfConfined(names []string) bool {
+	return slices.ContainsFunc(OfConfined(), func(name string) bool { return slices.Contains(names, name) })
+}
 
 // Check returns an error for the first name that is not that of an allowance.
 func Check(names []string) error {
@@ -41,4 +77,10 @@ func Missing(needed, granted []string) []string {
 func Remedy(project string, names []string) string {
 	return fmt.Sprintf(`an admin can allow that with "waypoint project allow -project=%s %s"`,
 		project, strings.Join(names, " "))
+}
+
+// Refuse returns the error for a confined job that needs an allowance. What is a noun, such as "the network proxy".
+func Refuse(project, name, what string) error {
+	return errs.New(errs.PermissionDenied, "previews and limited tokens may not use %s: %s",
+		what, Remedy(project, []string{name}))
 }

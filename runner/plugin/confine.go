@@ -3,6 +3,9 @@ package plugin
 import (
 	"path/filepath"
 	"reflect"
+	"slices"
+
+	"waypoint/internal/allowance"
 )
 
 // Confinable is a body that a preview can use. The bodies of all built-in plugins are Confinable.
@@ -45,3 +48,10 @@ func (a App) ConfinePath(path *string) error {
 	}
 	return a.Preview.CheckPath(filepath.Join(a.Dir, *path))
 }
+
+// Forbids reports whether the app's job must do without an allowance.
+func (a App) Forbids(name string) bool { return slices.Contains(a.Forbidden, name) }
+
+// Refuse returns the error for something that needs a forbidden allowance, with the command by which an admin allows
+// it. What is a noun, such as "the network proxy".
+func (a App) Refuse(name, what string) error { return allowance.Refuse(a.Project, name, what) }

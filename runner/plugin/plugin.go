@@ -75,6 +75,8 @@ type App struct {
 	Secrets map[string]string
 	// Preview is nil unless the job has a project file and its workspace is a preview.
 	Preview *Preview
+	// Forbidden has the allowances that the job must do without. It is empty unless the servers confine the job.
+	Forbidden []string
 }
 
 // Source is a commit of a Git repository.

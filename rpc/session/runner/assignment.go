@@ -32,6 +32,7 @@ func (r *Registry) assignment(tx *state.Tx, job *jobpb.Job) (*runnerpb.Assign, e
 		view = tx.For(access.OfJob(job.GetSpec()))
 	}
 	assign.Registration = registration(view, job.GetSpec().GetProject(), job.GetSpec().GetWorkspace())
+	assign.Registration.Forbidden = tx.Forbidden(tx.Runner(job.GetRunnerId()), job)
 	assign.Registration.Deployed = deployed(tx, job.GetSpec())
 	assign.Registration.ConfiguresPreviews = tx.Meta().NodeVersion >= 5 && tx.ConfiguresPreviews(job)
 	if sealed := job.GetCredential().GetSealedSecret(); sealed != nil {
