@@ -495,7 +495,9 @@ type Facts struct {
 	// cpu_percent is how busy all CPUs together have lately been, from 0 to 100. It is unset if that is not known.
 	CpuPercent *uint32 `protobuf:"varint,17,opt,name=cpu_percent,json=cpuPercent,proto3,oneof" json:"cpu_percent,omitempty"`
 	// ssh_ports are the ports that sshd is configured to listen on.
-	SshPorts      []uint32 `protobuf:"varint,55,rep,packed,name=ssh_ports,json=sshPorts,proto3" json:"ssh_ports,omitempty"`
+	SshPorts []uint32 `protobuf:"varint,55,rep,packed,name=ssh_ports,json=sshPorts,proto3" json:"ssh_ports,omitempty"`
+	// addrs are the sorted IP addresses of the machine's interfaces, except for loopback, link-local and Docker's.
+	Addrs         []string `protobuf:"bytes,56,rep,name=addrs,proto3" json:"addrs,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -652,6 +654,13 @@ func (x *Facts) GetCpuPercent() uint32 {
 func (x *Facts) GetSshPorts() []uint32 {
 	if x != nil {
 		return x.SshPorts
+	}
+	return nil
+}
+
+func (x *Facts) GetAddrs() []string {
+	if x != nil {
+		return x.Addrs
 	}
 	return nil
 }
@@ -2354,8 +2363,12 @@ type WatchResponse struct {
 	OpenTcpPorts []uint32 `protobuf:"varint,55,rep,packed,name=open_tcp_ports,json=openTcpPorts,proto3" json:"open_tcp_ports,omitempty"`
 	// closed_udp_ports are the sorted ports that containers may still publish, although their app does not own them.
 	ClosedUdpPorts []uint32 `protobuf:"varint,56,rep,packed,name=closed_udp_ports,json=closedUdpPorts,proto3" json:"closed_udp_ports,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// machine_addrs are all known IP addresses of all machines, sorted. Confined containers must not reach them.
+	MachineAddrs []string `protobuf:"bytes,57,rep,name=machine_addrs,json=machineAddrs,proto3" json:"machine_addrs,omitempty"`
+	// server_ports are the sorted TCP ports of the servers, which confined containers may reach.
+	ServerPorts   []uint32 `protobuf:"varint,58,rep,packed,name=server_ports,json=serverPorts,proto3" json:"server_ports,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *WatchResponse) Reset() {
@@ -2447,6 +2460,20 @@ func (x *WatchResponse) GetOpenTcpPorts() []uint32 {
 func (x *WatchResponse) GetClosedUdpPorts() []uint32 {
 	if x != nil {
 		return x.ClosedUdpPorts
+	}
+	return nil
+}
+
+func (x *WatchResponse) GetMachineAddrs() []string {
+	if x != nil {
+		return x.MachineAddrs
+	}
+	return nil
+}
+
+func (x *WatchResponse) GetServerPorts() []uint32 {
+	if x != nil {
+		return x.ServerPorts
 	}
 	return nil
 }
@@ -2572,7 +2599,7 @@ const file_api_machinepb_machine_proto_rawDesc = "" +
 	"created_at\x18\r \x01(\v2\x1a.google.protobuf.TimestampR\tcreatedAt\x129\n" +
 	"\n" +
 	"down_since\x18\x0e \x01(\v2\x1a.google.protobuf.TimestampR\tdownSince\x12\x12\n" +
-	"\x04lost\x18\x0f \x01(\bR\x04lost\"\x9d\x05\n" +
+	"\x04lost\x18\x0f \x01(\bR\x04lost\"\xb9\x05\n" +
 	"\x05Facts\x12\x17\n" +
 	"\aboot_id\x18\x01 \x01(\tR\x06bootId\x127\n" +
 	"\tbooted_at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\bbootedAt\x12-\n" +
@@ -2596,7 +2623,8 @@ const file_api_machinepb_machine_proto_rawDesc = "" +
 	"\x05store\x18\x10 \x01(\v2\x1b.waypoint.copies.StoreFactsR\x05store\x12$\n" +
 	"\vcpu_percent\x18\x11 \x01(\rH\x00R\n" +
 	"cpuPercent\x88\x01\x01\x12!\n" +
-	"\tssh_ports\x187 \x03(\rB\x04\x80\xe1\x18\x10R\bsshPortsB\x0e\n" +
+	"\tssh_ports\x187 \x03(\rB\x04\x80\xe1\x18\x10R\bsshPorts\x12\x1a\n" +
+	"\x05addrs\x188 \x03(\tB\x04\x80\xe1\x18@R\x05addrsB\x0e\n" +
 	"\f_cpu_percent\"\xbd\x04\n" +
 	"\x05Drain\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x126\n" +
@@ -2744,7 +2772,7 @@ const file_api_machinepb_machine_proto_rawDesc = "" +
 	"\rReportRequest\x12-\n" +
 	"\x05facts\x18\x01 \x01(\v2\x17.waypoint.machine.FactsR\x05facts\"\x10\n" +
 	"\x0eReportResponse\"\x0e\n" +
-	"\fWatchRequest\"\x90\x03\n" +
+	"\fWatchRequest\"\xd8\x03\n" +
 	"\rWatchResponse\x123\n" +
 	"\amachine\x18\x01 \x01(\v2\x19.waypoint.machine.MachineR\amachine\x126\n" +
 	"\bsettings\x18\x02 \x01(\v2\x1a.waypoint.machine.SettingsR\bsettings\x12,\n" +
@@ -2754,7 +2782,9 @@ const file_api_machinepb_machine_proto_rawDesc = "" +
 	"\avolumes\x18\x06 \x03(\v2\x17.waypoint.copies.VolumeR\avolumes\x12 \n" +
 	"\vauthorities\x18\a \x03(\fR\vauthorities\x12$\n" +
 	"\x0eopen_tcp_ports\x187 \x03(\rR\fopenTcpPorts\x12(\n" +
-	"\x10closed_udp_ports\x188 \x03(\rR\x0eclosedUdpPorts\"\xb5\x01\n" +
+	"\x10closed_udp_ports\x188 \x03(\rR\x0eclosedUdpPorts\x12#\n" +
+	"\rmachine_addrs\x189 \x03(\tR\fmachineAddrs\x12!\n" +
+	"\fserver_ports\x18: \x03(\rR\vserverPorts\"\xb5\x01\n" +
 	"\x04Peer\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04addr\x18\x02 \x01(\tR\x04addr\x12\x1b\n" +
