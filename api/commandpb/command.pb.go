@@ -5653,6 +5653,7 @@ type ForkCopy struct {
 	Secrets       []*projectpb.SecretUpdate `protobuf:"bytes,2,rep,name=secrets,proto3" json:"secrets,omitempty"`
 	Sites         []*hostnamepb.Site        `protobuf:"bytes,3,rep,name=sites,proto3" json:"sites,omitempty"`
 	Artifacts     []*ArtifactCopy           `protobuf:"bytes,4,rep,name=artifacts,proto3" json:"artifacts,omitempty"`
+	Withheld      []string                  `protobuf:"bytes,620,rep,name=withheld,proto3" json:"withheld,omitempty"` // added to those of the fork; since node version 6
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5711,6 +5712,13 @@ func (x *ForkCopy) GetSites() []*hostnamepb.Site {
 func (x *ForkCopy) GetArtifacts() []*ArtifactCopy {
 	if x != nil {
 		return x.Artifacts
+	}
+	return nil
+}
+
+func (x *ForkCopy) GetWithheld() []string {
+	if x != nil {
+		return x.Withheld
 	}
 	return nil
 }
@@ -11052,12 +11060,13 @@ const file_api_commandpb_command_proto_rawDesc = "" +
 	"\aproject\x18\x01 \x01(\tR\aproject\x12\x10\n" +
 	"\x03app\x18\x02 \x01(\tR\x03app\x12/\n" +
 	"\x06policy\x18\x03 \x01(\v2\x17.waypoint.config.PolicyR\x06policy\"\v\n" +
-	"\tForkBegin\"\xe8\x01\n" +
+	"\tForkBegin\"\x85\x02\n" +
 	"\bForkCopy\x125\n" +
 	"\tvariables\x18\x01 \x03(\v2\x17.waypoint.config.ChangeR\tvariables\x128\n" +
 	"\asecrets\x18\x02 \x03(\v2\x1e.waypoint.project.SecretUpdateR\asecrets\x12-\n" +
 	"\x05sites\x18\x03 \x03(\v2\x17.waypoint.hostname.SiteR\x05sites\x12<\n" +
-	"\tartifacts\x18\x04 \x03(\v2\x1e.waypoint.command.ArtifactCopyR\tartifacts\"c\n" +
+	"\tartifacts\x18\x04 \x03(\v2\x1e.waypoint.command.ArtifactCopyR\tartifacts\x12\x1b\n" +
+	"\bwithheld\x18\xec\x04 \x03(\tR\bwithheld\"c\n" +
 	"\fArtifactCopy\x12\x17\n" +
 	"\afrom_id\x18\x01 \x01(\tR\x06fromId\x12\x1f\n" +
 	"\vartifact_id\x18\x02 \x01(\tR\n" +

@@ -1036,6 +1036,7 @@ type GetURLRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	App           *apppb.Ref             `protobuf:"bytes,1,opt,name=app,proto3" json:"app,omitempty"`
 	DeploymentId  string                 `protobuf:"bytes,2,opt,name=deployment_id,json=deploymentId,proto3" json:"deployment_id,omitempty"` // empty: the app's own URL
+	Host          string                 `protobuf:"bytes,620,opt,name=host,proto3" json:"host,omitempty"`                                   // of a preview, in place of the other fields; since release 0.4
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1084,9 +1085,16 @@ func (x *GetURLRequest) GetDeploymentId() string {
 	return ""
 }
 
+func (x *GetURLRequest) GetHost() string {
+	if x != nil {
+		return x.Host
+	}
+	return ""
+}
+
 type GetURLResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Url           string                 `protobuf:"bytes,1,opt,name=url,proto3" json:"url,omitempty"` // of a private deployment: with a ticket, which is valid for a minute
+	Url           string                 `protobuf:"bytes,1,opt,name=url,proto3" json:"url,omitempty"` // of a private deployment or preview: with a ticket, which is valid for a minute
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1702,10 +1710,11 @@ const file_api_hostnamepb_hostname_proto_rawDesc = "" +
 	"\facme_eab_key\x18\x02 \x01(\tB\x05\xf8\xe0\x18\x80\bR\n" +
 	"acmeEabKey\"N\n" +
 	"\x13SetSettingsResponse\x127\n" +
-	"\bsettings\x18\x01 \x01(\v2\x1b.waypoint.hostname.SettingsR\bsettings\"Y\n" +
+	"\bsettings\x18\x01 \x01(\v2\x1b.waypoint.hostname.SettingsR\bsettings\"n\n" +
 	"\rGetURLRequest\x12#\n" +
 	"\x03app\x18\x01 \x01(\v2\x11.waypoint.app.RefR\x03app\x12#\n" +
-	"\rdeployment_id\x18\x02 \x01(\tR\fdeploymentId\"\"\n" +
+	"\rdeployment_id\x18\x02 \x01(\tR\fdeploymentId\x12\x13\n" +
+	"\x04host\x18\xec\x04 \x01(\tR\x04host\"\"\n" +
 	"\x0eGetURLResponse\x12\x10\n" +
 	"\x03url\x18\x01 \x01(\tR\x03url\"\x86\x01\n" +
 	"\x12ReserveURLsRequest\x12#\n" +

@@ -144,6 +144,7 @@ type Settings struct {
 	PrepareApp    string                 `protobuf:"bytes,3,opt,name=prepare_app,json=prepareApp,proto3" json:"prepare_app,omitempty"` // in whose instance prepare runs
 	Limit         uint32                 `protobuf:"varint,4,opt,name=limit,proto3" json:"limit,omitempty"`                            // the most previews at a time
 	Idle          *durationpb.Duration   `protobuf:"bytes,5,opt,name=idle,proto3" json:"idle,omitempty"`                               // after which the apps of a preview sleep; unset: never
+	Public        bool                   `protobuf:"varint,620,opt,name=public,proto3" json:"public,omitempty"`                        // visitors need no ticket, even if the preview has copied data
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -213,6 +214,13 @@ func (x *Settings) GetIdle() *durationpb.Duration {
 	return nil
 }
 
+func (x *Settings) GetPublic() bool {
+	if x != nil {
+		return x.Public
+	}
+	return false
+}
+
 // Preview is a workspace that shows a pull request. A workspace without this record is no preview, whatever its name.
 type Preview struct {
 	state          protoimpl.MessageState `protogen:"open.v1"`
@@ -238,6 +246,7 @@ type Preview struct {
 	Working        bool                   `protobuf:"varint,20,opt,name=working,proto3" json:"working,omitempty"`         // the result of job_id is not in this record yet
 	Failures       uint32                 `protobuf:"varint,21,opt,name=failures,proto3" json:"failures,omitempty"`       // of its current step, in a row; 0 after a failure that another try would not mend
 	DueAt          *timestamppb.Timestamp `protobuf:"bytes,22,opt,name=due_at,json=dueAt,proto3" json:"due_at,omitempty"` // when it needs its next job; unset: it needs none
+	Isolated       bool                   `protobuf:"varint,620,opt,name=isolated,proto3" json:"isolated,omitempty"`      // made since node version 6: see waypoint.runner.Isolation; its visitors may need tickets
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -424,6 +433,13 @@ func (x *Preview) GetDueAt() *timestamppb.Timestamp {
 		return x.DueAt
 	}
 	return nil
+}
+
+func (x *Preview) GetIsolated() bool {
+	if x != nil {
+		return x.Isolated
+	}
+	return false
 }
 
 // PullRequest is what a Git host or a user says about a pull request.
@@ -1085,7 +1101,7 @@ var File_api_previewpb_preview_proto protoreflect.FileDescriptor
 
 const file_api_previewpb_preview_proto_rawDesc = "" +
 	"\n" +
-	"\x1bapi/previewpb/preview.proto\x12\x10waypoint.preview\x1a\x19api/policypb/policy.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xaa\x01\n" +
+	"\x1bapi/previewpb/preview.proto\x12\x10waypoint.preview\x1a\x19api/policypb/policy.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xc3\x01\n" +
 	"\bSettings\x12\x12\n" +
 	"\x04from\x18\x01 \x01(\tR\x04from\x12$\n" +
 	"\aprepare\x18\x02 \x03(\tB\n" +
@@ -1093,7 +1109,8 @@ const file_api_previewpb_preview_proto_rawDesc = "" +
 	"\vprepare_app\x18\x03 \x01(\tR\n" +
 	"prepareApp\x12\x14\n" +
 	"\x05limit\x18\x04 \x01(\rR\x05limit\x12-\n" +
-	"\x04idle\x18\x05 \x01(\v2\x19.google.protobuf.DurationR\x04idle\"\xf4\x05\n" +
+	"\x04idle\x18\x05 \x01(\v2\x19.google.protobuf.DurationR\x04idle\x12\x17\n" +
+	"\x06public\x18\xec\x04 \x01(\bR\x06public\"\x91\x06\n" +
 	"\aPreview\x12\x18\n" +
 	"\aproject\x18\x01 \x01(\tR\aproject\x12\x1c\n" +
 	"\tworkspace\x18\x02 \x01(\tR\tworkspace\x12\x16\n" +
@@ -1121,7 +1138,8 @@ const file_api_previewpb_preview_proto_rawDesc = "" +
 	"\x06copied\x18\x13 \x01(\bR\x06copied\x12\x18\n" +
 	"\aworking\x18\x14 \x01(\bR\aworking\x12\x1a\n" +
 	"\bfailures\x18\x15 \x01(\rR\bfailures\x121\n" +
-	"\x06due_at\x18\x16 \x01(\v2\x1a.google.protobuf.TimestampR\x05dueAt\"\x9c\x01\n" +
+	"\x06due_at\x18\x16 \x01(\v2\x1a.google.protobuf.TimestampR\x05dueAt\x12\x1b\n" +
+	"\bisolated\x18\xec\x04 \x01(\bR\bisolated\"\x9c\x01\n" +
 	"\vPullRequest\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x14\n" +
 	"\x05title\x18\x02 \x01(\tR\x05title\x12\x16\n" +

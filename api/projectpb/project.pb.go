@@ -1063,6 +1063,8 @@ type Fork struct {
 	Complete      bool                   `protobuf:"varint,5,opt,name=complete,proto3" json:"complete,omitempty"` // all data is copied; until then, nothing is deployed
 	CreatedAt     *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=created_at,json=createdAt,proto3" json:"created_at,omitempty"`
 	JobId         string                 `protobuf:"bytes,7,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"` // of the newest job that has copied into it
+	Isolated      bool                   `protobuf:"varint,620,opt,name=isolated,proto3" json:"isolated,omitempty"`     // made since node version 6: see waypoint.runner.Isolation
+	Withheld      []string               `protobuf:"bytes,621,rep,name=withheld,proto3" json:"withheld,omitempty"`      // sorted names of the source's configuration variables that lead to outside databases
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1144,6 +1146,20 @@ func (x *Fork) GetJobId() string {
 		return x.JobId
 	}
 	return ""
+}
+
+func (x *Fork) GetIsolated() bool {
+	if x != nil {
+		return x.Isolated
+	}
+	return false
+}
+
+func (x *Fork) GetWithheld() []string {
+	if x != nil {
+		return x.Withheld
+	}
+	return nil
 }
 
 type ApplyProjectRequest struct {
@@ -2460,7 +2476,7 @@ const file_api_projectpb_project_proto_rawDesc = "" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1a\n" +
 	"\bprojects\x18\x02 \x03(\tR\bprojects\x127\n" +
 	"\tactive_at\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\bactiveAt\x12-\n" +
-	"\x05forks\x18\xa4\x03 \x03(\v2\x16.waypoint.project.ForkR\x05forks\"\xec\x01\n" +
+	"\x05forks\x18\xa4\x03 \x03(\v2\x16.waypoint.project.ForkR\x05forks\"\xa6\x02\n" +
 	"\x04Fork\x12\x18\n" +
 	"\aproject\x18\x01 \x01(\tR\aproject\x12\x1c\n" +
 	"\tworkspace\x18\x02 \x01(\tR\tworkspace\x12\x12\n" +
@@ -2469,7 +2485,9 @@ const file_api_projectpb_project_proto_rawDesc = "" +
 	"\bcomplete\x18\x05 \x01(\bR\bcomplete\x129\n" +
 	"\n" +
 	"created_at\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\tcreatedAt\x12\x15\n" +
-	"\x06job_id\x18\a \x01(\tR\x05jobId\"\xe9\x06\n" +
+	"\x06job_id\x18\a \x01(\tR\x05jobId\x12\x1b\n" +
+	"\bisolated\x18\xec\x04 \x01(\bR\bisolated\x12\x1b\n" +
+	"\bwithheld\x18\xed\x04 \x03(\tR\bwithheld\"\xe9\x06\n" +
 	"\x13ApplyProjectRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x19\n" +
 	"\x04apps\x18\x02 \x03(\tB\x05\x80\xe1\x18\x80\x02R\x04apps\x12_\n" +

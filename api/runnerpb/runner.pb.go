@@ -1992,6 +1992,7 @@ type Registration struct {
 	Deployed           *Deployed              `protobuf:"bytes,251,opt,name=deployed,proto3" json:"deployed,omitempty"`                                                // nodes before release 0.3 send none
 	VolumeCopies       uint32                 `protobuf:"varint,270,opt,name=volume_copies,json=volumeCopies,proto3" json:"volume_copies,omitempty"`                   // of the machines' settings: how many machines keep a new volume whose block does not say
 	Allowances         *projectpb.Allowances  `protobuf:"bytes,280,opt,name=allowances,proto3" json:"allowances,omitempty"`                                            // of the project
+	Isolation          *Isolation             `protobuf:"bytes,620,opt,name=isolation,proto3" json:"isolation,omitempty"`                                              // unset: the workspace is no fork or preview, or was made before node version 6
 	WithheldVariables  []string               `protobuf:"bytes,450,rep,name=withheld_variables,json=withheldVariables,proto3" json:"withheld_variables,omitempty"`     // names of the project's variables that the job does not get
 	WithheldConfig     []string               `protobuf:"bytes,451,rep,name=withheld_config,json=withheldConfig,proto3" json:"withheld_config,omitempty"`              // names of configuration variables that the job's apps do not get
 	Forbidden          []string               `protobuf:"bytes,560,rep,name=forbidden,proto3" json:"forbidden,omitempty"`                                              // the allowances that a confined job must do without, sorted; empty for other jobs
@@ -2097,6 +2098,13 @@ func (x *Registration) GetAllowances() *projectpb.Allowances {
 	return nil
 }
 
+func (x *Registration) GetIsolation() *Isolation {
+	if x != nil {
+		return x.Isolation
+	}
+	return nil
+}
+
 func (x *Registration) GetWithheldVariables() []string {
 	if x != nil {
 		return x.WithheldVariables
@@ -2153,6 +2161,67 @@ func (x *Registration) GetFork() *projectpb.Fork {
 	return nil
 }
 
+// Isolation has what a job needs to keep a fork or a preview apart from the other workspaces of its project.
+type Isolation struct {
+	state             protoimpl.MessageState `protogen:"open.v1"`
+	Sources           []string               `protobuf:"bytes,1,rep,name=sources,proto3" json:"sources,omitempty"`                                              // the workspaces that it descends from, ending with the one that it has copied
+	OutsideDatabases  []string               `protobuf:"bytes,2,rep,name=outside_databases,json=outsideDatabases,proto3" json:"outside_databases,omitempty"`    // fingerprints of the databases outside of the cluster that the others use
+	WithheldOverrides []string               `protobuf:"bytes,3,rep,name=withheld_overrides,json=withheldOverrides,proto3" json:"withheld_overrides,omitempty"` // "APP/NAME" of the withheld configuration that overrides the project file elsewhere
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
+}
+
+func (x *Isolation) Reset() {
+	*x = Isolation{}
+	mi := &file_api_runnerpb_runner_proto_msgTypes[26]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Isolation) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Isolation) ProtoMessage() {}
+
+func (x *Isolation) ProtoReflect() protoreflect.Message {
+	mi := &file_api_runnerpb_runner_proto_msgTypes[26]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Isolation.ProtoReflect.Descriptor instead.
+func (*Isolation) Descriptor() ([]byte, []int) {
+	return file_api_runnerpb_runner_proto_rawDescGZIP(), []int{26}
+}
+
+func (x *Isolation) GetSources() []string {
+	if x != nil {
+		return x.Sources
+	}
+	return nil
+}
+
+func (x *Isolation) GetOutsideDatabases() []string {
+	if x != nil {
+		return x.OutsideDatabases
+	}
+	return nil
+}
+
+func (x *Isolation) GetWithheldOverrides() []string {
+	if x != nil {
+		return x.WithheldOverrides
+	}
+	return nil
+}
+
 // Deployed is what a project runs in the workspace of a job.
 type Deployed struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -2164,7 +2233,7 @@ type Deployed struct {
 
 func (x *Deployed) Reset() {
 	*x = Deployed{}
-	mi := &file_api_runnerpb_runner_proto_msgTypes[26]
+	mi := &file_api_runnerpb_runner_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2176,7 +2245,7 @@ func (x *Deployed) String() string {
 func (*Deployed) ProtoMessage() {}
 
 func (x *Deployed) ProtoReflect() protoreflect.Message {
-	mi := &file_api_runnerpb_runner_proto_msgTypes[26]
+	mi := &file_api_runnerpb_runner_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2189,7 +2258,7 @@ func (x *Deployed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Deployed.ProtoReflect.Descriptor instead.
 func (*Deployed) Descriptor() ([]byte, []int) {
-	return file_api_runnerpb_runner_proto_rawDescGZIP(), []int{26}
+	return file_api_runnerpb_runner_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Deployed) GetApps() []*DeployedApp {
@@ -2218,7 +2287,7 @@ type DeployedApp struct {
 
 func (x *DeployedApp) Reset() {
 	*x = DeployedApp{}
-	mi := &file_api_runnerpb_runner_proto_msgTypes[27]
+	mi := &file_api_runnerpb_runner_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2230,7 +2299,7 @@ func (x *DeployedApp) String() string {
 func (*DeployedApp) ProtoMessage() {}
 
 func (x *DeployedApp) ProtoReflect() protoreflect.Message {
-	mi := &file_api_runnerpb_runner_proto_msgTypes[27]
+	mi := &file_api_runnerpb_runner_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2243,7 +2312,7 @@ func (x *DeployedApp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeployedApp.ProtoReflect.Descriptor instead.
 func (*DeployedApp) Descriptor() ([]byte, []int) {
-	return file_api_runnerpb_runner_proto_rawDescGZIP(), []int{27}
+	return file_api_runnerpb_runner_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *DeployedApp) GetName() string {
@@ -2277,7 +2346,7 @@ type Cancel struct {
 
 func (x *Cancel) Reset() {
 	*x = Cancel{}
-	mi := &file_api_runnerpb_runner_proto_msgTypes[28]
+	mi := &file_api_runnerpb_runner_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2289,7 +2358,7 @@ func (x *Cancel) String() string {
 func (*Cancel) ProtoMessage() {}
 
 func (x *Cancel) ProtoReflect() protoreflect.Message {
-	mi := &file_api_runnerpb_runner_proto_msgTypes[28]
+	mi := &file_api_runnerpb_runner_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2302,7 +2371,7 @@ func (x *Cancel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Cancel.ProtoReflect.Descriptor instead.
 func (*Cancel) Descriptor() ([]byte, []int) {
-	return file_api_runnerpb_runner_proto_rawDescGZIP(), []int{28}
+	return file_api_runnerpb_runner_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *Cancel) GetFence() *deploymentpb.Fence {
@@ -2330,7 +2399,7 @@ type Renewed struct {
 
 func (x *Renewed) Reset() {
 	*x = Renewed{}
-	mi := &file_api_runnerpb_runner_proto_msgTypes[29]
+	mi := &file_api_runnerpb_runner_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2342,7 +2411,7 @@ func (x *Renewed) String() string {
 func (*Renewed) ProtoMessage() {}
 
 func (x *Renewed) ProtoReflect() protoreflect.Message {
-	mi := &file_api_runnerpb_runner_proto_msgTypes[29]
+	mi := &file_api_runnerpb_runner_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2355,7 +2424,7 @@ func (x *Renewed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Renewed.ProtoReflect.Descriptor instead.
 func (*Renewed) Descriptor() ([]byte, []int) {
-	return file_api_runnerpb_runner_proto_rawDescGZIP(), []int{29}
+	return file_api_runnerpb_runner_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Renewed) GetId() uint64 {
@@ -2389,7 +2458,7 @@ type Finished struct {
 
 func (x *Finished) Reset() {
 	*x = Finished{}
-	mi := &file_api_runnerpb_runner_proto_msgTypes[30]
+	mi := &file_api_runnerpb_runner_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2401,7 +2470,7 @@ func (x *Finished) String() string {
 func (*Finished) ProtoMessage() {}
 
 func (x *Finished) ProtoReflect() protoreflect.Message {
-	mi := &file_api_runnerpb_runner_proto_msgTypes[30]
+	mi := &file_api_runnerpb_runner_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2414,7 +2483,7 @@ func (x *Finished) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Finished.ProtoReflect.Descriptor instead.
 func (*Finished) Descriptor() ([]byte, []int) {
-	return file_api_runnerpb_runner_proto_rawDescGZIP(), []int{30}
+	return file_api_runnerpb_runner_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *Finished) GetFence() *deploymentpb.Fence {
@@ -2441,7 +2510,7 @@ type Move struct {
 
 func (x *Move) Reset() {
 	*x = Move{}
-	mi := &file_api_runnerpb_runner_proto_msgTypes[31]
+	mi := &file_api_runnerpb_runner_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2453,7 +2522,7 @@ func (x *Move) String() string {
 func (*Move) ProtoMessage() {}
 
 func (x *Move) ProtoReflect() protoreflect.Message {
-	mi := &file_api_runnerpb_runner_proto_msgTypes[31]
+	mi := &file_api_runnerpb_runner_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2466,7 +2535,7 @@ func (x *Move) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Move.ProtoReflect.Descriptor instead.
 func (*Move) Descriptor() ([]byte, []int) {
-	return file_api_runnerpb_runner_proto_rawDescGZIP(), []int{31}
+	return file_api_runnerpb_runner_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *Move) GetReason() string {
@@ -2627,7 +2696,7 @@ const file_api_runnerpb_runner_proto_rawDesc = "" +
 	"isTemplate\x1aC\n" +
 	"\x15ProjectVariablesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xb6\x06\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xf1\x06\n" +
 	"\fRegistration\x12\x12\n" +
 	"\x04apps\x18\x01 \x03(\tR\x04apps\x125\n" +
 	"\avolumes\x18\x02 \x03(\v2\x1b.waypoint.deployment.VolumeR\avolumes\x12'\n" +
@@ -2640,7 +2709,8 @@ const file_api_runnerpb_runner_proto_rawDesc = "" +
 	"\rvolume_copies\x18\x8e\x02 \x01(\rR\fvolumeCopies\x12=\n" +
 	"\n" +
 	"allowances\x18\x98\x02 \x01(\v2\x1c.waypoint.project.AllowancesR\n" +
-	"allowances\x12.\n" +
+	"allowances\x129\n" +
+	"\tisolation\x18\xec\x04 \x01(\v2\x1a.waypoint.runner.IsolationR\tisolation\x12.\n" +
 	"\x12withheld_variables\x18\xc2\x03 \x03(\tR\x11withheldVariables\x12(\n" +
 	"\x0fwithheld_config\x18\xc3\x03 \x03(\tR\x0ewithheldConfig\x12\x1d\n" +
 	"\tforbidden\x18\xb0\x04 \x03(\tR\tforbidden\x12-\n" +
@@ -2648,7 +2718,11 @@ const file_api_runnerpb_runner_proto_rawDesc = "" +
 	"\apreview\x18\xac\x02 \x01(\v2\x19.waypoint.preview.PreviewR\apreview\x120\n" +
 	"\x13configures_previews\x18\xb8\x03 \x01(\bR\x12configuresPreviews\x127\n" +
 	"\bpreviews\x18\xb9\x03 \x01(\v2\x1a.waypoint.preview.SettingsR\bpreviews\x12+\n" +
-	"\x04fork\x18\xad\x02 \x01(\v2\x16.waypoint.project.ForkR\x04fork\"Z\n" +
+	"\x04fork\x18\xad\x02 \x01(\v2\x16.waypoint.project.ForkR\x04fork\"\x81\x01\n" +
+	"\tIsolation\x12\x18\n" +
+	"\asources\x18\x01 \x03(\tR\asources\x12+\n" +
+	"\x11outside_databases\x18\x02 \x03(\tR\x10outsideDatabases\x12-\n" +
+	"\x12withheld_overrides\x18\x03 \x03(\tR\x11withheldOverrides\"Z\n" +
 	"\bDeployed\x120\n" +
 	"\x04apps\x18\x01 \x03(\v2\x1c.waypoint.runner.DeployedAppR\x04apps\x12\x1c\n" +
 	"\tdatabases\x18\x02 \x03(\tR\tdatabases\"Y\n" +
@@ -2704,7 +2778,7 @@ func file_api_runnerpb_runner_proto_rawDescGZIP() []byte {
 }
 
 var file_api_runnerpb_runner_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_api_runnerpb_runner_proto_msgTypes = make([]protoimpl.MessageInfo, 34)
+var file_api_runnerpb_runner_proto_msgTypes = make([]protoimpl.MessageInfo, 35)
 var file_api_runnerpb_runner_proto_goTypes = []any{
 	(State)(0),                    // 0: waypoint.runner.State
 	(SwarmRole)(0),                // 1: waypoint.runner.SwarmRole
@@ -2734,46 +2808,47 @@ var file_api_runnerpb_runner_proto_goTypes = []any{
 	(*Resume)(nil),                // 25: waypoint.runner.Resume
 	(*Assign)(nil),                // 26: waypoint.runner.Assign
 	(*Registration)(nil),          // 27: waypoint.runner.Registration
-	(*Deployed)(nil),              // 28: waypoint.runner.Deployed
-	(*DeployedApp)(nil),           // 29: waypoint.runner.DeployedApp
-	(*Cancel)(nil),                // 30: waypoint.runner.Cancel
-	(*Renewed)(nil),               // 31: waypoint.runner.Renewed
-	(*Finished)(nil),              // 32: waypoint.runner.Finished
-	(*Move)(nil),                  // 33: waypoint.runner.Move
-	nil,                           // 34: waypoint.runner.Runner.LabelsEntry
-	nil,                           // 35: waypoint.runner.Assign.ProjectVariablesEntry
-	(*versionpb.Build)(nil),       // 36: waypoint.version.Build
-	(*timestamppb.Timestamp)(nil), // 37: google.protobuf.Timestamp
-	(*deploymentpb.Fence)(nil),    // 38: waypoint.deployment.Fence
-	(*machinepb.Labels)(nil),      // 39: waypoint.machine.Labels
-	(*jobpb.Stage)(nil),           // 40: waypoint.job.Stage
-	(jobpb.State)(0),              // 41: waypoint.job.State
-	(*jobpb.Report)(nil),          // 42: waypoint.job.Report
-	(*jobpb.Job)(nil),             // 43: waypoint.job.Job
-	(*durationpb.Duration)(nil),   // 44: google.protobuf.Duration
-	(*gitpb.Source)(nil),          // 45: waypoint.git.Source
-	(*projectpb.Files)(nil),       // 46: waypoint.project.Files
-	(*deploymentpb.Volume)(nil),   // 47: waypoint.deployment.Volume
-	(*apppb.Ref)(nil),             // 48: waypoint.app.Ref
-	(*projectpb.Predecessor)(nil), // 49: waypoint.project.Predecessor
-	(*projectpb.Allowances)(nil),  // 50: waypoint.project.Allowances
-	(*previewpb.Preview)(nil),     // 51: waypoint.preview.Preview
-	(*previewpb.Settings)(nil),    // 52: waypoint.preview.Settings
-	(*projectpb.Fork)(nil),        // 53: waypoint.project.Fork
+	(*Isolation)(nil),             // 28: waypoint.runner.Isolation
+	(*Deployed)(nil),              // 29: waypoint.runner.Deployed
+	(*DeployedApp)(nil),           // 30: waypoint.runner.DeployedApp
+	(*Cancel)(nil),                // 31: waypoint.runner.Cancel
+	(*Renewed)(nil),               // 32: waypoint.runner.Renewed
+	(*Finished)(nil),              // 33: waypoint.runner.Finished
+	(*Move)(nil),                  // 34: waypoint.runner.Move
+	nil,                           // 35: waypoint.runner.Runner.LabelsEntry
+	nil,                           // 36: waypoint.runner.Assign.ProjectVariablesEntry
+	(*versionpb.Build)(nil),       // 37: waypoint.version.Build
+	(*timestamppb.Timestamp)(nil), // 38: google.protobuf.Timestamp
+	(*deploymentpb.Fence)(nil),    // 39: waypoint.deployment.Fence
+	(*machinepb.Labels)(nil),      // 40: waypoint.machine.Labels
+	(*jobpb.Stage)(nil),           // 41: waypoint.job.Stage
+	(jobpb.State)(0),              // 42: waypoint.job.State
+	(*jobpb.Report)(nil),          // 43: waypoint.job.Report
+	(*jobpb.Job)(nil),             // 44: waypoint.job.Job
+	(*durationpb.Duration)(nil),   // 45: google.protobuf.Duration
+	(*gitpb.Source)(nil),          // 46: waypoint.git.Source
+	(*projectpb.Files)(nil),       // 47: waypoint.project.Files
+	(*deploymentpb.Volume)(nil),   // 48: waypoint.deployment.Volume
+	(*apppb.Ref)(nil),             // 49: waypoint.app.Ref
+	(*projectpb.Predecessor)(nil), // 50: waypoint.project.Predecessor
+	(*projectpb.Allowances)(nil),  // 51: waypoint.project.Allowances
+	(*previewpb.Preview)(nil),     // 52: waypoint.preview.Preview
+	(*previewpb.Settings)(nil),    // 53: waypoint.preview.Settings
+	(*projectpb.Fork)(nil),        // 54: waypoint.project.Fork
 }
 var file_api_runnerpb_runner_proto_depIdxs = []int32{
-	34, // 0: waypoint.runner.Runner.labels:type_name -> waypoint.runner.Runner.LabelsEntry
+	35, // 0: waypoint.runner.Runner.labels:type_name -> waypoint.runner.Runner.LabelsEntry
 	0,  // 1: waypoint.runner.Runner.state:type_name -> waypoint.runner.State
-	36, // 2: waypoint.runner.Runner.build:type_name -> waypoint.version.Build
-	37, // 3: waypoint.runner.Runner.attached_at:type_name -> google.protobuf.Timestamp
-	37, // 4: waypoint.runner.Runner.changed_at:type_name -> google.protobuf.Timestamp
+	37, // 2: waypoint.runner.Runner.build:type_name -> waypoint.version.Build
+	38, // 3: waypoint.runner.Runner.attached_at:type_name -> google.protobuf.Timestamp
+	38, // 4: waypoint.runner.Runner.changed_at:type_name -> google.protobuf.Timestamp
 	1,  // 5: waypoint.runner.Runner.swarm_role:type_name -> waypoint.runner.SwarmRole
 	3,  // 6: waypoint.runner.Runner.services:type_name -> waypoint.runner.ServiceReport
 	4,  // 7: waypoint.runner.ServiceReport.fixed_servers:type_name -> waypoint.runner.FixedServers
-	38, // 8: waypoint.runner.GetSwarmRequest.fence:type_name -> waypoint.deployment.Fence
+	39, // 8: waypoint.runner.GetSwarmRequest.fence:type_name -> waypoint.deployment.Fence
 	5,  // 9: waypoint.runner.GetSwarmResponse.swarm:type_name -> waypoint.runner.Swarm
-	39, // 10: waypoint.runner.GetSwarmResponse.labels:type_name -> waypoint.machine.Labels
-	38, // 11: waypoint.runner.SetSwarmRequest.fence:type_name -> waypoint.deployment.Fence
+	40, // 10: waypoint.runner.GetSwarmResponse.labels:type_name -> waypoint.machine.Labels
+	39, // 11: waypoint.runner.SetSwarmRequest.fence:type_name -> waypoint.deployment.Fence
 	5,  // 12: waypoint.runner.SetSwarmRequest.swarm:type_name -> waypoint.runner.Swarm
 	2,  // 13: waypoint.runner.ListResponse.runners:type_name -> waypoint.runner.Runner
 	13, // 14: waypoint.runner.Up.hello:type_name -> waypoint.runner.Hello
@@ -2785,56 +2860,57 @@ var file_api_runnerpb_runner_proto_depIdxs = []int32{
 	20, // 20: waypoint.runner.Up.disks:type_name -> waypoint.runner.Disks
 	2,  // 21: waypoint.runner.Hello.runner:type_name -> waypoint.runner.Runner
 	14, // 22: waypoint.runner.Hello.work:type_name -> waypoint.runner.Work
-	38, // 23: waypoint.runner.Work.fence:type_name -> waypoint.deployment.Fence
-	38, // 24: waypoint.runner.Output.fence:type_name -> waypoint.deployment.Fence
-	38, // 25: waypoint.runner.Renew.fences:type_name -> waypoint.deployment.Fence
-	38, // 26: waypoint.runner.Stage.fence:type_name -> waypoint.deployment.Fence
-	40, // 27: waypoint.runner.Stage.stage:type_name -> waypoint.job.Stage
-	38, // 28: waypoint.runner.Finish.fence:type_name -> waypoint.deployment.Fence
-	41, // 29: waypoint.runner.Finish.state:type_name -> waypoint.job.State
-	42, // 30: waypoint.runner.Finish.report:type_name -> waypoint.job.Report
+	39, // 23: waypoint.runner.Work.fence:type_name -> waypoint.deployment.Fence
+	39, // 24: waypoint.runner.Output.fence:type_name -> waypoint.deployment.Fence
+	39, // 25: waypoint.runner.Renew.fences:type_name -> waypoint.deployment.Fence
+	39, // 26: waypoint.runner.Stage.fence:type_name -> waypoint.deployment.Fence
+	41, // 27: waypoint.runner.Stage.stage:type_name -> waypoint.job.Stage
+	39, // 28: waypoint.runner.Finish.fence:type_name -> waypoint.deployment.Fence
+	42, // 29: waypoint.runner.Finish.state:type_name -> waypoint.job.State
+	43, // 30: waypoint.runner.Finish.report:type_name -> waypoint.job.Report
 	21, // 31: waypoint.runner.Disks.disks:type_name -> waypoint.runner.Disk
 	24, // 32: waypoint.runner.Down.welcome:type_name -> waypoint.runner.Welcome
 	26, // 33: waypoint.runner.Down.assign:type_name -> waypoint.runner.Assign
-	30, // 34: waypoint.runner.Down.cancel:type_name -> waypoint.runner.Cancel
-	31, // 35: waypoint.runner.Down.renewed:type_name -> waypoint.runner.Renewed
-	32, // 36: waypoint.runner.Down.finished:type_name -> waypoint.runner.Finished
-	33, // 37: waypoint.runner.Down.move:type_name -> waypoint.runner.Move
+	31, // 34: waypoint.runner.Down.cancel:type_name -> waypoint.runner.Cancel
+	32, // 35: waypoint.runner.Down.renewed:type_name -> waypoint.runner.Renewed
+	33, // 36: waypoint.runner.Down.finished:type_name -> waypoint.runner.Finished
+	34, // 37: waypoint.runner.Down.move:type_name -> waypoint.runner.Move
 	23, // 38: waypoint.runner.Down.keep:type_name -> waypoint.runner.Keep
 	25, // 39: waypoint.runner.Welcome.resume:type_name -> waypoint.runner.Resume
-	38, // 40: waypoint.runner.Resume.fence:type_name -> waypoint.deployment.Fence
-	43, // 41: waypoint.runner.Assign.job:type_name -> waypoint.job.Job
-	44, // 42: waypoint.runner.Assign.lease:type_name -> google.protobuf.Duration
-	35, // 43: waypoint.runner.Assign.project_variables:type_name -> waypoint.runner.Assign.ProjectVariablesEntry
-	45, // 44: waypoint.runner.Assign.git:type_name -> waypoint.git.Source
+	39, // 40: waypoint.runner.Resume.fence:type_name -> waypoint.deployment.Fence
+	44, // 41: waypoint.runner.Assign.job:type_name -> waypoint.job.Job
+	45, // 42: waypoint.runner.Assign.lease:type_name -> google.protobuf.Duration
+	36, // 43: waypoint.runner.Assign.project_variables:type_name -> waypoint.runner.Assign.ProjectVariablesEntry
+	46, // 44: waypoint.runner.Assign.git:type_name -> waypoint.git.Source
 	27, // 45: waypoint.runner.Assign.registration:type_name -> waypoint.runner.Registration
-	46, // 46: waypoint.runner.Assign.files:type_name -> waypoint.project.Files
-	47, // 47: waypoint.runner.Registration.volumes:type_name -> waypoint.deployment.Volume
-	48, // 48: waypoint.runner.Registration.backed_up:type_name -> waypoint.app.Ref
-	49, // 49: waypoint.runner.Registration.predecessor:type_name -> waypoint.project.Predecessor
-	28, // 50: waypoint.runner.Registration.deployed:type_name -> waypoint.runner.Deployed
-	50, // 51: waypoint.runner.Registration.allowances:type_name -> waypoint.project.Allowances
-	51, // 52: waypoint.runner.Registration.preview:type_name -> waypoint.preview.Preview
-	52, // 53: waypoint.runner.Registration.previews:type_name -> waypoint.preview.Settings
-	53, // 54: waypoint.runner.Registration.fork:type_name -> waypoint.project.Fork
-	29, // 55: waypoint.runner.Deployed.apps:type_name -> waypoint.runner.DeployedApp
-	38, // 56: waypoint.runner.Cancel.fence:type_name -> waypoint.deployment.Fence
-	38, // 57: waypoint.runner.Renewed.fences:type_name -> waypoint.deployment.Fence
-	38, // 58: waypoint.runner.Renewed.refused:type_name -> waypoint.deployment.Fence
-	38, // 59: waypoint.runner.Finished.fence:type_name -> waypoint.deployment.Fence
-	10, // 60: waypoint.runner.RunnerService.List:input_type -> waypoint.runner.ListRequest
-	6,  // 61: waypoint.runner.RunnerService.GetSwarm:input_type -> waypoint.runner.GetSwarmRequest
-	8,  // 62: waypoint.runner.RunnerService.SetSwarm:input_type -> waypoint.runner.SetSwarmRequest
-	12, // 63: waypoint.runner.RunnerService.Session:input_type -> waypoint.runner.Up
-	11, // 64: waypoint.runner.RunnerService.List:output_type -> waypoint.runner.ListResponse
-	7,  // 65: waypoint.runner.RunnerService.GetSwarm:output_type -> waypoint.runner.GetSwarmResponse
-	9,  // 66: waypoint.runner.RunnerService.SetSwarm:output_type -> waypoint.runner.SetSwarmResponse
-	22, // 67: waypoint.runner.RunnerService.Session:output_type -> waypoint.runner.Down
-	64, // [64:68] is the sub-list for method output_type
-	60, // [60:64] is the sub-list for method input_type
-	60, // [60:60] is the sub-list for extension type_name
-	60, // [60:60] is the sub-list for extension extendee
-	0,  // [0:60] is the sub-list for field type_name
+	47, // 46: waypoint.runner.Assign.files:type_name -> waypoint.project.Files
+	48, // 47: waypoint.runner.Registration.volumes:type_name -> waypoint.deployment.Volume
+	49, // 48: waypoint.runner.Registration.backed_up:type_name -> waypoint.app.Ref
+	50, // 49: waypoint.runner.Registration.predecessor:type_name -> waypoint.project.Predecessor
+	29, // 50: waypoint.runner.Registration.deployed:type_name -> waypoint.runner.Deployed
+	51, // 51: waypoint.runner.Registration.allowances:type_name -> waypoint.project.Allowances
+	28, // 52: waypoint.runner.Registration.isolation:type_name -> waypoint.runner.Isolation
+	52, // 53: waypoint.runner.Registration.preview:type_name -> waypoint.preview.Preview
+	53, // 54: waypoint.runner.Registration.previews:type_name -> waypoint.preview.Settings
+	54, // 55: waypoint.runner.Registration.fork:type_name -> waypoint.project.Fork
+	30, // 56: waypoint.runner.Deployed.apps:type_name -> waypoint.runner.DeployedApp
+	39, // 57: waypoint.runner.Cancel.fence:type_name -> waypoint.deployment.Fence
+	39, // 58: waypoint.runner.Renewed.fences:type_name -> waypoint.deployment.Fence
+	39, // 59: waypoint.runner.Renewed.refused:type_name -> waypoint.deployment.Fence
+	39, // 60: waypoint.runner.Finished.fence:type_name -> waypoint.deployment.Fence
+	10, // 61: waypoint.runner.RunnerService.List:input_type -> waypoint.runner.ListRequest
+	6,  // 62: waypoint.runner.RunnerService.GetSwarm:input_type -> waypoint.runner.GetSwarmRequest
+	8,  // 63: waypoint.runner.RunnerService.SetSwarm:input_type -> waypoint.runner.SetSwarmRequest
+	12, // 64: waypoint.runner.RunnerService.Session:input_type -> waypoint.runner.Up
+	11, // 65: waypoint.runner.RunnerService.List:output_type -> waypoint.runner.ListResponse
+	7,  // 66: waypoint.runner.RunnerService.GetSwarm:output_type -> waypoint.runner.GetSwarmResponse
+	9,  // 67: waypoint.runner.RunnerService.SetSwarm:output_type -> waypoint.runner.SetSwarmResponse
+	22, // 68: waypoint.runner.RunnerService.Session:output_type -> waypoint.runner.Down
+	65, // [65:69] is the sub-list for method output_type
+	61, // [61:65] is the sub-list for method input_type
+	61, // [61:61] is the sub-list for extension type_name
+	61, // [61:61] is the sub-list for extension extendee
+	0,  // [0:61] is the sub-list for field type_name
 }
 
 func init() { file_api_runnerpb_runner_proto_init() }
@@ -2869,7 +2945,7 @@ func file_api_runnerpb_runner_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_runnerpb_runner_proto_rawDesc), len(file_api_runnerpb_runner_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   34,
+			NumMessages:   35,
 			NumExtensions: 0,
 			NumServices:   1,
 		},
