@@ -140,7 +140,7 @@ func (x Handover_Reason) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Handover_Reason.Descriptor instead.
 func (Handover_Reason) EnumDescriptor() ([]byte, []int) {
-	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{9, 0}
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{10, 0}
 }
 
 type Snapshot_Kind int32
@@ -195,7 +195,7 @@ func (x Snapshot_Kind) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Snapshot_Kind.Descriptor instead.
 func (Snapshot_Kind) EnumDescriptor() ([]byte, []int) {
-	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{10, 0}
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{11, 0}
 }
 
 // Volume is a volume in the stores of machines. Its project's record of it has the same ID.
@@ -240,7 +240,10 @@ type Volume struct {
 	// fill is set while the volume gets its first files. Until then no app can mount it, and it does not move.
 	Fill *Fill `protobuf:"bytes,21,opt,name=fill,proto3" json:"fill,omitempty"`
 	// removed is true once a user has removed the volume. The row ends when all holders have deleted their files.
-	Removed       bool `protobuf:"varint,22,opt,name=removed,proto3" json:"removed,omitempty"`
+	Removed bool `protobuf:"varint,22,opt,name=removed,proto3" json:"removed,omitempty"`
+	// subpaths are the sorted directories in the volume that apps mount on their own, such as "db/wal". The writer shows
+	// each at a path that no link in the volume can redirect. Since node version 6.
+	Subpaths      []string `protobuf:"bytes,23,rep,name=subpaths,proto3" json:"subpaths,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -427,6 +430,13 @@ func (x *Volume) GetRemoved() bool {
 		return x.Removed
 	}
 	return false
+}
+
+func (x *Volume) GetSubpaths() []string {
+	if x != nil {
+		return x.Subpaths
+	}
+	return nil
 }
 
 // Options are what the volume's block in the project file says.
@@ -644,6 +654,8 @@ type Holding struct {
 	FilledPass uint32 `protobuf:"varint,11,opt,name=filled_pass,json=filledPass,proto3" json:"filled_pass,omitempty"`
 	// lost_snapshots are the IDs of the snapshots whose rounds had not reached this machine before it took over.
 	LostSnapshots []string `protobuf:"bytes,12,rep,name=lost_snapshots,json=lostSnapshots,proto3" json:"lost_snapshots,omitempty"`
+	// subpaths has an item for each of the volume's subpaths that the writer has heard of.
+	Subpaths      []*Subpath `protobuf:"bytes,23,rep,name=subpaths,proto3" json:"subpaths,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -783,6 +795,67 @@ func (x *Holding) GetLostSnapshots() []string {
 	return nil
 }
 
+func (x *Holding) GetSubpaths() []*Subpath {
+	if x != nil {
+		return x.Subpaths
+	}
+	return nil
+}
+
+// Subpath says whether the writer shows a directory in a volume.
+type Subpath struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Path  string                 `protobuf:"bytes,1,opt,name=path,proto3" json:"path,omitempty"`
+	// problem is empty if containers can mount the directory.
+	Problem       string `protobuf:"bytes,2,opt,name=problem,proto3" json:"problem,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Subpath) Reset() {
+	*x = Subpath{}
+	mi := &file_api_copiespb_copies_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Subpath) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Subpath) ProtoMessage() {}
+
+func (x *Subpath) ProtoReflect() protoreflect.Message {
+	mi := &file_api_copiespb_copies_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Subpath.ProtoReflect.Descriptor instead.
+func (*Subpath) Descriptor() ([]byte, []int) {
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *Subpath) GetPath() string {
+	if x != nil {
+		return x.Path
+	}
+	return ""
+}
+
+func (x *Subpath) GetProblem() string {
+	if x != nil {
+		return x.Problem
+	}
+	return ""
+}
+
 // Integrity is what a machine has found wrong with its files of a volume.
 type Integrity struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -800,7 +873,7 @@ type Integrity struct {
 
 func (x *Integrity) Reset() {
 	*x = Integrity{}
-	mi := &file_api_copiespb_copies_proto_msgTypes[5]
+	mi := &file_api_copiespb_copies_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -812,7 +885,7 @@ func (x *Integrity) String() string {
 func (*Integrity) ProtoMessage() {}
 
 func (x *Integrity) ProtoReflect() protoreflect.Message {
-	mi := &file_api_copiespb_copies_proto_msgTypes[5]
+	mi := &file_api_copiespb_copies_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -825,7 +898,7 @@ func (x *Integrity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Integrity.ProtoReflect.Descriptor instead.
 func (*Integrity) Descriptor() ([]byte, []int) {
-	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{5}
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Integrity) GetDamage() *Damage {
@@ -873,7 +946,7 @@ type Damage struct {
 
 func (x *Damage) Reset() {
 	*x = Damage{}
-	mi := &file_api_copiespb_copies_proto_msgTypes[6]
+	mi := &file_api_copiespb_copies_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -885,7 +958,7 @@ func (x *Damage) String() string {
 func (*Damage) ProtoMessage() {}
 
 func (x *Damage) ProtoReflect() protoreflect.Message {
-	mi := &file_api_copiespb_copies_proto_msgTypes[6]
+	mi := &file_api_copiespb_copies_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -898,7 +971,7 @@ func (x *Damage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Damage.ProtoReflect.Descriptor instead.
 func (*Damage) Descriptor() ([]byte, []int) {
-	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{6}
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Damage) GetFiles() []string {
@@ -942,7 +1015,7 @@ type Lag struct {
 
 func (x *Lag) Reset() {
 	*x = Lag{}
-	mi := &file_api_copiespb_copies_proto_msgTypes[7]
+	mi := &file_api_copiespb_copies_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -954,7 +1027,7 @@ func (x *Lag) String() string {
 func (*Lag) ProtoMessage() {}
 
 func (x *Lag) ProtoReflect() protoreflect.Message {
-	mi := &file_api_copiespb_copies_proto_msgTypes[7]
+	mi := &file_api_copiespb_copies_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -967,7 +1040,7 @@ func (x *Lag) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Lag.ProtoReflect.Descriptor instead.
 func (*Lag) Descriptor() ([]byte, []int) {
-	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{7}
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Lag) GetMachine() string {
@@ -1002,7 +1075,7 @@ type Aside struct {
 
 func (x *Aside) Reset() {
 	*x = Aside{}
-	mi := &file_api_copiespb_copies_proto_msgTypes[8]
+	mi := &file_api_copiespb_copies_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1014,7 +1087,7 @@ func (x *Aside) String() string {
 func (*Aside) ProtoMessage() {}
 
 func (x *Aside) ProtoReflect() protoreflect.Message {
-	mi := &file_api_copiespb_copies_proto_msgTypes[8]
+	mi := &file_api_copiespb_copies_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1027,7 +1100,7 @@ func (x *Aside) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Aside.ProtoReflect.Descriptor instead.
 func (*Aside) Descriptor() ([]byte, []int) {
-	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{8}
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Aside) GetPath() string {
@@ -1063,7 +1136,7 @@ type Handover struct {
 
 func (x *Handover) Reset() {
 	*x = Handover{}
-	mi := &file_api_copiespb_copies_proto_msgTypes[9]
+	mi := &file_api_copiespb_copies_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1075,7 +1148,7 @@ func (x *Handover) String() string {
 func (*Handover) ProtoMessage() {}
 
 func (x *Handover) ProtoReflect() protoreflect.Message {
-	mi := &file_api_copiespb_copies_proto_msgTypes[9]
+	mi := &file_api_copiespb_copies_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1088,7 +1161,7 @@ func (x *Handover) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Handover.ProtoReflect.Descriptor instead.
 func (*Handover) Descriptor() ([]byte, []int) {
-	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{9}
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Handover) GetReason() Handover_Reason {
@@ -1159,7 +1232,7 @@ type Snapshot struct {
 
 func (x *Snapshot) Reset() {
 	*x = Snapshot{}
-	mi := &file_api_copiespb_copies_proto_msgTypes[10]
+	mi := &file_api_copiespb_copies_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1171,7 +1244,7 @@ func (x *Snapshot) String() string {
 func (*Snapshot) ProtoMessage() {}
 
 func (x *Snapshot) ProtoReflect() protoreflect.Message {
-	mi := &file_api_copiespb_copies_proto_msgTypes[10]
+	mi := &file_api_copiespb_copies_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1184,7 +1257,7 @@ func (x *Snapshot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Snapshot.ProtoReflect.Descriptor instead.
 func (*Snapshot) Descriptor() ([]byte, []int) {
-	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{10}
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Snapshot) GetId() string {
@@ -1251,7 +1324,7 @@ type Fill struct {
 
 func (x *Fill) Reset() {
 	*x = Fill{}
-	mi := &file_api_copiespb_copies_proto_msgTypes[11]
+	mi := &file_api_copiespb_copies_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1263,7 +1336,7 @@ func (x *Fill) String() string {
 func (*Fill) ProtoMessage() {}
 
 func (x *Fill) ProtoReflect() protoreflect.Message {
-	mi := &file_api_copiespb_copies_proto_msgTypes[11]
+	mi := &file_api_copiespb_copies_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1276,7 +1349,7 @@ func (x *Fill) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Fill.ProtoReflect.Descriptor instead.
 func (*Fill) Descriptor() ([]byte, []int) {
-	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{11}
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Fill) GetSource() string {
@@ -1313,7 +1386,7 @@ type Origin struct {
 
 func (x *Origin) Reset() {
 	*x = Origin{}
-	mi := &file_api_copiespb_copies_proto_msgTypes[12]
+	mi := &file_api_copiespb_copies_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1325,7 +1398,7 @@ func (x *Origin) String() string {
 func (*Origin) ProtoMessage() {}
 
 func (x *Origin) ProtoReflect() protoreflect.Message {
-	mi := &file_api_copiespb_copies_proto_msgTypes[12]
+	mi := &file_api_copiespb_copies_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1338,7 +1411,7 @@ func (x *Origin) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Origin.ProtoReflect.Descriptor instead.
 func (*Origin) Descriptor() ([]byte, []int) {
-	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{12}
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Origin) GetId() string {
@@ -1375,14 +1448,16 @@ type StoreFacts struct {
 	LimitBytes uint64 `protobuf:"varint,4,opt,name=limit_bytes,json=limitBytes,proto3" json:"limit_bytes,omitempty"`
 	Problem    string `protobuf:"bytes,5,opt,name=problem,proto3" json:"problem,omitempty"`
 	// strays are the directories of volumes that the cluster does not list for the machine. Nothing deletes them.
-	Strays        []string `protobuf:"bytes,6,rep,name=strays,proto3" json:"strays,omitempty"`
+	Strays []string `protobuf:"bytes,6,rep,name=strays,proto3" json:"strays,omitempty"`
+	// shows_subpaths is true from release 0.4 on.
+	ShowsSubpaths bool `protobuf:"varint,7,opt,name=shows_subpaths,json=showsSubpaths,proto3" json:"shows_subpaths,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *StoreFacts) Reset() {
 	*x = StoreFacts{}
-	mi := &file_api_copiespb_copies_proto_msgTypes[13]
+	mi := &file_api_copiespb_copies_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1394,7 +1469,7 @@ func (x *StoreFacts) String() string {
 func (*StoreFacts) ProtoMessage() {}
 
 func (x *StoreFacts) ProtoReflect() protoreflect.Message {
-	mi := &file_api_copiespb_copies_proto_msgTypes[13]
+	mi := &file_api_copiespb_copies_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1407,7 +1482,7 @@ func (x *StoreFacts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoreFacts.ProtoReflect.Descriptor instead.
 func (*StoreFacts) Descriptor() ([]byte, []int) {
-	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{13}
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *StoreFacts) GetKey() []byte {
@@ -1452,6 +1527,13 @@ func (x *StoreFacts) GetStrays() []string {
 	return nil
 }
 
+func (x *StoreFacts) GetShowsSubpaths() bool {
+	if x != nil {
+		return x.ShowsSubpaths
+	}
+	return false
+}
+
 type GetRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -1461,7 +1543,7 @@ type GetRequest struct {
 
 func (x *GetRequest) Reset() {
 	*x = GetRequest{}
-	mi := &file_api_copiespb_copies_proto_msgTypes[14]
+	mi := &file_api_copiespb_copies_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1473,7 +1555,7 @@ func (x *GetRequest) String() string {
 func (*GetRequest) ProtoMessage() {}
 
 func (x *GetRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_copiespb_copies_proto_msgTypes[14]
+	mi := &file_api_copiespb_copies_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1486,7 +1568,7 @@ func (x *GetRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRequest.ProtoReflect.Descriptor instead.
 func (*GetRequest) Descriptor() ([]byte, []int) {
-	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{14}
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *GetRequest) GetId() string {
@@ -1506,7 +1588,7 @@ type VolumeResponse struct {
 
 func (x *VolumeResponse) Reset() {
 	*x = VolumeResponse{}
-	mi := &file_api_copiespb_copies_proto_msgTypes[15]
+	mi := &file_api_copiespb_copies_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1518,7 +1600,7 @@ func (x *VolumeResponse) String() string {
 func (*VolumeResponse) ProtoMessage() {}
 
 func (x *VolumeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_copiespb_copies_proto_msgTypes[15]
+	mi := &file_api_copiespb_copies_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1531,7 +1613,7 @@ func (x *VolumeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeResponse.ProtoReflect.Descriptor instead.
 func (*VolumeResponse) Descriptor() ([]byte, []int) {
-	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{15}
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *VolumeResponse) GetVolume() *Volume {
@@ -1551,7 +1633,7 @@ type ReportRequest struct {
 
 func (x *ReportRequest) Reset() {
 	*x = ReportRequest{}
-	mi := &file_api_copiespb_copies_proto_msgTypes[16]
+	mi := &file_api_copiespb_copies_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1563,7 +1645,7 @@ func (x *ReportRequest) String() string {
 func (*ReportRequest) ProtoMessage() {}
 
 func (x *ReportRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_copiespb_copies_proto_msgTypes[16]
+	mi := &file_api_copiespb_copies_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1576,7 +1658,7 @@ func (x *ReportRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportRequest.ProtoReflect.Descriptor instead.
 func (*ReportRequest) Descriptor() ([]byte, []int) {
-	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{16}
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *ReportRequest) GetId() string {
@@ -1601,7 +1683,7 @@ type ReportResponse struct {
 
 func (x *ReportResponse) Reset() {
 	*x = ReportResponse{}
-	mi := &file_api_copiespb_copies_proto_msgTypes[17]
+	mi := &file_api_copiespb_copies_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1613,7 +1695,7 @@ func (x *ReportResponse) String() string {
 func (*ReportResponse) ProtoMessage() {}
 
 func (x *ReportResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_copiespb_copies_proto_msgTypes[17]
+	mi := &file_api_copiespb_copies_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1626,7 +1708,7 @@ func (x *ReportResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportResponse.ProtoReflect.Descriptor instead.
 func (*ReportResponse) Descriptor() ([]byte, []int) {
-	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{17}
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{18}
 }
 
 // SetConfirmersRequest is refused unless the caller writes in this generation. It changes nothing, and is no error,
@@ -1643,7 +1725,7 @@ type SetConfirmersRequest struct {
 
 func (x *SetConfirmersRequest) Reset() {
 	*x = SetConfirmersRequest{}
-	mi := &file_api_copiespb_copies_proto_msgTypes[18]
+	mi := &file_api_copiespb_copies_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1655,7 +1737,7 @@ func (x *SetConfirmersRequest) String() string {
 func (*SetConfirmersRequest) ProtoMessage() {}
 
 func (x *SetConfirmersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_copiespb_copies_proto_msgTypes[18]
+	mi := &file_api_copiespb_copies_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1668,7 +1750,7 @@ func (x *SetConfirmersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetConfirmersRequest.ProtoReflect.Descriptor instead.
 func (*SetConfirmersRequest) Descriptor() ([]byte, []int) {
-	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{18}
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *SetConfirmersRequest) GetId() string {
@@ -1713,14 +1795,16 @@ type ProvideRequest struct {
 	// end_fill ends a fill whose last pass is complete. The volume then takes the plain one's place in the project.
 	EndFill bool `protobuf:"varint,6,opt,name=end_fill,json=endFill,proto3" json:"end_fill,omitempty"`
 	// placement has the rules that the writer of a new volume must match.
-	Placement     []string `protobuf:"bytes,7,rep,name=placement,proto3" json:"placement,omitempty"`
+	Placement []string `protobuf:"bytes,7,rep,name=placement,proto3" json:"placement,omitempty"`
+	// subpaths are added to those of an existing volume, unless a server or one of its holders is older than release 0.4.
+	Subpaths      []string `protobuf:"bytes,8,rep,name=subpaths,proto3" json:"subpaths,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ProvideRequest) Reset() {
 	*x = ProvideRequest{}
-	mi := &file_api_copiespb_copies_proto_msgTypes[19]
+	mi := &file_api_copiespb_copies_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1732,7 +1816,7 @@ func (x *ProvideRequest) String() string {
 func (*ProvideRequest) ProtoMessage() {}
 
 func (x *ProvideRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_copiespb_copies_proto_msgTypes[19]
+	mi := &file_api_copiespb_copies_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1745,7 +1829,7 @@ func (x *ProvideRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProvideRequest.ProtoReflect.Descriptor instead.
 func (*ProvideRequest) Descriptor() ([]byte, []int) {
-	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{19}
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *ProvideRequest) GetFence() *deploymentpb.Fence {
@@ -1797,6 +1881,13 @@ func (x *ProvideRequest) GetPlacement() []string {
 	return nil
 }
 
+func (x *ProvideRequest) GetSubpaths() []string {
+	if x != nil {
+		return x.Subpaths
+	}
+	return nil
+}
+
 // TakeSnapshotRequest does not wait for the writer. Only the last few snapshots of each kind are kept.
 type TakeSnapshotRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1810,7 +1901,7 @@ type TakeSnapshotRequest struct {
 
 func (x *TakeSnapshotRequest) Reset() {
 	*x = TakeSnapshotRequest{}
-	mi := &file_api_copiespb_copies_proto_msgTypes[20]
+	mi := &file_api_copiespb_copies_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1822,7 +1913,7 @@ func (x *TakeSnapshotRequest) String() string {
 func (*TakeSnapshotRequest) ProtoMessage() {}
 
 func (x *TakeSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_copiespb_copies_proto_msgTypes[20]
+	mi := &file_api_copiespb_copies_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1835,7 +1926,7 @@ func (x *TakeSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TakeSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*TakeSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{20}
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *TakeSnapshotRequest) GetFence() *deploymentpb.Fence {
@@ -1872,7 +1963,7 @@ type PlacedRequest struct {
 
 func (x *PlacedRequest) Reset() {
 	*x = PlacedRequest{}
-	mi := &file_api_copiespb_copies_proto_msgTypes[21]
+	mi := &file_api_copiespb_copies_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1884,7 +1975,7 @@ func (x *PlacedRequest) String() string {
 func (*PlacedRequest) ProtoMessage() {}
 
 func (x *PlacedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_copiespb_copies_proto_msgTypes[21]
+	mi := &file_api_copiespb_copies_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1897,7 +1988,7 @@ func (x *PlacedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlacedRequest.ProtoReflect.Descriptor instead.
 func (*PlacedRequest) Descriptor() ([]byte, []int) {
-	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{21}
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *PlacedRequest) GetFence() *deploymentpb.Fence {
@@ -1946,7 +2037,7 @@ type MoveRequest struct {
 
 func (x *MoveRequest) Reset() {
 	*x = MoveRequest{}
-	mi := &file_api_copiespb_copies_proto_msgTypes[22]
+	mi := &file_api_copiespb_copies_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1958,7 +2049,7 @@ func (x *MoveRequest) String() string {
 func (*MoveRequest) ProtoMessage() {}
 
 func (x *MoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_copiespb_copies_proto_msgTypes[22]
+	mi := &file_api_copiespb_copies_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1971,7 +2062,7 @@ func (x *MoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveRequest.ProtoReflect.Descriptor instead.
 func (*MoveRequest) Descriptor() ([]byte, []int) {
-	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{22}
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *MoveRequest) GetProject() string {
@@ -2018,7 +2109,7 @@ type MoveResponse struct {
 
 func (x *MoveResponse) Reset() {
 	*x = MoveResponse{}
-	mi := &file_api_copiespb_copies_proto_msgTypes[23]
+	mi := &file_api_copiespb_copies_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2030,7 +2121,7 @@ func (x *MoveResponse) String() string {
 func (*MoveResponse) ProtoMessage() {}
 
 func (x *MoveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_copiespb_copies_proto_msgTypes[23]
+	mi := &file_api_copiespb_copies_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2043,7 +2134,7 @@ func (x *MoveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveResponse.ProtoReflect.Descriptor instead.
 func (*MoveResponse) Descriptor() ([]byte, []int) {
-	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{23}
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *MoveResponse) GetVolumes() []*Volume {
@@ -2067,7 +2158,7 @@ type RestoreRequest struct {
 
 func (x *RestoreRequest) Reset() {
 	*x = RestoreRequest{}
-	mi := &file_api_copiespb_copies_proto_msgTypes[24]
+	mi := &file_api_copiespb_copies_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2079,7 +2170,7 @@ func (x *RestoreRequest) String() string {
 func (*RestoreRequest) ProtoMessage() {}
 
 func (x *RestoreRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_copiespb_copies_proto_msgTypes[24]
+	mi := &file_api_copiespb_copies_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2092,7 +2183,7 @@ func (x *RestoreRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreRequest.ProtoReflect.Descriptor instead.
 func (*RestoreRequest) Descriptor() ([]byte, []int) {
-	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{24}
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *RestoreRequest) GetProject() string {
@@ -2134,7 +2225,7 @@ type RemoveRequest struct {
 
 func (x *RemoveRequest) Reset() {
 	*x = RemoveRequest{}
-	mi := &file_api_copiespb_copies_proto_msgTypes[25]
+	mi := &file_api_copiespb_copies_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2146,7 +2237,7 @@ func (x *RemoveRequest) String() string {
 func (*RemoveRequest) ProtoMessage() {}
 
 func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_copiespb_copies_proto_msgTypes[25]
+	mi := &file_api_copiespb_copies_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2159,7 +2250,7 @@ func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveRequest.ProtoReflect.Descriptor instead.
 func (*RemoveRequest) Descriptor() ([]byte, []int) {
-	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{25}
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *RemoveRequest) GetProject() string {
@@ -2189,7 +2280,7 @@ type ListRequest struct {
 
 func (x *ListRequest) Reset() {
 	*x = ListRequest{}
-	mi := &file_api_copiespb_copies_proto_msgTypes[26]
+	mi := &file_api_copiespb_copies_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2201,7 +2292,7 @@ func (x *ListRequest) String() string {
 func (*ListRequest) ProtoMessage() {}
 
 func (x *ListRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_copiespb_copies_proto_msgTypes[26]
+	mi := &file_api_copiespb_copies_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2214,7 +2305,7 @@ func (x *ListRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRequest.ProtoReflect.Descriptor instead.
 func (*ListRequest) Descriptor() ([]byte, []int) {
-	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{26}
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *ListRequest) GetProject() string {
@@ -2256,7 +2347,7 @@ type ListResponse struct {
 
 func (x *ListResponse) Reset() {
 	*x = ListResponse{}
-	mi := &file_api_copiespb_copies_proto_msgTypes[27]
+	mi := &file_api_copiespb_copies_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2268,7 +2359,7 @@ func (x *ListResponse) String() string {
 func (*ListResponse) ProtoMessage() {}
 
 func (x *ListResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_copiespb_copies_proto_msgTypes[27]
+	mi := &file_api_copiespb_copies_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2281,7 +2372,7 @@ func (x *ListResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListResponse.ProtoReflect.Descriptor instead.
 func (*ListResponse) Descriptor() ([]byte, []int) {
-	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{27}
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *ListResponse) GetVolumes() []*Volume {
@@ -2302,7 +2393,7 @@ var File_api_copiespb_copies_proto protoreflect.FileDescriptor
 
 const file_api_copiespb_copies_proto_rawDesc = "" +
 	"\n" +
-	"\x19api/copiespb/copies.proto\x12\x0fwaypoint.copies\x1a!api/deploymentpb/deployment.proto\x1a\x19api/policypb/policy.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xd2\a\n" +
+	"\x19api/copiespb/copies.proto\x12\x0fwaypoint.copies\x1a!api/deploymentpb/deployment.proto\x1a\x19api/policypb/policy.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xee\a\n" +
 	"\x06Volume\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\aproject\x18\x02 \x01(\tR\aproject\x12\x1c\n" +
@@ -2333,7 +2424,8 @@ const file_api_copiespb_copies_proto_rawDesc = "" +
 	"placedNode\x127\n" +
 	"\tsnapshots\x18\x14 \x03(\v2\x19.waypoint.copies.SnapshotR\tsnapshots\x12)\n" +
 	"\x04fill\x18\x15 \x01(\v2\x15.waypoint.copies.FillR\x04fill\x12\x18\n" +
-	"\aremoved\x18\x16 \x01(\bR\aremoved\"k\n" +
+	"\aremoved\x18\x16 \x01(\bR\aremoved\x12\x1a\n" +
+	"\bsubpaths\x18\x17 \x03(\tR\bsubpaths\"k\n" +
 	"\x05Phase\x12\x15\n" +
 	"\x11PHASE_UNSPECIFIED\x10\x00\x12\x12\n" +
 	"\x0ePHASE_HANDOVER\x10\x01\x12\x11\n" +
@@ -2352,7 +2444,7 @@ const file_api_copiespb_copies_proto_rawDesc = "" +
 	"\x06Holder\x12\x18\n" +
 	"\amachine\x18\x01 \x01(\tR\amachine\x122\n" +
 	"\aholding\x18\x02 \x01(\v2\x18.waypoint.copies.HoldingR\aholding\x12\x18\n" +
-	"\aleaving\x18\x03 \x01(\bR\aleaving\"\xcc\x04\n" +
+	"\aleaving\x18\x03 \x01(\bR\aleaving\"\x89\x05\n" +
 	"\aHolding\x12\x1e\n" +
 	"\n" +
 	"generation\x18\x01 \x01(\x04R\n" +
@@ -2372,7 +2464,11 @@ const file_api_copiespb_copies_proto_rawDesc = "" +
 	" \x03(\v2\x19.waypoint.copies.SnapshotB\x04\x80\xe1\x18@R\x05taken\x12\x1f\n" +
 	"\vfilled_pass\x18\v \x01(\rR\n" +
 	"filledPass\x12,\n" +
-	"\x0elost_snapshots\x18\f \x03(\tB\x05\x80\xe1\x18\x80\x02R\rlostSnapshots\"\xc6\x01\n" +
+	"\x0elost_snapshots\x18\f \x03(\tB\x05\x80\xe1\x18\x80\x02R\rlostSnapshots\x12;\n" +
+	"\bsubpaths\x18\x17 \x03(\v2\x18.waypoint.copies.SubpathB\x05\x80\xe1\x18\x80\x01R\bsubpaths\">\n" +
+	"\aSubpath\x12\x12\n" +
+	"\x04path\x18\x01 \x01(\tR\x04path\x12\x1f\n" +
+	"\aproblem\x18\x02 \x01(\tB\x05\xf8\xe0\x18\x80\bR\aproblem\"\xc6\x01\n" +
 	"\tIntegrity\x12/\n" +
 	"\x06damage\x18\x01 \x01(\v2\x17.waypoint.copies.DamageR\x06damage\x123\n" +
 	"\brepaired\x18\x02 \x01(\v2\x17.waypoint.copies.DamageR\brepaired\x12,\n" +
@@ -2432,7 +2528,7 @@ const file_api_copiespb_copies_proto_rawDesc = "" +
 	"\n" +
 	"generation\x18\x02 \x01(\x04R\n" +
 	"generation\x12,\n" +
-	"\x05round\x18\x03 \x01(\v2\x16.waypoint.copies.RoundR\x05round\"\xd1\x01\n" +
+	"\x05round\x18\x03 \x01(\v2\x16.waypoint.copies.RoundR\x05round\"\xf8\x01\n" +
 	"\n" +
 	"StoreFacts\x12\x16\n" +
 	"\x03key\x18\x01 \x01(\fB\x04\xf8\xe0\x18 R\x03key\x12'\n" +
@@ -2442,7 +2538,8 @@ const file_api_copiespb_copies_proto_rawDesc = "" +
 	"\vlimit_bytes\x18\x04 \x01(\x04R\n" +
 	"limitBytes\x12\x1f\n" +
 	"\aproblem\x18\x05 \x01(\tB\x05\xf8\xe0\x18\x80\bR\aproblem\x12!\n" +
-	"\x06strays\x18\x06 \x03(\tB\t\xf8\xe0\x18\x80\b\x80\xe1\x18@R\x06strays\"\x1c\n" +
+	"\x06strays\x18\x06 \x03(\tB\t\xf8\xe0\x18\x80\b\x80\xe1\x18@R\x06strays\x12%\n" +
+	"\x0eshows_subpaths\x18\a \x01(\bR\rshowsSubpaths\"\x1c\n" +
 	"\n" +
 	"GetRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\"A\n" +
@@ -2460,7 +2557,7 @@ const file_api_copiespb_copies_proto_rawDesc = "" +
 	"\x12confirmers_version\x18\x03 \x01(\x04R\x11confirmersVersion\x12$\n" +
 	"\n" +
 	"confirmers\x18\x04 \x03(\tB\x04\x80\xe1\x18\x10R\n" +
-	"confirmers\"\x82\x02\n" +
+	"confirmers\"\xa5\x02\n" +
 	"\x0eProvideRequest\x120\n" +
 	"\x05fence\x18\x01 \x01(\v2\x1a.waypoint.deployment.FenceR\x05fence\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x122\n" +
@@ -2469,7 +2566,8 @@ const file_api_copiespb_copies_proto_rawDesc = "" +
 	"\vfill_source\x18\x05 \x01(\tR\n" +
 	"fillSource\x12\x19\n" +
 	"\bend_fill\x18\x06 \x01(\bR\aendFill\x12\"\n" +
-	"\tplacement\x18\a \x03(\tB\x04\x80\xe1\x18 R\tplacement\"\x8e\x01\n" +
+	"\tplacement\x18\a \x03(\tB\x04\x80\xe1\x18 R\tplacement\x12!\n" +
+	"\bsubpaths\x18\b \x03(\tB\x05\x80\xe1\x18\x80\x01R\bsubpaths\"\x8e\x01\n" +
 	"\x13TakeSnapshotRequest\x120\n" +
 	"\x05fence\x18\x01 \x01(\v2\x1a.waypoint.deployment.FenceR\x05fence\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x125\n" +
@@ -2547,7 +2645,7 @@ func file_api_copiespb_copies_proto_rawDescGZIP() []byte {
 }
 
 var file_api_copiespb_copies_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_api_copiespb_copies_proto_msgTypes = make([]protoimpl.MessageInfo, 28)
+var file_api_copiespb_copies_proto_msgTypes = make([]protoimpl.MessageInfo, 29)
 var file_api_copiespb_copies_proto_goTypes = []any{
 	(Volume_Phase)(0),             // 0: waypoint.copies.Volume.Phase
 	(Handover_Reason)(0),          // 1: waypoint.copies.Handover.Reason
@@ -2557,97 +2655,99 @@ var file_api_copiespb_copies_proto_goTypes = []any{
 	(*Round)(nil),                 // 5: waypoint.copies.Round
 	(*Holder)(nil),                // 6: waypoint.copies.Holder
 	(*Holding)(nil),               // 7: waypoint.copies.Holding
-	(*Integrity)(nil),             // 8: waypoint.copies.Integrity
-	(*Damage)(nil),                // 9: waypoint.copies.Damage
-	(*Lag)(nil),                   // 10: waypoint.copies.Lag
-	(*Aside)(nil),                 // 11: waypoint.copies.Aside
-	(*Handover)(nil),              // 12: waypoint.copies.Handover
-	(*Snapshot)(nil),              // 13: waypoint.copies.Snapshot
-	(*Fill)(nil),                  // 14: waypoint.copies.Fill
-	(*Origin)(nil),                // 15: waypoint.copies.Origin
-	(*StoreFacts)(nil),            // 16: waypoint.copies.StoreFacts
-	(*GetRequest)(nil),            // 17: waypoint.copies.GetRequest
-	(*VolumeResponse)(nil),        // 18: waypoint.copies.VolumeResponse
-	(*ReportRequest)(nil),         // 19: waypoint.copies.ReportRequest
-	(*ReportResponse)(nil),        // 20: waypoint.copies.ReportResponse
-	(*SetConfirmersRequest)(nil),  // 21: waypoint.copies.SetConfirmersRequest
-	(*ProvideRequest)(nil),        // 22: waypoint.copies.ProvideRequest
-	(*TakeSnapshotRequest)(nil),   // 23: waypoint.copies.TakeSnapshotRequest
-	(*PlacedRequest)(nil),         // 24: waypoint.copies.PlacedRequest
-	(*MoveRequest)(nil),           // 25: waypoint.copies.MoveRequest
-	(*MoveResponse)(nil),          // 26: waypoint.copies.MoveResponse
-	(*RestoreRequest)(nil),        // 27: waypoint.copies.RestoreRequest
-	(*RemoveRequest)(nil),         // 28: waypoint.copies.RemoveRequest
-	(*ListRequest)(nil),           // 29: waypoint.copies.ListRequest
-	(*ListResponse)(nil),          // 30: waypoint.copies.ListResponse
-	(*timestamppb.Timestamp)(nil), // 31: google.protobuf.Timestamp
-	(*deploymentpb.Fence)(nil),    // 32: waypoint.deployment.Fence
+	(*Subpath)(nil),               // 8: waypoint.copies.Subpath
+	(*Integrity)(nil),             // 9: waypoint.copies.Integrity
+	(*Damage)(nil),                // 10: waypoint.copies.Damage
+	(*Lag)(nil),                   // 11: waypoint.copies.Lag
+	(*Aside)(nil),                 // 12: waypoint.copies.Aside
+	(*Handover)(nil),              // 13: waypoint.copies.Handover
+	(*Snapshot)(nil),              // 14: waypoint.copies.Snapshot
+	(*Fill)(nil),                  // 15: waypoint.copies.Fill
+	(*Origin)(nil),                // 16: waypoint.copies.Origin
+	(*StoreFacts)(nil),            // 17: waypoint.copies.StoreFacts
+	(*GetRequest)(nil),            // 18: waypoint.copies.GetRequest
+	(*VolumeResponse)(nil),        // 19: waypoint.copies.VolumeResponse
+	(*ReportRequest)(nil),         // 20: waypoint.copies.ReportRequest
+	(*ReportResponse)(nil),        // 21: waypoint.copies.ReportResponse
+	(*SetConfirmersRequest)(nil),  // 22: waypoint.copies.SetConfirmersRequest
+	(*ProvideRequest)(nil),        // 23: waypoint.copies.ProvideRequest
+	(*TakeSnapshotRequest)(nil),   // 24: waypoint.copies.TakeSnapshotRequest
+	(*PlacedRequest)(nil),         // 25: waypoint.copies.PlacedRequest
+	(*MoveRequest)(nil),           // 26: waypoint.copies.MoveRequest
+	(*MoveResponse)(nil),          // 27: waypoint.copies.MoveResponse
+	(*RestoreRequest)(nil),        // 28: waypoint.copies.RestoreRequest
+	(*RemoveRequest)(nil),         // 29: waypoint.copies.RemoveRequest
+	(*ListRequest)(nil),           // 30: waypoint.copies.ListRequest
+	(*ListResponse)(nil),          // 31: waypoint.copies.ListResponse
+	(*timestamppb.Timestamp)(nil), // 32: google.protobuf.Timestamp
+	(*deploymentpb.Fence)(nil),    // 33: waypoint.deployment.Fence
 }
 var file_api_copiespb_copies_proto_depIdxs = []int32{
 	4,  // 0: waypoint.copies.Volume.options:type_name -> waypoint.copies.Options
-	31, // 1: waypoint.copies.Volume.created_at:type_name -> google.protobuf.Timestamp
+	32, // 1: waypoint.copies.Volume.created_at:type_name -> google.protobuf.Timestamp
 	0,  // 2: waypoint.copies.Volume.phase:type_name -> waypoint.copies.Volume.Phase
-	31, // 3: waypoint.copies.Volume.phase_at:type_name -> google.protobuf.Timestamp
+	32, // 3: waypoint.copies.Volume.phase_at:type_name -> google.protobuf.Timestamp
 	5,  // 4: waypoint.copies.Volume.base:type_name -> waypoint.copies.Round
 	6,  // 5: waypoint.copies.Volume.holders:type_name -> waypoint.copies.Holder
-	12, // 6: waypoint.copies.Volume.handover:type_name -> waypoint.copies.Handover
-	13, // 7: waypoint.copies.Volume.snapshots:type_name -> waypoint.copies.Snapshot
-	14, // 8: waypoint.copies.Volume.fill:type_name -> waypoint.copies.Fill
+	13, // 6: waypoint.copies.Volume.handover:type_name -> waypoint.copies.Handover
+	14, // 7: waypoint.copies.Volume.snapshots:type_name -> waypoint.copies.Snapshot
+	15, // 8: waypoint.copies.Volume.fill:type_name -> waypoint.copies.Fill
 	7,  // 9: waypoint.copies.Holder.holding:type_name -> waypoint.copies.Holding
 	5,  // 10: waypoint.copies.Holding.round:type_name -> waypoint.copies.Round
-	11, // 11: waypoint.copies.Holding.asides:type_name -> waypoint.copies.Aside
-	8,  // 12: waypoint.copies.Holding.integrity:type_name -> waypoint.copies.Integrity
+	12, // 11: waypoint.copies.Holding.asides:type_name -> waypoint.copies.Aside
+	9,  // 12: waypoint.copies.Holding.integrity:type_name -> waypoint.copies.Integrity
 	5,  // 13: waypoint.copies.Holding.earlier:type_name -> waypoint.copies.Round
-	10, // 14: waypoint.copies.Holding.lags:type_name -> waypoint.copies.Lag
-	13, // 15: waypoint.copies.Holding.taken:type_name -> waypoint.copies.Snapshot
-	9,  // 16: waypoint.copies.Integrity.damage:type_name -> waypoint.copies.Damage
-	9,  // 17: waypoint.copies.Integrity.repaired:type_name -> waypoint.copies.Damage
-	31, // 18: waypoint.copies.Lag.since:type_name -> google.protobuf.Timestamp
-	31, // 19: waypoint.copies.Aside.kept_until:type_name -> google.protobuf.Timestamp
-	1,  // 20: waypoint.copies.Handover.reason:type_name -> waypoint.copies.Handover.Reason
-	31, // 21: waypoint.copies.Handover.started_at:type_name -> google.protobuf.Timestamp
-	5,  // 22: waypoint.copies.Handover.round:type_name -> waypoint.copies.Round
-	2,  // 23: waypoint.copies.Snapshot.kind:type_name -> waypoint.copies.Snapshot.Kind
-	5,  // 24: waypoint.copies.Snapshot.round:type_name -> waypoint.copies.Round
-	31, // 25: waypoint.copies.Snapshot.created_at:type_name -> google.protobuf.Timestamp
-	15, // 26: waypoint.copies.Fill.origin:type_name -> waypoint.copies.Origin
-	5,  // 27: waypoint.copies.Origin.round:type_name -> waypoint.copies.Round
-	3,  // 28: waypoint.copies.VolumeResponse.volume:type_name -> waypoint.copies.Volume
-	7,  // 29: waypoint.copies.ReportRequest.holding:type_name -> waypoint.copies.Holding
-	32, // 30: waypoint.copies.ProvideRequest.fence:type_name -> waypoint.deployment.Fence
-	4,  // 31: waypoint.copies.ProvideRequest.options:type_name -> waypoint.copies.Options
-	32, // 32: waypoint.copies.TakeSnapshotRequest.fence:type_name -> waypoint.deployment.Fence
-	13, // 33: waypoint.copies.TakeSnapshotRequest.snapshot:type_name -> waypoint.copies.Snapshot
-	32, // 34: waypoint.copies.PlacedRequest.fence:type_name -> waypoint.deployment.Fence
-	3,  // 35: waypoint.copies.MoveResponse.volumes:type_name -> waypoint.copies.Volume
-	3,  // 36: waypoint.copies.ListResponse.volumes:type_name -> waypoint.copies.Volume
-	17, // 37: waypoint.copies.CopiesService.Get:input_type -> waypoint.copies.GetRequest
-	29, // 38: waypoint.copies.CopiesService.List:input_type -> waypoint.copies.ListRequest
-	25, // 39: waypoint.copies.CopiesService.Move:input_type -> waypoint.copies.MoveRequest
-	27, // 40: waypoint.copies.CopiesService.Restore:input_type -> waypoint.copies.RestoreRequest
-	28, // 41: waypoint.copies.CopiesService.Remove:input_type -> waypoint.copies.RemoveRequest
-	22, // 42: waypoint.copies.CopiesService.Provide:input_type -> waypoint.copies.ProvideRequest
-	23, // 43: waypoint.copies.CopiesService.TakeSnapshot:input_type -> waypoint.copies.TakeSnapshotRequest
-	24, // 44: waypoint.copies.CopiesService.Placed:input_type -> waypoint.copies.PlacedRequest
-	17, // 45: waypoint.copies.CopiesService.GetHeld:input_type -> waypoint.copies.GetRequest
-	19, // 46: waypoint.copies.CopiesService.Report:input_type -> waypoint.copies.ReportRequest
-	21, // 47: waypoint.copies.CopiesService.SetConfirmers:input_type -> waypoint.copies.SetConfirmersRequest
-	18, // 48: waypoint.copies.CopiesService.Get:output_type -> waypoint.copies.VolumeResponse
-	30, // 49: waypoint.copies.CopiesService.List:output_type -> waypoint.copies.ListResponse
-	26, // 50: waypoint.copies.CopiesService.Move:output_type -> waypoint.copies.MoveResponse
-	18, // 51: waypoint.copies.CopiesService.Restore:output_type -> waypoint.copies.VolumeResponse
-	18, // 52: waypoint.copies.CopiesService.Remove:output_type -> waypoint.copies.VolumeResponse
-	18, // 53: waypoint.copies.CopiesService.Provide:output_type -> waypoint.copies.VolumeResponse
-	18, // 54: waypoint.copies.CopiesService.TakeSnapshot:output_type -> waypoint.copies.VolumeResponse
-	18, // 55: waypoint.copies.CopiesService.Placed:output_type -> waypoint.copies.VolumeResponse
-	18, // 56: waypoint.copies.CopiesService.GetHeld:output_type -> waypoint.copies.VolumeResponse
-	20, // 57: waypoint.copies.CopiesService.Report:output_type -> waypoint.copies.ReportResponse
-	18, // 58: waypoint.copies.CopiesService.SetConfirmers:output_type -> waypoint.copies.VolumeResponse
-	48, // [48:59] is the sub-list for method output_type
-	37, // [37:48] is the sub-list for method input_type
-	37, // [37:37] is the sub-list for extension type_name
-	37, // [37:37] is the sub-list for extension extendee
-	0,  // [0:37] is the sub-list for field type_name
+	11, // 14: waypoint.copies.Holding.lags:type_name -> waypoint.copies.Lag
+	14, // 15: waypoint.copies.Holding.taken:type_name -> waypoint.copies.Snapshot
+	8,  // 16: waypoint.copies.Holding.subpaths:type_name -> waypoint.copies.Subpath
+	10, // 17: waypoint.copies.Integrity.damage:type_name -> waypoint.copies.Damage
+	10, // 18: waypoint.copies.Integrity.repaired:type_name -> waypoint.copies.Damage
+	32, // 19: waypoint.copies.Lag.since:type_name -> google.protobuf.Timestamp
+	32, // 20: waypoint.copies.Aside.kept_until:type_name -> google.protobuf.Timestamp
+	1,  // 21: waypoint.copies.Handover.reason:type_name -> waypoint.copies.Handover.Reason
+	32, // 22: waypoint.copies.Handover.started_at:type_name -> google.protobuf.Timestamp
+	5,  // 23: waypoint.copies.Handover.round:type_name -> waypoint.copies.Round
+	2,  // 24: waypoint.copies.Snapshot.kind:type_name -> waypoint.copies.Snapshot.Kind
+	5,  // 25: waypoint.copies.Snapshot.round:type_name -> waypoint.copies.Round
+	32, // 26: waypoint.copies.Snapshot.created_at:type_name -> google.protobuf.Timestamp
+	16, // 27: waypoint.copies.Fill.origin:type_name -> waypoint.copies.Origin
+	5,  // 28: waypoint.copies.Origin.round:type_name -> waypoint.copies.Round
+	3,  // 29: waypoint.copies.VolumeResponse.volume:type_name -> waypoint.copies.Volume
+	7,  // 30: waypoint.copies.ReportRequest.holding:type_name -> waypoint.copies.Holding
+	33, // 31: waypoint.copies.ProvideRequest.fence:type_name -> waypoint.deployment.Fence
+	4,  // 32: waypoint.copies.ProvideRequest.options:type_name -> waypoint.copies.Options
+	33, // 33: waypoint.copies.TakeSnapshotRequest.fence:type_name -> waypoint.deployment.Fence
+	14, // 34: waypoint.copies.TakeSnapshotRequest.snapshot:type_name -> waypoint.copies.Snapshot
+	33, // 35: waypoint.copies.PlacedRequest.fence:type_name -> waypoint.deployment.Fence
+	3,  // 36: waypoint.copies.MoveResponse.volumes:type_name -> waypoint.copies.Volume
+	3,  // 37: waypoint.copies.ListResponse.volumes:type_name -> waypoint.copies.Volume
+	18, // 38: waypoint.copies.CopiesService.Get:input_type -> waypoint.copies.GetRequest
+	30, // 39: waypoint.copies.CopiesService.List:input_type -> waypoint.copies.ListRequest
+	26, // 40: waypoint.copies.CopiesService.Move:input_type -> waypoint.copies.MoveRequest
+	28, // 41: waypoint.copies.CopiesService.Restore:input_type -> waypoint.copies.RestoreRequest
+	29, // 42: waypoint.copies.CopiesService.Remove:input_type -> waypoint.copies.RemoveRequest
+	23, // 43: waypoint.copies.CopiesService.Provide:input_type -> waypoint.copies.ProvideRequest
+	24, // 44: waypoint.copies.CopiesService.TakeSnapshot:input_type -> waypoint.copies.TakeSnapshotRequest
+	25, // 45: waypoint.copies.CopiesService.Placed:input_type -> waypoint.copies.PlacedRequest
+	18, // 46: waypoint.copies.CopiesService.GetHeld:input_type -> waypoint.copies.GetRequest
+	20, // 47: waypoint.copies.CopiesService.Report:input_type -> waypoint.copies.ReportRequest
+	22, // 48: waypoint.copies.CopiesService.SetConfirmers:input_type -> waypoint.copies.SetConfirmersRequest
+	19, // 49: waypoint.copies.CopiesService.Get:output_type -> waypoint.copies.VolumeResponse
+	31, // 50: waypoint.copies.CopiesService.List:output_type -> waypoint.copies.ListResponse
+	27, // 51: waypoint.copies.CopiesService.Move:output_type -> waypoint.copies.MoveResponse
+	19, // 52: waypoint.copies.CopiesService.Restore:output_type -> waypoint.copies.VolumeResponse
+	19, // 53: waypoint.copies.CopiesService.Remove:output_type -> waypoint.copies.VolumeResponse
+	19, // 54: waypoint.copies.CopiesService.Provide:output_type -> waypoint.copies.VolumeResponse
+	19, // 55: waypoint.copies.CopiesService.TakeSnapshot:output_type -> waypoint.copies.VolumeResponse
+	19, // 56: waypoint.copies.CopiesService.Placed:output_type -> waypoint.copies.VolumeResponse
+	19, // 57: waypoint.copies.CopiesService.GetHeld:output_type -> waypoint.copies.VolumeResponse
+	21, // 58: waypoint.copies.CopiesService.Report:output_type -> waypoint.copies.ReportResponse
+	19, // 59: waypoint.copies.CopiesService.SetConfirmers:output_type -> waypoint.copies.VolumeResponse
+	49, // [49:60] is the sub-list for method output_type
+	38, // [38:49] is the sub-list for method input_type
+	38, // [38:38] is the sub-list for extension type_name
+	38, // [38:38] is the sub-list for extension extendee
+	0,  // [0:38] is the sub-list for field type_name
 }
 
 func init() { file_api_copiespb_copies_proto_init() }
@@ -2661,7 +2761,7 @@ func file_api_copiespb_copies_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_copiespb_copies_proto_rawDesc), len(file_api_copiespb_copies_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   28,
+			NumMessages:   29,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

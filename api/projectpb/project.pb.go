@@ -34,24 +34,25 @@ const (
 
 // Project is a named set of apps.
 type Project struct {
-	state            protoimpl.MessageState `protogen:"open.v1"`
-	Name             string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	Version          uint64                 `protobuf:"varint,2,opt,name=version,proto3" json:"version,omitempty"` // counts changes of this object from 1 up
-	CreatedAt        *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=created_at,json=createdAt,proto3" json:"created_at,omitempty"`
-	UpdatedAt        *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=updated_at,json=updatedAt,proto3" json:"updated_at,omitempty"`
-	Apps             []*App                 `protobuf:"bytes,5,rep,name=apps,proto3" json:"apps,omitempty"`                                                   // sorted by name
-	Variables        []*Variable            `protobuf:"bytes,6,rep,name=variables,proto3" json:"variables,omitempty"`                                         // sorted by name
-	PreviewVariables []*Variable            `protobuf:"bytes,450,rep,name=preview_variables,json=previewVariables,proto3" json:"preview_variables,omitempty"` // values that only previews get, sorted by name; since node version 5
-	Source           *gitpb.Source          `protobuf:"bytes,7,opt,name=source,proto3" json:"source,omitempty"`                                               // unset: users send the project's folder
-	Volumes          []*deploymentpb.Volume `protobuf:"bytes,8,rep,name=volumes,proto3" json:"volumes,omitempty"`                                             // sorted by workspace and name
-	Backups          []*volumepb.Backups    `protobuf:"bytes,20,rep,name=backups,proto3" json:"backups,omitempty"`                                            // of the volumes, only in the state
-	Allowances       *Allowances            `protobuf:"bytes,280,opt,name=allowances,proto3" json:"allowances,omitempty"`                                     // unset: the project is older than node version 5, and no admin has changed them
-	SourceConfined   bool                   `protobuf:"varint,560,opt,name=source_confined,json=sourceConfined,proto3" json:"source_confined,omitempty"`      // a limited token has set source, so the jobs for its pushes are confined; since node version 6
-	Files            *StoredFiles           `protobuf:"bytes,290,opt,name=files,proto3" json:"files,omitempty"`                                               // never together with source; since node version 5
-	Previews         *previewpb.Settings    `protobuf:"bytes,300,opt,name=previews,proto3" json:"previews,omitempty"`                                         // unset: they are off; since node version 5
-	PullRequests     *previewpb.Comparison  `protobuf:"bytes,440,opt,name=pull_requests,json=pullRequests,proto3" json:"pull_requests,omitempty"`             // only in the state; since node version 5
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	state               protoimpl.MessageState `protogen:"open.v1"`
+	Name                string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Version             uint64                 `protobuf:"varint,2,opt,name=version,proto3" json:"version,omitempty"` // counts changes of this object from 1 up
+	CreatedAt           *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=created_at,json=createdAt,proto3" json:"created_at,omitempty"`
+	UpdatedAt           *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=updated_at,json=updatedAt,proto3" json:"updated_at,omitempty"`
+	Apps                []*App                 `protobuf:"bytes,5,rep,name=apps,proto3" json:"apps,omitempty"`                                                            // sorted by name
+	Variables           []*Variable            `protobuf:"bytes,6,rep,name=variables,proto3" json:"variables,omitempty"`                                                  // sorted by name
+	PreviewVariables    []*Variable            `protobuf:"bytes,450,rep,name=preview_variables,json=previewVariables,proto3" json:"preview_variables,omitempty"`          // values that only previews get, sorted by name; since node version 5
+	Source              *gitpb.Source          `protobuf:"bytes,7,opt,name=source,proto3" json:"source,omitempty"`                                                        // unset: users send the project's folder
+	Volumes             []*deploymentpb.Volume `protobuf:"bytes,8,rep,name=volumes,proto3" json:"volumes,omitempty"`                                                      // sorted by workspace and name
+	Backups             []*volumepb.Backups    `protobuf:"bytes,20,rep,name=backups,proto3" json:"backups,omitempty"`                                                     // of the volumes, only in the state
+	Allowances          *Allowances            `protobuf:"bytes,280,opt,name=allowances,proto3" json:"allowances,omitempty"`                                              // unset: the project is older than node version 5, and no admin has changed them
+	SourceConfined      bool                   `protobuf:"varint,560,opt,name=source_confined,json=sourceConfined,proto3" json:"source_confined,omitempty"`               // a limited token has set source, so the jobs for its pushes are confined; since node version 6
+	Files               *StoredFiles           `protobuf:"bytes,290,opt,name=files,proto3" json:"files,omitempty"`                                                        // never together with source; since node version 5
+	Previews            *previewpb.Settings    `protobuf:"bytes,300,opt,name=previews,proto3" json:"previews,omitempty"`                                                  // unset: they are off; since node version 5
+	PullRequests        *previewpb.Comparison  `protobuf:"bytes,440,opt,name=pull_requests,json=pullRequests,proto3" json:"pull_requests,omitempty"`                      // only in the state; since node version 5
+	AbandonedWorkspaces []*AbandonedWorkspace  `protobuf:"bytes,630,rep,name=abandoned_workspaces,json=abandonedWorkspaces,proto3" json:"abandoned_workspaces,omitempty"` // oldest first; only in the state; since node version 6
+	unknownFields       protoimpl.UnknownFields
+	sizeCache           protoimpl.SizeCache
 }
 
 func (x *Project) Reset() {
@@ -189,6 +190,66 @@ func (x *Project) GetPullRequests() *previewpb.Comparison {
 	return nil
 }
 
+func (x *Project) GetAbandonedWorkspaces() []*AbandonedWorkspace {
+	if x != nil {
+		return x.AbandonedWorkspaces
+	}
+	return nil
+}
+
+// AbandonedWorkspace counts the workspaces of one name that were destroyed by force. Machines may still have their files.
+type AbandonedWorkspace struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Count         uint32                 `protobuf:"varint,2,opt,name=count,proto3" json:"count,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AbandonedWorkspace) Reset() {
+	*x = AbandonedWorkspace{}
+	mi := &file_api_projectpb_project_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AbandonedWorkspace) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AbandonedWorkspace) ProtoMessage() {}
+
+func (x *AbandonedWorkspace) ProtoReflect() protoreflect.Message {
+	mi := &file_api_projectpb_project_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AbandonedWorkspace.ProtoReflect.Descriptor instead.
+func (*AbandonedWorkspace) Descriptor() ([]byte, []int) {
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *AbandonedWorkspace) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *AbandonedWorkspace) GetCount() uint32 {
+	if x != nil {
+		return x.Count
+	}
+	return 0
+}
+
 // StoredFiles are the files of a project that has no folder or repository, such as a Compose file that was pasted.
 type StoredFiles struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -203,7 +264,7 @@ type StoredFiles struct {
 
 func (x *StoredFiles) Reset() {
 	*x = StoredFiles{}
-	mi := &file_api_projectpb_project_proto_msgTypes[1]
+	mi := &file_api_projectpb_project_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -215,7 +276,7 @@ func (x *StoredFiles) String() string {
 func (*StoredFiles) ProtoMessage() {}
 
 func (x *StoredFiles) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[1]
+	mi := &file_api_projectpb_project_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -228,7 +289,7 @@ func (x *StoredFiles) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoredFiles.ProtoReflect.Descriptor instead.
 func (*StoredFiles) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{1}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *StoredFiles) GetNames() []string {
@@ -276,7 +337,7 @@ type Files struct {
 
 func (x *Files) Reset() {
 	*x = Files{}
-	mi := &file_api_projectpb_project_proto_msgTypes[2]
+	mi := &file_api_projectpb_project_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -288,7 +349,7 @@ func (x *Files) String() string {
 func (*Files) ProtoMessage() {}
 
 func (x *Files) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[2]
+	mi := &file_api_projectpb_project_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -301,7 +362,7 @@ func (x *Files) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Files.ProtoReflect.Descriptor instead.
 func (*Files) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{2}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *Files) GetTexts() map[string]string {
@@ -324,7 +385,7 @@ type Allowances struct {
 
 func (x *Allowances) Reset() {
 	*x = Allowances{}
-	mi := &file_api_projectpb_project_proto_msgTypes[3]
+	mi := &file_api_projectpb_project_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -336,7 +397,7 @@ func (x *Allowances) String() string {
 func (*Allowances) ProtoMessage() {}
 
 func (x *Allowances) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[3]
+	mi := &file_api_projectpb_project_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -349,7 +410,7 @@ func (x *Allowances) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Allowances.ProtoReflect.Descriptor instead.
 func (*Allowances) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{3}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *Allowances) GetNames() []string {
@@ -379,7 +440,7 @@ type Variable struct {
 
 func (x *Variable) Reset() {
 	*x = Variable{}
-	mi := &file_api_projectpb_project_proto_msgTypes[4]
+	mi := &file_api_projectpb_project_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -391,7 +452,7 @@ func (x *Variable) String() string {
 func (*Variable) ProtoMessage() {}
 
 func (x *Variable) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[4]
+	mi := &file_api_projectpb_project_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -404,7 +465,7 @@ func (x *Variable) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Variable.ProtoReflect.Descriptor instead.
 func (*Variable) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{4}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Variable) GetName() string {
@@ -448,7 +509,7 @@ type App struct {
 
 func (x *App) Reset() {
 	*x = App{}
-	mi := &file_api_projectpb_project_proto_msgTypes[5]
+	mi := &file_api_projectpb_project_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -460,7 +521,7 @@ func (x *App) String() string {
 func (*App) ProtoMessage() {}
 
 func (x *App) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[5]
+	mi := &file_api_projectpb_project_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -473,7 +534,7 @@ func (x *App) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use App.ProtoReflect.Descriptor instead.
 func (*App) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{5}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *App) GetName() string {
@@ -525,7 +586,7 @@ type Predecessor struct {
 
 func (x *Predecessor) Reset() {
 	*x = Predecessor{}
-	mi := &file_api_projectpb_project_proto_msgTypes[6]
+	mi := &file_api_projectpb_project_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -537,7 +598,7 @@ func (x *Predecessor) String() string {
 func (*Predecessor) ProtoMessage() {}
 
 func (x *Predecessor) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[6]
+	mi := &file_api_projectpb_project_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -550,7 +611,7 @@ func (x *Predecessor) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Predecessor.ProtoReflect.Descriptor instead.
 func (*Predecessor) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{6}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Predecessor) GetName() string {
@@ -641,7 +702,7 @@ type Inheritance struct {
 
 func (x *Inheritance) Reset() {
 	*x = Inheritance{}
-	mi := &file_api_projectpb_project_proto_msgTypes[7]
+	mi := &file_api_projectpb_project_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -653,7 +714,7 @@ func (x *Inheritance) String() string {
 func (*Inheritance) ProtoMessage() {}
 
 func (x *Inheritance) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[7]
+	mi := &file_api_projectpb_project_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -666,7 +727,7 @@ func (x *Inheritance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Inheritance.ProtoReflect.Descriptor instead.
 func (*Inheritance) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{7}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Inheritance) GetTokensSince() uint32 {
@@ -694,7 +755,7 @@ type LeftVolume struct {
 
 func (x *LeftVolume) Reset() {
 	*x = LeftVolume{}
-	mi := &file_api_projectpb_project_proto_msgTypes[8]
+	mi := &file_api_projectpb_project_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -706,7 +767,7 @@ func (x *LeftVolume) String() string {
 func (*LeftVolume) ProtoMessage() {}
 
 func (x *LeftVolume) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[8]
+	mi := &file_api_projectpb_project_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -719,7 +780,7 @@ func (x *LeftVolume) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeftVolume.ProtoReflect.Descriptor instead.
 func (*LeftVolume) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{8}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *LeftVolume) GetVolume() *deploymentpb.Volume {
@@ -753,7 +814,7 @@ type GeneratedSecret struct {
 
 func (x *GeneratedSecret) Reset() {
 	*x = GeneratedSecret{}
-	mi := &file_api_projectpb_project_proto_msgTypes[9]
+	mi := &file_api_projectpb_project_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -765,7 +826,7 @@ func (x *GeneratedSecret) String() string {
 func (*GeneratedSecret) ProtoMessage() {}
 
 func (x *GeneratedSecret) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[9]
+	mi := &file_api_projectpb_project_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -778,7 +839,7 @@ func (x *GeneratedSecret) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GeneratedSecret.ProtoReflect.Descriptor instead.
 func (*GeneratedSecret) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{9}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *GeneratedSecret) GetProject() string {
@@ -844,7 +905,7 @@ type SecretValue struct {
 
 func (x *SecretValue) Reset() {
 	*x = SecretValue{}
-	mi := &file_api_projectpb_project_proto_msgTypes[10]
+	mi := &file_api_projectpb_project_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -856,7 +917,7 @@ func (x *SecretValue) String() string {
 func (*SecretValue) ProtoMessage() {}
 
 func (x *SecretValue) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[10]
+	mi := &file_api_projectpb_project_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -869,7 +930,7 @@ func (x *SecretValue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SecretValue.ProtoReflect.Descriptor instead.
 func (*SecretValue) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{10}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *SecretValue) GetNumber() uint32 {
@@ -921,7 +982,7 @@ type SecretUpdate struct {
 
 func (x *SecretUpdate) Reset() {
 	*x = SecretUpdate{}
-	mi := &file_api_projectpb_project_proto_msgTypes[11]
+	mi := &file_api_projectpb_project_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -933,7 +994,7 @@ func (x *SecretUpdate) String() string {
 func (*SecretUpdate) ProtoMessage() {}
 
 func (x *SecretUpdate) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[11]
+	mi := &file_api_projectpb_project_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -946,7 +1007,7 @@ func (x *SecretUpdate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SecretUpdate.ProtoReflect.Descriptor instead.
 func (*SecretUpdate) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{11}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *SecretUpdate) GetName() string {
@@ -997,7 +1058,7 @@ type Workspace struct {
 
 func (x *Workspace) Reset() {
 	*x = Workspace{}
-	mi := &file_api_projectpb_project_proto_msgTypes[12]
+	mi := &file_api_projectpb_project_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1009,7 +1070,7 @@ func (x *Workspace) String() string {
 func (*Workspace) ProtoMessage() {}
 
 func (x *Workspace) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[12]
+	mi := &file_api_projectpb_project_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1022,7 +1083,7 @@ func (x *Workspace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Workspace.ProtoReflect.Descriptor instead.
 func (*Workspace) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{12}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Workspace) GetName() string {
@@ -1071,7 +1132,7 @@ type Fork struct {
 
 func (x *Fork) Reset() {
 	*x = Fork{}
-	mi := &file_api_projectpb_project_proto_msgTypes[13]
+	mi := &file_api_projectpb_project_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1083,7 +1144,7 @@ func (x *Fork) String() string {
 func (*Fork) ProtoMessage() {}
 
 func (x *Fork) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[13]
+	mi := &file_api_projectpb_project_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1096,7 +1157,7 @@ func (x *Fork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Fork.ProtoReflect.Descriptor instead.
 func (*Fork) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{13}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Fork) GetProject() string {
@@ -1190,7 +1251,7 @@ type ApplyProjectRequest struct {
 
 func (x *ApplyProjectRequest) Reset() {
 	*x = ApplyProjectRequest{}
-	mi := &file_api_projectpb_project_proto_msgTypes[14]
+	mi := &file_api_projectpb_project_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1202,7 +1263,7 @@ func (x *ApplyProjectRequest) String() string {
 func (*ApplyProjectRequest) ProtoMessage() {}
 
 func (x *ApplyProjectRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[14]
+	mi := &file_api_projectpb_project_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1215,7 +1276,7 @@ func (x *ApplyProjectRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ApplyProjectRequest.ProtoReflect.Descriptor instead.
 func (*ApplyProjectRequest) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{14}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *ApplyProjectRequest) GetName() string {
@@ -1327,7 +1388,7 @@ type ApplyProjectResponse struct {
 
 func (x *ApplyProjectResponse) Reset() {
 	*x = ApplyProjectResponse{}
-	mi := &file_api_projectpb_project_proto_msgTypes[15]
+	mi := &file_api_projectpb_project_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1339,7 +1400,7 @@ func (x *ApplyProjectResponse) String() string {
 func (*ApplyProjectResponse) ProtoMessage() {}
 
 func (x *ApplyProjectResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[15]
+	mi := &file_api_projectpb_project_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1352,7 +1413,7 @@ func (x *ApplyProjectResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ApplyProjectResponse.ProtoReflect.Descriptor instead.
 func (*ApplyProjectResponse) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{15}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *ApplyProjectResponse) GetProject() *Project {
@@ -1385,7 +1446,7 @@ type GetProjectRequest struct {
 
 func (x *GetProjectRequest) Reset() {
 	*x = GetProjectRequest{}
-	mi := &file_api_projectpb_project_proto_msgTypes[16]
+	mi := &file_api_projectpb_project_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1397,7 +1458,7 @@ func (x *GetProjectRequest) String() string {
 func (*GetProjectRequest) ProtoMessage() {}
 
 func (x *GetProjectRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[16]
+	mi := &file_api_projectpb_project_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1410,7 +1471,7 @@ func (x *GetProjectRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetProjectRequest.ProtoReflect.Descriptor instead.
 func (*GetProjectRequest) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{16}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *GetProjectRequest) GetName() string {
@@ -1430,7 +1491,7 @@ type GetProjectResponse struct {
 
 func (x *GetProjectResponse) Reset() {
 	*x = GetProjectResponse{}
-	mi := &file_api_projectpb_project_proto_msgTypes[17]
+	mi := &file_api_projectpb_project_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1442,7 +1503,7 @@ func (x *GetProjectResponse) String() string {
 func (*GetProjectResponse) ProtoMessage() {}
 
 func (x *GetProjectResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[17]
+	mi := &file_api_projectpb_project_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1455,7 +1516,7 @@ func (x *GetProjectResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetProjectResponse.ProtoReflect.Descriptor instead.
 func (*GetProjectResponse) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{17}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *GetProjectResponse) GetProject() *Project {
@@ -1482,7 +1543,7 @@ type GetFilesResponse struct {
 
 func (x *GetFilesResponse) Reset() {
 	*x = GetFilesResponse{}
-	mi := &file_api_projectpb_project_proto_msgTypes[18]
+	mi := &file_api_projectpb_project_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1494,7 +1555,7 @@ func (x *GetFilesResponse) String() string {
 func (*GetFilesResponse) ProtoMessage() {}
 
 func (x *GetFilesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[18]
+	mi := &file_api_projectpb_project_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1507,7 +1568,7 @@ func (x *GetFilesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetFilesResponse.ProtoReflect.Descriptor instead.
 func (*GetFilesResponse) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{18}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *GetFilesResponse) GetFiles() *Files {
@@ -1534,7 +1595,7 @@ type ListProjectsRequest struct {
 
 func (x *ListProjectsRequest) Reset() {
 	*x = ListProjectsRequest{}
-	mi := &file_api_projectpb_project_proto_msgTypes[19]
+	mi := &file_api_projectpb_project_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1546,7 +1607,7 @@ func (x *ListProjectsRequest) String() string {
 func (*ListProjectsRequest) ProtoMessage() {}
 
 func (x *ListProjectsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[19]
+	mi := &file_api_projectpb_project_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1559,7 +1620,7 @@ func (x *ListProjectsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListProjectsRequest.ProtoReflect.Descriptor instead.
 func (*ListProjectsRequest) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{19}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *ListProjectsRequest) GetPageSize() uint32 {
@@ -1586,7 +1647,7 @@ type ListProjectsResponse struct {
 
 func (x *ListProjectsResponse) Reset() {
 	*x = ListProjectsResponse{}
-	mi := &file_api_projectpb_project_proto_msgTypes[20]
+	mi := &file_api_projectpb_project_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1598,7 +1659,7 @@ func (x *ListProjectsResponse) String() string {
 func (*ListProjectsResponse) ProtoMessage() {}
 
 func (x *ListProjectsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[20]
+	mi := &file_api_projectpb_project_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1611,7 +1672,7 @@ func (x *ListProjectsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListProjectsResponse.ProtoReflect.Descriptor instead.
 func (*ListProjectsResponse) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{20}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *ListProjectsResponse) GetProjects() []*Project {
@@ -1637,7 +1698,7 @@ type DestroyProjectRequest struct {
 
 func (x *DestroyProjectRequest) Reset() {
 	*x = DestroyProjectRequest{}
-	mi := &file_api_projectpb_project_proto_msgTypes[21]
+	mi := &file_api_projectpb_project_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1649,7 +1710,7 @@ func (x *DestroyProjectRequest) String() string {
 func (*DestroyProjectRequest) ProtoMessage() {}
 
 func (x *DestroyProjectRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[21]
+	mi := &file_api_projectpb_project_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1662,7 +1723,7 @@ func (x *DestroyProjectRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DestroyProjectRequest.ProtoReflect.Descriptor instead.
 func (*DestroyProjectRequest) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{21}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *DestroyProjectRequest) GetName() string {
@@ -1681,7 +1742,7 @@ type DestroyProjectResponse struct {
 
 func (x *DestroyProjectResponse) Reset() {
 	*x = DestroyProjectResponse{}
-	mi := &file_api_projectpb_project_proto_msgTypes[22]
+	mi := &file_api_projectpb_project_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1693,7 +1754,7 @@ func (x *DestroyProjectResponse) String() string {
 func (*DestroyProjectResponse) ProtoMessage() {}
 
 func (x *DestroyProjectResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[22]
+	mi := &file_api_projectpb_project_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1706,7 +1767,7 @@ func (x *DestroyProjectResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DestroyProjectResponse.ProtoReflect.Descriptor instead.
 func (*DestroyProjectResponse) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{22}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *DestroyProjectResponse) GetPredecessor() *Predecessor {
@@ -1727,7 +1788,7 @@ type AllowRequest struct {
 
 func (x *AllowRequest) Reset() {
 	*x = AllowRequest{}
-	mi := &file_api_projectpb_project_proto_msgTypes[23]
+	mi := &file_api_projectpb_project_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1739,7 +1800,7 @@ func (x *AllowRequest) String() string {
 func (*AllowRequest) ProtoMessage() {}
 
 func (x *AllowRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[23]
+	mi := &file_api_projectpb_project_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1752,7 +1813,7 @@ func (x *AllowRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AllowRequest.ProtoReflect.Descriptor instead.
 func (*AllowRequest) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{23}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *AllowRequest) GetProject() string {
@@ -1787,7 +1848,7 @@ type AllowResponse struct {
 
 func (x *AllowResponse) Reset() {
 	*x = AllowResponse{}
-	mi := &file_api_projectpb_project_proto_msgTypes[24]
+	mi := &file_api_projectpb_project_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1799,7 +1860,7 @@ func (x *AllowResponse) String() string {
 func (*AllowResponse) ProtoMessage() {}
 
 func (x *AllowResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[24]
+	mi := &file_api_projectpb_project_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1812,7 +1873,7 @@ func (x *AllowResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AllowResponse.ProtoReflect.Descriptor instead.
 func (*AllowResponse) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{24}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *AllowResponse) GetProject() *Project {
@@ -1839,7 +1900,7 @@ type DestroyAppRequest struct {
 
 func (x *DestroyAppRequest) Reset() {
 	*x = DestroyAppRequest{}
-	mi := &file_api_projectpb_project_proto_msgTypes[25]
+	mi := &file_api_projectpb_project_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1851,7 +1912,7 @@ func (x *DestroyAppRequest) String() string {
 func (*DestroyAppRequest) ProtoMessage() {}
 
 func (x *DestroyAppRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[25]
+	mi := &file_api_projectpb_project_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1864,7 +1925,7 @@ func (x *DestroyAppRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DestroyAppRequest.ProtoReflect.Descriptor instead.
 func (*DestroyAppRequest) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{25}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *DestroyAppRequest) GetProject() string {
@@ -1889,7 +1950,7 @@ type DestroyAppResponse struct {
 
 func (x *DestroyAppResponse) Reset() {
 	*x = DestroyAppResponse{}
-	mi := &file_api_projectpb_project_proto_msgTypes[26]
+	mi := &file_api_projectpb_project_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1901,7 +1962,7 @@ func (x *DestroyAppResponse) String() string {
 func (*DestroyAppResponse) ProtoMessage() {}
 
 func (x *DestroyAppResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[26]
+	mi := &file_api_projectpb_project_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1914,7 +1975,7 @@ func (x *DestroyAppResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DestroyAppResponse.ProtoReflect.Descriptor instead.
 func (*DestroyAppResponse) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{26}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{27}
 }
 
 type ListWorkspacesRequest struct {
@@ -1928,7 +1989,7 @@ type ListWorkspacesRequest struct {
 
 func (x *ListWorkspacesRequest) Reset() {
 	*x = ListWorkspacesRequest{}
-	mi := &file_api_projectpb_project_proto_msgTypes[27]
+	mi := &file_api_projectpb_project_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1940,7 +2001,7 @@ func (x *ListWorkspacesRequest) String() string {
 func (*ListWorkspacesRequest) ProtoMessage() {}
 
 func (x *ListWorkspacesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[27]
+	mi := &file_api_projectpb_project_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1953,7 +2014,7 @@ func (x *ListWorkspacesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListWorkspacesRequest.ProtoReflect.Descriptor instead.
 func (*ListWorkspacesRequest) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{27}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *ListWorkspacesRequest) GetProject() string {
@@ -1987,7 +2048,7 @@ type ListWorkspacesResponse struct {
 
 func (x *ListWorkspacesResponse) Reset() {
 	*x = ListWorkspacesResponse{}
-	mi := &file_api_projectpb_project_proto_msgTypes[28]
+	mi := &file_api_projectpb_project_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1999,7 +2060,7 @@ func (x *ListWorkspacesResponse) String() string {
 func (*ListWorkspacesResponse) ProtoMessage() {}
 
 func (x *ListWorkspacesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[28]
+	mi := &file_api_projectpb_project_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2012,7 +2073,7 @@ func (x *ListWorkspacesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListWorkspacesResponse.ProtoReflect.Descriptor instead.
 func (*ListWorkspacesResponse) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{28}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *ListWorkspacesResponse) GetWorkspaces() []*Workspace {
@@ -2040,7 +2101,7 @@ type GetSecretsRequest struct {
 
 func (x *GetSecretsRequest) Reset() {
 	*x = GetSecretsRequest{}
-	mi := &file_api_projectpb_project_proto_msgTypes[29]
+	mi := &file_api_projectpb_project_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2052,7 +2113,7 @@ func (x *GetSecretsRequest) String() string {
 func (*GetSecretsRequest) ProtoMessage() {}
 
 func (x *GetSecretsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[29]
+	mi := &file_api_projectpb_project_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2065,7 +2126,7 @@ func (x *GetSecretsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSecretsRequest.ProtoReflect.Descriptor instead.
 func (*GetSecretsRequest) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{29}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *GetSecretsRequest) GetProject() string {
@@ -2100,7 +2161,7 @@ type GetSecretsResponse struct {
 
 func (x *GetSecretsResponse) Reset() {
 	*x = GetSecretsResponse{}
-	mi := &file_api_projectpb_project_proto_msgTypes[30]
+	mi := &file_api_projectpb_project_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2112,7 +2173,7 @@ func (x *GetSecretsResponse) String() string {
 func (*GetSecretsResponse) ProtoMessage() {}
 
 func (x *GetSecretsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[30]
+	mi := &file_api_projectpb_project_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2125,7 +2186,7 @@ func (x *GetSecretsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSecretsResponse.ProtoReflect.Descriptor instead.
 func (*GetSecretsResponse) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{30}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *GetSecretsResponse) GetSecrets() []*GeneratedSecret {
@@ -2160,7 +2221,7 @@ type UpdateSecretsRequest struct {
 
 func (x *UpdateSecretsRequest) Reset() {
 	*x = UpdateSecretsRequest{}
-	mi := &file_api_projectpb_project_proto_msgTypes[31]
+	mi := &file_api_projectpb_project_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2172,7 +2233,7 @@ func (x *UpdateSecretsRequest) String() string {
 func (*UpdateSecretsRequest) ProtoMessage() {}
 
 func (x *UpdateSecretsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[31]
+	mi := &file_api_projectpb_project_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2185,7 +2246,7 @@ func (x *UpdateSecretsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateSecretsRequest.ProtoReflect.Descriptor instead.
 func (*UpdateSecretsRequest) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{31}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *UpdateSecretsRequest) GetProject() string {
@@ -2217,7 +2278,7 @@ type UpdateSecretsResponse struct {
 
 func (x *UpdateSecretsResponse) Reset() {
 	*x = UpdateSecretsResponse{}
-	mi := &file_api_projectpb_project_proto_msgTypes[32]
+	mi := &file_api_projectpb_project_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2229,7 +2290,7 @@ func (x *UpdateSecretsResponse) String() string {
 func (*UpdateSecretsResponse) ProtoMessage() {}
 
 func (x *UpdateSecretsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[32]
+	mi := &file_api_projectpb_project_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2242,7 +2303,7 @@ func (x *UpdateSecretsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateSecretsResponse.ProtoReflect.Descriptor instead.
 func (*UpdateSecretsResponse) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{32}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{33}
 }
 
 // ChangeSecretsRequest has exactly one of renew, delete and rename_to.
@@ -2260,7 +2321,7 @@ type ChangeSecretsRequest struct {
 
 func (x *ChangeSecretsRequest) Reset() {
 	*x = ChangeSecretsRequest{}
-	mi := &file_api_projectpb_project_proto_msgTypes[33]
+	mi := &file_api_projectpb_project_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2272,7 +2333,7 @@ func (x *ChangeSecretsRequest) String() string {
 func (*ChangeSecretsRequest) ProtoMessage() {}
 
 func (x *ChangeSecretsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[33]
+	mi := &file_api_projectpb_project_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2285,7 +2346,7 @@ func (x *ChangeSecretsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeSecretsRequest.ProtoReflect.Descriptor instead.
 func (*ChangeSecretsRequest) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{33}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *ChangeSecretsRequest) GetProject() string {
@@ -2338,7 +2399,7 @@ type ChangeSecretsResponse struct {
 
 func (x *ChangeSecretsResponse) Reset() {
 	*x = ChangeSecretsResponse{}
-	mi := &file_api_projectpb_project_proto_msgTypes[34]
+	mi := &file_api_projectpb_project_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2350,7 +2411,7 @@ func (x *ChangeSecretsResponse) String() string {
 func (*ChangeSecretsResponse) ProtoMessage() {}
 
 func (x *ChangeSecretsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[34]
+	mi := &file_api_projectpb_project_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2363,14 +2424,14 @@ func (x *ChangeSecretsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeSecretsResponse.ProtoReflect.Descriptor instead.
 func (*ChangeSecretsResponse) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{34}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{35}
 }
 
 var File_api_projectpb_project_proto protoreflect.FileDescriptor
 
 const file_api_projectpb_project_proto_rawDesc = "" +
 	"\n" +
-	"\x1bapi/projectpb/project.proto\x12\x10waypoint.project\x1a\x17api/actorpb/actor.proto\x1a\x19api/configpb/config.proto\x1a!api/deploymentpb/deployment.proto\x1a\x13api/gitpb/git.proto\x1a\x19api/policypb/policy.proto\x1a\x1bapi/previewpb/preview.proto\x1a\x19api/volumepb/volume.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x91\x06\n" +
+	"\x1bapi/projectpb/project.proto\x12\x10waypoint.project\x1a\x17api/actorpb/actor.proto\x1a\x19api/configpb/config.proto\x1a!api/deploymentpb/deployment.proto\x1a\x13api/gitpb/git.proto\x1a\x19api/policypb/policy.proto\x1a\x1bapi/previewpb/preview.proto\x1a\x19api/volumepb/volume.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xeb\x06\n" +
 	"\aProject\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\x04R\aversion\x129\n" +
@@ -2390,7 +2451,11 @@ const file_api_projectpb_project_proto_rawDesc = "" +
 	"\x0fsource_confined\x18\xb0\x04 \x01(\bR\x0esourceConfined\x124\n" +
 	"\x05files\x18\xa2\x02 \x01(\v2\x1d.waypoint.project.StoredFilesR\x05files\x127\n" +
 	"\bpreviews\x18\xac\x02 \x01(\v2\x1a.waypoint.preview.SettingsR\bpreviews\x12B\n" +
-	"\rpull_requests\x18\xb8\x03 \x01(\v2\x1c.waypoint.preview.ComparisonR\fpullRequests\"\xb1\x01\n" +
+	"\rpull_requests\x18\xb8\x03 \x01(\v2\x1c.waypoint.preview.ComparisonR\fpullRequests\x12X\n" +
+	"\x14abandoned_workspaces\x18\xf6\x04 \x03(\v2$.waypoint.project.AbandonedWorkspaceR\x13abandonedWorkspaces\">\n" +
+	"\x12AbandonedWorkspace\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
+	"\x05count\x18\x02 \x01(\rR\x05count\"\xb1\x01\n" +
 	"\vStoredFiles\x12\x14\n" +
 	"\x05names\x18\x01 \x03(\tR\x05names\x12\x16\n" +
 	"\x06sealed\x18\x02 \x01(\fR\x06sealed\x12\x18\n" +
@@ -2623,133 +2688,135 @@ func file_api_projectpb_project_proto_rawDescGZIP() []byte {
 	return file_api_projectpb_project_proto_rawDescData
 }
 
-var file_api_projectpb_project_proto_msgTypes = make([]protoimpl.MessageInfo, 38)
+var file_api_projectpb_project_proto_msgTypes = make([]protoimpl.MessageInfo, 39)
 var file_api_projectpb_project_proto_goTypes = []any{
 	(*Project)(nil),                 // 0: waypoint.project.Project
-	(*StoredFiles)(nil),             // 1: waypoint.project.StoredFiles
-	(*Files)(nil),                   // 2: waypoint.project.Files
-	(*Allowances)(nil),              // 3: waypoint.project.Allowances
-	(*Variable)(nil),                // 4: waypoint.project.Variable
-	(*App)(nil),                     // 5: waypoint.project.App
-	(*Predecessor)(nil),             // 6: waypoint.project.Predecessor
-	(*Inheritance)(nil),             // 7: waypoint.project.Inheritance
-	(*LeftVolume)(nil),              // 8: waypoint.project.LeftVolume
-	(*GeneratedSecret)(nil),         // 9: waypoint.project.GeneratedSecret
-	(*SecretValue)(nil),             // 10: waypoint.project.SecretValue
-	(*SecretUpdate)(nil),            // 11: waypoint.project.SecretUpdate
-	(*Workspace)(nil),               // 12: waypoint.project.Workspace
-	(*Fork)(nil),                    // 13: waypoint.project.Fork
-	(*ApplyProjectRequest)(nil),     // 14: waypoint.project.ApplyProjectRequest
-	(*ApplyProjectResponse)(nil),    // 15: waypoint.project.ApplyProjectResponse
-	(*GetProjectRequest)(nil),       // 16: waypoint.project.GetProjectRequest
-	(*GetProjectResponse)(nil),      // 17: waypoint.project.GetProjectResponse
-	(*GetFilesResponse)(nil),        // 18: waypoint.project.GetFilesResponse
-	(*ListProjectsRequest)(nil),     // 19: waypoint.project.ListProjectsRequest
-	(*ListProjectsResponse)(nil),    // 20: waypoint.project.ListProjectsResponse
-	(*DestroyProjectRequest)(nil),   // 21: waypoint.project.DestroyProjectRequest
-	(*DestroyProjectResponse)(nil),  // 22: waypoint.project.DestroyProjectResponse
-	(*AllowRequest)(nil),            // 23: waypoint.project.AllowRequest
-	(*AllowResponse)(nil),           // 24: waypoint.project.AllowResponse
-	(*DestroyAppRequest)(nil),       // 25: waypoint.project.DestroyAppRequest
-	(*DestroyAppResponse)(nil),      // 26: waypoint.project.DestroyAppResponse
-	(*ListWorkspacesRequest)(nil),   // 27: waypoint.project.ListWorkspacesRequest
-	(*ListWorkspacesResponse)(nil),  // 28: waypoint.project.ListWorkspacesResponse
-	(*GetSecretsRequest)(nil),       // 29: waypoint.project.GetSecretsRequest
-	(*GetSecretsResponse)(nil),      // 30: waypoint.project.GetSecretsResponse
-	(*UpdateSecretsRequest)(nil),    // 31: waypoint.project.UpdateSecretsRequest
-	(*UpdateSecretsResponse)(nil),   // 32: waypoint.project.UpdateSecretsResponse
-	(*ChangeSecretsRequest)(nil),    // 33: waypoint.project.ChangeSecretsRequest
-	(*ChangeSecretsResponse)(nil),   // 34: waypoint.project.ChangeSecretsResponse
-	nil,                             // 35: waypoint.project.Files.TextsEntry
-	nil,                             // 36: waypoint.project.ApplyProjectRequest.VariablesEntry
-	nil,                             // 37: waypoint.project.ApplyProjectRequest.PreviewVariablesEntry
-	(*timestamppb.Timestamp)(nil),   // 38: google.protobuf.Timestamp
-	(*gitpb.Source)(nil),            // 39: waypoint.git.Source
-	(*deploymentpb.Volume)(nil),     // 40: waypoint.deployment.Volume
-	(*volumepb.Backups)(nil),        // 41: waypoint.volume.Backups
-	(*previewpb.Settings)(nil),      // 42: waypoint.preview.Settings
-	(*previewpb.Comparison)(nil),    // 43: waypoint.preview.Comparison
-	(*configpb.Policy)(nil),         // 44: waypoint.config.Policy
-	(*actorpb.Actor)(nil),           // 45: waypoint.actor.Actor
-	(*deploymentpb.Deployment)(nil), // 46: waypoint.deployment.Deployment
+	(*AbandonedWorkspace)(nil),      // 1: waypoint.project.AbandonedWorkspace
+	(*StoredFiles)(nil),             // 2: waypoint.project.StoredFiles
+	(*Files)(nil),                   // 3: waypoint.project.Files
+	(*Allowances)(nil),              // 4: waypoint.project.Allowances
+	(*Variable)(nil),                // 5: waypoint.project.Variable
+	(*App)(nil),                     // 6: waypoint.project.App
+	(*Predecessor)(nil),             // 7: waypoint.project.Predecessor
+	(*Inheritance)(nil),             // 8: waypoint.project.Inheritance
+	(*LeftVolume)(nil),              // 9: waypoint.project.LeftVolume
+	(*GeneratedSecret)(nil),         // 10: waypoint.project.GeneratedSecret
+	(*SecretValue)(nil),             // 11: waypoint.project.SecretValue
+	(*SecretUpdate)(nil),            // 12: waypoint.project.SecretUpdate
+	(*Workspace)(nil),               // 13: waypoint.project.Workspace
+	(*Fork)(nil),                    // 14: waypoint.project.Fork
+	(*ApplyProjectRequest)(nil),     // 15: waypoint.project.ApplyProjectRequest
+	(*ApplyProjectResponse)(nil),    // 16: waypoint.project.ApplyProjectResponse
+	(*GetProjectRequest)(nil),       // 17: waypoint.project.GetProjectRequest
+	(*GetProjectResponse)(nil),      // 18: waypoint.project.GetProjectResponse
+	(*GetFilesResponse)(nil),        // 19: waypoint.project.GetFilesResponse
+	(*ListProjectsRequest)(nil),     // 20: waypoint.project.ListProjectsRequest
+	(*ListProjectsResponse)(nil),    // 21: waypoint.project.ListProjectsResponse
+	(*DestroyProjectRequest)(nil),   // 22: waypoint.project.DestroyProjectRequest
+	(*DestroyProjectResponse)(nil),  // 23: waypoint.project.DestroyProjectResponse
+	(*AllowRequest)(nil),            // 24: waypoint.project.AllowRequest
+	(*AllowResponse)(nil),           // 25: waypoint.project.AllowResponse
+	(*DestroyAppRequest)(nil),       // 26: waypoint.project.DestroyAppRequest
+	(*DestroyAppResponse)(nil),      // 27: waypoint.project.DestroyAppResponse
+	(*ListWorkspacesRequest)(nil),   // 28: waypoint.project.ListWorkspacesRequest
+	(*ListWorkspacesResponse)(nil),  // 29: waypoint.project.ListWorkspacesResponse
+	(*GetSecretsRequest)(nil),       // 30: waypoint.project.GetSecretsRequest
+	(*GetSecretsResponse)(nil),      // 31: waypoint.project.GetSecretsResponse
+	(*UpdateSecretsRequest)(nil),    // 32: waypoint.project.UpdateSecretsRequest
+	(*UpdateSecretsResponse)(nil),   // 33: waypoint.project.UpdateSecretsResponse
+	(*ChangeSecretsRequest)(nil),    // 34: waypoint.project.ChangeSecretsRequest
+	(*ChangeSecretsResponse)(nil),   // 35: waypoint.project.ChangeSecretsResponse
+	nil,                             // 36: waypoint.project.Files.TextsEntry
+	nil,                             // 37: waypoint.project.ApplyProjectRequest.VariablesEntry
+	nil,                             // 38: waypoint.project.ApplyProjectRequest.PreviewVariablesEntry
+	(*timestamppb.Timestamp)(nil),   // 39: google.protobuf.Timestamp
+	(*gitpb.Source)(nil),            // 40: waypoint.git.Source
+	(*deploymentpb.Volume)(nil),     // 41: waypoint.deployment.Volume
+	(*volumepb.Backups)(nil),        // 42: waypoint.volume.Backups
+	(*previewpb.Settings)(nil),      // 43: waypoint.preview.Settings
+	(*previewpb.Comparison)(nil),    // 44: waypoint.preview.Comparison
+	(*configpb.Policy)(nil),         // 45: waypoint.config.Policy
+	(*actorpb.Actor)(nil),           // 46: waypoint.actor.Actor
+	(*deploymentpb.Deployment)(nil), // 47: waypoint.deployment.Deployment
 }
 var file_api_projectpb_project_proto_depIdxs = []int32{
-	38, // 0: waypoint.project.Project.created_at:type_name -> google.protobuf.Timestamp
-	38, // 1: waypoint.project.Project.updated_at:type_name -> google.protobuf.Timestamp
-	5,  // 2: waypoint.project.Project.apps:type_name -> waypoint.project.App
-	4,  // 3: waypoint.project.Project.variables:type_name -> waypoint.project.Variable
-	4,  // 4: waypoint.project.Project.preview_variables:type_name -> waypoint.project.Variable
-	39, // 5: waypoint.project.Project.source:type_name -> waypoint.git.Source
-	40, // 6: waypoint.project.Project.volumes:type_name -> waypoint.deployment.Volume
-	41, // 7: waypoint.project.Project.backups:type_name -> waypoint.volume.Backups
-	3,  // 8: waypoint.project.Project.allowances:type_name -> waypoint.project.Allowances
-	1,  // 9: waypoint.project.Project.files:type_name -> waypoint.project.StoredFiles
-	42, // 10: waypoint.project.Project.previews:type_name -> waypoint.preview.Settings
-	43, // 11: waypoint.project.Project.pull_requests:type_name -> waypoint.preview.Comparison
-	38, // 12: waypoint.project.StoredFiles.updated_at:type_name -> google.protobuf.Timestamp
-	35, // 13: waypoint.project.Files.texts:type_name -> waypoint.project.Files.TextsEntry
-	38, // 14: waypoint.project.Variable.updated_at:type_name -> google.protobuf.Timestamp
-	38, // 15: waypoint.project.App.created_at:type_name -> google.protobuf.Timestamp
-	44, // 16: waypoint.project.App.config_policy:type_name -> waypoint.config.Policy
-	38, // 17: waypoint.project.Predecessor.created_at:type_name -> google.protobuf.Timestamp
-	38, // 18: waypoint.project.Predecessor.destroyed_at:type_name -> google.protobuf.Timestamp
-	45, // 19: waypoint.project.Predecessor.destroyed_by:type_name -> waypoint.actor.Actor
-	7,  // 20: waypoint.project.Predecessor.inheritance:type_name -> waypoint.project.Inheritance
-	7,  // 21: waypoint.project.Predecessor.former_inheritance:type_name -> waypoint.project.Inheritance
-	8,  // 22: waypoint.project.Predecessor.volumes:type_name -> waypoint.project.LeftVolume
-	40, // 23: waypoint.project.LeftVolume.volume:type_name -> waypoint.deployment.Volume
-	10, // 24: waypoint.project.GeneratedSecret.values:type_name -> waypoint.project.SecretValue
-	38, // 25: waypoint.project.SecretValue.created_at:type_name -> google.protobuf.Timestamp
-	38, // 26: waypoint.project.Workspace.active_at:type_name -> google.protobuf.Timestamp
-	13, // 27: waypoint.project.Workspace.forks:type_name -> waypoint.project.Fork
-	38, // 28: waypoint.project.Fork.at:type_name -> google.protobuf.Timestamp
-	38, // 29: waypoint.project.Fork.created_at:type_name -> google.protobuf.Timestamp
-	36, // 30: waypoint.project.ApplyProjectRequest.variables:type_name -> waypoint.project.ApplyProjectRequest.VariablesEntry
-	37, // 31: waypoint.project.ApplyProjectRequest.preview_variables:type_name -> waypoint.project.ApplyProjectRequest.PreviewVariablesEntry
-	39, // 32: waypoint.project.ApplyProjectRequest.source:type_name -> waypoint.git.Source
-	2,  // 33: waypoint.project.ApplyProjectRequest.files:type_name -> waypoint.project.Files
-	0,  // 34: waypoint.project.ApplyProjectResponse.project:type_name -> waypoint.project.Project
-	6,  // 35: waypoint.project.ApplyProjectResponse.predecessor:type_name -> waypoint.project.Predecessor
-	0,  // 36: waypoint.project.GetProjectResponse.project:type_name -> waypoint.project.Project
-	6,  // 37: waypoint.project.GetProjectResponse.predecessor:type_name -> waypoint.project.Predecessor
-	2,  // 38: waypoint.project.GetFilesResponse.files:type_name -> waypoint.project.Files
-	0,  // 39: waypoint.project.GetFilesResponse.project:type_name -> waypoint.project.Project
-	0,  // 40: waypoint.project.ListProjectsResponse.projects:type_name -> waypoint.project.Project
-	6,  // 41: waypoint.project.DestroyProjectResponse.predecessor:type_name -> waypoint.project.Predecessor
-	0,  // 42: waypoint.project.AllowResponse.project:type_name -> waypoint.project.Project
-	46, // 43: waypoint.project.AllowResponse.exceeding:type_name -> waypoint.deployment.Deployment
-	12, // 44: waypoint.project.ListWorkspacesResponse.workspaces:type_name -> waypoint.project.Workspace
-	9,  // 45: waypoint.project.GetSecretsResponse.secrets:type_name -> waypoint.project.GeneratedSecret
-	11, // 46: waypoint.project.UpdateSecretsRequest.updates:type_name -> waypoint.project.SecretUpdate
-	14, // 47: waypoint.project.ProjectService.ApplyProject:input_type -> waypoint.project.ApplyProjectRequest
-	16, // 48: waypoint.project.ProjectService.GetProject:input_type -> waypoint.project.GetProjectRequest
-	16, // 49: waypoint.project.ProjectService.GetFiles:input_type -> waypoint.project.GetProjectRequest
-	19, // 50: waypoint.project.ProjectService.ListProjects:input_type -> waypoint.project.ListProjectsRequest
-	21, // 51: waypoint.project.ProjectService.DestroyProject:input_type -> waypoint.project.DestroyProjectRequest
-	25, // 52: waypoint.project.ProjectService.DestroyApp:input_type -> waypoint.project.DestroyAppRequest
-	23, // 53: waypoint.project.ProjectService.Allow:input_type -> waypoint.project.AllowRequest
-	27, // 54: waypoint.project.ProjectService.ListWorkspaces:input_type -> waypoint.project.ListWorkspacesRequest
-	29, // 55: waypoint.project.ProjectService.ListSecrets:input_type -> waypoint.project.GetSecretsRequest
-	29, // 56: waypoint.project.ProjectService.GetSecrets:input_type -> waypoint.project.GetSecretsRequest
-	31, // 57: waypoint.project.ProjectService.UpdateSecrets:input_type -> waypoint.project.UpdateSecretsRequest
-	33, // 58: waypoint.project.ProjectService.ChangeSecrets:input_type -> waypoint.project.ChangeSecretsRequest
-	15, // 59: waypoint.project.ProjectService.ApplyProject:output_type -> waypoint.project.ApplyProjectResponse
-	17, // 60: waypoint.project.ProjectService.GetProject:output_type -> waypoint.project.GetProjectResponse
-	18, // 61: waypoint.project.ProjectService.GetFiles:output_type -> waypoint.project.GetFilesResponse
-	20, // 62: waypoint.project.ProjectService.ListProjects:output_type -> waypoint.project.ListProjectsResponse
-	22, // 63: waypoint.project.ProjectService.DestroyProject:output_type -> waypoint.project.DestroyProjectResponse
-	26, // 64: waypoint.project.ProjectService.DestroyApp:output_type -> waypoint.project.DestroyAppResponse
-	24, // 65: waypoint.project.ProjectService.Allow:output_type -> waypoint.project.AllowResponse
-	28, // 66: waypoint.project.ProjectService.ListWorkspaces:output_type -> waypoint.project.ListWorkspacesResponse
-	30, // 67: waypoint.project.ProjectService.ListSecrets:output_type -> waypoint.project.GetSecretsResponse
-	30, // 68: waypoint.project.ProjectService.GetSecrets:output_type -> waypoint.project.GetSecretsResponse
-	32, // 69: waypoint.project.ProjectService.UpdateSecrets:output_type -> waypoint.project.UpdateSecretsResponse
-	34, // 70: waypoint.project.ProjectService.ChangeSecrets:output_type -> waypoint.project.ChangeSecretsResponse
-	59, // [59:71] is the sub-list for method output_type
-	47, // [47:59] is the sub-list for method input_type
-	47, // [47:47] is the sub-list for extension type_name
-	47, // [47:47] is the sub-list for extension extendee
-	0,  // [0:47] is the sub-list for field type_name
+	39, // 0: waypoint.project.Project.created_at:type_name -> google.protobuf.Timestamp
+	39, // 1: waypoint.project.Project.updated_at:type_name -> google.protobuf.Timestamp
+	6,  // 2: waypoint.project.Project.apps:type_name -> waypoint.project.App
+	5,  // 3: waypoint.project.Project.variables:type_name -> waypoint.project.Variable
+	5,  // 4: waypoint.project.Project.preview_variables:type_name -> waypoint.project.Variable
+	40, // 5: waypoint.project.Project.source:type_name -> waypoint.git.Source
+	41, // 6: waypoint.project.Project.volumes:type_name -> waypoint.deployment.Volume
+	42, // 7: waypoint.project.Project.backups:type_name -> waypoint.volume.Backups
+	4,  // 8: waypoint.project.Project.allowances:type_name -> waypoint.project.Allowances
+	2,  // 9: waypoint.project.Project.files:type_name -> waypoint.project.StoredFiles
+	43, // 10: waypoint.project.Project.previews:type_name -> waypoint.preview.Settings
+	44, // 11: waypoint.project.Project.pull_requests:type_name -> waypoint.preview.Comparison
+	1,  // 12: waypoint.project.Project.abandoned_workspaces:type_name -> waypoint.project.AbandonedWorkspace
+	39, // 13: waypoint.project.StoredFiles.updated_at:type_name -> google.protobuf.Timestamp
+	36, // 14: waypoint.project.Files.texts:type_name -> waypoint.project.Files.TextsEntry
+	39, // 15: waypoint.project.Variable.updated_at:type_name -> google.protobuf.Timestamp
+	39, // 16: waypoint.project.App.created_at:type_name -> google.protobuf.Timestamp
+	45, // 17: waypoint.project.App.config_policy:type_name -> waypoint.config.Policy
+	39, // 18: waypoint.project.Predecessor.created_at:type_name -> google.protobuf.Timestamp
+	39, // 19: waypoint.project.Predecessor.destroyed_at:type_name -> google.protobuf.Timestamp
+	46, // 20: waypoint.project.Predecessor.destroyed_by:type_name -> waypoint.actor.Actor
+	8,  // 21: waypoint.project.Predecessor.inheritance:type_name -> waypoint.project.Inheritance
+	8,  // 22: waypoint.project.Predecessor.former_inheritance:type_name -> waypoint.project.Inheritance
+	9,  // 23: waypoint.project.Predecessor.volumes:type_name -> waypoint.project.LeftVolume
+	41, // 24: waypoint.project.LeftVolume.volume:type_name -> waypoint.deployment.Volume
+	11, // 25: waypoint.project.GeneratedSecret.values:type_name -> waypoint.project.SecretValue
+	39, // 26: waypoint.project.SecretValue.created_at:type_name -> google.protobuf.Timestamp
+	39, // 27: waypoint.project.Workspace.active_at:type_name -> google.protobuf.Timestamp
+	14, // 28: waypoint.project.Workspace.forks:type_name -> waypoint.project.Fork
+	39, // 29: waypoint.project.Fork.at:type_name -> google.protobuf.Timestamp
+	39, // 30: waypoint.project.Fork.created_at:type_name -> google.protobuf.Timestamp
+	37, // 31: waypoint.project.ApplyProjectRequest.variables:type_name -> waypoint.project.ApplyProjectRequest.VariablesEntry
+	38, // 32: waypoint.project.ApplyProjectRequest.preview_variables:type_name -> waypoint.project.ApplyProjectRequest.PreviewVariablesEntry
+	40, // 33: waypoint.project.ApplyProjectRequest.source:type_name -> waypoint.git.Source
+	3,  // 34: waypoint.project.ApplyProjectRequest.files:type_name -> waypoint.project.Files
+	0,  // 35: waypoint.project.ApplyProjectResponse.project:type_name -> waypoint.project.Project
+	7,  // 36: waypoint.project.ApplyProjectResponse.predecessor:type_name -> waypoint.project.Predecessor
+	0,  // 37: waypoint.project.GetProjectResponse.project:type_name -> waypoint.project.Project
+	7,  // 38: waypoint.project.GetProjectResponse.predecessor:type_name -> waypoint.project.Predecessor
+	3,  // 39: waypoint.project.GetFilesResponse.files:type_name -> waypoint.project.Files
+	0,  // 40: waypoint.project.GetFilesResponse.project:type_name -> waypoint.project.Project
+	0,  // 41: waypoint.project.ListProjectsResponse.projects:type_name -> waypoint.project.Project
+	7,  // 42: waypoint.project.DestroyProjectResponse.predecessor:type_name -> waypoint.project.Predecessor
+	0,  // 43: waypoint.project.AllowResponse.project:type_name -> waypoint.project.Project
+	47, // 44: waypoint.project.AllowResponse.exceeding:type_name -> waypoint.deployment.Deployment
+	13, // 45: waypoint.project.ListWorkspacesResponse.workspaces:type_name -> waypoint.project.Workspace
+	10, // 46: waypoint.project.GetSecretsResponse.secrets:type_name -> waypoint.project.GeneratedSecret
+	12, // 47: waypoint.project.UpdateSecretsRequest.updates:type_name -> waypoint.project.SecretUpdate
+	15, // 48: waypoint.project.ProjectService.ApplyProject:input_type -> waypoint.project.ApplyProjectRequest
+	17, // 49: waypoint.project.ProjectService.GetProject:input_type -> waypoint.project.GetProjectRequest
+	17, // 50: waypoint.project.ProjectService.GetFiles:input_type -> waypoint.project.GetProjectRequest
+	20, // 51: waypoint.project.ProjectService.ListProjects:input_type -> waypoint.project.ListProjectsRequest
+	22, // 52: waypoint.project.ProjectService.DestroyProject:input_type -> waypoint.project.DestroyProjectRequest
+	26, // 53: waypoint.project.ProjectService.DestroyApp:input_type -> waypoint.project.DestroyAppRequest
+	24, // 54: waypoint.project.ProjectService.Allow:input_type -> waypoint.project.AllowRequest
+	28, // 55: waypoint.project.ProjectService.ListWorkspaces:input_type -> waypoint.project.ListWorkspacesRequest
+	30, // 56: waypoint.project.ProjectService.ListSecrets:input_type -> waypoint.project.GetSecretsRequest
+	30, // 57: waypoint.project.ProjectService.GetSecrets:input_type -> waypoint.project.GetSecretsRequest
+	32, // 58: waypoint.project.ProjectService.UpdateSecrets:input_type -> waypoint.project.UpdateSecretsRequest
+	34, // 59: waypoint.project.ProjectService.ChangeSecrets:input_type -> waypoint.project.ChangeSecretsRequest
+	16, // 60: waypoint.project.ProjectService.ApplyProject:output_type -> waypoint.project.ApplyProjectResponse
+	18, // 61: waypoint.project.ProjectService.GetProject:output_type -> waypoint.project.GetProjectResponse
+	19, // 62: waypoint.project.ProjectService.GetFiles:output_type -> waypoint.project.GetFilesResponse
+	21, // 63: waypoint.project.ProjectService.ListProjects:output_type -> waypoint.project.ListProjectsResponse
+	23, // 64: waypoint.project.ProjectService.DestroyProject:output_type -> waypoint.project.DestroyProjectResponse
+	27, // 65: waypoint.project.ProjectService.DestroyApp:output_type -> waypoint.project.DestroyAppResponse
+	25, // 66: waypoint.project.ProjectService.Allow:output_type -> waypoint.project.AllowResponse
+	29, // 67: waypoint.project.ProjectService.ListWorkspaces:output_type -> waypoint.project.ListWorkspacesResponse
+	31, // 68: waypoint.project.ProjectService.ListSecrets:output_type -> waypoint.project.GetSecretsResponse
+	31, // 69: waypoint.project.ProjectService.GetSecrets:output_type -> waypoint.project.GetSecretsResponse
+	33, // 70: waypoint.project.ProjectService.UpdateSecrets:output_type -> waypoint.project.UpdateSecretsResponse
+	35, // 71: waypoint.project.ProjectService.ChangeSecrets:output_type -> waypoint.project.ChangeSecretsResponse
+	60, // [60:72] is the sub-list for method output_type
+	48, // [48:60] is the sub-list for method input_type
+	48, // [48:48] is the sub-list for extension type_name
+	48, // [48:48] is the sub-list for extension extendee
+	0,  // [0:48] is the sub-list for field type_name
 }
 
 func init() { file_api_projectpb_project_proto_init() }
@@ -2757,14 +2824,14 @@ func file_api_projectpb_project_proto_init() {
 	if File_api_projectpb_project_proto != nil {
 		return
 	}
-	file_api_projectpb_project_proto_msgTypes[14].OneofWrappers = []any{}
+	file_api_projectpb_project_proto_msgTypes[15].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_projectpb_project_proto_rawDesc), len(file_api_projectpb_project_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   38,
+			NumMessages:   39,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -1982,27 +1982,29 @@ func (x *Assign) GetIsTemplate() bool {
 
 // Registration is what the cluster knows of a job's project when it assigns the job.
 type Registration struct {
-	state              protoimpl.MessageState `protogen:"open.v1"`
-	Apps               []string               `protobuf:"bytes,1,rep,name=apps,proto3" json:"apps,omitempty"`
-	Volumes            []*deploymentpb.Volume `protobuf:"bytes,2,rep,name=volumes,proto3" json:"volumes,omitempty"`
-	RecordsVolumes     bool                   `protobuf:"varint,3,opt,name=records_volumes,json=recordsVolumes,proto3" json:"records_volumes,omitempty"`               // false: some server has release 0.1, which would forget them
-	RecordsVolumeIds   bool                   `protobuf:"varint,240,opt,name=records_volume_ids,json=recordsVolumeIds,proto3" json:"records_volume_ids,omitempty"`     // false: some server has a release before 0.3, which would not keep them up to date
-	BackedUp           []*apppb.Ref           `protobuf:"bytes,10,rep,name=backed_up,json=backedUp,proto3" json:"backed_up,omitempty"`                                 // apps whose volumes have schedules
-	Predecessor        *projectpb.Predecessor `protobuf:"bytes,250,opt,name=predecessor,proto3" json:"predecessor,omitempty"`                                          // unset: no project of this name was destroyed
-	Deployed           *Deployed              `protobuf:"bytes,251,opt,name=deployed,proto3" json:"deployed,omitempty"`                                                // nodes before release 0.3 send none
-	VolumeCopies       uint32                 `protobuf:"varint,270,opt,name=volume_copies,json=volumeCopies,proto3" json:"volume_copies,omitempty"`                   // of the machines' settings: how many machines keep a new volume whose block does not say
-	Allowances         *projectpb.Allowances  `protobuf:"bytes,280,opt,name=allowances,proto3" json:"allowances,omitempty"`                                            // of the project
-	Isolation          *Isolation             `protobuf:"bytes,620,opt,name=isolation,proto3" json:"isolation,omitempty"`                                              // unset: the workspace is no fork or preview, or was made before node version 6
-	WithheldVariables  []string               `protobuf:"bytes,450,rep,name=withheld_variables,json=withheldVariables,proto3" json:"withheld_variables,omitempty"`     // names of the project's variables that the job does not get
-	WithheldConfig     []string               `protobuf:"bytes,451,rep,name=withheld_config,json=withheldConfig,proto3" json:"withheld_config,omitempty"`              // names of configuration variables that the job's apps do not get
-	Forbidden          []string               `protobuf:"bytes,560,rep,name=forbidden,proto3" json:"forbidden,omitempty"`                                              // the allowances that a confined job must do without, sorted; empty for other jobs
-	OnlyMarkedValues   bool                   `protobuf:"varint,561,opt,name=only_marked_values,json=onlyMarkedValues,proto3" json:"only_marked_values,omitempty"`     // see waypoint.deployment.Deployment; also for the project's variables
-	Preview            *previewpb.Preview     `protobuf:"bytes,300,opt,name=preview,proto3" json:"preview,omitempty"`                                                  // unset: the job's workspace is no preview
-	ConfiguresPreviews bool                   `protobuf:"varint,440,opt,name=configures_previews,json=configuresPreviews,proto3" json:"configures_previews,omitempty"` // the job's project file is the one whose "preview" block counts
-	Previews           *previewpb.Settings    `protobuf:"bytes,441,opt,name=previews,proto3" json:"previews,omitempty"`                                                // of the project
-	Fork               *projectpb.Fork        `protobuf:"bytes,301,opt,name=fork,proto3" json:"fork,omitempty"`                                                        // unset: the job's workspace is no fork
-	unknownFields      protoimpl.UnknownFields
-	sizeCache          protoimpl.SizeCache
+	state               protoimpl.MessageState `protogen:"open.v1"`
+	Apps                []string               `protobuf:"bytes,1,rep,name=apps,proto3" json:"apps,omitempty"`
+	Volumes             []*deploymentpb.Volume `protobuf:"bytes,2,rep,name=volumes,proto3" json:"volumes,omitempty"`
+	RecordsVolumes      bool                   `protobuf:"varint,3,opt,name=records_volumes,json=recordsVolumes,proto3" json:"records_volumes,omitempty"`                  // false: some server has release 0.1, which would forget them
+	RecordsVolumeIds    bool                   `protobuf:"varint,240,opt,name=records_volume_ids,json=recordsVolumeIds,proto3" json:"records_volume_ids,omitempty"`        // false: some server has a release before 0.3, which would not keep them up to date
+	BackedUp            []*apppb.Ref           `protobuf:"bytes,10,rep,name=backed_up,json=backedUp,proto3" json:"backed_up,omitempty"`                                    // apps whose volumes have schedules
+	Predecessor         *projectpb.Predecessor `protobuf:"bytes,250,opt,name=predecessor,proto3" json:"predecessor,omitempty"`                                             // unset: no project of this name was destroyed
+	WorkspaceGeneration uint32                 `protobuf:"varint,630,opt,name=workspace_generation,json=workspaceGeneration,proto3" json:"workspace_generation,omitempty"` // how many workspaces of this name were destroyed by force
+	ForeignVolumes      []string               `protobuf:"bytes,631,rep,name=foreign_volumes,json=foreignVolumes,proto3" json:"foreign_volumes,omitempty"`                 // the sources of others' plain volumes whose names begin like the workspace's
+	Deployed            *Deployed              `protobuf:"bytes,251,opt,name=deployed,proto3" json:"deployed,omitempty"`                                                   // nodes before release 0.3 send none
+	VolumeCopies        uint32                 `protobuf:"varint,270,opt,name=volume_copies,json=volumeCopies,proto3" json:"volume_copies,omitempty"`                      // of the machines' settings: how many machines keep a new volume whose block does not say
+	Allowances          *projectpb.Allowances  `protobuf:"bytes,280,opt,name=allowances,proto3" json:"allowances,omitempty"`                                               // of the project
+	Isolation           *Isolation             `protobuf:"bytes,620,opt,name=isolation,proto3" json:"isolation,omitempty"`                                                 // unset: the workspace is no fork or preview, or was made before node version 6
+	WithheldVariables   []string               `protobuf:"bytes,450,rep,name=withheld_variables,json=withheldVariables,proto3" json:"withheld_variables,omitempty"`        // names of the project's variables that the job does not get
+	WithheldConfig      []string               `protobuf:"bytes,451,rep,name=withheld_config,json=withheldConfig,proto3" json:"withheld_config,omitempty"`                 // names of configuration variables that the job's apps do not get
+	Forbidden           []string               `protobuf:"bytes,560,rep,name=forbidden,proto3" json:"forbidden,omitempty"`                                                 // the allowances that a confined job must do without, sorted; empty for other jobs
+	OnlyMarkedValues    bool                   `protobuf:"varint,561,opt,name=only_marked_values,json=onlyMarkedValues,proto3" json:"only_marked_values,omitempty"`        // see waypoint.deployment.Deployment; also for the project's variables
+	Preview             *previewpb.Preview     `protobuf:"bytes,300,opt,name=preview,proto3" json:"preview,omitempty"`                                                     // unset: the job's workspace is no preview
+	ConfiguresPreviews  bool                   `protobuf:"varint,440,opt,name=configures_previews,json=configuresPreviews,proto3" json:"configures_previews,omitempty"`    // the job's project file is the one whose "preview" block counts
+	Previews            *previewpb.Settings    `protobuf:"bytes,441,opt,name=previews,proto3" json:"previews,omitempty"`                                                   // of the project
+	Fork                *projectpb.Fork        `protobuf:"bytes,301,opt,name=fork,proto3" json:"fork,omitempty"`                                                           // unset: the job's workspace is no fork
+	unknownFields       protoimpl.UnknownFields
+	sizeCache           protoimpl.SizeCache
 }
 
 func (x *Registration) Reset() {
@@ -2073,6 +2075,20 @@ func (x *Registration) GetBackedUp() []*apppb.Ref {
 func (x *Registration) GetPredecessor() *projectpb.Predecessor {
 	if x != nil {
 		return x.Predecessor
+	}
+	return nil
+}
+
+func (x *Registration) GetWorkspaceGeneration() uint32 {
+	if x != nil {
+		return x.WorkspaceGeneration
+	}
+	return 0
+}
+
+func (x *Registration) GetForeignVolumes() []string {
+	if x != nil {
+		return x.ForeignVolumes
 	}
 	return nil
 }
@@ -2696,7 +2712,7 @@ const file_api_runnerpb_runner_proto_rawDesc = "" +
 	"isTemplate\x1aC\n" +
 	"\x15ProjectVariablesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xf1\x06\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xcf\a\n" +
 	"\fRegistration\x12\x12\n" +
 	"\x04apps\x18\x01 \x03(\tR\x04apps\x125\n" +
 	"\avolumes\x18\x02 \x03(\v2\x1b.waypoint.deployment.VolumeR\avolumes\x12'\n" +
@@ -2704,7 +2720,9 @@ const file_api_runnerpb_runner_proto_rawDesc = "" +
 	"\x12records_volume_ids\x18\xf0\x01 \x01(\bR\x10recordsVolumeIds\x12.\n" +
 	"\tbacked_up\x18\n" +
 	" \x03(\v2\x11.waypoint.app.RefR\bbackedUp\x12@\n" +
-	"\vpredecessor\x18\xfa\x01 \x01(\v2\x1d.waypoint.project.PredecessorR\vpredecessor\x126\n" +
+	"\vpredecessor\x18\xfa\x01 \x01(\v2\x1d.waypoint.project.PredecessorR\vpredecessor\x122\n" +
+	"\x14workspace_generation\x18\xf6\x04 \x01(\rR\x13workspaceGeneration\x12(\n" +
+	"\x0fforeign_volumes\x18\xf7\x04 \x03(\tR\x0eforeignVolumes\x126\n" +
 	"\bdeployed\x18\xfb\x01 \x01(\v2\x19.waypoint.runner.DeployedR\bdeployed\x12$\n" +
 	"\rvolume_copies\x18\x8e\x02 \x01(\rR\fvolumeCopies\x12=\n" +
 	"\n" +
