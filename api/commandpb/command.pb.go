@@ -5331,6 +5331,7 @@ type PreviewReport struct {
 	//	*PreviewReport_Open
 	//	*PreviewReport_Gone
 	//	*PreviewReport_Problem
+	//	*PreviewReport_Declined
 	Finding       isPreviewReport_Finding `protobuf_oneof:"finding"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -5421,6 +5422,15 @@ func (x *PreviewReport) GetProblem() string {
 	return ""
 }
 
+func (x *PreviewReport) GetDeclined() *DeclinedPullRequests {
+	if x != nil {
+		if x, ok := x.Finding.(*PreviewReport_Declined); ok {
+			return x.Declined
+		}
+	}
+	return nil
+}
+
 type isPreviewReport_Finding interface {
 	isPreviewReport_Finding()
 }
@@ -5437,11 +5447,62 @@ type PreviewReport_Problem struct {
 	Problem string `protobuf:"bytes,6,opt,name=problem,proto3,oneof"` // why the host could not be asked; empty: it answers again
 }
 
+type PreviewReport_Declined struct {
+	Declined *DeclinedPullRequests `protobuf:"bytes,7,opt,name=declined,proto3,oneof"` // since node version 6
+}
+
 func (*PreviewReport_Open) isPreviewReport_Finding() {}
 
 func (*PreviewReport_Gone) isPreviewReport_Finding() {}
 
 func (*PreviewReport_Problem) isPreviewReport_Finding() {}
+
+func (*PreviewReport_Declined) isPreviewReport_Finding() {}
+
+// DeclinedPullRequests replaces the list of a project's open pull requests that get no preview.
+type DeclinedPullRequests struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	All           []*notifypb.Declined   `protobuf:"bytes,1,rep,name=all,proto3" json:"all,omitempty"` // by number
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DeclinedPullRequests) Reset() {
+	*x = DeclinedPullRequests{}
+	mi := &file_api_commandpb_command_proto_msgTypes[53]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DeclinedPullRequests) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DeclinedPullRequests) ProtoMessage() {}
+
+func (x *DeclinedPullRequests) ProtoReflect() protoreflect.Message {
+	mi := &file_api_commandpb_command_proto_msgTypes[53]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DeclinedPullRequests.ProtoReflect.Descriptor instead.
+func (*DeclinedPullRequests) Descriptor() ([]byte, []int) {
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{53}
+}
+
+func (x *DeclinedPullRequests) GetAll() []*notifypb.Declined {
+	if x != nil {
+		return x.All
+	}
+	return nil
+}
 
 // PreviewAdvance takes the step of a preview that is due. For leader tasks only.
 type PreviewAdvance struct {
@@ -5455,7 +5516,7 @@ type PreviewAdvance struct {
 
 func (x *PreviewAdvance) Reset() {
 	*x = PreviewAdvance{}
-	mi := &file_api_commandpb_command_proto_msgTypes[53]
+	mi := &file_api_commandpb_command_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5467,7 +5528,7 @@ func (x *PreviewAdvance) String() string {
 func (*PreviewAdvance) ProtoMessage() {}
 
 func (x *PreviewAdvance) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[53]
+	mi := &file_api_commandpb_command_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5480,7 +5541,7 @@ func (x *PreviewAdvance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PreviewAdvance.ProtoReflect.Descriptor instead.
 func (*PreviewAdvance) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{53}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *PreviewAdvance) GetProject() string {
@@ -5513,7 +5574,7 @@ type ConfigSet struct {
 
 func (x *ConfigSet) Reset() {
 	*x = ConfigSet{}
-	mi := &file_api_commandpb_command_proto_msgTypes[54]
+	mi := &file_api_commandpb_command_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5525,7 +5586,7 @@ func (x *ConfigSet) String() string {
 func (*ConfigSet) ProtoMessage() {}
 
 func (x *ConfigSet) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[54]
+	mi := &file_api_commandpb_command_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5538,7 +5599,7 @@ func (x *ConfigSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigSet.ProtoReflect.Descriptor instead.
 func (*ConfigSet) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{54}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *ConfigSet) GetChanges() []*configpb.Change {
@@ -5560,7 +5621,7 @@ type ConfigPolicySet struct {
 
 func (x *ConfigPolicySet) Reset() {
 	*x = ConfigPolicySet{}
-	mi := &file_api_commandpb_command_proto_msgTypes[55]
+	mi := &file_api_commandpb_command_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5572,7 +5633,7 @@ func (x *ConfigPolicySet) String() string {
 func (*ConfigPolicySet) ProtoMessage() {}
 
 func (x *ConfigPolicySet) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[55]
+	mi := &file_api_commandpb_command_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5585,7 +5646,7 @@ func (x *ConfigPolicySet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigPolicySet.ProtoReflect.Descriptor instead.
 func (*ConfigPolicySet) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{55}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *ConfigPolicySet) GetProject() string {
@@ -5618,7 +5679,7 @@ type ForkBegin struct {
 
 func (x *ForkBegin) Reset() {
 	*x = ForkBegin{}
-	mi := &file_api_commandpb_command_proto_msgTypes[56]
+	mi := &file_api_commandpb_command_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5630,7 +5691,7 @@ func (x *ForkBegin) String() string {
 func (*ForkBegin) ProtoMessage() {}
 
 func (x *ForkBegin) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[56]
+	mi := &file_api_commandpb_command_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5643,7 +5704,7 @@ func (x *ForkBegin) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForkBegin.ProtoReflect.Descriptor instead.
 func (*ForkBegin) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{56}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{57}
 }
 
 // ForkCopy gives that fork those of these rows that it lacks.
@@ -5660,7 +5721,7 @@ type ForkCopy struct {
 
 func (x *ForkCopy) Reset() {
 	*x = ForkCopy{}
-	mi := &file_api_commandpb_command_proto_msgTypes[57]
+	mi := &file_api_commandpb_command_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5672,7 +5733,7 @@ func (x *ForkCopy) String() string {
 func (*ForkCopy) ProtoMessage() {}
 
 func (x *ForkCopy) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[57]
+	mi := &file_api_commandpb_command_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5685,7 +5746,7 @@ func (x *ForkCopy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForkCopy.ProtoReflect.Descriptor instead.
 func (*ForkCopy) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{57}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *ForkCopy) GetVariables() []*configpb.Change {
@@ -5735,7 +5796,7 @@ type ArtifactCopy struct {
 
 func (x *ArtifactCopy) Reset() {
 	*x = ArtifactCopy{}
-	mi := &file_api_commandpb_command_proto_msgTypes[58]
+	mi := &file_api_commandpb_command_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5747,7 +5808,7 @@ func (x *ArtifactCopy) String() string {
 func (*ArtifactCopy) ProtoMessage() {}
 
 func (x *ArtifactCopy) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[58]
+	mi := &file_api_commandpb_command_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5760,7 +5821,7 @@ func (x *ArtifactCopy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ArtifactCopy.ProtoReflect.Descriptor instead.
 func (*ArtifactCopy) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{58}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *ArtifactCopy) GetFromId() string {
@@ -5793,7 +5854,7 @@ type ForkFinish struct {
 
 func (x *ForkFinish) Reset() {
 	*x = ForkFinish{}
-	mi := &file_api_commandpb_command_proto_msgTypes[59]
+	mi := &file_api_commandpb_command_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5805,7 +5866,7 @@ func (x *ForkFinish) String() string {
 func (*ForkFinish) ProtoMessage() {}
 
 func (x *ForkFinish) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[59]
+	mi := &file_api_commandpb_command_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5818,7 +5879,7 @@ func (x *ForkFinish) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForkFinish.ProtoReflect.Descriptor instead.
 func (*ForkFinish) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{59}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{60}
 }
 
 // WorkspaceForget deletes the rows of the workspace that the calling job destroys.
@@ -5830,7 +5891,7 @@ type WorkspaceForget struct {
 
 func (x *WorkspaceForget) Reset() {
 	*x = WorkspaceForget{}
-	mi := &file_api_commandpb_command_proto_msgTypes[60]
+	mi := &file_api_commandpb_command_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5842,7 +5903,7 @@ func (x *WorkspaceForget) String() string {
 func (*WorkspaceForget) ProtoMessage() {}
 
 func (x *WorkspaceForget) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[60]
+	mi := &file_api_commandpb_command_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5855,7 +5916,7 @@ func (x *WorkspaceForget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkspaceForget.ProtoReflect.Descriptor instead.
 func (*WorkspaceForget) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{60}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{61}
 }
 
 type BuildCreate struct {
@@ -5867,7 +5928,7 @@ type BuildCreate struct {
 
 func (x *BuildCreate) Reset() {
 	*x = BuildCreate{}
-	mi := &file_api_commandpb_command_proto_msgTypes[61]
+	mi := &file_api_commandpb_command_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5879,7 +5940,7 @@ func (x *BuildCreate) String() string {
 func (*BuildCreate) ProtoMessage() {}
 
 func (x *BuildCreate) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[61]
+	mi := &file_api_commandpb_command_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5892,7 +5953,7 @@ func (x *BuildCreate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BuildCreate.ProtoReflect.Descriptor instead.
 func (*BuildCreate) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{61}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *BuildCreate) GetBuild() *deploymentpb.Build {
@@ -5914,7 +5975,7 @@ type BuildFinish struct {
 
 func (x *BuildFinish) Reset() {
 	*x = BuildFinish{}
-	mi := &file_api_commandpb_command_proto_msgTypes[62]
+	mi := &file_api_commandpb_command_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5926,7 +5987,7 @@ func (x *BuildFinish) String() string {
 func (*BuildFinish) ProtoMessage() {}
 
 func (x *BuildFinish) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[62]
+	mi := &file_api_commandpb_command_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5939,7 +6000,7 @@ func (x *BuildFinish) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BuildFinish.ProtoReflect.Descriptor instead.
 func (*BuildFinish) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{62}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *BuildFinish) GetId() string {
@@ -5980,7 +6041,7 @@ type DeploymentCreate struct {
 
 func (x *DeploymentCreate) Reset() {
 	*x = DeploymentCreate{}
-	mi := &file_api_commandpb_command_proto_msgTypes[63]
+	mi := &file_api_commandpb_command_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5992,7 +6053,7 @@ func (x *DeploymentCreate) String() string {
 func (*DeploymentCreate) ProtoMessage() {}
 
 func (x *DeploymentCreate) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[63]
+	mi := &file_api_commandpb_command_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6005,7 +6066,7 @@ func (x *DeploymentCreate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeploymentCreate.ProtoReflect.Descriptor instead.
 func (*DeploymentCreate) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{63}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *DeploymentCreate) GetDeployment() *deploymentpb.Deployment {
@@ -6034,7 +6095,7 @@ type DeploymentFinish struct {
 
 func (x *DeploymentFinish) Reset() {
 	*x = DeploymentFinish{}
-	mi := &file_api_commandpb_command_proto_msgTypes[64]
+	mi := &file_api_commandpb_command_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6046,7 +6107,7 @@ func (x *DeploymentFinish) String() string {
 func (*DeploymentFinish) ProtoMessage() {}
 
 func (x *DeploymentFinish) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[64]
+	mi := &file_api_commandpb_command_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6059,7 +6120,7 @@ func (x *DeploymentFinish) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeploymentFinish.ProtoReflect.Descriptor instead.
 func (*DeploymentFinish) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{64}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *DeploymentFinish) GetId() string {
@@ -6100,7 +6161,7 @@ type DeploymentDestroy struct {
 
 func (x *DeploymentDestroy) Reset() {
 	*x = DeploymentDestroy{}
-	mi := &file_api_commandpb_command_proto_msgTypes[65]
+	mi := &file_api_commandpb_command_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6112,7 +6173,7 @@ func (x *DeploymentDestroy) String() string {
 func (*DeploymentDestroy) ProtoMessage() {}
 
 func (x *DeploymentDestroy) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[65]
+	mi := &file_api_commandpb_command_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6125,7 +6186,7 @@ func (x *DeploymentDestroy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeploymentDestroy.ProtoReflect.Descriptor instead.
 func (*DeploymentDestroy) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{65}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *DeploymentDestroy) GetId() string {
@@ -6152,7 +6213,7 @@ type DeploymentRestart struct {
 
 func (x *DeploymentRestart) Reset() {
 	*x = DeploymentRestart{}
-	mi := &file_api_commandpb_command_proto_msgTypes[66]
+	mi := &file_api_commandpb_command_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6164,7 +6225,7 @@ func (x *DeploymentRestart) String() string {
 func (*DeploymentRestart) ProtoMessage() {}
 
 func (x *DeploymentRestart) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[66]
+	mi := &file_api_commandpb_command_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6177,7 +6238,7 @@ func (x *DeploymentRestart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeploymentRestart.ProtoReflect.Descriptor instead.
 func (*DeploymentRestart) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{66}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *DeploymentRestart) GetId() string {
@@ -6199,7 +6260,7 @@ type DeploymentScale struct {
 
 func (x *DeploymentScale) Reset() {
 	*x = DeploymentScale{}
-	mi := &file_api_commandpb_command_proto_msgTypes[67]
+	mi := &file_api_commandpb_command_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6211,7 +6272,7 @@ func (x *DeploymentScale) String() string {
 func (*DeploymentScale) ProtoMessage() {}
 
 func (x *DeploymentScale) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[67]
+	mi := &file_api_commandpb_command_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6224,7 +6285,7 @@ func (x *DeploymentScale) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeploymentScale.ProtoReflect.Descriptor instead.
 func (*DeploymentScale) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{67}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *DeploymentScale) GetId() string {
@@ -6257,7 +6318,7 @@ type ReleaseCreate struct {
 
 func (x *ReleaseCreate) Reset() {
 	*x = ReleaseCreate{}
-	mi := &file_api_commandpb_command_proto_msgTypes[68]
+	mi := &file_api_commandpb_command_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6269,7 +6330,7 @@ func (x *ReleaseCreate) String() string {
 func (*ReleaseCreate) ProtoMessage() {}
 
 func (x *ReleaseCreate) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[68]
+	mi := &file_api_commandpb_command_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6282,7 +6343,7 @@ func (x *ReleaseCreate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseCreate.ProtoReflect.Descriptor instead.
 func (*ReleaseCreate) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{68}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *ReleaseCreate) GetRelease() *deploymentpb.Release {
@@ -6305,7 +6366,7 @@ type ReleaseFinish struct {
 
 func (x *ReleaseFinish) Reset() {
 	*x = ReleaseFinish{}
-	mi := &file_api_commandpb_command_proto_msgTypes[69]
+	mi := &file_api_commandpb_command_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6317,7 +6378,7 @@ func (x *ReleaseFinish) String() string {
 func (*ReleaseFinish) ProtoMessage() {}
 
 func (x *ReleaseFinish) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[69]
+	mi := &file_api_commandpb_command_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6330,7 +6391,7 @@ func (x *ReleaseFinish) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseFinish.ProtoReflect.Descriptor instead.
 func (*ReleaseFinish) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{69}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *ReleaseFinish) GetId() string {
@@ -6379,7 +6440,7 @@ type InstanceAttach struct {
 
 func (x *InstanceAttach) Reset() {
 	*x = InstanceAttach{}
-	mi := &file_api_commandpb_command_proto_msgTypes[70]
+	mi := &file_api_commandpb_command_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6391,7 +6452,7 @@ func (x *InstanceAttach) String() string {
 func (*InstanceAttach) ProtoMessage() {}
 
 func (x *InstanceAttach) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[70]
+	mi := &file_api_commandpb_command_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6404,7 +6465,7 @@ func (x *InstanceAttach) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InstanceAttach.ProtoReflect.Descriptor instead.
 func (*InstanceAttach) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{70}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *InstanceAttach) GetInstance() *deploymentpb.Instance {
@@ -6440,7 +6501,7 @@ type InstanceUpdate struct {
 
 func (x *InstanceUpdate) Reset() {
 	*x = InstanceUpdate{}
-	mi := &file_api_commandpb_command_proto_msgTypes[71]
+	mi := &file_api_commandpb_command_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6452,7 +6513,7 @@ func (x *InstanceUpdate) String() string {
 func (*InstanceUpdate) ProtoMessage() {}
 
 func (x *InstanceUpdate) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[71]
+	mi := &file_api_commandpb_command_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6465,7 +6526,7 @@ func (x *InstanceUpdate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InstanceUpdate.ProtoReflect.Descriptor instead.
 func (*InstanceUpdate) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{71}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *InstanceUpdate) GetId() string {
@@ -6598,7 +6659,7 @@ type DeploymentsSleep struct {
 
 func (x *DeploymentsSleep) Reset() {
 	*x = DeploymentsSleep{}
-	mi := &file_api_commandpb_command_proto_msgTypes[72]
+	mi := &file_api_commandpb_command_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6610,7 +6671,7 @@ func (x *DeploymentsSleep) String() string {
 func (*DeploymentsSleep) ProtoMessage() {}
 
 func (x *DeploymentsSleep) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[72]
+	mi := &file_api_commandpb_command_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6623,7 +6684,7 @@ func (x *DeploymentsSleep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeploymentsSleep.ProtoReflect.Descriptor instead.
 func (*DeploymentsSleep) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{72}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *DeploymentsSleep) GetDeployments() []*DeploymentsSleep_Deployment {
@@ -6643,7 +6704,7 @@ type DeploymentsWake struct {
 
 func (x *DeploymentsWake) Reset() {
 	*x = DeploymentsWake{}
-	mi := &file_api_commandpb_command_proto_msgTypes[73]
+	mi := &file_api_commandpb_command_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6655,7 +6716,7 @@ func (x *DeploymentsWake) String() string {
 func (*DeploymentsWake) ProtoMessage() {}
 
 func (x *DeploymentsWake) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[73]
+	mi := &file_api_commandpb_command_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6668,7 +6729,7 @@ func (x *DeploymentsWake) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeploymentsWake.ProtoReflect.Descriptor instead.
 func (*DeploymentsWake) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{73}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *DeploymentsWake) GetIds() []string {
@@ -6690,7 +6751,7 @@ type RestartGrant struct {
 
 func (x *RestartGrant) Reset() {
 	*x = RestartGrant{}
-	mi := &file_api_commandpb_command_proto_msgTypes[74]
+	mi := &file_api_commandpb_command_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6702,7 +6763,7 @@ func (x *RestartGrant) String() string {
 func (*RestartGrant) ProtoMessage() {}
 
 func (x *RestartGrant) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[74]
+	mi := &file_api_commandpb_command_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6715,7 +6776,7 @@ func (x *RestartGrant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestartGrant.ProtoReflect.Descriptor instead.
 func (*RestartGrant) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{74}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *RestartGrant) GetDeploymentId() string {
@@ -6745,7 +6806,7 @@ type ExecStart struct {
 
 func (x *ExecStart) Reset() {
 	*x = ExecStart{}
-	mi := &file_api_commandpb_command_proto_msgTypes[75]
+	mi := &file_api_commandpb_command_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6757,7 +6818,7 @@ func (x *ExecStart) String() string {
 func (*ExecStart) ProtoMessage() {}
 
 func (x *ExecStart) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[75]
+	mi := &file_api_commandpb_command_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6770,7 +6831,7 @@ func (x *ExecStart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecStart.ProtoReflect.Descriptor instead.
 func (*ExecStart) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{75}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *ExecStart) GetSession() *execpb.Session {
@@ -6801,7 +6862,7 @@ type ExecEnd struct {
 
 func (x *ExecEnd) Reset() {
 	*x = ExecEnd{}
-	mi := &file_api_commandpb_command_proto_msgTypes[76]
+	mi := &file_api_commandpb_command_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6813,7 +6874,7 @@ func (x *ExecEnd) String() string {
 func (*ExecEnd) ProtoMessage() {}
 
 func (x *ExecEnd) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[76]
+	mi := &file_api_commandpb_command_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6826,7 +6887,7 @@ func (x *ExecEnd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecEnd.ProtoReflect.Descriptor instead.
 func (*ExecEnd) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{76}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *ExecEnd) GetId() string {
@@ -6866,7 +6927,7 @@ type RunnerAttach struct {
 
 func (x *RunnerAttach) Reset() {
 	*x = RunnerAttach{}
-	mi := &file_api_commandpb_command_proto_msgTypes[77]
+	mi := &file_api_commandpb_command_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6878,7 +6939,7 @@ func (x *RunnerAttach) String() string {
 func (*RunnerAttach) ProtoMessage() {}
 
 func (x *RunnerAttach) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[77]
+	mi := &file_api_commandpb_command_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6891,7 +6952,7 @@ func (x *RunnerAttach) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunnerAttach.ProtoReflect.Descriptor instead.
 func (*RunnerAttach) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{77}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *RunnerAttach) GetRunner() *runnerpb.Runner {
@@ -6914,7 +6975,7 @@ type RunnerDetach struct {
 
 func (x *RunnerDetach) Reset() {
 	*x = RunnerDetach{}
-	mi := &file_api_commandpb_command_proto_msgTypes[78]
+	mi := &file_api_commandpb_command_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6926,7 +6987,7 @@ func (x *RunnerDetach) String() string {
 func (*RunnerDetach) ProtoMessage() {}
 
 func (x *RunnerDetach) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[78]
+	mi := &file_api_commandpb_command_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6939,7 +7000,7 @@ func (x *RunnerDetach) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunnerDetach.ProtoReflect.Descriptor instead.
 func (*RunnerDetach) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{78}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *RunnerDetach) GetId() string {
@@ -6989,7 +7050,7 @@ type SwarmSet struct {
 
 func (x *SwarmSet) Reset() {
 	*x = SwarmSet{}
-	mi := &file_api_commandpb_command_proto_msgTypes[79]
+	mi := &file_api_commandpb_command_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7001,7 +7062,7 @@ func (x *SwarmSet) String() string {
 func (*SwarmSet) ProtoMessage() {}
 
 func (x *SwarmSet) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[79]
+	mi := &file_api_commandpb_command_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7014,7 +7075,7 @@ func (x *SwarmSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SwarmSet.ProtoReflect.Descriptor instead.
 func (*SwarmSet) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{79}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *SwarmSet) GetFence() *deploymentpb.Fence {
@@ -7042,7 +7103,7 @@ type JobSubmit struct {
 
 func (x *JobSubmit) Reset() {
 	*x = JobSubmit{}
-	mi := &file_api_commandpb_command_proto_msgTypes[80]
+	mi := &file_api_commandpb_command_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7054,7 +7115,7 @@ func (x *JobSubmit) String() string {
 func (*JobSubmit) ProtoMessage() {}
 
 func (x *JobSubmit) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[80]
+	mi := &file_api_commandpb_command_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7067,7 +7128,7 @@ func (x *JobSubmit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobSubmit.ProtoReflect.Descriptor instead.
 func (*JobSubmit) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{80}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *JobSubmit) GetId() string {
@@ -7104,7 +7165,7 @@ type JobAssign struct {
 
 func (x *JobAssign) Reset() {
 	*x = JobAssign{}
-	mi := &file_api_commandpb_command_proto_msgTypes[81]
+	mi := &file_api_commandpb_command_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7116,7 +7177,7 @@ func (x *JobAssign) String() string {
 func (*JobAssign) ProtoMessage() {}
 
 func (x *JobAssign) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[81]
+	mi := &file_api_commandpb_command_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7129,7 +7190,7 @@ func (x *JobAssign) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobAssign.ProtoReflect.Descriptor instead.
 func (*JobAssign) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{81}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *JobAssign) GetId() string {
@@ -7163,7 +7224,7 @@ type JobStage struct {
 
 func (x *JobStage) Reset() {
 	*x = JobStage{}
-	mi := &file_api_commandpb_command_proto_msgTypes[82]
+	mi := &file_api_commandpb_command_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7175,7 +7236,7 @@ func (x *JobStage) String() string {
 func (*JobStage) ProtoMessage() {}
 
 func (x *JobStage) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[82]
+	mi := &file_api_commandpb_command_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7188,7 +7249,7 @@ func (x *JobStage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobStage.ProtoReflect.Descriptor instead.
 func (*JobStage) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{82}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *JobStage) GetFence() *deploymentpb.Fence {
@@ -7222,7 +7283,7 @@ type JobFinish struct {
 
 func (x *JobFinish) Reset() {
 	*x = JobFinish{}
-	mi := &file_api_commandpb_command_proto_msgTypes[83]
+	mi := &file_api_commandpb_command_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7234,7 +7295,7 @@ func (x *JobFinish) String() string {
 func (*JobFinish) ProtoMessage() {}
 
 func (x *JobFinish) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[83]
+	mi := &file_api_commandpb_command_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7247,7 +7308,7 @@ func (x *JobFinish) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobFinish.ProtoReflect.Descriptor instead.
 func (*JobFinish) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{83}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *JobFinish) GetFence() *deploymentpb.Fence {
@@ -7323,7 +7384,7 @@ type JobCancel struct {
 
 func (x *JobCancel) Reset() {
 	*x = JobCancel{}
-	mi := &file_api_commandpb_command_proto_msgTypes[84]
+	mi := &file_api_commandpb_command_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7335,7 +7396,7 @@ func (x *JobCancel) String() string {
 func (*JobCancel) ProtoMessage() {}
 
 func (x *JobCancel) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[84]
+	mi := &file_api_commandpb_command_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7348,7 +7409,7 @@ func (x *JobCancel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobCancel.ProtoReflect.Descriptor instead.
 func (*JobCancel) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{84}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *JobCancel) GetId() string {
@@ -7372,7 +7433,7 @@ type JobExpire struct {
 
 func (x *JobExpire) Reset() {
 	*x = JobExpire{}
-	mi := &file_api_commandpb_command_proto_msgTypes[85]
+	mi := &file_api_commandpb_command_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7384,7 +7445,7 @@ func (x *JobExpire) String() string {
 func (*JobExpire) ProtoMessage() {}
 
 func (x *JobExpire) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[85]
+	mi := &file_api_commandpb_command_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7397,7 +7458,7 @@ func (x *JobExpire) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobExpire.ProtoReflect.Descriptor instead.
 func (*JobExpire) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{85}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *JobExpire) GetFence() *deploymentpb.Fence {
@@ -7445,7 +7506,7 @@ type Prune struct {
 
 func (x *Prune) Reset() {
 	*x = Prune{}
-	mi := &file_api_commandpb_command_proto_msgTypes[86]
+	mi := &file_api_commandpb_command_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7457,7 +7518,7 @@ func (x *Prune) String() string {
 func (*Prune) ProtoMessage() {}
 
 func (x *Prune) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[86]
+	mi := &file_api_commandpb_command_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7470,7 +7531,7 @@ func (x *Prune) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Prune.ProtoReflect.Descriptor instead.
 func (*Prune) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{86}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *Prune) GetMax() uint32 {
@@ -7526,7 +7587,7 @@ type HostnameAdd struct {
 
 func (x *HostnameAdd) Reset() {
 	*x = HostnameAdd{}
-	mi := &file_api_commandpb_command_proto_msgTypes[87]
+	mi := &file_api_commandpb_command_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7538,7 +7599,7 @@ func (x *HostnameAdd) String() string {
 func (*HostnameAdd) ProtoMessage() {}
 
 func (x *HostnameAdd) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[87]
+	mi := &file_api_commandpb_command_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7551,7 +7612,7 @@ func (x *HostnameAdd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HostnameAdd.ProtoReflect.Descriptor instead.
 func (*HostnameAdd) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{87}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *HostnameAdd) GetHostname() *hostnamepb.Hostname {
@@ -7570,7 +7631,7 @@ type HostnameDelete struct {
 
 func (x *HostnameDelete) Reset() {
 	*x = HostnameDelete{}
-	mi := &file_api_commandpb_command_proto_msgTypes[88]
+	mi := &file_api_commandpb_command_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7582,7 +7643,7 @@ func (x *HostnameDelete) String() string {
 func (*HostnameDelete) ProtoMessage() {}
 
 func (x *HostnameDelete) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[88]
+	mi := &file_api_commandpb_command_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7595,7 +7656,7 @@ func (x *HostnameDelete) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HostnameDelete.ProtoReflect.Descriptor instead.
 func (*HostnameDelete) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{88}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *HostnameDelete) GetName() string {
@@ -7617,7 +7678,7 @@ type LabelsReserve struct {
 
 func (x *LabelsReserve) Reset() {
 	*x = LabelsReserve{}
-	mi := &file_api_commandpb_command_proto_msgTypes[89]
+	mi := &file_api_commandpb_command_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7629,7 +7690,7 @@ func (x *LabelsReserve) String() string {
 func (*LabelsReserve) ProtoMessage() {}
 
 func (x *LabelsReserve) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[89]
+	mi := &file_api_commandpb_command_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7642,7 +7703,7 @@ func (x *LabelsReserve) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LabelsReserve.ProtoReflect.Descriptor instead.
 func (*LabelsReserve) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{89}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *LabelsReserve) GetApp() *apppb.Ref {
@@ -7676,7 +7737,7 @@ type HostnameRedirect struct {
 
 func (x *HostnameRedirect) Reset() {
 	*x = HostnameRedirect{}
-	mi := &file_api_commandpb_command_proto_msgTypes[90]
+	mi := &file_api_commandpb_command_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7688,7 +7749,7 @@ func (x *HostnameRedirect) String() string {
 func (*HostnameRedirect) ProtoMessage() {}
 
 func (x *HostnameRedirect) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[90]
+	mi := &file_api_commandpb_command_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7701,7 +7762,7 @@ func (x *HostnameRedirect) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HostnameRedirect.ProtoReflect.Descriptor instead.
 func (*HostnameRedirect) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{90}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *HostnameRedirect) GetHostname() *hostnamepb.Hostname {
@@ -7723,7 +7784,7 @@ type PathAdd struct {
 
 func (x *PathAdd) Reset() {
 	*x = PathAdd{}
-	mi := &file_api_commandpb_command_proto_msgTypes[91]
+	mi := &file_api_commandpb_command_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7735,7 +7796,7 @@ func (x *PathAdd) String() string {
 func (*PathAdd) ProtoMessage() {}
 
 func (x *PathAdd) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[91]
+	mi := &file_api_commandpb_command_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7748,7 +7809,7 @@ func (x *PathAdd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PathAdd.ProtoReflect.Descriptor instead.
 func (*PathAdd) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{91}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *PathAdd) GetHost() string {
@@ -7782,7 +7843,7 @@ type PathDelete struct {
 
 func (x *PathDelete) Reset() {
 	*x = PathDelete{}
-	mi := &file_api_commandpb_command_proto_msgTypes[92]
+	mi := &file_api_commandpb_command_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7794,7 +7855,7 @@ func (x *PathDelete) String() string {
 func (*PathDelete) ProtoMessage() {}
 
 func (x *PathDelete) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[92]
+	mi := &file_api_commandpb_command_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7807,7 +7868,7 @@ func (x *PathDelete) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PathDelete.ProtoReflect.Descriptor instead.
 func (*PathDelete) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{92}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *PathDelete) GetHost() string {
@@ -7837,7 +7898,7 @@ type RulesSet struct {
 
 func (x *RulesSet) Reset() {
 	*x = RulesSet{}
-	mi := &file_api_commandpb_command_proto_msgTypes[93]
+	mi := &file_api_commandpb_command_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7849,7 +7910,7 @@ func (x *RulesSet) String() string {
 func (*RulesSet) ProtoMessage() {}
 
 func (x *RulesSet) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[93]
+	mi := &file_api_commandpb_command_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7862,7 +7923,7 @@ func (x *RulesSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RulesSet.ProtoReflect.Descriptor instead.
 func (*RulesSet) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{93}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *RulesSet) GetApp() *apppb.Ref {
@@ -7904,7 +7965,7 @@ type MaintenanceSet struct {
 
 func (x *MaintenanceSet) Reset() {
 	*x = MaintenanceSet{}
-	mi := &file_api_commandpb_command_proto_msgTypes[94]
+	mi := &file_api_commandpb_command_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7916,7 +7977,7 @@ func (x *MaintenanceSet) String() string {
 func (*MaintenanceSet) ProtoMessage() {}
 
 func (x *MaintenanceSet) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[94]
+	mi := &file_api_commandpb_command_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7929,7 +7990,7 @@ func (x *MaintenanceSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MaintenanceSet.ProtoReflect.Descriptor instead.
 func (*MaintenanceSet) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{94}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *MaintenanceSet) GetApp() *apppb.Ref {
@@ -7956,7 +8017,7 @@ type PortRangesChange struct {
 
 func (x *PortRangesChange) Reset() {
 	*x = PortRangesChange{}
-	mi := &file_api_commandpb_command_proto_msgTypes[95]
+	mi := &file_api_commandpb_command_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7968,7 +8029,7 @@ func (x *PortRangesChange) String() string {
 func (*PortRangesChange) ProtoMessage() {}
 
 func (x *PortRangesChange) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[95]
+	mi := &file_api_commandpb_command_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7981,7 +8042,7 @@ func (x *PortRangesChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PortRangesChange.ProtoReflect.Descriptor instead.
 func (*PortRangesChange) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{95}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *PortRangesChange) GetChange() *portpb.ChangeRangesRequest {
@@ -8002,7 +8063,7 @@ type PortsReport struct {
 
 func (x *PortsReport) Reset() {
 	*x = PortsReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[96]
+	mi := &file_api_commandpb_command_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8014,7 +8075,7 @@ func (x *PortsReport) String() string {
 func (*PortsReport) ProtoMessage() {}
 
 func (x *PortsReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[96]
+	mi := &file_api_commandpb_command_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8027,7 +8088,7 @@ func (x *PortsReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PortsReport.ProtoReflect.Descriptor instead.
 func (*PortsReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{96}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *PortsReport) GetNodeId() string {
@@ -8054,7 +8115,7 @@ type PortResult struct {
 
 func (x *PortResult) Reset() {
 	*x = PortResult{}
-	mi := &file_api_commandpb_command_proto_msgTypes[97]
+	mi := &file_api_commandpb_command_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8066,7 +8127,7 @@ func (x *PortResult) String() string {
 func (*PortResult) ProtoMessage() {}
 
 func (x *PortResult) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[97]
+	mi := &file_api_commandpb_command_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8079,7 +8140,7 @@ func (x *PortResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PortResult.ProtoReflect.Descriptor instead.
 func (*PortResult) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{97}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *PortResult) GetNumber() uint32 {
@@ -8111,7 +8172,7 @@ type ScheduleDue struct {
 
 func (x *ScheduleDue) Reset() {
 	*x = ScheduleDue{}
-	mi := &file_api_commandpb_command_proto_msgTypes[98]
+	mi := &file_api_commandpb_command_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8123,7 +8184,7 @@ func (x *ScheduleDue) String() string {
 func (*ScheduleDue) ProtoMessage() {}
 
 func (x *ScheduleDue) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[98]
+	mi := &file_api_commandpb_command_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8136,7 +8197,7 @@ func (x *ScheduleDue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleDue.ProtoReflect.Descriptor instead.
 func (*ScheduleDue) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{98}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *ScheduleDue) GetApp() *apppb.Ref {
@@ -8193,7 +8254,7 @@ type ScheduleStart struct {
 
 func (x *ScheduleStart) Reset() {
 	*x = ScheduleStart{}
-	mi := &file_api_commandpb_command_proto_msgTypes[99]
+	mi := &file_api_commandpb_command_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8205,7 +8266,7 @@ func (x *ScheduleStart) String() string {
 func (*ScheduleStart) ProtoMessage() {}
 
 func (x *ScheduleStart) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[99]
+	mi := &file_api_commandpb_command_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8218,7 +8279,7 @@ func (x *ScheduleStart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleStart.ProtoReflect.Descriptor instead.
 func (*ScheduleStart) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{99}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *ScheduleStart) GetApp() *apppb.Ref {
@@ -8253,7 +8314,7 @@ type ScheduleStop struct {
 
 func (x *ScheduleStop) Reset() {
 	*x = ScheduleStop{}
-	mi := &file_api_commandpb_command_proto_msgTypes[100]
+	mi := &file_api_commandpb_command_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8265,7 +8326,7 @@ func (x *ScheduleStop) String() string {
 func (*ScheduleStop) ProtoMessage() {}
 
 func (x *ScheduleStop) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[100]
+	mi := &file_api_commandpb_command_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8278,7 +8339,7 @@ func (x *ScheduleStop) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleStop.ProtoReflect.Descriptor instead.
 func (*ScheduleStop) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{100}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *ScheduleStop) GetApp() *apppb.Ref {
@@ -8307,7 +8368,7 @@ type ScheduleClaim struct {
 
 func (x *ScheduleClaim) Reset() {
 	*x = ScheduleClaim{}
-	mi := &file_api_commandpb_command_proto_msgTypes[101]
+	mi := &file_api_commandpb_command_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8319,7 +8380,7 @@ func (x *ScheduleClaim) String() string {
 func (*ScheduleClaim) ProtoMessage() {}
 
 func (x *ScheduleClaim) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[101]
+	mi := &file_api_commandpb_command_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8332,7 +8393,7 @@ func (x *ScheduleClaim) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleClaim.ProtoReflect.Descriptor instead.
 func (*ScheduleClaim) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{101}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *ScheduleClaim) GetId() string {
@@ -8372,7 +8433,7 @@ type ScheduleReport struct {
 
 func (x *ScheduleReport) Reset() {
 	*x = ScheduleReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[102]
+	mi := &file_api_commandpb_command_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8384,7 +8445,7 @@ func (x *ScheduleReport) String() string {
 func (*ScheduleReport) ProtoMessage() {}
 
 func (x *ScheduleReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[102]
+	mi := &file_api_commandpb_command_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8397,7 +8458,7 @@ func (x *ScheduleReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleReport.ProtoReflect.Descriptor instead.
 func (*ScheduleReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{102}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *ScheduleReport) GetId() string {
@@ -8451,7 +8512,7 @@ type URLSettingsSet struct {
 
 func (x *URLSettingsSet) Reset() {
 	*x = URLSettingsSet{}
-	mi := &file_api_commandpb_command_proto_msgTypes[103]
+	mi := &file_api_commandpb_command_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8463,7 +8524,7 @@ func (x *URLSettingsSet) String() string {
 func (*URLSettingsSet) ProtoMessage() {}
 
 func (x *URLSettingsSet) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[103]
+	mi := &file_api_commandpb_command_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8476,7 +8537,7 @@ func (x *URLSettingsSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use URLSettingsSet.ProtoReflect.Descriptor instead.
 func (*URLSettingsSet) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{103}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *URLSettingsSet) GetSettings() *hostnamepb.Settings {
@@ -8495,7 +8556,7 @@ type CertificatePut struct {
 
 func (x *CertificatePut) Reset() {
 	*x = CertificatePut{}
-	mi := &file_api_commandpb_command_proto_msgTypes[104]
+	mi := &file_api_commandpb_command_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8507,7 +8568,7 @@ func (x *CertificatePut) String() string {
 func (*CertificatePut) ProtoMessage() {}
 
 func (x *CertificatePut) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[104]
+	mi := &file_api_commandpb_command_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8520,7 +8581,7 @@ func (x *CertificatePut) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificatePut.ProtoReflect.Descriptor instead.
 func (*CertificatePut) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{104}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *CertificatePut) GetCertificate() *hostnamepb.Certificate {
@@ -8539,7 +8600,7 @@ type CertificateDelete struct {
 
 func (x *CertificateDelete) Reset() {
 	*x = CertificateDelete{}
-	mi := &file_api_commandpb_command_proto_msgTypes[105]
+	mi := &file_api_commandpb_command_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8551,7 +8612,7 @@ func (x *CertificateDelete) String() string {
 func (*CertificateDelete) ProtoMessage() {}
 
 func (x *CertificateDelete) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[105]
+	mi := &file_api_commandpb_command_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8564,7 +8625,7 @@ func (x *CertificateDelete) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificateDelete.ProtoReflect.Descriptor instead.
 func (*CertificateDelete) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{105}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *CertificateDelete) GetName() string {
@@ -8584,7 +8645,7 @@ type ChallengeSet struct {
 
 func (x *ChallengeSet) Reset() {
 	*x = ChallengeSet{}
-	mi := &file_api_commandpb_command_proto_msgTypes[106]
+	mi := &file_api_commandpb_command_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8596,7 +8657,7 @@ func (x *ChallengeSet) String() string {
 func (*ChallengeSet) ProtoMessage() {}
 
 func (x *ChallengeSet) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[106]
+	mi := &file_api_commandpb_command_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8609,7 +8670,7 @@ func (x *ChallengeSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChallengeSet.ProtoReflect.Descriptor instead.
 func (*ChallengeSet) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{106}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *ChallengeSet) GetChallenge() *hostnamepb.Challenge {
@@ -8629,7 +8690,7 @@ type NotifyAdd struct {
 
 func (x *NotifyAdd) Reset() {
 	*x = NotifyAdd{}
-	mi := &file_api_commandpb_command_proto_msgTypes[107]
+	mi := &file_api_commandpb_command_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8641,7 +8702,7 @@ func (x *NotifyAdd) String() string {
 func (*NotifyAdd) ProtoMessage() {}
 
 func (x *NotifyAdd) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[107]
+	mi := &file_api_commandpb_command_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8654,7 +8715,7 @@ func (x *NotifyAdd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotifyAdd.ProtoReflect.Descriptor instead.
 func (*NotifyAdd) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{107}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *NotifyAdd) GetTarget() *notifypb.Target {
@@ -8673,7 +8734,7 @@ type NotifyRemove struct {
 
 func (x *NotifyRemove) Reset() {
 	*x = NotifyRemove{}
-	mi := &file_api_commandpb_command_proto_msgTypes[108]
+	mi := &file_api_commandpb_command_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8685,7 +8746,7 @@ func (x *NotifyRemove) String() string {
 func (*NotifyRemove) ProtoMessage() {}
 
 func (x *NotifyRemove) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[108]
+	mi := &file_api_commandpb_command_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8698,7 +8759,7 @@ func (x *NotifyRemove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotifyRemove.ProtoReflect.Descriptor instead.
 func (*NotifyRemove) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{108}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *NotifyRemove) GetId() string {
@@ -8719,7 +8780,7 @@ type NotifyTest struct {
 
 func (x *NotifyTest) Reset() {
 	*x = NotifyTest{}
-	mi := &file_api_commandpb_command_proto_msgTypes[109]
+	mi := &file_api_commandpb_command_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8731,7 +8792,7 @@ func (x *NotifyTest) String() string {
 func (*NotifyTest) ProtoMessage() {}
 
 func (x *NotifyTest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[109]
+	mi := &file_api_commandpb_command_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8744,7 +8805,7 @@ func (x *NotifyTest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotifyTest.ProtoReflect.Descriptor instead.
 func (*NotifyTest) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{109}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *NotifyTest) GetId() string {
@@ -8772,7 +8833,7 @@ type NotifyAlerts struct {
 
 func (x *NotifyAlerts) Reset() {
 	*x = NotifyAlerts{}
-	mi := &file_api_commandpb_command_proto_msgTypes[110]
+	mi := &file_api_commandpb_command_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8784,7 +8845,7 @@ func (x *NotifyAlerts) String() string {
 func (*NotifyAlerts) ProtoMessage() {}
 
 func (x *NotifyAlerts) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[110]
+	mi := &file_api_commandpb_command_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8797,7 +8858,7 @@ func (x *NotifyAlerts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotifyAlerts.ProtoReflect.Descriptor instead.
 func (*NotifyAlerts) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{110}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *NotifyAlerts) GetAlerts() []*notifypb.Alert {
@@ -8828,7 +8889,7 @@ type NotifyAttempt struct {
 
 func (x *NotifyAttempt) Reset() {
 	*x = NotifyAttempt{}
-	mi := &file_api_commandpb_command_proto_msgTypes[111]
+	mi := &file_api_commandpb_command_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8840,7 +8901,7 @@ func (x *NotifyAttempt) String() string {
 func (*NotifyAttempt) ProtoMessage() {}
 
 func (x *NotifyAttempt) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[111]
+	mi := &file_api_commandpb_command_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8853,7 +8914,7 @@ func (x *NotifyAttempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotifyAttempt.ProtoReflect.Descriptor instead.
 func (*NotifyAttempt) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{111}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *NotifyAttempt) GetId() string {
@@ -8898,7 +8959,7 @@ type NotifyReport struct {
 
 func (x *NotifyReport) Reset() {
 	*x = NotifyReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[112]
+	mi := &file_api_commandpb_command_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8910,7 +8971,7 @@ func (x *NotifyReport) String() string {
 func (*NotifyReport) ProtoMessage() {}
 
 func (x *NotifyReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[112]
+	mi := &file_api_commandpb_command_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8923,7 +8984,7 @@ func (x *NotifyReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotifyReport.ProtoReflect.Descriptor instead.
 func (*NotifyReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{112}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *NotifyReport) GetId() string {
@@ -8972,7 +9033,7 @@ type PostAttempt struct {
 
 func (x *PostAttempt) Reset() {
 	*x = PostAttempt{}
-	mi := &file_api_commandpb_command_proto_msgTypes[113]
+	mi := &file_api_commandpb_command_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8984,7 +9045,7 @@ func (x *PostAttempt) String() string {
 func (*PostAttempt) ProtoMessage() {}
 
 func (x *PostAttempt) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[113]
+	mi := &file_api_commandpb_command_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8997,7 +9058,7 @@ func (x *PostAttempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PostAttempt.ProtoReflect.Descriptor instead.
 func (*PostAttempt) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{113}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *PostAttempt) GetProject() string {
@@ -9030,7 +9091,7 @@ type PostReport struct {
 
 func (x *PostReport) Reset() {
 	*x = PostReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[114]
+	mi := &file_api_commandpb_command_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9042,7 +9103,7 @@ func (x *PostReport) String() string {
 func (*PostReport) ProtoMessage() {}
 
 func (x *PostReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[114]
+	mi := &file_api_commandpb_command_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9055,7 +9116,7 @@ func (x *PostReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PostReport.ProtoReflect.Descriptor instead.
 func (*PostReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{114}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *PostReport) GetProject() string {
@@ -9117,7 +9178,7 @@ type LockTxn struct {
 
 func (x *LockTxn) Reset() {
 	*x = LockTxn{}
-	mi := &file_api_commandpb_command_proto_msgTypes[115]
+	mi := &file_api_commandpb_command_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9129,7 +9190,7 @@ func (x *LockTxn) String() string {
 func (*LockTxn) ProtoMessage() {}
 
 func (x *LockTxn) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[115]
+	mi := &file_api_commandpb_command_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9142,7 +9203,7 @@ func (x *LockTxn) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockTxn.ProtoReflect.Descriptor instead.
 func (*LockTxn) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{115}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *LockTxn) GetTxn() *lockpb.TxnRequest {
@@ -9163,7 +9224,7 @@ type LockGrant struct {
 
 func (x *LockGrant) Reset() {
 	*x = LockGrant{}
-	mi := &file_api_commandpb_command_proto_msgTypes[116]
+	mi := &file_api_commandpb_command_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9175,7 +9236,7 @@ func (x *LockGrant) String() string {
 func (*LockGrant) ProtoMessage() {}
 
 func (x *LockGrant) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[116]
+	mi := &file_api_commandpb_command_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9188,7 +9249,7 @@ func (x *LockGrant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockGrant.ProtoReflect.Descriptor instead.
 func (*LockGrant) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{116}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *LockGrant) GetId() int64 {
@@ -9215,7 +9276,7 @@ type LockRevoke struct {
 
 func (x *LockRevoke) Reset() {
 	*x = LockRevoke{}
-	mi := &file_api_commandpb_command_proto_msgTypes[117]
+	mi := &file_api_commandpb_command_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9227,7 +9288,7 @@ func (x *LockRevoke) String() string {
 func (*LockRevoke) ProtoMessage() {}
 
 func (x *LockRevoke) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[117]
+	mi := &file_api_commandpb_command_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9240,7 +9301,7 @@ func (x *LockRevoke) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockRevoke.ProtoReflect.Descriptor instead.
 func (*LockRevoke) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{117}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *LockRevoke) GetId() int64 {
@@ -9260,7 +9321,7 @@ type LockExpire struct {
 
 func (x *LockExpire) Reset() {
 	*x = LockExpire{}
-	mi := &file_api_commandpb_command_proto_msgTypes[118]
+	mi := &file_api_commandpb_command_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9272,7 +9333,7 @@ func (x *LockExpire) String() string {
 func (*LockExpire) ProtoMessage() {}
 
 func (x *LockExpire) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[118]
+	mi := &file_api_commandpb_command_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9285,7 +9346,7 @@ func (x *LockExpire) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockExpire.ProtoReflect.Descriptor instead.
 func (*LockExpire) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{118}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{119}
 }
 
 func (x *LockExpire) GetLeases() []*lockpb.Lease {
@@ -9309,7 +9370,7 @@ type Request struct {
 
 func (x *Request) Reset() {
 	*x = Request{}
-	mi := &file_api_commandpb_command_proto_msgTypes[119]
+	mi := &file_api_commandpb_command_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9321,7 +9382,7 @@ func (x *Request) String() string {
 func (*Request) ProtoMessage() {}
 
 func (x *Request) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[119]
+	mi := &file_api_commandpb_command_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9334,7 +9395,7 @@ func (x *Request) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Request.ProtoReflect.Descriptor instead.
 func (*Request) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{119}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *Request) GetTokenId() string {
@@ -9387,7 +9448,7 @@ type Meta struct {
 
 func (x *Meta) Reset() {
 	*x = Meta{}
-	mi := &file_api_commandpb_command_proto_msgTypes[120]
+	mi := &file_api_commandpb_command_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9399,7 +9460,7 @@ func (x *Meta) String() string {
 func (*Meta) ProtoMessage() {}
 
 func (x *Meta) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[120]
+	mi := &file_api_commandpb_command_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9412,7 +9473,7 @@ func (x *Meta) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Meta.ProtoReflect.Descriptor instead.
 func (*Meta) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{120}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *Meta) GetClusterId() string {
@@ -9472,7 +9533,7 @@ type Counters struct {
 
 func (x *Counters) Reset() {
 	*x = Counters{}
-	mi := &file_api_commandpb_command_proto_msgTypes[121]
+	mi := &file_api_commandpb_command_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9484,7 +9545,7 @@ func (x *Counters) String() string {
 func (*Counters) ProtoMessage() {}
 
 func (x *Counters) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[121]
+	mi := &file_api_commandpb_command_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9497,7 +9558,7 @@ func (x *Counters) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Counters.ProtoReflect.Descriptor instead.
 func (*Counters) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{121}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{122}
 }
 
 func (x *Counters) GetApp() *apppb.Ref {
@@ -9552,7 +9613,7 @@ type SnapshotEnd struct {
 
 func (x *SnapshotEnd) Reset() {
 	*x = SnapshotEnd{}
-	mi := &file_api_commandpb_command_proto_msgTypes[122]
+	mi := &file_api_commandpb_command_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9564,7 +9625,7 @@ func (x *SnapshotEnd) String() string {
 func (*SnapshotEnd) ProtoMessage() {}
 
 func (x *SnapshotEnd) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[122]
+	mi := &file_api_commandpb_command_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9577,7 +9638,7 @@ func (x *SnapshotEnd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotEnd.ProtoReflect.Descriptor instead.
 func (*SnapshotEnd) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{122}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{123}
 }
 
 func (x *SnapshotEnd) GetTables() []*TableRows {
@@ -9597,7 +9658,7 @@ type TableRows struct {
 
 func (x *TableRows) Reset() {
 	*x = TableRows{}
-	mi := &file_api_commandpb_command_proto_msgTypes[123]
+	mi := &file_api_commandpb_command_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9609,7 +9670,7 @@ func (x *TableRows) String() string {
 func (*TableRows) ProtoMessage() {}
 
 func (x *TableRows) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[123]
+	mi := &file_api_commandpb_command_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9622,7 +9683,7 @@ func (x *TableRows) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TableRows.ProtoReflect.Descriptor instead.
 func (*TableRows) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{123}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{124}
 }
 
 func (x *TableRows) GetTable() string {
@@ -9649,7 +9710,7 @@ type MachineSettingsSet struct {
 
 func (x *MachineSettingsSet) Reset() {
 	*x = MachineSettingsSet{}
-	mi := &file_api_commandpb_command_proto_msgTypes[124]
+	mi := &file_api_commandpb_command_proto_msgTypes[125]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9661,7 +9722,7 @@ func (x *MachineSettingsSet) String() string {
 func (*MachineSettingsSet) ProtoMessage() {}
 
 func (x *MachineSettingsSet) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[124]
+	mi := &file_api_commandpb_command_proto_msgTypes[125]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9674,7 +9735,7 @@ func (x *MachineSettingsSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineSettingsSet.ProtoReflect.Descriptor instead.
 func (*MachineSettingsSet) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{124}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{125}
 }
 
 func (x *MachineSettingsSet) GetChange() *machinepb.SetSettingsRequest {
@@ -9696,7 +9757,7 @@ type MachineRegister struct {
 
 func (x *MachineRegister) Reset() {
 	*x = MachineRegister{}
-	mi := &file_api_commandpb_command_proto_msgTypes[125]
+	mi := &file_api_commandpb_command_proto_msgTypes[126]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9708,7 +9769,7 @@ func (x *MachineRegister) String() string {
 func (*MachineRegister) ProtoMessage() {}
 
 func (x *MachineRegister) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[125]
+	mi := &file_api_commandpb_command_proto_msgTypes[126]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9721,7 +9782,7 @@ func (x *MachineRegister) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineRegister.ProtoReflect.Descriptor instead.
 func (*MachineRegister) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{125}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{126}
 }
 
 func (x *MachineRegister) GetMachine() *machinepb.Machine {
@@ -9748,7 +9809,7 @@ type MachineRemove struct {
 
 func (x *MachineRemove) Reset() {
 	*x = MachineRemove{}
-	mi := &file_api_commandpb_command_proto_msgTypes[126]
+	mi := &file_api_commandpb_command_proto_msgTypes[127]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9760,7 +9821,7 @@ func (x *MachineRemove) String() string {
 func (*MachineRemove) ProtoMessage() {}
 
 func (x *MachineRemove) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[126]
+	mi := &file_api_commandpb_command_proto_msgTypes[127]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9773,7 +9834,7 @@ func (x *MachineRemove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineRemove.ProtoReflect.Descriptor instead.
 func (*MachineRemove) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{126}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{127}
 }
 
 func (x *MachineRemove) GetName() string {
@@ -9793,7 +9854,7 @@ type MachineLabel struct {
 
 func (x *MachineLabel) Reset() {
 	*x = MachineLabel{}
-	mi := &file_api_commandpb_command_proto_msgTypes[127]
+	mi := &file_api_commandpb_command_proto_msgTypes[128]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9805,7 +9866,7 @@ func (x *MachineLabel) String() string {
 func (*MachineLabel) ProtoMessage() {}
 
 func (x *MachineLabel) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[127]
+	mi := &file_api_commandpb_command_proto_msgTypes[128]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9818,7 +9879,7 @@ func (x *MachineLabel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineLabel.ProtoReflect.Descriptor instead.
 func (*MachineLabel) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{127}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{128}
 }
 
 func (x *MachineLabel) GetRequest() *machinepb.LabelRequest {
@@ -9838,7 +9899,7 @@ type MachineReport struct {
 
 func (x *MachineReport) Reset() {
 	*x = MachineReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[128]
+	mi := &file_api_commandpb_command_proto_msgTypes[129]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9850,7 +9911,7 @@ func (x *MachineReport) String() string {
 func (*MachineReport) ProtoMessage() {}
 
 func (x *MachineReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[128]
+	mi := &file_api_commandpb_command_proto_msgTypes[129]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9863,7 +9924,7 @@ func (x *MachineReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineReport.ProtoReflect.Descriptor instead.
 func (*MachineReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{128}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{129}
 }
 
 func (x *MachineReport) GetFacts() *machinepb.Facts {
@@ -9887,7 +9948,7 @@ type MachineDrain struct {
 
 func (x *MachineDrain) Reset() {
 	*x = MachineDrain{}
-	mi := &file_api_commandpb_command_proto_msgTypes[129]
+	mi := &file_api_commandpb_command_proto_msgTypes[130]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9899,7 +9960,7 @@ func (x *MachineDrain) String() string {
 func (*MachineDrain) ProtoMessage() {}
 
 func (x *MachineDrain) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[129]
+	mi := &file_api_commandpb_command_proto_msgTypes[130]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9912,7 +9973,7 @@ func (x *MachineDrain) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineDrain.ProtoReflect.Descriptor instead.
 func (*MachineDrain) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{129}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{130}
 }
 
 func (x *MachineDrain) GetName() string {
@@ -9953,7 +10014,7 @@ type MachineResume struct {
 
 func (x *MachineResume) Reset() {
 	*x = MachineResume{}
-	mi := &file_api_commandpb_command_proto_msgTypes[130]
+	mi := &file_api_commandpb_command_proto_msgTypes[131]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9965,7 +10026,7 @@ func (x *MachineResume) String() string {
 func (*MachineResume) ProtoMessage() {}
 
 func (x *MachineResume) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[130]
+	mi := &file_api_commandpb_command_proto_msgTypes[131]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9978,7 +10039,7 @@ func (x *MachineResume) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineResume.ProtoReflect.Descriptor instead.
 func (*MachineResume) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{130}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{131}
 }
 
 func (x *MachineResume) GetName() string {
@@ -10008,7 +10069,7 @@ type MachineProgress struct {
 
 func (x *MachineProgress) Reset() {
 	*x = MachineProgress{}
-	mi := &file_api_commandpb_command_proto_msgTypes[131]
+	mi := &file_api_commandpb_command_proto_msgTypes[132]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10020,7 +10081,7 @@ func (x *MachineProgress) String() string {
 func (*MachineProgress) ProtoMessage() {}
 
 func (x *MachineProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[131]
+	mi := &file_api_commandpb_command_proto_msgTypes[132]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10033,7 +10094,7 @@ func (x *MachineProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineProgress.ProtoReflect.Descriptor instead.
 func (*MachineProgress) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{131}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{132}
 }
 
 func (x *MachineProgress) GetName() string {
@@ -10097,7 +10158,7 @@ type CopiesProvide struct {
 
 func (x *CopiesProvide) Reset() {
 	*x = CopiesProvide{}
-	mi := &file_api_commandpb_command_proto_msgTypes[132]
+	mi := &file_api_commandpb_command_proto_msgTypes[133]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10109,7 +10170,7 @@ func (x *CopiesProvide) String() string {
 func (*CopiesProvide) ProtoMessage() {}
 
 func (x *CopiesProvide) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[132]
+	mi := &file_api_commandpb_command_proto_msgTypes[133]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10122,7 +10183,7 @@ func (x *CopiesProvide) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesProvide.ProtoReflect.Descriptor instead.
 func (*CopiesProvide) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{132}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{133}
 }
 
 func (x *CopiesProvide) GetRequest() *copiespb.ProvideRequest {
@@ -10149,7 +10210,7 @@ type CopiesReport struct {
 
 func (x *CopiesReport) Reset() {
 	*x = CopiesReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[133]
+	mi := &file_api_commandpb_command_proto_msgTypes[134]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10161,7 +10222,7 @@ func (x *CopiesReport) String() string {
 func (*CopiesReport) ProtoMessage() {}
 
 func (x *CopiesReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[133]
+	mi := &file_api_commandpb_command_proto_msgTypes[134]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10174,7 +10235,7 @@ func (x *CopiesReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesReport.ProtoReflect.Descriptor instead.
 func (*CopiesReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{133}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{134}
 }
 
 func (x *CopiesReport) GetRequest() *copiespb.ReportRequest {
@@ -10194,7 +10255,7 @@ type CopiesConfirmers struct {
 
 func (x *CopiesConfirmers) Reset() {
 	*x = CopiesConfirmers{}
-	mi := &file_api_commandpb_command_proto_msgTypes[134]
+	mi := &file_api_commandpb_command_proto_msgTypes[135]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10206,7 +10267,7 @@ func (x *CopiesConfirmers) String() string {
 func (*CopiesConfirmers) ProtoMessage() {}
 
 func (x *CopiesConfirmers) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[134]
+	mi := &file_api_commandpb_command_proto_msgTypes[135]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10219,7 +10280,7 @@ func (x *CopiesConfirmers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesConfirmers.ProtoReflect.Descriptor instead.
 func (*CopiesConfirmers) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{134}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{135}
 }
 
 func (x *CopiesConfirmers) GetRequest() *copiespb.SetConfirmersRequest {
@@ -10239,7 +10300,7 @@ type CopiesSnapshot struct {
 
 func (x *CopiesSnapshot) Reset() {
 	*x = CopiesSnapshot{}
-	mi := &file_api_commandpb_command_proto_msgTypes[135]
+	mi := &file_api_commandpb_command_proto_msgTypes[136]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10251,7 +10312,7 @@ func (x *CopiesSnapshot) String() string {
 func (*CopiesSnapshot) ProtoMessage() {}
 
 func (x *CopiesSnapshot) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[135]
+	mi := &file_api_commandpb_command_proto_msgTypes[136]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10264,7 +10325,7 @@ func (x *CopiesSnapshot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesSnapshot.ProtoReflect.Descriptor instead.
 func (*CopiesSnapshot) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{135}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{136}
 }
 
 func (x *CopiesSnapshot) GetRequest() *copiespb.TakeSnapshotRequest {
@@ -10284,7 +10345,7 @@ type CopiesPlaced struct {
 
 func (x *CopiesPlaced) Reset() {
 	*x = CopiesPlaced{}
-	mi := &file_api_commandpb_command_proto_msgTypes[136]
+	mi := &file_api_commandpb_command_proto_msgTypes[137]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10296,7 +10357,7 @@ func (x *CopiesPlaced) String() string {
 func (*CopiesPlaced) ProtoMessage() {}
 
 func (x *CopiesPlaced) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[136]
+	mi := &file_api_commandpb_command_proto_msgTypes[137]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10309,7 +10370,7 @@ func (x *CopiesPlaced) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesPlaced.ProtoReflect.Descriptor instead.
 func (*CopiesPlaced) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{136}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{137}
 }
 
 func (x *CopiesPlaced) GetRequest() *copiespb.PlacedRequest {
@@ -10329,7 +10390,7 @@ type CopiesMove struct {
 
 func (x *CopiesMove) Reset() {
 	*x = CopiesMove{}
-	mi := &file_api_commandpb_command_proto_msgTypes[137]
+	mi := &file_api_commandpb_command_proto_msgTypes[138]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10341,7 +10402,7 @@ func (x *CopiesMove) String() string {
 func (*CopiesMove) ProtoMessage() {}
 
 func (x *CopiesMove) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[137]
+	mi := &file_api_commandpb_command_proto_msgTypes[138]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10354,7 +10415,7 @@ func (x *CopiesMove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesMove.ProtoReflect.Descriptor instead.
 func (*CopiesMove) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{137}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{138}
 }
 
 func (x *CopiesMove) GetRequest() *copiespb.MoveRequest {
@@ -10376,7 +10437,7 @@ type CopiesRestore struct {
 
 func (x *CopiesRestore) Reset() {
 	*x = CopiesRestore{}
-	mi := &file_api_commandpb_command_proto_msgTypes[138]
+	mi := &file_api_commandpb_command_proto_msgTypes[139]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10388,7 +10449,7 @@ func (x *CopiesRestore) String() string {
 func (*CopiesRestore) ProtoMessage() {}
 
 func (x *CopiesRestore) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[138]
+	mi := &file_api_commandpb_command_proto_msgTypes[139]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10401,7 +10462,7 @@ func (x *CopiesRestore) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesRestore.ProtoReflect.Descriptor instead.
 func (*CopiesRestore) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{138}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{139}
 }
 
 func (x *CopiesRestore) GetRequest() *copiespb.RestoreRequest {
@@ -10428,7 +10489,7 @@ type CopiesRemove struct {
 
 func (x *CopiesRemove) Reset() {
 	*x = CopiesRemove{}
-	mi := &file_api_commandpb_command_proto_msgTypes[139]
+	mi := &file_api_commandpb_command_proto_msgTypes[140]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10440,7 +10501,7 @@ func (x *CopiesRemove) String() string {
 func (*CopiesRemove) ProtoMessage() {}
 
 func (x *CopiesRemove) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[139]
+	mi := &file_api_commandpb_command_proto_msgTypes[140]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10453,7 +10514,7 @@ func (x *CopiesRemove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesRemove.ProtoReflect.Descriptor instead.
 func (*CopiesRemove) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{139}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{140}
 }
 
 func (x *CopiesRemove) GetRequest() *copiespb.RemoveRequest {
@@ -10479,7 +10540,7 @@ type CopiesAdvance struct {
 
 func (x *CopiesAdvance) Reset() {
 	*x = CopiesAdvance{}
-	mi := &file_api_commandpb_command_proto_msgTypes[140]
+	mi := &file_api_commandpb_command_proto_msgTypes[141]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10491,7 +10552,7 @@ func (x *CopiesAdvance) String() string {
 func (*CopiesAdvance) ProtoMessage() {}
 
 func (x *CopiesAdvance) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[140]
+	mi := &file_api_commandpb_command_proto_msgTypes[141]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10504,7 +10565,7 @@ func (x *CopiesAdvance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesAdvance.ProtoReflect.Descriptor instead.
 func (*CopiesAdvance) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{140}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{141}
 }
 
 func (x *CopiesAdvance) GetProject() string {
@@ -10545,7 +10606,7 @@ type DeploymentsSleep_Deployment struct {
 
 func (x *DeploymentsSleep_Deployment) Reset() {
 	*x = DeploymentsSleep_Deployment{}
-	mi := &file_api_commandpb_command_proto_msgTypes[142]
+	mi := &file_api_commandpb_command_proto_msgTypes[143]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10557,7 +10618,7 @@ func (x *DeploymentsSleep_Deployment) String() string {
 func (*DeploymentsSleep_Deployment) ProtoMessage() {}
 
 func (x *DeploymentsSleep_Deployment) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[142]
+	mi := &file_api_commandpb_command_proto_msgTypes[143]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10570,7 +10631,7 @@ func (x *DeploymentsSleep_Deployment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeploymentsSleep_Deployment.ProtoReflect.Descriptor instead.
 func (*DeploymentsSleep_Deployment) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{72, 0}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{73, 0}
 }
 
 func (x *DeploymentsSleep_Deployment) GetId() string {
@@ -10598,7 +10659,7 @@ type RestartGrant_Instance struct {
 
 func (x *RestartGrant_Instance) Reset() {
 	*x = RestartGrant_Instance{}
-	mi := &file_api_commandpb_command_proto_msgTypes[143]
+	mi := &file_api_commandpb_command_proto_msgTypes[144]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10610,7 +10671,7 @@ func (x *RestartGrant_Instance) String() string {
 func (*RestartGrant_Instance) ProtoMessage() {}
 
 func (x *RestartGrant_Instance) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[143]
+	mi := &file_api_commandpb_command_proto_msgTypes[144]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10623,7 +10684,7 @@ func (x *RestartGrant_Instance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestartGrant_Instance.ProtoReflect.Descriptor instead.
 func (*RestartGrant_Instance) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{74, 0}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{75, 0}
 }
 
 func (x *RestartGrant_Instance) GetInstanceId() string {
@@ -11041,15 +11102,18 @@ const file_api_commandpb_command_proto_rawDesc = "" +
 	"\aproject\x18\x01 \x01(\tR\aproject\x12\x16\n" +
 	"\x06number\x18\x02 \x01(\x04R\x06number\x12\x15\n" +
 	"\x06job_id\x18\x03 \x01(\tR\x05jobId\"\x11\n" +
-	"\x0fPreviewPrepared\"\xdb\x01\n" +
+	"\x0fPreviewPrepared\"\xa1\x02\n" +
 	"\rPreviewReport\x12\x18\n" +
 	"\aproject\x18\x01 \x01(\tR\aproject\x12'\n" +
 	"\x0fproject_version\x18\x02 \x01(\x04R\x0eprojectVersion\x12\x15\n" +
 	"\x06job_id\x18\x03 \x01(\tR\x05jobId\x123\n" +
 	"\x04open\x18\x04 \x01(\v2\x1d.waypoint.preview.PullRequestH\x00R\x04open\x12\x14\n" +
 	"\x04gone\x18\x05 \x01(\x04H\x00R\x04gone\x12\x1a\n" +
-	"\aproblem\x18\x06 \x01(\tH\x00R\aproblemB\t\n" +
-	"\afinding\"_\n" +
+	"\aproblem\x18\x06 \x01(\tH\x00R\aproblem\x12D\n" +
+	"\bdeclined\x18\a \x01(\v2&.waypoint.command.DeclinedPullRequestsH\x00R\bdeclinedB\t\n" +
+	"\afinding\"C\n" +
+	"\x14DeclinedPullRequests\x12+\n" +
+	"\x03all\x18\x01 \x03(\v2\x19.waypoint.notify.DeclinedR\x03all\"_\n" +
 	"\x0ePreviewAdvance\x12\x18\n" +
 	"\aproject\x18\x01 \x01(\tR\aproject\x12\x1c\n" +
 	"\tworkspace\x18\x02 \x01(\tR\tworkspace\x12\x15\n" +
@@ -11424,7 +11488,7 @@ func file_api_commandpb_command_proto_rawDescGZIP() []byte {
 }
 
 var file_api_commandpb_command_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_api_commandpb_command_proto_msgTypes = make([]protoimpl.MessageInfo, 144)
+var file_api_commandpb_command_proto_msgTypes = make([]protoimpl.MessageInfo, 145)
 var file_api_commandpb_command_proto_goTypes = []any{
 	(AuthorityStep_Step)(0),                // 0: waypoint.command.AuthorityStep.Step
 	(*Entry)(nil),                          // 1: waypoint.command.Entry
@@ -11480,174 +11544,176 @@ var file_api_commandpb_command_proto_goTypes = []any{
 	(*PreviewDestroy)(nil),                 // 51: waypoint.command.PreviewDestroy
 	(*PreviewPrepared)(nil),                // 52: waypoint.command.PreviewPrepared
 	(*PreviewReport)(nil),                  // 53: waypoint.command.PreviewReport
-	(*PreviewAdvance)(nil),                 // 54: waypoint.command.PreviewAdvance
-	(*ConfigSet)(nil),                      // 55: waypoint.command.ConfigSet
-	(*ConfigPolicySet)(nil),                // 56: waypoint.command.ConfigPolicySet
-	(*ForkBegin)(nil),                      // 57: waypoint.command.ForkBegin
-	(*ForkCopy)(nil),                       // 58: waypoint.command.ForkCopy
-	(*ArtifactCopy)(nil),                   // 59: waypoint.command.ArtifactCopy
-	(*ForkFinish)(nil),                     // 60: waypoint.command.ForkFinish
-	(*WorkspaceForget)(nil),                // 61: waypoint.command.WorkspaceForget
-	(*BuildCreate)(nil),                    // 62: waypoint.command.BuildCreate
-	(*BuildFinish)(nil),                    // 63: waypoint.command.BuildFinish
-	(*DeploymentCreate)(nil),               // 64: waypoint.command.DeploymentCreate
-	(*DeploymentFinish)(nil),               // 65: waypoint.command.DeploymentFinish
-	(*DeploymentDestroy)(nil),              // 66: waypoint.command.DeploymentDestroy
-	(*DeploymentRestart)(nil),              // 67: waypoint.command.DeploymentRestart
-	(*DeploymentScale)(nil),                // 68: waypoint.command.DeploymentScale
-	(*ReleaseCreate)(nil),                  // 69: waypoint.command.ReleaseCreate
-	(*ReleaseFinish)(nil),                  // 70: waypoint.command.ReleaseFinish
-	(*InstanceAttach)(nil),                 // 71: waypoint.command.InstanceAttach
-	(*InstanceUpdate)(nil),                 // 72: waypoint.command.InstanceUpdate
-	(*DeploymentsSleep)(nil),               // 73: waypoint.command.DeploymentsSleep
-	(*DeploymentsWake)(nil),                // 74: waypoint.command.DeploymentsWake
-	(*RestartGrant)(nil),                   // 75: waypoint.command.RestartGrant
-	(*ExecStart)(nil),                      // 76: waypoint.command.ExecStart
-	(*ExecEnd)(nil),                        // 77: waypoint.command.ExecEnd
-	(*RunnerAttach)(nil),                   // 78: waypoint.command.RunnerAttach
-	(*RunnerDetach)(nil),                   // 79: waypoint.command.RunnerDetach
-	(*SwarmSet)(nil),                       // 80: waypoint.command.SwarmSet
-	(*JobSubmit)(nil),                      // 81: waypoint.command.JobSubmit
-	(*JobAssign)(nil),                      // 82: waypoint.command.JobAssign
-	(*JobStage)(nil),                       // 83: waypoint.command.JobStage
-	(*JobFinish)(nil),                      // 84: waypoint.command.JobFinish
-	(*JobCancel)(nil),                      // 85: waypoint.command.JobCancel
-	(*JobExpire)(nil),                      // 86: waypoint.command.JobExpire
-	(*Prune)(nil),                          // 87: waypoint.command.Prune
-	(*HostnameAdd)(nil),                    // 88: waypoint.command.HostnameAdd
-	(*HostnameDelete)(nil),                 // 89: waypoint.command.HostnameDelete
-	(*LabelsReserve)(nil),                  // 90: waypoint.command.LabelsReserve
-	(*HostnameRedirect)(nil),               // 91: waypoint.command.HostnameRedirect
-	(*PathAdd)(nil),                        // 92: waypoint.command.PathAdd
-	(*PathDelete)(nil),                     // 93: waypoint.command.PathDelete
-	(*RulesSet)(nil),                       // 94: waypoint.command.RulesSet
-	(*MaintenanceSet)(nil),                 // 95: waypoint.command.MaintenanceSet
-	(*PortRangesChange)(nil),               // 96: waypoint.command.PortRangesChange
-	(*PortsReport)(nil),                    // 97: waypoint.command.PortsReport
-	(*PortResult)(nil),                     // 98: waypoint.command.PortResult
-	(*ScheduleDue)(nil),                    // 99: waypoint.command.ScheduleDue
-	(*ScheduleStart)(nil),                  // 100: waypoint.command.ScheduleStart
-	(*ScheduleStop)(nil),                   // 101: waypoint.command.ScheduleStop
-	(*ScheduleClaim)(nil),                  // 102: waypoint.command.ScheduleClaim
-	(*ScheduleReport)(nil),                 // 103: waypoint.command.ScheduleReport
-	(*URLSettingsSet)(nil),                 // 104: waypoint.command.URLSettingsSet
-	(*CertificatePut)(nil),                 // 105: waypoint.command.CertificatePut
-	(*CertificateDelete)(nil),              // 106: waypoint.command.CertificateDelete
-	(*ChallengeSet)(nil),                   // 107: waypoint.command.ChallengeSet
-	(*NotifyAdd)(nil),                      // 108: waypoint.command.NotifyAdd
-	(*NotifyRemove)(nil),                   // 109: waypoint.command.NotifyRemove
-	(*NotifyTest)(nil),                     // 110: waypoint.command.NotifyTest
-	(*NotifyAlerts)(nil),                   // 111: waypoint.command.NotifyAlerts
-	(*NotifyAttempt)(nil),                  // 112: waypoint.command.NotifyAttempt
-	(*NotifyReport)(nil),                   // 113: waypoint.command.NotifyReport
-	(*PostAttempt)(nil),                    // 114: waypoint.command.PostAttempt
-	(*PostReport)(nil),                     // 115: waypoint.command.PostReport
-	(*LockTxn)(nil),                        // 116: waypoint.command.LockTxn
-	(*LockGrant)(nil),                      // 117: waypoint.command.LockGrant
-	(*LockRevoke)(nil),                     // 118: waypoint.command.LockRevoke
-	(*LockExpire)(nil),                     // 119: waypoint.command.LockExpire
-	(*Request)(nil),                        // 120: waypoint.command.Request
-	(*Meta)(nil),                           // 121: waypoint.command.Meta
-	(*Counters)(nil),                       // 122: waypoint.command.Counters
-	(*SnapshotEnd)(nil),                    // 123: waypoint.command.SnapshotEnd
-	(*TableRows)(nil),                      // 124: waypoint.command.TableRows
-	(*MachineSettingsSet)(nil),             // 125: waypoint.command.MachineSettingsSet
-	(*MachineRegister)(nil),                // 126: waypoint.command.MachineRegister
-	(*MachineRemove)(nil),                  // 127: waypoint.command.MachineRemove
-	(*MachineLabel)(nil),                   // 128: waypoint.command.MachineLabel
-	(*MachineReport)(nil),                  // 129: waypoint.command.MachineReport
-	(*MachineDrain)(nil),                   // 130: waypoint.command.MachineDrain
-	(*MachineResume)(nil),                  // 131: waypoint.command.MachineResume
-	(*MachineProgress)(nil),                // 132: waypoint.command.MachineProgress
-	(*CopiesProvide)(nil),                  // 133: waypoint.command.CopiesProvide
-	(*CopiesReport)(nil),                   // 134: waypoint.command.CopiesReport
-	(*CopiesConfirmers)(nil),               // 135: waypoint.command.CopiesConfirmers
-	(*CopiesSnapshot)(nil),                 // 136: waypoint.command.CopiesSnapshot
-	(*CopiesPlaced)(nil),                   // 137: waypoint.command.CopiesPlaced
-	(*CopiesMove)(nil),                     // 138: waypoint.command.CopiesMove
-	(*CopiesRestore)(nil),                  // 139: waypoint.command.CopiesRestore
-	(*CopiesRemove)(nil),                   // 140: waypoint.command.CopiesRemove
-	(*CopiesAdvance)(nil),                  // 141: waypoint.command.CopiesAdvance
-	nil,                                    // 142: waypoint.command.SSOLogin.GenerationsEntry
-	(*DeploymentsSleep_Deployment)(nil),    // 143: waypoint.command.DeploymentsSleep.Deployment
-	(*RestartGrant_Instance)(nil),          // 144: waypoint.command.RestartGrant.Instance
-	(*errpb.Error)(nil),                    // 145: waypoint.err.Error
-	(*lockpb.TxnResponse)(nil),             // 146: waypoint.lock.TxnResponse
-	(*authpb.Token)(nil),                   // 147: waypoint.auth.Token
-	(*projectpb.Project)(nil),              // 148: waypoint.project.Project
-	(*configpb.Variable)(nil),              // 149: waypoint.config.Variable
-	(*configpb.Policy)(nil),                // 150: waypoint.config.Policy
-	(*deploymentpb.Build)(nil),             // 151: waypoint.deployment.Build
-	(*deploymentpb.Artifact)(nil),          // 152: waypoint.deployment.Artifact
-	(*deploymentpb.Deployment)(nil),        // 153: waypoint.deployment.Deployment
-	(*deploymentpb.Release)(nil),           // 154: waypoint.deployment.Release
-	(*jobpb.Job)(nil),                      // 155: waypoint.job.Job
-	(*hostnamepb.Hostname)(nil),            // 156: waypoint.hostname.Hostname
-	(*hostnamepb.Settings)(nil),            // 157: waypoint.hostname.Settings
-	(*databasepb.Backups)(nil),             // 158: waypoint.database.Backups
-	(*schedulepb.Run)(nil),                 // 159: waypoint.schedule.Run
-	(*notifypb.Target)(nil),                // 160: waypoint.notify.Target
-	(*projectpb.Predecessor)(nil),          // 161: waypoint.project.Predecessor
-	(*machinepb.Machine)(nil),              // 162: waypoint.machine.Machine
-	(*machinepb.Settings)(nil),             // 163: waypoint.machine.Settings
-	(*copiespb.Volume)(nil),                // 164: waypoint.copies.Volume
-	(*deploymentpb.Fence)(nil),             // 165: waypoint.deployment.Fence
-	(*databasepb.Database)(nil),            // 166: waypoint.database.Database
-	(*apppb.Ref)(nil),                      // 167: waypoint.app.Ref
-	(*volumepb.Schedule)(nil),              // 168: waypoint.volume.Schedule
-	(*volumepb.ReportRequest)(nil),         // 169: waypoint.volume.ReportRequest
-	(*volumepb.ForkRequest)(nil),           // 170: waypoint.volume.ForkRequest
-	(*volumepb.DropRequest)(nil),           // 171: waypoint.volume.DropRequest
-	(*volumepb.ObserveRequest)(nil),        // 172: waypoint.volume.ObserveRequest
-	(*clusterpb.Node)(nil),                 // 173: waypoint.cluster.Node
-	(*timestamppb.Timestamp)(nil),          // 174: google.protobuf.Timestamp
-	(*configpb.Change)(nil),                // 175: waypoint.config.Change
-	(*hostnamepb.Certificate)(nil),         // 176: waypoint.hostname.Certificate
-	(*projectpb.GeneratedSecret)(nil),      // 177: waypoint.project.GeneratedSecret
-	(*projectpb.Variable)(nil),             // 178: waypoint.project.Variable
-	(*gitpb.Source)(nil),                   // 179: waypoint.git.Source
-	(*projectpb.StoredFiles)(nil),          // 180: waypoint.project.StoredFiles
-	(*projectpb.SecretUpdate)(nil),         // 181: waypoint.project.SecretUpdate
-	(*projectpb.ChangeSecretsRequest)(nil), // 182: waypoint.project.ChangeSecretsRequest
-	(*projectpb.AllowRequest)(nil),         // 183: waypoint.project.AllowRequest
-	(*gitpb.Report)(nil),                   // 184: waypoint.git.Report
-	(*previewpb.Settings)(nil),             // 185: waypoint.preview.Settings
-	(*previewpb.PullRequest)(nil),          // 186: waypoint.preview.PullRequest
-	(*hostnamepb.Site)(nil),                // 187: waypoint.hostname.Site
-	(*deploymentpb.Instance)(nil),          // 188: waypoint.deployment.Instance
-	(deploymentpb.InstanceState)(0),        // 189: waypoint.deployment.InstanceState
-	(deploymentpb.Phase)(0),                // 190: waypoint.deployment.Phase
-	(*execpb.Session)(nil),                 // 191: waypoint.exec.Session
-	(*execpb.Exit)(nil),                    // 192: waypoint.exec.Exit
-	(*runnerpb.Runner)(nil),                // 193: waypoint.runner.Runner
-	(*jobpb.Spec)(nil),                     // 194: waypoint.job.Spec
-	(*jobpb.Credential)(nil),               // 195: waypoint.job.Credential
-	(*jobpb.Stage)(nil),                    // 196: waypoint.job.Stage
-	(jobpb.State)(0),                       // 197: waypoint.job.State
-	(*jobpb.Report)(nil),                   // 198: waypoint.job.Report
-	(*durationpb.Duration)(nil),            // 199: google.protobuf.Duration
-	(*hostnamepb.Rules)(nil),               // 200: waypoint.hostname.Rules
-	(*portpb.ChangeRangesRequest)(nil),     // 201: waypoint.port.ChangeRangesRequest
-	(schedulepb.State)(0),                  // 202: waypoint.schedule.State
-	(*schedulepb.Output)(nil),              // 203: waypoint.schedule.Output
-	(*hostnamepb.Challenge)(nil),           // 204: waypoint.hostname.Challenge
-	(*notifypb.Event)(nil),                 // 205: waypoint.notify.Event
-	(*notifypb.Alert)(nil),                 // 206: waypoint.notify.Alert
-	(*lockpb.TxnRequest)(nil),              // 207: waypoint.lock.TxnRequest
-	(*lockpb.Lease)(nil),                   // 208: waypoint.lock.Lease
-	(*machinepb.SetSettingsRequest)(nil),   // 209: waypoint.machine.SetSettingsRequest
-	(*machinepb.LabelRequest)(nil),         // 210: waypoint.machine.LabelRequest
-	(*machinepb.Facts)(nil),                // 211: waypoint.machine.Facts
-	(machinepb.Drain_Reason)(0),            // 212: waypoint.machine.Drain.Reason
-	(machinepb.Drain_Phase)(0),             // 213: waypoint.machine.Drain.Phase
-	(*copiespb.ProvideRequest)(nil),        // 214: waypoint.copies.ProvideRequest
-	(*copiespb.ReportRequest)(nil),         // 215: waypoint.copies.ReportRequest
-	(*copiespb.SetConfirmersRequest)(nil),  // 216: waypoint.copies.SetConfirmersRequest
-	(*copiespb.TakeSnapshotRequest)(nil),   // 217: waypoint.copies.TakeSnapshotRequest
-	(*copiespb.PlacedRequest)(nil),         // 218: waypoint.copies.PlacedRequest
-	(*copiespb.MoveRequest)(nil),           // 219: waypoint.copies.MoveRequest
-	(*copiespb.RestoreRequest)(nil),        // 220: waypoint.copies.RestoreRequest
-	(*copiespb.RemoveRequest)(nil),         // 221: waypoint.copies.RemoveRequest
+	(*DeclinedPullRequests)(nil),           // 54: waypoint.command.DeclinedPullRequests
+	(*PreviewAdvance)(nil),                 // 55: waypoint.command.PreviewAdvance
+	(*ConfigSet)(nil),                      // 56: waypoint.command.ConfigSet
+	(*ConfigPolicySet)(nil),                // 57: waypoint.command.ConfigPolicySet
+	(*ForkBegin)(nil),                      // 58: waypoint.command.ForkBegin
+	(*ForkCopy)(nil),                       // 59: waypoint.command.ForkCopy
+	(*ArtifactCopy)(nil),                   // 60: waypoint.command.ArtifactCopy
+	(*ForkFinish)(nil),                     // 61: waypoint.command.ForkFinish
+	(*WorkspaceForget)(nil),                // 62: waypoint.command.WorkspaceForget
+	(*BuildCreate)(nil),                    // 63: waypoint.command.BuildCreate
+	(*BuildFinish)(nil),                    // 64: waypoint.command.BuildFinish
+	(*DeploymentCreate)(nil),               // 65: waypoint.command.DeploymentCreate
+	(*DeploymentFinish)(nil),               // 66: waypoint.command.DeploymentFinish
+	(*DeploymentDestroy)(nil),              // 67: waypoint.command.DeploymentDestroy
+	(*DeploymentRestart)(nil),              // 68: waypoint.command.DeploymentRestart
+	(*DeploymentScale)(nil),                // 69: waypoint.command.DeploymentScale
+	(*ReleaseCreate)(nil),                  // 70: waypoint.command.ReleaseCreate
+	(*ReleaseFinish)(nil),                  // 71: waypoint.command.ReleaseFinish
+	(*InstanceAttach)(nil),                 // 72: waypoint.command.InstanceAttach
+	(*InstanceUpdate)(nil),                 // 73: waypoint.command.InstanceUpdate
+	(*DeploymentsSleep)(nil),               // 74: waypoint.command.DeploymentsSleep
+	(*DeploymentsWake)(nil),                // 75: waypoint.command.DeploymentsWake
+	(*RestartGrant)(nil),                   // 76: waypoint.command.RestartGrant
+	(*ExecStart)(nil),                      // 77: waypoint.command.ExecStart
+	(*ExecEnd)(nil),                        // 78: waypoint.command.ExecEnd
+	(*RunnerAttach)(nil),                   // 79: waypoint.command.RunnerAttach
+	(*RunnerDetach)(nil),                   // 80: waypoint.command.RunnerDetach
+	(*SwarmSet)(nil),                       // 81: waypoint.command.SwarmSet
+	(*JobSubmit)(nil),                      // 82: waypoint.command.JobSubmit
+	(*JobAssign)(nil),                      // 83: waypoint.command.JobAssign
+	(*JobStage)(nil),                       // 84: waypoint.command.JobStage
+	(*JobFinish)(nil),                      // 85: waypoint.command.JobFinish
+	(*JobCancel)(nil),                      // 86: waypoint.command.JobCancel
+	(*JobExpire)(nil),                      // 87: waypoint.command.JobExpire
+	(*Prune)(nil),                          // 88: waypoint.command.Prune
+	(*HostnameAdd)(nil),                    // 89: waypoint.command.HostnameAdd
+	(*HostnameDelete)(nil),                 // 90: waypoint.command.HostnameDelete
+	(*LabelsReserve)(nil),                  // 91: waypoint.command.LabelsReserve
+	(*HostnameRedirect)(nil),               // 92: waypoint.command.HostnameRedirect
+	(*PathAdd)(nil),                        // 93: waypoint.command.PathAdd
+	(*PathDelete)(nil),                     // 94: waypoint.command.PathDelete
+	(*RulesSet)(nil),                       // 95: waypoint.command.RulesSet
+	(*MaintenanceSet)(nil),                 // 96: waypoint.command.MaintenanceSet
+	(*PortRangesChange)(nil),               // 97: waypoint.command.PortRangesChange
+	(*PortsReport)(nil),                    // 98: waypoint.command.PortsReport
+	(*PortResult)(nil),                     // 99: waypoint.command.PortResult
+	(*ScheduleDue)(nil),                    // 100: waypoint.command.ScheduleDue
+	(*ScheduleStart)(nil),                  // 101: waypoint.command.ScheduleStart
+	(*ScheduleStop)(nil),                   // 102: waypoint.command.ScheduleStop
+	(*ScheduleClaim)(nil),                  // 103: waypoint.command.ScheduleClaim
+	(*ScheduleReport)(nil),                 // 104: waypoint.command.ScheduleReport
+	(*URLSettingsSet)(nil),                 // 105: waypoint.command.URLSettingsSet
+	(*CertificatePut)(nil),                 // 106: waypoint.command.CertificatePut
+	(*CertificateDelete)(nil),              // 107: waypoint.command.CertificateDelete
+	(*ChallengeSet)(nil),                   // 108: waypoint.command.ChallengeSet
+	(*NotifyAdd)(nil),                      // 109: waypoint.command.NotifyAdd
+	(*NotifyRemove)(nil),                   // 110: waypoint.command.NotifyRemove
+	(*NotifyTest)(nil),                     // 111: waypoint.command.NotifyTest
+	(*NotifyAlerts)(nil),                   // 112: waypoint.command.NotifyAlerts
+	(*NotifyAttempt)(nil),                  // 113: waypoint.command.NotifyAttempt
+	(*NotifyReport)(nil),                   // 114: waypoint.command.NotifyReport
+	(*PostAttempt)(nil),                    // 115: waypoint.command.PostAttempt
+	(*PostReport)(nil),                     // 116: waypoint.command.PostReport
+	(*LockTxn)(nil),                        // 117: waypoint.command.LockTxn
+	(*LockGrant)(nil),                      // 118: waypoint.command.LockGrant
+	(*LockRevoke)(nil),                     // 119: waypoint.command.LockRevoke
+	(*LockExpire)(nil),                     // 120: waypoint.command.LockExpire
+	(*Request)(nil),                        // 121: waypoint.command.Request
+	(*Meta)(nil),                           // 122: waypoint.command.Meta
+	(*Counters)(nil),                       // 123: waypoint.command.Counters
+	(*SnapshotEnd)(nil),                    // 124: waypoint.command.SnapshotEnd
+	(*TableRows)(nil),                      // 125: waypoint.command.TableRows
+	(*MachineSettingsSet)(nil),             // 126: waypoint.command.MachineSettingsSet
+	(*MachineRegister)(nil),                // 127: waypoint.command.MachineRegister
+	(*MachineRemove)(nil),                  // 128: waypoint.command.MachineRemove
+	(*MachineLabel)(nil),                   // 129: waypoint.command.MachineLabel
+	(*MachineReport)(nil),                  // 130: waypoint.command.MachineReport
+	(*MachineDrain)(nil),                   // 131: waypoint.command.MachineDrain
+	(*MachineResume)(nil),                  // 132: waypoint.command.MachineResume
+	(*MachineProgress)(nil),                // 133: waypoint.command.MachineProgress
+	(*CopiesProvide)(nil),                  // 134: waypoint.command.CopiesProvide
+	(*CopiesReport)(nil),                   // 135: waypoint.command.CopiesReport
+	(*CopiesConfirmers)(nil),               // 136: waypoint.command.CopiesConfirmers
+	(*CopiesSnapshot)(nil),                 // 137: waypoint.command.CopiesSnapshot
+	(*CopiesPlaced)(nil),                   // 138: waypoint.command.CopiesPlaced
+	(*CopiesMove)(nil),                     // 139: waypoint.command.CopiesMove
+	(*CopiesRestore)(nil),                  // 140: waypoint.command.CopiesRestore
+	(*CopiesRemove)(nil),                   // 141: waypoint.command.CopiesRemove
+	(*CopiesAdvance)(nil),                  // 142: waypoint.command.CopiesAdvance
+	nil,                                    // 143: waypoint.command.SSOLogin.GenerationsEntry
+	(*DeploymentsSleep_Deployment)(nil),    // 144: waypoint.command.DeploymentsSleep.Deployment
+	(*RestartGrant_Instance)(nil),          // 145: waypoint.command.RestartGrant.Instance
+	(*errpb.Error)(nil),                    // 146: waypoint.err.Error
+	(*lockpb.TxnResponse)(nil),             // 147: waypoint.lock.TxnResponse
+	(*authpb.Token)(nil),                   // 148: waypoint.auth.Token
+	(*projectpb.Project)(nil),              // 149: waypoint.project.Project
+	(*configpb.Variable)(nil),              // 150: waypoint.config.Variable
+	(*configpb.Policy)(nil),                // 151: waypoint.config.Policy
+	(*deploymentpb.Build)(nil),             // 152: waypoint.deployment.Build
+	(*deploymentpb.Artifact)(nil),          // 153: waypoint.deployment.Artifact
+	(*deploymentpb.Deployment)(nil),        // 154: waypoint.deployment.Deployment
+	(*deploymentpb.Release)(nil),           // 155: waypoint.deployment.Release
+	(*jobpb.Job)(nil),                      // 156: waypoint.job.Job
+	(*hostnamepb.Hostname)(nil),            // 157: waypoint.hostname.Hostname
+	(*hostnamepb.Settings)(nil),            // 158: waypoint.hostname.Settings
+	(*databasepb.Backups)(nil),             // 159: waypoint.database.Backups
+	(*schedulepb.Run)(nil),                 // 160: waypoint.schedule.Run
+	(*notifypb.Target)(nil),                // 161: waypoint.notify.Target
+	(*projectpb.Predecessor)(nil),          // 162: waypoint.project.Predecessor
+	(*machinepb.Machine)(nil),              // 163: waypoint.machine.Machine
+	(*machinepb.Settings)(nil),             // 164: waypoint.machine.Settings
+	(*copiespb.Volume)(nil),                // 165: waypoint.copies.Volume
+	(*deploymentpb.Fence)(nil),             // 166: waypoint.deployment.Fence
+	(*databasepb.Database)(nil),            // 167: waypoint.database.Database
+	(*apppb.Ref)(nil),                      // 168: waypoint.app.Ref
+	(*volumepb.Schedule)(nil),              // 169: waypoint.volume.Schedule
+	(*volumepb.ReportRequest)(nil),         // 170: waypoint.volume.ReportRequest
+	(*volumepb.ForkRequest)(nil),           // 171: waypoint.volume.ForkRequest
+	(*volumepb.DropRequest)(nil),           // 172: waypoint.volume.DropRequest
+	(*volumepb.ObserveRequest)(nil),        // 173: waypoint.volume.ObserveRequest
+	(*clusterpb.Node)(nil),                 // 174: waypoint.cluster.Node
+	(*timestamppb.Timestamp)(nil),          // 175: google.protobuf.Timestamp
+	(*configpb.Change)(nil),                // 176: waypoint.config.Change
+	(*hostnamepb.Certificate)(nil),         // 177: waypoint.hostname.Certificate
+	(*projectpb.GeneratedSecret)(nil),      // 178: waypoint.project.GeneratedSecret
+	(*projectpb.Variable)(nil),             // 179: waypoint.project.Variable
+	(*gitpb.Source)(nil),                   // 180: waypoint.git.Source
+	(*projectpb.StoredFiles)(nil),          // 181: waypoint.project.StoredFiles
+	(*projectpb.SecretUpdate)(nil),         // 182: waypoint.project.SecretUpdate
+	(*projectpb.ChangeSecretsRequest)(nil), // 183: waypoint.project.ChangeSecretsRequest
+	(*projectpb.AllowRequest)(nil),         // 184: waypoint.project.AllowRequest
+	(*gitpb.Report)(nil),                   // 185: waypoint.git.Report
+	(*previewpb.Settings)(nil),             // 186: waypoint.preview.Settings
+	(*previewpb.PullRequest)(nil),          // 187: waypoint.preview.PullRequest
+	(*notifypb.Declined)(nil),              // 188: waypoint.notify.Declined
+	(*hostnamepb.Site)(nil),                // 189: waypoint.hostname.Site
+	(*deploymentpb.Instance)(nil),          // 190: waypoint.deployment.Instance
+	(deploymentpb.InstanceState)(0),        // 191: waypoint.deployment.InstanceState
+	(deploymentpb.Phase)(0),                // 192: waypoint.deployment.Phase
+	(*execpb.Session)(nil),                 // 193: waypoint.exec.Session
+	(*execpb.Exit)(nil),                    // 194: waypoint.exec.Exit
+	(*runnerpb.Runner)(nil),                // 195: waypoint.runner.Runner
+	(*jobpb.Spec)(nil),                     // 196: waypoint.job.Spec
+	(*jobpb.Credential)(nil),               // 197: waypoint.job.Credential
+	(*jobpb.Stage)(nil),                    // 198: waypoint.job.Stage
+	(jobpb.State)(0),                       // 199: waypoint.job.State
+	(*jobpb.Report)(nil),                   // 200: waypoint.job.Report
+	(*durationpb.Duration)(nil),            // 201: google.protobuf.Duration
+	(*hostnamepb.Rules)(nil),               // 202: waypoint.hostname.Rules
+	(*portpb.ChangeRangesRequest)(nil),     // 203: waypoint.port.ChangeRangesRequest
+	(schedulepb.State)(0),                  // 204: waypoint.schedule.State
+	(*schedulepb.Output)(nil),              // 205: waypoint.schedule.Output
+	(*hostnamepb.Challenge)(nil),           // 206: waypoint.hostname.Challenge
+	(*notifypb.Event)(nil),                 // 207: waypoint.notify.Event
+	(*notifypb.Alert)(nil),                 // 208: waypoint.notify.Alert
+	(*lockpb.TxnRequest)(nil),              // 209: waypoint.lock.TxnRequest
+	(*lockpb.Lease)(nil),                   // 210: waypoint.lock.Lease
+	(*machinepb.SetSettingsRequest)(nil),   // 211: waypoint.machine.SetSettingsRequest
+	(*machinepb.LabelRequest)(nil),         // 212: waypoint.machine.LabelRequest
+	(*machinepb.Facts)(nil),                // 213: waypoint.machine.Facts
+	(machinepb.Drain_Reason)(0),            // 214: waypoint.machine.Drain.Reason
+	(machinepb.Drain_Phase)(0),             // 215: waypoint.machine.Drain.Phase
+	(*copiespb.ProvideRequest)(nil),        // 216: waypoint.copies.ProvideRequest
+	(*copiespb.ReportRequest)(nil),         // 217: waypoint.copies.ReportRequest
+	(*copiespb.SetConfirmersRequest)(nil),  // 218: waypoint.copies.SetConfirmersRequest
+	(*copiespb.TakeSnapshotRequest)(nil),   // 219: waypoint.copies.TakeSnapshotRequest
+	(*copiespb.PlacedRequest)(nil),         // 220: waypoint.copies.PlacedRequest
+	(*copiespb.MoveRequest)(nil),           // 221: waypoint.copies.MoveRequest
+	(*copiespb.RestoreRequest)(nil),        // 222: waypoint.copies.RestoreRequest
+	(*copiespb.RemoveRequest)(nil),         // 223: waypoint.copies.RemoveRequest
 }
 var file_api_commandpb_command_proto_depIdxs = []int32{
 	2,   // 0: waypoint.command.Entry.commands:type_name -> waypoint.command.Command
@@ -11676,10 +11742,10 @@ var file_api_commandpb_command_proto_depIdxs = []int32{
 	46,  // 23: waypoint.command.Command.app_destroy:type_name -> waypoint.command.AppDestroy
 	42,  // 24: waypoint.command.Command.secrets_update:type_name -> waypoint.command.SecretsUpdate
 	43,  // 25: waypoint.command.Command.secrets_change:type_name -> waypoint.command.SecretsChange
-	57,  // 26: waypoint.command.Command.fork_begin:type_name -> waypoint.command.ForkBegin
-	58,  // 27: waypoint.command.Command.fork_copy:type_name -> waypoint.command.ForkCopy
-	60,  // 28: waypoint.command.Command.fork_finish:type_name -> waypoint.command.ForkFinish
-	61,  // 29: waypoint.command.Command.workspace_forget:type_name -> waypoint.command.WorkspaceForget
+	58,  // 26: waypoint.command.Command.fork_begin:type_name -> waypoint.command.ForkBegin
+	59,  // 27: waypoint.command.Command.fork_copy:type_name -> waypoint.command.ForkCopy
+	61,  // 28: waypoint.command.Command.fork_finish:type_name -> waypoint.command.ForkFinish
+	62,  // 29: waypoint.command.Command.workspace_forget:type_name -> waypoint.command.WorkspaceForget
 	47,  // 30: waypoint.command.Command.source_report:type_name -> waypoint.command.SourceReport
 	48,  // 31: waypoint.command.Command.source_ask:type_name -> waypoint.command.SourceAsk
 	49,  // 32: waypoint.command.Command.preview_configure:type_name -> waypoint.command.PreviewConfigure
@@ -11687,262 +11753,264 @@ var file_api_commandpb_command_proto_depIdxs = []int32{
 	51,  // 34: waypoint.command.Command.preview_destroy:type_name -> waypoint.command.PreviewDestroy
 	52,  // 35: waypoint.command.Command.preview_prepared:type_name -> waypoint.command.PreviewPrepared
 	53,  // 36: waypoint.command.Command.preview_report:type_name -> waypoint.command.PreviewReport
-	54,  // 37: waypoint.command.Command.preview_advance:type_name -> waypoint.command.PreviewAdvance
-	55,  // 38: waypoint.command.Command.config_set:type_name -> waypoint.command.ConfigSet
-	56,  // 39: waypoint.command.Command.config_policy_set:type_name -> waypoint.command.ConfigPolicySet
-	62,  // 40: waypoint.command.Command.build_create:type_name -> waypoint.command.BuildCreate
-	63,  // 41: waypoint.command.Command.build_finish:type_name -> waypoint.command.BuildFinish
-	64,  // 42: waypoint.command.Command.deployment_create:type_name -> waypoint.command.DeploymentCreate
-	65,  // 43: waypoint.command.Command.deployment_finish:type_name -> waypoint.command.DeploymentFinish
-	66,  // 44: waypoint.command.Command.deployment_destroy:type_name -> waypoint.command.DeploymentDestroy
-	69,  // 45: waypoint.command.Command.release_create:type_name -> waypoint.command.ReleaseCreate
-	70,  // 46: waypoint.command.Command.release_finish:type_name -> waypoint.command.ReleaseFinish
-	67,  // 47: waypoint.command.Command.deployment_restart:type_name -> waypoint.command.DeploymentRestart
-	68,  // 48: waypoint.command.Command.deployment_scale:type_name -> waypoint.command.DeploymentScale
-	73,  // 49: waypoint.command.Command.deployments_sleep:type_name -> waypoint.command.DeploymentsSleep
-	74,  // 50: waypoint.command.Command.deployments_wake:type_name -> waypoint.command.DeploymentsWake
-	71,  // 51: waypoint.command.Command.instance_attach:type_name -> waypoint.command.InstanceAttach
-	72,  // 52: waypoint.command.Command.instance_update:type_name -> waypoint.command.InstanceUpdate
-	75,  // 53: waypoint.command.Command.restart_grant:type_name -> waypoint.command.RestartGrant
-	76,  // 54: waypoint.command.Command.exec_start:type_name -> waypoint.command.ExecStart
-	77,  // 55: waypoint.command.Command.exec_end:type_name -> waypoint.command.ExecEnd
-	78,  // 56: waypoint.command.Command.runner_attach:type_name -> waypoint.command.RunnerAttach
-	79,  // 57: waypoint.command.Command.runner_detach:type_name -> waypoint.command.RunnerDetach
-	80,  // 58: waypoint.command.Command.swarm_set:type_name -> waypoint.command.SwarmSet
-	81,  // 59: waypoint.command.Command.job_submit:type_name -> waypoint.command.JobSubmit
-	82,  // 60: waypoint.command.Command.job_assign:type_name -> waypoint.command.JobAssign
-	83,  // 61: waypoint.command.Command.job_stage:type_name -> waypoint.command.JobStage
-	84,  // 62: waypoint.command.Command.job_finish:type_name -> waypoint.command.JobFinish
-	85,  // 63: waypoint.command.Command.job_cancel:type_name -> waypoint.command.JobCancel
-	86,  // 64: waypoint.command.Command.job_expire:type_name -> waypoint.command.JobExpire
-	87,  // 65: waypoint.command.Command.prune:type_name -> waypoint.command.Prune
-	88,  // 66: waypoint.command.Command.hostname_add:type_name -> waypoint.command.HostnameAdd
-	89,  // 67: waypoint.command.Command.hostname_delete:type_name -> waypoint.command.HostnameDelete
-	104, // 68: waypoint.command.Command.url_settings_set:type_name -> waypoint.command.URLSettingsSet
-	105, // 69: waypoint.command.Command.certificate_put:type_name -> waypoint.command.CertificatePut
-	106, // 70: waypoint.command.Command.certificate_delete:type_name -> waypoint.command.CertificateDelete
-	107, // 71: waypoint.command.Command.challenge_set:type_name -> waypoint.command.ChallengeSet
+	55,  // 37: waypoint.command.Command.preview_advance:type_name -> waypoint.command.PreviewAdvance
+	56,  // 38: waypoint.command.Command.config_set:type_name -> waypoint.command.ConfigSet
+	57,  // 39: waypoint.command.Command.config_policy_set:type_name -> waypoint.command.ConfigPolicySet
+	63,  // 40: waypoint.command.Command.build_create:type_name -> waypoint.command.BuildCreate
+	64,  // 41: waypoint.command.Command.build_finish:type_name -> waypoint.command.BuildFinish
+	65,  // 42: waypoint.command.Command.deployment_create:type_name -> waypoint.command.DeploymentCreate
+	66,  // 43: waypoint.command.Command.deployment_finish:type_name -> waypoint.command.DeploymentFinish
+	67,  // 44: waypoint.command.Command.deployment_destroy:type_name -> waypoint.command.DeploymentDestroy
+	70,  // 45: waypoint.command.Command.release_create:type_name -> waypoint.command.ReleaseCreate
+	71,  // 46: waypoint.command.Command.release_finish:type_name -> waypoint.command.ReleaseFinish
+	68,  // 47: waypoint.command.Command.deployment_restart:type_name -> waypoint.command.DeploymentRestart
+	69,  // 48: waypoint.command.Command.deployment_scale:type_name -> waypoint.command.DeploymentScale
+	74,  // 49: waypoint.command.Command.deployments_sleep:type_name -> waypoint.command.DeploymentsSleep
+	75,  // 50: waypoint.command.Command.deployments_wake:type_name -> waypoint.command.DeploymentsWake
+	72,  // 51: waypoint.command.Command.instance_attach:type_name -> waypoint.command.InstanceAttach
+	73,  // 52: waypoint.command.Command.instance_update:type_name -> waypoint.command.InstanceUpdate
+	76,  // 53: waypoint.command.Command.restart_grant:type_name -> waypoint.command.RestartGrant
+	77,  // 54: waypoint.command.Command.exec_start:type_name -> waypoint.command.ExecStart
+	78,  // 55: waypoint.command.Command.exec_end:type_name -> waypoint.command.ExecEnd
+	79,  // 56: waypoint.command.Command.runner_attach:type_name -> waypoint.command.RunnerAttach
+	80,  // 57: waypoint.command.Command.runner_detach:type_name -> waypoint.command.RunnerDetach
+	81,  // 58: waypoint.command.Command.swarm_set:type_name -> waypoint.command.SwarmSet
+	82,  // 59: waypoint.command.Command.job_submit:type_name -> waypoint.command.JobSubmit
+	83,  // 60: waypoint.command.Command.job_assign:type_name -> waypoint.command.JobAssign
+	84,  // 61: waypoint.command.Command.job_stage:type_name -> waypoint.command.JobStage
+	85,  // 62: waypoint.command.Command.job_finish:type_name -> waypoint.command.JobFinish
+	86,  // 63: waypoint.command.Command.job_cancel:type_name -> waypoint.command.JobCancel
+	87,  // 64: waypoint.command.Command.job_expire:type_name -> waypoint.command.JobExpire
+	88,  // 65: waypoint.command.Command.prune:type_name -> waypoint.command.Prune
+	89,  // 66: waypoint.command.Command.hostname_add:type_name -> waypoint.command.HostnameAdd
+	90,  // 67: waypoint.command.Command.hostname_delete:type_name -> waypoint.command.HostnameDelete
+	105, // 68: waypoint.command.Command.url_settings_set:type_name -> waypoint.command.URLSettingsSet
+	106, // 69: waypoint.command.Command.certificate_put:type_name -> waypoint.command.CertificatePut
+	107, // 70: waypoint.command.Command.certificate_delete:type_name -> waypoint.command.CertificateDelete
+	108, // 71: waypoint.command.Command.challenge_set:type_name -> waypoint.command.ChallengeSet
 	11,  // 72: waypoint.command.Command.volume_configure:type_name -> waypoint.command.VolumeConfigure
 	13,  // 73: waypoint.command.Command.volume_report:type_name -> waypoint.command.VolumeReport
 	16,  // 74: waypoint.command.Command.volume_observe:type_name -> waypoint.command.VolumeObserve
 	14,  // 75: waypoint.command.Command.volume_fork:type_name -> waypoint.command.VolumeFork
 	15,  // 76: waypoint.command.Command.volumes_drop:type_name -> waypoint.command.VolumesDrop
-	116, // 77: waypoint.command.Command.lock_txn:type_name -> waypoint.command.LockTxn
-	117, // 78: waypoint.command.Command.lock_grant:type_name -> waypoint.command.LockGrant
-	118, // 79: waypoint.command.Command.lock_revoke:type_name -> waypoint.command.LockRevoke
-	119, // 80: waypoint.command.Command.lock_expire:type_name -> waypoint.command.LockExpire
+	117, // 77: waypoint.command.Command.lock_txn:type_name -> waypoint.command.LockTxn
+	118, // 78: waypoint.command.Command.lock_grant:type_name -> waypoint.command.LockGrant
+	119, // 79: waypoint.command.Command.lock_revoke:type_name -> waypoint.command.LockRevoke
+	120, // 80: waypoint.command.Command.lock_expire:type_name -> waypoint.command.LockExpire
 	5,   // 81: waypoint.command.Command.database_apply:type_name -> waypoint.command.DatabaseApply
 	6,   // 82: waypoint.command.Command.database_delete:type_name -> waypoint.command.DatabaseDelete
 	8,   // 83: waypoint.command.Command.database_request:type_name -> waypoint.command.DatabaseRequest
 	9,   // 84: waypoint.command.Command.database_report:type_name -> waypoint.command.DatabaseReport
 	10,  // 85: waypoint.command.Command.database_release:type_name -> waypoint.command.DatabaseRelease
 	7,   // 86: waypoint.command.Command.database_replace:type_name -> waypoint.command.DatabaseReplace
-	91,  // 87: waypoint.command.Command.hostname_redirect:type_name -> waypoint.command.HostnameRedirect
-	92,  // 88: waypoint.command.Command.path_add:type_name -> waypoint.command.PathAdd
-	93,  // 89: waypoint.command.Command.path_delete:type_name -> waypoint.command.PathDelete
-	94,  // 90: waypoint.command.Command.rules_set:type_name -> waypoint.command.RulesSet
-	95,  // 91: waypoint.command.Command.maintenance_set:type_name -> waypoint.command.MaintenanceSet
-	90,  // 92: waypoint.command.Command.labels_reserve:type_name -> waypoint.command.LabelsReserve
-	99,  // 93: waypoint.command.Command.schedule_due:type_name -> waypoint.command.ScheduleDue
-	100, // 94: waypoint.command.Command.schedule_start:type_name -> waypoint.command.ScheduleStart
-	101, // 95: waypoint.command.Command.schedule_stop:type_name -> waypoint.command.ScheduleStop
-	102, // 96: waypoint.command.Command.schedule_claim:type_name -> waypoint.command.ScheduleClaim
-	103, // 97: waypoint.command.Command.schedule_report:type_name -> waypoint.command.ScheduleReport
-	108, // 98: waypoint.command.Command.notify_add:type_name -> waypoint.command.NotifyAdd
-	109, // 99: waypoint.command.Command.notify_remove:type_name -> waypoint.command.NotifyRemove
-	110, // 100: waypoint.command.Command.notify_test:type_name -> waypoint.command.NotifyTest
-	111, // 101: waypoint.command.Command.notify_alerts:type_name -> waypoint.command.NotifyAlerts
-	112, // 102: waypoint.command.Command.notify_attempt:type_name -> waypoint.command.NotifyAttempt
-	113, // 103: waypoint.command.Command.notify_report:type_name -> waypoint.command.NotifyReport
-	114, // 104: waypoint.command.Command.post_attempt:type_name -> waypoint.command.PostAttempt
-	115, // 105: waypoint.command.Command.post_report:type_name -> waypoint.command.PostReport
-	125, // 106: waypoint.command.Command.machine_settings_set:type_name -> waypoint.command.MachineSettingsSet
-	126, // 107: waypoint.command.Command.machine_register:type_name -> waypoint.command.MachineRegister
-	127, // 108: waypoint.command.Command.machine_remove:type_name -> waypoint.command.MachineRemove
-	129, // 109: waypoint.command.Command.machine_report:type_name -> waypoint.command.MachineReport
-	130, // 110: waypoint.command.Command.machine_drain:type_name -> waypoint.command.MachineDrain
-	131, // 111: waypoint.command.Command.machine_resume:type_name -> waypoint.command.MachineResume
-	132, // 112: waypoint.command.Command.machine_progress:type_name -> waypoint.command.MachineProgress
-	133, // 113: waypoint.command.Command.copies_provide:type_name -> waypoint.command.CopiesProvide
-	134, // 114: waypoint.command.Command.copies_report:type_name -> waypoint.command.CopiesReport
-	135, // 115: waypoint.command.Command.copies_confirmers:type_name -> waypoint.command.CopiesConfirmers
-	136, // 116: waypoint.command.Command.copies_snapshot:type_name -> waypoint.command.CopiesSnapshot
-	137, // 117: waypoint.command.Command.copies_placed:type_name -> waypoint.command.CopiesPlaced
-	138, // 118: waypoint.command.Command.copies_move:type_name -> waypoint.command.CopiesMove
-	139, // 119: waypoint.command.Command.copies_restore:type_name -> waypoint.command.CopiesRestore
-	140, // 120: waypoint.command.Command.copies_remove:type_name -> waypoint.command.CopiesRemove
-	141, // 121: waypoint.command.Command.copies_advance:type_name -> waypoint.command.CopiesAdvance
+	92,  // 87: waypoint.command.Command.hostname_redirect:type_name -> waypoint.command.HostnameRedirect
+	93,  // 88: waypoint.command.Command.path_add:type_name -> waypoint.command.PathAdd
+	94,  // 89: waypoint.command.Command.path_delete:type_name -> waypoint.command.PathDelete
+	95,  // 90: waypoint.command.Command.rules_set:type_name -> waypoint.command.RulesSet
+	96,  // 91: waypoint.command.Command.maintenance_set:type_name -> waypoint.command.MaintenanceSet
+	91,  // 92: waypoint.command.Command.labels_reserve:type_name -> waypoint.command.LabelsReserve
+	100, // 93: waypoint.command.Command.schedule_due:type_name -> waypoint.command.ScheduleDue
+	101, // 94: waypoint.command.Command.schedule_start:type_name -> waypoint.command.ScheduleStart
+	102, // 95: waypoint.command.Command.schedule_stop:type_name -> waypoint.command.ScheduleStop
+	103, // 96: waypoint.command.Command.schedule_claim:type_name -> waypoint.command.ScheduleClaim
+	104, // 97: waypoint.command.Command.schedule_report:type_name -> waypoint.command.ScheduleReport
+	109, // 98: waypoint.command.Command.notify_add:type_name -> waypoint.command.NotifyAdd
+	110, // 99: waypoint.command.Command.notify_remove:type_name -> waypoint.command.NotifyRemove
+	111, // 100: waypoint.command.Command.notify_test:type_name -> waypoint.command.NotifyTest
+	112, // 101: waypoint.command.Command.notify_alerts:type_name -> waypoint.command.NotifyAlerts
+	113, // 102: waypoint.command.Command.notify_attempt:type_name -> waypoint.command.NotifyAttempt
+	114, // 103: waypoint.command.Command.notify_report:type_name -> waypoint.command.NotifyReport
+	115, // 104: waypoint.command.Command.post_attempt:type_name -> waypoint.command.PostAttempt
+	116, // 105: waypoint.command.Command.post_report:type_name -> waypoint.command.PostReport
+	126, // 106: waypoint.command.Command.machine_settings_set:type_name -> waypoint.command.MachineSettingsSet
+	127, // 107: waypoint.command.Command.machine_register:type_name -> waypoint.command.MachineRegister
+	128, // 108: waypoint.command.Command.machine_remove:type_name -> waypoint.command.MachineRemove
+	130, // 109: waypoint.command.Command.machine_report:type_name -> waypoint.command.MachineReport
+	131, // 110: waypoint.command.Command.machine_drain:type_name -> waypoint.command.MachineDrain
+	132, // 111: waypoint.command.Command.machine_resume:type_name -> waypoint.command.MachineResume
+	133, // 112: waypoint.command.Command.machine_progress:type_name -> waypoint.command.MachineProgress
+	134, // 113: waypoint.command.Command.copies_provide:type_name -> waypoint.command.CopiesProvide
+	135, // 114: waypoint.command.Command.copies_report:type_name -> waypoint.command.CopiesReport
+	136, // 115: waypoint.command.Command.copies_confirmers:type_name -> waypoint.command.CopiesConfirmers
+	137, // 116: waypoint.command.Command.copies_snapshot:type_name -> waypoint.command.CopiesSnapshot
+	138, // 117: waypoint.command.Command.copies_placed:type_name -> waypoint.command.CopiesPlaced
+	139, // 118: waypoint.command.Command.copies_move:type_name -> waypoint.command.CopiesMove
+	140, // 119: waypoint.command.Command.copies_restore:type_name -> waypoint.command.CopiesRestore
+	141, // 120: waypoint.command.Command.copies_remove:type_name -> waypoint.command.CopiesRemove
+	142, // 121: waypoint.command.Command.copies_advance:type_name -> waypoint.command.CopiesAdvance
 	44,  // 122: waypoint.command.Command.project_allow:type_name -> waypoint.command.ProjectAllow
-	128, // 123: waypoint.command.Command.machine_label:type_name -> waypoint.command.MachineLabel
-	96,  // 124: waypoint.command.Command.port_ranges_change:type_name -> waypoint.command.PortRangesChange
-	97,  // 125: waypoint.command.Command.ports_report:type_name -> waypoint.command.PortsReport
-	145, // 126: waypoint.command.Result.error:type_name -> waypoint.err.Error
+	129, // 123: waypoint.command.Command.machine_label:type_name -> waypoint.command.MachineLabel
+	97,  // 124: waypoint.command.Command.port_ranges_change:type_name -> waypoint.command.PortRangesChange
+	98,  // 125: waypoint.command.Command.ports_report:type_name -> waypoint.command.PortsReport
+	146, // 126: waypoint.command.Result.error:type_name -> waypoint.err.Error
 	4,   // 127: waypoint.command.Result.rows:type_name -> waypoint.command.Rows
-	146, // 128: waypoint.command.Result.lock:type_name -> waypoint.lock.TxnResponse
-	147, // 129: waypoint.command.Rows.token:type_name -> waypoint.auth.Token
-	148, // 130: waypoint.command.Rows.project:type_name -> waypoint.project.Project
-	149, // 131: waypoint.command.Rows.variables:type_name -> waypoint.config.Variable
-	150, // 132: waypoint.command.Rows.policy:type_name -> waypoint.config.Policy
-	151, // 133: waypoint.command.Rows.build:type_name -> waypoint.deployment.Build
-	152, // 134: waypoint.command.Rows.artifact:type_name -> waypoint.deployment.Artifact
-	153, // 135: waypoint.command.Rows.deployment:type_name -> waypoint.deployment.Deployment
-	154, // 136: waypoint.command.Rows.release:type_name -> waypoint.deployment.Release
-	155, // 137: waypoint.command.Rows.job:type_name -> waypoint.job.Job
-	156, // 138: waypoint.command.Rows.hostname:type_name -> waypoint.hostname.Hostname
-	157, // 139: waypoint.command.Rows.url_settings:type_name -> waypoint.hostname.Settings
-	158, // 140: waypoint.command.Rows.database_backups:type_name -> waypoint.database.Backups
-	159, // 141: waypoint.command.Rows.schedule_run:type_name -> waypoint.schedule.Run
-	160, // 142: waypoint.command.Rows.notify_target:type_name -> waypoint.notify.Target
-	161, // 143: waypoint.command.Rows.predecessor:type_name -> waypoint.project.Predecessor
-	162, // 144: waypoint.command.Rows.machine:type_name -> waypoint.machine.Machine
-	163, // 145: waypoint.command.Rows.machine_settings:type_name -> waypoint.machine.Settings
-	164, // 146: waypoint.command.Rows.copies:type_name -> waypoint.copies.Volume
-	165, // 147: waypoint.command.DatabaseApply.fence:type_name -> waypoint.deployment.Fence
-	166, // 148: waypoint.command.DatabaseApply.database:type_name -> waypoint.database.Database
-	147, // 149: waypoint.command.DatabaseApply.entrypoint_token:type_name -> waypoint.auth.Token
-	147, // 150: waypoint.command.DatabaseApply.lock_token:type_name -> waypoint.auth.Token
-	165, // 151: waypoint.command.DatabaseDelete.fence:type_name -> waypoint.deployment.Fence
-	165, // 152: waypoint.command.DatabaseReplace.fence:type_name -> waypoint.deployment.Fence
-	167, // 153: waypoint.command.VolumeConfigure.app:type_name -> waypoint.app.Ref
-	165, // 154: waypoint.command.VolumeConfigure.fence:type_name -> waypoint.deployment.Fence
+	147, // 128: waypoint.command.Result.lock:type_name -> waypoint.lock.TxnResponse
+	148, // 129: waypoint.command.Rows.token:type_name -> waypoint.auth.Token
+	149, // 130: waypoint.command.Rows.project:type_name -> waypoint.project.Project
+	150, // 131: waypoint.command.Rows.variables:type_name -> waypoint.config.Variable
+	151, // 132: waypoint.command.Rows.policy:type_name -> waypoint.config.Policy
+	152, // 133: waypoint.command.Rows.build:type_name -> waypoint.deployment.Build
+	153, // 134: waypoint.command.Rows.artifact:type_name -> waypoint.deployment.Artifact
+	154, // 135: waypoint.command.Rows.deployment:type_name -> waypoint.deployment.Deployment
+	155, // 136: waypoint.command.Rows.release:type_name -> waypoint.deployment.Release
+	156, // 137: waypoint.command.Rows.job:type_name -> waypoint.job.Job
+	157, // 138: waypoint.command.Rows.hostname:type_name -> waypoint.hostname.Hostname
+	158, // 139: waypoint.command.Rows.url_settings:type_name -> waypoint.hostname.Settings
+	159, // 140: waypoint.command.Rows.database_backups:type_name -> waypoint.database.Backups
+	160, // 141: waypoint.command.Rows.schedule_run:type_name -> waypoint.schedule.Run
+	161, // 142: waypoint.command.Rows.notify_target:type_name -> waypoint.notify.Target
+	162, // 143: waypoint.command.Rows.predecessor:type_name -> waypoint.project.Predecessor
+	163, // 144: waypoint.command.Rows.machine:type_name -> waypoint.machine.Machine
+	164, // 145: waypoint.command.Rows.machine_settings:type_name -> waypoint.machine.Settings
+	165, // 146: waypoint.command.Rows.copies:type_name -> waypoint.copies.Volume
+	166, // 147: waypoint.command.DatabaseApply.fence:type_name -> waypoint.deployment.Fence
+	167, // 148: waypoint.command.DatabaseApply.database:type_name -> waypoint.database.Database
+	148, // 149: waypoint.command.DatabaseApply.entrypoint_token:type_name -> waypoint.auth.Token
+	148, // 150: waypoint.command.DatabaseApply.lock_token:type_name -> waypoint.auth.Token
+	166, // 151: waypoint.command.DatabaseDelete.fence:type_name -> waypoint.deployment.Fence
+	166, // 152: waypoint.command.DatabaseReplace.fence:type_name -> waypoint.deployment.Fence
+	168, // 153: waypoint.command.VolumeConfigure.app:type_name -> waypoint.app.Ref
+	166, // 154: waypoint.command.VolumeConfigure.fence:type_name -> waypoint.deployment.Fence
 	12,  // 155: waypoint.command.VolumeConfigure.schedules:type_name -> waypoint.command.VolumeSchedule
-	168, // 156: waypoint.command.VolumeSchedule.schedule:type_name -> waypoint.volume.Schedule
-	169, // 157: waypoint.command.VolumeReport.report:type_name -> waypoint.volume.ReportRequest
-	170, // 158: waypoint.command.VolumeFork.request:type_name -> waypoint.volume.ForkRequest
-	171, // 159: waypoint.command.VolumesDrop.request:type_name -> waypoint.volume.DropRequest
-	172, // 160: waypoint.command.VolumeObserve.observation:type_name -> waypoint.volume.ObserveRequest
-	173, // 161: waypoint.command.Bootstrap.node:type_name -> waypoint.cluster.Node
+	169, // 156: waypoint.command.VolumeSchedule.schedule:type_name -> waypoint.volume.Schedule
+	170, // 157: waypoint.command.VolumeReport.report:type_name -> waypoint.volume.ReportRequest
+	171, // 158: waypoint.command.VolumeFork.request:type_name -> waypoint.volume.ForkRequest
+	172, // 159: waypoint.command.VolumesDrop.request:type_name -> waypoint.volume.DropRequest
+	173, // 160: waypoint.command.VolumeObserve.observation:type_name -> waypoint.volume.ObserveRequest
+	174, // 161: waypoint.command.Bootstrap.node:type_name -> waypoint.cluster.Node
 	22,  // 162: waypoint.command.Bootstrap.secrets:type_name -> waypoint.command.Secret
-	147, // 163: waypoint.command.Bootstrap.token:type_name -> waypoint.auth.Token
+	148, // 163: waypoint.command.Bootstrap.token:type_name -> waypoint.auth.Token
 	19,  // 164: waypoint.command.Bootstrap.authority:type_name -> waypoint.command.CA
 	19,  // 165: waypoint.command.Authority.current:type_name -> waypoint.command.CA
 	19,  // 166: waypoint.command.Authority.next:type_name -> waypoint.command.CA
 	19,  // 167: waypoint.command.Authority.older:type_name -> waypoint.command.CA
-	174, // 168: waypoint.command.CA.since:type_name -> google.protobuf.Timestamp
+	175, // 168: waypoint.command.CA.since:type_name -> google.protobuf.Timestamp
 	0,   // 169: waypoint.command.AuthorityStep.step:type_name -> waypoint.command.AuthorityStep.Step
 	19,  // 170: waypoint.command.AuthorityStep.next:type_name -> waypoint.command.CA
 	25,  // 171: waypoint.command.Reseal.values:type_name -> waypoint.command.Resealed
-	173, // 172: waypoint.command.Recover.node:type_name -> waypoint.cluster.Node
-	148, // 173: waypoint.command.Restore.projects:type_name -> waypoint.project.Project
-	157, // 174: waypoint.command.Restore.url_settings:type_name -> waypoint.hostname.Settings
-	156, // 175: waypoint.command.Restore.hostnames:type_name -> waypoint.hostname.Hostname
-	175, // 176: waypoint.command.Restore.variables:type_name -> waypoint.config.Change
-	176, // 177: waypoint.command.Restore.certificates:type_name -> waypoint.hostname.Certificate
-	122, // 178: waypoint.command.Restore.counters:type_name -> waypoint.command.Counters
-	151, // 179: waypoint.command.Restore.builds:type_name -> waypoint.deployment.Build
-	152, // 180: waypoint.command.Restore.artifacts:type_name -> waypoint.deployment.Artifact
-	177, // 181: waypoint.command.Restore.generated_secrets:type_name -> waypoint.project.GeneratedSecret
-	173, // 182: waypoint.command.NodeUpsert.node:type_name -> waypoint.cluster.Node
-	147, // 183: waypoint.command.TokenCreate.token:type_name -> waypoint.auth.Token
-	147, // 184: waypoint.command.SSOLogin.token:type_name -> waypoint.auth.Token
-	142, // 185: waypoint.command.SSOLogin.generations:type_name -> waypoint.command.SSOLogin.GenerationsEntry
-	173, // 186: waypoint.command.JoinTokenUse.node:type_name -> waypoint.cluster.Node
-	178, // 187: waypoint.command.ProjectApply.variables:type_name -> waypoint.project.Variable
-	178, // 188: waypoint.command.ProjectApply.preview_variables:type_name -> waypoint.project.Variable
-	179, // 189: waypoint.command.ProjectApply.source:type_name -> waypoint.git.Source
-	180, // 190: waypoint.command.ProjectApply.files:type_name -> waypoint.project.StoredFiles
-	181, // 191: waypoint.command.SecretsUpdate.updates:type_name -> waypoint.project.SecretUpdate
-	182, // 192: waypoint.command.SecretsChange.request:type_name -> waypoint.project.ChangeSecretsRequest
-	183, // 193: waypoint.command.ProjectAllow.request:type_name -> waypoint.project.AllowRequest
-	184, // 194: waypoint.command.SourceReport.report:type_name -> waypoint.git.Report
-	185, // 195: waypoint.command.PreviewConfigure.settings:type_name -> waypoint.preview.Settings
-	186, // 196: waypoint.command.PreviewOpen.pull_request:type_name -> waypoint.preview.PullRequest
-	186, // 197: waypoint.command.PreviewReport.open:type_name -> waypoint.preview.PullRequest
-	175, // 198: waypoint.command.ConfigSet.changes:type_name -> waypoint.config.Change
-	150, // 199: waypoint.command.ConfigPolicySet.policy:type_name -> waypoint.config.Policy
-	175, // 200: waypoint.command.ForkCopy.variables:type_name -> waypoint.config.Change
-	181, // 201: waypoint.command.ForkCopy.secrets:type_name -> waypoint.project.SecretUpdate
-	187, // 202: waypoint.command.ForkCopy.sites:type_name -> waypoint.hostname.Site
-	59,  // 203: waypoint.command.ForkCopy.artifacts:type_name -> waypoint.command.ArtifactCopy
-	151, // 204: waypoint.command.BuildCreate.build:type_name -> waypoint.deployment.Build
-	165, // 205: waypoint.command.BuildFinish.fence:type_name -> waypoint.deployment.Fence
-	152, // 206: waypoint.command.BuildFinish.artifact:type_name -> waypoint.deployment.Artifact
-	153, // 207: waypoint.command.DeploymentCreate.deployment:type_name -> waypoint.deployment.Deployment
-	147, // 208: waypoint.command.DeploymentCreate.token:type_name -> waypoint.auth.Token
-	165, // 209: waypoint.command.DeploymentFinish.fence:type_name -> waypoint.deployment.Fence
-	165, // 210: waypoint.command.DeploymentDestroy.fence:type_name -> waypoint.deployment.Fence
-	165, // 211: waypoint.command.DeploymentScale.fence:type_name -> waypoint.deployment.Fence
-	154, // 212: waypoint.command.ReleaseCreate.release:type_name -> waypoint.deployment.Release
-	165, // 213: waypoint.command.ReleaseFinish.fence:type_name -> waypoint.deployment.Fence
-	188, // 214: waypoint.command.InstanceAttach.instance:type_name -> waypoint.deployment.Instance
-	189, // 215: waypoint.command.InstanceUpdate.state:type_name -> waypoint.deployment.InstanceState
-	190, // 216: waypoint.command.InstanceUpdate.phase:type_name -> waypoint.deployment.Phase
-	143, // 217: waypoint.command.DeploymentsSleep.deployments:type_name -> waypoint.command.DeploymentsSleep.Deployment
-	144, // 218: waypoint.command.RestartGrant.instances:type_name -> waypoint.command.RestartGrant.Instance
-	191, // 219: waypoint.command.ExecStart.session:type_name -> waypoint.exec.Session
-	174, // 220: waypoint.command.ExecEnd.ended_at:type_name -> google.protobuf.Timestamp
-	192, // 221: waypoint.command.ExecEnd.exit:type_name -> waypoint.exec.Exit
-	193, // 222: waypoint.command.RunnerAttach.runner:type_name -> waypoint.runner.Runner
-	165, // 223: waypoint.command.SwarmSet.fence:type_name -> waypoint.deployment.Fence
-	194, // 224: waypoint.command.JobSubmit.spec:type_name -> waypoint.job.Spec
-	195, // 225: waypoint.command.JobAssign.credential:type_name -> waypoint.job.Credential
-	165, // 226: waypoint.command.JobStage.fence:type_name -> waypoint.deployment.Fence
-	196, // 227: waypoint.command.JobStage.stage:type_name -> waypoint.job.Stage
-	165, // 228: waypoint.command.JobFinish.fence:type_name -> waypoint.deployment.Fence
-	197, // 229: waypoint.command.JobFinish.state:type_name -> waypoint.job.State
-	198, // 230: waypoint.command.JobFinish.report:type_name -> waypoint.job.Report
-	165, // 231: waypoint.command.JobExpire.fence:type_name -> waypoint.deployment.Fence
-	199, // 232: waypoint.command.Prune.instance_age:type_name -> google.protobuf.Duration
-	167, // 233: waypoint.command.Prune.apps:type_name -> waypoint.app.Ref
-	156, // 234: waypoint.command.HostnameAdd.hostname:type_name -> waypoint.hostname.Hostname
-	167, // 235: waypoint.command.LabelsReserve.app:type_name -> waypoint.app.Ref
-	165, // 236: waypoint.command.LabelsReserve.fence:type_name -> waypoint.deployment.Fence
-	156, // 237: waypoint.command.HostnameRedirect.hostname:type_name -> waypoint.hostname.Hostname
-	167, // 238: waypoint.command.PathAdd.app:type_name -> waypoint.app.Ref
-	167, // 239: waypoint.command.RulesSet.app:type_name -> waypoint.app.Ref
-	165, // 240: waypoint.command.RulesSet.fence:type_name -> waypoint.deployment.Fence
-	200, // 241: waypoint.command.RulesSet.rules:type_name -> waypoint.hostname.Rules
-	167, // 242: waypoint.command.MaintenanceSet.app:type_name -> waypoint.app.Ref
-	199, // 243: waypoint.command.MaintenanceSet.retry_after:type_name -> google.protobuf.Duration
-	201, // 244: waypoint.command.PortRangesChange.change:type_name -> waypoint.port.ChangeRangesRequest
-	98,  // 245: waypoint.command.PortsReport.ports:type_name -> waypoint.command.PortResult
-	167, // 246: waypoint.command.ScheduleDue.app:type_name -> waypoint.app.Ref
-	174, // 247: waypoint.command.ScheduleDue.due_at:type_name -> google.protobuf.Timestamp
-	174, // 248: waypoint.command.ScheduleDue.until:type_name -> google.protobuf.Timestamp
-	167, // 249: waypoint.command.ScheduleStart.app:type_name -> waypoint.app.Ref
-	167, // 250: waypoint.command.ScheduleStop.app:type_name -> waypoint.app.Ref
-	202, // 251: waypoint.command.ScheduleReport.state:type_name -> waypoint.schedule.State
-	203, // 252: waypoint.command.ScheduleReport.output:type_name -> waypoint.schedule.Output
-	157, // 253: waypoint.command.URLSettingsSet.settings:type_name -> waypoint.hostname.Settings
-	176, // 254: waypoint.command.CertificatePut.certificate:type_name -> waypoint.hostname.Certificate
-	204, // 255: waypoint.command.ChallengeSet.challenge:type_name -> waypoint.hostname.Challenge
-	160, // 256: waypoint.command.NotifyAdd.target:type_name -> waypoint.notify.Target
-	205, // 257: waypoint.command.NotifyTest.event:type_name -> waypoint.notify.Event
-	206, // 258: waypoint.command.NotifyAlerts.alerts:type_name -> waypoint.notify.Alert
-	174, // 259: waypoint.command.NotifyAttempt.retry_at:type_name -> google.protobuf.Timestamp
-	174, // 260: waypoint.command.NotifyAttempt.paced_until:type_name -> google.protobuf.Timestamp
-	174, // 261: waypoint.command.NotifyReport.retry_at:type_name -> google.protobuf.Timestamp
-	174, // 262: waypoint.command.PostAttempt.retry_at:type_name -> google.protobuf.Timestamp
-	174, // 263: waypoint.command.PostReport.retry_at:type_name -> google.protobuf.Timestamp
-	174, // 264: waypoint.command.PostReport.post_retry_at:type_name -> google.protobuf.Timestamp
-	207, // 265: waypoint.command.LockTxn.txn:type_name -> waypoint.lock.TxnRequest
-	208, // 266: waypoint.command.LockExpire.leases:type_name -> waypoint.lock.Lease
-	3,   // 267: waypoint.command.Request.result:type_name -> waypoint.command.Result
-	174, // 268: waypoint.command.Request.at:type_name -> google.protobuf.Timestamp
-	167, // 269: waypoint.command.Counters.app:type_name -> waypoint.app.Ref
-	174, // 270: waypoint.command.Counters.active_at:type_name -> google.protobuf.Timestamp
-	174, // 271: waypoint.command.Counters.created_at:type_name -> google.protobuf.Timestamp
-	124, // 272: waypoint.command.SnapshotEnd.tables:type_name -> waypoint.command.TableRows
-	209, // 273: waypoint.command.MachineSettingsSet.change:type_name -> waypoint.machine.SetSettingsRequest
-	162, // 274: waypoint.command.MachineRegister.machine:type_name -> waypoint.machine.Machine
-	147, // 275: waypoint.command.MachineRegister.token:type_name -> waypoint.auth.Token
-	210, // 276: waypoint.command.MachineLabel.request:type_name -> waypoint.machine.LabelRequest
-	211, // 277: waypoint.command.MachineReport.facts:type_name -> waypoint.machine.Facts
-	212, // 278: waypoint.command.MachineDrain.reason:type_name -> waypoint.machine.Drain.Reason
-	213, // 279: waypoint.command.MachineProgress.phase:type_name -> waypoint.machine.Drain.Phase
-	214, // 280: waypoint.command.CopiesProvide.request:type_name -> waypoint.copies.ProvideRequest
-	215, // 281: waypoint.command.CopiesReport.request:type_name -> waypoint.copies.ReportRequest
-	216, // 282: waypoint.command.CopiesConfirmers.request:type_name -> waypoint.copies.SetConfirmersRequest
-	217, // 283: waypoint.command.CopiesSnapshot.request:type_name -> waypoint.copies.TakeSnapshotRequest
-	218, // 284: waypoint.command.CopiesPlaced.request:type_name -> waypoint.copies.PlacedRequest
-	219, // 285: waypoint.command.CopiesMove.request:type_name -> waypoint.copies.MoveRequest
-	220, // 286: waypoint.command.CopiesRestore.request:type_name -> waypoint.copies.RestoreRequest
-	221, // 287: waypoint.command.CopiesRemove.request:type_name -> waypoint.copies.RemoveRequest
-	288, // [288:288] is the sub-list for method output_type
-	288, // [288:288] is the sub-list for method input_type
-	288, // [288:288] is the sub-list for extension type_name
-	288, // [288:288] is the sub-list for extension extendee
-	0,   // [0:288] is the sub-list for field type_name
+	174, // 172: waypoint.command.Recover.node:type_name -> waypoint.cluster.Node
+	149, // 173: waypoint.command.Restore.projects:type_name -> waypoint.project.Project
+	158, // 174: waypoint.command.Restore.url_settings:type_name -> waypoint.hostname.Settings
+	157, // 175: waypoint.command.Restore.hostnames:type_name -> waypoint.hostname.Hostname
+	176, // 176: waypoint.command.Restore.variables:type_name -> waypoint.config.Change
+	177, // 177: waypoint.command.Restore.certificates:type_name -> waypoint.hostname.Certificate
+	123, // 178: waypoint.command.Restore.counters:type_name -> waypoint.command.Counters
+	152, // 179: waypoint.command.Restore.builds:type_name -> waypoint.deployment.Build
+	153, // 180: waypoint.command.Restore.artifacts:type_name -> waypoint.deployment.Artifact
+	178, // 181: waypoint.command.Restore.generated_secrets:type_name -> waypoint.project.GeneratedSecret
+	174, // 182: waypoint.command.NodeUpsert.node:type_name -> waypoint.cluster.Node
+	148, // 183: waypoint.command.TokenCreate.token:type_name -> waypoint.auth.Token
+	148, // 184: waypoint.command.SSOLogin.token:type_name -> waypoint.auth.Token
+	143, // 185: waypoint.command.SSOLogin.generations:type_name -> waypoint.command.SSOLogin.GenerationsEntry
+	174, // 186: waypoint.command.JoinTokenUse.node:type_name -> waypoint.cluster.Node
+	179, // 187: waypoint.command.ProjectApply.variables:type_name -> waypoint.project.Variable
+	179, // 188: waypoint.command.ProjectApply.preview_variables:type_name -> waypoint.project.Variable
+	180, // 189: waypoint.command.ProjectApply.source:type_name -> waypoint.git.Source
+	181, // 190: waypoint.command.ProjectApply.files:type_name -> waypoint.project.StoredFiles
+	182, // 191: waypoint.command.SecretsUpdate.updates:type_name -> waypoint.project.SecretUpdate
+	183, // 192: waypoint.command.SecretsChange.request:type_name -> waypoint.project.ChangeSecretsRequest
+	184, // 193: waypoint.command.ProjectAllow.request:type_name -> waypoint.project.AllowRequest
+	185, // 194: waypoint.command.SourceReport.report:type_name -> waypoint.git.Report
+	186, // 195: waypoint.command.PreviewConfigure.settings:type_name -> waypoint.preview.Settings
+	187, // 196: waypoint.command.PreviewOpen.pull_request:type_name -> waypoint.preview.PullRequest
+	187, // 197: waypoint.command.PreviewReport.open:type_name -> waypoint.preview.PullRequest
+	54,  // 198: waypoint.command.PreviewReport.declined:type_name -> waypoint.command.DeclinedPullRequests
+	188, // 199: waypoint.command.DeclinedPullRequests.all:type_name -> waypoint.notify.Declined
+	176, // 200: waypoint.command.ConfigSet.changes:type_name -> waypoint.config.Change
+	151, // 201: waypoint.command.ConfigPolicySet.policy:type_name -> waypoint.config.Policy
+	176, // 202: waypoint.command.ForkCopy.variables:type_name -> waypoint.config.Change
+	182, // 203: waypoint.command.ForkCopy.secrets:type_name -> waypoint.project.SecretUpdate
+	189, // 204: waypoint.command.ForkCopy.sites:type_name -> waypoint.hostname.Site
+	60,  // 205: waypoint.command.ForkCopy.artifacts:type_name -> waypoint.command.ArtifactCopy
+	152, // 206: waypoint.command.BuildCreate.build:type_name -> waypoint.deployment.Build
+	166, // 207: waypoint.command.BuildFinish.fence:type_name -> waypoint.deployment.Fence
+	153, // 208: waypoint.command.BuildFinish.artifact:type_name -> waypoint.deployment.Artifact
+	154, // 209: waypoint.command.DeploymentCreate.deployment:type_name -> waypoint.deployment.Deployment
+	148, // 210: waypoint.command.DeploymentCreate.token:type_name -> waypoint.auth.Token
+	166, // 211: waypoint.command.DeploymentFinish.fence:type_name -> waypoint.deployment.Fence
+	166, // 212: waypoint.command.DeploymentDestroy.fence:type_name -> waypoint.deployment.Fence
+	166, // 213: waypoint.command.DeploymentScale.fence:type_name -> waypoint.deployment.Fence
+	155, // 214: waypoint.command.ReleaseCreate.release:type_name -> waypoint.deployment.Release
+	166, // 215: waypoint.command.ReleaseFinish.fence:type_name -> waypoint.deployment.Fence
+	190, // 216: waypoint.command.InstanceAttach.instance:type_name -> waypoint.deployment.Instance
+	191, // 217: waypoint.command.InstanceUpdate.state:type_name -> waypoint.deployment.InstanceState
+	192, // 218: waypoint.command.InstanceUpdate.phase:type_name -> waypoint.deployment.Phase
+	144, // 219: waypoint.command.DeploymentsSleep.deployments:type_name -> waypoint.command.DeploymentsSleep.Deployment
+	145, // 220: waypoint.command.RestartGrant.instances:type_name -> waypoint.command.RestartGrant.Instance
+	193, // 221: waypoint.command.ExecStart.session:type_name -> waypoint.exec.Session
+	175, // 222: waypoint.command.ExecEnd.ended_at:type_name -> google.protobuf.Timestamp
+	194, // 223: waypoint.command.ExecEnd.exit:type_name -> waypoint.exec.Exit
+	195, // 224: waypoint.command.RunnerAttach.runner:type_name -> waypoint.runner.Runner
+	166, // 225: waypoint.command.SwarmSet.fence:type_name -> waypoint.deployment.Fence
+	196, // 226: waypoint.command.JobSubmit.spec:type_name -> waypoint.job.Spec
+	197, // 227: waypoint.command.JobAssign.credential:type_name -> waypoint.job.Credential
+	166, // 228: waypoint.command.JobStage.fence:type_name -> waypoint.deployment.Fence
+	198, // 229: waypoint.command.JobStage.stage:type_name -> waypoint.job.Stage
+	166, // 230: waypoint.command.JobFinish.fence:type_name -> waypoint.deployment.Fence
+	199, // 231: waypoint.command.JobFinish.state:type_name -> waypoint.job.State
+	200, // 232: waypoint.command.JobFinish.report:type_name -> waypoint.job.Report
+	166, // 233: waypoint.command.JobExpire.fence:type_name -> waypoint.deployment.Fence
+	201, // 234: waypoint.command.Prune.instance_age:type_name -> google.protobuf.Duration
+	168, // 235: waypoint.command.Prune.apps:type_name -> waypoint.app.Ref
+	157, // 236: waypoint.command.HostnameAdd.hostname:type_name -> waypoint.hostname.Hostname
+	168, // 237: waypoint.command.LabelsReserve.app:type_name -> waypoint.app.Ref
+	166, // 238: waypoint.command.LabelsReserve.fence:type_name -> waypoint.deployment.Fence
+	157, // 239: waypoint.command.HostnameRedirect.hostname:type_name -> waypoint.hostname.Hostname
+	168, // 240: waypoint.command.PathAdd.app:type_name -> waypoint.app.Ref
+	168, // 241: waypoint.command.RulesSet.app:type_name -> waypoint.app.Ref
+	166, // 242: waypoint.command.RulesSet.fence:type_name -> waypoint.deployment.Fence
+	202, // 243: waypoint.command.RulesSet.rules:type_name -> waypoint.hostname.Rules
+	168, // 244: waypoint.command.MaintenanceSet.app:type_name -> waypoint.app.Ref
+	201, // 245: waypoint.command.MaintenanceSet.retry_after:type_name -> google.protobuf.Duration
+	203, // 246: waypoint.command.PortRangesChange.change:type_name -> waypoint.port.ChangeRangesRequest
+	99,  // 247: waypoint.command.PortsReport.ports:type_name -> waypoint.command.PortResult
+	168, // 248: waypoint.command.ScheduleDue.app:type_name -> waypoint.app.Ref
+	175, // 249: waypoint.command.ScheduleDue.due_at:type_name -> google.protobuf.Timestamp
+	175, // 250: waypoint.command.ScheduleDue.until:type_name -> google.protobuf.Timestamp
+	168, // 251: waypoint.command.ScheduleStart.app:type_name -> waypoint.app.Ref
+	168, // 252: waypoint.command.ScheduleStop.app:type_name -> waypoint.app.Ref
+	204, // 253: waypoint.command.ScheduleReport.state:type_name -> waypoint.schedule.State
+	205, // 254: waypoint.command.ScheduleReport.output:type_name -> waypoint.schedule.Output
+	158, // 255: waypoint.command.URLSettingsSet.settings:type_name -> waypoint.hostname.Settings
+	177, // 256: waypoint.command.CertificatePut.certificate:type_name -> waypoint.hostname.Certificate
+	206, // 257: waypoint.command.ChallengeSet.challenge:type_name -> waypoint.hostname.Challenge
+	161, // 258: waypoint.command.NotifyAdd.target:type_name -> waypoint.notify.Target
+	207, // 259: waypoint.command.NotifyTest.event:type_name -> waypoint.notify.Event
+	208, // 260: waypoint.command.NotifyAlerts.alerts:type_name -> waypoint.notify.Alert
+	175, // 261: waypoint.command.NotifyAttempt.retry_at:type_name -> google.protobuf.Timestamp
+	175, // 262: waypoint.command.NotifyAttempt.paced_until:type_name -> google.protobuf.Timestamp
+	175, // 263: waypoint.command.NotifyReport.retry_at:type_name -> google.protobuf.Timestamp
+	175, // 264: waypoint.command.PostAttempt.retry_at:type_name -> google.protobuf.Timestamp
+	175, // 265: waypoint.command.PostReport.retry_at:type_name -> google.protobuf.Timestamp
+	175, // 266: waypoint.command.PostReport.post_retry_at:type_name -> google.protobuf.Timestamp
+	209, // 267: waypoint.command.LockTxn.txn:type_name -> waypoint.lock.TxnRequest
+	210, // 268: waypoint.command.LockExpire.leases:type_name -> waypoint.lock.Lease
+	3,   // 269: waypoint.command.Request.result:type_name -> waypoint.command.Result
+	175, // 270: waypoint.command.Request.at:type_name -> google.protobuf.Timestamp
+	168, // 271: waypoint.command.Counters.app:type_name -> waypoint.app.Ref
+	175, // 272: waypoint.command.Counters.active_at:type_name -> google.protobuf.Timestamp
+	175, // 273: waypoint.command.Counters.created_at:type_name -> google.protobuf.Timestamp
+	125, // 274: waypoint.command.SnapshotEnd.tables:type_name -> waypoint.command.TableRows
+	211, // 275: waypoint.command.MachineSettingsSet.change:type_name -> waypoint.machine.SetSettingsRequest
+	163, // 276: waypoint.command.MachineRegister.machine:type_name -> waypoint.machine.Machine
+	148, // 277: waypoint.command.MachineRegister.token:type_name -> waypoint.auth.Token
+	212, // 278: waypoint.command.MachineLabel.request:type_name -> waypoint.machine.LabelRequest
+	213, // 279: waypoint.command.MachineReport.facts:type_name -> waypoint.machine.Facts
+	214, // 280: waypoint.command.MachineDrain.reason:type_name -> waypoint.machine.Drain.Reason
+	215, // 281: waypoint.command.MachineProgress.phase:type_name -> waypoint.machine.Drain.Phase
+	216, // 282: waypoint.command.CopiesProvide.request:type_name -> waypoint.copies.ProvideRequest
+	217, // 283: waypoint.command.CopiesReport.request:type_name -> waypoint.copies.ReportRequest
+	218, // 284: waypoint.command.CopiesConfirmers.request:type_name -> waypoint.copies.SetConfirmersRequest
+	219, // 285: waypoint.command.CopiesSnapshot.request:type_name -> waypoint.copies.TakeSnapshotRequest
+	220, // 286: waypoint.command.CopiesPlaced.request:type_name -> waypoint.copies.PlacedRequest
+	221, // 287: waypoint.command.CopiesMove.request:type_name -> waypoint.copies.MoveRequest
+	222, // 288: waypoint.command.CopiesRestore.request:type_name -> waypoint.copies.RestoreRequest
+	223, // 289: waypoint.command.CopiesRemove.request:type_name -> waypoint.copies.RemoveRequest
+	290, // [290:290] is the sub-list for method output_type
+	290, // [290:290] is the sub-list for method input_type
+	290, // [290:290] is the sub-list for extension type_name
+	290, // [290:290] is the sub-list for extension extendee
+	0,   // [0:290] is the sub-list for field type_name
 }
 
 func init() { file_api_commandpb_command_proto_init() }
@@ -12082,15 +12150,16 @@ func file_api_commandpb_command_proto_init() {
 		(*PreviewReport_Open)(nil),
 		(*PreviewReport_Gone)(nil),
 		(*PreviewReport_Problem)(nil),
+		(*PreviewReport_Declined)(nil),
 	}
-	file_api_commandpb_command_proto_msgTypes[102].OneofWrappers = []any{}
+	file_api_commandpb_command_proto_msgTypes[103].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_commandpb_command_proto_rawDesc), len(file_api_commandpb_command_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   144,
+			NumMessages:   145,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

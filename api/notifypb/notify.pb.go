@@ -27,6 +27,74 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+// Reason says why the commit gets no preview.
+type Declined_Reason int32
+
+const (
+	Declined_REASON_UNSPECIFIED  Declined_Reason = 0
+	Declined_REASON_FORK         Declined_Reason = 1
+	Declined_REASON_BOT          Declined_Reason = 2
+	Declined_REASON_OTHER_BASE   Declined_Reason = 3 // no workspace follows its base
+	Declined_REASON_NO_LABEL     Declined_Reason = 4
+	Declined_REASON_OUTSIDE_PATH Declined_Reason = 5 // it changes nothing in the project's folder
+	Declined_REASON_NO_ROOM      Declined_Reason = 6
+	Declined_REASON_PREVIEWS_OFF Declined_Reason = 7
+	Declined_REASON_MANUAL       Declined_Reason = 8 // only users deploy to its preview
+)
+
+// Enum value maps for Declined_Reason.
+var (
+	Declined_Reason_name = map[int32]string{
+		0: "REASON_UNSPECIFIED",
+		1: "REASON_FORK",
+		2: "REASON_BOT",
+		3: "REASON_OTHER_BASE",
+		4: "REASON_NO_LABEL",
+		5: "REASON_OUTSIDE_PATH",
+		6: "REASON_NO_ROOM",
+		7: "REASON_PREVIEWS_OFF",
+		8: "REASON_MANUAL",
+	}
+	Declined_Reason_value = map[string]int32{
+		"REASON_UNSPECIFIED":  0,
+		"REASON_FORK":         1,
+		"REASON_BOT":          2,
+		"REASON_OTHER_BASE":   3,
+		"REASON_NO_LABEL":     4,
+		"REASON_OUTSIDE_PATH": 5,
+		"REASON_NO_ROOM":      6,
+		"REASON_PREVIEWS_OFF": 7,
+		"REASON_MANUAL":       8,
+	}
+)
+
+func (x Declined_Reason) Enum() *Declined_Reason {
+	p := new(Declined_Reason)
+	*p = x
+	return p
+}
+
+func (x Declined_Reason) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (Declined_Reason) Descriptor() protoreflect.EnumDescriptor {
+	return file_api_notifypb_notify_proto_enumTypes[0].Descriptor()
+}
+
+func (Declined_Reason) Type() protoreflect.EnumType {
+	return &file_api_notifypb_notify_proto_enumTypes[0]
+}
+
+func (x Declined_Reason) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use Declined_Reason.Descriptor instead.
+func (Declined_Reason) EnumDescriptor() ([]byte, []int) {
+	return file_api_notifypb_notify_proto_rawDescGZIP(), []int{7, 0}
+}
+
 // Phase is what the status says.
 type CommitStatus_Phase int32
 
@@ -41,21 +109,23 @@ const (
 	CommitStatus_PHASE_FAILED      CommitStatus_Phase = 7
 	CommitStatus_PHASE_CANCELED    CommitStatus_Phase = 8
 	CommitStatus_PHASE_SUPERSEDED  CommitStatus_Phase = 9
+	CommitStatus_PHASE_DECLINED    CommitStatus_Phase = 10 // since node version 6
 )
 
 // Enum value maps for CommitStatus_Phase.
 var (
 	CommitStatus_Phase_name = map[int32]string{
-		0: "PHASE_UNSPECIFIED",
-		1: "PHASE_WAITING",
-		2: "PHASE_COPYING",
-		3: "PHASE_QUEUED",
-		4: "PHASE_DEPLOYING",
-		5: "PHASE_DEPLOYED",
-		6: "PHASE_UNCHANGED",
-		7: "PHASE_FAILED",
-		8: "PHASE_CANCELED",
-		9: "PHASE_SUPERSEDED",
+		0:  "PHASE_UNSPECIFIED",
+		1:  "PHASE_WAITING",
+		2:  "PHASE_COPYING",
+		3:  "PHASE_QUEUED",
+		4:  "PHASE_DEPLOYING",
+		5:  "PHASE_DEPLOYED",
+		6:  "PHASE_UNCHANGED",
+		7:  "PHASE_FAILED",
+		8:  "PHASE_CANCELED",
+		9:  "PHASE_SUPERSEDED",
+		10: "PHASE_DECLINED",
 	}
 	CommitStatus_Phase_value = map[string]int32{
 		"PHASE_UNSPECIFIED": 0,
@@ -68,6 +138,7 @@ var (
 		"PHASE_FAILED":      7,
 		"PHASE_CANCELED":    8,
 		"PHASE_SUPERSEDED":  9,
+		"PHASE_DECLINED":    10,
 	}
 )
 
@@ -82,11 +153,11 @@ func (x CommitStatus_Phase) String() string {
 }
 
 func (CommitStatus_Phase) Descriptor() protoreflect.EnumDescriptor {
-	return file_api_notifypb_notify_proto_enumTypes[0].Descriptor()
+	return file_api_notifypb_notify_proto_enumTypes[1].Descriptor()
 }
 
 func (CommitStatus_Phase) Type() protoreflect.EnumType {
-	return &file_api_notifypb_notify_proto_enumTypes[0]
+	return &file_api_notifypb_notify_proto_enumTypes[1]
 }
 
 func (x CommitStatus_Phase) Number() protoreflect.EnumNumber {
@@ -95,7 +166,7 @@ func (x CommitStatus_Phase) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use CommitStatus_Phase.Descriptor instead.
 func (CommitStatus_Phase) EnumDescriptor() ([]byte, []int) {
-	return file_api_notifypb_notify_proto_rawDescGZIP(), []int{8, 0}
+	return file_api_notifypb_notify_proto_rawDescGZIP(), []int{9, 0}
 }
 
 // Target is where messages are sent.
@@ -682,8 +753,9 @@ type HostOutbox struct {
 	Failures      uint32                 `protobuf:"varint,5,opt,name=failures,proto3" json:"failures,omitempty"`             // attempts in a row in which the whole host has failed
 	Statuses      *Status                `protobuf:"bytes,6,opt,name=statuses,proto3" json:"statuses,omitempty"`
 	Comments      *Status                `protobuf:"bytes,7,opt,name=comments,proto3" json:"comments,omitempty"`
-	Dropped       uint32                 `protobuf:"varint,8,opt,name=dropped,proto3" json:"dropped,omitempty"`  // posts that have found no room since the queue was last empty
-	Previews      []*CommitStatus        `protobuf:"bytes,9,rep,name=previews,proto3" json:"previews,omitempty"` // the last status of each preview
+	Dropped       uint32                 `protobuf:"varint,8,opt,name=dropped,proto3" json:"dropped,omitempty"`   // posts that have found no room since the queue was last empty
+	Previews      []*CommitStatus        `protobuf:"bytes,9,rep,name=previews,proto3" json:"previews,omitempty"`  // the last status of each preview
+	Declined      []*Declined            `protobuf:"bytes,10,rep,name=declined,proto3" json:"declined,omitempty"` // by number; since node version 6
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -781,6 +853,82 @@ func (x *HostOutbox) GetPreviews() []*CommitStatus {
 	return nil
 }
 
+func (x *HostOutbox) GetDeclined() []*Declined {
+	if x != nil {
+		return x.Declined
+	}
+	return nil
+}
+
+// Declined is an open pull request whose commit gets a status, but no preview.
+type Declined struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Number        uint64                 `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"`
+	Commit        string                 `protobuf:"bytes,2,opt,name=commit,proto3" json:"commit,omitempty"`
+	Reason        Declined_Reason        `protobuf:"varint,3,opt,name=reason,proto3,enum=waypoint.notify.Declined_Reason" json:"reason,omitempty"`
+	Announced     bool                   `protobuf:"varint,4,opt,name=announced,proto3" json:"announced,omitempty"` // its status has been queued
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Declined) Reset() {
+	*x = Declined{}
+	mi := &file_api_notifypb_notify_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Declined) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Declined) ProtoMessage() {}
+
+func (x *Declined) ProtoReflect() protoreflect.Message {
+	mi := &file_api_notifypb_notify_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Declined.ProtoReflect.Descriptor instead.
+func (*Declined) Descriptor() ([]byte, []int) {
+	return file_api_notifypb_notify_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *Declined) GetNumber() uint64 {
+	if x != nil {
+		return x.Number
+	}
+	return 0
+}
+
+func (x *Declined) GetCommit() string {
+	if x != nil {
+		return x.Commit
+	}
+	return ""
+}
+
+func (x *Declined) GetReason() Declined_Reason {
+	if x != nil {
+		return x.Reason
+	}
+	return Declined_REASON_UNSPECIFIED
+}
+
+func (x *Declined) GetAnnounced() bool {
+	if x != nil {
+		return x.Announced
+	}
+	return false
+}
+
 // Post is a commit status or a comment. It replaces an earlier post about the same thing.
 type Post struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -795,7 +943,7 @@ type Post struct {
 
 func (x *Post) Reset() {
 	*x = Post{}
-	mi := &file_api_notifypb_notify_proto_msgTypes[7]
+	mi := &file_api_notifypb_notify_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -807,7 +955,7 @@ func (x *Post) String() string {
 func (*Post) ProtoMessage() {}
 
 func (x *Post) ProtoReflect() protoreflect.Message {
-	mi := &file_api_notifypb_notify_proto_msgTypes[7]
+	mi := &file_api_notifypb_notify_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -820,7 +968,7 @@ func (x *Post) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Post.ProtoReflect.Descriptor instead.
 func (*Post) Descriptor() ([]byte, []int) {
-	return file_api_notifypb_notify_proto_rawDescGZIP(), []int{7}
+	return file_api_notifypb_notify_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Post) GetSequence() uint64 {
@@ -865,14 +1013,16 @@ type CommitStatus struct {
 	Context       string                 `protobuf:"bytes,2,opt,name=context,proto3" json:"context,omitempty"` // tells the statuses of a commit apart: "waypoint/shop/staging"
 	Workspace     string                 `protobuf:"bytes,3,opt,name=workspace,proto3" json:"workspace,omitempty"`
 	Phase         CommitStatus_Phase     `protobuf:"varint,4,opt,name=phase,proto3,enum=waypoint.notify.CommitStatus_Phase" json:"phase,omitempty"`
-	JobId         string                 `protobuf:"bytes,5,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"` // may be empty
+	JobId         string                 `protobuf:"bytes,5,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`                            // may be empty
+	PullRequest   uint64                 `protobuf:"varint,6,opt,name=pull_request,json=pullRequest,proto3" json:"pull_request,omitempty"`         // its number, for a preview; since node version 6
+	Reason        Declined_Reason        `protobuf:"varint,7,opt,name=reason,proto3,enum=waypoint.notify.Declined_Reason" json:"reason,omitempty"` // for PHASE_DECLINED
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *CommitStatus) Reset() {
 	*x = CommitStatus{}
-	mi := &file_api_notifypb_notify_proto_msgTypes[8]
+	mi := &file_api_notifypb_notify_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -884,7 +1034,7 @@ func (x *CommitStatus) String() string {
 func (*CommitStatus) ProtoMessage() {}
 
 func (x *CommitStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_notifypb_notify_proto_msgTypes[8]
+	mi := &file_api_notifypb_notify_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -897,7 +1047,7 @@ func (x *CommitStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CommitStatus.ProtoReflect.Descriptor instead.
 func (*CommitStatus) Descriptor() ([]byte, []int) {
-	return file_api_notifypb_notify_proto_rawDescGZIP(), []int{8}
+	return file_api_notifypb_notify_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *CommitStatus) GetCommit() string {
@@ -935,6 +1085,20 @@ func (x *CommitStatus) GetJobId() string {
 	return ""
 }
 
+func (x *CommitStatus) GetPullRequest() uint64 {
+	if x != nil {
+		return x.PullRequest
+	}
+	return 0
+}
+
+func (x *CommitStatus) GetReason() Declined_Reason {
+	if x != nil {
+		return x.Reason
+	}
+	return Declined_REASON_UNSPECIFIED
+}
+
 // Comment asks for the comment on a pull request to show what the state has about its preview.
 type Comment struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -946,7 +1110,7 @@ type Comment struct {
 
 func (x *Comment) Reset() {
 	*x = Comment{}
-	mi := &file_api_notifypb_notify_proto_msgTypes[9]
+	mi := &file_api_notifypb_notify_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -958,7 +1122,7 @@ func (x *Comment) String() string {
 func (*Comment) ProtoMessage() {}
 
 func (x *Comment) ProtoReflect() protoreflect.Message {
-	mi := &file_api_notifypb_notify_proto_msgTypes[9]
+	mi := &file_api_notifypb_notify_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -971,7 +1135,7 @@ func (x *Comment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Comment.ProtoReflect.Descriptor instead.
 func (*Comment) Descriptor() ([]byte, []int) {
-	return file_api_notifypb_notify_proto_rawDescGZIP(), []int{9}
+	return file_api_notifypb_notify_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Comment) GetNumber() uint64 {
@@ -1000,7 +1164,7 @@ type AddTargetRequest struct {
 
 func (x *AddTargetRequest) Reset() {
 	*x = AddTargetRequest{}
-	mi := &file_api_notifypb_notify_proto_msgTypes[10]
+	mi := &file_api_notifypb_notify_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1012,7 +1176,7 @@ func (x *AddTargetRequest) String() string {
 func (*AddTargetRequest) ProtoMessage() {}
 
 func (x *AddTargetRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_notifypb_notify_proto_msgTypes[10]
+	mi := &file_api_notifypb_notify_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1025,7 +1189,7 @@ func (x *AddTargetRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddTargetRequest.ProtoReflect.Descriptor instead.
 func (*AddTargetRequest) Descriptor() ([]byte, []int) {
-	return file_api_notifypb_notify_proto_rawDescGZIP(), []int{10}
+	return file_api_notifypb_notify_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *AddTargetRequest) GetUrl() string {
@@ -1065,7 +1229,7 @@ type AddTargetResponse struct {
 
 func (x *AddTargetResponse) Reset() {
 	*x = AddTargetResponse{}
-	mi := &file_api_notifypb_notify_proto_msgTypes[11]
+	mi := &file_api_notifypb_notify_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1077,7 +1241,7 @@ func (x *AddTargetResponse) String() string {
 func (*AddTargetResponse) ProtoMessage() {}
 
 func (x *AddTargetResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_notifypb_notify_proto_msgTypes[11]
+	mi := &file_api_notifypb_notify_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1090,7 +1254,7 @@ func (x *AddTargetResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddTargetResponse.ProtoReflect.Descriptor instead.
 func (*AddTargetResponse) Descriptor() ([]byte, []int) {
-	return file_api_notifypb_notify_proto_rawDescGZIP(), []int{11}
+	return file_api_notifypb_notify_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *AddTargetResponse) GetTarget() *Target {
@@ -1109,7 +1273,7 @@ type ListTargetsRequest struct {
 
 func (x *ListTargetsRequest) Reset() {
 	*x = ListTargetsRequest{}
-	mi := &file_api_notifypb_notify_proto_msgTypes[12]
+	mi := &file_api_notifypb_notify_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1121,7 +1285,7 @@ func (x *ListTargetsRequest) String() string {
 func (*ListTargetsRequest) ProtoMessage() {}
 
 func (x *ListTargetsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_notifypb_notify_proto_msgTypes[12]
+	mi := &file_api_notifypb_notify_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1134,7 +1298,7 @@ func (x *ListTargetsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTargetsRequest.ProtoReflect.Descriptor instead.
 func (*ListTargetsRequest) Descriptor() ([]byte, []int) {
-	return file_api_notifypb_notify_proto_rawDescGZIP(), []int{12}
+	return file_api_notifypb_notify_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *ListTargetsRequest) GetProject() string {
@@ -1153,7 +1317,7 @@ type ListTargetsResponse struct {
 
 func (x *ListTargetsResponse) Reset() {
 	*x = ListTargetsResponse{}
-	mi := &file_api_notifypb_notify_proto_msgTypes[13]
+	mi := &file_api_notifypb_notify_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1165,7 +1329,7 @@ func (x *ListTargetsResponse) String() string {
 func (*ListTargetsResponse) ProtoMessage() {}
 
 func (x *ListTargetsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_notifypb_notify_proto_msgTypes[13]
+	mi := &file_api_notifypb_notify_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1178,7 +1342,7 @@ func (x *ListTargetsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTargetsResponse.ProtoReflect.Descriptor instead.
 func (*ListTargetsResponse) Descriptor() ([]byte, []int) {
-	return file_api_notifypb_notify_proto_rawDescGZIP(), []int{13}
+	return file_api_notifypb_notify_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *ListTargetsResponse) GetTargets() []*Target {
@@ -1197,7 +1361,7 @@ type RemoveTargetRequest struct {
 
 func (x *RemoveTargetRequest) Reset() {
 	*x = RemoveTargetRequest{}
-	mi := &file_api_notifypb_notify_proto_msgTypes[14]
+	mi := &file_api_notifypb_notify_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1209,7 +1373,7 @@ func (x *RemoveTargetRequest) String() string {
 func (*RemoveTargetRequest) ProtoMessage() {}
 
 func (x *RemoveTargetRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_notifypb_notify_proto_msgTypes[14]
+	mi := &file_api_notifypb_notify_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1222,7 +1386,7 @@ func (x *RemoveTargetRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveTargetRequest.ProtoReflect.Descriptor instead.
 func (*RemoveTargetRequest) Descriptor() ([]byte, []int) {
-	return file_api_notifypb_notify_proto_rawDescGZIP(), []int{14}
+	return file_api_notifypb_notify_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *RemoveTargetRequest) GetId() string {
@@ -1240,7 +1404,7 @@ type RemoveTargetResponse struct {
 
 func (x *RemoveTargetResponse) Reset() {
 	*x = RemoveTargetResponse{}
-	mi := &file_api_notifypb_notify_proto_msgTypes[15]
+	mi := &file_api_notifypb_notify_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1252,7 +1416,7 @@ func (x *RemoveTargetResponse) String() string {
 func (*RemoveTargetResponse) ProtoMessage() {}
 
 func (x *RemoveTargetResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_notifypb_notify_proto_msgTypes[15]
+	mi := &file_api_notifypb_notify_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1265,7 +1429,7 @@ func (x *RemoveTargetResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveTargetResponse.ProtoReflect.Descriptor instead.
 func (*RemoveTargetResponse) Descriptor() ([]byte, []int) {
-	return file_api_notifypb_notify_proto_rawDescGZIP(), []int{15}
+	return file_api_notifypb_notify_proto_rawDescGZIP(), []int{16}
 }
 
 type TestTargetRequest struct {
@@ -1277,7 +1441,7 @@ type TestTargetRequest struct {
 
 func (x *TestTargetRequest) Reset() {
 	*x = TestTargetRequest{}
-	mi := &file_api_notifypb_notify_proto_msgTypes[16]
+	mi := &file_api_notifypb_notify_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1289,7 +1453,7 @@ func (x *TestTargetRequest) String() string {
 func (*TestTargetRequest) ProtoMessage() {}
 
 func (x *TestTargetRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_notifypb_notify_proto_msgTypes[16]
+	mi := &file_api_notifypb_notify_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1302,7 +1466,7 @@ func (x *TestTargetRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TestTargetRequest.ProtoReflect.Descriptor instead.
 func (*TestTargetRequest) Descriptor() ([]byte, []int) {
-	return file_api_notifypb_notify_proto_rawDescGZIP(), []int{16}
+	return file_api_notifypb_notify_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *TestTargetRequest) GetId() string {
@@ -1321,7 +1485,7 @@ type TestTargetResponse struct {
 
 func (x *TestTargetResponse) Reset() {
 	*x = TestTargetResponse{}
-	mi := &file_api_notifypb_notify_proto_msgTypes[17]
+	mi := &file_api_notifypb_notify_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1333,7 +1497,7 @@ func (x *TestTargetResponse) String() string {
 func (*TestTargetResponse) ProtoMessage() {}
 
 func (x *TestTargetResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_notifypb_notify_proto_msgTypes[17]
+	mi := &file_api_notifypb_notify_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1346,7 +1510,7 @@ func (x *TestTargetResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TestTargetResponse.ProtoReflect.Descriptor instead.
 func (*TestTargetResponse) Descriptor() ([]byte, []int) {
-	return file_api_notifypb_notify_proto_rawDescGZIP(), []int{17}
+	return file_api_notifypb_notify_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *TestTargetResponse) GetTarget() *Target {
@@ -1417,7 +1581,7 @@ const file_api_notifypb_notify_proto_rawDesc = "" +
 	"\x05Alert\x12,\n" +
 	"\x05event\x18\x01 \x01(\v2\x16.waypoint.notify.EventR\x05event\x12\x1a\n" +
 	"\brevision\x18\x02 \x01(\x04R\brevision\x12\x14\n" +
-	"\x05flaps\x18\x03 \x01(\rR\x05flaps\"\x81\x03\n" +
+	"\x05flaps\x18\x03 \x01(\rR\x05flaps\"\xb8\x03\n" +
 	"\n" +
 	"HostOutbox\x12\x18\n" +
 	"\aproject\x18\x01 \x01(\tR\aproject\x12+\n" +
@@ -1428,19 +1592,39 @@ const file_api_notifypb_notify_proto_rawDesc = "" +
 	"\bstatuses\x18\x06 \x01(\v2\x17.waypoint.notify.StatusR\bstatuses\x123\n" +
 	"\bcomments\x18\a \x01(\v2\x17.waypoint.notify.StatusR\bcomments\x12\x18\n" +
 	"\adropped\x18\b \x01(\rR\adropped\x129\n" +
-	"\bpreviews\x18\t \x03(\v2\x1d.waypoint.notify.CommitStatusR\bpreviews\"\xe0\x01\n" +
+	"\bpreviews\x18\t \x03(\v2\x1d.waypoint.notify.CommitStatusR\bpreviews\x125\n" +
+	"\bdeclined\x18\n" +
+	" \x03(\v2\x19.waypoint.notify.DeclinedR\bdeclined\"\xdb\x02\n" +
+	"\bDeclined\x12\x16\n" +
+	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x16\n" +
+	"\x06commit\x18\x02 \x01(\tR\x06commit\x128\n" +
+	"\x06reason\x18\x03 \x01(\x0e2 .waypoint.notify.Declined.ReasonR\x06reason\x12\x1c\n" +
+	"\tannounced\x18\x04 \x01(\bR\tannounced\"\xc6\x01\n" +
+	"\x06Reason\x12\x16\n" +
+	"\x12REASON_UNSPECIFIED\x10\x00\x12\x0f\n" +
+	"\vREASON_FORK\x10\x01\x12\x0e\n" +
+	"\n" +
+	"REASON_BOT\x10\x02\x12\x15\n" +
+	"\x11REASON_OTHER_BASE\x10\x03\x12\x13\n" +
+	"\x0fREASON_NO_LABEL\x10\x04\x12\x17\n" +
+	"\x13REASON_OUTSIDE_PATH\x10\x05\x12\x12\n" +
+	"\x0eREASON_NO_ROOM\x10\x06\x12\x17\n" +
+	"\x13REASON_PREVIEWS_OFF\x10\a\x12\x11\n" +
+	"\rREASON_MANUAL\x10\b\"\xe0\x01\n" +
 	"\x04Post\x12\x1a\n" +
 	"\bsequence\x18\x01 \x01(\x04R\bsequence\x125\n" +
 	"\x06status\x18\x02 \x01(\v2\x1d.waypoint.notify.CommitStatusR\x06status\x122\n" +
 	"\acomment\x18\x03 \x01(\v2\x18.waypoint.notify.CommentR\acomment\x12\x1a\n" +
 	"\brefusals\x18\x04 \x01(\rR\brefusals\x125\n" +
-	"\bretry_at\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\aretryAt\"\x83\x03\n" +
+	"\bretry_at\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\aretryAt\"\xf4\x03\n" +
 	"\fCommitStatus\x12\x16\n" +
 	"\x06commit\x18\x01 \x01(\tR\x06commit\x12\x18\n" +
 	"\acontext\x18\x02 \x01(\tR\acontext\x12\x1c\n" +
 	"\tworkspace\x18\x03 \x01(\tR\tworkspace\x129\n" +
 	"\x05phase\x18\x04 \x01(\x0e2#.waypoint.notify.CommitStatus.PhaseR\x05phase\x12\x15\n" +
-	"\x06job_id\x18\x05 \x01(\tR\x05jobId\"\xd0\x01\n" +
+	"\x06job_id\x18\x05 \x01(\tR\x05jobId\x12!\n" +
+	"\fpull_request\x18\x06 \x01(\x04R\vpullRequest\x128\n" +
+	"\x06reason\x18\a \x01(\x0e2 .waypoint.notify.Declined.ReasonR\x06reason\"\xe4\x01\n" +
 	"\x05Phase\x12\x15\n" +
 	"\x11PHASE_UNSPECIFIED\x10\x00\x12\x11\n" +
 	"\rPHASE_WAITING\x10\x01\x12\x11\n" +
@@ -1451,7 +1635,9 @@ const file_api_notifypb_notify_proto_rawDesc = "" +
 	"\x0fPHASE_UNCHANGED\x10\x06\x12\x10\n" +
 	"\fPHASE_FAILED\x10\a\x12\x12\n" +
 	"\x0ePHASE_CANCELED\x10\b\x12\x14\n" +
-	"\x10PHASE_SUPERSEDED\x10\t\"?\n" +
+	"\x10PHASE_SUPERSEDED\x10\t\x12\x12\n" +
+	"\x0ePHASE_DECLINED\x10\n" +
+	"\"?\n" +
 	"\aComment\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x1c\n" +
 	"\tworkspace\x18\x02 \x01(\tR\tworkspace\"w\n" +
@@ -1496,75 +1682,80 @@ func file_api_notifypb_notify_proto_rawDescGZIP() []byte {
 	return file_api_notifypb_notify_proto_rawDescData
 }
 
-var file_api_notifypb_notify_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_api_notifypb_notify_proto_msgTypes = make([]protoimpl.MessageInfo, 18)
+var file_api_notifypb_notify_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
+var file_api_notifypb_notify_proto_msgTypes = make([]protoimpl.MessageInfo, 19)
 var file_api_notifypb_notify_proto_goTypes = []any{
-	(CommitStatus_Phase)(0),       // 0: waypoint.notify.CommitStatus.Phase
-	(*Target)(nil),                // 1: waypoint.notify.Target
-	(*Status)(nil),                // 2: waypoint.notify.Status
-	(*Outbox)(nil),                // 3: waypoint.notify.Outbox
-	(*Message)(nil),               // 4: waypoint.notify.Message
-	(*Event)(nil),                 // 5: waypoint.notify.Event
-	(*Alert)(nil),                 // 6: waypoint.notify.Alert
-	(*HostOutbox)(nil),            // 7: waypoint.notify.HostOutbox
-	(*Post)(nil),                  // 8: waypoint.notify.Post
-	(*CommitStatus)(nil),          // 9: waypoint.notify.CommitStatus
-	(*Comment)(nil),               // 10: waypoint.notify.Comment
-	(*AddTargetRequest)(nil),      // 11: waypoint.notify.AddTargetRequest
-	(*AddTargetResponse)(nil),     // 12: waypoint.notify.AddTargetResponse
-	(*ListTargetsRequest)(nil),    // 13: waypoint.notify.ListTargetsRequest
-	(*ListTargetsResponse)(nil),   // 14: waypoint.notify.ListTargetsResponse
-	(*RemoveTargetRequest)(nil),   // 15: waypoint.notify.RemoveTargetRequest
-	(*RemoveTargetResponse)(nil),  // 16: waypoint.notify.RemoveTargetResponse
-	(*TestTargetRequest)(nil),     // 17: waypoint.notify.TestTargetRequest
-	(*TestTargetResponse)(nil),    // 18: waypoint.notify.TestTargetResponse
-	(*actorpb.Actor)(nil),         // 19: waypoint.actor.Actor
-	(*timestamppb.Timestamp)(nil), // 20: google.protobuf.Timestamp
-	(*apppb.Ref)(nil),             // 21: waypoint.app.Ref
+	(Declined_Reason)(0),          // 0: waypoint.notify.Declined.Reason
+	(CommitStatus_Phase)(0),       // 1: waypoint.notify.CommitStatus.Phase
+	(*Target)(nil),                // 2: waypoint.notify.Target
+	(*Status)(nil),                // 3: waypoint.notify.Status
+	(*Outbox)(nil),                // 4: waypoint.notify.Outbox
+	(*Message)(nil),               // 5: waypoint.notify.Message
+	(*Event)(nil),                 // 6: waypoint.notify.Event
+	(*Alert)(nil),                 // 7: waypoint.notify.Alert
+	(*HostOutbox)(nil),            // 8: waypoint.notify.HostOutbox
+	(*Declined)(nil),              // 9: waypoint.notify.Declined
+	(*Post)(nil),                  // 10: waypoint.notify.Post
+	(*CommitStatus)(nil),          // 11: waypoint.notify.CommitStatus
+	(*Comment)(nil),               // 12: waypoint.notify.Comment
+	(*AddTargetRequest)(nil),      // 13: waypoint.notify.AddTargetRequest
+	(*AddTargetResponse)(nil),     // 14: waypoint.notify.AddTargetResponse
+	(*ListTargetsRequest)(nil),    // 15: waypoint.notify.ListTargetsRequest
+	(*ListTargetsResponse)(nil),   // 16: waypoint.notify.ListTargetsResponse
+	(*RemoveTargetRequest)(nil),   // 17: waypoint.notify.RemoveTargetRequest
+	(*RemoveTargetResponse)(nil),  // 18: waypoint.notify.RemoveTargetResponse
+	(*TestTargetRequest)(nil),     // 19: waypoint.notify.TestTargetRequest
+	(*TestTargetResponse)(nil),    // 20: waypoint.notify.TestTargetResponse
+	(*actorpb.Actor)(nil),         // 21: waypoint.actor.Actor
+	(*timestamppb.Timestamp)(nil), // 22: google.protobuf.Timestamp
+	(*apppb.Ref)(nil),             // 23: waypoint.app.Ref
 }
 var file_api_notifypb_notify_proto_depIdxs = []int32{
-	19, // 0: waypoint.notify.Target.actor:type_name -> waypoint.actor.Actor
-	20, // 1: waypoint.notify.Target.created_at:type_name -> google.protobuf.Timestamp
-	2,  // 2: waypoint.notify.Target.status:type_name -> waypoint.notify.Status
-	3,  // 3: waypoint.notify.Target.outbox:type_name -> waypoint.notify.Outbox
-	20, // 4: waypoint.notify.Status.delivered_at:type_name -> google.protobuf.Timestamp
-	20, // 5: waypoint.notify.Status.failing_since:type_name -> google.protobuf.Timestamp
-	5,  // 6: waypoint.notify.Outbox.queue:type_name -> waypoint.notify.Event
-	20, // 7: waypoint.notify.Outbox.queued_at:type_name -> google.protobuf.Timestamp
-	4,  // 8: waypoint.notify.Outbox.message:type_name -> waypoint.notify.Message
-	20, // 9: waypoint.notify.Outbox.attempted_at:type_name -> google.protobuf.Timestamp
-	20, // 10: waypoint.notify.Outbox.retry_at:type_name -> google.protobuf.Timestamp
-	20, // 11: waypoint.notify.Outbox.paced_until:type_name -> google.protobuf.Timestamp
-	5,  // 12: waypoint.notify.Message.events:type_name -> waypoint.notify.Event
-	21, // 13: waypoint.notify.Event.app:type_name -> waypoint.app.Ref
-	20, // 14: waypoint.notify.Event.since:type_name -> google.protobuf.Timestamp
-	20, // 15: waypoint.notify.Event.at:type_name -> google.protobuf.Timestamp
-	5,  // 16: waypoint.notify.Alert.event:type_name -> waypoint.notify.Event
-	8,  // 17: waypoint.notify.HostOutbox.queue:type_name -> waypoint.notify.Post
-	20, // 18: waypoint.notify.HostOutbox.retry_at:type_name -> google.protobuf.Timestamp
-	2,  // 19: waypoint.notify.HostOutbox.statuses:type_name -> waypoint.notify.Status
-	2,  // 20: waypoint.notify.HostOutbox.comments:type_name -> waypoint.notify.Status
-	9,  // 21: waypoint.notify.HostOutbox.previews:type_name -> waypoint.notify.CommitStatus
-	9,  // 22: waypoint.notify.Post.status:type_name -> waypoint.notify.CommitStatus
-	10, // 23: waypoint.notify.Post.comment:type_name -> waypoint.notify.Comment
-	20, // 24: waypoint.notify.Post.retry_at:type_name -> google.protobuf.Timestamp
-	0,  // 25: waypoint.notify.CommitStatus.phase:type_name -> waypoint.notify.CommitStatus.Phase
-	1,  // 26: waypoint.notify.AddTargetResponse.target:type_name -> waypoint.notify.Target
-	1,  // 27: waypoint.notify.ListTargetsResponse.targets:type_name -> waypoint.notify.Target
-	1,  // 28: waypoint.notify.TestTargetResponse.target:type_name -> waypoint.notify.Target
-	11, // 29: waypoint.notify.NotifyService.AddTarget:input_type -> waypoint.notify.AddTargetRequest
-	13, // 30: waypoint.notify.NotifyService.ListTargets:input_type -> waypoint.notify.ListTargetsRequest
-	15, // 31: waypoint.notify.NotifyService.RemoveTarget:input_type -> waypoint.notify.RemoveTargetRequest
-	17, // 32: waypoint.notify.NotifyService.TestTarget:input_type -> waypoint.notify.TestTargetRequest
-	12, // 33: waypoint.notify.NotifyService.AddTarget:output_type -> waypoint.notify.AddTargetResponse
-	14, // 34: waypoint.notify.NotifyService.ListTargets:output_type -> waypoint.notify.ListTargetsResponse
-	16, // 35: waypoint.notify.NotifyService.RemoveTarget:output_type -> waypoint.notify.RemoveTargetResponse
-	18, // 36: waypoint.notify.NotifyService.TestTarget:output_type -> waypoint.notify.TestTargetResponse
-	33, // [33:37] is the sub-list for method output_type
-	29, // [29:33] is the sub-list for method input_type
-	29, // [29:29] is the sub-list for extension type_name
-	29, // [29:29] is the sub-list for extension extendee
-	0,  // [0:29] is the sub-list for field type_name
+	21, // 0: waypoint.notify.Target.actor:type_name -> waypoint.actor.Actor
+	22, // 1: waypoint.notify.Target.created_at:type_name -> google.protobuf.Timestamp
+	3,  // 2: waypoint.notify.Target.status:type_name -> waypoint.notify.Status
+	4,  // 3: waypoint.notify.Target.outbox:type_name -> waypoint.notify.Outbox
+	22, // 4: waypoint.notify.Status.delivered_at:type_name -> google.protobuf.Timestamp
+	22, // 5: waypoint.notify.Status.failing_since:type_name -> google.protobuf.Timestamp
+	6,  // 6: waypoint.notify.Outbox.queue:type_name -> waypoint.notify.Event
+	22, // 7: waypoint.notify.Outbox.queued_at:type_name -> google.protobuf.Timestamp
+	5,  // 8: waypoint.notify.Outbox.message:type_name -> waypoint.notify.Message
+	22, // 9: waypoint.notify.Outbox.attempted_at:type_name -> google.protobuf.Timestamp
+	22, // 10: waypoint.notify.Outbox.retry_at:type_name -> google.protobuf.Timestamp
+	22, // 11: waypoint.notify.Outbox.paced_until:type_name -> google.protobuf.Timestamp
+	6,  // 12: waypoint.notify.Message.events:type_name -> waypoint.notify.Event
+	23, // 13: waypoint.notify.Event.app:type_name -> waypoint.app.Ref
+	22, // 14: waypoint.notify.Event.since:type_name -> google.protobuf.Timestamp
+	22, // 15: waypoint.notify.Event.at:type_name -> google.protobuf.Timestamp
+	6,  // 16: waypoint.notify.Alert.event:type_name -> waypoint.notify.Event
+	10, // 17: waypoint.notify.HostOutbox.queue:type_name -> waypoint.notify.Post
+	22, // 18: waypoint.notify.HostOutbox.retry_at:type_name -> google.protobuf.Timestamp
+	3,  // 19: waypoint.notify.HostOutbox.statuses:type_name -> waypoint.notify.Status
+	3,  // 20: waypoint.notify.HostOutbox.comments:type_name -> waypoint.notify.Status
+	11, // 21: waypoint.notify.HostOutbox.previews:type_name -> waypoint.notify.CommitStatus
+	9,  // 22: waypoint.notify.HostOutbox.declined:type_name -> waypoint.notify.Declined
+	0,  // 23: waypoint.notify.Declined.reason:type_name -> waypoint.notify.Declined.Reason
+	11, // 24: waypoint.notify.Post.status:type_name -> waypoint.notify.CommitStatus
+	12, // 25: waypoint.notify.Post.comment:type_name -> waypoint.notify.Comment
+	22, // 26: waypoint.notify.Post.retry_at:type_name -> google.protobuf.Timestamp
+	1,  // 27: waypoint.notify.CommitStatus.phase:type_name -> waypoint.notify.CommitStatus.Phase
+	0,  // 28: waypoint.notify.CommitStatus.reason:type_name -> waypoint.notify.Declined.Reason
+	2,  // 29: waypoint.notify.AddTargetResponse.target:type_name -> waypoint.notify.Target
+	2,  // 30: waypoint.notify.ListTargetsResponse.targets:type_name -> waypoint.notify.Target
+	2,  // 31: waypoint.notify.TestTargetResponse.target:type_name -> waypoint.notify.Target
+	13, // 32: waypoint.notify.NotifyService.AddTarget:input_type -> waypoint.notify.AddTargetRequest
+	15, // 33: waypoint.notify.NotifyService.ListTargets:input_type -> waypoint.notify.ListTargetsRequest
+	17, // 34: waypoint.notify.NotifyService.RemoveTarget:input_type -> waypoint.notify.RemoveTargetRequest
+	19, // 35: waypoint.notify.NotifyService.TestTarget:input_type -> waypoint.notify.TestTargetRequest
+	14, // 36: waypoint.notify.NotifyService.AddTarget:output_type -> waypoint.notify.AddTargetResponse
+	16, // 37: waypoint.notify.NotifyService.ListTargets:output_type -> waypoint.notify.ListTargetsResponse
+	18, // 38: waypoint.notify.NotifyService.RemoveTarget:output_type -> waypoint.notify.RemoveTargetResponse
+	20, // 39: waypoint.notify.NotifyService.TestTarget:output_type -> waypoint.notify.TestTargetResponse
+	36, // [36:40] is the sub-list for method output_type
+	32, // [32:36] is the sub-list for method input_type
+	32, // [32:32] is the sub-list for extension type_name
+	32, // [32:32] is the sub-list for extension extendee
+	0,  // [0:32] is the sub-list for field type_name
 }
 
 func init() { file_api_notifypb_notify_proto_init() }
@@ -1577,8 +1768,8 @@ func file_api_notifypb_notify_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_notifypb_notify_proto_rawDesc), len(file_api_notifypb_notify_proto_rawDesc)),
-			NumEnums:      1,
-			NumMessages:   18,
+			NumEnums:      2,
+			NumMessages:   19,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -91,7 +91,7 @@ type Skipped_Reason int32
 
 const (
 	Skipped_REASON_UNSPECIFIED     Skipped_Reason = 0
-	Skipped_REASON_DESTROYED       Skipped_Reason = 1 // by a user; the next push brings it back
+	Skipped_REASON_DESTROYED       Skipped_Reason = 1 // by a user, unless evicted is set; the next push brings it back
 	Skipped_REASON_WORKSPACE_TAKEN Skipped_Reason = 2 // a user has a workspace of its name
 )
 
@@ -144,6 +144,7 @@ type Settings struct {
 	PrepareApp    string                 `protobuf:"bytes,3,opt,name=prepare_app,json=prepareApp,proto3" json:"prepare_app,omitempty"` // in whose instance prepare runs
 	Limit         uint32                 `protobuf:"varint,4,opt,name=limit,proto3" json:"limit,omitempty"`                            // the most previews at a time
 	Idle          *durationpb.Duration   `protobuf:"bytes,5,opt,name=idle,proto3" json:"idle,omitempty"`                               // after which the apps of a preview sleep; unset: never
+	Label         string                 `protobuf:"bytes,20,opt,name=label,proto3" json:"label,omitempty"`                            // that a pull request needs; empty: none. Since node version 6
 	Public        bool                   `protobuf:"varint,620,opt,name=public,proto3" json:"public,omitempty"`                        // visitors need no ticket, even if the preview has copied data
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -214,6 +215,13 @@ func (x *Settings) GetIdle() *durationpb.Duration {
 	return nil
 }
 
+func (x *Settings) GetLabel() string {
+	if x != nil {
+		return x.Label
+	}
+	return ""
+}
+
 func (x *Settings) GetPublic() bool {
 	if x != nil {
 		return x.Public
@@ -233,20 +241,23 @@ type Preview struct {
 	PullRequestUrl string                 `protobuf:"bytes,7,opt,name=pull_request_url,json=pullRequestUrl,proto3" json:"pull_request_url,omitempty"`
 	Commit         string                 `protobuf:"bytes,8,opt,name=commit,proto3" json:"commit,omitempty"` // that the preview should show
 	State          State                  `protobuf:"varint,9,opt,name=state,proto3,enum=waypoint.preview.State" json:"state,omitempty"`
-	Problem        string                 `protobuf:"bytes,10,opt,name=problem,proto3" json:"problem,omitempty"`          // for display: why it waits or has failed
+	Problem        string                 `protobuf:"bytes,10,opt,name=problem,proto3" json:"problem,omitempty"`          // for display: why it waits, has failed or is not healthy
 	JobId          string                 `protobuf:"bytes,11,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"` // of its newest job
 	Settings       *Settings              `protobuf:"bytes,12,opt,name=settings,proto3" json:"settings,omitempty"`        // that apply to it
 	Prepared       bool                   `protobuf:"varint,13,opt,name=prepared,proto3" json:"prepared,omitempty"`       // until then, none of its URLs is served
 	Urls           []string               `protobuf:"bytes,14,rep,name=urls,proto3" json:"urls,omitempty"`                // only in answers
 	CreatedAt      *timestamppb.Timestamp `protobuf:"bytes,15,opt,name=created_at,json=createdAt,proto3" json:"created_at,omitempty"`
 	UpdatedAt      *timestamppb.Timestamp `protobuf:"bytes,16,opt,name=updated_at,json=updatedAt,proto3" json:"updated_at,omitempty"`
-	Repository     string                 `protobuf:"bytes,17,opt,name=repository,proto3" json:"repository,omitempty"`    // the URL to which number belongs; empty: the project had none
-	Manual         bool                   `protobuf:"varint,18,opt,name=manual,proto3" json:"manual,omitempty"`           // "waypoint preview up" has made it, and the cluster deploys nothing to it
-	Copied         bool                   `protobuf:"varint,19,opt,name=copied,proto3" json:"copied,omitempty"`           // it has the data that it starts with; until then, nothing is deployed
-	Working        bool                   `protobuf:"varint,20,opt,name=working,proto3" json:"working,omitempty"`         // the result of job_id is not in this record yet
-	Failures       uint32                 `protobuf:"varint,21,opt,name=failures,proto3" json:"failures,omitempty"`       // of its current step, in a row; 0 after a failure that another try would not mend
-	DueAt          *timestamppb.Timestamp `protobuf:"bytes,22,opt,name=due_at,json=dueAt,proto3" json:"due_at,omitempty"` // when it needs its next job; unset: it needs none
-	Isolated       bool                   `protobuf:"varint,620,opt,name=isolated,proto3" json:"isolated,omitempty"`      // made since node version 6: see waypoint.runner.Isolation; its visitors may need tickets
+	Repository     string                 `protobuf:"bytes,17,opt,name=repository,proto3" json:"repository,omitempty"`             // the URL to which number belongs; empty: the project had none
+	Manual         bool                   `protobuf:"varint,18,opt,name=manual,proto3" json:"manual,omitempty"`                    // "waypoint preview up" has made it, and the cluster deploys nothing to it
+	Copied         bool                   `protobuf:"varint,19,opt,name=copied,proto3" json:"copied,omitempty"`                    // it has the data that it starts with; until then, nothing is deployed
+	Working        bool                   `protobuf:"varint,20,opt,name=working,proto3" json:"working,omitempty"`                  // the result of job_id is not in this record yet
+	Failures       uint32                 `protobuf:"varint,21,opt,name=failures,proto3" json:"failures,omitempty"`                // of its current step, in a row; 0 after a failure that another try would not mend
+	DueAt          *timestamppb.Timestamp `protobuf:"bytes,22,opt,name=due_at,json=dueAt,proto3" json:"due_at,omitempty"`          // when it needs its next job; unset: it needs none
+	PushedAt       *timestamppb.Timestamp `protobuf:"bytes,40,opt,name=pushed_at,json=pushedAt,proto3" json:"pushed_at,omitempty"` // when it last got a commit, or a user asked for it; since node version 6
+	Overdue        bool                   `protobuf:"varint,41,opt,name=overdue,proto3" json:"overdue,omitempty"`                  // it has waited for so long that its commit status has ended; since node version 6
+	Health         string                 `protobuf:"bytes,42,opt,name=health,proto3" json:"health,omitempty"`                     // only in answers, if it is ready but an app is not: "down", "restarting" or "degraded"
+	Isolated       bool                   `protobuf:"varint,620,opt,name=isolated,proto3" json:"isolated,omitempty"`               // made since node version 6: see waypoint.runner.Isolation; its visitors may need tickets
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -435,6 +446,27 @@ func (x *Preview) GetDueAt() *timestamppb.Timestamp {
 	return nil
 }
 
+func (x *Preview) GetPushedAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.PushedAt
+	}
+	return nil
+}
+
+func (x *Preview) GetOverdue() bool {
+	if x != nil {
+		return x.Overdue
+	}
+	return false
+}
+
+func (x *Preview) GetHealth() string {
+	if x != nil {
+		return x.Health
+	}
+	return ""
+}
+
 func (x *Preview) GetIsolated() bool {
 	if x != nil {
 		return x.Isolated
@@ -451,6 +483,7 @@ type PullRequest struct {
 	Author        string                 `protobuf:"bytes,4,opt,name=author,proto3" json:"author,omitempty"`
 	Url           string                 `protobuf:"bytes,5,opt,name=url,proto3" json:"url,omitempty"`
 	Commit        string                 `protobuf:"bytes,6,opt,name=commit,proto3" json:"commit,omitempty"`
+	UpdatedAt     *timestamppb.Timestamp `protobuf:"bytes,7,opt,name=updated_at,json=updatedAt,proto3" json:"updated_at,omitempty"` // by the clock of the host; may be unset. Since node version 6
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -527,6 +560,13 @@ func (x *PullRequest) GetCommit() string {
 	return ""
 }
 
+func (x *PullRequest) GetUpdatedAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.UpdatedAt
+	}
+	return nil
+}
+
 // Comparison is what the leader remembers of a project's pull requests, besides their previews.
 type Comparison struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -586,6 +626,7 @@ type Skipped struct {
 	Number        uint64                 `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"`
 	Commit        string                 `protobuf:"bytes,2,opt,name=commit,proto3" json:"commit,omitempty"` // of the pull request at that time; empty: the host has not been asked since
 	Reason        Skipped_Reason         `protobuf:"varint,3,opt,name=reason,proto3,enum=waypoint.preview.Skipped_Reason" json:"reason,omitempty"`
+	Evicted       bool                   `protobuf:"varint,4,opt,name=evicted,proto3" json:"evicted,omitempty"` // its place went to another pull request; since node version 6
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -639,6 +680,13 @@ func (x *Skipped) GetReason() Skipped_Reason {
 		return x.Reason
 	}
 	return Skipped_REASON_UNSPECIFIED
+}
+
+func (x *Skipped) GetEvicted() bool {
+	if x != nil {
+		return x.Evicted
+	}
+	return false
 }
 
 type ListRequest struct {
@@ -1101,7 +1149,7 @@ var File_api_previewpb_preview_proto protoreflect.FileDescriptor
 
 const file_api_previewpb_preview_proto_rawDesc = "" +
 	"\n" +
-	"\x1bapi/previewpb/preview.proto\x12\x10waypoint.preview\x1a\x19api/policypb/policy.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xc3\x01\n" +
+	"\x1bapi/previewpb/preview.proto\x12\x10waypoint.preview\x1a\x19api/policypb/policy.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xd9\x01\n" +
 	"\bSettings\x12\x12\n" +
 	"\x04from\x18\x01 \x01(\tR\x04from\x12$\n" +
 	"\aprepare\x18\x02 \x03(\tB\n" +
@@ -1109,8 +1157,9 @@ const file_api_previewpb_preview_proto_rawDesc = "" +
 	"\vprepare_app\x18\x03 \x01(\tR\n" +
 	"prepareApp\x12\x14\n" +
 	"\x05limit\x18\x04 \x01(\rR\x05limit\x12-\n" +
-	"\x04idle\x18\x05 \x01(\v2\x19.google.protobuf.DurationR\x04idle\x12\x17\n" +
-	"\x06public\x18\xec\x04 \x01(\bR\x06public\"\x91\x06\n" +
+	"\x04idle\x18\x05 \x01(\v2\x19.google.protobuf.DurationR\x04idle\x12\x14\n" +
+	"\x05label\x18\x14 \x01(\tR\x05label\x12\x17\n" +
+	"\x06public\x18\xec\x04 \x01(\bR\x06public\"\xfc\x06\n" +
 	"\aPreview\x12\x18\n" +
 	"\aproject\x18\x01 \x01(\tR\aproject\x12\x1c\n" +
 	"\tworkspace\x18\x02 \x01(\tR\tworkspace\x12\x16\n" +
@@ -1138,23 +1187,29 @@ const file_api_previewpb_preview_proto_rawDesc = "" +
 	"\x06copied\x18\x13 \x01(\bR\x06copied\x12\x18\n" +
 	"\aworking\x18\x14 \x01(\bR\aworking\x12\x1a\n" +
 	"\bfailures\x18\x15 \x01(\rR\bfailures\x121\n" +
-	"\x06due_at\x18\x16 \x01(\v2\x1a.google.protobuf.TimestampR\x05dueAt\x12\x1b\n" +
-	"\bisolated\x18\xec\x04 \x01(\bR\bisolated\"\x9c\x01\n" +
+	"\x06due_at\x18\x16 \x01(\v2\x1a.google.protobuf.TimestampR\x05dueAt\x127\n" +
+	"\tpushed_at\x18( \x01(\v2\x1a.google.protobuf.TimestampR\bpushedAt\x12\x18\n" +
+	"\aoverdue\x18) \x01(\bR\aoverdue\x12\x16\n" +
+	"\x06health\x18* \x01(\tR\x06health\x12\x1b\n" +
+	"\bisolated\x18\xec\x04 \x01(\bR\bisolated\"\xd7\x01\n" +
 	"\vPullRequest\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x14\n" +
 	"\x05title\x18\x02 \x01(\tR\x05title\x12\x16\n" +
 	"\x06branch\x18\x03 \x01(\tR\x06branch\x12\x16\n" +
 	"\x06author\x18\x04 \x01(\tR\x06author\x12\x17\n" +
 	"\x03url\x18\x05 \x01(\tB\x05\xf8\xe0\x18\x80\x10R\x03url\x12\x16\n" +
-	"\x06commit\x18\x06 \x01(\tR\x06commit\"i\n" +
+	"\x06commit\x18\x06 \x01(\tR\x06commit\x129\n" +
+	"\n" +
+	"updated_at\x18\a \x01(\v2\x1a.google.protobuf.TimestampR\tupdatedAt\"i\n" +
 	"\n" +
 	"Comparison\x12\x1f\n" +
 	"\aproblem\x18\x01 \x01(\tB\x05\xf8\xe0\x18\x80 R\aproblem\x12:\n" +
-	"\askipped\x18\x02 \x03(\v2\x19.waypoint.preview.SkippedB\x05\x80\xe1\x18\x80\x02R\askipped\"\xc7\x01\n" +
+	"\askipped\x18\x02 \x03(\v2\x19.waypoint.preview.SkippedB\x05\x80\xe1\x18\x80\x02R\askipped\"\xe1\x01\n" +
 	"\aSkipped\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x16\n" +
 	"\x06commit\x18\x02 \x01(\tR\x06commit\x128\n" +
-	"\x06reason\x18\x03 \x01(\x0e2 .waypoint.preview.Skipped.ReasonR\x06reason\"R\n" +
+	"\x06reason\x18\x03 \x01(\x0e2 .waypoint.preview.Skipped.ReasonR\x06reason\x12\x18\n" +
+	"\aevicted\x18\x04 \x01(\bR\aevicted\"R\n" +
 	"\x06Reason\x12\x16\n" +
 	"\x12REASON_UNSPECIFIED\x10\x00\x12\x14\n" +
 	"\x10REASON_DESTROYED\x10\x01\x12\x1a\n" +
@@ -1243,28 +1298,30 @@ var file_api_previewpb_preview_proto_depIdxs = []int32{
 	18, // 3: waypoint.preview.Preview.created_at:type_name -> google.protobuf.Timestamp
 	18, // 4: waypoint.preview.Preview.updated_at:type_name -> google.protobuf.Timestamp
 	18, // 5: waypoint.preview.Preview.due_at:type_name -> google.protobuf.Timestamp
-	6,  // 6: waypoint.preview.Comparison.skipped:type_name -> waypoint.preview.Skipped
-	1,  // 7: waypoint.preview.Skipped.reason:type_name -> waypoint.preview.Skipped.Reason
-	3,  // 8: waypoint.preview.ListResponse.previews:type_name -> waypoint.preview.Preview
-	2,  // 9: waypoint.preview.ListResponse.settings:type_name -> waypoint.preview.Settings
-	6,  // 10: waypoint.preview.ListResponse.skipped:type_name -> waypoint.preview.Skipped
-	4,  // 11: waypoint.preview.OpenRequest.pull_request:type_name -> waypoint.preview.PullRequest
-	2,  // 12: waypoint.preview.ConfigureRequest.settings:type_name -> waypoint.preview.Settings
-	7,  // 13: waypoint.preview.PreviewService.List:input_type -> waypoint.preview.ListRequest
-	9,  // 14: waypoint.preview.PreviewService.Open:input_type -> waypoint.preview.OpenRequest
-	11, // 15: waypoint.preview.PreviewService.Destroy:input_type -> waypoint.preview.DestroyRequest
-	13, // 16: waypoint.preview.PreviewService.Configure:input_type -> waypoint.preview.ConfigureRequest
-	15, // 17: waypoint.preview.PreviewService.MarkPrepared:input_type -> waypoint.preview.MarkPreparedRequest
-	8,  // 18: waypoint.preview.PreviewService.List:output_type -> waypoint.preview.ListResponse
-	10, // 19: waypoint.preview.PreviewService.Open:output_type -> waypoint.preview.OpenResponse
-	12, // 20: waypoint.preview.PreviewService.Destroy:output_type -> waypoint.preview.DestroyResponse
-	14, // 21: waypoint.preview.PreviewService.Configure:output_type -> waypoint.preview.ConfigureResponse
-	16, // 22: waypoint.preview.PreviewService.MarkPrepared:output_type -> waypoint.preview.MarkPreparedResponse
-	18, // [18:23] is the sub-list for method output_type
-	13, // [13:18] is the sub-list for method input_type
-	13, // [13:13] is the sub-list for extension type_name
-	13, // [13:13] is the sub-list for extension extendee
-	0,  // [0:13] is the sub-list for field type_name
+	18, // 6: waypoint.preview.Preview.pushed_at:type_name -> google.protobuf.Timestamp
+	18, // 7: waypoint.preview.PullRequest.updated_at:type_name -> google.protobuf.Timestamp
+	6,  // 8: waypoint.preview.Comparison.skipped:type_name -> waypoint.preview.Skipped
+	1,  // 9: waypoint.preview.Skipped.reason:type_name -> waypoint.preview.Skipped.Reason
+	3,  // 10: waypoint.preview.ListResponse.previews:type_name -> waypoint.preview.Preview
+	2,  // 11: waypoint.preview.ListResponse.settings:type_name -> waypoint.preview.Settings
+	6,  // 12: waypoint.preview.ListResponse.skipped:type_name -> waypoint.preview.Skipped
+	4,  // 13: waypoint.preview.OpenRequest.pull_request:type_name -> waypoint.preview.PullRequest
+	2,  // 14: waypoint.preview.ConfigureRequest.settings:type_name -> waypoint.preview.Settings
+	7,  // 15: waypoint.preview.PreviewService.List:input_type -> waypoint.preview.ListRequest
+	9,  // 16: waypoint.preview.PreviewService.Open:input_type -> waypoint.preview.OpenRequest
+	11, // 17: waypoint.preview.PreviewService.Destroy:input_type -> waypoint.preview.DestroyRequest
+	13, // 18: waypoint.preview.PreviewService.Configure:input_type -> waypoint.preview.ConfigureRequest
+	15, // 19: waypoint.preview.PreviewService.MarkPrepared:input_type -> waypoint.preview.MarkPreparedRequest
+	8,  // 20: waypoint.preview.PreviewService.List:output_type -> waypoint.preview.ListResponse
+	10, // 21: waypoint.preview.PreviewService.Open:output_type -> waypoint.preview.OpenResponse
+	12, // 22: waypoint.preview.PreviewService.Destroy:output_type -> waypoint.preview.DestroyResponse
+	14, // 23: waypoint.preview.PreviewService.Configure:output_type -> waypoint.preview.ConfigureResponse
+	16, // 24: waypoint.preview.PreviewService.MarkPrepared:output_type -> waypoint.preview.MarkPreparedResponse
+	20, // [20:25] is the sub-list for method output_type
+	15, // [15:20] is the sub-list for method input_type
+	15, // [15:15] is the sub-list for extension type_name
+	15, // [15:15] is the sub-list for extension extendee
+	0,  // [0:15] is the sub-list for field type_name
 }
 
 func init() { file_api_previewpb_preview_proto_init() }
