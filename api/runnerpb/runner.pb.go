@@ -2179,12 +2179,13 @@ func (x *Registration) GetFork() *projectpb.Fork {
 
 // Isolation has what a job needs to keep a fork or a preview apart from the other workspaces of its project.
 type Isolation struct {
-	state             protoimpl.MessageState `protogen:"open.v1"`
-	Sources           []string               `protobuf:"bytes,1,rep,name=sources,proto3" json:"sources,omitempty"`                                              // the workspaces that it descends from, ending with the one that it has copied
-	OutsideDatabases  []string               `protobuf:"bytes,2,rep,name=outside_databases,json=outsideDatabases,proto3" json:"outside_databases,omitempty"`    // fingerprints of the databases outside of the cluster that the others use
-	WithheldOverrides []string               `protobuf:"bytes,3,rep,name=withheld_overrides,json=withheldOverrides,proto3" json:"withheld_overrides,omitempty"` // "APP/NAME" of the withheld configuration that overrides the project file elsewhere
-	unknownFields     protoimpl.UnknownFields
-	sizeCache         protoimpl.SizeCache
+	state           protoimpl.MessageState `protogen:"open.v1"`
+	Sources         []string               `protobuf:"bytes,1,rep,name=sources,proto3" json:"sources,omitempty"`                                        // the workspaces that it descends from, ending with the one that it has copied
+	SourceVariables []string               `protobuf:"bytes,2,rep,name=source_variables,json=sourceVariables,proto3" json:"source_variables,omitempty"` // names of the variables that were given to the jobs whose deployments serve in the source
+	WithheldConfig  []string               `protobuf:"bytes,3,rep,name=withheld_config,json=withheldConfig,proto3" json:"withheld_config,omitempty"`    // "APP/NAME" of the configuration for which a preview has no value; APP may be empty
+	SharedConfig    []string               `protobuf:"bytes,4,rep,name=shared_config,json=sharedConfig,proto3" json:"shared_config,omitempty"`          // names of the configuration for all workspaces that it gets
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *Isolation) Reset() {
@@ -2224,16 +2225,23 @@ func (x *Isolation) GetSources() []string {
 	return nil
 }
 
-func (x *Isolation) GetOutsideDatabases() []string {
+func (x *Isolation) GetSourceVariables() []string {
 	if x != nil {
-		return x.OutsideDatabases
+		return x.SourceVariables
 	}
 	return nil
 }
 
-func (x *Isolation) GetWithheldOverrides() []string {
+func (x *Isolation) GetWithheldConfig() []string {
 	if x != nil {
-		return x.WithheldOverrides
+		return x.WithheldConfig
+	}
+	return nil
+}
+
+func (x *Isolation) GetSharedConfig() []string {
+	if x != nil {
+		return x.SharedConfig
 	}
 	return nil
 }
@@ -2736,11 +2744,12 @@ const file_api_runnerpb_runner_proto_rawDesc = "" +
 	"\apreview\x18\xac\x02 \x01(\v2\x19.waypoint.preview.PreviewR\apreview\x120\n" +
 	"\x13configures_previews\x18\xb8\x03 \x01(\bR\x12configuresPreviews\x127\n" +
 	"\bpreviews\x18\xb9\x03 \x01(\v2\x1a.waypoint.preview.SettingsR\bpreviews\x12+\n" +
-	"\x04fork\x18\xad\x02 \x01(\v2\x16.waypoint.project.ForkR\x04fork\"\x81\x01\n" +
+	"\x04fork\x18\xad\x02 \x01(\v2\x16.waypoint.project.ForkR\x04fork\"\x9e\x01\n" +
 	"\tIsolation\x12\x18\n" +
-	"\asources\x18\x01 \x03(\tR\asources\x12+\n" +
-	"\x11outside_databases\x18\x02 \x03(\tR\x10outsideDatabases\x12-\n" +
-	"\x12withheld_overrides\x18\x03 \x03(\tR\x11withheldOverrides\"Z\n" +
+	"\asources\x18\x01 \x03(\tR\asources\x12)\n" +
+	"\x10source_variables\x18\x02 \x03(\tR\x0fsourceVariables\x12'\n" +
+	"\x0fwithheld_config\x18\x03 \x03(\tR\x0ewithheldConfig\x12#\n" +
+	"\rshared_config\x18\x04 \x03(\tR\fsharedConfig\"Z\n" +
 	"\bDeployed\x120\n" +
 	"\x04apps\x18\x01 \x03(\v2\x1c.waypoint.runner.DeployedAppR\x04apps\x12\x1c\n" +
 	"\tdatabases\x18\x02 \x03(\tR\tdatabases\"Y\n" +
