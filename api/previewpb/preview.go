@@ -18,6 +18,11 @@ const (
 // Workspace returns the name of the workspace that shows a pull request: "pr-42".
 func Workspace(number uint64) string { return "pr-" + strconv.FormatUint(number, 10) }
 
+// NeedsLogin reports whether the preview's visitors need tickets. The receiver may be nil.
+func (x *Preview) NeedsLogin() bool {
+	return x.GetIsolated() && x.GetSettings().GetFrom() != "" && !x.GetSettings().GetPublic()
+}
+
 // Word returns the state for people: "ready".
 func (x State) Word() string { return strings.ToLower(strings.TrimPrefix(x.String(), "STATE_")) }
 
@@ -28,6 +33,9 @@ func (x *Settings) Describe() string {
 		return `Previews are off, because the project has no "preview" block.`
 	case x.GetFrom() == "":
 		return fmt.Sprintf("Previews are on: at most %d, which start without data.", x.GetLimit())
+	case x.GetPublic():
+		return fmt.Sprintf("Previews are on: at most %d, which show a copy of workspace %s without a login.",
+			x.GetLimit(), x.GetFrom())
 	}
 	return fmt.Sprintf("Previews are on: at most %d, which start with a copy of workspace %s.",
 		x.GetLimit(), x.GetFrom())
