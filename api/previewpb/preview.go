@@ -1,9 +1,11 @@
 package previewpb
 
 import (
+	"cmp"
 	"fmt"
 	"strconv"
 	"strings"
+	"time"
 )
 
 const (
@@ -25,6 +27,14 @@ func (x *Preview) NeedsLogin() bool {
 
 // Word returns the state for people: "ready".
 func (x State) Word() string { return strings.ToLower(strings.TrimPrefix(x.String(), "STATE_")) }
+
+// LastPush returns PushedAt. For a preview that is older than that field, it returns the time of its last change.
+func (x *Preview) LastPush() time.Time { return cmp.Or(x.GetPushedAt(), x.GetUpdatedAt()).AsTime() }
+
+// ComparePushes orders previews by their last pushes, the oldest first.
+func ComparePushes(a, b *Preview) int {
+	return cmp.Or(a.LastPush().Compare(b.LastPush()), cmp.Compare(a.GetNumber(), b.GetNumber()))
+}
 
 // Describe says in a sentence whether previews are on, and with which data. The receiver is nil if they are off.
 func (x *Settings) Describe() string {
@@ -64,6 +74,9 @@ func (x *Comparison) Find(number uint64) *Skipped {
 
 // Explain says why the pull request has no preview, and how it gets one.
 func (x *Skipped) Explain() string {
+	if x.GetEvicted() {
+		return "another pull request needed the place of its preview: the next push makes a new one"
+	}
 	if x.GetReason() == Skipped_REASON_DESTROYED {
 		return "a user has destroyed its preview: the next push makes a new one"
 	}
