@@ -2,6 +2,8 @@ package copiespb
 
 import (
 	"cmp"
+	"crypto/sha256"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -18,6 +20,18 @@ func Path(id string) string { return Dir + "/" + id }
 
 // SnapshotPath returns where the writer shows a snapshot of a volume, read-only.
 func SnapshotPath(id, snapshotID string) string { return Path(id) + "." + snapshotID }
+
+// MaxSubpaths is how many subpaths a volume can have.
+const MaxSubpaths = 128
+
+// SubpathID names a directory in a volume, as an ID names a snapshot.
+func SubpathID(subpath string) string {
+	sum := sha256.Sum256([]byte(subpath))
+	return fmt.Sprintf("dir-%x", sum[:16])
+}
+
+// PathOfSubpath returns where the writer shows one of a volume's subpaths.
+func PathOfSubpath(id, subpath string) string { return Path(id) + "." + SubpathID(subpath) }
 
 // Source returns the name of the Docker volume through which containers mount the volume, such as "shop_uploads.ID".
 func (v *Volume) Source() string {
