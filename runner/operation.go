@@ -169,7 +169,10 @@ func (o *operation) appOf(ref *apppb.Ref) plugin.App {
 		Workspace:  ref.GetWorkspace(),
 		Secrets:    o.secrets,
 		Generation: o.attempt.registration.GetPredecessor().NextGeneration(),
-		Forbidden:  o.attempt.registration.GetForbidden(),
+
+		WorkspaceGeneration: o.attempt.registration.GetWorkspaceGeneration(),
+
+		Forbidden: o.attempt.registration.GetForbidden(),
 	}
 }
 

@@ -234,6 +234,7 @@ func (p *pipeline) register(ctx context.Context) error {
 		Recorded:      recordsVolumes,
 		Here:          p.spec.GetVolumesHere(),
 		Volumes:       p.inWorkspace(records),
+		Foreign:       registration.GetForeignVolumes(),
 		Since:         predecessor.GetInheritance().GetVolumesSince(),
 		Left:          p.inWorkspace(predecessor.LeftVolumes()),
 		InheritRemedy: projectpb.InheritRemedy(p.project.Name, "volumes"),

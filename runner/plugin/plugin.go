@@ -61,6 +61,9 @@ type App struct {
 	// Generation is the number of destroyed projects that had the project's name. Anything that outlives a project and
 	// is found by the project's name, such as a volume, must carry the generation.
 	Generation uint32
+	// WorkspaceGeneration is the same for the workspace. It counts only workspaces that were destroyed by force, because
+	// the others have left nothing.
+	WorkspaceGeneration uint32
 
 	// Dir is the absolute path of the app's directory. It is empty if the job has no project file.
 	Dir string
@@ -245,6 +248,8 @@ type KnownVolumes struct {
 	Recorded bool
 	// Volumes are the project's volumes in the app's workspace.
 	Volumes []Volume
+	// Foreign has the sources of others' volumes whose names begin like those of the workspace.
+	Foreign []string
 	// Here says to use the volumes of the machine that deploys, or to create new ones there, although the project's
 	// volumes are on another machine.
 	Here bool

@@ -28,9 +28,6 @@ const (
 	ScratchDir = "/restore" // is empty at first, and is removed with the toolbox
 )
 
-// cacheVolume is the engine's name for the volume at CacheDir.
-const cacheVolume = "waypoint-backup-cache"
-
 // Volume is a volume of a project in the engine of this machine, for jobs that back it up or restore it.
 type Volume struct {
 	Host    string // the name of the engine's machine
@@ -103,7 +100,7 @@ func (v *Volume) SnapshotReader(ctx context.Context, image, dir string) (*Toolbo
 
 func (v *Volume) startReader(ctx context.Context, image string, data mount.Mount) (*Toolbox, error) {
 	data.ReadOnly = true
-	cache := engine.VolumeAt(cacheVolume, CacheDir, nil)
+	cache := engine.VolumeAt(engine.BackupCacheVolume, CacheDir, nil)
 	return v.startToolbox(ctx, image, container.HostConfig{Mounts: []mount.Mount{data, cache}})
 }
 
