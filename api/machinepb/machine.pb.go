@@ -497,7 +497,9 @@ type Facts struct {
 	// ssh_ports are the ports that sshd is configured to listen on.
 	SshPorts []uint32 `protobuf:"varint,55,rep,packed,name=ssh_ports,json=sshPorts,proto3" json:"ssh_ports,omitempty"`
 	// addrs are the sorted IP addresses of the machine's interfaces, except for loopback, link-local and Docker's.
-	Addrs         []string `protobuf:"bytes,56,rep,name=addrs,proto3" json:"addrs,omitempty"`
+	Addrs []string `protobuf:"bytes,56,rep,name=addrs,proto3" json:"addrs,omitempty"`
+	// confines is true while the firewall has the rules for confined containers.
+	Confines      bool `protobuf:"varint,57,opt,name=confines,proto3" json:"confines,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -663,6 +665,13 @@ func (x *Facts) GetAddrs() []string {
 		return x.Addrs
 	}
 	return nil
+}
+
+func (x *Facts) GetConfines() bool {
+	if x != nil {
+		return x.Confines
+	}
+	return false
 }
 
 // Drain is the moving of all work off a machine, and back. At most one machine has a drain at a time.
@@ -2599,7 +2608,7 @@ const file_api_machinepb_machine_proto_rawDesc = "" +
 	"created_at\x18\r \x01(\v2\x1a.google.protobuf.TimestampR\tcreatedAt\x129\n" +
 	"\n" +
 	"down_since\x18\x0e \x01(\v2\x1a.google.protobuf.TimestampR\tdownSince\x12\x12\n" +
-	"\x04lost\x18\x0f \x01(\bR\x04lost\"\xb9\x05\n" +
+	"\x04lost\x18\x0f \x01(\bR\x04lost\"\xd5\x05\n" +
 	"\x05Facts\x12\x17\n" +
 	"\aboot_id\x18\x01 \x01(\tR\x06bootId\x127\n" +
 	"\tbooted_at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\bbootedAt\x12-\n" +
@@ -2624,7 +2633,8 @@ const file_api_machinepb_machine_proto_rawDesc = "" +
 	"\vcpu_percent\x18\x11 \x01(\rH\x00R\n" +
 	"cpuPercent\x88\x01\x01\x12!\n" +
 	"\tssh_ports\x187 \x03(\rB\x04\x80\xe1\x18\x10R\bsshPorts\x12\x1a\n" +
-	"\x05addrs\x188 \x03(\tB\x04\x80\xe1\x18@R\x05addrsB\x0e\n" +
+	"\x05addrs\x188 \x03(\tB\x04\x80\xe1\x18@R\x05addrs\x12\x1a\n" +
+	"\bconfines\x189 \x01(\bR\bconfinesB\x0e\n" +
 	"\f_cpu_percent\"\xbd\x04\n" +
 	"\x05Drain\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x126\n" +
