@@ -179,7 +179,9 @@ func TestAppsLearnAboutTheClientWhatIsTrue(t *testing.T) {
 	c.release("d1")
 	request, _ := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://web.localhost:9704/a%2Fb?x=1;y=2&z=%zz", nil)
 	for _, name := range []string{"Forwarded", "X-Forwarded-For", "X-Forwarded-Host", "X-Forwarded-Proto", "X-Forwarded-Port", "X-Real-IP"} {
-		request.Header.Set(name, "forged")
+		for _, separator := range []string{"-", "_", "."} {
+			request.Header.Set(strings.ReplaceAll(name, "-", separator), "forged")
+		}
 	}
 	request.Header.Set("Connection", "X-Secret")
 	request.Header.Set("X-Secret", "for the edge")

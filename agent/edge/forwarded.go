@@ -7,6 +7,7 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+	"unicode"
 
 	"github.com/pires/go-proxyproto"
 	"github.com/pires/go-proxyproto/tlvparse"
@@ -71,4 +72,23 @@ func (e *Edge) setDefaultServerName(hello *tls.ClientHelloInfo) {
 			latestExpiry = expiry
 		}
 	}
+}
+
+// removeForged removes the headers about the client that a visitor may have written. Servers in the manner of CGI read
+// "X_Real_IP" and "X.Real.IP" as "X-Real-IP". A trusted proxy writes only the usual spelling, and may pass on the others.
+func removeForged(header http.Header, fromTrustedProxy bool) {
+	for name := range header {
+		usual := http.CanonicalHeaderKey(strings.Map(hyphenForPunctuation, name))
+		isAboutClient := strings.HasPrefix(usual, "X-Forwarded-") || usual == "X-Real-Ip"
+		if isAboutClient && (!fromTrustedProxy || name != usual) {
+			delete(header, name)
+		}
+	}
+}
+
+func hyphenForPunctuation(r rune) rune {
+	if unicode.IsLetter(r) || unicode.IsDigit(r) {
+		return r
+	}
+	return '-'
 }

@@ -80,7 +80,9 @@ func (e *Edge) rewrite(r *httputil.ProxyRequest) {
 	r.Out.Trailer = r.In.Trailer
 	removeOwnCookies(r.Out.Header)
 	client, err := netip.ParseAddrPort(r.In.RemoteAddr)
-	if err == nil && e.trusts(client.Addr()) {
+	isTrusted := err == nil && e.trusts(client.Addr())
+	removeForged(r.Out.Header, isTrusted)
+	if isTrusted {
 		r.Out.Header["X-Forwarded-For"] = r.In.Header["X-Forwarded-For"]
 		e.setForwarded(r)
 		for _, name := range []string{"X-Forwarded-Host", "X-Forwarded-Proto"} {
@@ -89,11 +91,6 @@ func (e *Edge) rewrite(r *httputil.ProxyRequest) {
 			}
 		}
 		return
-	}
-	for name := range r.Out.Header {
-		if strings.HasPrefix(name, "X-Forwarded-") || name == "X-Real-Ip" {
-			delete(r.Out.Header, name)
-		}
 	}
 	e.setForwarded(r)
 }
