@@ -51,6 +51,7 @@ const (
 	EnvVariable      = ownPrefix + "VARIABLE_"      // with any suffix: NAME=VALUE for the child
 	EnvOtherPorts    = ownPrefix + "OTHER_PORTS"    // ports that stand in if the child ignores PORT
 	EnvForwardPort   = ownPrefix + "FORWARD_PORT"   // a port that is forwarded to the child's port
+	EnvOwnAddress    = ownPrefix + "OWN_ADDRESS"    // visitors reach the child at this instance's address
 	EnvNoPort        = ownPrefix + "NO_PORT"        // the child gets no free port in PORT
 	EnvNetwork       = ownPrefix + "NETWORK"        // NAME,SUBNET of the project's network
 	EnvOwnNames      = ownPrefix + "OWN_NAMES"      // names that lead to this instance, separated by spaces

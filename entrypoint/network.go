@@ -42,6 +42,7 @@ func (c *Config) readNetwork(environ []string) {
 		c.Network.Sockets = child.Getenv(environ, EnvSockets)
 	}
 	c.Network.Ports = appport.Config{Others: c.ports(environ, EnvOtherPorts), Forward: c.ports(environ, EnvForwardPort)}
+	c.Network.Ports.OwnAddress = c.flag(environ, EnvOwnAddress, false)
 	c.Network.OwnNames = strings.Fields(child.Getenv(environ, EnvOwnNames))
 	c.Network.NoPort = c.flag(environ, EnvNoPort, false)
 	if text := child.Getenv(environ, EnvNetwork); text != "" {

@@ -152,10 +152,11 @@ func runAttached(
 		up.Report(child)
 	})
 	tunnels = tunnel.New(up.Dial, tunnel.Options{
-		OwnPort:  cfg.DisableExec,
-		NoDirect: cfg.DisableDirect || cfg.Network.Relay != "",
-		Sockets:  cfg.Network.Sockets,
-		Before:   func() { finder.Look() },
+		OwnPort:    cfg.DisableExec,
+		NoDirect:   cfg.DisableDirect || cfg.Network.Relay != "",
+		Sockets:    cfg.Network.Sockets,
+		Before:     func() { finder.Look() },
+		OwnAddress: cfg.Network.Ports.OwnAddress,
 	}, logger)
 	supervised.Report = func(child *entrypointpb.ChildState) {
 		sessions.SetPort(child.GetPort())

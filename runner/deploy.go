@@ -29,6 +29,9 @@ func (s *deployStage) run(ctx context.Context, record *deploymentpb.Artifact) (d
 	if err != nil {
 		return nil, err
 	}
+	if err := s.keepLoopback(ctx); err != nil {
+		return nil, err
+	}
 	if same := s.unchanged(ctx, record); same != nil {
 		if err := s.setRules(ctx); err != nil {
 			return nil, err
@@ -118,6 +121,7 @@ func (s *deployStage) plan(
 		Entrypoint: plugin.Entrypoint{Binary: s.config.entrypoint(s.app)},
 	}
 	req.Entrypoint.HealthCommand = s.app.Service.GetHealth().GetCommand()
+	req.Entrypoint.OwnAddress = s.app.Service.GetOwnAddress()
 	for _, file := range s.app.Files {
 		req.Entrypoint.Files = append(req.Entrypoint.Files, file.Path)
 	}

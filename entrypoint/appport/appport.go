@@ -46,6 +46,8 @@ type Config struct {
 	BelowInit bool
 	// Running says that the app was started before this process, so that its ports may be open already.
 	Running bool
+	// OwnAddress says that the app is reached with loopback.DialOwnAddress, and not with loopback.Dial.
+	OwnAddress bool
 }
 
 // Finder adds the ports on which the child listens to the child's states.
@@ -141,7 +143,7 @@ func (f *Finder) Look() (settled bool) {
 // find returns the app's port and, unless that port is open, the addresses on which the child listens.
 func (f *Finder) find(all []proc.Listener) (port uint32, listening []string, open bool) {
 	assigned := f.child.GetPort()
-	if reachable(all, assigned) {
+	if f.reaches(all, assigned) {
 		return assigned, nil, true
 	}
 	root := os.Getpid()
@@ -150,7 +152,7 @@ func (f *Finder) find(all []proc.Listener) (port uint32, listening []string, ope
 	}
 	own := proc.Own(root, all, f.older) // in the network of a machine, other programs listen too
 	for _, other := range f.cfg.Others {
-		if reachable(own, other) {
+		if f.reaches(own, other) {
 			return other, nil, true
 		}
 	}
@@ -162,12 +164,13 @@ func (f *Finder) find(all []proc.Listener) (port uint32, listening []string, ope
 	return assigned, listening[:min(len(listening), maxListening)], false
 }
 
-// reachable reports whether loopback.Dial reaches one of the listeners at a port.
-func reachable(listeners []proc.Listener, port uint32) bool {
+// reaches reports whether connections to a port arrive at one of the listeners.
+func (f *Finder) reaches(listeners []proc.Listener, port uint32) bool {
 	return slices.ContainsFunc(listeners, func(l proc.Listener) bool {
 		ip := l.Addr.Addr()
 		onLoopback := ip.IsUnspecified() || ip.String() == "127.0.0.1" || ip.String() == "::1"
-		return uint32(l.Addr.Port()) == port && onLoopback
+		onOwnAddress := f.cfg.OwnAddress && ip.IsGlobalUnicast()
+		return uint32(l.Addr.Port()) == port && (onLoopback || onOwnAddress)
 	})
 }
 
@@ -189,6 +192,10 @@ func (f *Finder) Run(ctx context.Context) {
 	if len(f.cfg.Forward) == 0 {
 		return
 	}
+	dial := loopback.Dial
+	if f.cfg.OwnAddress {
+		dial = loopback.DialOwnAddress
+	}
 	for {
 		select {
 		case <-f.changed:
@@ -208,8 +215,7 @@ func (f *Finder) Run(ctx context.Context) {
 		listener, port := f.forwarder, f.port
 		f.mu.Unlock()
 		if listener != nil {
-			dial := func(ctx context.Context) (splice.Conn, error) { return loopback.Dial(ctx, port) }
-			relay.Serve(ctx, listener, dial)
+			relay.Serve(ctx, listener, func(ctx context.Context) (splice.Conn, error) { return dial(ctx, port) })
 		}
 	}
 }

@@ -43,6 +43,8 @@ type Options struct {
 	NoDirect bool   // also a node in the same network namespace gets a tunnel
 	Sockets  string // the directory with the sockets of this machine's nodes, or ""
 	Before   func() // if set, runs before each connection to the app's own port, and may call SetPort
+	// OwnAddress says that visitors reach the app at the instance's own address, and not through loopback.
+	OwnAddress bool
 }
 
 // Tunnels are the open connections.
@@ -124,6 +126,9 @@ func (t *Tunnels) answerDirect(ctx context.Context, order *entrypointpb.Connect)
 	if t.options.NoDirect || order.GetDirectSocket() == "" || order.GetPort() != 0 || port == 0 {
 		return false
 	}
+	if t.options.OwnAddress {
+		return false // The node would connect through loopback.
+	}
 	// In a namespace without the node, anybody could have a socket of that name, and would learn the ticket.
 	if !loopback.Reaches(ctx, order.GetServerAddr()) {
 		return false
@@ -174,10 +179,18 @@ func (t *Tunnels) dialApp(ctx context.Context, order *entrypointpb.Connect) (*ne
 			"port %d is closed by WAYPOINT_ENTRYPOINT_DISABLE_EXEC, which leaves only the app's own one open",
 			port)
 	}
-	if order.GetPublished() {
+	isVisitor := order.GetPort() == 0 || order.GetPublished()
+	switch {
+	case isVisitor && t.options.OwnAddress:
+		return loopback.DialOwnAddress(ctx, port)
+	case order.GetPublished():
 		return loopback.DialAsStranger(ctx, port)
 	}
-	return loopback.Dial(ctx, port)
+	conn, err := loopback.Dial(ctx, port)
+	if err != nil && t.options.OwnAddress {
+		return loopback.DialOwnAddress(ctx, port)
+	}
+	return conn, err
 }
 
 // dialed is the result for one address.

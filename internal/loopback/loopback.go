@@ -6,51 +6,93 @@ import (
 	"context"
 	"fmt"
 	"net"
+	"slices"
 	"strconv"
 	"time"
 )
 
-const timeout = 3 * time.Second // for each of the two addresses
+const timeout = 3 * time.Second // for each address
 
 // noProbes switches off TCP keepalive, because there is no other machine that could be lost. Probes also do harm: Apache
 // and others accept a connection only with its first data (TCP_DEFER_ACCEPT), and recent versions of Linux drop that
 // data for half a minute if they have answered a probe before it.
 const noProbes = -1
 
+// localhost is the usual loopback address of IPv4.
+var localhost = net.IPv4(127, 0, 0, 1)
+
 // Dial connects to a port by IPv4 or IPv6. It needs no resolver, which minimal images lack.
 func Dial(ctx context.Context, port uint32) (*net.TCPConn, error) {
-	dialer := net.Dialer{Timeout: timeout, KeepAlive: noProbes}
-	var first error
-	for _, host := range []string{"127.0.0.1", "::1"} {
-		conn, err := dialer.DialContext(ctx, "tcp", net.JoinHostPort(host, strconv.Itoa(int(port))))
-		if err == nil {
-			return conn.(*net.TCPConn), nil
-		}
-		if first == nil {
-			first = err
-		}
+	conn, err := dial(ctx, nil, localhost, port)
+	if err == nil {
+		return conn, nil
 	}
-	return nil, fmt.Errorf("connect to port %d: %w", port, cause(first))
+	if conn, err := dial(ctx, nil, net.IPv6loopback, port); err == nil {
+		return conn, nil
+	}
+	return nil, err
 }
 
-// DialAsStranger connects to a port by IPv4, from an address of this network namespace that is not a loopback address.
-// So the connection does not get the rights that many programs give to local clients. If there is no such address, it
-// connects from 127.0.0.2.
+// DialAsStranger connects to a port of 127.0.0.1, from an address of this network namespace that is not a loopback
+// address. So the connection does not get the rights that many programs give to local clients. If there is no such
+// address, it connects from 127.0.0.2.
 func DialAsStranger(ctx context.Context, port uint32) (*net.TCPConn, error) {
-	addrs, err := net.InterfaceAddrs()
-	if err != nil {
-		return nil, fmt.Errorf("connect to port %d: %w", port, err)
-	}
 	source := net.IPv4(127, 0, 0, 2)
-	for _, addr := range addrs {
-		network, ok := addr.(*net.IPNet)
-		if ok && network.IP.To4() != nil && network.IP.IsGlobalUnicast() {
-			source = network.IP
-			break
+	own := ownAddresses()
+	if i := slices.IndexFunc(own, func(ip net.IP) bool { return ip.To4() != nil }); i >= 0 {
+		source = own[i]
+	}
+	return dial(ctx, source, localhost, port)
+}
+
+// DialOwnAddress connects to a port at the first address of this network namespace where it is open, as a client from
+// outside would. Loopback addresses come last. Only a program that listens on nothing but ::1 sees localhost as its
+// client.
+func DialOwnAddress(ctx context.Context, port uint32) (*net.TCPConn, error) {
+	conn, err := dialFromOwnAddress(ctx, port)
+	if err == nil {
+		return conn, nil
+	}
+	local, localErr := dial(ctx, nil, net.IPv6loopback, port)
+	if localErr != nil {
+		return nil, err
+	}
+	// The program may have opened the port on all addresses just now.
+	if conn, err := dialFromOwnAddress(ctx, port); err == nil {
+		local.Close()
+		return conn, nil
+	}
+	return local, nil
+}
+
+func dialFromOwnAddress(ctx context.Context, port uint32) (*net.TCPConn, error) {
+	for _, ip := range ownAddresses() {
+		if conn, err := dial(ctx, nil, ip, port); err == nil {
+			return conn, nil
 		}
 	}
-	dialer := net.Dialer{Timeout: timeout, KeepAlive: noProbes, LocalAddr: &net.TCPAddr{IP: source}}
-	conn, err := dialer.DialContext(ctx, "tcp", net.JoinHostPort("127.0.0.1", strconv.Itoa(int(port))))
+	return DialAsStranger(ctx, port)
+}
+
+// ownAddresses returns the addresses of this network namespace, without loopback and link-local ones. It returns none
+// if the system cannot tell.
+func ownAddresses() (own []net.IP) {
+	addrs, _ := net.InterfaceAddrs()
+	for _, addr := range addrs {
+		if network, ok := addr.(*net.IPNet); ok && network.IP.IsGlobalUnicast() {
+			own = append(own, network.IP)
+		}
+	}
+	return own
+}
+
+// dial connects to a port at one address. If source is nil, the system chooses it.
+func dial(ctx context.Context, source, target net.IP, port uint32) (*net.TCPConn, error) {
+	dialer := net.Dialer{Timeout: timeout, KeepAlive: noProbes}
+	if source != nil {
+		dialer.LocalAddr = &net.TCPAddr{IP: source}
+	}
+	conn, err := dialer.DialContext(ctx, "tcp", net.JoinHostPort(target.String(), strconv.Itoa(int(port))))
 	if err != nil {
 		return nil, fmt.Errorf("connect to port %d: %w", port, cause(err))
 	}

@@ -18,12 +18,16 @@ const EnvMachine = "WAYPOINT_ENTRYPOINT_MACHINE"
 // Environment returns the variables with which the entrypoint of a deployment's instances
 // connects to the cluster. WAYPOINT_ENTRYPOINT_TOKEN is secret.
 func (e *Entrypoint) Environment(deployment string) map[string]string {
-	return map[string]string{
+	env := map[string]string{
 		"WAYPOINT_DEPLOYMENT_ID":    deployment,
 		"WAYPOINT_SERVER_ADDR":      strings.Join(e.ServerAddrs, ","),
 		"WAYPOINT_SERVER_CA":        e.ServerCA,
 		"WAYPOINT_ENTRYPOINT_TOKEN": e.Token,
 	}
+	if e.OwnAddress {
+		env[EnvOwnAddress] = "1"
+	}
+	return env
 }
 
 // Loopback reports whether all servers can only be reached from their own machine.

@@ -185,10 +185,11 @@ type Entrypoint struct {
 
 	Files         []string // the paths of the configuration files that the project file declares
 	HealthCommand []string // the command of the app's health check, if it has one
+	OwnAddress    bool     // visitors reach the app at its instance's own address, and not through loopback
 }
 
 // DeployRequest is the input of Platform. For Plan, the fields ID, Sequence, Data, Volumes and Serving are not
-// set, and of Entrypoint only Binary, Files and HealthCommand are set.
+// set, and of Entrypoint only Binary, Files, HealthCommand and OwnAddress are set.
 type DeployRequest struct {
 	App      App
 	Body     Body

@@ -39,6 +39,9 @@ const (
 	EnvForwardPort = "WAYPOINT_ENTRYPOINT_FORWARD_PORT"
 )
 
+// EnvOwnAddress tells the entrypoint about Entrypoint.OwnAddress.
+const EnvOwnAddress = "WAYPOINT_ENTRYPOINT_OWN_ADDRESS"
+
 // ImagePorts is what an image says about the port of its app. A field is 0 if the image does not say.
 type ImagePorts struct {
 	Env     int // the value of the image's variable PORT

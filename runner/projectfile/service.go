@@ -21,6 +21,9 @@ type urlBlock struct {
 	// environment variable `PORT`.
 	Port      *int      `hcl:"port,optional"`
 	PortRange hcl.Range `hcl:"port,attr_value_range"`
+	// Loopback can be set to false so that the app does not
+	// [see its visitors as localhost](../guides/urls.md#the-address-of-connections). The default is true.
+	Loopback *bool `hcl:"loopback,optional"`
 	// AutoHostname can be set to false so that the app gets no hostname by itself. It then has only the names from
 	// `waypoint hostname add`. The default is true.
 	AutoHostname *bool `hcl:"auto_hostname,optional"`
@@ -96,6 +99,7 @@ func (a *App) applyService(url *urlBlock, health *healthBlock) hcl.Diagnostics {
 		refusesHostname := url.AutoHostname != nil && !*url.AutoHostname
 		service.NoHostname = service.Worker || refusesHostname
 		service.Private = url.Private
+		service.OwnAddress = url.Loopback != nil && !*url.Loopback
 		service.Port = 0
 		if url.Port != nil {
 			if *url.Port < 1 || *url.Port > 65535 {

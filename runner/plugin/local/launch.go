@@ -64,6 +64,9 @@ func newLaunch(req *plugin.DeployRequest, body *Body) (*launch, error) {
 		plugin.EnvStopSignal+"="+l.StopSignal,
 		"WAYPOINT_ENTRYPOINT_ROTATE_BYTES="+strconv.Itoa(maxLog),
 	)
+	if req.Entrypoint.OwnAddress {
+		l.Env = append(l.Env, plugin.EnvOwnAddress+"=1")
+	}
 	for name, value := range req.Lifetime.Environment() {
 		l.Env = append(l.Env, name+"="+value)
 	}

@@ -53,7 +53,7 @@ func (s *service) write(w *writer) {
 		s.writeLifecycle(w, port != nil)
 		w.block("url", func() {
 			s.writeURL(w, port)
-			s.writeWaiting(w)
+			s.writeURLSettings(w, port != nil)
 		})
 		s.writePorts(w, port)
 		w.at = s.at("healthcheck")

@@ -224,6 +224,25 @@ func (s *service) writeURL(w *writer, port *types.ServicePortConfig) {
 	}
 }
 
+// writeURLSettings writes the attributes of the url block that the service's extension can set.
+func (s *service) writeURLSettings(w *writer, hasURL bool) {
+	values := s.mapping(s.config.Extensions[extension], "services", s.config.Name, extension)
+	if _, chosen := values["loopback"]; hasURL && !chosen {
+		w.set("loopback", "false") // With Docker Compose, visitors do not come from localhost either.
+		s.mayKeepLoopback = append(s.mayKeepLoopback, s.config.Name)
+	}
+	for _, key := range slices.Sorted(maps.Keys(values)) {
+		if !slices.Contains([]string{"loopback", "synchronous_reads", "synchronous_websockets"}, key) {
+			// This is no refusal, because release 0.3 has ignored the extension of a service.
+			s.warn(extension+" has no setting "+key+": use loopback, synchronous_reads or synchronous_websockets",
+				extension, key)
+			continue
+		}
+		w.at = s.at(extension, key)
+		w.set(key, s.scalar(values[key]))
+	}
+}
+
 // describe returns the sentences about the website of an app for Translation.Reach.
 func (site website) describe(app string) string {
 	text := fmt.Sprintf("App %s gets a URL, which leads to its port %d", app, site.port.Target)

@@ -61,20 +61,6 @@ func (t *translator) writeVolume(w *writer, name string, settings any, path ...s
 	})
 }
 
-// writeWaiting writes the attributes of the url block that say what waits for copies, from the service's extension.
-func (s *service) writeWaiting(w *writer) {
-	values := s.mapping(s.config.Extensions[extension], "services", s.config.Name, extension)
-	for _, key := range slices.Sorted(maps.Keys(values)) {
-		if key != "synchronous_reads" && key != "synchronous_websockets" {
-			// This is no refusal, because release 0.3 has ignored the extension of a service.
-			s.warn(extension+" has no setting "+key+": use synchronous_reads or synchronous_websockets", extension, key)
-			continue
-		}
-		w.at = s.at(extension, key)
-		w.set(key, s.scalar(values[key]))
-	}
-}
-
 // scalar returns the expression for a setting of the extension.
 func (t *translator) scalar(value any) string {
 	switch value.(type) {
