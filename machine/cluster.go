@@ -136,7 +136,8 @@ func hasNews(before, now *machinepb.Facts) bool {
 	isSameMesh := before.GetMesh() == now.GetMesh() &&
 		slices.Equal(before.GetPublicKey(), now.GetPublicKey()) &&
 		slices.Equal(before.GetMeshPeers(), now.GetMeshPeers())
-	return !isSameMesh || before.GetProblem() != now.GetProblem() ||
+	isSameConfinement := before.GetConfines() == now.GetConfines() && slices.Equal(before.GetAddrs(), now.GetAddrs())
+	return !isSameMesh || !isSameConfinement || before.GetProblem() != now.GetProblem() ||
 		before.GetRebootRequired() != now.GetRebootRequired() || hasStoreNews(before.GetStore(), now.GetStore())
 }
 

@@ -32,6 +32,7 @@ func readFacts(dockerDir string) *machinepb.Facts {
 		System:               systemName(cmp.Or(readText("/etc/os-release"), readText("/usr/lib/os-release"))),
 		Arch:                 runtime.GOARCH,
 		Cpus:                 uint32(runtime.NumCPU()),
+		Addrs:                readAddrs(),
 		SshPorts:             readSSHPorts(),
 		MemoryBytes:          number(memory, "MemTotal:") * kibibyte,
 		MemoryAvailableBytes: number(memory, "MemAvailable:") * kibibyte,

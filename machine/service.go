@@ -20,10 +20,12 @@ import (
 
 	"waypoint/api/copiespb"
 	"waypoint/api/machinepb"
+	"waypoint/internal/confined"
 	"waypoint/internal/task"
 	"waypoint/machine/deadconn"
 	"waypoint/machine/docker"
 	"waypoint/machine/firewall"
+	"waypoint/machine/guard"
 	"waypoint/machine/mesh"
 )
 
@@ -78,6 +80,7 @@ type Service struct {
 	store  store
 	ready  chan struct{}
 	reaper *deadconn.Reaper
+	guard  *guard.Guard
 
 	// The goroutines of Run tell each other the latest news through these channels.
 	wishes       latest[*machinepb.WatchResponse]
@@ -95,7 +98,8 @@ type Service struct {
 type keeper struct {
 	link  *mesh.Link
 	table firewall.Table
-	key   *mesh.Key // nil until it could be read or made
+	marks firewall.Table // marks the packets of confined containers
+	key   *mesh.Key      // nil until it could be read or made
 
 	wish    *machinepb.WatchResponse // the last valid answer of the cluster; nil if there was none
 	plan    plan                     // what wish means
@@ -124,6 +128,7 @@ func New(cfg Config) *Service {
 		store:        store{dir: cfg.Dir},
 		ready:        make(chan struct{}),
 		reaper:       deadconn.New(reaping),
+		guard:        &guard.Guard{BuildsFile: confined.BuildsFile},
 		wishes:       newLatest[*machinepb.WatchResponse](),
 		accepted:     newLatest[*machinepb.WatchResponse](),
 		surveys:      newLatest[survey](),
@@ -146,7 +151,7 @@ func (s *Service) Run(ctx context.Context) error {
 	s.repair(ctx)
 	close(s.ready)
 	return task.Run(ctx, s.keep, s.follow, s.report, s.watchEngine, s.watchRules, s.openPorts,
-		s.watchContacts, s.syncImages, s.reaper.Run, s.cfg.Volumes.Run)
+		s.watchContacts, s.syncImages, s.reaper.Run, s.guard.Run, s.cfg.Volumes.Run)
 }
 
 // restore reads what the service has kept on disk. If that is lost, the cluster and the engine tell it again.
@@ -186,6 +191,7 @@ func (s *Service) keep(ctx context.Context) error {
 				return err
 			}
 			k.table.Doubt()
+			k.marks.Doubt()
 		case <-timer.C:
 		case <-ctx.Done():
 			return ctx.Err()
@@ -204,6 +210,10 @@ func (s *Service) accept(wish *machinepb.WatchResponse) {
 	}
 	s.accepted.put(wish)
 	wish = lasting(wish)
+	if len(wish.GetServerPorts()) == 0 { // A server of release 0.3 must not lift the confinement.
+		wish.MachineAddrs = k.wish.GetMachineAddrs()
+		wish.ServerPorts = k.wish.GetServerPorts()
+	}
 	if !proto.Equal(wish, k.wish) {
 		s.cfg.Logger.Info("applying the configuration", "network", next.network, "peers", len(wish.GetPeers()))
 	}
@@ -223,7 +233,7 @@ func (s *Service) repair(ctx context.Context) time.Duration {
 	members := k.swarm.outside(k.plan.mesh.Addr)
 	saveErr := s.store.save(k.wish, members)
 	keyErr := s.loadKey()
-	rulesErr := s.applyRules(ctx, members)
+	confines, rulesErr := s.applyRules(ctx, members)
 	status, meshErr := s.applyMesh()
 	s.noteReached(status)
 
@@ -236,10 +246,11 @@ func (s *Service) repair(ctx context.Context) time.Duration {
 		public := k.key.PublicKey()
 		facts.PublicKey = public[:]
 	}
+	facts.Confines = confines
 	facts.Mesh = status.Kind
 	facts.MeshPeers = status.Reached
 	facts.Store = s.cfg.Volumes.Facts()
-	problems := errors.Join(k.refusal, saveErr, keyErr, rulesErr, meshErr, k.rebootError, k.portError)
+	problems := errors.Join(k.refusal, saveErr, keyErr, rulesErr, meshErr, k.rebootError, k.portError, s.guard.Problem())
 	facts.Problem = s.noteProblem(problems)
 	s.facts.put(facts)
 	if status.Kind != "" && len(status.Reached) < len(k.plan.mesh.Peers) {
@@ -259,12 +270,20 @@ func (s *Service) loadKey() error {
 	return err
 }
 
-func (s *Service) applyRules(ctx context.Context, members []netip.Addr) error {
+// applyRules writes the firewall rules, and reports whether those for confined containers are in effect.
+func (s *Service) applyRules(ctx context.Context, members []netip.Addr) (confines bool, err error) {
 	k := &s.keeper
 	if k.plan.network == machinepb.Network_NETWORK_UNSPECIFIED {
-		return nil
+		return false, nil
 	}
-	return k.table.Apply(ctx, k.plan.rules(members))
+	rules := k.plan.rules(members)
+	rules.Confinement = confinementFor(k.wish)
+	err = k.table.Apply(ctx, rules)
+	if err != nil || rules.Confinement == nil {
+		return false, err
+	}
+	err = k.marks.Apply(ctx, rules.Confinement)
+	return err == nil, err
 }
 
 func (s *Service) applyMesh() (mesh.Status, error) {

@@ -115,6 +115,8 @@ func lasting(wish *machinepb.WatchResponse) *machinepb.WatchResponse {
 		Settings:       wish.GetSettings(),
 		Peers:          peers,
 		ServerAddrs:    wish.GetServerAddrs(),
+		MachineAddrs:   wish.GetMachineAddrs(),
+		ServerPorts:    wish.GetServerPorts(),
 		ClosedUdpPorts: wish.GetClosedUdpPorts(),
 	}
 }

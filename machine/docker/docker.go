@@ -55,6 +55,21 @@ func (e Engine) Connect() (*client.Client, error) {
 	return client.New()
 }
 
+// Cgroup returns the engine's control group of version 2, without the first slash. It is empty if that is not known.
+func (e Engine) Cgroup() string {
+	pid, err := os.ReadFile(pidFile)
+	if err != nil || e.Host != "" {
+		return ""
+	}
+	groups, _ := os.ReadFile("/proc/" + strings.TrimSpace(string(pid)) + "/cgroup") // The engine may have ended.
+	for line := range strings.Lines(string(groups)) {
+		if path, found := strings.CutPrefix(line, "0::/"); found {
+			return strings.TrimSpace(path)
+		}
+	}
+	return ""
+}
+
 // StopUsers stops the containers that mount a volume, and returns when none runs. A container gets its own grace period
 // if it has a shorter one than grace. The caller has removed the volume's path.
 func (e Engine) StopUsers(ctx context.Context, v *copiespb.Volume, grace time.Duration) error {

@@ -1,6 +1,7 @@
-// Package firewall closes the ports of the Docker swarm to all but the cluster's machines. It keeps an nftables table of
-// its own with the program nft, and touches no other table. A packet must pass all tables, so the rules of Docker, ufw
-// and firewalld apply as before. Frontend opens the ports of apps in the latter two.
+// Package firewall closes the ports of the Docker swarm to all but the cluster's machines, and the machines to confined
+// containers. It keeps nftables tables of its own with the program nft, and touches no other table. A packet must pass
+// all tables, so the rules of Docker, ufw and firewalld apply as before. Frontend opens the ports of apps in the latter
+// two.
 //
 // The package must not know where its rules come from.
 package firewall
@@ -17,6 +18,14 @@ import (
 	"time"
 )
 
+// Ruleset is the content of a table: Rules or Confinement.
+type Ruleset interface {
+	// name returns the family and the name of the table.
+	name() string
+	// script returns the input for nft that creates the table.
+	script() string
+}
+
 // Rules say who may reach the swarm's ports, besides this machine itself.
 type Rules struct {
 	// Interface is the mesh's interface, and Prefix has its IPv4 addresses. Both are unset if there is no mesh.
@@ -29,6 +38,8 @@ type Rules struct {
 	Deposed []netip.Addr
 	// ClosedUDP are ports that containers publish although they may not.
 	ClosedUDP []uint16
+	// Confinement may be nil. It takes effect only together with its own table.
+	Confinement *Confinement
 }
 
 const (
@@ -36,11 +47,11 @@ const (
 	nftTimeout = 10 * time.Second
 )
 
-// script returns the input for nft that replaces the table. It is one transaction, so no packet sees half of it.
+func (Rules) name() string { return table }
+
 func (r Rules) script() string {
 	var b strings.Builder
-	// Deleting a table that does not exist is an error, so it is added first.
-	fmt.Fprintf(&b, "add table %[1]s\ndelete table %[1]s\ntable %[1]s {\n", table)
+	fmt.Fprintf(&b, "table %s {\n", table)
 	b.WriteString(addressSet("members4", "ipv4_addr", r.Members, netip.Addr.Is4))
 	b.WriteString(addressSet("members6", "ipv6_addr", r.Members, netip.Addr.Is6))
 	// Docker gives the packets of containers the address of this machine, which the other members trust. So the ports
@@ -90,6 +101,9 @@ func (r Rules) script() string {
 	if len(r.ClosedUDP) > 0 {
 		b.WriteString(r.closedPorts())
 	}
+	if r.Confinement != nil {
+		b.WriteString(r.Confinement.filter())
+	}
 	return b.String()
 }
 
@@ -122,11 +136,15 @@ func (r Rules) closedPorts() string {
 	}
 }
 `
-	ports := make([]string, len(r.ClosedUDP))
-	for i, port := range r.ClosedUDP {
-		ports[i] = strconv.Itoa(int(port))
+	return fmt.Sprintf(chain, table, portList(r.ClosedUDP))
+}
+
+func portList(ports []uint16) string {
+	texts := make([]string, len(ports))
+	for i, port := range ports {
+		texts[i] = strconv.Itoa(int(port))
 	}
-	return fmt.Sprintf(chain, table, strings.Join(ports, ", "))
+	return strings.Join(texts, ", ")
 }
 
 // addressSet declares a set with those of the addresses that belong to its family.
@@ -144,7 +162,7 @@ func addressSet(name, kind string, addrs []netip.Addr, belongs func(netip.Addr) 
 	return fmt.Sprintf("\tset %s { type %s; %s }\n", name, kind, elements)
 }
 
-// Table is the table of this package on this machine. The zero value is ready for use by one goroutine at a time. The
+// Table is one table of this package on this machine. The zero value is ready for use by one goroutine at a time. The
 // rules stay when the process ends.
 type Table struct {
 	script   string // what was applied last
@@ -153,32 +171,37 @@ type Table struct {
 }
 
 // Apply makes the table have these rules. It runs nft only if the rules are new, or after a call of Doubt.
-func (t *Table) Apply(ctx context.Context, rules Rules) error {
-	script := rules.script()
+func (t *Table) Apply(ctx context.Context, rules Ruleset) error {
+	name := rules.name()
+	// The script is one transaction, so no packet sees half of it.
+	script := deletion(name) + rules.script()
 	if script != t.script {
-		return t.replace(ctx, script)
+		return t.replace(ctx, name, script)
 	}
 	if t.isIntact {
 		return nil
 	}
-	listing, err := list(ctx)
+	listing, err := list(ctx, name)
 	if err != nil || listing != t.listing {
-		return t.replace(ctx, script)
+		return t.replace(ctx, name, script)
 	}
 	t.isIntact = true
 	return nil
 }
 
+// deletion returns the input for nft that deletes a table. A missing table would be an error, so it is added first.
+func deletion(name string) string { return fmt.Sprintf("add table %[1]s\ndelete table %[1]s\n", name) }
+
 // replace runs a script, and notes how nft lists the result. Somebody may change the table between these two steps, so
 // a listing counts only once it has come up twice.
-func (t *Table) replace(ctx context.Context, script string) error {
+func (t *Table) replace(ctx context.Context, name, script string) error {
 	const tries = 4
 	t.script = ""
 	for range tries {
 		if _, err := nft(ctx, script, "-f", "-"); err != nil {
-			return fmt.Errorf("close the swarm's ports: %w", err)
+			return fmt.Errorf("write the nftables table %q: %w", name, err)
 		}
-		listing, err := list(ctx)
+		listing, err := list(ctx, name)
 		if err == nil && listing == t.listing {
 			t.script = script
 			t.isIntact = true
@@ -186,15 +209,15 @@ func (t *Table) replace(ctx context.Context, script string) error {
 		}
 		t.listing = listing
 	}
-	return fmt.Errorf("the nftables table %q does not stay as it was written: find the program that changes it", table)
+	return fmt.Errorf("the nftables table %q does not stay as it was written: find the program that changes it", name)
 }
 
 // Doubt makes the next call of Apply check whether somebody has changed or deleted the table.
 func (t *Table) Doubt() { t.isIntact = false }
 
 // list returns the table without the values of its counters.
-func list(ctx context.Context) (string, error) {
-	return nft(ctx, "", "--stateless", "--numeric", "list table "+table)
+func list(ctx context.Context, name string) (string, error) {
+	return nft(ctx, "", "--stateless", "--numeric", "list table "+name)
 }
 
 func nft(ctx context.Context, input string, args ...string) (string, error) {

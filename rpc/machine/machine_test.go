@@ -154,6 +154,12 @@ func TestWatchTellsAMachineItsPeersAndItsDrain(t *testing.T) {
 		return len(r.GetPeers()) == 1 && proto.Equal(r.GetPeers()[0], peer)
 	})
 
+	s.Report("b", &machinepb.Facts{BootId: "boot1", Addrs: []string{"2001:db8::2", "no address"}})
+	await(func(r *machinepb.WatchResponse) bool {
+		has := func(addr string) bool { return slices.Contains(r.GetMachineAddrs(), addr) }
+		return has("192.0.2.2") && has("10.197.0.2") && has("2001:db8::2") && !has("no address") && len(r.GetServerPorts()) > 0
+	})
+
 	answer, err := a.Drain(ctx, &machinepb.DrainRequest{Name: "b", Reason: machinepb.Drain_REASON_SHUTDOWN})
 	if own := answer.GetMachine(); err != nil || own.GetName() != "a" || own.GetSsh() != "" {
 		t.Fatalf("the drain gets %v, %v", own, err)

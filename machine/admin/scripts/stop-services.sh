@@ -7,5 +7,8 @@ for unit in waypoint-server waypoint-runner waypoint-shutdown waypoint-machine; 
 	fi
 done
 ip link delete waypoint0 2>/dev/null || true
-nft delete table inet waypoint 2>/dev/null || true
+for table in 'inet waypoint' 'bridge waypoint' 'inet waypoint_downloads'; do
+	nft "delete table $table" 2>/dev/null || true
+done
+rm -f /run/waypoint-confined-builds
 rm -rf /run/waypoint-volumes /var/lib/waypoint-machine /etc/waypoint/machine.env /etc/waypoint/runner.env
