@@ -16,8 +16,8 @@ import (
 const keptArtifacts = 10
 
 // keepArtifact copies a built file or directory out of the job's folder if that folder will be removed, so that a later
-// job can deploy the artifact.
-func (f *projectFolder) keepArtifact(artifact *plugin.Artifact, buildID string) error {
+// job can deploy the artifact. CheckPath may refuse the path, which a command may have replaced by a link.
+func (f *projectFolder) keepArtifact(artifact *plugin.Artifact, buildID string, checkPath func(string) error) error {
 	if f.temp == nil {
 		return nil
 	}
@@ -25,6 +25,9 @@ func (f *projectFolder) keepArtifact(artifact *plugin.Artifact, buildID string) 
 	inFolder := path == f.temp.Path || strings.HasPrefix(path, f.temp.Path+string(filepath.Separator))
 	if !inFolder {
 		return nil
+	}
+	if err := checkPath(path); err != nil {
+		return err
 	}
 	artifacts, err := stateDir("artifacts")
 	if err != nil {

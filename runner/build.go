@@ -38,7 +38,7 @@ func (s buildStage) run(ctx context.Context) (*deploymentpb.Artifact, error) {
 		artifact, err = s.push(ctx, artifact)
 	}
 	if err == nil {
-		err = s.folder.keepArtifact(artifact, finish.GetId())
+		err = s.folder.keepArtifact(artifact, finish.GetId(), s.project.CheckPath)
 	}
 	if err == nil {
 		finish.Artifact, err = s.toRecord(artifact, name)

@@ -24,6 +24,7 @@ func (s databaseStage) job() *databases.Job {
 		Fence:          s.fence,
 		Project:        s.spec.GetProject(),
 		Workspace:      s.spec.GetWorkspace(),
+		Forbidden:      s.attempt.registration.GetForbidden(),
 		Hide:           s.hide,
 		Host:           s.config.Host,
 		Servers:        s.attempt.runner.serverAddrs(),

@@ -16,6 +16,7 @@ import (
 	"waypoint/runner/bucket"
 	"waypoint/runner/confine"
 	"waypoint/runner/plugin"
+	"waypoint/runner/plugin/sandbox"
 	"waypoint/runner/projectfile"
 	"waypoint/runner/volumes"
 )
@@ -25,6 +26,7 @@ type pipeline struct {
 	*operation
 	folder  *projectFolder
 	project *projectfile.Project
+	sandbox *plugin.Sandbox                   // as in plugin.App
 	known   plugin.KnownVolumes               // what the cluster knows about the volumes of the workspace
 	hosts   map[string]string                 // the addresses of the databases in a swarm, by their names
 	buckets map[string]bucket.Decision        // the buckets for the backups of volumes, by the volumes' names
@@ -90,6 +92,12 @@ func (p *pipeline) runProject(ctx context.Context) error {
 	if err := p.register(ctx); err != nil {
 		return err
 	}
+	removeSandbox, err := provideSandbox(p)
+	if err != nil {
+		return err
+	}
+	defer removeSandbox()
+	warnOfUnguarded(ctx, p.operation)
 	if p.spec.Deploys() {
 		if err := (previewStage{p.operation, p.project}).begin(ctx, apps); err != nil {
 			return err
@@ -335,7 +343,8 @@ func (p appPipeline) skip(name, why string) error {
 func (p appPipeline) hooks(ctx context.Context, stage *projectfile.Stage, when projectfile.When) error {
 	for _, hook := range stage.HooksAt(when) {
 		p.printf("hook %s: %q\n", when, hook.Command)
-		err := subprocess.Run(ctx, subprocess.Command{Args: hook.Command, Dir: p.app.Dir, Output: p.output()})
+		command := subprocess.Command{Args: hook.Command, Dir: p.app.Dir, Output: p.output()}
+		err := sandbox.Run(ctx, p.pluginApp(), command)
 		switch {
 		case err == nil:
 		case hook.Continue && ctx.Err() == nil:
@@ -344,7 +353,7 @@ func (p appPipeline) hooks(ctx context.Context, stage *projectfile.Stage, when p
 			return fmt.Errorf("hook %s: %w", when, err)
 		}
 	}
-	return nil
+	return checkDirectories(p.project) // A builder's command may have run too.
 }
 
 func (p appPipeline) ref() *apppb.Ref {
@@ -356,6 +365,7 @@ func (p appPipeline) pluginApp() plugin.App {
 	app := p.appOf(p.ref())
 	app.Dir = p.app.Dir
 	app.Preview = p.previews[p.app.Name]
+	app.Sandbox = p.sandbox
 	app.Temporary = p.folder.temp != nil
 	app.KeepsDirectories = p.keepsDirectories()
 	if s := p.folder.source; s != nil {

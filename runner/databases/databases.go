@@ -32,6 +32,7 @@ type Job struct {
 	Host               string                  // the runner's host name
 	Servers            []string                // the servers' addresses for entrypoints
 	Hide               func(secrets ...string) // keeps secrets out of Output and out of errors
+	Forbidden          []string                // as in plugin.App
 	Programs           containers.Programs
 	Output             io.Writer
 	SkipStoreCheck     bool // keep a new key or new settings of a bucket without trying them
@@ -181,7 +182,7 @@ func (t *target) isHere() bool {
 // containers returns the parts of the database in the Docker engine.
 func (t *target) containers() *containers.Database {
 	return &containers.Database{
-		App:       plugin.App{Project: t.Project, Name: t.db.Name(), Workspace: t.Workspace},
+		App:       plugin.App{Project: t.Project, Name: t.db.Name(), Workspace: t.Workspace, Forbidden: t.Forbidden},
 		FirstName: t.db.FirstName(),
 		ID:        t.db.GetId(),
 		Swarm:     t.pool.Swarm != "",

@@ -41,6 +41,11 @@ func (f File) Import(ctx context.Context, e *Engine, name string, changes ...str
 	if err != nil {
 		return err
 	}
+	return ImportArchive(ctx, e, archive, name, changes...)
+}
+
+// ImportArchive is like File.Import, for all files of a tar archive.
+func ImportArchive(ctx context.Context, e *Engine, archive io.Reader, name string, changes ...string) error {
 	source := client.ImageImportSource{Source: archive, SourceName: "-"}
 	answer, err := e.ImageImport(ctx, source, name, client.ImageImportOptions{Changes: changes})
 	if err != nil {

@@ -72,6 +72,8 @@ type App struct {
 	// KeepsDirectories says that the platform may keep what the app mounts of a temporary Dir, because the cluster has
 	// volumes with copies.
 	KeepsDirectories bool
+	// Sandbox is nil unless the job has a copy of the project's files, and must run their commands in containers.
+	Sandbox *Sandbox
 	// Source is the commit that Dir was taken from. It is nil if that is not known.
 	Source *Source
 	// Secrets are the values of the project's sensitive variables, by name. They are masked in all output.
@@ -80,6 +82,13 @@ type App struct {
 	Preview *Preview
 	// Forbidden has the allowances that the job must do without. It is empty unless the servers confine the job.
 	Forbidden []string
+}
+
+// Sandbox has the directories of the runner's machine that the commands of a confined job get.
+type Sandbox struct {
+	Files    string   // has all files that have come with the project file
+	Home     string   // the home directory, which lasts for the job
+	ReadOnly []string // the Git repositories from which Files is checked out, and rendered templates
 }
 
 // Source is a commit of a Git repository.

@@ -20,6 +20,9 @@ func (p *Project) CheckPath(path string) error {
 	return nil
 }
 
+// RenderedDir returns the directory with the rendered templates, or "" if none has been rendered yet.
+func (p *Project) RenderedDir() string { return p.evaluator.RenderedDir() }
+
 // Restrict lets a function change or refuse all that is decoded from the body from now on. It is called also for a body
 // with mistakes.
 func (u *Use) Restrict(restrict func(target any) error) { u.restrict = restrict }

@@ -12,6 +12,7 @@ import (
 	"os"
 	"path"
 	"path/filepath"
+	"slices"
 
 	"waypoint/errs"
 	"waypoint/internal/git/lfs"
@@ -67,6 +68,18 @@ func (c Cache) Open(ctx context.Context, req Request, dir string) (*Checkout, er
 		return nil, err
 	}
 	return out, nil
+}
+
+// Repositories returns the directories of the cache that git reads when it runs in the checkout. They have no
+// credentials.
+func (c *Checkout) Repositories() (dirs []string) {
+	for _, repo := range c.repos {
+		dir, err := filepath.EvalSymlinks(repo.dir) // Git records the path without links.
+		if err == nil && !slices.Contains(dirs, dir) {
+			dirs = append(dirs, dir)
+		}
+	}
+	return dirs
 }
 
 // Close releases the repositories in the cache, so that they can be deleted.

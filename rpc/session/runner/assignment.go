@@ -2,6 +2,7 @@ package runner
 
 import (
 	"fmt"
+	"slices"
 
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/durationpb"
@@ -34,6 +35,9 @@ func (r *Registry) assignment(tx *state.Tx, job *jobpb.Job) (*runnerpb.Assign, e
 	assign.Registration = registration(view, job.GetSpec().GetProject(), job.GetSpec().GetWorkspace())
 	assign.Registration.Forbidden = tx.Forbidden(tx.Runner(job.GetRunnerId()), job)
 	assign.Registration.Deployed = deployed(tx, job.GetSpec())
+	if len(assign.GetRegistration().GetForbidden()) > 0 {
+		assign.Registration.UnguardedHosts = unguardedHosts(tx)
+	}
 	assign.Registration.ConfiguresPreviews = tx.Meta().NodeVersion >= 5 && tx.ConfiguresPreviews(job)
 	if sealed := job.GetCredential().GetSealedSecret(); sealed != nil {
 		plain, err := r.cfg.Open(sealed, state.JobCredentialAAD(job.GetId()))
@@ -163,4 +167,15 @@ func (r *Registry) addFiles(assign *runnerpb.Assign, tx *state.Tx) error {
 	assign.IsTemplate = stored.GetIsTemplate()
 	assign.Files = &projectpb.Files{}
 	return proto.Unmarshal(plain, assign.Files)
+}
+
+// unguardedHosts returns the sorted machines of permanent runners that have no firewall rules for confined containers.
+func unguardedHosts(tx *state.Tx) (hosts []string) {
+	for _, runner := range tx.Runners() {
+		if !runner.GetLocal() && !tx.Machine(runner.GetHost()).GetFacts().GetConfines() {
+			hosts = append(hosts, runner.GetHost())
+		}
+	}
+	slices.Sort(hosts)
+	return slices.Compact(hosts)
 }

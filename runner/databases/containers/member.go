@@ -128,7 +128,7 @@ func (d *Database) Start(ctx context.Context, m *Member) error {
 		Image:       m.Image,
 		Cmd:         m.Command,
 		Hostname:    m.Name,
-		Labels:      labels,
+		Labels:      engine.WithConfinement(d.App, labels),
 		StopTimeout: &timeout,
 		Env:         []string{"MEMBER=" + m.Name},
 	}
@@ -208,7 +208,7 @@ func (d *Database) serviceSpec(
 	part string, labels map[string]string, logs container.LogConfig, c *swarm.ContainerSpec,
 ) *swarm.ServiceSpec {
 	delay := engine.RestartDelay
-	c.Labels = labels
+	c.Labels = engine.WithConfinement(d.App, labels)
 	c.Healthcheck = engine.NoHealthcheck()
 	spec := &swarm.ServiceSpec{
 		Annotations:  swarm.Annotations{Name: d.name(part), Labels: labels},

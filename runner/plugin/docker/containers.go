@@ -186,7 +186,7 @@ func (t *template) provideNetworks(
 		fmt.Fprintln(req.Output, "the containers cannot share the network of this machine: "+
 			"they get their own, where localhost is not this machine")
 	}
-	return relay{e, req.ID}.create(ctx, req.Entrypoint.ServerAddrs, t)
+	return relay{e, req.ID}.create(ctx, req, t)
 }
 
 // createContainers creates the containers of a deployment. The entrypoint is nil if the containers need no volume with

@@ -109,7 +109,7 @@ func (l *launch) chooseNetwork(entrypoint *plugin.Entrypoint, body *Body, portTa
 		hasNetworks := len(body.Networks)+len(body.tuning().segments()) > 0
 		asksForNetworks := body.ProjectNetwork || body.access().Standalone || body.overlay || hasNetworks
 		portWouldClash := body.ServicePort != 0 && (*body.Replicas > 1 || portTaken)
-		l.relay = asksForNetworks || portWouldClash || hasPorts
+		l.relay = asksForNetworks || portWouldClash || hasPorts || engine.IsConfined(l.labels)
 		l.hostNetwork = !l.relay
 	}
 }
@@ -205,8 +205,7 @@ func environment(req *plugin.DeployRequest, body *Body, port int, defaults map[s
 
 // instanceLabels returns the labels that all instances of a deployment have: the body's labels, and Waypoint's own.
 func instanceLabels(req *plugin.DeployRequest, body *Body) map[string]string {
-	all := map[string]string{}
-	maps.Copy(all, body.Labels)
+	all := engine.WithConfinement(req.App, body.Labels)
 	maps.Copy(all, engine.AppLabels(req.App))
 	all[engine.LabelDeployment] = req.ID
 	all[engine.LabelVersion] = strconv.FormatUint(req.Sequence, 10)

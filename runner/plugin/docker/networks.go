@@ -13,6 +13,7 @@ import (
 	"github.com/moby/moby/client"
 
 	"waypoint/errs"
+	"waypoint/internal/allowance"
 	"waypoint/runner/engine"
 	"waypoint/runner/plugin"
 )
@@ -109,7 +110,11 @@ func findNetworkOwner(ctx context.Context, e *engine.Engine, app plugin.App, own
 		n, _ := strconv.Atoi(c.Labels[engine.LabelVersion]) // Each deployment has the label.
 		return n
 	}
-	return slices.MaxFunc(list, func(a, b container.Summary) int { return cmp.Compare(version(a), version(b)) }).ID, nil
+	newest := slices.MaxFunc(list, func(a, b container.Summary) int { return cmp.Compare(version(a), version(b)) })
+	if app.Forbids(allowance.MachineAddresses) && !engine.IsConfined(newest.Labels) {
+		return "", app.Refuse(allowance.MachineAddresses, "the network of app "+owner+", which reaches the machines")
+	}
+	return newest.ID, nil
 }
 
 // warnOfBorrowers names the apps that use the network of an app's present version, and that the job does not deploy.

@@ -12,11 +12,13 @@ import (
 	"github.com/moby/moby/client"
 
 	"waypoint/errs"
+	"waypoint/internal/allowance"
 	"waypoint/runner/engine"
+	"waypoint/runner/plugin"
 	"waypoint/runner/plugin/image"
 )
 
-// relay is a container in the machine's network. Through it, the instances of one deployment reach the servers by
+// relay is a container outside of the app's networks. Through it, the instances of one deployment reach the servers by
 // Unix sockets in a volume. They need that if the servers have only loopback addresses, or if their own network does
 // not lead there. The relay runs only the entrypoint, and opens no port. Most deployments have no relay.
 type relay struct {
@@ -39,8 +41,17 @@ func relayCommand(ofInstances, servers []string) []string {
 	return append([]string{ofInstances[0], "--relay", relayDir}, servers...)
 }
 
-// create creates the relay to the servers at these addresses, and adds its volume to the template of the instances.
-func (r relay) create(ctx context.Context, servers []string, t *template) error {
+// relayNetwork returns the network of a deployment's relay. The relay runs the app's image, so it must be confined with
+// the app, which is impossible in the machine's network.
+func relayNetwork(req *plugin.DeployRequest) string {
+	if req.App.Forbids(allowance.MachineAddresses) && !req.Entrypoint.Loopback() {
+		return network.NetworkBridge
+	}
+	return network.NetworkHost
+}
+
+// create creates the relay, and adds its volume to the template of the instances.
+func (r relay) create(ctx context.Context, req *plugin.DeployRequest, t *template) error {
 	name := t.name + "-relay"
 	sockets := r.sockets(name)
 	// Of the instances' mounts, the relay gets only the volumes with the entrypoint and the list of servers.
@@ -51,8 +62,8 @@ func (r relay) create(ctx context.Context, servers []string, t *template) error 
 		Name: name,
 		Config: &container.Config{
 			Image:       t.config.Image,
-			Entrypoint:  relayCommand(slices.Concat(t.config.Entrypoint, t.config.Cmd), servers),
-			Labels:      r.labels(),
+			Entrypoint:  relayCommand(slices.Concat(t.config.Entrypoint, t.config.Cmd), req.Entrypoint.ServerAddrs),
+			Labels:      engine.WithConfinement(req.App, r.labels()),
 			Env:         []string{engine.ServersVariable},
 			User:        "0",
 			StopSignal:  "SIGTERM",
@@ -60,7 +71,7 @@ func (r relay) create(ctx context.Context, servers []string, t *template) error 
 		},
 		HostConfig: &container.HostConfig{
 			Mounts:         append(mounts, sockets),
-			NetworkMode:    network.NetworkHost,
+			NetworkMode:    container.NetworkMode(relayNetwork(req)),
 			ReadonlyRootfs: true,
 			CapDrop:        []string{"ALL"},
 			LogConfig:      t.host.LogConfig,

@@ -5,12 +5,12 @@ import (
 	"slices"
 
 	"github.com/moby/moby/api/types/mount"
-	"github.com/moby/moby/api/types/network"
 	"github.com/moby/moby/api/types/swarm"
 	"github.com/moby/moby/client"
 
 	"waypoint/errs"
 	"waypoint/runner/engine"
+	"waypoint/runner/plugin"
 )
 
 // nowhere is a constraint that no node satisfies. It stops a global service, which has no number of replicas.
@@ -19,7 +19,7 @@ const nowhere = "node.id==stopped"
 // createService creates the relay of a service, and adds its volume to the service's tasks. The relay has a task on
 // each machine that may get an instance, so that no instance depends on another machine. It starts with the service.
 func (r relay) createService(
-	ctx context.Context, servers []string, body *Body, app *client.ServiceCreateOptions,
+	ctx context.Context, req *plugin.DeployRequest, body *Body, app *client.ServiceCreateOptions,
 ) error {
 	task := app.Spec.TaskTemplate
 	instance := task.ContainerSpec
@@ -34,7 +34,8 @@ func (r relay) createService(
 		TaskTemplate: swarm.TaskSpec{
 			ContainerSpec: &swarm.ContainerSpec{
 				Image:          instance.Image,
-				Command:        relayCommand(slices.Concat(instance.Command, instance.Args), servers),
+				Command:        relayCommand(slices.Concat(instance.Command, instance.Args), req.Entrypoint.ServerAddrs),
+				Labels:         engine.WithConfinement(req.App, nil),
 				User:           "0",
 				StopSignal:     "SIGTERM",
 				Healthcheck:    engine.NoHealthcheck(),
@@ -43,7 +44,7 @@ func (r relay) createService(
 				Mounts:         []mount.Mount{sockets, engine.ServersMount()},
 				Env:            []string{engine.ServersVariable},
 			},
-			Networks:      []swarm.NetworkAttachmentConfig{{Target: network.NetworkHost}},
+			Networks:      []swarm.NetworkAttachmentConfig{{Target: relayNetwork(req)}},
 			RestartPolicy: &swarm.RestartPolicy{Condition: swarm.RestartPolicyConditionAny, Delay: &restartDelay},
 			Placement:     &swarm.Placement{Constraints: append(constraints, nowhere)},
 			LogDriver:     task.LogDriver,

@@ -109,7 +109,7 @@ func createService(
 		}
 	}
 	if l.relay {
-		if err := (relay{e, req.ID}).createService(ctx, req.Entrypoint.ServerAddrs, body, &options); err != nil {
+		if err := (relay{e, req.ID}).createService(ctx, req, body, &options); err != nil {
 			return service{}, err
 		}
 	}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/moby/moby/api/types/mount"
 
+	"waypoint/internal/allowance"
 	"waypoint/runner/engine"
 	"waypoint/runner/plugin"
 	"waypoint/runner/plugin/docker/storage"
@@ -38,6 +39,9 @@ func (Platform) Unchanged(ctx context.Context, current *plugin.Deployment, req *
 		return false, nil
 	}
 	labels := found.allLabels()
+	if engine.IsConfined(labels) != req.App.Forbids(allowance.MachineAddresses) {
+		return false, nil
+	}
 	if withoutShared(labels, labels) == "" && !req.KeepAddresses {
 		return false, nil // A new version would not interrupt the current one.
 	}

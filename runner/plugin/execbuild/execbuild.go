@@ -13,6 +13,7 @@ import (
 	"waypoint/errs"
 	"waypoint/internal/subprocess"
 	"waypoint/runner/plugin"
+	"waypoint/runner/plugin/sandbox"
 )
 
 // Builder is the builder "exec".
@@ -75,7 +76,7 @@ func (Builder) Build(ctx context.Context, req *plugin.BuildRequest) (*plugin.Art
 	}
 	fmt.Fprintf(req.Output, "run %q in %s\n", body.Command, req.App.Dir)
 	command := subprocess.Command{Args: body.Command, Dir: req.App.Dir, Env: body.Env, Output: req.Output}
-	err := subprocess.Run(ctx, command)
+	err := sandbox.Run(ctx, req.App, command)
 	if err != nil {
 		return nil, fmt.Errorf("build: %w", err)
 	}
@@ -85,6 +86,9 @@ func (Builder) Build(ctx context.Context, req *plugin.BuildRequest) (*plugin.Art
 	path := body.Output
 	if !filepath.IsAbs(path) {
 		path = filepath.Join(req.App.Dir, path)
+	}
+	if err := req.App.ConfinePath(&path); err != nil { // The command may have made a link.
+		return nil, err
 	}
 	if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
 		return nil, errs.New(errs.Invalid, "build succeeded, but its output %q was not found", path)

@@ -17,6 +17,7 @@ import (
 
 	"waypoint/errs"
 	"waypoint/internal/subprocess"
+	dockerengine "waypoint/runner/engine"
 )
 
 // These are paths in the container of the creator, the program of the lifecycle that runs a whole build.
@@ -44,7 +45,7 @@ func (b *build) create(ctx context.Context) (string, error) {
 			Env:          b.creatorEnv(),
 			User:         fmt.Sprintf("%d:%d", owner.uid, owner.gid),
 			WorkingDir:   "/",
-			Labels:       b.engine.labels(),
+			Labels:       dockerengine.WithConfinement(b.app, b.engine.labels()),
 			AttachStdout: true,
 			AttachStderr: true,
 		},

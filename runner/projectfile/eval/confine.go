@@ -18,6 +18,16 @@ func (e *Evaluator) CheckPath(path string) error {
 		"add the file to the repository, or use a variable", path)
 }
 
+// RenderedDir returns the directory with the rendered templates, or "" if none has been rendered yet.
+func (e *Evaluator) RenderedDir() string {
+	e.rendered.mu.Lock()
+	defer e.rendered.mu.Unlock()
+	if e.rendered.dir == nil {
+		return ""
+	}
+	return e.rendered.dir.Path
+}
+
 func (r *renderedFiles) contains(path string) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()

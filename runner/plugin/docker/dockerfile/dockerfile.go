@@ -16,11 +16,13 @@ import (
 	"github.com/moby/moby/client"
 
 	"waypoint/errs"
+	"waypoint/internal/allowance"
 	"waypoint/internal/ids"
 	"waypoint/internal/subprocess"
 	"waypoint/runner/engine"
 	"waypoint/runner/plugin"
 	"waypoint/runner/plugin/image"
+	"waypoint/runner/plugin/sandbox"
 )
 
 // Builder is the builder "docker": it builds a Dockerfile with the BuildKit of the Docker CLI.
@@ -135,6 +137,11 @@ func (b *Body) Run(ctx context.Context, req *plugin.BuildRequest, e *engine.Engi
 	env["BUILDKIT_PROGRESS"] = "plain"
 	// With containerd's image store, attestations would give the same image another ID in each build.
 	env["BUILDX_NO_DEFAULT_ATTESTATIONS"] = "1"
+	if req.App.Forbids(allowance.RunnerUser) {
+		// Buildx would run git in the context, and git runs the commands that a .git/config there names.
+		env["BUILDX_GIT_INFO"] = "0"
+		env["BUILDX_GIT_LABELS"] = "0"
+	}
 	env["DOCKER_BUILDKIT"] = "1"
 	if flavor.Podman {
 		env["DOCKER_BUILDKIT"] = "0"
@@ -145,7 +152,7 @@ func (b *Body) Run(ctx context.Context, req *plugin.BuildRequest, e *engine.Engi
 	}
 	defer logOut()
 
-	err = subprocess.Run(ctx, subprocess.Command{
+	err = sandbox.Build(ctx, e, req.App, subprocess.Command{
 		Args:   slices.Concat(command, naming, args),
 		Name:   "docker build",
 		Dir:    req.App.Dir,
