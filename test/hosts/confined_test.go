@@ -87,6 +87,9 @@ func TestConfinedJobsStayAwayFromTheMachines(t *testing.T) {
 	// The engine itself downloads for ADD.
 	add := "\ncd ~/probe; echo ADD http://" + linkLocal + ":8080/lab.auto.wpvars / >>Dockerfile; ! waypoint build -workspace=ci 2>&1"
 	wantAll(t, l.show(l.Laptop("sh", "-aec", login+add)), "connection refused")
+	for _, m := range l.Machines {
+		l.Until(recovery, func() error { return m.Command("! nft list table inet waypoint_downloads").Run() })
+	}
 	p.wants("", "build", "-app=web")
 
 	l.PowerOff("c")
