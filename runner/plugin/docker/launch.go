@@ -109,7 +109,9 @@ func (l *launch) chooseNetwork(entrypoint *plugin.Entrypoint, body *Body, portTa
 		hasNetworks := len(body.Networks)+len(body.tuning().segments()) > 0
 		asksForNetworks := body.ProjectNetwork || body.access().Standalone || body.overlay || hasNetworks
 		portWouldClash := body.ServicePort != 0 && (*body.Replicas > 1 || portTaken)
-		l.relay = asksForNetworks || portWouldClash || hasPorts || engine.IsConfined(l.labels)
+		// In the machine's network, a capability such as NET_ADMIN would act on the machine.
+		wouldEscape := engine.IsConfined(l.labels) && len(body.tuning().CapAdd) > 0
+		l.relay = asksForNetworks || portWouldClash || hasPorts || wouldEscape
 		l.hostNetwork = !l.relay
 	}
 }
