@@ -7,6 +7,8 @@ import (
 	"strings"
 
 	"github.com/compose-spec/compose-go/v2/types"
+
+	"waypoint/internal/logins"
 )
 
 // builder returns the service whose build makes the image that s runs, which may be s itself. It returns nil if the
@@ -47,7 +49,7 @@ func (s *service) buildPaths() (context, dockerfile string) {
 	dockerfile = s.config.Build.Dockerfile
 	// The library has made local paths absolute, so any other context is a URL.
 	if !filepath.IsAbs(context) {
-		if withPassword.MatchString(context) || s.vars.hide(context) != context {
+		if logins.IsSecret("", context) || s.vars.hide(context) != context {
 			s.refuse("the URL of the context has a secret: clone the repository, and name its directory", "build",
 				"context")
 			return ".", dockerfile

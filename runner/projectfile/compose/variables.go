@@ -13,6 +13,8 @@ import (
 
 	"github.com/compose-spec/compose-go/v2/template"
 	"github.com/compose-spec/compose-go/v2/types"
+
+	"waypoint/internal/logins"
 )
 
 const (
@@ -27,9 +29,7 @@ const (
 )
 
 var (
-	secretName   = regexp.MustCompile(`(?i)pass|secret|token|credential|salt|(^|_)(pw|pwd|auth|dsn)(_|$)|key(_base)?$`)
-	withPassword = regexp.MustCompile(`://[^/@]*:[^/@]+@`)
-	notWord      = regexp.MustCompile(`^\d|\W`)
+	notWord = regexp.MustCompile(`^\d|\W`)
 	// referenceStart matches "$$", "$NAME", and "${NAME" with its operator.
 	referenceStart = regexp.MustCompile(`\$(?:\$|([A-Za-z_]\w*)|\{([A-Za-z_]\w*)(:?[-+?])?)`)
 )
@@ -55,8 +55,7 @@ type variable struct {
 
 // secret reports whether the value must be hidden. Compose files cannot say so, so it is mostly guessed from the name.
 func (v *variable) secret() bool {
-	hasSecretName := v.name != "PWD" && secretName.MatchString(v.name) // PWD is the directory, not a password.
-	return v.sensitive || hasSecretName || withPassword.MatchString(v.value)
+	return v.sensitive || logins.IsSecret(v.name, v.value)
 }
 
 // reference is "${NAME}", "${NAME:-other}" or "${NAME:+other}".
