@@ -81,6 +81,7 @@ func (a *Agent) newEdge(store *state.Store) (*edge.Edge, error) {
 		},
 		Confirm:  a.confirmWrites,
 		Activity: a.activity,
+		WebURL:   func() string { return a.webURL(store.Read()) },
 		Webhooks: a.webhooks(store),
 		Collect:  a.appLogs.Add,
 		CaughtUp: a.cluster.Consensus.Clock.WhenSynced(),

@@ -21,7 +21,10 @@ func openCommand() *cli.Command {
 	conn := cli.CallFlags(f)
 	return &cli.Command{
 		Synopsis: "Open the URL of an app in a browser",
-		Help:     `It prints the URL. On a terminal it also opens it in your browser.`,
+		Help: `It prints the URL. On a terminal it also opens it in your browser.
+
+If a preview or a private deployment needs a login, the URL has a ticket that is valid for a minute. Whoever opens it
+gets a cookie for 12 hours. A script can do that with: curl -L -c cookies "$(waypoint open -workspace=pr-42)"`,
 		Examples: `waypoint open
 			waypoint open -app=web -deployment=v3`,
 		Flags: f,

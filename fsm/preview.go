@@ -65,6 +65,9 @@ func updatePreviewSettings(o *op, row *previewpb.Preview, settings *previewpb.Se
 	}
 	row.Settings.Limit = settings.GetLimit()
 	row.Settings.Idle = settings.GetIdle()
+	if o.active(nodeVersion6) {
+		row.Settings.Public = settings.GetPublic()
+	}
 	hasData := row.GetCopied() || row.GetWorking() || o.Fork(row.GetProject(), row.GetWorkspace()) != nil
 	fitsData := !hasData || row.GetSettings().GetFrom() == settings.GetFrom()
 	if !row.GetPrepared() && fitsData && !proto.Equal(row.GetSettings(), settings) {
@@ -139,6 +142,7 @@ func newPreview(o *op, project string, number uint64) (*previewpb.Preview, error
 		Settings:   o.Project(project).GetPreviews(),
 		Repository: o.Project(project).GetSource().GetUrl(),
 		CreatedAt:  o.now,
+		Isolated:   o.active(nodeVersion6),
 	}, nil
 }
 

@@ -150,3 +150,21 @@ func TestARestoreBringsBackNothingOfPreviews(t *testing.T) {
 		t.Errorf("the restore changes %v", plan.Changes)
 	}
 }
+
+func TestOnlyPreviewsMadeAfterTheUpgradeNeedALogin(t *testing.T) {
+	m := newOldShop(t)
+	m.ok(m.lead(&commandpb.NodeVersionRaise{Version: 5}))
+	m.ok(m.do(previewsFrom("default")))
+	m.ok(m.do(openPull(1)))
+	m.ok(m.lead(&commandpb.NodeVersionRaise{Version: 6}))
+	m.ok(m.do(openPull(2)))
+	for _, public := range []bool{true, false} {
+		block := previewsFrom("default")
+		block.Settings.Public = public
+		m.ok(m.do(block))
+		tx := m.store.Read()
+		if tx.Preview("shop", "pr-1").NeedsLogin() || tx.Preview("shop", "pr-2").NeedsLogin() == public {
+			t.Errorf("with public = %t, the previews are %v", public, tx.Previews("shop"))
+		}
+	}
+}

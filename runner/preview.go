@@ -36,6 +36,9 @@ func (s previewStage) begin(ctx context.Context, apps []*projectfile.App) error 
 	if err := s.checkPrepareApp(preview); err != nil {
 		return err
 	}
+	if preview.NeedsLogin() {
+		s.printf("visitors must log in, or get a link with \"waypoint open -workspace=%s\"\n", preview.GetWorkspace())
+	}
 	return s.setVariables(ctx, preview, apps)
 }
 

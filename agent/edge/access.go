@@ -5,6 +5,8 @@ import (
 	"crypto/sha256"
 	"encoding/base64"
 	"net/http"
+	"net/url"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -18,6 +20,8 @@ const (
 	// ticketLifetime and cookieLifetime are how long a ticket and a cookie are valid.
 	ticketLifetime = time.Minute
 	cookieLifetime = 12 * time.Hour
+	// maxCookies bounds the signatures that are checked for one request.
+	maxCookies = 4
 )
 
 // Ticket returns the URL of a host with a ticket, which admits the client if the host is private.
@@ -67,19 +71,30 @@ func (e *Edge) mac(purpose, host, expires string) (string, error) {
 
 // admitPrivate reports whether the client may use a private host. If not, admitPrivate has answered the request.
 // A client that comes with a ticket gets a cookie and a redirect to the URL without the ticket.
-func (e *Edge) admitPrivate(w http.ResponseWriter, r *http.Request, host string) bool {
-	if cookie, err := r.Cookie(cookieName); err == nil && e.valid(cookieName, host, cookie.Value) {
+func (e *Edge) admitPrivate(w http.ResponseWriter, r *http.Request, to *route) bool {
+	// There may be several, because any app can set a cookie for the whole domain.
+	admits := func(cookie *http.Cookie) bool { return e.valid(cookieName, to.host, cookie.Value) }
+	cookies := r.CookiesNamed(cookieName)
+	ticket := r.URL.Query().Get(ticketName)
+	switch {
+	case r.Method == http.MethodGet && ticket != "" && e.valid(ticketName, to.host, ticket):
+		e.redeemTicket(w, r, to.host)
+	case slices.ContainsFunc(cookies[:min(len(cookies), maxCookies)], admits):
 		return true
+	case to.site != nil && to.site.isPreview:
+		e.needsLogin(to, r).write(w, r)
+	default:
+		privateURL(to.host).write(w, r)
 	}
-	query := r.URL.Query()
-	if r.Method != http.MethodGet || !e.valid(ticketName, host, query.Get(ticketName)) {
-		privateURL(host).write(w, r)
-		return false
-	}
+	return false
+}
+
+// redeemTicket answers a request that has a valid ticket.
+func (e *Edge) redeemTicket(w http.ResponseWriter, r *http.Request, host string) {
 	value, err := e.sign(cookieName, host, cookieLifetime)
 	if err != nil {
 		privateURL(host).write(w, r)
-		return false
+		return
 	}
 	http.SetCookie(w, &http.Cookie{
 		Name:     cookieName,
@@ -90,14 +105,19 @@ func (e *Edge) admitPrivate(w http.ResponseWriter, r *http.Request, host string)
 		Secure:   e.secure(r),
 		SameSite: http.SameSiteLaxMode,
 	})
-	query.Del(ticketName)
-	to := *r.URL
-	to.RawQuery = query.Encode()
 	w.Header().Set("Cache-Control", "no-store")
 	w.Header().Set("Referrer-Policy", "no-referrer")
-	// The location begins with exactly one slash, because browsers would read "//x" as the host x.
-	http.Redirect(w, r, "/"+strings.TrimLeft(to.RequestURI(), "/"), http.StatusSeeOther)
-	return false
+	http.Redirect(w, r, withoutTicket(r.URL), http.StatusSeeOther)
+}
+
+// withoutTicket returns the path and the query of a URL, without a ticket.
+func withoutTicket(from *url.URL) string {
+	query := from.Query()
+	query.Del(ticketName)
+	to := *from
+	to.RawQuery = query.Encode()
+	// The result begins with exactly one slash, because browsers would read "//x" as the host x.
+	return "/" + strings.TrimLeft(to.RequestURI(), "/")
 }
 
 // removeOwnCookies removes Waypoint's own cookies from a request, so that no app sees them.

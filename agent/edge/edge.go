@@ -68,6 +68,8 @@ type Config struct {
 
 	// Webhooks answers requests below WebhookPath, whatever their host. If it is nil, apps get these requests.
 	Webhooks http.Handler
+	// WebURL returns the URL of the web UI, where the visitors of previews log in, or "". It may be nil.
+	WebURL func() string
 	// Activity may be nil if no app sleeps.
 	Activity Activity
 	// Collect is accesslog.Log.Collect.

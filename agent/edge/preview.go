@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"net/url"
+	"strings"
 
 	"waypoint/fsm/state"
 )
@@ -19,6 +21,7 @@ func (e *Edge) guardPreview(r *route, tx *state.Tx) *problem {
 		r.site = &site{isPreview: true}
 		return notPrepared(r.host)
 	}
+	r.private = preview.NeedsLogin()
 	guarded := site{}
 	if r.site != nil {
 		guarded = *r.site
@@ -46,6 +49,25 @@ func notPrepared(host string) *problem {
 		title:  fmt.Sprintf("The preview at %s is not ready yet.", host),
 		text:   `It is served when it has been deployed and its data is prepared. See "waypoint preview list".`,
 	}
+}
+
+// needsLogin returns the answer for a visitor of a preview who has no ticket. It links to the web UI instead of
+// redirecting there, because not every visitor can reach the UI.
+func (e *Edge) needsLogin(to *route, r *http.Request) *problem {
+	p := &problem{
+		status: http.StatusForbidden,
+		title:  fmt.Sprintf("The preview at %s needs a login.", to.host),
+		text: fmt.Sprintf(`Log in to the web UI, or open it with "waypoint open -workspace=%s".`,
+			to.app.ref.GetWorkspace()),
+	}
+	if e.cfg.WebURL == nil {
+		return p
+	}
+	if base := e.cfg.WebURL(); base != "" {
+		query := url.Values{"host": {to.host}, "path": {withoutTicket(r.URL)}}
+		p.login = strings.TrimRight(base, "/") + "/visit?" + query.Encode()
+	}
+	return p
 }
 
 // turnRobotsAway marks the answer of a preview as not to be indexed. It reports whether it has answered the request,

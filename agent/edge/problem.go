@@ -15,6 +15,7 @@ type problem struct {
 	status int
 	title  string
 	text   string // what to do
+	login  string // the URL at which browsers can log in, if any
 	reason string // the reason in metrics and access logs; empty unless the app has failed or is in maintenance
 }
 
@@ -197,7 +198,11 @@ func (p *problem) write(w http.ResponseWriter, r *http.Request) {
 	header.Set("Content-Type", "text/html; charset=utf-8")
 	header.Set("Content-Security-Policy", "default-src 'none'; style-src 'unsafe-inline'")
 	w.WriteHeader(p.status)
-	fmt.Fprintf(w, page, http.StatusText(p.status), html.EscapeString(p.title), html.EscapeString(p.text), p.status)
+	text := html.EscapeString(p.text)
+	if p.login != "" {
+		text += `</p><p><a href="` + html.EscapeString(p.login) + `">Log in</a>`
+	}
+	fmt.Fprintf(w, page, http.StatusText(p.status), html.EscapeString(p.title), text, p.status)
 }
 
 const page = `<!doctype html>

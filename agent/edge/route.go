@@ -128,7 +128,7 @@ func (e *Edge) findRoute(name string) *route {
 		return r
 	}
 	r.log = e.log.Deployment(d.GetId())
-	r.private = r.numbered && d.GetService().GetPrivate()
+	r.private = r.private || (r.numbered && d.GetService().GetPrivate())
 	e.addBackends(r, tx, d)
 	return r
 }

@@ -93,7 +93,7 @@ func (x *exchange) admit(w http.ResponseWriter, r *http.Request) bool {
 		x.refuse(w, r, p)
 		return false
 	}
-	return !x.route.private || x.edge.admitPrivate(w, r, x.host)
+	return !x.route.private || x.edge.admitPrivate(w, r, x.route)
 }
 
 // check returns why the site keeps a request from its app, or nil if the request may pass. It checks the networks
@@ -136,7 +136,8 @@ func (x *exchange) follow(newest *route) *problem {
 	before := x.route
 	x.route = newest
 	wasChecked := before.site.restricts() && before.app == newest.app
-	if newest.site.restricts() && !wasChecked {
+	becamePrivate := newest.private && !before.private
+	if becamePrivate || (newest.site.restricts() && !wasChecked) {
 		return closedMeanwhile(x.host)
 	}
 	return newest.problem

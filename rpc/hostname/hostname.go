@@ -175,13 +175,16 @@ func (s *Service) GetURL(ctx context.Context, req *hostnamepb.GetURLRequest) (*h
 	if err != nil {
 		return nil, err
 	}
+	if req.GetHost() != "" {
+		return s.previewURL(tx, req.GetHost(), "/")
+	}
 	if id := req.GetDeploymentId(); id != "" {
 		d := tx.Deployment(id)
 		host := tx.HostOfDeployment(d)
 		switch {
 		case host != "" && s.cfg.Edge.ShownURL(host) == "":
 			return nil, errs.New(errs.NotFound, "%s", state.NeedsDomain)
-		case host != "" && d.GetService().GetPrivate():
+		case host != "" && (d.GetService().GetPrivate() || needsLogin(tx, d.GetApp())):
 			url, err := s.cfg.Edge.Ticket(host)
 			return &hostnamepb.GetURLResponse{Url: url}, err
 		case host != "":
@@ -194,7 +197,7 @@ func (s *Service) GetURL(ctx context.Context, req *hostnamepb.GetURLRequest) (*h
 		return nil, err
 	}
 	if urls := tx.URLs(ref, s.cfg.Edge.ShownURL); len(urls) > 0 {
-		return &hostnamepb.GetURLResponse{Url: urls[0]}, nil
+		return s.appURL(tx, ref, urls[0])
 	}
 	if tx.HasHost(ref) {
 		return nil, errs.New(errs.NotFound, "%s", state.NeedsDomain)

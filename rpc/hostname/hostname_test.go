@@ -197,3 +197,25 @@ func TestDrainAsksEveryNode(t *testing.T) {
 	_, err = f.Drain(t.Context(), &hostnamepb.DrainRequest{DeploymentId: "none"})
 	rpctest.WantError(t, err, errs.NotFound, "none")
 }
+
+func TestTicketsByHostAreForThoseWhoSeeThePreview(t *testing.T) {
+	f := start(t)
+	f.EmptyPreview("shop", 7)
+	f.Do(&commandpb.Command_DeploymentCreate{DeploymentCreate: &commandpb.DeploymentCreate{
+		Deployment: &deploymentpb.Deployment{Id: "d3", App: &apppb.Ref{Project: "shop", App: "web", Workspace: "pr-7"}, Entrypoint: true},
+		Token:      &authpb.Token{Id: ids.New()},
+	}})
+	f.Do(&commandpb.Command_ProjectApply{ProjectApply: &commandpb.ProjectApply{Name: "blog"}})
+	server := f.Serve(hostname.New(hostname.Config{State: f.State(), Edge: &f.edge}))
+	ask := func(project, host string) (*hostnamepb.GetURLResponse, error) {
+		api := hostnamepb.NewHostnameServiceClient(server.Dial(f.UserWith(authpb.Role_ROLE_VIEWER, project)))
+		return api.GetURL(t.Context(), &hostnamepb.GetURLRequest{Host: host})
+	}
+	if answer, err := ask("shop", "web-pr-7.localhost"); answer.GetUrl() != "http://web-pr-7.localhost:9704/?ticket" {
+		t.Errorf("got %v and %v", answer, err)
+	}
+	for host, project := range map[string]string{"web-pr-7.localhost": "blog", "web.localhost": "shop", "example.com": "shop"} {
+		_, err := ask(project, host)
+		rpctest.WantError(t, err, errs.NotFound, "no preview")
+	}
+}

@@ -26,6 +26,9 @@ type previewBlock struct {
 	// App is the app in which `prepare` runs. The default is the project's only app.
 	App      string    `hcl:"app,optional"`
 	AppRange hcl.Range `hcl:"app,attr_value_range"`
+	// Public lets visitors see the copied data without [logging in](../guides/previews.md#who-can-visit). The default
+	// is false.
+	Public bool `hcl:"public,optional"`
 	// Limit is the most previews at a time, from 1 to 100. Further pull requests wait. The default is 5.
 	Limit      *int      `hcl:"limit,optional"`
 	LimitRange hcl.Range `hcl:"limit,attr_value_range"`
@@ -58,6 +61,7 @@ func (l *loader) addPreviews(root *rootBlock) hcl.Diagnostics {
 	}
 	app, diags := block.prepareApp(root.Apps, l.project.Disabled)
 	s := &previewpb.Settings{From: block.From, Prepare: block.Prepare, PrepareApp: app, Limit: previewpb.DefaultLimit}
+	s.Public = block.Public
 	if block.From != "" {
 		diags = append(diags, checkName(block.From, "workspace", block.FromRange)...)
 	}

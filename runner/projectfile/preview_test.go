@@ -13,13 +13,14 @@ import (
 )
 
 func TestBothKindsOfFilesKnowPreviews(t *testing.T) {
-	want := &previewpb.Settings{From: "staging", Prepare: []string{"sh", "-c", "wipe $DB"}, PrepareApp: "web", Limit: 3, Idle: durationpb.New(30 * time.Minute)}
+	want := &previewpb.Settings{From: "staging", Prepare: []string{"sh", "-c", "wipe $DB"}, PrepareApp: "web", Public: true, Limit: 3, Idle: durationpb.New(30 * time.Minute)}
 	for name, text := range map[string]string{
 		FileName: `project = "p"
 preview {
   from    = "staging"
   prepare = ["sh", "-c", "wipe $DB"]
   limit   = 3
+  public  = true
   idle    = "30m"
 }
 variable "number" {
@@ -31,7 +32,7 @@ app "web" {
 }`,
 		"compose.yaml": `name: p
 x-waypoint:
-  preview: {from: staging, prepare: [sh, -c, "wipe $$DB"], app: web, limit: 3, idle: 30m}
+  preview: {from: staging, prepare: [sh, -c, "wipe $$DB"], app: web, limit: 3, public: true, idle: 30m}
 services:
   cache: {image: busybox}
   web:

@@ -1,7 +1,12 @@
 package e2e
 
 import (
+	"context"
 	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"net/http/cookiejar"
 	"net/url"
 	"os"
 	"path/filepath"
@@ -32,6 +37,28 @@ app %q {
   }
 }
 `
+
+// getAt follows a link at a server's address, and returns an error unless that ends with status 200. The jar may be nil.
+func getAt(ctx context.Context, server string, jar http.CookieJar, link string) error {
+	dial := func(ctx context.Context, network, _ string) (net.Conn, error) {
+		return new(net.Dialer).DialContext(ctx, network, server)
+	}
+	client := &http.Client{Jar: jar, Transport: &http.Transport{DialContext: dial, DisableKeepAlives: true}}
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, link, nil)
+	if err != nil {
+		return err
+	}
+	answer, err := client.Do(request)
+	if err != nil {
+		return err
+	}
+	defer answer.Body.Close()
+	body, err := io.ReadAll(answer.Body)
+	if answer.StatusCode != http.StatusOK {
+		return fmt.Errorf("%s: %s", answer.Status, body)
+	}
+	return err
+}
 
 func TestCIMakesAndRemovesAPreview(t *testing.T) {
 	ctx := testContext(t)
@@ -70,8 +97,12 @@ func TestCIMakesAndRemovesAPreview(t *testing.T) {
 	own := strings.TrimSpace(mustRun(t, c, ctx, "exec", "-workspace=pr-42", "--", "printenv", "WAYPOINT_PREVIEW_URL"))
 	address, err := url.Parse(own)
 	must.NoError(t, err)
-	visit := func() error { _, err := c.Nodes[0].Get(ctx, address.Host); return err }
-	if visit() == nil {
+	jar, err := cookiejar.New(nil)
+	must.NoError(t, err)
+	get := func(jar http.CookieJar, link string) error { return getAt(ctx, c.Nodes[0].URL, jar, link) }
+	visit := func() error { return get(jar, address.String()) }
+	logIn := func() error { return get(jar, strings.Fields(ci(0, "ticket", "open", "-workspace=pr-42"))[0]) }
+	if logIn() == nil {
 		t.Error("the preview is served before it is prepared")
 	}
 
@@ -79,7 +110,20 @@ func TestCIMakesAndRemovesAPreview(t *testing.T) {
 	if out := ci(0, "prepared 42 with rows", "preview", "up", "42", "-remote"); !strings.Contains(out, own) {
 		t.Errorf("the output lacks %s", own)
 	}
+	must.NoError(t, harness.Until(ctx, time.Minute, logIn))
 	must.NoError(t, harness.Until(ctx, time.Minute, visit))
+
+	t.Log("only the block that counts makes the preview public")
+	file := filepath.Join(c.WorkDir, "waypoint.hcl")
+	text, err := os.ReadFile(file)
+	must.NoError(t, err)
+	must.NoError(t, os.WriteFile(file, []byte(strings.Replace(string(text), "preview {", "preview {\npublic = true", 1)), 0o600))
+	ci(0, "visitors must log in", "preview", "up", "42", "-remote")
+	if err := get(nil, own); err == nil || !strings.Contains(err.Error(), "needs a login") {
+		t.Errorf("a stranger gets %v", err)
+	}
+	harness.Prints(t, c.Command(ctx, "project", "apply"), 0, "without a login")
+	must.NoError(t, harness.Until(ctx, time.Minute, func() error { return get(nil, own) }))
 
 	commit("web", "broken") // The command would fail if it ran again.
 	lines := strings.Split(strings.TrimSpace(ci(0, "STATE_READY", "preview", "up", "42", "-json")), "\n")

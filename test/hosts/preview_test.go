@@ -4,6 +4,9 @@ package hosts
 
 import (
 	"fmt"
+	"net/http"
+	"net/http/cookiejar"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -32,8 +35,11 @@ func TestPreviewOfWordPress(t *testing.T) {
 	inCI := func(command string) string {
 		return l.show(l.Laptop("sh", "-aec", fmt.Sprintf("%s\ncd ~/wordpress; waypoint %s", login, command)))
 	}
+	visitor := newClient(l.Dial)
+	visitor.Jar, err = cookiejar.New(nil)
+	must.NoError(t, err)
 	showsPosts := func() error {
-		posts, err := l.Get(urlOf("wordpress-pr-7") + "?rest_route=/wp/v2/posts")
+		posts, err := get(t.Context(), visitor, urlOf("wordpress-pr-7")+"?rest_route=/wp/v2/posts")
 		if err == nil && strings.Count(posts, `"anonymous"`) < 2 {
 			err = fmt.Errorf("the prepared posts are missing in %.500s", posts)
 		}
@@ -50,6 +56,11 @@ func TestPreviewOfWordPress(t *testing.T) {
 	verify := visitAll(l, live)
 	inCI("preview up 7")
 	verify()
+	l.Until(time.Minute, func() error {
+		link := regexp.MustCompile(`http\S+`).FindString(inCI("open -workspace=pr-7 -app=wordpress"))
+		_, err := request(t.Context(), visitor, http.MethodGet, link, "", http.StatusSeeOther)
+		return err
+	})
 	l.Until(time.Minute, showsPosts)
 	if uploads := inCI("exec -workspace=pr-7 -app=wordpress -- find /var/www/html/wp-content/uploads -type f"); uploads == "" {
 		t.Error("the preview has no uploads")

@@ -60,6 +60,7 @@ func output(t *testing.T, cmd *exec.Cmd) string {
 const projectFile = `project = "guestbook"
 preview {
   from    = "staging"
+  public  = true
   prepare = ["rm", "-f", "/pictures/2"]
 }
 database "db" {

@@ -8,8 +8,10 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
+	"github.com/chromedp/cdproto/input"
 	"github.com/chromedp/chromedp"
 
 	"waypoint/api/deploymentpb"
@@ -48,7 +50,7 @@ func deployStore(t *testing.T) {
 	self, err := filepath.Abs(os.Args[0])
 	must.NoError(t, err)
 	repo := gittest.New(t)
-	repo.Commit(map[string]string{"waypoint.hcl": "project = \"store\"\npreview {}\n" +
+	repo.Commit(map[string]string{"waypoint.hcl": "project = \"store\"\npreview { from = \"default\" }\n" +
 		fmt.Sprintf(storeApp, "api", "", self, storeCommand) +
 		fmt.Sprintf(storeApp, "web", `config { env = { API = "http://api:3000" } }`, self, storeCommand)})
 	run := func(args ...string) {
@@ -104,4 +106,16 @@ func TestFromAProjectToTheRequestsOfItsApp(t *testing.T) {
 	if height > 2000 {
 		t.Errorf("the page is %d pixels long on a phone", height)
 	}
+
+	t.Log("a visitor of the preview logs in, and comes back to the same page")
+	preview := strings.Replace(address.String(), ".", "-pr-7.", 1) + "cart?item=1"
+	b = open(t)
+	b.expect("-pr-7.")
+	b.expect("a request to https://127.") // The link leads to the UI of the server that has answered.
+	b.do("open the preview", chromedp.Navigate(preview))
+	mouse{}.press(b, "Log in")
+	b.focus("#token")
+	b.do("paste the token", input.InsertText(site.Token))
+	mouse{}.press(b, "Log in")
+	b.poll(fmt.Sprintf(`location.href === %q && document.body.innerText === ""`, preview))
 }

@@ -63,6 +63,7 @@ func New(cfg Config) (*Server, error) {
 	for path, write := range downloads() {
 		s.routes.HandleFunc("GET "+path, s.download(write))
 	}
+	s.routes.HandleFunc("GET /visit", s.download(s.visit))
 	for _, f := range forms() {
 		s.routes.HandleFunc("GET "+f.path, s.serve(f.page()))
 		s.routes.HandleFunc("POST "+f.path, s.handleForm(f))

@@ -26,12 +26,12 @@ func (t *translator) writePreview(w *writer) {
 		for _, key := range slices.Sorted(maps.Keys(values)) {
 			w.at = t.files.find(extension, "preview", key)
 			if !hclsyntax.ValidIdentifier(key) {
-				t.refuseAt("", w.at, "preview has no setting "+key+": use from, prepare, app, limit or idle")
+				t.refuseAt("", w.at, "preview has no setting "+key+": use from, prepare, app, public, limit or idle")
 				continue
 			}
 			switch value := values[key].(type) {
 			case nil:
-			case int:
+			case int, bool:
 				w.set(key, fmt.Sprint(value))
 			case []any:
 				var items []string

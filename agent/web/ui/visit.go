@@ -1,0 +1,45 @@
+package ui
+
+import (
+	"fmt"
+	"maps"
+	"net/http"
+	"net/url"
+
+	"waypoint/api/hostnamepb"
+	"waypoint/errs"
+)
+
+// visit sends the user to a preview, with a ticket. The query has the preview's host, and may have a path there.
+func (s *Server) visit(v *view, w http.ResponseWriter) error {
+	host := v.FormValue("host")
+	wanted, err := url.Parse(localPath(v.FormValue("path")))
+	if host == "" || err != nil {
+		return errs.New(errs.Invalid, "this link names no preview: open the preview from its project's page")
+	}
+	answer, err := hostnamepb.NewHostnameServiceClient(v.conn).GetURL(v.ctx, &hostnamepb.GetURLRequest{Host: host})
+	if err != nil {
+		return err
+	}
+	withTicket, err := url.Parse(answer.GetUrl())
+	if err != nil {
+		return fmt.Errorf("read the URL of the preview: %w", err)
+	}
+	query := wanted.Query()
+	maps.Copy(query, withTicket.Query())
+	wanted.RawQuery = query.Encode()
+	link := withTicket.ResolveReference(wanted).String()
+	// After the login form, browsers would refuse a redirect to another origin, because of "form-action 'self'".
+	w.Header().Set("Refresh", "0; url="+link)
+	s.render(w, "visit", nil, link)
+	return nil
+}
+
+// Link returns the address that opens the workspace's URL.
+func (w *workspaceParts) Link() string {
+	to, err := url.Parse(w.URL)
+	if err != nil || !w.Preview.NeedsLogin() {
+		return w.URL
+	}
+	return withQuery("/visit", "host", to.Hostname(), "path", to.Path)
+}

@@ -1,0 +1,56 @@
+package hostname
+
+import (
+	"fmt"
+	"net/netip"
+	"net/url"
+
+	"waypoint/api/apppb"
+	"waypoint/api/hostnamepb"
+	"waypoint/errs"
+	"waypoint/fsm/state"
+	"waypoint/rpc/names"
+)
+
+// needsLogin reports whether an app is in a preview whose visitors need tickets.
+func needsLogin(tx *state.Tx, ref *apppb.Ref) bool {
+	return tx.Preview(ref.GetProject(), ref.GetWorkspace()).NeedsLogin()
+}
+
+// appURL returns a URL of an app, with a ticket if it needs one.
+func (s *Service) appURL(tx *state.Tx, ref *apppb.Ref, address string) (*hostnamepb.GetURLResponse, error) {
+	if !needsLogin(tx, ref) {
+		return &hostnamepb.GetURLResponse{Url: address}, nil
+	}
+	parsed, err := url.Parse(address)
+	if err != nil {
+		return nil, fmt.Errorf("read the URL of app %s: %w", ref.GetApp(), err)
+	}
+	return s.previewURL(tx, parsed.Hostname(), parsed.Path)
+}
+
+// previewURL returns the URL of a path at a preview's host, with a ticket. The caller's view has only the hosts of the
+// workspaces that the caller may read.
+func (s *Service) previewURL(tx *state.Tx, host, path string) (*hostnamepb.GetURLResponse, error) {
+	if _, err := netip.ParseAddr(host); err == nil {
+		host = tx.HostAtAddress()
+	}
+	hostname, _ := tx.FindHost(host)
+	if !tx.IsPreview(hostname.GetApp()) {
+		return nil, errs.New(errs.NotFound,
+			`no preview that you may see is served at %q: see "waypoint preview list"`, names.Short(host))
+	}
+	if s.cfg.Edge.ShownURL(host) == "" {
+		return nil, errs.New(errs.NotFound, "%s", state.NeedsDomain)
+	}
+	address, err := s.cfg.Edge.Ticket(host)
+	if err != nil {
+		return nil, fmt.Errorf("make a ticket for %s: %w", host, err)
+	}
+	link, err := url.Parse(address)
+	if err != nil {
+		return nil, fmt.Errorf("read the URL of %s: %w", host, err)
+	}
+	link.Path = path
+	return &hostnamepb.GetURLResponse{Url: link.String()}, nil
+}
