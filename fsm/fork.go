@@ -61,6 +61,7 @@ func forkBegin(o *op, _ *commandpb.ForkBegin) (*commandpb.Result, error) {
 	if err := cmp.Or(checkForkSource(o, spec), checkForkTarget(o, spec)); err != nil {
 		return nil, err
 	}
+	isolated := old.GetIsolated() || (old == nil && o.active(nodeVersion6))
 	state.Put(o.WriteTx, &projectpb.Fork{
 		Project:   project,
 		Workspace: workspace,
@@ -68,6 +69,8 @@ func forkBegin(o *op, _ *commandpb.ForkBegin) (*commandpb.Result, error) {
 		At:        spec.GetFork().GetAt(),
 		CreatedAt: cmp.Or(old.GetCreatedAt(), o.now),
 		JobId:     o.caller.job.GetId(),
+		Isolated:  isolated,
+		Withheld:  old.GetWithheld(),
 	})
 	return done(workspace), nil
 }
@@ -135,6 +138,12 @@ func forkCopy(o *op, c *commandpb.ForkCopy) (*commandpb.Result, error) {
 	fork, err := forkOfJob(o)
 	if err != nil {
 		return nil, err
+	}
+	if fork.GetIsolated() && len(c.GetWithheld()) > 0 {
+		names := slices.Concat(fork.GetWithheld(), c.GetWithheld())
+		slices.Sort(names)
+		fork.Withheld = slices.Compact(names)
+		state.Put(o.WriteTx, fork)
 	}
 	variables := slices.DeleteFunc(slices.Clone(c.GetVariables()), func(v *configpb.Change) bool {
 		return hasOwnValue(o, fork, v)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 
 	"waypoint/api/databasepb"
 	"waypoint/api/deploymentpb"
@@ -59,6 +60,12 @@ func (s workspaceStage) copySettings(ctx context.Context) (string, error) {
 	}
 	own := &workspacepb.InspectRequest{Project: s.spec.GetProject(), Workspace: s.spec.GetWorkspace()}
 	answer, err := s.api().Inspect(ctx, own)
+	if names := answer.GetContents().GetVariables(); len(names) > 0 {
+		s.printf("variables: %s\n", strings.Join(names, ", "))
+	}
+	if names := answer.GetContents().GetSecrets(); len(names) > 0 {
+		s.printf("generated secrets: %s\n", strings.Join(names, ", "))
+	}
 	variables := amount.Count(len(answer.GetContents().GetVariables()), "variable")
 	secrets := amount.Count(len(answer.GetContents().GetSecrets()), "generated secret")
 	return variables + ", " + secrets, err

@@ -67,6 +67,7 @@ func (tx *Tx) variables(scope *configpb.Scope, exact bool, prefix func(*configpb
 	if isPreview {
 		list = ForPreview(list, scope.GetWorkspace())
 	}
+	list = tx.withoutWithheld(list, scope)
 	sortVariables(list)
 	return list
 }
@@ -135,6 +136,7 @@ func (tx *Tx) ConfigVariablesWithin(scope *configpb.Scope) []*configpb.Variable 
 		s := v.GetScope()
 		return excludes(scope.GetApp(), s.GetApp()) || excludes(workspace, s.GetWorkspace())
 	})
+	list = tx.withoutWithheld(list, scope)
 	sortVariables(list)
 	return list
 }

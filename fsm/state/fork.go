@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"waypoint/api/apppb"
+	"waypoint/api/configpb"
 	"waypoint/api/projectpb"
 )
 
@@ -23,6 +24,18 @@ func (tx *Tx) Fork(project, workspace string) *projectpb.Fork {
 // copy, and neither has backups.
 func (tx *Tx) IsDisposable(project, workspace string) bool {
 	return tx.Fork(project, workspace) != nil || tx.Preview(project, workspace) != nil
+}
+
+// withoutWithheld removes the variables for all workspaces that the scope's fork must not have. A preview keeps those
+// that it gets, because somebody has marked them for it.
+func (tx *Tx) withoutWithheld(list []*configpb.Variable, scope *configpb.Scope) []*configpb.Variable {
+	withheld := tx.Fork(scope.GetProject(), scope.GetWorkspace()).GetWithheld()
+	if len(withheld) == 0 || tx.isOfPreview(scope) {
+		return list
+	}
+	return slices.DeleteFunc(list, func(v *configpb.Variable) bool {
+		return v.GetScope().GetWorkspace() == "" && slices.Contains(withheld, v.GetName())
+	})
 }
 
 // Forks lists the forks of a project by workspace. An empty project stands for all projects.

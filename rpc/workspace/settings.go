@@ -37,7 +37,10 @@ func (s *Service) CopySettings(
 	}
 	c := &copier{tx: tx, fork: fork, keyring: s.cfg.Keyring, requestID: call.From(ctx).RequestID}
 	answer := &workspacepb.CopySettingsResponse{}
-	steps := c.steps()
+	steps, err := c.steps()
+	if err != nil {
+		return nil, err
+	}
 	for _, key := range slices.Sorted(maps.Keys(steps)) {
 		if key <= req.GetAfter() {
 			continue
@@ -68,23 +71,36 @@ type copier struct {
 }
 
 // steps returns a function for each setting that adds it to the command, by a key that names the setting.
-func (c *copier) steps() map[string]func() error {
+func (c *copier) steps() (map[string]func() error, error) {
 	project, from := c.fork.GetProject(), c.fork.GetFrom()
 	steps := map[string]func() error{}
-	for _, v := range c.variables() {
-		steps["variable "+v.GetScope().GetApp()+"/"+v.GetName()] = func() error { return c.addVariable(v) }
+	variables := c.variables()
+	withheld, err := c.outsideLogins(variables)
+	if err != nil {
+		return nil, err
+	}
+	for _, v := range variables {
+		if !withheld[v] {
+			steps["variable "+v.GetScope().GetApp()+"/"+v.GetName()] = func() error { return c.addVariable(v) }
+		}
+	}
+	for v := range withheld {
+		steps["withheld "+v.GetName()] = func() error {
+			c.withhold(v.GetName())
+			return nil
+		}
 	}
 	secrets, _ := c.tx.GeneratedSecrets(project, from)
 	for _, secret := range secrets {
 		steps["secret "+secret.GetName()] = func() error { return c.addSecret(secret) }
 	}
 	if c.tx.Preview(project, c.fork.GetWorkspace()) != nil {
-		return steps // A preview builds its own artifacts, and the edge applies the rules of its source.
+		return steps, nil // A preview builds its own artifacts, and the edge applies the rules of its source.
 	}
 	for _, counters := range c.tx.WorkspaceCounters(project, from) {
 		steps["app "+counters.GetApp().GetApp()] = func() error { return c.addApp(counters.GetApp()) }
 	}
-	return steps
+	return steps, nil
 }
 
 // variables lists what users have set for the source. A variable for that workspace of all projects counts too, unless

@@ -199,3 +199,24 @@ func TestAValueForPreviewsTakesThePlaceOfTheSources(t *testing.T) {
 		}
 	}
 }
+
+func TestLoginsToOutsideDatabasesAreWithheldUntilTheyAreChosen(t *testing.T) {
+	s := newShop(t)
+	s.set("shop", "web", "staging", "ORDERS", "mysql://shop:word@orders.example.com/staging")
+	s.set("shop", "", "", "PGHOST", "10.1.2.3")
+	s.set("shop", "", "", "PGPASSWORD", "word")
+	s.f.EmptyPreview("shop", 7)
+	for workspace, count := range map[string]int{"pr-7": 1, "try": 3} {
+		_, warnings := s.fork(workspace, nil)
+		if got := s.environment(workspace); len(warnings) != count || !maps.Equal(got, map[string]string{"THEME": "dark"}) {
+			t.Errorf("%s gets %v, with the warnings %q", workspace, got, warnings)
+		}
+		s.set("shop", "", workspace, "PGHOST", "10.1.2.3")
+		if s.environment(workspace)["PGHOST"] == "" {
+			t.Errorf("%s lacks its own value", workspace)
+		}
+	}
+	if got := s.environment("staging"); len(got) != 4 {
+		t.Errorf("the source has only %v", got)
+	}
+}
