@@ -27,8 +27,9 @@ func workspaceForkCommand() *cli.Command {
 deploys the artifacts that serve in FROM, as the project file describes, without building them. FROM keeps serving.
 
 A fork is for trying things: its databases have one member, nothing has backups, it has no domains or ports of
-its own, and its schedules run only by hand. Its apps have the same keys to outside services as those of FROM,
-unless you set other values for NEW first.
+its own, and its schedules run only by hand. It writes to no file of a machine, and gets no login to a database
+outside of the cluster. Its apps have the same keys to other outside services as those of FROM, unless you set
+other values for NEW first. The jobs name what they copy, withhold and change.
 
 NEW must have nothing but variables. If the command is interrupted while it copies, repeat it.`,
 		Examples: `waypoint workspace fork default rehearsal

@@ -7,6 +7,7 @@ import (
 	"waypoint/api/deploymentpb"
 	"waypoint/api/workspacepb"
 	"waypoint/errs"
+	"waypoint/runner/confine"
 )
 
 // isDisposable reports whether the job's workspace is a fork or a preview.
@@ -21,6 +22,19 @@ func (a *attempt) checkForkComplete() error {
 		return errs.New(errs.Conflict, "%s", workspacepb.Unfinished(fork))
 	}
 	return nil
+}
+
+// isolate keeps the apps of a fork or a preview away from the data of other workspaces.
+func isolate(p *pipeline) error {
+	known := p.attempt.registration
+	if known.GetIsolation() == nil {
+		return nil
+	}
+	if known.GetPreview() == nil {
+		confine.Fork(p.project, known, p.folder.temp != nil, p.output())
+	}
+	values := confine.Values{Known: known, Stored: p.attempt.stored, Given: p.spec.GetVariables(), Output: p.output()}
+	return values.Apply(p.project)
 }
 
 // adaptToDisposable takes out of the project file what a fork or a preview does not get, and says so.

@@ -69,7 +69,10 @@ func (f *projectFolder) load(
 	if provider != nil {
 		options.Provider = *provider
 		options.RunsWithoutURL = provider.runsWithoutURL
-		options.Preview = provider.op.attempt.registration.GetPreview().GetNumber()
+		known := provider.op.attempt.registration
+		options.Preview = known.GetPreview().GetNumber()
+		options.Sources = known.GetIsolation().GetSources()
+		options.Withheld = confine.Withheld(known)
 	}
 	return projectfile.LoadProject(projectfile.In(f.path, options), options)
 }

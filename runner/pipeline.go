@@ -61,6 +61,9 @@ func (p *pipeline) run(ctx context.Context) error {
 		return err
 	}
 	defer p.project.Close()
+	if err := isolate(p); err != nil {
+		return err
+	}
 	if p.folder.isPreview {
 		p.previews, err = confine.Project(p.project, p.folder.temp != nil, p.output())
 		if err != nil {

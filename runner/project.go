@@ -39,9 +39,9 @@ func (p *Project) Close() error { return p.project.Close() }
 
 // validFor reports whether an attempt would get the same result if it evaluated the file itself. It would not if the
 // cluster has values for variables, or if the file has deferred variables or an implied URL, because only attempts can
-// ask for these. Nor would it in a preview, which is confined. The receiver may be nil.
+// ask for these. Nor would it in a fork or a preview, which change the result. The receiver may be nil.
 func (p *Project) validFor(a *attempt) bool {
-	if p == nil || len(p.project.Deferred) > 0 || p.project.HasImpliedURL || a.registration.GetPreview() != nil {
+	if p == nil || len(p.project.Deferred) > 0 || p.project.HasImpliedURL || a.isDisposable() {
 		return false
 	}
 	return len(a.stored) == 0 && time.Since(p.loaded) < maxProjectAge

@@ -16,8 +16,18 @@ type Confinable interface {
 	Confine(app App) error
 }
 
-// Preview has what plugins need to keep an app within its preview.
+// EnvironmentSetter is the body of a platform that gives instances variables of its own.
+type EnvironmentSetter interface {
+	// Environments returns the variables of each container or process. The caller may delete entries.
+	Environments() []map[string]string
+}
+
+// Preview has what plugins need to keep an app within its preview or its fork.
 type Preview struct {
+	// IsFork says that the workspace is a fork and no preview. Its user is trusted, so it may read all that it names.
+	IsFork bool
+	// Copied has the names of a fork's volumes with copies.
+	Copied []string
 	// ProjectDir is as in KnownVolumes.
 	ProjectDir string
 	// CheckPath returns an error unless a clean, absolute path stays in the repository.

@@ -121,6 +121,7 @@ func (l *loader) config(app *App, block *configBlock, scope *hcl.EvalContext) hc
 	diags = append(diags, checkEnv(env)...)
 	files, d := l.files(app, block, env.texts, inner)
 	diags = append(diags, d...)
+	files = l.workspaces.preferOwn(app, env.texts, files)
 	app.Files = slices.DeleteFunc(app.Files, func(old File) bool {
 		_, inEnv := env.texts[old.Name]
 		replaces := func(file File) bool { return file.Name == old.Name || file.Path == old.Path }

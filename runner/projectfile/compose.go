@@ -176,6 +176,7 @@ func (l *loader) readCompose() ([]byte, error) {
 	}
 	l.translation = t
 	l.options.Given = t.Values
+	l.options.Withheld = original.Withheld.without(values)
 	l.options.Environ = nil
 	// Stored values are hidden in the output of jobs, but settings such as COMPOSE_PROFILES are no secrets.
 	l.options.Stored = maps.Clone(original.Stored)

@@ -24,15 +24,14 @@ func (p *Project) CheckPath(path string) error {
 func (p *Project) RenderedDir() string { return p.evaluator.RenderedDir() }
 
 // Restrict lets a function change or refuse all that is decoded from the body from now on. It is called also for a body
-// with mistakes.
-func (u *Use) Restrict(restrict func(target any) error) { u.restrict = restrict }
+// with mistakes, and after the functions of earlier calls.
+func (u *Use) Restrict(restrict func(target any) error) { u.restrict = append(u.restrict, restrict) }
 
 func (u *Use) applyRestriction(target any) error {
-	if u.restrict == nil {
-		return nil
-	}
-	if err := u.restrict(target); err != nil {
-		return fmt.Errorf("%s: %w", u.Position(), err)
+	for _, restrict := range u.restrict {
+		if err := restrict(target); err != nil {
+			return fmt.Errorf("%s: %w", u.Position(), err)
+		}
 	}
 	return nil
 }

@@ -40,7 +40,8 @@ type loader struct {
 	// translation is evaluated in place of a project file. It is nil unless the project consists of Compose files.
 	translation *compose.Translation
 	// envFiles has the variables of each env_file that has been read, by the name of the file.
-	envFiles map[string]map[string]string
+	envFiles   map[string]map[string]string
+	workspaces workspaceBlocks
 }
 
 // newLoader returns a loader for the project file at path, and the content of the file. If path is a directory with
@@ -70,6 +71,8 @@ func newLoader(path string, options Options) (*loader, []byte, error) {
 			options:   options,
 			project:   project,
 			envFiles:  map[string]map[string]string{},
+
+			workspaces: workspaceBlocks{selected: options.Workspace, sources: options.Sources},
 		}
 	}
 	if draft := options.Draft; draft != nil {
@@ -249,6 +252,7 @@ func newApp(name, dir string) *App {
 		Env:     map[string]string{},
 		Service: &deploymentpb.Service{},
 		dynamic: map[string]hclfile.Mistake{},
+		Own:     map[string]bool{},
 	}
 }
 
@@ -276,6 +280,9 @@ func (l *loader) apply(app *App, parts *partsBlock, scope *hcl.EvalContext) hcl.
 	diags = append(diags, app.applySchedules(parts.Schedules, l.project.Secrets)...)
 	diags = append(diags, app.applyPorts(parts.Ports)...)
 	set := func(stage **Stage, block *stageBlock) {
+		if l.workspaces.inSourceBlock() && *stage != nil && (*stage).IsOwn {
+			return
+		}
 		*stage, d = l.stage(app, block, scope)
 		diags = append(diags, d...)
 	}
@@ -291,47 +298,6 @@ func (l *loader) apply(app *App, parts *partsBlock, scope *hcl.EvalContext) hcl.
 	}
 	if parts.Release != nil {
 		set(&app.Release, parts.Release)
-	}
-	return diags
-}
-
-// override decodes workspace blocks into values of type T. It applies the block of the selected workspace to app.
-// It applies each of the others to a throwaway app without a name, so that their mistakes are reported early.
-func override[T any](l *loader, app *App, blocks []scopedBlock, scope *hcl.EvalContext,
-	apply func(target *App, block *T, inner *hcl.EvalContext) hcl.Diagnostics) hcl.Diagnostics {
-	var diags hcl.Diagnostics
-	for _, block := range blocks {
-		target := app
-		if block.Name != l.options.Workspace {
-			target = newApp("", "")
-		}
-		decodeAndApply := func(inner *hcl.EvalContext) hcl.Diagnostics {
-			var decoded T
-			if diags := gohcl.DecodeBody(block.Body, inner, &decoded); diags.HasErrors() {
-				return diags
-			}
-			return apply(target, &decoded, inner)
-		}
-		diags = append(diags, l.inWorkspace(block.Name, scope, decodeAndApply)...)
-	}
-	return diags
-}
-
-// inWorkspace calls evaluate with a scope in which workspace.name is the given name. If that is not the selected
-// workspace, failed function calls are not reported: a file that they read may exist only where that workspace is used.
-func (l *loader) inWorkspace(
-	name string, scope *hcl.EvalContext, evaluate func(*hcl.EvalContext) hcl.Diagnostics,
-) hcl.Diagnostics {
-	if name == l.options.Workspace {
-		return evaluate(scope)
-	}
-	diags := evaluate(l.evaluator.Scope(scope, map[string]cty.Value{"workspace": eval.Workspace(name, false)}))
-	isFailedCall := func(d *hcl.Diagnostic) bool {
-		call, ok := hcl.DiagnosticExtra[hclsyntax.FunctionCallDiagExtra](d)
-		return ok && call.FunctionCallError() != nil
-	}
-	if slices.ContainsFunc(diags, isFailedCall) {
-		return nil // The other errors may be mere consequences of the failed call.
 	}
 	return diags
 }

@@ -102,6 +102,8 @@ type App struct {
 	// dynamic has a mistake for each variable or file whose value is from another system. Those that no narrower
 	// block overrides are added to Unsupported.
 	dynamic map[string]hclfile.Mistake
+	// Own has the names of the variables and files that a block for the selected workspace sets.
+	Own map[string]bool
 
 	// Stages that the file omits are nil.
 	Build    *Stage
@@ -130,6 +132,8 @@ type Policy struct {
 type Stage struct {
 	Use   *Use
 	Hooks []Hook
+	// IsOwn says that Use is in a block for the selected workspace.
+	IsOwn bool
 
 	noEntrypoint bool
 }
@@ -209,6 +213,10 @@ type Options struct {
 	Workspace string
 	// Preview is the number of the pull request that the workspace shows, or 0 if the workspace is no preview.
 	Preview uint64
+	// Sources are the workspaces from which a fork or a preview descends, ending with the one that it has copied.
+	Sources []string
+	// Withheld are the variables whose stored values the job does not get.
+	Withheld Withheld
 	// Stored are the values of variables that the cluster keeps. Files named *.auto.wpvars override them.
 	Stored map[string]string
 	// Given are values that the function Variables has collected. They override all others.
@@ -258,6 +266,7 @@ func LoadProject(path string, options Options) (*Project, error) {
 	if err := l.addComposeProblems(); err != nil {
 		return nil, errors.Join(err, l.project.Close())
 	}
+	l.compareWithSource(src)
 	l.project.Needs = append(l.project.Needs, l.evaluator.EnvFiles()...)
 	return l.project, nil
 }

@@ -15,12 +15,14 @@ func (l *loader) stage(app *App, block *stageBlock, scope *hcl.EvalContext) (*St
 	scope, diags := l.withLabels(block.Labels, scope)
 	noEntrypoint, d := boolValue(block.DisableEntrypoint, scope, false)
 	diags = append(diags, d...)
+	isOwn := l.workspaces.inOwnBlock()
 	applyWorkspace := func(target *App, workspace *stageBlock, inner *hcl.EvalContext) hcl.Diagnostics {
 		if target != app {
 			return nil // The block is for another workspace.
 		}
 		if workspace.Use != nil {
 			block.Use = workspace.Use
+			isOwn = l.workspaces.inOwnBlock()
 		}
 		if len(workspace.Hooks) > 0 {
 			block.Hooks = workspace.Hooks
@@ -32,7 +34,7 @@ func (l *loader) stage(app *App, block *stageBlock, scope *hcl.EvalContext) (*St
 	for _, selector := range block.Selectors {
 		app.lacks(selector.Range, l.dir, "Labels cannot select a plugin: use a workspace block.")
 	}
-	stage := &Stage{noEntrypoint: noEntrypoint}
+	stage := &Stage{IsOwn: isOwn, noEntrypoint: noEntrypoint}
 	if block.Use != nil {
 		diags = append(diags, l.use(stage, block.Use, scope)...)
 	}

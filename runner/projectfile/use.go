@@ -24,7 +24,7 @@ type Use struct {
 	dir       string // the project's directory, to which positions are relative
 	scope     *hcl.EvalContext
 	evaluator *eval.Evaluator
-	restrict  func(target any) error // see Restrict
+	restrict  []func(target any) error // see Restrict
 }
 
 // newUse returns a use block whose plugin will decode body in the given scope.

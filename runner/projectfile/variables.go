@@ -44,6 +44,7 @@ func (l *loader) variables(root *rootBlock) (map[string]cty.Value, hcl.Diagnosti
 	}
 	texts, d := l.texts(blocks, given)
 	diags = append(diags, d...)
+	diags = append(diags, l.checkWithheld(blocks, given)...)
 	if !diags.HasErrors() { // A file with mistakes runs no command and records no secret.
 		diags = append(diags, l.provide(blocks, texts)...)
 	}

@@ -34,6 +34,7 @@ func (r *Registry) assignment(tx *state.Tx, job *jobpb.Job) (*runnerpb.Assign, e
 	}
 	assign.Registration = registration(view, job.GetSpec().GetProject(), job.GetSpec().GetWorkspace())
 	assign.Registration.Forbidden = tx.Forbidden(tx.Runner(job.GetRunnerId()), job)
+	assign.Registration.Isolation = isolation(tx, job.GetSpec().GetProject(), job.GetSpec().GetWorkspace())
 	assign.Registration.Deployed = deployed(tx, job.GetSpec())
 	if len(assign.GetRegistration().GetForbidden()) > 0 {
 		assign.Registration.UnguardedHosts = unguardedHosts(tx)

@@ -29,3 +29,6 @@ func (b *Body) Confine(app plugin.App) error {
 	b.Volumes, b.ExternalVolumes, b.Binds = spec.Volumes, spec.ExternalVolumes, spec.Binds
 	return err
 }
+
+// Environments implements plugin.EnvironmentSetter.
+func (b *Body) Environments() []map[string]string { return []map[string]string{b.StaticEnvironment} }

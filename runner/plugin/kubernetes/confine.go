@@ -9,10 +9,12 @@ const previewContext = "waypoint-previews"
 // Confine implements plugin.Confinable. Labels and annotations can attract traffic, and make operators add secrets.
 func (b *Body) Confine(app plugin.App) error {
 	p := app.Preview
-	p.Warn("runs in the namespace of the context " + previewContext + ", which the runner's kubeconfig must have")
-	b.Kubeconfig = ""
-	b.Context = previewContext
-	b.Namespace = ""
+	if !p.IsFork {
+		p.Warn("runs in the namespace of the context " + previewContext + ", which the runner's kubeconfig must have")
+		b.Kubeconfig = ""
+		b.Context = previewContext
+		b.Namespace = ""
+	}
 	plugin.LeaveOut(p, "service_account", &b.ServiceAccount)
 	plugin.LeaveOut(p, "labels", &b.Labels)
 	plugin.LeaveOut(p, "annotations", &b.Annotations)
@@ -24,6 +26,23 @@ func (b *Body) Confine(app plugin.App) error {
 		sidecar.Container.closeHostPorts(p)
 	}
 	return nil
+}
+
+// Environments implements plugin.EnvironmentSetter.
+func (b *Body) Environments() []map[string]string {
+	all := []map[string]string{b.StaticEnvironment}
+	if b.Pod == nil {
+		return all
+	}
+	if b.Pod.Container != nil {
+		all = append(all, b.Pod.Container.StaticEnvironment)
+	}
+	for _, sidecar := range b.Pod.Sidecars {
+		if sidecar.Container != nil {
+			all = append(all, sidecar.Container.StaticEnvironment)
+		}
+	}
+	return all
 }
 
 func (c *Container) closeHostPorts(p *plugin.Preview) {
@@ -39,9 +58,11 @@ func (c *Container) closeHostPorts(p *plugin.Preview) {
 // Confine implements plugin.Confinable. The Service stays inside the cluster, so that visitors pass the URL service.
 func (b *ReleaseBody) Confine(app plugin.App) error {
 	p := app.Preview
-	b.Kubeconfig = ""
-	b.Context = ""
-	b.Namespace = ""
+	if !p.IsFork {
+		b.Kubeconfig = ""
+		b.Context = ""
+		b.Namespace = ""
+	}
 	plugin.LeaveOut(p, "load_balancer", &b.LoadBalancer)
 	plugin.LeaveOut(p, "node_port", &b.NodePort)
 	plugin.LeaveOut(p, "annotations", &b.Annotations)

@@ -240,6 +240,9 @@ func (p *Platform) Deploy(ctx context.Context, req *plugin.DeployRequest) (*plug
 // dir returns the directory of a deployment.
 func (p *Platform) dir(id string) string { return filepath.Join(p.config.StateDir, id) }
 
+// Environments implements plugin.EnvironmentSetter.
+func (b *Body) Environments() []map[string]string { return []map[string]string{b.Env} }
+
 // Confine implements plugin.Confinable. A fixed port is that of another workspace too.
 func (b *Body) Confine(app plugin.App) error {
 	app.Preview.Warn(`runs with use "local", so it can read and change all files of the runner's user`)

@@ -16,6 +16,7 @@ func (b *PushBody) Confine(app plugin.App) error {
 		image, tag = image[:i], image[i+1:]
 	}
 	tag = app.Workspace + "-" + tag
+	app.Preview.Warn("begins the tag of its image with " + app.Workspace + "-")
 	b.Image = image
 	b.Tag = tag[:min(len(tag), maxTag)]
 	return nil

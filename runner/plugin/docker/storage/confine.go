@@ -12,14 +12,19 @@ import (
 	"waypoint/runner/plugin"
 )
 
-// Confine replaces the mounts that a preview must not have, and warns about each of them.
+// Confine replaces the mounts that a preview or a fork must not have, and warns about each of them.
 func (s *Spec) Confine(app plugin.App) error {
-	for _, text := range s.ExternalVolumes {
+	external := s.ExternalVolumes
+	s.ExternalVolumes = nil
+	for _, text := range external {
+		if m, err := parseMount("external_volumes", text); err == nil && m.ReadOnly && app.Preview.IsFork {
+			s.ExternalVolumes = append(s.ExternalVolumes, text)
+			continue
+		}
 		name, rest, _ := strings.Cut(text, ":")
 		app.Preview.Warn("gets an empty volume of its own instead of the external volume " + name)
 		s.Volumes = append(s.Volumes, "external-"+name+":"+rest)
 	}
-	s.ExternalVolumes = nil
 	binds := s.Binds
 	s.Binds = nil
 	for _, text := range binds {
@@ -30,8 +35,8 @@ func (s *Spec) Confine(app plugin.App) error {
 	return nil
 }
 
-// addConfinedBind adds what a preview gets for an entry of Binds. It never writes to the files of a machine, and reads
-// only those of its repository.
+// addConfinedBind adds what a preview or a fork gets for an entry of Binds. Neither writes to the files of a machine,
+// and a preview reads only those of its repository.
 func (s *Spec) addConfinedBind(app plugin.App, text string) error {
 	m, err := parseMount("binds", text)
 	if err != nil {
@@ -44,15 +49,19 @@ func (s *Spec) addConfinedBind(app plugin.App, text string) error {
 	relative := projectBinds(app, app.Preview.ProjectDir, []string{text})
 	isOwn := app.ConfinePath(&path) == nil && len(relative) > 0
 	isSocket := ExposesEngine(app, path) || strings.HasSuffix(path, ".sock")
+	isWrittenDirectory := !m.ReadOnly && isDirectory(path)
+	isCopied := func(dir string) bool { return slices.Contains(app.Preview.Copied, directoryVolume(dir)) }
 	switch {
-	case isSocket, !isOwn && (m.ReadOnly || !isDirectory(path)):
+	case isSocket, !isOwn && !isWrittenDirectory && !app.Preview.IsFork:
 		app.Preview.Warn("goes without the bind of " + m.Source)
-	case !isOwn:
+	case !isOwn && isWrittenDirectory:
 		app.Preview.Warn("gets an empty volume of its own instead of the directory " + m.Source)
 		s.Volumes = append(s.Volumes, "bind-"+shortHash(filepath.Clean(m.Source))+":"+m.Target)
-	case app.Temporary || m.ReadOnly: // The platform copies the files of a temporary directory.
+	case m.ReadOnly, isOwn && app.Temporary: // The platform copies the files of a temporary directory.
 		s.Binds = append(s.Binds, text)
-	case relative[0].canBeVolume(): // Other workspaces may have been deployed from the user's directory too.
+	case isOwn && rootOf(relative[0], nil, isCopied, false) != "": // The platform mounts the copy in its place.
+		s.Binds = append(s.Binds, text)
+	case isOwn && relative[0].canBeVolume(): // Other workspaces may have been deployed from the user's directory too.
 		app.Preview.Warn("gets a volume of its own instead of the directory " + m.Source)
 		s.Volumes = append(s.Volumes, directoryVolume(relative[0].path)+":"+m.Target)
 	default:
