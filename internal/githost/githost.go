@@ -27,6 +27,7 @@ type Client struct {
 	repository    string // its escaped path below api
 	authorization string // the value of the header; empty without a token
 	http          *http.Client
+	cache         *Cache // may be nil
 }
 
 // Open returns a client for a repository. The token is the API token among the secrets, or else their password. A

@@ -218,7 +218,7 @@ func TestAStatusEndsInThePipelineInWhichItIsPending(t *testing.T) {
 	h := standin.New(t, gitpb.GitLab)
 	c := open(t, h.Source())
 	must.NoError(t, c.SetStatus(t.Context(), commit, githost.Status{Context: "a/b", State: githost.Pending}))
-	h.StartPipeline()
+	h.StartPipeline(standin.Pipeline{Commit: commit, Ref: "main"})
 	must.NoError(t, c.SetStatus(t.Context(), commit, githost.Status{Context: "a/b", State: githost.Success}))
 	if all := h.Statuses(commit); all[0].Pipeline != all[1].Pipeline {
 		t.Errorf("got %+v", all)
@@ -258,4 +258,40 @@ func TestChangesPath(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestBotsAreKnownByTheirNames(t *testing.T) {
+	eachHost(t, func(t *testing.T, h *standin.Host, c *githost.Client) {
+		for name, want := range map[string]bool{
+			"dependabot[bot]": true, "Renovate": true, "deps-bot": true, "group_7_bot_1f": true, "service_account_9a": true,
+			"talbot": false, "bottle": false, "renovator": false,
+		} {
+			h.Put(standin.PullRequest{Number: 1, Author: name})
+			if p, err := c.PullRequest(t.Context(), 1); err != nil || p.Bot != want {
+				t.Errorf("%s: %+v, %v", name, p, err)
+			}
+		}
+	})
+}
+
+func TestACachedListSeesEachChangeAndOtherwiseCostsNothing(t *testing.T) {
+	h := standin.New(t, gitpb.GitHub)
+	var cache githost.Cache
+	list := func() []githost.PullRequest {
+		c := open(t, h.Source())
+		c.UseCache(&cache)
+		all, err := c.PullRequests(t.Context())
+		must.NoError(t, err)
+		return all
+	}
+	for _, count := range []uint64{0, 99, 100, 101, 100, 3} { // A page has 100 items.
+		for n := range uint64(101) {
+			h.Put(standin.PullRequest{Number: n + 1, Closed: n >= count, Labels: []string{"a"}, ByBot: true})
+		}
+		fresh := list()
+		before := h.Counted()
+		if cached := list(); len(fresh) != int(count) || !slices.Equal(fresh, cached) || h.Counted() != before {
+			t.Errorf("of %d, got %d, and then %d for %d requests", count, len(fresh), len(cached), h.Counted()-before)
+		}
+	}
 }

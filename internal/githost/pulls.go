@@ -3,10 +3,13 @@ package githost
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"fmt"
 	"net/url"
+	"regexp"
 	"slices"
 	"strings"
+	"time"
 
 	"waypoint/api/gitpb"
 	"waypoint/errs"
@@ -35,6 +38,34 @@ type PullRequest struct {
 	Fork bool
 	// BranchDeleted is set by Gitea and Forgejo. The other hosts close a pull request whose branch is deleted.
 	BranchDeleted bool
+	// Bot is set if its author is a program.
+	Bot    bool
+	Labels Labels
+	// UpdatedAt is the time of its last push, comment or other change. It is zero if the host names none.
+	UpdatedAt time.Time
+}
+
+// Labels are the names of a pull request's labels, one on each line.
+type Labels string
+
+// Has reports whether one of the labels has a name, in upper or lower case.
+func (l Labels) Has(name string) bool {
+	matches := func(label string) bool { return strings.EqualFold(label, name) }
+	return slices.ContainsFunc(strings.Split(string(l), "\n"), matches)
+}
+
+// label is the name of a label.
+type label string
+
+// UnmarshalJSON takes a string, as GitLab sends, or an object with a name, as the other hosts do.
+func (l *label) UnmarshalJSON(text []byte) error {
+	if json.Unmarshal(text, (*string)(l)) == nil {
+		return nil
+	}
+	var object struct{ Name string }
+	err := json.Unmarshal(text, &object)
+	*l = label(object.Name)
+	return err
 }
 
 // user is a user as the hosts describe one.
@@ -42,6 +73,16 @@ type user struct {
 	ID       int64  `json:"id"`
 	Login    string `json:"login"`
 	Username string `json:"username"` // GitLab's word for Login
+	Type     string `json:"type"`     // only at GitHub
+}
+
+// botName matches the names that hosts give to apps, access tokens, service accounts and their own CI, and the names
+// that people usually give to the accounts of bots. Only GitHub marks bots in a list of pull requests.
+var botName = regexp.MustCompile(`(?i)\[bot\]$|^(project|group)_\d+_bot|^service_account_|^(gitea|forgejo)-actions$|` +
+	`[-_.]bot$|^(renovate|renovatebot|dependabot)$`)
+
+func (u user) isBot() bool {
+	return u.Type == "Bot" || botName.MatchString(cmp.Or(u.Login, u.Username))
 }
 
 // branch is one side of a pull request, except at GitLab.
@@ -56,8 +97,10 @@ type branch struct {
 
 // pull is a pull request as the hosts describe one.
 type pull struct {
-	Title string `json:"title"`
-	State string `json:"state"`
+	Title     string    `json:"title"`
+	State     string    `json:"state"`
+	Labels    []label   `json:"labels"`
+	UpdatedAt time.Time `json:"updated_at"`
 
 	Number  uint64 `json:"number"`
 	User    user   `json:"user"`
@@ -126,13 +169,18 @@ func (c *Client) PullRequest(ctx context.Context, number uint64) (PullRequest, e
 func (c *Client) convert(p pull) (PullRequest, error) {
 	from := cmp.Or(p.Head.Repo.ID, p.SourceProject)
 	out := PullRequest{
-		Number: cmp.Or(p.Number, p.IID),
-		Title:  shorten.Line(p.Title, maxText),
-		Author: shorten.Line(cmp.Or(p.User.Login, p.Author.Username), maxText),
-		Branch: shorten.Line(cmp.Or(p.Head.Ref, p.SourceBranch), maxText),
-		Base:   shorten.Line(cmp.Or(p.Base.Ref, p.TargetBranch), maxText),
-		Open:   p.State != "closed" && p.State != "merged", // GitLab says "locked" during a merge, which may fail.
-		Fork:   from <= 0 || from != cmp.Or(p.Base.Repo.ID, p.TargetProject),
+		Number:    cmp.Or(p.Number, p.IID),
+		Title:     shorten.Line(p.Title, maxText),
+		Author:    shorten.Line(cmp.Or(p.User.Login, p.Author.Username), maxText),
+		Branch:    shorten.Line(cmp.Or(p.Head.Ref, p.SourceBranch), maxText),
+		Base:      shorten.Line(cmp.Or(p.Base.Ref, p.TargetBranch), maxText),
+		Open:      p.State != "closed" && p.State != "merged", // GitLab says "locked" during a merge, which may fail.
+		Fork:      from <= 0 || from != cmp.Or(p.Base.Repo.ID, p.TargetProject),
+		Bot:       p.User.isBot() || p.Author.isBot(),
+		UpdatedAt: p.UpdatedAt,
+	}
+	for _, name := range p.Labels {
+		out.Labels += Labels(shorten.Line(string(name), maxText) + "\n")
 	}
 	if out.Number == 0 || p.State == "" || out.Base == "" { // Gitea lists null for one that it cannot load.
 		return PullRequest{}, c.malformed(readPulls)

@@ -57,6 +57,14 @@ func (c *Client) call(
 	if c.authorization != "" {
 		req.Header.Set("Authorization", c.authorization)
 	}
+	isCacheable := c.cache != nil && method == http.MethodGet
+	var cached *cachedAnswer
+	if isCacheable {
+		cached = c.cache.get(path)
+	}
+	if cached != nil {
+		req.Header.Set("If-None-Match", cached.header.Get("ETag"))
+	}
 	resp, err := c.http.Do(req)
 	if err != nil {
 		return nil, c.unreachable(a, err)
@@ -64,6 +72,8 @@ func (c *Client) call(
 	defer resp.Body.Close()
 	text, err := io.ReadAll(io.LimitReader(resp.Body, maxAnswer+1))
 	switch {
+	case resp.StatusCode == http.StatusNotModified && cached != nil:
+		return cached.header, json.Unmarshal(cached.body, answer)
 	case resp.StatusCode/100 != 2:
 		return nil, c.refused(a, resp, text)
 	case err != nil:
@@ -73,6 +83,9 @@ func (c *Client) call(
 	}
 	if err := json.Unmarshal(text, answer); err != nil {
 		return nil, c.malformed(a)
+	}
+	if isCacheable {
+		c.cache.put(path, resp.Header, answer)
 	}
 	return resp.Header, nil
 }
@@ -144,7 +157,9 @@ func (l listing[T]) pass(ctx context.Context, c *Client) (items []T, pages, tota
 			break
 		}
 		hasNext := strings.Contains(strings.Join(header.Values("Link"), ","), `rel="next"`)
-		if !hasNext && header.Get("X-Next-Page") == "" {
+		// A full page stays the same when the list grows, so its cached header may lack the link.
+		mayHaveNext := c.cache != nil && len(more) == pageSize && page < maxPages
+		if !hasNext && !mayHaveNext && header.Get("X-Next-Page") == "" {
 			total, _ = strconv.Atoi(announced)
 			return items, page, total, nil
 		}

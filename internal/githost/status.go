@@ -2,9 +2,7 @@ package githost
 
 import (
 	"context"
-	"errors"
 	"net/http"
-	"net/url"
 
 	"waypoint/api/gitpb"
 	"waypoint/errs"
@@ -34,13 +32,14 @@ type Status struct {
 	State       State
 	Description string
 	URL         string // may be empty
+
+	// GitLab files a status under a ref. One of these tells it which, if the caller knows.
+	PullRequest uint64
+	Ref         string // a branch, a tag, or "HEAD" for the default branch
 }
 
-// SetStatus sets a status of a commit. It may be repeated.
-func (c *Client) SetStatus(ctx context.Context, commit string, s Status) error {
-	if err := remote.CheckCommit(commit); err != nil {
-		return err
-	}
+// content returns what all hosts get of a status.
+func (s Status) content() map[string]any {
 	content := map[string]any{
 		"context":     s.Context,
 		"state":       s.State,
@@ -49,15 +48,19 @@ func (c *Client) SetStatus(ctx context.Context, commit string, s Status) error {
 	if s.URL != "" && len(s.URL) <= maxTargetURL {
 		content["target_url"] = s.URL
 	}
+	return content
+}
+
+// SetStatus sets a status of a commit. It may be repeated. At GitLab, it leaves out a status that would hide the
+// result of a merge request's pipeline, and the error is of kind NotFound while that pipeline is missing.
+func (c *Client) SetStatus(ctx context.Context, commit string, s Status) error {
+	if err := remote.CheckCommit(commit); err != nil {
+		return err
+	}
 	if c.kind == gitpb.GitLab {
-		if err := c.adaptToGitLab(ctx, commit, s, content); err != nil {
-			return err
-		}
+		return c.setGitLabStatus(ctx, commit, s)
 	}
-	err := c.write(ctx, setStatus, http.MethodPost, c.repository+"/statuses/"+commit, content)
-	if errors.Is(err, errSameState) {
-		return nil
-	}
+	err := c.write(ctx, setStatus, http.MethodPost, c.repository+"/statuses/"+commit, s.content())
 	if c.isGitea() && errs.Is(err, errs.Unavailable) && RetryAfter(err) == 0 {
 		// Gitea answers 500 for a commit that it lacks, such as one that a user has not pushed.
 		path := c.repository + "/git/commits/" + commit + "?stat=false&files=false"
@@ -66,34 +69,4 @@ func (c *Client) SetStatus(ctx context.Context, commit string, s Status) error {
 		}
 	}
 	return err
-}
-
-// adaptToGitLab puts a status into GitLab's words, and into the pipeline in which it is pending. GitLab would choose
-// the commit's newest pipeline, and an older one would wait forever.
-func (c *Client) adaptToGitLab(ctx context.Context, commit string, s Status, content map[string]any) error {
-	switch s.State {
-	case Failure:
-		content["state"] = "failed"
-	case Canceled:
-		content["state"] = "canceled"
-	}
-	var earlier []struct {
-		Status   string `json:"status"`
-		Ref      string `json:"ref"`
-		Pipeline int64  `json:"pipeline_id"`
-	}
-	path := c.repository + "/repository/commits/" + commit + "/statuses?per_page=100&name=" + url.QueryEscape(s.Context)
-	if err := c.get(ctx, setStatus, path, &earlier); err != nil {
-		return err
-	}
-	for _, status := range earlier {
-		if status.Status != string(Pending) {
-			continue
-		}
-		content["ref"] = status.Ref
-		if status.Pipeline != 0 { // Old versions do not name it.
-			content["pipeline_id"] = status.Pipeline
-		}
-	}
-	return nil
 }

@@ -36,6 +36,9 @@ type PullRequest struct {
 	ForkDeleted    bool
 	AGit           bool // only at Gitea and Forgejo
 	BranchDeleted  bool // GitHub and GitLab then close the pull request.
+	Labels         []string
+	UpdatedAt      time.Time
+	ByBot          bool // It replaces Author by a bot of the host.
 }
 
 // Status is a commit status that the host has accepted.
@@ -46,6 +49,7 @@ type Status struct {
 	Description string `json:"description"`
 	URL         string `json:"target_url"`
 	Pipeline    int    `json:"pipeline_id"` // only at GitLab
+	Ref         string `json:"ref"`         // only at GitLab
 }
 
 // Comment is a comment on a pull request.
@@ -66,7 +70,9 @@ type Host struct {
 	statuses     []Status
 	comments     []Comment
 	lastComment  int
-	pipeline     int // the newest one of each commit
+	pipelines    []Pipeline     // Their IDs count from 1.
+	heads        map[uint64]int // the ID of each merge request's head pipeline
+	counted      int            // answers that count toward the rate limit
 	pageSize     int
 	down         bool
 	limit        time.Duration
@@ -76,7 +82,7 @@ type Host struct {
 
 // New starts a stand-in of one of the Kinds, which runs until the test ends.
 func New(t testing.TB, kind string) *Host {
-	h := &Host{kind: kind, pulls: map[uint64]PullRequest{}, pipeline: 1, pageSize: 100}
+	h := &Host{kind: kind, pulls: map[uint64]PullRequest{}, heads: map[uint64]int{}, pageSize: 100}
 	if h.isGitea() {
 		h.pageSize = 50
 	}
@@ -145,8 +151,11 @@ func (h *Host) SetPageSize(n int) { h.locked(func() { h.pageSize = n }) }
 // Intercept calls fn, which may change the host, before each request. A status other than 0 replaces the answer.
 func (h *Host) Intercept(fn func(*http.Request) (status int)) { h.locked(func() { h.intercept = fn }) }
 
-// StartPipeline gives all commits at GitLab a newer pipeline.
-func (h *Host) StartPipeline() { h.locked(func() { h.pipeline++ }) }
+// Counted returns how many answers have counted toward the rate limit.
+func (h *Host) Counted() (n int) {
+	h.locked(func() { n = h.counted })
+	return n
+}
 
 // Statuses returns all statuses that a commit has had, oldest first. An empty commit stands for all commits.
 func (h *Host) Statuses(commit string) (all []Status) {

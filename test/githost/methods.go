@@ -36,7 +36,11 @@ func (e exchange) findPull() (PullRequest, bool) {
 
 func (e exchange) getPull() {
 	if p, found := e.findPull(); found {
-		e.send(http.StatusOK, e.describePull(p))
+		answer := e.describePull(p)
+		if id := e.heads[p.Number]; id != 0 {
+			answer["head_pipeline"] = e.describePipeline(id)
+		}
+		e.send(http.StatusOK, answer)
 	}
 }
 
@@ -74,10 +78,14 @@ func (e exchange) describePull(p PullRequest) object {
 	if e.kind == gitpb.GitLab {
 		return object{
 			"id": p.Number + 1000, "iid": p.Number, "title": p.Title, "state": state, "web_url": page,
-			"author": object{"username": p.Author}, "sha": p.Commit,
+			"author": e.describeAuthor(p), "sha": p.Commit, "labels": p.Labels, "updated_at": p.UpdatedAt,
 			"source_branch": p.Branch, "source_project_id": fromID,
 			"target_branch": p.Base, "target_project_id": repositoryID,
 		}
+	}
+	var labels []object
+	for _, name := range p.Labels {
+		labels = append(labels, object{"name": name})
 	}
 	head := object{"label": "acme:" + p.Branch, "ref": p.Branch, "sha": p.Commit, "repo": from}
 	if e.isGitea() {
@@ -91,9 +99,23 @@ func (e exchange) describePull(p PullRequest) object {
 	}
 	return object{
 		"id": p.Number + 1000, "number": p.Number, "title": p.Title, "state": state, "html_url": page,
-		"user": object{"login": p.Author}, "head": head,
+		"user": e.describeAuthor(p), "head": head, "labels": labels, "updated_at": p.UpdatedAt,
 		"base": object{"ref": p.Base, "repo": object{"id": repositoryID}},
 	}
+}
+
+func (e exchange) describeAuthor(p PullRequest) object {
+	switch {
+	case e.kind == gitpb.GitLab && p.ByBot:
+		return object{"username": "project_3_bot_4ffca233"}
+	case e.kind == gitpb.GitLab:
+		return object{"username": p.Author}
+	case e.kind == gitpb.GitHub && p.ByBot:
+		return object{"login": "Updater", "type": "Bot"}
+	case p.ByBot:
+		return object{"login": e.kind + "-actions"}
+	}
+	return object{"login": p.Author}
 }
 
 func (e exchange) listFiles() {
@@ -181,7 +203,7 @@ func (e exchange) statesByPipeline(context string) map[int]string {
 func (e exchange) listStatuses() {
 	var all []object
 	for pipeline, state := range e.statesByPipeline(e.r.URL.Query().Get("name")) {
-		all = append(all, object{"status": state, "ref": "main", "pipeline_id": pipeline})
+		all = append(all, object{"status": state, "ref": e.pipelines[pipeline-1].Ref, "pipeline_id": pipeline})
 	}
 	e.sendPage(all)
 }
@@ -192,7 +214,7 @@ func (e exchange) createStatus() {
 	states, invalid := []string{"pending", "success", "failure", "error"}, http.StatusUnprocessableEntity
 	if e.kind == gitpb.GitLab {
 		states, invalid = []string{"pending", "running", "success", "failed", "canceled"}, http.StatusBadRequest
-		s.Pipeline = cmp.Or(s.Pipeline, e.pipeline)
+		s.Pipeline = e.fileStatus(s)
 	}
 	switch {
 	case err != nil, !slices.Contains(states, s.State), e.kind == gitpb.GitHub && len(s.Description) > 140:

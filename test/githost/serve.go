@@ -2,6 +2,7 @@ package githost
 
 import (
 	"cmp"
+	"crypto/sha256"
 	"encoding/json"
 	"fmt"
 	"net/http"
@@ -38,6 +39,10 @@ func (h *Host) routes() (repository string, routes []route) {
 			{"GET", `/merge_requests/(\d+)/notes`, exchange.listComments},
 			{"POST", `/merge_requests/(\d+)/notes`, exchange.createComment},
 			{"PUT", `/merge_requests/\d+/notes/(\d+)`, exchange.editComment},
+			{"GET", `/merge_requests/(\d+)/pipelines`, exchange.listPipelinesOfPull},
+			{"GET", `/pipelines`, exchange.listPipelines},
+			{"GET", `/pipelines/(\d+)`, exchange.getPipeline},
+			{"GET", `/repository/commits/(\w+)`, exchange.getCommit},
 			{"GET", `/repository/commits/(\w+)/statuses`, exchange.listStatuses},
 			{"POST", `/statuses/(\w+)`, exchange.createStatus},
 			{"GET", ``, exchange.getRepository},
@@ -61,7 +66,7 @@ func (h *Host) serve(w http.ResponseWriter, r *http.Request) {
 	h.locked(func() { intercept = h.intercept })
 	if intercept != nil {
 		if status := intercept(r); status != 0 {
-			e.refuse(status, http.StatusText(status))
+			h.locked(func() { e.refuse(status, http.StatusText(status)) })
 			return
 		}
 	}
@@ -123,8 +128,19 @@ func (e exchange) refuse(status int, message string) { e.send(status, object{"me
 
 func (e exchange) send(status int, content any) {
 	e.w.Header().Set("Content-Type", "application/json")
+	body, _ := json.Marshal(content) // It has only plain values.
+	if e.kind == gitpb.GitHub && e.r.Method == http.MethodGet && status == http.StatusOK {
+		tag := fmt.Sprintf(`W/"%x"`, sha256.Sum256(body))
+		e.w.Header().Set("ETag", tag)
+		if e.r.Header.Get("If-None-Match") == tag {
+			e.w.Header().Del("Link")
+			e.w.WriteHeader(http.StatusNotModified)
+			return
+		}
+	}
+	e.counted++
 	e.w.WriteHeader(status)
-	_ = json.NewEncoder(e.w).Encode(content)
+	_, _ = e.w.Write(body)
 }
 
 // sendPage sends the page of a list that the request asks for.
