@@ -93,9 +93,13 @@ func announcePreview(o *op, row *previewpb.Preview) {
 		endPreviewStatus(box, row.GetWorkspace(), notifypb.CommitStatus_PHASE_CANCELED)
 	} else {
 		job := o.Job(row.GetJobId())
-		status := previewStatus(row.GetProject(), row.GetWorkspace(), cmp.Or(row.GetCommit(), commitOf(job)))
+		status := previewStatus(o, row.GetProject(), row.GetNumber(), cmp.Or(row.GetCommit(), commitOf(job)))
 		status.Phase = phaseOfPreview(row, job)
 		status.JobId = row.GetJobId()
+		if row.GetOverdue() {
+			status.Phase = notifypb.CommitStatus_PHASE_DECLINED
+			status.Reason = notifypb.Declined_REASON_NO_ROOM
+		}
 		setPreviewStatus(box, status)
 	}
 	enqueuePost(box, &notifypb.Post{Comment: &notifypb.Comment{Number: row.GetNumber(), Workspace: row.GetWorkspace()}})
@@ -103,20 +107,28 @@ func announcePreview(o *op, row *previewpb.Preview) {
 }
 
 // announceNoPreview queues a failure for the commit of a pull request that cannot have a preview.
-func announceNoPreview(o *op, project, workspace, commit string) {
+func announceNoPreview(o *op, project string, number uint64, commit string) {
 	box := editHostOutbox(o, project, o.Project(project).GetSource().GetUrl())
 	if box == nil || commit == "" {
 		return
 	}
-	status := previewStatus(project, workspace, commit)
+	status := previewStatus(o, project, number, commit)
 	status.Phase = notifypb.CommitStatus_PHASE_FAILED
 	enqueuePost(box, &notifypb.Post{Status: status})
 	state.Put(o.WriteTx, box)
 }
 
 // previewStatus returns a status without a phase. All previews share its context, so a host can require it for merges.
-func previewStatus(project, workspace, commit string) *notifypb.CommitStatus {
-	return &notifypb.CommitStatus{Commit: commit, Context: "waypoint/" + project + "/preview", Workspace: workspace}
+func previewStatus(o *op, project string, number uint64, commit string) *notifypb.CommitStatus {
+	status := &notifypb.CommitStatus{
+		Commit:    commit,
+		Context:   "waypoint/" + project + "/preview",
+		Workspace: previewpb.Workspace(number),
+	}
+	if o.active(nodeVersion6) {
+		status.PullRequest = number
+	}
+	return status
 }
 
 // phaseOfPreview returns how far the commit of a preview has come. The preview's job may be nil.
@@ -148,7 +160,8 @@ func setPreviewStatus(box *notifypb.HostOutbox, status *notifypb.CommitStatus) {
 	at := previewStatusIndex(box, status.GetWorkspace())
 	if at >= 0 && box.Previews[at].GetCommit() == status.GetCommit() {
 		last := box.Previews[at]
-		bothFinal := !isPending(last) && !isPending(status) // The result stays when its job is pruned.
+		hasResult := !isPending(last) && last.GetPhase() != notifypb.CommitStatus_PHASE_DECLINED
+		bothFinal := hasResult && !isPending(status) // The result stays when its job is pruned.
 		if last.GetJobId() == status.GetJobId() && (bothFinal || last.GetPhase() == status.GetPhase()) {
 			return
 		}

@@ -25,7 +25,7 @@ func takesPosts(source *gitpb.Source) bool { return source.HostKind() != "" && s
 // editHostOutbox returns a copy of a project's outbox, or nil unless posts about the repository at url can be sent.
 func editHostOutbox(o *op, project, url string) *notifypb.HostOutbox {
 	source := o.Project(project).GetSource()
-	if !o.active(nodeVersion5) || source.GetUrl() != url || !takesPosts(source) {
+	if !o.active(nodeVersion5) || !o.isSameRepository(source.GetUrl(), url) || !takesPosts(source) {
 		return nil
 	}
 	if box := o.HostOutbox(project); box != nil {
@@ -61,20 +61,25 @@ func enqueuePost(box *notifypb.HostOutbox, post *notifypb.Post) {
 	box.Queue = append(box.Queue, post)
 }
 
-// resetHostOutbox follows a change of a project's repository, which was old before. Posts never go to another
-// repository. With new settings or credentials for the same one, they are tried again at once.
+// resetHostOutbox follows a change of a project's repository, which was old before. What waits never goes to
+// another repository. With new settings or credentials for the same one, it is tried again at once.
 func resetHostOutbox(o *op, project string, old *gitpb.Source) {
 	source := o.Project(project).GetSource()
 	sameURL := source.GetUrl() == old.GetUrl()
 	if sameURL && proto.Equal(source.GetHost(), old.GetHost()) && bytes.Equal(source.GetSealed(), old.GetSealed()) {
 		return
 	}
+	movePreviews(o, project)
 	box := proto.CloneOf(o.HostOutbox(project))
 	switch {
 	case box == nil:
-	case !sameURL || !takesPosts(source):
+	case !o.isSameRepository(source.GetUrl(), old.GetUrl()) || !takesPosts(source):
 		state.Delete(o.WriteTx, box)
+		endStatusesAfterRename(o, box, old)
 	default:
+		if box.GetStatuses().GetFailingSince() != nil {
+			box.Declined = nil // Their statuses may have been given up. The leader reports them again.
+		}
 		if box.GetFailures() > 0 {
 			box.Failures = 0
 			box.RetryAt = nil
@@ -134,6 +139,7 @@ func postReport(o *op, c *commandpb.PostReport) (*commandpb.Result, error) {
 		}
 		notePostResult(o, box, post, c)
 	}
+	announceDeclined(o, box)
 	state.Put(o.WriteTx, box)
 	return done(c.GetProject()), nil
 }

@@ -145,3 +145,33 @@ func TestAPreviewsStatusFollowsItsCommit(t *testing.T) {
 	start("c")
 	finish("c", jobpb.State_STATE_SUCCEEDED, "", "[a PHASE_SUPERSEDED b PHASE_FAILED c PHASE_DEPLOYED]")
 }
+
+func TestAJobsStatusFollowsOnlyItsOwnRepositoryToAnotherURL(t *testing.T) {
+	const before = "https://git.test/acme/shop.git"
+	for url, isSame := range map[string]bool{
+		"https://Git.test/acme/shop/":          true,
+		"git@git.test:acme/shop.git":           true,
+		"ssh://git@git.test:2222/acme/shop":    true,
+		"https://git.test:8443/acme/shop.git":  false,
+		"https://other.test/acme/shop.git":     false,
+		"https://git.test/other/acme/shop.git": false,
+	} {
+		for _, version := range []uint32{5, 6} {
+			m := newOldShop(t)
+			m.ok(m.lead(&commandpb.NodeVersionRaise{Version: version}))
+			m.ok(m.applySource(hostedAt(before, gitpb.Gitea)))
+			job := upFromGit("a")
+			job.Spec.Source.Url = before
+			m.ok(m.do(job))
+			moved := hostedAt(url, gitpb.Gitea)
+			moved.Host.SealedToken = []byte("token")
+			m.ok(m.applySource(moved))
+			m.ok(m.do(&commandpb.JobCancel{Id: "a"}))
+			posts := m.posts()
+			ends := len(posts) == 1 && posts[0].GetStatus().GetPhase() == notifypb.CommitStatus_PHASE_CANCELED
+			if ends != (isSame && version == 6) {
+				t.Errorf("%s in version %d: %v", url, version, posts)
+			}
+		}
+	}
+}

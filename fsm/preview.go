@@ -67,6 +67,7 @@ func updatePreviewSettings(o *op, row *previewpb.Preview, settings *previewpb.Se
 	row.Settings.Idle = settings.GetIdle()
 	if o.active(nodeVersion6) {
 		row.Settings.Public = settings.GetPublic()
+		row.Settings.Label = settings.GetLabel()
 	}
 	hasData := row.GetCopied() || row.GetWorking() || o.Fork(row.GetProject(), row.GetWorkspace()) != nil
 	fitsData := !hasData || row.GetSettings().GetFrom() == settings.GetFrom()
@@ -101,6 +102,7 @@ func previewOpen(o *op, c *commandpb.PreviewOpen) (*commandpb.Result, error) {
 	if row.GetManual() {
 		describePreview(row, pull)
 	}
+	notePush(o, row)
 	advancePreview(o, row, c.GetJobId())
 	return done(row.GetWorkspace()), nil
 }
@@ -223,6 +225,7 @@ func admitToPreview(o *op, c *commandpb.JobSubmit) error {
 			row.GetWorkspace(), row.GetNumber())
 	case operation == jobpb.Operation_OPERATION_UP:
 		adoptPreviewDeployment(row, spec)
+		notePush(o, row)
 	default:
 		return nil
 	}

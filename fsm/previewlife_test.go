@@ -12,6 +12,7 @@ import (
 	"waypoint/api/deploymentpb"
 	"waypoint/api/gitpb"
 	"waypoint/api/jobpb"
+	"waypoint/api/notifypb"
 	"waypoint/api/previewpb"
 	"waypoint/errs"
 	"waypoint/test/must"
@@ -24,7 +25,7 @@ func (d drawer) previewCommand() proto.Message {
 	pull := &previewpb.PullRequest{Number: pick[uint64](d, "number", 1, 1, 2), Commit: d.id("c")}
 	job := d.id("j")
 	report := &commandpb.PreviewReport{Project: "shop", ProjectVersion: d.m.store.Read().Project("shop").GetVersion(), JobId: job}
-	switch pick(d, "of a preview", "on", "open", "push", "advance", "gone", "destroy", "off", "prepared", "problem") {
+	switch pick(d, "of a preview", "on", "open", "push", "advance", "gone", "destroy", "off", "prepared", "problem", "declined") {
 	case "on":
 		return previewsFrom(pick(d, "from", "", "default", "prod"))
 	case "off":
@@ -41,6 +42,9 @@ func (d drawer) previewCommand() proto.Message {
 		report.Finding = &commandpb.PreviewReport_Open{Open: pull}
 	case "gone":
 		report.Finding = &commandpb.PreviewReport_Gone{Gone: pull.Number}
+	case "declined":
+		all := []*notifypb.Declined{{Number: pull.Number, Commit: pull.Commit, Reason: notifypb.Declined_REASON_BOT}}
+		report.Finding = &commandpb.PreviewReport_Declined{Declined: &commandpb.DeclinedPullRequests{All: all}}
 	case "problem":
 		report.Finding = &commandpb.PreviewReport_Problem{Problem: d.failure()}
 	}
@@ -79,6 +83,7 @@ func TestOnlyTrustedJobsRecordThePreviewBlock(t *testing.T) {
 		"a directory beside a branch": {both, userToken, "default", nil, false},
 		"a limited token on a branch": {both, "limited", "default", &source{Url: repoURL, Ref: "main"}, false},
 		"a directory":                 {nil, userToken, "default", nil, true},
+		"a workspace of one's own":    {nil, userToken, "ann", nil, false},
 		"a limited token":             {nil, "limited", "default", nil, false},
 		"a preview":                   {nil, userToken, "pr-1", nil, false},
 	} {

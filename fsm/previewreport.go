@@ -32,6 +32,8 @@ func previewReport(o *op, c *commandpb.PreviewReport) (*commandpb.Result, error)
 			beginPreviewRemoval(o, row)
 			advancePreview(o, row, c.GetJobId())
 		}
+	case *commandpb.PreviewReport_Declined:
+		setDeclined(o, c.GetProject(), finding.Declined.GetAll())
 	case *commandpb.PreviewReport_Problem:
 		changeComparison(o, c.GetProject(), func(c *previewpb.Comparison) { c.Problem = finding.Problem })
 		if finding.Problem == "" {
@@ -61,6 +63,12 @@ func followPullRequest(o *op, project string, pull *previewpb.PullRequest, jobID
 	}
 	describePreview(row, pull)
 	if !row.GetManual() && row.GetCommit() != pull.GetCommit() {
+		notePush(o, row)
+		// A pull request may have been idle for long when the cluster first sees it.
+		isEarlier := pull.GetUpdatedAt().IsValid() && pull.GetUpdatedAt().AsTime().Before(o.position.time)
+		if o.active(nodeVersion6) && row.GetCommit() == "" && isEarlier {
+			row.PushedAt = pull.GetUpdatedAt()
+		}
 		row.Commit = pull.GetCommit()
 		schedulePreview(o, row)
 		// A job that runs may be in the middle of a migration, so it ends first.
@@ -95,7 +103,7 @@ func skipTakenWorkspace(o *op, project string, pull *previewpb.PullRequest) {
 		Reason: previewpb.Skipped_REASON_WORKSPACE_TAKEN,
 	}
 	if !proto.Equal(skipped, o.Project(project).GetPullRequests().Find(pull.GetNumber())) {
-		announceNoPreview(o, project, previewpb.Workspace(pull.GetNumber()), pull.GetCommit())
+		announceNoPreview(o, project, pull.GetNumber(), pull.GetCommit())
 	}
 	setSkipped(o, project, pull.GetNumber(), skipped)
 }

@@ -67,7 +67,9 @@ func advancePreview(o *op, row *previewpb.Preview, jobID string) {
 	if o.IsPreviewObsolete(row) {
 		beginPreviewRemoval(o, row)
 	}
-	if isDue() {
+	if row.GetState() == previewpb.State_STATE_WAITING && !o.IsWithinLimit(row) {
+		waitForPlace(o, row)
+	} else if isDue() {
 		hasNothing := row.GetJobId() == "" && !o.IsWorkspaceInUse(row.GetProject(), row.GetWorkspace())
 		if row.GetState() == previewpb.State_STATE_REMOVING && hasNothing {
 			deletePreview(o, row)
@@ -76,6 +78,36 @@ func advancePreview(o *op, row *previewpb.Preview, jobID string) {
 		beginPreviewStep(o, row, jobID)
 	}
 	putPreview(o, row)
+}
+
+// waitForPlace takes the steps that are due for a preview above its project's limit.
+func waitForPlace(o *op, row *previewpb.Preview) {
+	if !o.active(nodeVersion6) {
+		return
+	}
+	row.PushedAt = timestamppb.New(row.LastPush()) // Otherwise this step would count as a push for an old row.
+	victim, at := o.PreviewToEvict(row)
+	if victim == nil || at.After(o.position.time) {
+		row.Overdue = o.position.time.Sub(row.LastPush()) >= state.MaxPreviewWait
+		return
+	}
+	victim = proto.CloneOf(victim)
+	setSkipped(o, victim.GetProject(), victim.GetNumber(), &previewpb.Skipped{
+		Number:  victim.GetNumber(),
+		Commit:  victim.GetCommit(),
+		Reason:  previewpb.Skipped_REASON_DESTROYED,
+		Evicted: true,
+	})
+	beginPreviewRemoval(o, victim)
+	putPreview(o, victim)
+}
+
+// notePush moves a preview to the front of the queue, or lets it keep its place for longer.
+func notePush(o *op, row *previewpb.Preview) {
+	if o.active(nodeVersion6) {
+		row.PushedAt = o.now
+		row.Overdue = false
+	}
 }
 
 // schedulePreview makes the next job of a preview due, with all of its tries. The job follows the current one.
@@ -134,6 +166,7 @@ func failPreview(o *op, row *previewpb.Preview, problem string, mayMend bool) {
 func beginPreviewStep(o *op, row *previewpb.Preview, jobID string) {
 	row.DueAt = nil
 	row.Problem = ""
+	row.Overdue = false
 	from := row.GetSettings().GetFrom()
 	switch {
 	case row.GetState() == previewpb.State_STATE_REMOVING:

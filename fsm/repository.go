@@ -27,7 +27,7 @@ const (
 
 // applySource changes the repository of a project's row.
 func applySource(o *op, row *projectpb.Project, c *commandpb.ProjectApply) error {
-	isOtherRepository := c.GetSource() != nil && c.GetSource().GetUrl() != row.GetSource().GetUrl()
+	isOtherRepository := c.GetSource() != nil && !o.isSameRepository(c.GetSource().GetUrl(), row.GetSource().GetUrl())
 	if c.GetDeleteSource() || isOtherRepository {
 		row.PullRequests = nil
 	}

@@ -1,7 +1,6 @@
 package state
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -24,7 +23,7 @@ func (tx *Tx) NextPreviewStep(p *previewpb.Preview) (at time.Time, hasStep bool)
 	case tx.IsPreviewObsolete(p):
 		return at, true
 	case p.GetState() == previewpb.State_STATE_WAITING:
-		return at, tx.isWithinLimit(p)
+		return tx.nextWaitingStep(p)
 	case p.GetDueAt() != nil:
 		return p.GetDueAt().AsTime(), true
 	}
@@ -45,25 +44,6 @@ func (tx *Tx) IsPreviewObsolete(p *previewpb.Preview) bool {
 	}
 	// A preview that has never had a URL begins again if it has copied from another workspace than it now should.
 	return !p.GetPrepared() && p.GetSettings().GetFrom() != project.GetPreviews().GetFrom()
-}
-
-// isWithinLimit reports whether a waiting preview may start. Previews start in the order in which they were made.
-func (tx *Tx) isWithinLimit(p *previewpb.Preview) bool {
-	var ahead uint32
-	for _, other := range tx.Previews(p.GetProject()) {
-		// A removal fails for as long as any machine is off, and that must not stop new previews.
-		if other.GetState() == previewpb.State_STATE_REMOVING && other.GetFailures() > 0 {
-			continue
-		}
-		order := cmp.Or(
-			other.GetCreatedAt().AsTime().Compare(p.GetCreatedAt().AsTime()),
-			cmp.Compare(other.GetNumber(), p.GetNumber()),
-		)
-		if other.GetState() != previewpb.State_STATE_WAITING || order < 0 {
-			ahead++
-		}
-	}
-	return ahead < p.GetSettings().GetLimit()
 }
 
 // PreviewOriginProblem says why a preview cannot copy the workspace that its settings name, or returns "".
@@ -132,10 +112,21 @@ func (tx *Tx) ConfiguresPreviews(job *jobpb.Job) bool {
 	main := repository.MainBranch()
 	if main == nil {
 		namesRef := from.GetUrl() != "" && from.GetRef()+from.GetCommit() != ""
-		return isByUser && !namesRef
+		return isByUser && !namesRef && tx.speaksForProject(spec)
 	}
 	isOfRepository := from.GetUrl() == repository.GetUrl() && from.GetPath() == repository.GetPath()
 	isOfBranch := from.GetRef() == main.GetRef() && spec.GetWorkspace() == main.GetWorkspace()
 	namesCommit := isByUser && from.GetCommit() != ""
 	return isOfRepository && isOfBranch && !namesCommit
+}
+
+// speaksForProject reports whether a user's job has the file of a whole project that follows no branch. In a workspace
+// other than "default", anybody may deploy an old checkout. Such a job can only switch previews on, in a project that
+// does without "default".
+func (tx *Tx) speaksForProject(spec *jobpb.Spec) bool {
+	const main = "default"
+	if tx.Meta().NodeVersion < 6 || spec.GetWorkspace() == main || spec.GetFilesVersion() != 0 {
+		return true
+	}
+	return tx.Project(spec.GetProject()).GetPreviews() == nil && !tx.IsWorkspaceInUse(spec.GetProject(), main)
 }

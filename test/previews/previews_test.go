@@ -140,3 +140,28 @@ func TestHostIsDown(t *testing.T) {
 	m.host.merge(number)
 	m.awaitNothingLeft(number)
 }
+
+func TestAPullRequestIntoAnotherBranchPassesWithoutAPreview(t *testing.T) {
+	m := newTeam(t)
+	m.host.push("base", "second")
+	commit := m.host.push("change", "third")
+	var label struct{ ID int }
+	must.NoError(t, m.host.call("POST", repoPath+"/labels", object{"name": "bug", "color": "#ff0000"}, &label))
+	eventually(t, func() error {
+		pull := object{"head": "change", "base": "base", "title": "Stacked", "labels": []int{label.ID}}
+		return m.host.call("POST", repoPath+"/pulls", pull, nil)
+	})
+	eventually(t, func() error {
+		var reply struct{ State string }
+		err := m.host.call("GET", repoPath+"/commits/"+commit+"/status", nil, &reply)
+		if err == nil && reply.State != "success" {
+			return fmt.Errorf("the status is %q", reply.State)
+		}
+		return err
+	})
+	if list := m.previews(); len(list) > 0 {
+		t.Errorf("there are previews: %v", list)
+	}
+	m.host.edit(1, object{"base": "main"})
+	m.awaitPreview(1, commit)
+}

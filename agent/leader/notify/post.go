@@ -1,6 +1,7 @@
 package notify
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"time"
@@ -11,6 +12,7 @@ import (
 	"waypoint/agent/leader/poll"
 	"waypoint/api/commandpb"
 	"waypoint/api/gitpb"
+	"waypoint/api/jobpb"
 	"waypoint/api/notifypb"
 	"waypoint/api/projectpb"
 	"waypoint/errs"
@@ -105,10 +107,24 @@ func (a postAttempt) run(ctx context.Context) *commandpb.PostReport {
 func (a postAttempt) sendPost(ctx context.Context, client *githost.Client) error {
 	ctx, cancel := context.WithTimeout(ctx, sendTimeout)
 	defer cancel()
-	if status := a.post.GetStatus(); status != nil {
-		return client.SetStatus(ctx, status.GetCommit(), commitStatus(status, a.jobURL(status.GetJobId())))
+	queued := a.post.GetStatus()
+	if queued == nil {
+		return a.updateComment(ctx, client)
 	}
-	return a.updateComment(ctx, client)
+	status := commitStatus(queued, a.jobURL(queued.GetJobId()))
+	status.PullRequest = queued.GetPullRequest()
+	status.Ref = deployedRef(a.Store.Read().Job(queued.GetJobId()))
+	return client.SetStatus(ctx, queued.GetCommit(), status)
+}
+
+// deployedRef returns the branch or tag that a job deploys, or "" if that is not known. The job may be nil.
+func deployedRef(job *jobpb.Job) string {
+	source := job.GetSpec().GetSource()
+	namesCommit := job.GetCreatedBy() != "" && source.GetCommit() != ""
+	if source == nil || namesCommit {
+		return ""
+	}
+	return cmp.Or(source.GetRef(), "HEAD")
 }
 
 // updateComment lets the comment on a pull request show what the state has now. The comment is looked up each time,
@@ -123,6 +139,9 @@ func (a postAttempt) updateComment(ctx context.Context, client *githost.Client) 
 	tx := a.Store.Read()
 	preview := tx.Preview(name, a.post.GetComment().GetWorkspace())
 	body := commentText(name, preview, a.previewURLs(tx, preview), a.jobURL(preview.GetJobId()))
+	if isGone(preview) && tx.Project(name).GetPullRequests().Find(number).GetEvicted() {
+		body += "\n\nAnother pull request needed its place. The next push makes a new preview."
+	}
 	if (found == nil && isGone(preview)) || (found != nil && found.Body == body) {
 		return nil
 	}
@@ -155,7 +174,7 @@ func (a postAttempt) report(err, hostErr error) *commandpb.PostReport {
 	case errs.Is(err, errs.PermissionDenied), errs.Is(err, errs.Unauthenticated), errs.Is(err, errs.Unavailable):
 		report.PostRetryAt = a.in(retryPause(refusals, maxRetryAfter))
 		report.GiveUp = refusals+1 >= maxRefusals
-	default: // The host lacks the commit or the pull request.
+	default: // The host lacks the commit, the pull request or its pipeline.
 		report.Harmless = true
 		report.PostRetryAt = a.in(retryPause(refusals, maxRetry))
 		report.GiveUp = refusals+1 >= maxRejections

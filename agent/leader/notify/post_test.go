@@ -267,3 +267,35 @@ func TestTextsOfUsersAreNoMarkupInAComment(t *testing.T) {
 		t.Errorf("got\n%s\nwant\n%s", got, want)
 	}
 }
+
+func TestManyDeclinedPullRequestsGetOneStatusEachAndHoldUpNoJob(t *testing.T) {
+	simulateHost(t, gitpb.GitHub, func(h hosted) {
+		declined := &commandpb.DeclinedPullRequests{}
+		for n := range uint64(30) {
+			d := &notifypb.Declined{Number: n + 1, Commit: fmt.Sprintf("%040d", n), Reason: notifypb.Declined_REASON_FORK}
+			declined.All = append(declined.All, d)
+		}
+		finding := &commandpb.PreviewReport_Declined{Declined: declined}
+		h.host.SetDown(true)
+		h.reportPull(&commandpb.PreviewReport{Finding: finding})
+		h.start("a")
+		h.host.SetDown(false)
+		h.after(10 * time.Minute)
+		h.reportPull(&commandpb.PreviewReport{Finding: finding})
+		h.shows(0, "0:success a:pending 0:success")
+		if all := h.host.Statuses(""); len(all) != 31 || !strings.Contains(all[0].Description, "pr-1: pull requests from forks") {
+			t.Errorf("got %+v", all)
+		}
+	})
+}
+
+func TestGitLabLearnsTheBranchOfEachStatus(t *testing.T) {
+	simulateHost(t, gitpb.GitLab, func(h hosted) {
+		h.allowOnePreview()
+		h.push(1, "a")
+		h.push(2, "b") // It waits, and so has no job.
+		if all := h.host.Statuses(""); len(all) != 2 || all[0].Ref != "change" || all[1].Ref != "change" {
+			t.Errorf("got %+v", all)
+		}
+	})
+}

@@ -41,11 +41,26 @@ func commitStatus(s *notifypb.CommitStatus, link string) githost.Status {
 		return status(githost.Canceled, "The deployment to %s was canceled")
 	case notifypb.CommitStatus_PHASE_SUPERSEDED:
 		return status(githost.Canceled, "Superseded by a newer deployment to %s")
+	case notifypb.CommitStatus_PHASE_DECLINED: // No other state lets a merge pass at all hosts.
+		return status(githost.Success, "Not deployed to %s: "+whyDeclined(s.GetReason()))
 	}
 	if s.GetJobId() == "" {
 		return status(githost.Failure, `%s cannot be made: see "waypoint preview list"`)
 	}
 	return status(githost.Failure, "The deployment to %s failed")
+}
+
+func whyDeclined(reason notifypb.Declined_Reason) string {
+	return map[notifypb.Declined_Reason]string{
+		notifypb.Declined_REASON_FORK:         "pull requests from forks get no preview",
+		notifypb.Declined_REASON_BOT:          "pull requests of bots get no preview",
+		notifypb.Declined_REASON_OTHER_BASE:   "no workspace follows the base branch",
+		notifypb.Declined_REASON_NO_LABEL:     "the pull request lacks the label for previews",
+		notifypb.Declined_REASON_OUTSIDE_PATH: "nothing has changed in the project's path",
+		notifypb.Declined_REASON_NO_ROOM:      "there is no room for its preview yet",
+		notifypb.Declined_REASON_PREVIEWS_OFF: "previews are off",
+		notifypb.Declined_REASON_MANUAL:       `this preview is left to "waypoint preview up"`,
+	}[reason]
 }
 
 // jobURL returns the address of a job's page in the web UI, or "" without a job or a web UI.

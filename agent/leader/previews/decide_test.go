@@ -1,8 +1,12 @@
 package previews
 
 import (
+	"maps"
 	"math/rand/v2"
 	"testing"
+	"time"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"waypoint/api/gitpb"
 	"waypoint/api/previewpb"
@@ -20,7 +24,7 @@ func draw(r *rand.Rand) (ours records, truth map[uint64]githost.PullRequest, the
 	branch := &gitpb.Branch{Workspace: "default", Ref: oneOf(r, "", "HEAD", "main", "refs/heads/main")}
 	ours.project = &projectpb.Project{Source: &gitpb.Source{Url: "here", Asked: 1, Branches: []*gitpb.Branch{branch}}}
 	if !rarely() {
-		ours.project.Previews = &previewpb.Settings{Limit: 1}
+		ours.project.Previews = &previewpb.Settings{Limit: 1, Label: oneOf(r, "", "", "show")}
 	}
 	ours.previews = map[uint64]*previewpb.Preview{}
 	truth = map[uint64]githost.PullRequest{}
@@ -38,7 +42,8 @@ func draw(r *rand.Rand) (ours records, truth map[uint64]githost.PullRequest, the
 		}
 		truth[number] = githost.PullRequest{
 			Number: number, Commit: oneOf(r, "a", "b", ""), Base: oneOf(r, "main", "main", "other"),
-			Open: !rarely(), Fork: rarely(), BranchDeleted: rarely(),
+			Open: !rarely(), Fork: rarely(), BranchDeleted: rarely(), Bot: rarely(),
+			Labels: oneOf[githost.Labels](r, "", "show"),
 		}
 		if !rarely() {
 			theirs.pulls[number] = truth[number]
@@ -58,7 +63,8 @@ func TestDecisionsAreSafeAndComplete(t *testing.T) {
 		for n := uint64(1); n <= drawnPulls; n++ {
 			p := ours.previews[n]
 			pull, exists := truth[n]
-			deserves := pull.Open && !pull.Fork && !pull.BranchDeleted && pull.Base == "main"
+			isChosen := !pull.Bot && (pull.Labels != "" || ours.project.GetPreviews().GetLabel() == "")
+			deserves := isChosen && pull.Open && !pull.Fork && !pull.BranchDeleted && pull.Base == "main"
 			isAnswered := theirs.pulls[n].Number != 0 || theirs.unknown[n]
 			isCertain := isAnswered && theirs.defaultBranch != ""
 			isLive := p.GetRepository() == "here" && p.GetState() != previewpb.State_STATE_REMOVING
@@ -80,5 +86,60 @@ func TestDecisionsAreSafeAndComplete(t *testing.T) {
 				}
 			}
 		}
+	}
+}
+
+func TestEachCommitIsEitherPreviewedOrDeclined(t *testing.T) {
+	for seed := range uint64(1000) {
+		ours, _, theirs := draw(rand.New(rand.NewPCG(seed, 0)))
+		ours.mayDecline = true
+		theirs.defaultBranch = "main"
+		maps.DeleteFunc(ours.previews, func(_ uint64, p *previewpb.Preview) bool { return !ours.isCompared(p) })
+		for _, report := range decide(ours, theirs) {
+			delete(ours.previews, report.GetGone())
+			if open := report.GetOpen(); open != nil {
+				ours.previews[open.GetNumber()] = &previewpb.Preview{Repository: "here", Commit: open.GetCommit()}
+			}
+		}
+		declined := map[uint64]bool{}
+		for _, report := range decline(ours, theirs) {
+			ours.declined = report.GetDeclined().GetAll()
+		}
+		for _, d := range ours.declined {
+			declined[d.GetNumber()] = true
+		}
+		for n, pull := range theirs.pulls {
+			needsStatus := pull.Open && !pull.BranchDeleted && pull.Commit != ""
+			if declined[n] != (needsStatus && ours.previews[n].GetCommit() != pull.Commit) {
+				t.Fatalf("seed %d: %+v has the preview %v, and declined are %v", seed, pull, ours.previews[n], ours.declined)
+			}
+		}
+		if again := decline(ours, theirs); again != nil {
+			t.Fatalf("seed %d repeats %v", seed, again)
+		}
+	}
+}
+
+func TestOnlyANewPushEntersAFullQueue(t *testing.T) {
+	source := &gitpb.Source{Asked: 1, Branches: []*gitpb.Branch{{Ref: "main"}}}
+	project := &projectpb.Project{Source: source, Previews: &previewpb.Settings{}}
+	ours := records{project: project, previews: map[uint64]*previewpb.Preview{}, mayDecline: true}
+	for n := uint64(1); n <= previewpb.MaxPreviews; n++ {
+		pushed := timestamppb.New(time.Unix(1000-int64(n), 0))
+		ours.previews[n] = &previewpb.Preview{Number: n, State: previewpb.State_STATE_WAITING, PushedAt: pushed}
+	}
+	at := func(second int64, commit string) *answers {
+		pull := githost.PullRequest{Number: 999, Open: true, Base: "main", Commit: commit, UpdatedAt: time.Unix(second, 0)}
+		return &answers{pulls: map[uint64]githost.PullRequest{999: pull}}
+	}
+	if got := decide(ours, at(1, "a")); got != nil {
+		t.Errorf("an old pull request causes %v", got)
+	}
+	ours.declined = decline(ours, at(1, "a"))[0].GetDeclined().GetAll()
+	if got := decide(ours, at(2000, "a")); got != nil {
+		t.Errorf("a comment causes %v", got)
+	}
+	if got := decide(ours, at(2000, "b")); len(got) != 2 || got[0].GetGone() != previewpb.MaxPreviews {
+		t.Errorf("a push causes %v", got)
 	}
 }

@@ -60,7 +60,7 @@ func TestPreviewsAboveTheLimitWaitInOrder(t *testing.T) {
 		b.has("1 removing, 2 ready, 3 waiting, 4 waiting")
 		b.run(1, destroyJob)
 		b.configure(&previewpb.Settings{From: "staging", Limit: 1})
-		b.has("2 ready, 3 waiting, 4 copying")
+		b.has("2 ready, 3 copying, 4 waiting")
 		b.configure(&previewpb.Settings{From: "staging", Limit: 3})
 		b.has("2 ready, 3 copying, 4 copying")
 	})

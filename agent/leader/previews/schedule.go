@@ -36,7 +36,15 @@ type schedule struct {
 	webhook   time.Time          // when the last comparison began that a webhook had asked for
 	failures  int                // comparisons in a row
 	notBefore time.Time          // the end of the host's rate limit
-	outside   map[change]bool    // see answers
+	memory    *memory
+}
+
+// memory has the earlier answers of a Git host that spare requests. It is for one version of the project.
+type memory struct {
+	cache   githost.Cache
+	outside map[change]bool // see answers
+	// unknownAt says when the host last had no pull request with the number of a manual preview.
+	unknownAt map[uint64]time.Time
 }
 
 // Compare compares the previews of each project with its pull requests, until ctx ends.
@@ -133,7 +141,7 @@ func (s *schedule) begin(project *projectpb.Project, previews []string) {
 		s.webhook = s.began
 	}
 	if project.GetVersion() != s.project.GetVersion() {
-		s.outside = nil
+		s.memory = &memory{unknownAt: map[uint64]time.Time{}}
 	}
 	s.project = project
 	s.previews = previews
