@@ -264,7 +264,7 @@ func (a *Agent) stateServices(replicated *call.State, store *state.Store) []serv
 		rpcrunner.New(rpcrunner.Config{Keyring: keyring, State: replicated, Runners: a.runners}),
 		rpcschedule.New(rpcschedule.Config{State: replicated, Now: now}),
 		rpcport.New(rpcport.Config{State: replicated}),
-		rpcpreview.New(rpcpreview.Config{State: replicated, URL: a.edge.ShownURL}),
+		rpcpreview.New(rpcpreview.Config{State: replicated, URL: a.edge.ShownURL, Now: now, Restarts: a.restarts.Latest}),
 		rpcnotify.New(rpcnotify.Config{State: replicated, Sealer: keyring, ParseURL: send.Describe}),
 		rpccopies.New(rpccopies.Config{State: replicated}),
 		usage,

@@ -1,6 +1,7 @@
 package command
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -28,12 +29,13 @@ func previewListCommand() *cli.Command {
 	conn := cli.ReadFlags(f)
 	return &cli.Command{
 		Synopsis: "List the previews of a project",
-		Help: `It also says why a preview waits or has failed.
+		Help: `It also says why a preview waits or has failed. A deployed preview whose apps are not healthy is "down",
+"restarting" or "degraded". With -json, that word is in "health".
 
 A "preview" block in the project file switches previews on. If the project has a Git repository, the block counts
 once it is deployed from the branch that the workspace "default" follows, or else the first workspace that follows
-one. Without a repository, "waypoint project apply" and "waypoint up" record it. Either way, a token that is limited
-to workspaces cannot change it, and all servers need release 0.3.`,
+one. Without a repository, "waypoint project apply" records it, and so does "waypoint up" in the workspace "default".
+Either way, a token that is limited to workspaces cannot change it, and all servers need release 0.3.`,
 		Examples: `waypoint preview list
 			waypoint preview list -project=shop -json`,
 		Flags: f,
@@ -73,7 +75,7 @@ func showPreviews(w io.Writer, reply *previewpb.ListResponse) error {
 	for _, p := range reply.GetPreviews() {
 		table.Row(
 			p.GetWorkspace(),
-			p.GetState().Word(),
+			cmp.Or(p.GetHealth(), p.GetState().Word()),
 			shorten.Line(p.GetTitle(), maxPreviewText),
 			shorten.Line(p.GetBranch(), maxPreviewText),
 			shorten.Prefix(p.GetCommit(), 10),
@@ -87,12 +89,15 @@ func showPreviews(w io.Writer, reply *previewpb.ListResponse) error {
 		return err
 	}
 	fmt.Fprintf(w, "\n%s\n", reply.GetSettings().Describe())
+	if label := reply.GetSettings().GetLabel(); label != "" {
+		fmt.Fprintf(w, "Only pull requests with the label %q get one.\n", label)
+	}
 	return showWarnings(w, append(warnings, reply.Warnings()...))
 }
 
 func describePreviewProblem(p *previewpb.Preview) string {
 	text := p.GetWorkspace() + ": " + p.GetProblem()
-	if p.GetJobId() != "" {
+	if p.GetJobId() != "" && p.GetHealth() == "" {
 		text += " (job " + p.GetJobId() + ")"
 	}
 	if p.GetFailures() > 0 && p.GetDueAt() != nil {

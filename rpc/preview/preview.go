@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
@@ -17,6 +18,7 @@ import (
 	"waypoint/fsm/state"
 	"waypoint/internal/access"
 	"waypoint/rpc/call"
+	"waypoint/rpc/diagnosis/problems"
 	"waypoint/rpc/names"
 )
 
@@ -25,6 +27,10 @@ type Config struct {
 	State *call.State
 	// URL returns the URL of a host, with a final slash, or "".
 	URL func(host string) string
+	// Now returns the cluster's time.
+	Now func() time.Time
+	// Restarts returns the recent restarts of apps.
+	Restarts func() *problems.Restarts
 }
 
 // Service answers for package waypoint.preview.
@@ -58,9 +64,10 @@ func (s *Service) List(ctx context.Context, req *previewpb.ListRequest) (*previe
 		return isVisible && (req.GetNumber() == 0 || req.GetNumber() == number)
 	}
 	answer := &previewpb.ListResponse{Settings: project.GetPreviews()}
+	found := s.appProblems(tx, name)
 	for _, row := range tx.Previews(name) {
 		if isWanted(row.GetNumber()) {
-			answer.Previews = append(answer.Previews, s.withURLs(tx, row))
+			answer.Previews = append(answer.Previews, withHealth(s.withURLs(tx, row), found))
 		}
 	}
 	slices.SortFunc(answer.Previews, func(a, b *previewpb.Preview) int { return cmp.Compare(a.Number, b.Number) })

@@ -43,6 +43,7 @@ import (
 	"waypoint/rpc/deployment"
 	"waypoint/rpc/diagnosis/problems"
 	"waypoint/rpc/machine"
+	"waypoint/rpc/preview"
 	"waypoint/rpc/project"
 	"waypoint/rpc/rpctest"
 	"waypoint/test/clitest"
@@ -234,6 +235,7 @@ func (w *world) login(token string) user {
 	server := w.Serve(machines, noJobs{},
 		auth.New(auth.Config{State: w.State()}),
 		project.New(project.Config{State: w.State()}),
+		preview.New(preview.Config{State: w.State(), URL: w.URL, Now: time.Now, Restarts: w.restarts.Latest}),
 		copies.New(copies.Config{State: w.State()}),
 		database.New(database.Config{State: w.State(), Now: time.Now}),
 		deployment.New(deployment.Config{
@@ -267,22 +269,28 @@ func (u user) sees(filter *apppb.Ref, want ...string) {
 }
 
 // status returns what "waypoint status" prints.
-func (u user) status() string {
+func (u user) status() string { return u.run("status") }
+
+// run returns what a command prints.
+func (u user) run(args ...string) string {
 	terminal := clitest.New(u.t, command.Main)
 	terminal.Dial = func(cli.Target) (cli.Conn, error) { return u, nil }
-	stdout, _ := terminal.Exits(0, "status")
+	stdout, _ := terminal.Exits(0, args...)
 	return stdout
 }
 
 // startPage returns the words of the start page.
-func (u user) startPage() string {
+func (u user) startPage() string { return u.page("/") }
+
+// page returns the words of a page.
+func (u user) page(path string) string {
 	local := ui.NewLocal("token")
 	pages, err := ui.New(ui.Config{Conn: u, Local: local, Now: time.Now, Logger: hclog.NewNullLogger()})
 	must.NoError(u.t, err)
 	defer pages.Close()
 	login := httptest.NewRecorder()
 	pages.ServeHTTP(login, httptest.NewRequest(http.MethodGet, local.Path(), nil))
-	request := httptest.NewRequest(http.MethodGet, "/", nil)
+	request := httptest.NewRequest(http.MethodGet, path, nil)
 	request.AddCookie(login.Result().Cookies()[0])
 	answer := httptest.NewRecorder()
 	pages.ServeHTTP(answer, request)

@@ -14,7 +14,7 @@ func listPreviews(v *view, project string) (*previewpb.ListResponse, error) {
 	return answer, err
 }
 
-// summarizePreview replaces the state of the workspace's parts by that of its preview, unless the preview is ready.
+// summarizePreview replaces the state of the workspace's parts by that of its preview, unless the preview is healthy.
 func (w *workspaceParts) summarizePreview() {
 	if len(w.Preview.GetUrls()) == 0 {
 		w.URL = ""
@@ -26,6 +26,12 @@ func (w *workspaceParts) summarizePreview() {
 		w.State = busy("Copying " + w.Preview.GetSettings().GetFrom())
 	case previewpb.State_STATE_DEPLOYING:
 		w.State = busy("Deploying")
+	case previewpb.State_STATE_READY:
+		if w.Preview.GetHealth() == "down" {
+			w.State = failure("Down")
+		} else if w.Preview.GetHealth() != "" {
+			w.State = warning("Unhealthy")
+		}
 	case previewpb.State_STATE_FAILED:
 		w.State = failure("Failed")
 	case previewpb.State_STATE_REMOVING:

@@ -130,6 +130,13 @@ func FindWarnings(in Input) *Report {
 	return s.Report
 }
 
+// FindInApps is a faster Find for callers that need only to know how the instances of apps are doing.
+func FindInApps(in Input) *Report {
+	s := newScan(in)
+	s.checkApps()
+	return s.Report
+}
+
 // Problem returns the problem with a key, or nil.
 func (r *Report) Problem(key string) *Problem { return r.byKey[key] }
 
