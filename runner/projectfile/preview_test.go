@@ -13,12 +13,13 @@ import (
 )
 
 func TestBothKindsOfFilesKnowPreviews(t *testing.T) {
-	want := &previewpb.Settings{From: "staging", Prepare: []string{"sh", "-c", "wipe $DB"}, PrepareApp: "web", Public: true, Limit: 3, Idle: durationpb.New(30 * time.Minute)}
+	want := &previewpb.Settings{From: "staging", Prepare: []string{"sh", "-c", "wipe $DB"}, PrepareApp: "web", Public: true, Label: "show me", Limit: 3, Idle: durationpb.New(30 * time.Minute)}
 	for name, text := range map[string]string{
 		FileName: `project = "p"
 preview {
   from    = "staging"
   prepare = ["sh", "-c", "wipe $DB"]
+  label   = "show me"
   limit   = 3
   public  = true
   idle    = "30m"
@@ -32,7 +33,7 @@ app "web" {
 }`,
 		"compose.yaml": `name: p
 x-waypoint:
-  preview: {from: staging, prepare: [sh, -c, "wipe $$DB"], app: web, limit: 3, public: true, idle: 30m}
+  preview: {from: staging, prepare: [sh, -c, "wipe $$DB"], app: web, label: show me, limit: 3, public: true, idle: 30m}
 services:
   cache: {image: busybox}
   web:

@@ -217,6 +217,7 @@ func manyMethods() map[string]string {
 		"fsm/state.WriteTx":             "state.Tx, and its changes",
 		"fsm.op":                        "state.WriteTx, and the command that it applies",
 		"machine/btrfs.Volume":          "one place knows the directory of a volume: its live files, snapshots and asides",
+		"test/githost.exchange":         "a method for each call of the APIs that it stands in for, with the Host that it embeds",
 		"test/hosts.Lab":                "all that a test does with its machines, its laptop and its stranger",
 		"rpc/node.Service":              "a method for each call that nodes make to each other",
 		"rpc/rpctest.Fixture":           "what the tests of all services need of a node",

@@ -26,7 +26,7 @@ func (t *translator) writePreview(w *writer) {
 		for _, key := range slices.Sorted(maps.Keys(values)) {
 			w.at = t.files.find(extension, "preview", key)
 			if !hclsyntax.ValidIdentifier(key) {
-				t.refuseAt("", w.at, "preview has no setting "+key+": use from, prepare, app, public, limit or idle")
+				t.refuseAt("", w.at, "preview has no setting "+key+": use from, prepare, app, public, label, limit or idle")
 				continue
 			}
 			switch value := values[key].(type) {
