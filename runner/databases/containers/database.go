@@ -72,7 +72,7 @@ func (d *Database) Remove(ctx context.Context) error {
 		return err
 	}
 	defer e.Close()
-	if err := removeAll(ctx, e, d.labels()); err != nil {
+	if err := engine.RemoveAll(ctx, e, d.labels()); err != nil {
 		return err
 	}
 	if err := e.RemoveUnusedVolumes(ctx, labelDatabase, d.ID); err != nil {
@@ -92,37 +92,6 @@ func (d *Database) Remove(ctx context.Context) error {
 		}
 	}
 	return e.RemoveNetworks(ctx, d.App)
-}
-
-// removeAll stops and removes the containers and services with these labels.
-func removeAll(ctx context.Context, e *engine.Engine, labels map[string]string) error {
-	services, err := e.Services(ctx, labels)
-	if err != nil {
-		return err
-	}
-	err = engine.Each(services, func(s *engine.Service) error {
-		if s.Replicas() > 0 {
-			if err := s.Stop(ctx); err != nil {
-				return err
-			}
-		}
-		return s.Remove(ctx)
-	})
-	if err != nil {
-		return err
-	}
-	return removeLabeledContainers(ctx, e, labels)
-}
-
-func removeLabeledContainers(ctx context.Context, e *engine.Engine, labels map[string]string) error {
-	list, err := e.Containers(ctx, labels)
-	if err == nil {
-		err = e.StopContainers(ctx, list)
-	}
-	if err != nil {
-		return err
-	}
-	return e.RemoveContainers(ctx, list)
 }
 
 // Pool is the set of machines on which a runner can start members.

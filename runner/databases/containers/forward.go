@@ -48,7 +48,7 @@ func Forward(ctx context.Context, d *Database, image string, port, hostPort int)
 	if len(found) == 2 && !slices.ContainsFunc(found, isOutdated) {
 		return nil
 	}
-	if err := removeLabeledContainers(ctx, e, labels); err != nil {
+	if err := engine.RemoveLabeledContainers(ctx, e, labels); err != nil {
 		return err
 	}
 	projectNetwork, err := d.provideNetwork(ctx, e)

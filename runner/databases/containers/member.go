@@ -91,7 +91,7 @@ func (d *Database) RemoveMember(ctx context.Context, name string) error {
 		return err
 	}
 	defer e.Close()
-	return removeAll(ctx, e, d.memberLabels(name))
+	return engine.RemoveAll(ctx, e, d.memberLabels(name))
 }
 
 // Start starts a member, after it has removed the member's previous container or service. The volumes stay.
@@ -119,7 +119,7 @@ func (d *Database) Start(ctx context.Context, m *Member) error {
 		return err
 	}
 	labels := d.memberLabels(m.Name)
-	if err := removeAll(ctx, e, labels); err != nil {
+	if err := engine.RemoveAll(ctx, e, labels); err != nil {
 		return err
 	}
 	labels[engine.LabelSettings] = digest(m)

@@ -28,11 +28,11 @@ func (d *Database) Stop(ctx context.Context, members []string) error {
 	}
 	defer e.Close()
 	for _, name := range []string{"proxy", forwarder} {
-		if err := removeAll(ctx, e, d.memberLabels(name)); err != nil {
+		if err := engine.RemoveAll(ctx, e, d.memberLabels(name)); err != nil {
 			return err
 		}
 	}
-	return engine.Each(members, func(name string) error { return removeAll(ctx, e, d.memberLabels(name)) })
+	return engine.Each(members, func(name string) error { return engine.RemoveAll(ctx, e, d.memberLabels(name)) })
 }
 
 // ClaimAddress makes an address that StartProxy has reserved for any database of the workspace belong to this database.
