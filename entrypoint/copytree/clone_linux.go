@@ -1,6 +1,7 @@
 package copytree
 
 import (
+	"fmt"
 	"os"
 
 	"golang.org/x/sys/unix"
@@ -12,3 +13,6 @@ func reflink(source, target *os.File) bool {
 }
 
 func syncFileSystem(dir *os.File) error { return unix.Syncfs(int(dir.Fd())) }
+
+// descriptorPath returns a path that leads to an open directory, whatever becomes of its name.
+func descriptorPath(dir *os.File) string { return fmt.Sprint("/proc/self/fd/", dir.Fd()) }

@@ -11,3 +11,5 @@ import (
 func reflink(_, _ *os.File) bool { return false }
 
 func syncFileSystem(*os.File) error { return unix.Sync() }
+
+func descriptorPath(dir *os.File) string { return dir.Name() }

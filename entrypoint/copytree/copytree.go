@@ -39,16 +39,30 @@ type copier struct {
 	clones bool // see Clone
 }
 
+// copyEntries reads a directory through its descriptor, because an app may replace it with a link at any time.
 func (c *copier) copyEntries(from, to string) error {
-	entries, err := os.ReadDir(from)
+	dir, err := os.OpenFile(from, os.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW, 0)
 	if err != nil {
 		return err
 	}
+	defer dir.Close()
+	entries, err := dir.ReadDir(0)
+	if err != nil {
+		return err
+	}
+	held := descriptorPath(dir)
+	if _, err := os.Stat(held); err != nil {
+		return err // Without /proc, all files would seem to be deleted.
+	}
 	for _, entry := range entries {
 		target := filepath.Join(to, entry.Name())
-		err := c.copyEntry(filepath.Join(from, entry.Name()), target)
+		err := c.copyEntry(filepath.Join(held, entry.Name()), target)
 		if c.clones && errors.Is(err, fs.ErrNotExist) {
 			err = os.RemoveAll(target) // An app has deleted the source before any of its content was read.
+		}
+		var failed *fs.PathError
+		if errors.As(err, &failed) {
+			failed.Path = strings.Replace(failed.Path, held, from, 1) // Users know the file by this path.
 		}
 		if err != nil {
 			return err
@@ -104,7 +118,7 @@ func copyAttributes(from, to string, stat *unix.Stat_t) error {
 	}
 	if stat.Mode&unix.S_IFMT != unix.S_IFLNK {
 		if err := copyExtendedAttributes(from, to); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return fmt.Errorf("copy the extended attributes of %s: %w", from, err)
+			return pathError("copy the extended attributes of", from, err)
 		}
 		if err := unix.Chmod(to, uint32(stat.Mode&^unix.S_IFMT)); err != nil {
 			return pathError("chmod", to, err)
@@ -117,7 +131,7 @@ func copyAttributes(from, to string, stat *unix.Stat_t) error {
 // copyExtendedAttributes leaves out attributes that the target's file system does not support or that a container
 // may not set. It also leaves out the label of SELinux, which belongs to the volume.
 func copyExtendedAttributes(from, to string) error {
-	size, err := unix.Listxattr(from, nil)
+	size, err := unix.Llistxattr(from, nil)
 	if errors.Is(err, unix.ENOTSUP) {
 		return nil
 	}
@@ -126,7 +140,7 @@ func copyExtendedAttributes(from, to string) error {
 	}
 	const limit = 64 << 10 // Linux's limit for the list of names and for each value
 	buffer := make([]byte, limit)
-	size, err = unix.Listxattr(from, buffer)
+	size, err = unix.Llistxattr(from, buffer)
 	if err != nil {
 		return err
 	}
@@ -134,7 +148,7 @@ func copyExtendedAttributes(from, to string) error {
 		if name == "" || name == "security.selinux" {
 			continue
 		}
-		length, err := unix.Getxattr(from, name, buffer)
+		length, err := unix.Lgetxattr(from, name, buffer)
 		if err == nil {
 			err = unix.Setxattr(to, name, buffer[:length], 0)
 		}
