@@ -92,5 +92,5 @@ func checkFillStaysInside(o *op, v *copiespb.Volume) error {
 				v.GetName(), other.GetSource())
 		}
 	}
-	return nil
+	return checkOwnSource(o, v.GetProject(), v.GetWorkspace(), v.GetFill().GetSource())
 }

@@ -9,6 +9,7 @@ import (
 	"waypoint/api/deploymentpb"
 	"waypoint/errs"
 	"waypoint/fsm/state"
+	"waypoint/internal/allowance"
 )
 
 // maxVolumes is how many volumes a project may have. They need a limit, because they are part of its row.
@@ -42,6 +43,12 @@ func checkStorage(o *op, d *deploymentpb.Deployment) error {
 		if err := cmp.Or(checkNotMissing(o, d, v), checkNotLeft(o, d, v)); err != nil {
 			return err
 		}
+		if v.GetHasCopies() {
+			continue // Its record does not come from the deployment.
+		}
+		if err := checkOwnSource(o, d.GetApp().GetProject(), d.GetApp().GetWorkspace(), v.GetSource()); err != nil {
+			return err
+		}
 	}
 	for _, p := range o.Projects() {
 		for _, v := range p.GetVolumes() {
@@ -57,6 +64,19 @@ func checkStorage(o *op, d *deploymentpb.Deployment) error {
 		}
 	}
 	return nil
+}
+
+// checkOwnSource keeps a limited token from recording somebody else's plain volume as that of a workspace. Its holder
+// can report anything from a runner of their own, and later jobs mount, back up and restore what the record names.
+func checkOwnSource(o *op, project, workspace, source string) error {
+	forbidden := allowance.Forbidden(o.Project(project).GetAllowances())
+	if source == "" || !o.hasLimitedToken() || !slices.Contains(forbidden, allowance.OtherVolumes) {
+		return nil
+	}
+	if state.MayOwnVolume(o.Projects(), project, workspace, source) {
+		return nil
+	}
+	return allowance.Refuse(project, allowance.OtherVolumes, "the volume "+source+", which this workspace has not made")
 }
 
 func volumeIndex(volumes []*deploymentpb.Volume, workspace, name string) int {

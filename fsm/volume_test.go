@@ -61,3 +61,28 @@ func TestOldServersForgetVolumes(t *testing.T) {
 		t.Errorf("the state has %v and %v, as release 0.1 would not", p, d)
 	}
 }
+
+func TestALimitedTokenRecordsOnlyVolumesOfItsWorkspace(t *testing.T) {
+	m := newShop(t)
+	for _, name := range []string{"blog", "blog-eu"} {
+		m.ok(m.do(&commandpb.ProjectApply{Name: name, Apps: []string{"web"}}))
+	}
+	m.ok(m.deployVolume("theirs", "blog-eu", "default", "blog-eu_posts", "a"))
+	m.ok(m.deployVolume("by an admin", "blog", "eu", "adopted", "b"))
+	m.ok(m.do(limitedToken("carol", "eu")))
+	for source, isAllowed := range map[string]bool{
+		"blog-eu_data": true, "blog-eu.2_data": true, "adopted": true, strings.Repeat("a1", 32): true,
+		"blog_data": false, "blog-eu2_data": false, "waypoint-servers": false,
+		"blog-eu_posts": false, "blog-eu_posts-before-20260301-103000": false,
+	} {
+		result := m.as("carol", &commandpb.DeploymentCreate{Deployment: &deploymentpb.Deployment{
+			Id: source, App: &apppb.Ref{Project: "blog", App: "web", Workspace: "eu"},
+			Storage: &deploymentpb.Storage{Volumes: []*deploymentpb.Volume{{Name: "data", Source: source, Host: "b", Machine: "id-of-b"}}},
+		}})
+		if isAllowed {
+			m.ok(result)
+		} else if text := result.GetError().GetMessage(); !strings.Contains(text, "other-volumes") {
+			t.Errorf("%s: the refusal says %q", source, text)
+		}
+	}
+}
