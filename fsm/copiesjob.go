@@ -86,8 +86,29 @@ func copiesProvide(o *op, c *commandpb.CopiesProvide) (*commandpb.Result, error)
 		v.Fill.Pass++
 		v.PhaseAt = o.now
 	}
+	if err := addSubpaths(o, v, request.GetSubpaths()); err != nil {
+		return nil, err
+	}
 	v.Options = options
 	return saveCopies(o, v), nil
+}
+
+// addSubpaths adds to the subpaths of a volume, unless a machine that may take it over could not show them.
+func addSubpaths(o *op, v *copiespb.Volume, subpaths []string) error {
+	isOld := func(h *copiespb.Holder) bool {
+		return !o.Machine(h.GetMachine()).GetFacts().GetStore().GetShowsSubpaths()
+	}
+	if !o.active(nodeVersion6) || slices.ContainsFunc(v.GetHolders(), isOld) {
+		return nil
+	}
+	all := slices.Concat(v.GetSubpaths(), subpaths)
+	slices.Sort(all)
+	v.Subpaths = slices.Compact(all)
+	if len(v.Subpaths) > copiespb.MaxSubpaths {
+		return errs.New(errs.Exhausted, "at most %d directories in volume %s can ever be mounted on their own: "+
+			"mount a directory around them", copiespb.MaxSubpaths, v.GetName())
+	}
+	return nil
 }
 
 // createCopies makes a volume.

@@ -7,6 +7,7 @@ import (
 
 	"waypoint/api/apppb"
 	"waypoint/api/deploymentpb"
+	"waypoint/internal/allowance"
 	"waypoint/runner/volumes"
 )
 
@@ -21,6 +22,7 @@ func (o *operation) copies(app *apppb.Ref) *volumes.Copies {
 		Since:      registration.GetPredecessor().GetInheritance().GetVolumesSince(),
 		Default:    int(registration.GetVolumeCopies()),
 		Disposable: registration.GetFork() != nil || registration.GetPreview() != nil || o.spec.GetFork() != nil,
+		Confined:   o.appOf(app).Forbids(allowance.Directories),
 		Output:     o.attempt,
 	}
 }

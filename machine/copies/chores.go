@@ -115,6 +115,7 @@ func (w *writer) takeSnapshot(ctx context.Context, id string) error {
 		return err
 	}
 	defer release()
+	w.subpaths.show() // A restore replaces all directories, takes a snapshot, and then starts the apps.
 	// The job can hear of its snapshot before this machine does.
 	if err := w.service.paths.add(w.id, id, w.files.SnapshotPath(r.name())); err != nil {
 		return err

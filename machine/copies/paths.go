@@ -31,7 +31,8 @@ func (p paths) add(id, snapshotID, target string) error {
 	return nil
 }
 
-// removeExcept removes the links of a volume, apart from those of some snapshots. The ID "" is the volume's own link.
+// removeExcept removes the links of a volume, apart from those of some snapshots. The ID "" is the volume's own link,
+// with which its subpaths stay or go.
 func (p paths) removeExcept(id string, snapshotIDs ...string) error {
 	entries, err := os.ReadDir(string(p))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -39,9 +40,12 @@ func (p paths) removeExcept(id string, snapshotIDs ...string) error {
 	}
 	for _, entry := range entries {
 		volumeID, snapshotID, _ := strings.Cut(entry.Name(), ".")
-		if volumeID == id && !slices.Contains(snapshotIDs, snapshotID) {
+		if volumeID == id && !slices.Contains(snapshotIDs, snapshotID) && !p.isSubpath(entry.Name()) {
 			err = errors.Join(err, os.Remove(filepath.Join(string(p), entry.Name())))
 		}
+	}
+	if !slices.Contains(snapshotIDs, "") {
+		err = errors.Join(err, p.removeSubpaths(id))
 	}
 	if err != nil {
 		return fmt.Errorf("hide the volume: %w", err)

@@ -109,6 +109,7 @@ func (h *holder) sendReports(ctx context.Context) error {
 func agrees(a, b *copiespb.Holding) bool {
 	return a.GetGeneration() == b.GetGeneration() && a.GetRound().Compare(b.GetRound()) == 0 &&
 		a.GetHung() == b.GetHung() && proto.Equal(a.GetIntegrity(), b.GetIntegrity()) &&
+		equalSubpaths(a.GetSubpaths(), b.GetSubpaths()) &&
 		a.GetWriting() == b.GetWriting() && a.GetBroken() == b.GetBroken() && a.GetDeleted() == b.GetDeleted()
 }
 

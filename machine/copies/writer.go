@@ -31,6 +31,8 @@ type writer struct {
 	files      *btrfs.Volume
 	ended      <-chan struct{} // closed when the machine stops being this writer
 
+	subpaths *subpathKeeper
+
 	history *history
 	ledger  shared[ledger] // changed only with note
 	// confirmed follows the ledger's newest confirmed ticket. Writes wait for this, since it changes less often.
@@ -52,6 +54,7 @@ func (h *holder) write(ctx context.Context, files *btrfs.Volume, v *copiespb.Vol
 		generation: v.GetGeneration(),
 		files:      files,
 		ended:      ctx.Done(),
+		subpaths:   &subpathKeeper{holder: h},
 		history:    newHistory(files, v.GetGeneration(), stored, h.volume),
 	}
 	w.ledger.set(newLedger(v.GetConfirmers(), v.GetConfirmersVersion()))
@@ -68,12 +71,12 @@ func (h *holder) write(ctx context.Context, files *btrfs.Volume, v *copiespb.Vol
 	if err := w.showSnapshots(v); err != nil {
 		return err
 	}
-	h.resetReport(&copiespb.Holding{Generation: w.generation, Writing: true})
+	h.resetReport(&copiespb.Holding{Generation: w.generation, Writing: true, Subpaths: w.subpaths.show()})
 	h.service.setWriter(h.id, w)
 	defer h.service.setWriter(h.id, nil)
 	h.logger.Info("this machine writes to the volume", "generation", w.generation)
 	return task.Run(ctx, w.watch, w.runSenders, w.keepConfirmers, w.confirmAlone,
-		w.publish, w.takeSnapshots, w.fill, w.measure, comparer{w}.run, h.tendAsides(files))
+		w.publish, w.takeSnapshots, w.fill, w.measure, w.subpaths.run, comparer{w}.run, h.tendAsides(files))
 }
 
 // errLacking means that a machine is the writer, but does not have the files that it should continue with.

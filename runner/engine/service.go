@@ -48,10 +48,11 @@ func replicasOf(spec *swarm.ServiceSpec) int {
 	return 0
 }
 
-// Mounts returns the mounts that each task of the service has, except for those that lead to the servers.
+// Mounts returns the mounts that each task of the service has, except for those that lead to the servers. Subpaths
+// are as they were planned.
 func (s *Service) Mounts() []mount.Mount {
 	if c := s.Spec.TaskTemplate.ContainerSpec; c != nil {
-		return withoutServerMounts(c.Mounts)
+		return plannedMounts(withoutServerMounts(c.Mounts))
 	}
 	return nil
 }

@@ -12,3 +12,6 @@ for table in 'inet waypoint' 'bridge waypoint' 'inet waypoint_downloads'; do
 done
 rm -f /run/waypoint-confined-builds
 rm -rf /run/waypoint-volumes /var/lib/waypoint-machine /etc/waypoint/machine.env /etc/waypoint/runner.env
+# These are mounts of directories in volumes, whose files must stay.
+umount --lazy /run/waypoint-volumes-subpaths/* 2>/dev/null || true
+rmdir /run/waypoint-volumes-subpaths/* /run/waypoint-volumes-subpaths 2>/dev/null || true

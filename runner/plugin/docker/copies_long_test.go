@@ -6,6 +6,7 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/moby/moby/api/types/swarm"
 
+	"waypoint/api/copiespb"
 	"waypoint/errs"
 	"waypoint/internal/ids"
 	"waypoint/internal/wait"
@@ -32,6 +34,7 @@ type store struct {
 	filling   map[string]plugin.Volume
 	snapshots []uint64 // the versions before which snapshots were taken
 	refuses   bool
+	isOld     bool // it shows no subpaths
 }
 
 func newStore(b *fixture) *store {
@@ -89,6 +92,18 @@ func (s *store) Writers(_ context.Context, ids []string) (map[string]string, err
 	return writers, nil
 }
 
+func (s *store) Subpath(_ context.Context, id, subpath string) (string, error) {
+	if s.isOld {
+		return "", nil
+	}
+	shown := filepath.Join(s.dir, id+"."+copiespb.SubpathID(subpath))
+	if os.Mkdir(shown, 0o700) == nil {
+		must.NoError(s.t, exec.Command("mount", "--bind", filepath.Join(s.dir, id, subpath), shown).Run())
+		s.t.Cleanup(func() { must.NoError(s.t, exec.Command("umount", "--lazy", shown).Run()) })
+	}
+	return shown, nil
+}
+
 func (s *store) Placed(context.Context, []string, string, string) error { return nil }
 
 func (s *store) Move(context.Context, []string, string) error { return nil }
@@ -143,6 +158,7 @@ func TestVolumesWithCopies(t *testing.T) {
 	t.Run("restart policy", func(t *testing.T) { testCopiesRevive(newFixture(t), image) })
 	t.Run("convert", func(t *testing.T) { testCopiesConvert(newFixture(t), image) })
 	t.Run("directories", func(t *testing.T) { testCopiesDirectories(newFixture(t), image) })
+	t.Run("link in place of a directory", func(t *testing.T) { testCopiesLink(newFixture(t), image) })
 }
 
 func withData(body *Body) { body.Volumes = []string{"data:/data"} }
@@ -247,4 +263,42 @@ func testCopiesDirectories(b *fixture, image *plugin.Artifact) {
 	s.deploy(b, image, "ls /conf >/db/listing", binds)
 	s.awaitFile("dir-files", "db/listing", "new\nnewer\n")
 	s.awaitFile("dir-files", "sent", "first")
+}
+
+// testCopiesLink lets the swarm restart an app whose inner directory has become a link: first as release 0.3 has deployed
+// it, and then after this release has started it.
+func testCopiesLink(b *fixture, image *plugin.Artifact) {
+	b.app.Temporary, b.app.KeepsDirectories = true, true
+	outside := b.TempDir()
+	must.NoError(b, os.WriteFile(filepath.Join(outside, "outside"), nil, 0o644))
+	must.NoError(b, os.MkdirAll(filepath.Join(b.app.Dir, "files/db"), 0o755))
+	must.NoError(b, os.WriteFile(filepath.Join(b.app.Dir, "files/db/own"), nil, 0o644))
+	s := newStore(b)
+	s.isOld = true
+	binds := func(body *Body) { body.Binds = []string{"./files:/files", "./files/db:/db"} }
+	d := s.deploy(b, image, "ls /db >>/files/seen", binds)
+	seen := ""
+	sees := func(file string) {
+		b.Helper()
+		seen += file + "\n"
+		s.awaitFile("dir-files", "seen", seen)
+	}
+	db := filepath.Join(s.volumes["dir-files"].Path, "db")
+	restartWithLink := func() {
+		must.NoError(b, os.Rename(db, db+".moved"))
+		must.NoError(b, os.Symlink(outside, db))
+		dockerd.Docker(b, "kill", dockerd.Docker(b, "ps", "--quiet", "--filter=label="+engine.LabelDeployment+"="+d.ID))
+	}
+	sees("own")
+	restartWithLink()
+	sees("outside")
+
+	must.NoError(b, serviceOf(b, d).Stop(b.Context()))
+	must.NoError(b, os.Remove(db))
+	must.NoError(b, os.Rename(db+".moved", db))
+	s.isOld = false
+	must.NoError(b, Platform{}.Restore(b.Context(), &plugin.RestoreRequest{Deployment: d, Output: &b.output}))
+	sees("own")
+	restartWithLink()
+	sees("own")
 }

@@ -146,6 +146,11 @@ func (s service) run(
 	if err != nil {
 		return false, err
 	}
+	if s.Replicas() == 0 { // The change would restart running tasks.
+		if err := engine.SecureSubpaths(ctx, s.Service, s.copies); err != nil {
+			return false, err
+		}
+	}
 	if err := (relay{s.Engine, s.Spec.Labels[engine.LabelDeployment]}).switchService(ctx, true); err != nil {
 		return false, err
 	}

@@ -38,6 +38,9 @@ func (Platform) Unchanged(ctx context.Context, current *plugin.Deployment, req *
 	if found == nil {
 		return false, nil
 	}
+	if s, isService := found.(service); isService && engine.HasUnsecuredSubpaths(s.Service) {
+		return false, nil
+	}
 	labels := found.allLabels()
 	if engine.IsConfined(labels) != req.App.Forbids(allowance.MachineAddresses) {
 		return false, nil
