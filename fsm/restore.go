@@ -108,6 +108,7 @@ func restoredProject(saved, current *projectpb.Project) *projectpb.Project {
 	row.UpdatedAt = current.GetUpdatedAt()
 	// Where volumes are is a fact, not configuration.
 	row.Volumes = current.GetVolumes()
+	row.AbandonedWorkspaces = current.GetAbandonedWorkspaces()
 	// The settings of backups come with deployments, and the store may have a newer password by now.
 	row.Backups = current.GetBackups()
 	// As with tokens, nobody regains what an admin has taken away.

@@ -10,6 +10,7 @@ import (
 	"waypoint/api/copiespb"
 	"waypoint/api/deploymentpb"
 	"waypoint/api/jobpb"
+	"waypoint/api/projectpb"
 	"waypoint/api/volumepb"
 	"waypoint/errs"
 	"waypoint/fsm/state"
@@ -158,7 +159,23 @@ func volumesDrop(o *op, c *commandpb.VolumesDrop) (*commandpb.Result, error) {
 		row.Backups = slices.DeleteFunc(row.Backups, func(b *volumepb.Backups) bool {
 			return b.GetApp().GetWorkspace() == workspace
 		})
+		if spec.GetForce() && o.active(nodeVersion6) {
+			recordAbandoned(row, workspace)
+		}
 		state.Put(o.WriteTx, row)
 	}
 	return done(), nil
+}
+
+// maxAbandoned is how many names of workspaces that were destroyed by force a project remembers.
+const maxAbandoned = 1000
+
+// recordAbandoned raises the generation of a workspace, so that the next one of its name finds none of its volumes.
+func recordAbandoned(row *projectpb.Project, workspace string) {
+	newest := &projectpb.AbandonedWorkspace{Name: workspace, Count: state.WorkspaceGeneration(row, workspace) + 1}
+	all := slices.DeleteFunc(row.AbandonedWorkspaces, func(w *projectpb.AbandonedWorkspace) bool {
+		return w.GetName() == workspace
+	})
+	all = append(all, newest)
+	row.AbandonedWorkspaces = all[max(0, len(all)-maxAbandoned):]
 }

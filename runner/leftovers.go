@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"waypoint/api/databasepb"
 	"waypoint/api/jobpb"
 	"waypoint/api/volumepb"
 	"waypoint/runner/engine"
@@ -29,15 +30,22 @@ func (s leftoverStage) run(ctx context.Context) error {
 	if _, err := s.api().Drop(ctx, &volumepb.DropRequest{Fence: s.fence}); err != nil {
 		return fmt.Errorf("remove the volumes with copies: %w", err)
 	}
+	// The swarm would replace the containers of a service that the servers have forgotten.
+	if err := leftovers.RemoveStrays(ctx, s.appOf(s.appRef("")), s.recordedIDs, s.attempt); err != nil {
+		return err
+	}
 	othersErr := engine.Each(left.GetHosts(), func(host *volumepb.Host) error { return s.cleanOther(ctx, host) })
 	// This machine comes last, because it also removes the swarm's networks, which the others may still use.
 	if err := errors.Join(othersErr, s.cleanHere(ctx, left)); err != nil {
 		return err
 	}
-	if !s.spec.GetForce() {
-		if err := s.copies(s.appRef("")).AwaitDeletion(ctx); err != nil {
-			return err
-		}
+	if s.spec.GetForce() {
+		err = workspaceStage(s).abandon(ctx) // The records of volumes cannot end before those of their deployments.
+	} else {
+		err = s.copies(s.appRef("")).AwaitDeletion(ctx)
+	}
+	if err != nil {
+		return err
 	}
 	if _, err := s.api().Drop(ctx, &volumepb.DropRequest{Fence: s.fence, Forget: true}); err != nil {
 		return fmt.Errorf("remove the records of the volumes: %w", err)
@@ -99,4 +107,36 @@ func (s leftoverStage) cleanHere(ctx context.Context, left *volumepb.Leftovers) 
 			BackupsDir:  backups,
 		})
 	})
+}
+
+// removeStrays ends what an earlier workspace of the same name still runs, before the first app is deployed. That
+// workspace was destroyed by force, or was a preview that the servers have forgotten in a restore.
+func (s leftoverStage) removeStrays(ctx context.Context) error {
+	known := s.attempt.registration
+	mayHavePredecessor := known.GetPreview() != nil || known.GetWorkspaceGeneration() > 0
+	if !mayHavePredecessor || len(known.GetDeployed().GetApps()) > 0 {
+		return nil
+	}
+	return leftovers.RemoveStrays(ctx, s.appOf(s.appRef("")), s.recordedIDs, s.attempt)
+}
+
+// recordedIDs returns the IDs of the workspace's deployments and databases.
+func (s leftoverStage) recordedIDs(ctx context.Context) ([]string, error) {
+	deployments, err := s.listDeployments(ctx, s.appRef(""))
+	if err != nil {
+		return nil, err
+	}
+	api := databasepb.NewDatabaseServiceClient(s.config.Client.Conn())
+	answer, err := api.ListDatabases(ctx, &databasepb.ListDatabasesRequest{App: s.appRef("")})
+	if err != nil {
+		return nil, fmt.Errorf("list databases: %w", err)
+	}
+	var ids []string
+	for _, d := range deployments {
+		ids = append(ids, d.GetId())
+	}
+	for _, status := range answer.GetDatabases() {
+		ids = append(ids, status.GetDatabase().GetId())
+	}
+	return ids, nil
 }

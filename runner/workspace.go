@@ -36,6 +36,9 @@ func (s workspaceStage) fork(ctx context.Context) error {
 	if err := s.stage("copy settings", "", func() (string, error) { return s.copySettings(ctx) }); err != nil {
 		return err
 	}
+	if err := leftoverStage(s).removeStrays(ctx); err != nil {
+		return err
+	}
 	if err := s.forkDatabases(ctx); err != nil {
 		return err
 	}
@@ -106,11 +109,6 @@ func (s workspaceStage) destroy(ctx context.Context) error {
 	}
 	if err := leftoverStage(s).run(ctx); err != nil {
 		return err
-	}
-	if s.spec.GetForce() {
-		if err := s.abandon(ctx); err != nil {
-			return err
-		}
 	}
 	return s.stage("delete records", "", func() (string, error) {
 		_, err := s.api().Forget(ctx, &workspacepb.ForgetRequest{})

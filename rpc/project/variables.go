@@ -82,6 +82,7 @@ func public(project *projectpb.Project) *projectpb.Project {
 	project = proto.CloneOf(project)
 	project.Backups = nil
 	project.PullRequests = nil
+	project.AbandonedWorkspaces = nil
 	if project.Files != nil {
 		project.Files.Sealed = nil
 	}

@@ -65,6 +65,9 @@ func (s ImageStore) Provide(ctx context.Context, a *plugin.Artifact, output io.W
 	if err != nil {
 		return nil, err
 	}
+	if renamed := s.Renamed(ctx, a); renamed != nil {
+		return renamed, nil
+	}
 	found, err := s.Inspect(ctx, name)
 	if !errs.Is(err, errs.NotFound) {
 		return found, err
@@ -73,6 +76,21 @@ func (s ImageStore) Provide(ctx context.Context, a *plugin.Artifact, output io.W
 		return nil, err
 	}
 	return s.Inspect(ctx, name)
+}
+
+// Renamed returns the image of an artifact under its ID if another image has taken its name in the engine, and otherwise
+// nil. That happens when several workspaces have the same registry block with "local".
+func (s ImageStore) Renamed(ctx context.Context, a *plugin.Artifact) *Image {
+	if a.Image == nil || a.Image.Pushed || a.Image.Digest == "" {
+		return nil
+	}
+	named, err := s.ImageInspect(ctx, a.Image.Name)
+	if err != nil || named.ID == a.Image.Digest {
+		return nil
+	}
+	// Containerd's image store has other IDs than an archive, so only the name finds an image that was loaded there.
+	built, _ := s.Inspect(ctx, a.Image.Digest)
+	return built
 }
 
 // Inspect returns an image of the engine. The error has the kind NotFound if the engine does not have the image.

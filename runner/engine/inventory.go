@@ -24,6 +24,9 @@ const (
 	LabelVolumeID   = "waypoint.volume-id"
 	LabelGeneration = "waypoint.generation" // the plugin.App.Generation of the volume's project, unless that is 0
 	companionSuffix = ".waypoint-id"
+
+	// LabelWorkspaceGeneration has plugin.App.WorkspaceGeneration, unless that is 0.
+	LabelWorkspaceGeneration = "waypoint.workspace-generation"
 )
 
 // VolumeLabels returns the labels of a project's new volume, except for its ID.
@@ -31,6 +34,9 @@ func VolumeLabels(app plugin.App) map[string]string {
 	labels := map[string]string{LabelProject: app.Project, LabelWorkspace: app.Workspace}
 	if app.Generation > 0 {
 		labels[LabelGeneration] = strconv.FormatUint(uint64(app.Generation), 10)
+	}
+	if app.WorkspaceGeneration > 0 {
+		labels[LabelWorkspaceGeneration] = strconv.FormatUint(uint64(app.WorkspaceGeneration), 10)
 	}
 	return labels
 }

@@ -29,19 +29,73 @@ func NetworkName(app plugin.App) string { return ObjectName("waypoint", app.Proj
 // bridge network on some machines, and those machines could not join an overlay network with the same name.
 func OverlayName(app plugin.App) string { return SwarmName(NetworkName(app) + "-swarm") }
 
-// ProvideNetwork creates a network, unless it exists.
+// ProvideNetwork creates a network, unless it exists. It refuses a network whose labels name another owner than the
+// labels in the options.
 func (e *Engine) ProvideNetwork(ctx context.Context, name string, options client.NetworkCreateOptions) error {
 	found, err := e.NetworkInspect(ctx, name, client.NetworkInspectOptions{})
-	if err == nil && options.Internal && !found.Network.Internal {
-		return errs.New(errs.Conflict, "network %s exists and is not internal: give the segment another name", name)
-	}
+	namesakes := []network.Summary{{Network: found.Network.Network}}
 	if errdefs.IsNotFound(err) {
 		err = e.createNetwork(ctx, name, options)
+		if err == nil {
+			namesakes, err = networksNamed(ctx, e, name) // Another job may have been faster.
+		}
 	}
 	if err != nil {
 		return errs.New(errs.Invalid, "create network %s: %w", name, err)
 	}
+	for _, n := range namesakes {
+		if options.Internal && !n.Internal {
+			return errs.New(errs.Conflict, "network %s exists and is not internal: give the segment another name", name)
+		}
+		if err := checkNetworkOwner(ctx, e, n, options.Labels); err != nil {
+			return err
+		}
+	}
 	return nil
+}
+
+func networksNamed(ctx context.Context, e *Engine, name string) ([]network.Summary, error) {
+	found, err := e.NetworkList(ctx, client.NetworkListOptions{Filters: client.Filters{}.Add("name", name)})
+	// The filter also matches parts of names.
+	return slices.DeleteFunc(found.Items, func(n network.Summary) bool { return n.Name != name }), err
+}
+
+// checkNetworkOwner returns an error if the workspace with these labels would join the network of another one. A network
+// without an owner is one that a user has prepared for the workspace.
+func checkNetworkOwner(ctx context.Context, e *Engine, n network.Summary, labels map[string]string) error {
+	owner := OwnerOf(n.Labels)
+	if owner.IsZero() || owner == OwnerOf(labels) {
+		return nil
+	}
+	// A workspace that has joined before release 0.4 stays, because its apps and databases find each other there.
+	hasJoined, err := isInNetwork(ctx, e, n, labels)
+	if err != nil || hasJoined {
+		return err
+	}
+	return errs.New(errs.Conflict, "network %s belongs to %s, whose names are too similar to those of %s: "+
+		"give this project, workspace or segment another name", n.Name, owner, OwnerOf(labels))
+}
+
+// isInNetwork reports whether a container or service with these labels is in a network.
+func isInNetwork(ctx context.Context, e *Engine, n network.Summary, labels map[string]string) (bool, error) {
+	containers, err := e.Containers(ctx, labels)
+	if err != nil {
+		return false, err
+	}
+	for _, c := range containers {
+		if c.NetworkSettings != nil && c.NetworkSettings.Networks[n.Name] != nil {
+			return true, nil
+		}
+	}
+	services, err := e.Services(ctx, labels)
+	for _, s := range services {
+		for _, attachment := range s.Spec.TaskTemplate.Networks {
+			if attachment.Target == n.ID {
+				return true, nil
+			}
+		}
+	}
+	return false, err
 }
 
 func (e *Engine) createNetwork(ctx context.Context, name string, options client.NetworkCreateOptions) error {
@@ -61,13 +115,9 @@ func (e *Engine) createNetwork(ctx context.Context, name string, options client.
 	}
 	// Engines before release 25 allow several networks with the same name, and then none of them can be used. Only
 	// the network that was created first stays.
-	found, err := e.NetworkList(ctx, client.NetworkListOptions{Filters: WithLabels(options.Labels)})
-	if err != nil {
+	namesakes, err := networksNamed(ctx, e, name)
+	if err != nil || len(namesakes) == 0 {
 		return err
-	}
-	namesakes := slices.DeleteFunc(found.Items, func(n network.Summary) bool { return n.Name != name })
-	if len(namesakes) == 0 {
-		return nil
 	}
 	oldest := slices.MinFunc(namesakes, func(a, b network.Summary) int { return a.Created.Compare(b.Created) })
 	if oldest.ID != created.ID {

@@ -27,10 +27,16 @@ func TestAPlainVolumeIsForkedAndRemoved(t *testing.T) {
 
 	// A runner that was killed while it copied leaves such a volume.
 	dockerd.Docker(t, "volume", "create", "shop-trial_uploads-half", "--label=waypoint.project=shop", "--label=waypoint.workspace=trial", "--label=waypoint.fork=uploads")
+	// Servers that are restored from a snapshot forget a newer fork, whose container still has its copy.
+	const inTrial = "--label=waypoint.workspace=trial"
+	dockerd.Docker(t, "volume", "create", "shop-trial_uploads-used", "--label=waypoint.project=shop", inTrial, "--label=waypoint.fork=uploads")
+	forgotten := dockerd.Docker(t, "create", "--volume=shop-trial_uploads-used:/data", "--label=waypoint.project=shop", inTrial, "busybox", "true")
 	u.sees(true, "copied file by file", "workspace", "fork", "default", "trial", "-data-only")
 	if slices.Contains(objects(), "shop-trial_uploads-half") {
 		t.Error("the interrupted copy is still there")
 	}
+	dockerd.Docker(t, "rm", forgotten)
+	dockerd.Docker(t, "volume", "rm", "shop-trial_uploads-used")
 	u.sees(true, "", "up", "-workspace=trial")
 	u.sees(true, files, "exec", "-workspace=trial", "-app=web", "--", "sh", "-ec", "cd /data; "+describe+"; echo forked >dir/file")
 

@@ -107,6 +107,8 @@ func registration(tx *state.Tx, name, workspace string) *runnerpb.Registration {
 		Previews:         project.GetPreviews(),
 		Fork:             tx.Fork(name, workspace),
 	}
+	known.WorkspaceGeneration = state.WorkspaceGeneration(project, workspace)
+	known.ForeignVolumes = state.ForeignVolumes(tx, name, workspace)
 	for _, app := range project.GetApps() {
 		if app.IsIn(workspace) {
 			known.Apps = append(known.Apps, app.GetName())

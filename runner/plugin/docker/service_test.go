@@ -46,6 +46,8 @@ func TestServices(t *testing.T) {
 		checkRefused(t, req, `start "waypoint runner agent -swarm"`)
 	})
 	serveImages(t)
+	t.Run("owners", func(t *testing.T) { testOwners(newFixture(t), image) })
+	t.Run("renamed image", func(t *testing.T) { testRenamedImage(newFixture(t)) })
 	t.Run("loopback servers", func(t *testing.T) {
 		req := newFixture(t).request(image, nil)
 		req.Entrypoint.ServerAddrs = []string{"127.0.0.1:9701"}

@@ -32,6 +32,9 @@ func shareImage(ctx context.Context, e *engine.Engine, req *plugin.DeployRequest
 	if engine.HasOnlyTag(req.Artifact) {
 		return shareTag(ctx, e, req)
 	}
+	if renamed := e.Images.Renamed(ctx, req.Artifact); renamed != nil {
+		return shareOwn(ctx, req, renamed)
+	}
 	shared, err := shareArtifact(ctx, req, req.Artifact)
 	isInRegistry := req.Artifact.Image != nil && req.Artifact.Image.Pushed
 	if err == nil || ctx.Err() != nil || !isInRegistry {

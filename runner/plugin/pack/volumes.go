@@ -25,6 +25,9 @@ func (b *build) volumePrefix() string {
 		// The layers of a destroyed project that had the same name must not be used.
 		text = fmt.Appendf(text, " %d", b.app.Generation)
 	}
+	if b.app.WorkspaceGeneration > 0 {
+		text = fmt.Appendf(text, " workspace %d", b.app.WorkspaceGeneration)
+	}
 	key := sha256.Sum256(text)
 	return fmt.Sprintf("waypoint-pack-%x-", key[:8])
 }

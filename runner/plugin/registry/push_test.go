@@ -17,6 +17,7 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/tarball"
 
 	"waypoint/errs"
+	"waypoint/internal/allowance"
 	"waypoint/runner/plugin"
 	"waypoint/runner/plugin/image"
 	"waypoint/test/must"
@@ -267,5 +268,17 @@ func TestLoginForEngines(t *testing.T) {
 		if got.Username != test.want || (got.Password == password) != (test.want != "") {
 			t.Errorf("%+v results in %s", test.body, text)
 		}
+	}
+}
+
+func TestALimitedTokenNamesNoImageInTheEngine(t *testing.T) {
+	e := engine{"built:1": newImage(t)}
+	_, err := Push{Engine: e}.Push(t.Context(), &plugin.PushRequest{
+		App:      plugin.App{Project: "shop", Forbidden: []string{allowance.RunnerUser}},
+		Body:     body{PushBody{Image: "postgres:17", Local: true}},
+		Artifact: &plugin.Artifact{Image: &plugin.Image{Name: "built:1"}},
+	})
+	if err == nil || len(e) != 1 {
+		t.Errorf("the error is %v, and the engine has %v", err, e)
 	}
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/tarball"
 
 	"waypoint/errs"
+	"waypoint/internal/allowance"
 	"waypoint/runner/plugin"
 	"waypoint/runner/plugin/image"
 )
@@ -118,6 +119,10 @@ func Image(ctx context.Context, engine SettingsReader, use, image string, platfo
 // tag gives the image another name in the engine. If the image is in an archive or a registry, it is first loaded into
 // the engine. Of an index, only the image for this machine's architecture is loaded.
 func (p Push) tag(ctx context.Context, req *plugin.PushRequest, target name.Tag, dir string) (*plugin.Artifact, error) {
+	// All projects trust names such as "postgres:17". The tags of a preview have a prefix, and cannot be such names.
+	if req.App.Preview == nil && req.App.Forbids(allowance.RunnerUser) {
+		return nil, req.App.Refuse(allowance.RunnerUser, "the name "+target.String()+" in the runner's Docker engine")
+	}
 	old := req.Artifact
 	tagged := artifact(target.String(), target, "")
 	tagged.HostBound = true

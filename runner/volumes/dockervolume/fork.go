@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/api/types/network"
@@ -58,7 +59,8 @@ func (v *Volume) forkLabels(name string) map[string]string {
 	return labels
 }
 
-// RemoveForks removes the volumes that Fork has made under a name, and ends the containers that still fill them.
+// RemoveForks removes the volumes that Fork has made under a name, and ends the containers that still fill them. A volume
+// that an app mounts stays: it is of a workspace that the servers have forgotten in a restore.
 func (v *Volume) RemoveForks(ctx context.Context, name string) error {
 	labels := v.forkLabels(name)
 	copiers, err := v.engine.Containers(ctx, labels)
@@ -73,7 +75,7 @@ func (v *Volume) RemoveForks(ctx context.Context, name string) error {
 		return errs.New(errs.Unavailable, "list volumes: %w", err)
 	}
 	for _, old := range found.Items {
-		if err := engine.RemoveVolume(ctx, v.engine, old.Name); err != nil {
+		if err := engine.RemoveVolume(ctx, v.engine, old.Name); err != nil && !errdefs.IsConflict(err) {
 			return err
 		}
 	}

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 
-	"waypoint/errs"
 	"waypoint/runner/engine"
 	"waypoint/runner/plugin"
 )
@@ -69,17 +68,6 @@ func (s *Spec) addConfinedBind(app plugin.App, text string) error {
 		s.Binds = append(s.Binds, m.Source+":"+m.Target+":ro")
 	}
 	return nil
-}
-
-// previewSource is chooseSource for a preview, which never takes over a volume that has the name in its project file.
-func (l *locator) previewSource(name string) (string, error) {
-	own := ownName(l.req.App, name)
-	existing, exists := l.Volumes[own]
-	isOtherUser := func(s *engine.Service) bool { return s.UsesVolume(own) && !l.isOfWorkspace(s.Spec.Labels) }
-	if (exists && !l.isOfWorkspace(existing.Labels)) || slices.ContainsFunc(l.services, isOtherUser) {
-		return "", errs.New(errs.Conflict, "volume %s does not belong to this preview: give %s another name", own, name)
-	}
-	return own, nil
 }
 
 // rootlessDirectory matches the directories that contain the socket of a user's own engine.

@@ -5,10 +5,8 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/api/types/swarm"
-	"github.com/moby/moby/client"
 
 	"waypoint/errs"
 	"waypoint/runner/engine"
@@ -242,52 +240,9 @@ func (l *locator) onOtherNode(v plugin.Volume) bool {
 	return node != nil && node.ID != l.Machine() && node.Status.State == swarm.NodeStateReady
 }
 
-// ownName returns the name in the engine for a new volume of the project.
-func ownName(app plugin.App, name string) string {
-	project := app.Project
-	if app.Workspace != "default" {
-		project += "-" + app.Workspace
-	}
-	return engine.ObjectName(project) + "_" + name
-}
-
-// chooseSource returns the engine's name for a volume that the cluster has not recorded. It chooses the name from
-// ownName, unless release 0.1 has created the volume under its name in the project file.
-func (l *locator) chooseSource(ctx context.Context, m mount.Mount) (string, error) {
-	if l.req.App.Preview != nil {
-		return l.previewSource(m.Source)
-	}
-	if !l.req.Known.Recorded {
-		return m.Source, nil // The servers are too old to record volumes.
-	}
-	own := ownName(l.req.App, m.Source)
-	existing, ownExists := l.Volumes[own]
-	if ownExists && l.isOfWorkspace(existing.Labels) {
-		return own, nil
-	}
-	if l.exists(m.Source) {
-		writer, err := l.otherWriter(ctx, m)
-		if err != nil || writer == "" {
-			return m.Source, err
-		}
-		return "", errForeignVolume(m.Source, writer, m.Target)
-	}
-	if ownExists {
-		return "", errForeignVolume(own, "something else, such as Docker Compose", m.Target)
-	}
-	return own, nil
-}
-
-func errForeignVolume(source, owner, target string) error {
-	return errs.New(errs.Conflict, `volume %[1]s belongs to %[2]s. To share it, write `+
-		`external_volumes = ["%[1]s:%[3]s"] instead of volumes; for one of its own, choose another name `+
-		`(in a Compose file, stop its containers and give the volume "name: %[1]s" and "external: true")`,
-		source, owner, target)
-}
-
 // isOfWorkspace reports whether an object with these labels belongs to the deployment's project and workspace.
 func (l *locator) isOfWorkspace(labels map[string]string) bool {
-	return labels[engine.LabelProject] == l.req.App.Project && labels[engine.LabelWorkspace] == l.req.App.Workspace
+	return engine.OwnerOf(labels).Is(l.req.App)
 }
 
 // exists reports whether any machine has a volume with this name, as far as the engine knows. With -volumes-here, only
@@ -298,45 +253,4 @@ func (l *locator) exists(name string) bool {
 	}
 	usesVolume := func(s *engine.Service) bool { return s.UsesVolume(name) }
 	return !l.req.Known.Here && slices.ContainsFunc(l.services, usesVolume)
-}
-
-// otherWriter describes, for messages, who else writes to a volume of release 0.1. It returns "" if nobody does. The
-// volumes of newer releases need no such search, because they are in the cluster's records.
-func (l *locator) otherWriter(ctx context.Context, m mount.Mount) (string, error) {
-	if m.ReadOnly {
-		return "", nil
-	}
-	withVolume := client.Filters{}.Add("volume", m.Source)
-	found, err := l.Engine.ContainerList(ctx, client.ContainerListOptions{All: true, Filters: withVolume})
-	if err != nil {
-		return "", errs.New(errs.Unavailable, "list the containers of volume %s: %w", m.Source, err)
-	}
-	writesVolume := func(p container.MountPoint) bool { return p.Name == m.Source && p.RW }
-	for _, c := range found.Items {
-		if !slices.ContainsFunc(c.Mounts, writesVolume) {
-			continue
-		}
-		if project := l.otherProject(c.Labels, m.Source); project != "" {
-			return project, nil
-		}
-		if c.Labels[engine.LabelProject] == "" && engine.IsRunning(c) {
-			return "container " + engine.ContainerName(c), nil
-		}
-	}
-	for _, s := range l.services {
-		if project := l.otherProject(s.Spec.Labels, m.Source); project != "" && s.UsesVolume(m.Source) {
-			return project, nil
-		}
-	}
-	return "", nil
-}
-
-// otherProject describes the project and workspace of a container or service with these labels. It returns "" if they
-// are the deployment's own, or if the container or service has the volume only from external_volumes.
-func (l *locator) otherProject(labels map[string]string, volume string) string {
-	project := labels[engine.LabelProject]
-	if project == "" || l.isOfWorkspace(labels) || hasExternalVolume(labels, volume) {
-		return ""
-	}
-	return fmt.Sprintf("project %s in workspace %s", project, labels[engine.LabelWorkspace])
 }
