@@ -44,7 +44,8 @@ func run(m *testing.M) int {
 	defer stop()
 	// The shell has Chromium's engine without its windows, which would take half of the CPU time of these tests.
 	options := append(chromedp.DefaultExecAllocatorOptions[:], chromedp.ExecPath("chromium-headless-shell"), chromedp.DisableGPU,
-		chromedp.NoSandbox, chromedp.Flag("ignore-certificate-errors", true))
+		chromedp.NoSandbox, chromedp.Flag("ignore-certificate-errors", true),
+		chromedp.Flag("host-resolver-rules", "MAP *.localhost "+site.Nodes[0].URL)) // No server listens on 127.0.0.1.
 	allocator, end := chromedp.NewExecAllocator(context.Background(), options...)
 	defer end()
 	site.chromium, end = chromedp.NewContext(allocator)
