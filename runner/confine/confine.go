@@ -52,10 +52,12 @@ func Project(project *projectfile.Project, temporary bool, output io.Writer) (ma
 		if err := project.CheckPath(app.Dir); err != nil {
 			return nil, fmt.Errorf("the path of app %s: %w", app.Name, err)
 		}
-		preview := &plugin.Preview{ProjectDir: project.Dir, CheckPath: project.CheckPath, Warn: warner(output, app)}
+		warn := warnOnce(output, "preview", app)
+		preview := &plugin.Preview{ProjectDir: project.Dir, CheckPath: project.CheckPath, Warn: warn}
 		previews[app.Name] = preview
 		adaptApp(app, preview)
-		restrictStages(app, plugin.App{
+		stages := []*projectfile.Stage{app.Build, app.Registry, app.Deploy, app.Release}
+		restrictStages(stages, plugin.App{
 			Project:   project.Name,
 			Name:      app.Name,
 			Workspace: project.Workspace,
@@ -67,12 +69,12 @@ func Project(project *projectfile.Project, temporary bool, output io.Writer) (ma
 	return previews, nil
 }
 
-// warner returns plugin.Preview.Warn for an app.
-func warner(output io.Writer, app *projectfile.App) func(string) {
+// warnOnce returns plugin.Preview.Warn for an app in a kind of workspace, which is "fork" or "preview".
+func warnOnce(output io.Writer, kind string, app *projectfile.App) func(string) {
 	var written sync.Map
 	return func(text string) {
 		if _, isRepeated := written.LoadOrStore(text, true); !isRepeated {
-			fmt.Fprintf(output, "Warning: in a preview, %s %s.\n", app.Name, text)
+			fmt.Fprintf(output, "Warning: in a %s, %s %s.\n", kind, app.Name, text)
 		}
 	}
 }
@@ -87,14 +89,14 @@ func adaptApp(app *projectfile.App, preview *plugin.Preview) {
 	}
 }
 
-func restrictStages(app *projectfile.App, described plugin.App) {
+func restrictStages(stages []*projectfile.Stage, described plugin.App) {
 	restrict := func(target any) error {
 		if body, ok := target.(plugin.Confinable); ok {
 			return body.Confine(described)
 		}
 		return nil
 	}
-	for _, stage := range []*projectfile.Stage{app.Build, app.Registry, app.Deploy, app.Release} {
+	for _, stage := range stages {
 		if stage != nil && stage.Use != nil {
 			stage.Use.Restrict(restrict)
 		}

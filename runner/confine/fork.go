@@ -1,9 +1,7 @@
 package confine
 
 import (
-	"fmt"
 	"io"
-	"sync"
 
 	"waypoint/api/runnerpb"
 	"waypoint/runner/plugin"
@@ -35,33 +33,17 @@ func Fork(project *projectfile.Project, known *runnerpb.Registration, temporary 
 			Temporary: temporary,
 			Preview:   fork,
 		}
-		restrict := func(target any) error {
-			if body, ok := target.(plugin.Confinable); ok {
-				return body.Confine(described)
-			}
-			return nil
-		}
 		if app.Deploy == nil || !app.Deploy.IsOwn {
 			adaptApp(app, fork)
 		}
+		var shared []*projectfile.Stage
 		for _, stage := range []*projectfile.Stage{app.Registry, app.Deploy, app.Release} {
-			switch {
-			case stage == nil || stage.Use == nil:
-			case stage.IsOwn:
+			if stage != nil && stage.Use != nil && stage.IsOwn {
 				fork.Warn("gets all that its own block at " + stage.Use.Position() + " names, even if others use it")
-			default:
-				stage.Use.Restrict(restrict)
+			} else {
+				shared = append(shared, stage)
 			}
 		}
-	}
-}
-
-// warnOnce returns plugin.Preview.Warn for an app in a kind of workspace, which is "fork" or "preview".
-func warnOnce(output io.Writer, kind string, app *projectfile.App) func(string) {
-	var written sync.Map
-	return func(text string) {
-		if _, isRepeated := written.LoadOrStore(text, true); !isRepeated {
-			fmt.Fprintf(output, "Warning: in a %s, %s %s.\n", kind, app.Name, text)
-		}
+		restrictStages(shared, described)
 	}
 }
