@@ -58,6 +58,7 @@ func TestForksAndPreviewsLeaveTheDataOfOthersAlone(t *testing.T) {
 		{composeFiles(`volumes: ["./a.db:/a.db"]`, "", "a.db", ""), `:/a.db"`, "can only read"},
 		{docker(`binds = ["OUT:/data"]`), out + ":/data", "an empty volume"},
 		{docker(`external_volumes = ["live:/data"]`), `"live:/data"`, "an empty volume"},
+		{docker(`binds = ["/run/no-such-db:/db:ro"]`), ":/db:ro", "goes without the bind"},
 		{docker(`networks = ["backend"]`), `"backend"`, "goes without networks"},
 	} {
 		b.dir = t.TempDir()

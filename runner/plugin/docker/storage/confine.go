@@ -49,9 +49,12 @@ func (s *Spec) addConfinedBind(app plugin.App, text string) error {
 	isOwn := app.ConfinePath(&path) == nil && len(relative) > 0
 	isSocket := ExposesEngine(app, path) || strings.HasSuffix(path, ".sock")
 	isWrittenDirectory := !m.ReadOnly && isDirectory(path)
+	// Databases have their sockets there, and a socket takes commands even if it is mounted read-only.
+	mayHaveSockets := isWithin("/run", path) || isWithin("/var/run", path)
+	mayRead := isOwn || (app.Preview.IsFork && !mayHaveSockets)
 	isCopied := func(dir string) bool { return slices.Contains(app.Preview.Copied, directoryVolume(dir)) }
 	switch {
-	case isSocket, !isOwn && !isWrittenDirectory && !app.Preview.IsFork:
+	case isSocket, !mayRead && !isWrittenDirectory:
 		app.Preview.Warn("goes without the bind of " + m.Source)
 	case !isOwn && isWrittenDirectory:
 		app.Preview.Warn("gets an empty volume of its own instead of the directory " + m.Source)
