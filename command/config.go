@@ -99,7 +99,7 @@ func configSetCommand() *cli.Command {
 	target := configFileFlags(f)
 	files := envFileFlags(f)
 	var previews bool
-	f.Bool(&previews, "previews", "previews get the values too")
+	f.Bool(&previews, "previews", "previews and tokens for some workspaces get the values too")
 	ifVersion := ifVersionFlag(f)
 	conn := cli.CallFlags(f)
 	return &cli.Command{

@@ -14,7 +14,8 @@ import (
 
 const configPreviewsHelp = `Previews get a value only if it is set with -previews; with only names, that marks the
 present values. Setting a variable again without -previews takes the mark away. -only-previews sets a second value,
-such as a test key, which previews get instead.`
+such as a test key, which previews get instead. The mark -previews also gives a value to the deployments of
+tokens that are limited to workspaces.`
 
 // describeReach says who gets a variable.
 func describeReach(v *configpb.Variable) string {

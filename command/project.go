@@ -10,6 +10,7 @@ import (
 	"waypoint/command/cli"
 	"waypoint/command/output"
 	"waypoint/errs"
+	"waypoint/internal/allowance"
 	"waypoint/runner/projectfile"
 )
 
@@ -90,6 +91,7 @@ func showProject(w io.Writer, env *cli.Env, p *projectpb.Project, predecessor *p
 	}
 	fields.Add("Variables", strings.Join(variables, ", "))
 	fields.Add("Allowed", describeAllowances(p))
+	fields.Add("Jobs", allowance.DescribeConfined(p))
 	if files := p.GetFiles(); files != nil {
 		fields.Add("Files", strings.Join(files.GetNames(), ", "))
 	}

@@ -20,7 +20,18 @@ const allowancesHelp = `The allowances are:
   devices        devices and GPUs of the machine
   docker-socket  a mount of the Docker socket, or of a directory that contains it
   host-network   the network of the machine
-  privileged     privileged containers, and the processes or shared memory of the machine`
+  privileged     privileged containers, and the processes or shared memory of the machine
+
+On the cluster's runners, the jobs of previews and of limited tokens also need these:
+
+  directories        binds of the machine's files and directories
+  machine-addresses  link-local addresses, and the ports of the machines
+  other-networks     networks that do not belong to the workspace
+  other-volumes      volumes that do not belong to the workspace
+  runner-user        the runner's user, with its files, environment and logins
+  shared-values      values without a workspace that are not marked with -previews
+
+Previews never get directories, other networks, other volumes or unmarked values.`
 
 func projectAllowCommand() *cli.Command {
 	c := allowanceCommand(func(request *projectpb.AllowRequest, names []string) { request.Allow = names })
@@ -39,7 +50,8 @@ func projectDenyCommand() *cli.Command {
 	c := allowanceCommand(func(request *projectpb.AllowRequest, names []string) { request.Deny = names })
 	c.Synopsis = "Take allowances away from a project"
 	c.Help = `Only an admin can do this. Apps that need the allowances can no longer be deployed, rolled back to or
-scaled up. Instances that run keep running, and the command names their apps.
+scaled up. Instances that run keep running, and the command names their apps. What previews and limited tokens
+lose, they lose with their next deployment.
 
 ` + allowancesHelp
 	c.Examples = `waypoint project deny docker-socket
@@ -89,6 +101,9 @@ func showAllowed(w io.Writer, reply *projectpb.AllowResponse) error {
 	project := reply.GetProject()
 	allowed := cmp.Or(describeAllowances(project), "nothing special")
 	text := fmt.Sprintf("Project %s is allowed: %s.\n", project.GetName(), allowed)
+	if confined := allowance.DescribeConfined(project); confined != "" {
+		text += "Its " + confined + ".\n"
+	}
 	for _, d := range reply.GetExceeding() {
 		missing := allowance.Missing(d.GetDemands().GetAllowances(), project.GetAllowances().Granted())
 		app := d.GetApp()

@@ -47,3 +47,13 @@ func TestMachineLabel(t *testing.T) {
 		t.Errorf("asked for %v", got)
 	}
 }
+
+func TestProjectAllowSaysWhatConfinedJobsStillLack(t *testing.T) {
+	w := newTestEnv(t)
+	has := &projectpb.Allowances{Names: []string{"directories", "runner-user"}, Confines: true}
+	w.Cluster.Answer(projects+"Allow", &projectpb.AllowResponse{Project: &projectpb.Project{Name: "shop", Allowances: has}})
+	w.Prints(`
+Project shop is allowed: directories, runner-user.
+Its previews and limited tokens lack machine-addresses, other-networks, other-volumes, shared-values.
+`, "project", "allow", "-p=shop", "runner-user")
+}

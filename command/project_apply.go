@@ -36,7 +36,7 @@ func projectApplyCommand() *cli.Command {
 		"`file` with name = value lines to store; may be repeated")
 	f.List(&opts.deleted, "delete-var", complete.PredictAnything,
 		"delete the stored value of the variable with this `name`; may be repeated")
-	f.Bool(&opts.previews, "previews", "previews get the values of -var and -var-file too")
+	f.Bool(&opts.previews, "previews", "previews and tokens for some workspaces get the given values too")
 	f.Bool(&opts.onlyPreviews, "only-previews", "-var, -var-file and -delete-var change the values of previews only")
 	f.List(&opts.inherit, "inherit", complete.PredictSet("tokens", "volumes"),
 		"`what` to take over from the destroyed project of this name: tokens, volumes, or both")

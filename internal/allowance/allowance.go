@@ -52,6 +52,21 @@ func Forbidden(has *projectpb.Allowances) []string {
 	return Missing(OfConfined(), has.GetNames())
 }
 
+// DescribeConfined says what the confined jobs of a project lack, as in "previews and limited tokens lack runner-user".
+// It returns "" for a project from before release 0.4 that has no previews.
+func DescribeConfined(project *projectpb.Project) string {
+	forbidden := Forbidden(project.GetAllowances())
+	switch {
+	case len(forbidden) > 0:
+		return "previews and limited tokens lack " + strings.Join(forbidden, ", ")
+	case project.GetAllowances().GetConfines():
+		return "previews and limited tokens are not confined"
+	case project.GetPreviews() != nil:
+		return "previews and limited tokens are not confined (as before release 0.4)"
+	}
+	return ""
+}
+
 // AnyOfConfined reports whether any of the names is in OfConfined.
 func AnyOfConfined(names []string) bool {
 	return slices.ContainsFunc(OfConfined(), func(name string) bool { return slices.Contains(names, name) })

@@ -21,6 +21,11 @@ func (s *Service) Allow(ctx context.Context, req *projectpb.AllowRequest) (*proj
 	if err := allowance.Check(slices.Concat(req.GetAllow(), req.GetDeny())); err != nil {
 		return nil, errs.New(errs.Invalid, "%w", err)
 	}
+	isNew := allowance.AnyOfConfined(slices.Concat(req.GetAllow(), req.GetDeny()))
+	if isNew && s.cfg.State.ReadLocal(ctx).Meta().NodeVersion < 6 {
+		return nil, errs.New(errs.Conflict, "the allowances of confined jobs need release 0.4 on all servers: "+
+			`see "waypoint operator upgrade check"`)
+	}
 	call.From(ctx).Note("project", req.GetProject())
 	call.From(ctx).Note("allow", strings.Join(req.GetAllow(), ","))
 	call.From(ctx).Note("deny", strings.Join(req.GetDeny(), ","))

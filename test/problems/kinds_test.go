@@ -28,6 +28,7 @@ import (
 	"waypoint/api/machinepb"
 	"waypoint/api/nodepb"
 	"waypoint/api/notifypb"
+	"waypoint/api/previewpb"
 	"waypoint/api/projectpb"
 	"waypoint/api/runnerpb"
 	"waypoint/api/schedulepb"
@@ -105,6 +106,9 @@ func expiryExamples() map[problems.Kind]example {
 
 func projectExamples() map[problems.Kind]example {
 	return map[problems.Kind]example{
+		problems.ProjectUnconfined: {"runner/unconfined/shop/", "of project shop are not confined", func(w *world) {
+			w.project(func(p *projectpb.Project) { p.Previews = &previewpb.Settings{} })
+		}},
 		problems.JobFailed: {"deployment/job/shop/web/default/", "the build broke", func(w *world) {
 			w.job("1", jobpb.Operation_OPERATION_UP, "web", jobpb.State_STATE_FAILED)
 		}},

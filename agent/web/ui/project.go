@@ -13,6 +13,7 @@ import (
 	"waypoint/api/previewpb"
 	"waypoint/api/projectpb"
 	"waypoint/api/volumepb"
+	"waypoint/internal/allowance"
 )
 
 // projectPage shows the parts of a project in one workspace, and lists its workspaces.
@@ -23,6 +24,7 @@ type projectPage struct {
 	Workspaces []*workspaceParts
 	Previews   *previewpb.ListResponse // may be nil
 	Attention  *attention
+	Confined   string // see allowance.DescribeConfined
 }
 
 // workspaceParts is what a project has in a workspace.
@@ -45,7 +47,7 @@ func loadProject(v *view) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	page := &projectPage{Project: project, Ref: ref}
+	page := &projectPage{Project: project, Ref: ref, Confined: allowance.DescribeConfined(project)}
 	if page.Previews, err = listPreviews(v, ref.GetProject()); err != nil {
 		return nil, err
 	}

@@ -60,7 +60,7 @@ func (r *Report) hasOwnRemedy(p *Problem) bool {
 
 func (p *Problem) isVisible(tx *state.Tx, token *authpb.Token) bool {
 	switch {
-	case p.Subject.GetApp().GetProject() != "":
+	case p.Subject.GetApp().GetProject() != "" && !p.adminOnly:
 		return true // The caller's view of the state has shown the subject.
 	case token == nil:
 		return false

@@ -118,6 +118,7 @@ func Find(in Input) *Report {
 	s.checkSchedules()
 	s.checkURLs()
 	s.checkPorts()
+	s.checkUnconfined()
 	return s.Report
 }
 
