@@ -52,6 +52,9 @@ func deploymentCreate(o *op, c *commandpb.DeploymentCreate) (*commandpb.Result, 
 	if o.active(nodeVersion5) {
 		row.Ports = deployment.GetPorts()
 	}
+	if o.active(nodeVersion6) && o.caller.isLimited() {
+		row.OnlyMarkedValues = o.WithholdsShared(row.GetApp().GetProject(), row.GetApp().GetWorkspace())
+	}
 	if err := checkPorts(o, row); err != nil {
 		return nil, err
 	}

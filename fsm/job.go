@@ -60,7 +60,7 @@ func submit(o *op, c *commandpb.JobSubmit, actor *actorpb.Actor) (*commandpb.Res
 		CreatedAt: o.now,
 		Actor:     actor,
 		Limited:   o.caller.isLimited(),
-		Confined:  o.hasLimitedToken(),
+		Confined:  isCausedByLimitedToken(o, c.GetSpec()),
 	}
 	cancelForDestroy(o, row)
 	switch {

@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"slices"
+	"strings"
 
 	"waypoint/api/authpb"
 	"waypoint/api/copiespb"
@@ -9,7 +10,9 @@ import (
 	"waypoint/api/gitpb"
 	"waypoint/api/jobpb"
 	"waypoint/api/projectpb"
+	"waypoint/api/volumepb"
 	"waypoint/errs"
+	"waypoint/internal/allowance"
 )
 
 // The subjects of a command say in which workspace it acts. This file checks the other things that a command can name,
@@ -23,6 +26,13 @@ func (c caller) isLimited() bool { return c.scope.LimitedToWorkspaces() || c.job
 func (o *op) hasLimitedToken() bool {
 	isForProjects := o.caller.kind() == authpb.TokenKind_TOKEN_KIND_USER && !o.caller.scope.All()
 	return o.active(nodeVersion6) && (isForProjects || o.caller.isLimited() || o.caller.job.GetConfined())
+}
+
+// isCausedByLimitedToken reports whether a limited token submits a job, or has chosen the repository from which the
+// cluster builds it. Otherwise such a token could run unconfined jobs by pushing to a repository of its own.
+func isCausedByLimitedToken(o *op, spec *jobpb.Spec) bool {
+	isForPush := o.command.GetTokenId() == "" && spec.GetSource() != nil
+	return o.hasLimitedToken() || (isForPush && o.Project(spec.GetProject()).GetSourceConfined())
 }
 
 // isConfined reports whether the caller must leave alone what all workspaces share. Other jobs record some of that
@@ -93,4 +103,16 @@ func checkFillStaysInside(o *op, v *copiespb.Volume) error {
 		}
 	}
 	return checkOwnSource(o, v.GetProject(), v.GetWorkspace(), v.GetFill().GetSource())
+}
+
+// checkBackupImage keeps a limited token from choosing the program of backups, which the cluster's runners start as
+// root in the network of their machine. It may name an official release, or an image that the project has.
+func checkBackupImage(o *op, project *projectpb.Project, image string) error {
+	hasImage := func(b *volumepb.Backups) bool { return b.GetSchedule().GetImage() == image }
+	isTrusted := strings.HasPrefix(image, "restic/restic:0.") || slices.ContainsFunc(project.GetBackups(), hasImage)
+	isForbidden := slices.Contains(allowance.Forbidden(project.GetAllowances()), allowance.MachineAddresses)
+	if isTrusted || !isForbidden || !o.hasLimitedToken() {
+		return nil
+	}
+	return allowance.Refuse(project.GetName(), allowance.MachineAddresses, "the image "+image+" for backups")
 }

@@ -33,6 +33,7 @@ func applySource(o *op, row *projectpb.Project, c *commandpb.ProjectApply) error
 	}
 	if c.GetDeleteSource() {
 		row.Source = nil
+		row.SourceConfined = false
 	}
 	if c.GetSource() == nil {
 		return nil
@@ -66,6 +67,7 @@ func applySource(o *op, row *projectpb.Project, c *commandpb.ProjectApply) error
 		return errs.New(errs.Exhausted, "at most %d workspaces of a project can follow a branch", maxBranches)
 	}
 	row.Source = next
+	row.SourceConfined = o.hasLimitedToken()
 	return nil
 }
 

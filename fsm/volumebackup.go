@@ -54,6 +54,9 @@ func volumeConfigure(o *op, c *commandpb.VolumeConfigure) (*commandpb.Result, er
 		}
 	}
 	for _, s := range c.GetSchedules() {
+		if err := checkBackupImage(o, old, s.GetSchedule().GetImage()); err != nil {
+			return nil, err
+		}
 		if err := applyBackupSchedule(o, row, c.GetApp(), s); err != nil {
 			return nil, err
 		}

@@ -44,7 +44,8 @@ func (tx *Tx) Variable(scope *configpb.Scope, name string) *configpb.Variable {
 // ConfigVariables lists the variables of the scope and, unless exact is set,
 // the variables of wider scopes that apply to it. They are sorted by name and then from the
 // widest scope to the narrowest, so of two variables with the same name the later one wins.
-// The wider scopes of a preview count only with the variables that are meant for previews.
+// The wider scopes of a preview count only with the variables that are meant for previews, and so do those of a
+// deployment with OnlyMarkedValues.
 func (tx *Tx) ConfigVariables(scope *configpb.Scope, exact bool) []*configpb.Variable {
 	return tx.variables(scope, exact, func(s *configpb.Scope) key { return key{}.scope(s) })
 }
@@ -64,7 +65,8 @@ func (tx *Tx) variables(scope *configpb.Scope, exact bool, prefix func(*configpb
 	for _, s := range scopes {
 		list = append(list, slices.Collect(tx.tables.config.ascend(tx, primary, prefix(s)))...)
 	}
-	if isPreview {
+	onlyMarked := !exact && scope.GetDeployment() != "" && tx.Deployment(scope.GetDeployment()).GetOnlyMarkedValues()
+	if isPreview || onlyMarked {
 		list = ForPreview(list, scope.GetWorkspace())
 	}
 	list = tx.withoutWithheld(list, scope)

@@ -33,11 +33,27 @@ func ForPreview(list []*configpb.Variable, workspace string) []*configpb.Variabl
 // are confined, except on the computer of whoever has submitted them.
 func (tx *Tx) Forbidden(runner *runnerpb.Runner, job *jobpb.Job) []string {
 	spec := job.GetSpec()
-	isConfined := job.GetConfined() || job.GetLimited() || tx.Preview(spec.GetProject(), spec.GetWorkspace()) != nil
-	if !isConfined || runner.GetLocal() {
+	isLimited := job.GetConfined() || job.GetLimited()
+	isConfined := isLimited || tx.Preview(spec.GetProject(), spec.GetWorkspace()) != nil
+	// A job can name the runner inside somebody else's command.
+	isOthers := isLimited && job.GetCreatedBy() != "" && job.GetCreatedBy() != runner.GetTokenId()
+	if !isConfined || (runner.GetLocal() && !isOthers) {
 		return nil
 	}
 	return allowance.Forbidden(tx.Project(spec.GetProject()).GetAllowances())
+}
+
+// Enforces reports whether a runner keeps a job from what is forbidden, or need not. A runner before release 0.4 would
+// ignore the list.
+func (tx *Tx) Enforces(runner *runnerpb.Runner, job *jobpb.Job) bool {
+	return len(tx.Forbidden(runner, job)) == 0 || protocol.CompareReleases(runner.GetBuild().GetRelease(), "0.4.0") >= 0
+}
+
+// WithholdsShared reports whether a token that is limited to workspaces gets only the marked ones of the values that
+// all workspaces share. That holds on its holder's own computer too. Previews have their own rule.
+func (tx *Tx) WithholdsShared(project, workspace string) bool {
+	forbidden := allowance.Forbidden(tx.Project(project).GetAllowances())
+	return slices.Contains(forbidden, allowance.SharedValues) && tx.Preview(project, workspace) == nil
 }
 
 // Confines reports whether a runner keeps a job within its preview, or need not. A runner before release 0.3 would

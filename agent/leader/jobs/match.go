@@ -121,11 +121,16 @@ func (c capacity) best(job *jobpb.Job) (best string) {
 			better = c.free[id] > 0 && !c.silent[id]
 		}
 		allowed := mayTake(runner, job) || c.tx.RestoresHere(runner, job)
-		if better && allowed && c.tx.Confines(runner, job.GetSpec()) && !heldByDrain(c.tx, runner, job, c.runners) {
+		if better && allowed && c.confines(runner, job) && !heldByDrain(c.tx, runner, job, c.runners) {
 			best = id
 		}
 	}
 	return best
+}
+
+// confines reports whether a runner's release can confine a job as far as the job needs that.
+func (c capacity) confines(runner *runnerpb.Runner, job *jobpb.Job) bool {
+	return c.tx.Confines(runner, job.GetSpec()) && c.tx.Enforces(runner, job)
 }
 
 // candidates returns the runners among which best chooses. In a swarm, a job that replaces plain containers goes to

@@ -6,11 +6,17 @@ import (
 	"testing"
 
 	"waypoint/agent/leader/jobs"
+	"waypoint/api/commandpb"
+	"waypoint/api/jobpb"
+	"waypoint/api/projectpb"
 	"waypoint/api/runnerpb"
+	"waypoint/internal/allowance"
 )
 
 func TestOlderRunnersGetNoJobOfAPreview(t *testing.T) {
 	b := newShop(t)
+	request := &projectpb.AllowRequest{Project: "shop", Allow: allowance.OfConfined()}
+	b.Do(&commandpb.Command_ProjectAllow{ProjectAllow: &commandpb.ProjectAllow{Request: request}})
 	b.EmptyPreview("shop", 7)
 	b.attachInSwarm("old", "0.2.0", runnerpb.SwarmRole_SWARM_ROLE_UNSPECIFIED)
 	spec := operation("web", nil)
@@ -24,6 +30,31 @@ func TestOlderRunnersGetNoJobOfAPreview(t *testing.T) {
 	}
 	newer := b.attachInSwarm("new", "0.3.0", runnerpb.SwarmRole_SWARM_ROLE_UNSPECIFIED)
 	if got := b.running(id).GetRunnerId(); got != newer {
+		t.Errorf("the job runs on %s", got)
+	}
+}
+
+func TestConfinedJobsWaitForARunnerThatConfinesThem(t *testing.T) {
+	b := newShop(t)
+	b.EmptyPreview("shop", 7)
+	old := b.attachInSwarm("old", "0.3.2", runnerpb.SwarmRole_SWARM_ROLE_UNSPECIFIED)
+	submit := func(target *jobpb.Target) string {
+		spec := operation("web", target)
+		spec.Workspace = "pr-7"
+		return b.submitSpec(spec)
+	}
+	forOld := submit(&jobpb.Target{RunnerId: old})
+	forAny := submit(nil)
+	b.term(new(atomic.Int64))
+	b.running(b.submitSpec(operation("web", nil)))
+	for _, id := range []string{forOld, forAny} {
+		b.mustBeQueued(id)
+		if why := jobs.Waiting(b.Store.Read(), b.job(id)); !strings.Contains(why, "release 0.4") {
+			t.Errorf("the job waits with %q", why)
+		}
+	}
+	newer := b.attachInSwarm("new", "0.4.0", runnerpb.SwarmRole_SWARM_ROLE_UNSPECIFIED)
+	if got := b.running(forAny).GetRunnerId(); got != newer {
 		t.Errorf("the job runs on %s", got)
 	}
 }

@@ -59,7 +59,7 @@ func waitingForJob(tx *state.Tx, job *jobpb.Job) string {
 func waitingForRunner(tx *state.Tx, job *jobpb.Job) string {
 	target := job.GetSpec().GetTarget()
 	if id := target.GetRunnerId(); id != "" {
-		return waitingForNamedRunner(tx, id)
+		return waitingForNamedRunner(tx, id, job)
 	}
 	attached := slices.DeleteFunc(tx.Runners(), func(r *runnerpb.Runner) bool {
 		return r.GetState() != runnerpb.State_STATE_ATTACHED || r.GetLocal()
@@ -93,6 +93,11 @@ func waitingForRunner(tx *state.Tx, job *jobpb.Job) string {
 	if !job.GetSpec().NeedsSlot() {
 		return ""
 	}
+	enforces := func(r *runnerpb.Runner) bool { return tx.Enforces(r, job) }
+	if candidates := (capacity{tx: tx, runners: attached}).candidates(job); !slices.ContainsFunc(candidates, enforces) {
+		return waitingForUpgrade(candidates[0])
+	}
+	attached = slices.DeleteFunc(attached, func(r *runnerpb.Runner) bool { return !enforces(r) })
 	capable := slices.Clone(attached)
 	attached = slices.DeleteFunc(attached, func(r *runnerpb.Runner) bool { return heldByDrain(tx, r, job, capable) })
 	if len(attached) == 0 {
@@ -110,15 +115,22 @@ func waitingForRunner(tx *state.Tx, job *jobpb.Job) string {
 	return fmt.Sprintf("waiting for a free runner: all %d are busy", len(attached))
 }
 
-func waitingForNamedRunner(tx *state.Tx, id string) string {
+func waitingForNamedRunner(tx *state.Tx, id string, job *jobpb.Job) string {
 	runner := tx.Runner(id)
 	switch {
 	case runner == nil || runner.GetState() != runnerpb.State_STATE_ATTACHED:
 		return fmt.Sprintf("waiting for runner %s to connect", id)
+	case !tx.Enforces(runner, job):
+		return waitingForUpgrade(runner)
 	case isBusy(tx, runner):
 		return fmt.Sprintf("waiting for runner %s, which is busy", runner.GetName())
 	}
 	return ""
+}
+
+func waitingForUpgrade(runner *runnerpb.Runner) string {
+	return "waiting for a runner of release 0.4 or newer, which confines the jobs of previews and limited tokens: " +
+		"upgrade runner " + runner.GetName()
 }
 
 func isBusy(tx *state.Tx, runner *runnerpb.Runner) bool {

@@ -35,6 +35,10 @@ func (r *Registry) assignment(tx *state.Tx, job *jobpb.Job) (*runnerpb.Assign, e
 	assign.Registration = registration(view, job.GetSpec().GetProject(), job.GetSpec().GetWorkspace())
 	assign.Registration.Forbidden = tx.Forbidden(tx.Runner(job.GetRunnerId()), job)
 	assign.Registration.Isolation = isolation(tx, job.GetSpec().GetProject(), job.GetSpec().GetWorkspace())
+	if spec := job.GetSpec(); job.GetLimited() && tx.WithholdsShared(spec.GetProject(), spec.GetWorkspace()) {
+		assign.Registration.OnlyMarkedValues = true
+		assign.Registration.WithheldConfig = withheldConfig(view, spec.GetProject(), spec.GetWorkspace())
+	}
 	assign.Registration.Deployed = deployed(tx, job.GetSpec())
 	if len(assign.GetRegistration().GetForbidden()) > 0 {
 		assign.Registration.UnguardedHosts = unguardedHosts(tx)

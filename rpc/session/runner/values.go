@@ -14,7 +14,7 @@ import (
 const maxWithheld = 50
 
 // addVariables adds the values that the project has for the variables of its file. A preview gets only those that are
-// meant for previews, and the names of the others.
+// meant for previews, and the names of the others. A job with OnlyMarkedValues gets the marked ones.
 func (r *Registry) addVariables(assign *runnerpb.Assign, tx *state.Tx) error {
 	project := tx.Project(assign.GetJob().GetSpec().GetProject())
 	add := func(list []*projectpb.Variable, aad func(project, name string) []byte) error {
@@ -28,11 +28,12 @@ func (r *Registry) addVariables(assign *runnerpb.Assign, tx *state.Tx) error {
 		return nil
 	}
 	known := assign.GetRegistration()
-	if known.GetPreview() == nil {
+	if known.GetPreview() != nil {
+		if err := add(project.GetPreviewVariables(), state.PreviewVariableAAD); err != nil {
+			return err
+		}
+	} else if !known.GetOnlyMarkedValues() {
 		return add(project.GetVariables(), state.ProjectVariableAAD)
-	}
-	if err := add(project.GetPreviewVariables(), state.PreviewVariableAAD); err != nil {
-		return err
 	}
 	var marked []*projectpb.Variable
 	for _, v := range project.GetVariables() {
@@ -49,7 +50,7 @@ func (r *Registry) addVariables(assign *runnerpb.Assign, tx *state.Tx) error {
 }
 
 // withheldConfig returns the sorted names of the configuration variables that any other workspace would get, and for
-// which a preview has no value.
+// which this one has no value if it gets only the marked ones.
 func withheldConfig(tx *state.Tx, project, workspace string) []string {
 	var names []string
 	hasValue := map[string]bool{}
