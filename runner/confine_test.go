@@ -20,6 +20,7 @@ import (
 	"waypoint/api/jobpb"
 	"waypoint/api/projectpb"
 	"waypoint/fsm/state"
+	"waypoint/internal/allowance"
 	"waypoint/internal/git/gittest"
 	"waypoint/internal/wait"
 	"waypoint/runner"
@@ -103,7 +104,7 @@ func newConfineFixture(t *testing.T) *fixture {
 	})
 	b.initJob(&projectpb.ApplyProjectRequest{Variables: map[string]string{"region": "north"}, MarkForPreviews: true})
 	b.Do(&commandpb.Command_ProjectAllow{ProjectAllow: &commandpb.ProjectAllow{Request: &projectpb.AllowRequest{
-		Project: "shop", Allow: []string{"capabilities", "devices", "docker-socket", "host-network", "privileged"},
+		Project: "shop", Allow: allowance.All(),
 	}}})
 	b.EmptyPreview("shop", 7)
 	b.repository(false) // With a followed branch, the files of other jobs do not turn previews off.
@@ -227,7 +228,7 @@ func TestAnAppOfAPullRequestJoinsItsProjectWithTheMerge(t *testing.T) {
 	}
 }
 
-// If this test fails for a new attribute, decide what the plugin's Confine does with it, and then correct the number.
+// If this test fails for a new attribute, decide what the plugin's Confine and Admit do with it, and then correct the number.
 func TestEveryAttributeOfAPluginIsConfined(t *testing.T) {
 	plugins, err := runner.BuiltIn()
 	must.NoError(t, err)

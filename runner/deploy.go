@@ -102,6 +102,9 @@ func (s *deployStage) plan(
 	if err != nil {
 		return nil, nil, nil, err
 	}
+	if err := checkArchive(s.pluginApp(), artifact); err != nil {
+		return nil, nil, nil, err
+	}
 	s.setLogin(artifact)
 	req := &plugin.DeployRequest{
 		App:        s.pluginApp(),

@@ -10,6 +10,7 @@ import (
 	"waypoint/api/jobpb"
 	"waypoint/api/uploadpb"
 	"waypoint/errs"
+	"waypoint/internal/allowance"
 	"waypoint/internal/amount"
 	"waypoint/internal/git/checkout"
 	"waypoint/internal/resume"
@@ -33,6 +34,7 @@ type projectFolder struct {
 	checkout  *checkout.Checkout   // the Git checkout that has the folder, or nil
 	unchanged bool                 // the commit that polling has found need not be deployed
 	isPreview bool                 // the files are those of a pull request
+	isLimited bool                 // the job must do without the runner's user
 
 	forcesName, isTemplate bool   // see projectfile.Options
 	dockerfile             string // the file for which the job has written a project file, if any
@@ -95,6 +97,10 @@ func (f *projectFolder) options(spec *jobpb.Spec, stored map[string]string, keep
 	if f.isPreview {
 		options.Environ = subprocess.PublicEnviron(nil)
 		options.PreviewRoot = f.root()
+	} else if f.isLimited {
+		refuse := func(what string) error { return allowance.Refuse(spec.GetProject(), allowance.RunnerUser, what) }
+		options.Limit = projectfile.Limit{Root: f.root(), Environ: options.Environ, Refuse: refuse}
+		options.Environ = subprocess.PublicEnviron(nil)
 	}
 	if s := f.source; s != nil {
 		options.Commit = &eval.Commit{Hash: s.GetCommit(), Tag: s.GetRef(), URL: s.GetUrl(), Modified: s.GetModified()}
@@ -124,6 +130,7 @@ func (s fetchStage) run(ctx context.Context) (*projectFolder, error) {
 		return nil, err
 	}
 	f.isPreview = s.attempt.registration.GetPreview() != nil
+	f.isLimited = s.attempt.lacksRunnerUser()
 	return f, nil
 }
 
@@ -135,6 +142,8 @@ func (s fetchStage) open(ctx context.Context) (*projectFolder, error) {
 		return s.openUpload(ctx)
 	case s.spec.GetSource().GetUrl() != "":
 		return s.openCheckout(ctx)
+	case s.attempt.lacksRunnerUser() && (s.attempt.job.GetConfined() || s.attempt.job.GetLimited()):
+		return nil, allowance.Refuse(s.spec.GetProject(), allowance.RunnerUser, "a folder of the runner's machine")
 	}
 	return localFolder(ctx, s.spec)
 }

@@ -53,6 +53,9 @@ func (s initStage) check() (string, error) {
 	if _, err := p.apps(); err != nil {
 		return "", err
 	}
+	if err := p.confineProject(); err != nil {
+		return "", err
+	}
 	where := CheckOptions{Temporary: options.Temporary, KeepsDirectories: options.KeepsDirectories}
 	review, err := ReviewProject(p.project, p.config.Plugins, where)
 	if err != nil {

@@ -16,7 +16,6 @@ import (
 	"waypoint/api/jobpb"
 	"waypoint/api/logspb"
 	"waypoint/api/projectpb"
-	"waypoint/internal/subprocess"
 	"waypoint/internal/token"
 	"waypoint/runner/plugin"
 )
@@ -73,9 +72,7 @@ func (o *operation) run(ctx context.Context) error {
 		ctx = plugin.WithLocal(ctx)
 	}
 	awaitWoken(ctx, o)
-	if o.attempt.registration.GetPreview() != nil {
-		ctx = subprocess.WithoutSecrets(ctx)
-	}
+	ctx = confineContext(ctx, o.attempt)
 	switch o.spec.GetOperation() {
 	case jobpb.Operation_OPERATION_NOOP:
 		return nil

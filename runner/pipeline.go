@@ -11,6 +11,7 @@ import (
 	"waypoint/api/jobpb"
 	"waypoint/api/projectpb"
 	"waypoint/errs"
+	"waypoint/internal/allowance"
 	"waypoint/internal/hclfile"
 	"waypoint/internal/subprocess"
 	"waypoint/runner/bucket"
@@ -55,7 +56,7 @@ func (p *pipeline) run(ctx context.Context) error {
 	if p.folder.unchanged {
 		return nil
 	}
-	confine.WarnOfWithheld(p.output(), p.attempt.registration)
+	confine.WarnOfWithheld(p.output(), p.spec.GetProject(), p.attempt.registration)
 	p.project, err = p.folder.load(p.spec, p.attempt.stored, p.keepsDirectories(), &valueProvider{ctx, p.operation})
 	if err != nil {
 		return err
@@ -64,11 +65,8 @@ func (p *pipeline) run(ctx context.Context) error {
 	if err := isolate(p); err != nil {
 		return err
 	}
-	if p.folder.isPreview {
-		p.previews, err = confine.Project(p.project, p.folder.temp != nil, p.output())
-		if err != nil {
-			return err
-		}
+	if err := p.confineProject(); err != nil {
+		return err
 	}
 	return p.runProject(ctx)
 }
@@ -372,6 +370,9 @@ func (p appPipeline) pluginApp() plugin.App {
 	app.Dir = p.app.Dir
 	app.Preview = p.previews[p.app.Name]
 	app.Sandbox = p.sandbox
+	if app.Forbids(allowance.RunnerUser) {
+		app.CheckPath = p.project.CheckPath
+	}
 	app.Temporary = p.folder.temp != nil
 	app.KeepsDirectories = p.keepsDirectories()
 	if s := p.folder.source; s != nil {

@@ -17,7 +17,7 @@ import (
 // provideSandbox chooses the directories for the job's commands, if these run in containers. The caller calls remove
 // when the job has ended.
 func provideSandbox(p *pipeline) (remove func(), err error) {
-	if p.folder.temp == nil || !p.appOf(nil).Forbids(allowance.RunnerUser) {
+	if p.folder.temp == nil || !p.attempt.lacksRunnerUser() {
 		return func() {}, nil
 	}
 	home, err := statedir.NewTemp("home")

@@ -41,7 +41,7 @@ func (s *deployStage) unchanged(ctx context.Context, record *deploymentpb.Artifa
 	if !slices.EqualFunc(d.GetSchedules(), s.app.Schedules, sameSchedule) || !hasSamePorts(status, s.ports) {
 		return nil
 	}
-	if !sameLifecycle(d, s.app) {
+	if !sameLifecycle(d, s.app) || d.GetOnlyMarkedValues() != s.attempt.registration.GetOnlyMarkedValues() {
 		return nil
 	}
 	if record == nil {

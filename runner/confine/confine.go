@@ -1,5 +1,6 @@
 // Package confine keeps the project file of a pull request within its preview. It leaves out what would reach other
-// workspaces, and lets each plugin do the same for its body: see plugin.Confinable.
+// workspaces, and lets each plugin do the same for its body: see plugin.Confinable. In the jobs of previews and of
+// limited tokens, it also refuses what needs an allowance that the project lacks.
 //
 // It must not know jobs, or call the cluster. The servers decide which values a preview gets.
 package confine
@@ -28,8 +29,12 @@ func Root(dir string) string {
 	return dir
 }
 
-// WarnOfWithheld names the values that the servers keep from a preview, if there are any.
-func WarnOfWithheld(output io.Writer, known *runnerpb.Registration) {
+// WarnOfWithheld names the values that the servers keep from a job, if there are any.
+func WarnOfWithheld(output io.Writer, project string, known *runnerpb.Registration) {
+	if known.GetOnlyMarkedValues() {
+		warnOfUnmarked(output, project, known)
+		return
+	}
 	if names := known.GetWithheldVariables(); len(names) > 0 {
 		fmt.Fprintf(output, "Warning: a preview does not get the stored values of %s. If it needs a value, %s.\n",
 			strings.Join(names, ", "), projectfile.PreviewRemedy("NAME"))

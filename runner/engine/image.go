@@ -190,7 +190,7 @@ func (s ImageStore) fetch(ctx context.Context, name string, a *plugin.Artifact, 
 func (s ImageStore) Pull(
 	ctx context.Context, name string, a *plugin.Artifact, timeout time.Duration, output io.Writer,
 ) error {
-	login, err := registry.EngineLogin(name, a)
+	login, err := registry.JobLogin(ctx, name, a)
 	if err != nil {
 		return err
 	}
@@ -213,7 +213,8 @@ func (s ImageStore) Pull(
 	}
 	if err != nil {
 		cause := cmp.Or(context.Cause(ctx), err)
-		return errs.New(errs.Invalid, "pull image %s: %w%s", name, cause, pullRemedy(name, err))
+		remedy := cmp.Or(pullRemedy(name, err), plugin.LoginsHint(ctx))
+		return errs.New(errs.Invalid, "pull image %s: %w%s", name, cause, remedy)
 	}
 	return nil
 }

@@ -20,7 +20,7 @@ import (
 // digests does not prove it: with containerd's image store and with Podman, images that were built here have a digest
 // too.
 func (s ImageStore) inRegistry(ctx context.Context, i *Image, a *plugin.Artifact) bool {
-	login, err := registry.EngineLogin(i.Name, a)
+	login, err := registry.JobLogin(ctx, i.Name, a)
 	if err != nil {
 		return false
 	}

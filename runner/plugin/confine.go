@@ -1,6 +1,7 @@
 package plugin
 
 import (
+	"context"
 	"path/filepath"
 	"reflect"
 	"slices"
@@ -8,12 +9,15 @@ import (
 	"waypoint/internal/allowance"
 )
 
-// Confinable is a body that a preview can use. The bodies of all built-in plugins are Confinable.
+// Confinable is a body that previews and limited tokens can use. The bodies of all built-in plugins are Confinable.
 type Confinable interface {
 	// Confine changes the body so that it reaches nothing of other workspaces or of the runner's machine. A body that
 	// is written for production should still work, so Confine returns an error only if it can neither leave a setting
 	// out nor replace it. It is called each time that the body has been decoded, and values may be missing.
 	Confine(app App) error
+	// Admit returns an error if the body needs an allowance that the app's job is forbidden. It leaves nothing out,
+	// because an ordinary workspace must not start without its data. It is called like Confine, and after it.
+	Admit(app App) error
 }
 
 // EnvironmentSetter is the body of a platform that gives instances variables of its own.
@@ -46,17 +50,21 @@ func LeaveOut[T any](p *Preview, name string, setting *T) {
 	value.SetZero()
 }
 
-// ConfinePath returns an error if the app is of a preview, and a path leads out of its repository. The path may be
+// ConfinePath returns an error if the app's job is confined, and a path leads out of its files. The path may be
 // relative to the app's directory. It is cleaned, so that other programs read it in the same way.
 func (a App) ConfinePath(path *string) error {
-	if a.Preview == nil || *path == "" {
+	check := a.CheckPath
+	if check == nil && a.Preview != nil {
+		check = a.Preview.CheckPath
+	}
+	if check == nil || *path == "" {
 		return nil
 	}
 	*path = filepath.Clean(*path)
 	if filepath.IsAbs(*path) {
-		return a.Preview.CheckPath(*path)
+		return check(*path)
 	}
-	return a.Preview.CheckPath(filepath.Join(a.Dir, *path))
+	return check(filepath.Join(a.Dir, *path))
 }
 
 // Forbids reports whether the app's job must do without an allowance.
@@ -65,3 +73,34 @@ func (a App) Forbids(name string) bool { return slices.Contains(a.Forbidden, nam
 // Refuse returns the error for something that needs a forbidden allowance, with the command by which an admin allows
 // it. What is a noun, such as "the network proxy".
 func (a App) Refuse(name, what string) error { return allowance.Refuse(a.Project, name, what) }
+
+// Require returns the error of Refuse if the allowance is forbidden, and otherwise nil.
+func (a App) Require(name, what string) error {
+	if a.Forbids(name) {
+		return a.Refuse(name, what)
+	}
+	return nil
+}
+
+type withoutLoginsKey struct{}
+
+// WithoutLogins marks the context of a project's job that must not use the logins of the runner's user.
+func WithoutLogins(ctx context.Context, project string) context.Context {
+	return context.WithValue(ctx, withoutLoginsKey{}, project)
+}
+
+// CheckLogins returns an error with the admin's command if the context is from WithoutLogins.
+func CheckLogins(ctx context.Context) error {
+	if project, isMarked := ctx.Value(withoutLoginsKey{}).(string); isMarked {
+		return allowance.Refuse(project, allowance.RunnerUser, "the runner's logins")
+	}
+	return nil
+}
+
+// LoginsHint returns the end of a message about a failure that may be due to WithoutLogins. It is empty for other jobs.
+func LoginsHint(ctx context.Context) string {
+	if err := CheckLogins(ctx); err != nil {
+		return "; if an image needs a login, put that into the project file, because " + err.Error()
+	}
+	return ""
+}

@@ -82,6 +82,8 @@ type App struct {
 	Preview *Preview
 	// Forbidden has the allowances that the job must do without. It is empty unless the servers confine the job.
 	Forbidden []string
+	// CheckPath is like that of Preview. It is nil unless the job has a project file, and lacks the runner's user.
+	CheckPath func(path string) error
 }
 
 // Sandbox has the directories of the runner's machine that the commands of a confined job get.

@@ -133,7 +133,7 @@ func LoadComposeOutline(dir string, values map[string]string) (*Outline, error) 
 // order as for a project file. It ignores mistakes in these files: the evaluation of the translation reports them.
 func withAutoValues(dir string, options Options) map[string]string {
 	l := &loader{evaluator: eval.New(dir, nil), dir: dir}
-	l.evaluator.Confine(options.PreviewRoot)
+	l.evaluator.Confine(options.root(), options.Limit.Refuse)
 	var auto map[string]string
 	l.evaluator.Run(func() hcl.Diagnostics {
 		auto, _ = l.autoValues(nil)
@@ -163,7 +163,8 @@ func (l *loader) readCompose() ([]byte, error) {
 		Values:       values,
 		IsTemplate:   original.IsTemplate,
 		Confined:     original.Confined,
-		Root:         original.PreviewRoot,
+		Root:         original.root(),
+		Refuse:       original.Limit.Refuse,
 		Name:         original.Name,
 		Temporary:    original.Temporary,
 		Placeholders: original.Placeholders,
@@ -178,6 +179,7 @@ func (l *loader) readCompose() ([]byte, error) {
 	l.options.Given = t.Values
 	l.options.Withheld = original.Withheld.without(values)
 	l.options.Environ = nil
+	l.options.Limit.Environ = nil
 	// Stored values are hidden in the output of jobs, but settings such as COMPOSE_PROFILES are no secrets.
 	l.options.Stored = maps.Clone(original.Stored)
 	maps.DeleteFunc(l.options.Stored, func(name, _ string) bool { return strings.HasPrefix(name, "COMPOSE_") })

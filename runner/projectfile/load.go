@@ -56,7 +56,7 @@ func newLoader(path string, options Options) (*loader, []byte, error) {
 	start := func(dir, path string) *loader {
 		evaluator := eval.New(dir, options.Commit)
 		evaluator.IsPreview = options.Preview != 0
-		evaluator.Confine(options.PreviewRoot)
+		evaluator.Confine(options.root(), options.Limit.Refuse)
 		project := &Project{
 			Path:      path,
 			Dir:       dir,

@@ -241,6 +241,8 @@ type Options struct {
 	// PreviewRoot is set for a preview, to the directory of its repository. No file outside of it is read, and the
 	// commands of variables do not run.
 	PreviewRoot string
+	// Limit is zero unless the job is that of a limited token, outside of a preview.
+	Limit Limit
 	// Temporary says that the directory is removed after the job, so that Compose files cannot mount its files.
 	Temporary bool
 	// KeepsDirectories says that they can mount its directories all the same, because the platform keeps these.

@@ -90,6 +90,9 @@ func (l *loader) provide(blocks []variableBlock, texts map[string]string) hcl.Di
 			err := errors.New("a preview does not run its command: " + PreviewRemedy(block.Name))
 			return hcl.Diagnostics{block.invalid("Missing value", err)}
 		}
+		if refuse := l.options.Limit.Refuse; refuse != nil {
+			return hcl.Diagnostics{block.invalid("Forbidden value", refuse("a command of the runner's user"))}
+		}
 		text, err := l.options.Provider.Run(commands[block.Name], l.dir)
 		if err != nil {
 			return hcl.Diagnostics{block.invalid("Failed command", err)}

@@ -111,6 +111,9 @@ func (l *loader) textOf(block variableBlock, given map[string]string) (string, b
 	if text, ok := lookupEnv(l.options.Environ, block.Env); ok {
 		return text, true, nil
 	}
+	if err := l.options.Limit.checkSources(block, l.evaluator); err != nil {
+		return "", false, hcl.Diagnostics{block.invalid("Forbidden value", err)}
+	}
 	return l.fromEnvFile(block)
 }
 

@@ -218,9 +218,10 @@ func starts(ctx context.Context, c *harness.Cluster) (map[string]uint32, error) 
 }
 
 // startRunner runs "waypoint runner agent" for the time of the test.
-func startRunner(t *testing.T, ctx context.Context, c *harness.Cluster) {
+func startRunner(t *testing.T, ctx context.Context, c *harness.Cluster, env ...string) {
 	t.Helper()
 	cmd := c.Command(ctx, "runner", "agent", "-name=r1")
+	cmd.Env = append(cmd.Env, env...)
 	log, err := os.Create(filepath.Join(c.Dir, "runner.log"))
 	must.NoError(t, err)
 	cmd.Stdout, cmd.Stderr = log, log

@@ -79,8 +79,38 @@ func TestDeveloperWorksInStagingOnly(t *testing.T) {
 
 	startRunner(t, ctx, c)
 	addApp("worker")
+	mustRun(t, c, ctx, "project", "allow", "runner-user")
 	carol(0, "worker", "up -remote -workspace=staging")
 	carol(0, "v1", "rollback -workspace=staging -app=web")
 	carol(0, "", "destroy -workspace=staging -auto-approve")
 	harness.Prints(t, c.Command(ctx, "exec", "-app=web", "echo", "untouched"), 0, "untouched")
+}
+
+func TestATokenForStagingGetsOnlyMarkedValues(t *testing.T) {
+	ctx := testContext(t)
+	c := startCluster(t, 1)
+	c.WorkDir = t.TempDir()
+	app := strings.NewReplacer("NAME", "web", "config {", "config {\nenv = { KEY = var.key }").Replace(limitedApp)
+	file := "project = \"shop\"\nvariable \"key\" {}\n" + app
+	must.NoError(t, os.WriteFile(filepath.Join(c.WorkDir, "waypoint.hcl"), []byte(file), 0o600))
+	mustRun(t, c, ctx, "project", "apply", "-var=key=stored-key")
+	mustRun(t, c, ctx, "config", "set", "MAIL=live-mail")
+	mustRun(t, c, ctx, "config", "set", "-previews", "LOG=verbose")
+	token := "-token=" + strings.TrimSpace(mustRun(t, c, ctx, "token", "create", "-subject=carol", "-workspace=staging"))
+	destroyLater(t, c, "-workspace=staging")
+	carol := func(code int, want, command string, args ...string) string {
+		t.Helper()
+		return harness.Prints(t, c.Command(ctx, append([]string{command, token, "-workspace=staging"}, args...)...), code, want)
+	}
+	carol(1, "waypoint project allow -project=shop shared-values", "up")
+
+	mustRun(t, c, ctx, "project", "apply", "-previews", "-var=key=stored-key")
+	carol(0, "does not get the configuration MAIL.", "up")
+	if env := carol(0, "LOG=verbose", "exec", "env"); strings.Contains(env, "live-mail") || !strings.Contains(env, "stored-key") {
+		t.Errorf("the app has:\n%s", env)
+	}
+
+	mustRun(t, c, ctx, "project", "allow", "shared-values")
+	carol(0, "v2", "up")
+	carol(0, "MAIL=live-mail", "exec", "env")
 }

@@ -73,6 +73,7 @@ func TestCIMakesAndRemovesAPreview(t *testing.T) {
 	}
 	commit("web", "broken")
 	harness.Prints(t, c.Command(ctx, "project", "apply"), 0, "Previews are on")
+	mustRun(t, c, ctx, "project", "allow", "runner-user")
 	defer mustRun(t, c, ctx, "preview", "destroy", "-all", "-auto-approve") // In t.Cleanup, the runner would be gone.
 	login := mustRun(t, c, ctx, "token", "create", "-subject=ci", "-project=shop", "-workspace=pr-*", "-format=env")
 	ci := func(code int, text string, args ...string) string {

@@ -1,8 +1,12 @@
 package docker
 
 import (
+	"errors"
+	"maps"
 	"slices"
+	"strings"
 
+	"waypoint/internal/allowance"
 	"waypoint/runner/plugin"
 )
 
@@ -32,3 +36,17 @@ func (b *Body) Confine(app plugin.App) error {
 
 // Environments implements plugin.EnvironmentSetter.
 func (b *Body) Environments() []map[string]string { return []map[string]string{b.StaticEnvironment} }
+
+// Admit implements plugin.Confinable.
+func (b *Body) Admit(app plugin.App) error {
+	found := []error{b.spec().Admit(app)}
+	for _, name := range b.Networks {
+		found = append(found, app.Require(allowance.OtherNetworks, "the network "+name))
+	}
+	for _, name := range slices.Sorted(maps.Keys(b.Labels)) {
+		if strings.HasPrefix(name, "waypoint.") {
+			found = append(found, app.Require(allowance.RunnerUser, "the label "+name+", which runners act on"))
+		}
+	}
+	return errors.Join(found...)
+}

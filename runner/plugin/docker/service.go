@@ -73,7 +73,7 @@ func deployService(
 	if err != nil {
 		return false, err
 	}
-	login, err := registry.EngineLogin(imageName, image.Artifact)
+	login, err := registry.JobLogin(ctx, imageName, image.Artifact)
 	if err != nil {
 		return false, err
 	}

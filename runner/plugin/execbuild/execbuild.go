@@ -109,3 +109,6 @@ func (Builder) Build(ctx context.Context, req *plugin.BuildRequest) (*plugin.Art
 
 // Confine implements plugin.Confinable.
 func (b *Body) Confine(app plugin.App) error { return app.ConfinePath(&b.Output) }
+
+// Admit implements plugin.Confinable. Confine only checks paths.
+func (b *Body) Admit(app plugin.App) error { return b.Confine(app) }

@@ -13,6 +13,7 @@ import (
 	"strings"
 
 	"waypoint/errs"
+	"waypoint/internal/allowance"
 	"waypoint/internal/atomicfile"
 	"waypoint/runner/plugin"
 )
@@ -134,4 +135,12 @@ func (b *Body) Confine(app plugin.App) error {
 	plugin.LeaveOut(app.Preview, "file", &b.File)
 	plugin.LeaveOut(app.Preview, "instances", &b.Instances)
 	return nil
+}
+
+// Admit implements plugin.Confinable.
+func (b *Body) Admit(app plugin.App) error {
+	if b.File == "" {
+		return nil
+	}
+	return app.Require(allowance.RunnerUser, "the runner's file "+b.File)
 }

@@ -119,3 +119,6 @@ func newName(body *Body, app plugin.App) (name.Tag, error) {
 
 // Confine implements plugin.Confinable.
 func (b *Body) Confine(app plugin.App) error { return app.ConfinePath(&b.Path) }
+
+// Admit implements plugin.Confinable. Confine only checks paths.
+func (b *Body) Admit(app plugin.App) error { return b.Confine(app) }

@@ -158,7 +158,7 @@ func (t target) reconnect(output io.Writer) (*cluster, error) {
 // reopen is like reconnect, but also checks that the connection leads to the same namespace as before. If the namespace
 // was deleted, the error is errs.NotFound. If this runner reaches another cluster, the error is errs.Conflict.
 func (t target) reopen(ctx context.Context, output io.Writer) (*cluster, error) {
-	c, err := t.reconnect(output)
+	c, err := t.reconnectFor(ctx, output)
 	if err != nil {
 		return nil, err
 	}

@@ -1,6 +1,12 @@
 package kubernetes
 
-import "waypoint/runner/plugin"
+import (
+	"context"
+	"io"
+
+	"waypoint/internal/allowance"
+	"waypoint/runner/plugin"
+)
 
 // previewContext is the context of the runner's kubeconfig that says where previews run. The project file has no say in
 // that, because a pod can use the service accounts and Services of its namespace.
@@ -71,4 +77,29 @@ func (b *ReleaseBody) Confine(app plugin.App) error {
 		delete(port, "node_port")
 	}
 	return nil
+}
+
+// Admit implements plugin.Confinable. An admin has set up previewContext for previews, so they need no allowance.
+func (b *Body) Admit(app plugin.App) error {
+	if app.Preview != nil && (target{Kubeconfig: b.Kubeconfig, Context: b.Context}).isForPreviews() {
+		return nil
+	}
+	return app.Require(allowance.RunnerUser, "a kubeconfig of the runner")
+}
+
+// Admit implements plugin.Confinable. A release uses the target of its deployment, which reconnectFor checks.
+func (*ReleaseBody) Admit(plugin.App) error { return nil }
+
+func (t target) isForPreviews() bool { return t.Kubeconfig == "" && t.Context == previewContext }
+
+// reconnectFor is reconnect for a job that may be confined. A token can record a deployment with any target.
+func (t target) reconnectFor(ctx context.Context, output io.Writer) (*cluster, error) {
+	refusal := plugin.CheckLogins(ctx)
+	switch {
+	case refusal == nil:
+		return t.reconnect(output)
+	case t.isForPreviews():
+		return connect(t, output)
+	}
+	return nil, refusal
 }

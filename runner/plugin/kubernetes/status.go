@@ -58,7 +58,7 @@ func (Platform) Status(ctx context.Context, d *plugin.Deployment) ([]plugin.Inst
 	if err != nil {
 		return nil, err
 	}
-	c, err := stored.Target.reconnect(io.Discard)
+	c, err := stored.Target.reconnectFor(ctx, io.Discard)
 	if err != nil {
 		return nil, err
 	}

@@ -20,6 +20,7 @@ import (
 	"time"
 
 	"waypoint/errs"
+	"waypoint/internal/allowance"
 	"waypoint/internal/signals"
 	"waypoint/internal/statedir"
 	"waypoint/runner/plugin"
@@ -251,4 +252,9 @@ func (b *Body) Confine(app plugin.App) error {
 		delete(b.Env, "PORT")
 	}
 	return nil
+}
+
+// Admit implements plugin.Confinable.
+func (*Body) Admit(app plugin.App) error {
+	return app.Require(allowance.RunnerUser, `the platform "local", which runs apps as the runner's user`)
 }

@@ -39,3 +39,6 @@ func (*Body) Confine(app plugin.App) error {
 	descriptor := descriptorFile
 	return app.ConfinePath(&descriptor)
 }
+
+// Admit implements plugin.Confinable. Confine only checks paths.
+func (b *Body) Admit(app plugin.App) error { return b.Confine(app) }

@@ -16,6 +16,7 @@ import (
 	"github.com/moby/moby/client"
 
 	"waypoint/errs"
+	"waypoint/internal/allowance"
 	"waypoint/internal/subprocess"
 	dockerengine "waypoint/runner/engine"
 )
@@ -95,7 +96,8 @@ func (b *build) creatorEnv() []string {
 		if !ok {
 			value = os.Getenv(lower)
 		}
-		if value != "" && (b.app.Preview == nil || subprocess.IsPublic(upper, value)) {
+		getsAll := b.app.Preview == nil && !b.app.Forbids(allowance.RunnerUser)
+		if value != "" && (getsAll || subprocess.IsPublic(upper, value)) {
 			env = append(env, upper+"="+value, lower+"="+value)
 		}
 	}

@@ -83,7 +83,7 @@ func (e *engine) provide(ctx context.Context, name string, like *engineImage) (*
 }
 
 func (e *engine) pull(ctx context.Context, name string, like *engineImage) error {
-	login, err := registry.EngineLogin(name, &plugin.Artifact{})
+	login, err := registry.JobLogin(ctx, name, &plugin.Artifact{})
 	if err != nil {
 		return err
 	}
@@ -94,7 +94,7 @@ func (e *engine) pull(ctx context.Context, name string, like *engineImage) error
 	fmt.Fprintf(e.output, "pull %s\n", name)
 	pull, err := e.ImagePull(ctx, name, options)
 	if err != nil {
-		return err
+		return fmt.Errorf("%w%s", err, plugin.LoginsHint(ctx))
 	}
 	return pull.Wait(ctx)
 }

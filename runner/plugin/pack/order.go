@@ -33,7 +33,7 @@ type reference struct {
 
 // finder finds buildpacks by the forms that the pack CLI accepts.
 type finder struct {
-	preview *plugin.Preview // may be nil
+	app     plugin.App
 	engine  *engine
 	builder *builderImage
 	dir     string // the app's directory, to which the paths of buildpacks are relative
@@ -150,7 +150,7 @@ func splitID(text string) (id, version string) {
 
 func (f finder) inPath(name string) (buildpack, error) {
 	path := f.path(name)
-	if err := (plugin.App{Preview: f.preview}).ConfinePath(&path); err != nil {
+	if err := f.app.ConfinePath(&path); err != nil {
 		return buildpack{}, err
 	}
 	return inPath(path)

@@ -151,7 +151,7 @@ func (b *build) prepare(ctx context.Context, index string) (err error) {
 	if b.builder, err = b.engine.builder(ctx, b.Builder); err != nil {
 		return err
 	}
-	finder := finder{engine: b.engine, builder: b.builder, dir: b.app.Dir, index: index, preview: b.app.Preview}
+	finder := finder{engine: b.engine, builder: b.builder, dir: b.app.Dir, index: index, app: b.app}
 	if b.order, b.buildpacks, err = finder.findAll(ctx, b.sources); err != nil {
 		return err
 	}

@@ -27,3 +27,12 @@ func (*PullBody) Confine(plugin.App) error { return nil }
 
 // Confine implements plugin.Confinable. The builder only names an image.
 func (*RefBody) Confine(plugin.App) error { return nil }
+
+// Admit implements plugin.Confinable. Push itself refuses new names in the engine.
+func (*PushBody) Admit(plugin.App) error { return nil }
+
+// Admit implements plugin.Confinable. The job's context keeps the runner's logins from it.
+func (*PullBody) Admit(plugin.App) error { return nil }
+
+// Admit implements plugin.Confinable.
+func (*RefBody) Admit(plugin.App) error { return nil }

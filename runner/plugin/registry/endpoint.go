@@ -137,7 +137,7 @@ func (e endpoint) get(ctx context.Context, ref name.Reference, platform v1.Platf
 func (e endpoint) open(
 	ctx context.Context, ref name.Reference, through http.RoundTripper,
 ) (name.Reference, []remote.Option, error) {
-	login, err := logIn(e.login)
+	login, err := logIn(ctx, e.login)
 	if err != nil {
 		return nil, nil, err
 	}

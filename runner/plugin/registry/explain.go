@@ -1,6 +1,7 @@
 package registry
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -15,6 +16,7 @@ import (
 	"waypoint/errs"
 	"waypoint/internal/outbound"
 	"waypoint/internal/shorten"
+	"waypoint/runner/plugin"
 )
 
 // maxErrorLength is how many characters of an error are shown: a proxy may answer with a whole page.
@@ -43,14 +45,21 @@ func explain(ctx context.Context, what string, ref name.Reference, err error) er
 	if remedy != "" {
 		remedy = "; " + remedy
 	}
+	if refused, ok := errors.AsType[*transport.Error](err); ok && needsLogin(refused) {
+		remedy = cmp.Or(plugin.LoginsHint(ctx), remedy)
+	}
 	return errs.New(kind, "%s %s: %s%s", what, ref, readable(err), remedy)
+}
+
+func needsLogin(refused *transport.Error) bool {
+	return refused.StatusCode == http.StatusUnauthorized || refused.StatusCode == http.StatusForbidden
 }
 
 // diagnose returns the kind of an error of the library, and what to do about it, if that is known.
 func diagnose(err error, registry string) (errs.Kind, string) {
 	if refused, ok := errors.AsType[*transport.Error](err); ok {
 		switch status := refused.StatusCode; {
-		case status == http.StatusUnauthorized, status == http.StatusForbidden:
+		case needsLogin(refused):
 			return errs.Invalid, loginRemedy(registry)
 		case status == http.StatusNotFound && refused.Request != nil && refused.Request.Method == http.MethodPost:
 			return errs.Invalid, repositoryRemedy

@@ -2,6 +2,7 @@ package registry
 
 import (
 	"cmp"
+	"context"
 	"encoding/base64"
 	"encoding/json"
 	"strings"
@@ -71,8 +72,11 @@ func decodeLogin(encoded string) (config authn.AuthConfig, err error) {
 }
 
 // logIn returns the option with which the library uses an encoded login or, if it is empty, those
-// of the runner.
-func logIn(encoded string) (remote.Option, error) {
+// of the runner, unless the job is confined.
+func logIn(ctx context.Context, encoded string) (remote.Option, error) {
+	if encoded == "" && plugin.CheckLogins(ctx) != nil {
+		return remote.WithAuth(authn.Anonymous), nil
+	}
 	if encoded == "" {
 		return remote.WithAuthFromKeychain(keychain{}), nil
 	}
@@ -111,6 +115,15 @@ func inRegistryOf(image string, artifact *plugin.Artifact) bool {
 	}
 	built, err := name.ParseReference(artifact.Image.Name)
 	return err == nil && configured.Context().RegistryStr() == built.Context().RegistryStr()
+}
+
+// JobLogin is EngineLogin for a job, which gets only the login of its project file if it is confined.
+func JobLogin(ctx context.Context, image string, artifact *plugin.Artifact) (string, error) {
+	hasOwn := artifact.Image != nil && artifact.Image.Login != ""
+	if !hasOwn && plugin.CheckLogins(ctx) != nil {
+		return base64.URLEncoding.EncodeToString([]byte("{}")), nil
+	}
+	return EngineLogin(image, artifact)
 }
 
 // EngineLogin returns the login for the registry of an artifact's image, in the format that Docker engines expect in

@@ -42,8 +42,10 @@ type Options struct {
 	IsTemplate bool
 	// Confined refuses files that read anything outside of their directory. Their Values are not from a shell.
 	Confined bool
-	// Root, if it is set, is the repository of a preview. Files outside of it are not read.
+	// Root, if it is set, has the files of a confined job. Files outside of it are not read.
 	Root string
+	// Refuse returns the error for such a file. If it is nil, the error is that for a preview.
+	Refuse func(what string) error
 	// CheckDatabase, if it is set, turns services of PostgreSQL and Redis into database blocks. It returns an error for
 	// a block that would be refused, whose service then stays an app.
 	CheckDatabase func(Database) error

@@ -77,6 +77,9 @@ func Exists(dir string, values map[string]string) bool {
 // checkConfined refuses an absolute path that Options.Confined or Options.Root keeps the files from reading.
 func (in *input) checkConfined(path string) error {
 	if in.options.Root != "" && !within.Dir(in.options.Root, path) {
+		if in.options.Refuse != nil {
+			return in.options.Refuse("a path that leads out of the project's files")
+		}
 		return errors.New("a preview cannot read this, because it leads out of its repository: " +
 			"add the file to the repository, or use variables")
 	}

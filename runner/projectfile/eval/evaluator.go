@@ -27,6 +27,7 @@ type Evaluator struct {
 
 	dir      string // the directory of the project file
 	root     string // see Confine
+	refuse   func(what string) error
 	commit   *Commit
 	now      time.Time
 	meter    *meter

@@ -102,7 +102,11 @@ func (e *Evaluator) modified() bool {
 
 // git runs the git program in the project's directory.
 func (e *Evaluator) git(args ...string) (string, error) {
-	if e.root != "" { // The settings of a repository can have passwords, and commands that git runs.
+	// The settings of a repository can have passwords, and commands that git runs.
+	if e.refuse != nil {
+		return "", e.refuse("the runner's git to ask about the project's directory")
+	}
+	if e.root != "" {
 		return "", errors.New("a preview knows only the commit and the repository that it is built from")
 	}
 	var stdout, stderr bytes.Buffer

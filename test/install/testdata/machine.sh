@@ -36,6 +36,7 @@ main_job() {
 
 	# As docs/guides/ci.md: only the variables, and a token for one project.
 	read -rd '' -a variables < <(waypoint token create -subject=ci -project=hello -format=env) || true
+	(cd hello && waypoint project apply && waypoint project allow runner-user) # The example uses "local".
 	(cd hello && env HOME=/run/nobody "${variables[@]}" waypoint up -remote -var=instances=1)
 	refute env "${variables[@]}" waypoint project apply other
 	[[ $(pgrep -cu waypoint-runner -f "^$(command -v waypoint-entrypoint) ") -eq 1 ]]

@@ -8,11 +8,14 @@ import (
 	"strings"
 
 	"waypoint/errs"
+	"waypoint/internal/allowance"
 	"waypoint/runner/plugin"
 )
 
 // imageCache matches the caches that are images. All others need the runner's files or environment.
 var imageCache = regexp.MustCompile(`^(type=registry,ref=)?[^=,]+$`)
+
+func isRunners(cache string) bool { return !imageCache.MatchString(cache) }
 
 // Confine implements plugin.Confinable.
 func (b *Body) Confine(app plugin.App) error {
@@ -22,11 +25,33 @@ func (b *Body) Confine(app plugin.App) error {
 	if b.Network == "host" {
 		plugin.LeaveOut(p, "the machine's network in its build", &b.Network)
 	}
-	isRunners := func(cache string) bool { return !imageCache.MatchString(cache) }
 	if slices.ContainsFunc(b.CacheFrom, isRunners) {
 		p.Warn("takes only images from cache_from")
 		b.CacheFrom = slices.DeleteFunc(b.CacheFrom, isRunners)
 	}
+	return b.isolate(app, "previews-"+app.Project)
+}
+
+// Admit implements plugin.Confinable.
+func (b *Body) Admit(app plugin.App) error {
+	if b.Network == "host" && app.Forbids(allowance.MachineAddresses) {
+		return app.Refuse(allowance.MachineAddresses, "the machine's network in a build")
+	}
+	isExported := func(cache string) bool { return !isInline(cache) && isRunners(cache) }
+	switch {
+	case !app.Forbids(allowance.RunnerUser) || b.isolated:
+		return nil
+	case len(b.SSH) > 0:
+		return app.Refuse(allowance.RunnerUser, "the runner's SSH keys")
+	case slices.ContainsFunc(b.CacheFrom, isRunners) || slices.ContainsFunc(b.CacheTo, isExported):
+		return app.Refuse(allowance.RunnerUser, "other caches than images")
+	}
+	return b.isolate(app, "limited/"+app.Project+"/"+app.Workspace)
+}
+
+// isolate keeps a build from the runner's files, and from the cache mounts outside of a namespace.
+func (b *Body) isolate(app plugin.App, namespace string) error {
+	b.isolated = true
 	// The Docker CLI would read the rest of such a name as further options, such as the path of a secret's file.
 	for _, values := range []map[string]string{b.Secrets, b.BuildArgs} {
 		for name := range values {
@@ -39,7 +64,7 @@ func (b *Body) Confine(app plugin.App) error {
 		b.BuildArgs = map[string]string{}
 	}
 	// Without it, "RUN --mount=type=cache" would write to the caches from which production is built.
-	b.BuildArgs["BUILDKIT_CACHE_MOUNT_NS"] = "previews-" + app.Project
+	b.BuildArgs["BUILDKIT_CACHE_MOUNT_NS"] = namespace
 	return b.confineFiles(app)
 }
 
@@ -49,11 +74,14 @@ func (b *Body) confineFiles(app plugin.App) error {
 	// The Docker CLI prefers a directory that is named like the URL.
 	if (scheme == "https:" || scheme == "http:") && !mayExist(filepath.Join(app.Dir, scheme)) {
 		if b.Dockerfile != "" && !filepath.IsLocal(b.Dockerfile) {
-			return errs.New(errs.Invalid, `use "docker": in a preview, dockerfile must be a path in the context`)
+			return errs.New(errs.Invalid, `use "docker": in a confined job, dockerfile must be a path in the context`)
 		}
 		return app.ConfinePath(&b.Dockerfile)
 	}
 	if notAPath.MatchString(b.Context) || notAPath.MatchString(b.Dockerfile) {
+		if app.Preview == nil {
+			return app.Refuse(allowance.RunnerUser, "a context that needs the runner's SSH keys")
+		}
 		return errs.New(errs.PermissionDenied, `use "docker": a preview cannot use the runner's SSH keys: `+
 			"give the context as a directory, or as a URL with https://")
 	}

@@ -69,6 +69,8 @@ type Body struct {
 	// BuildKit has no effect, because BuildKit is always used.
 	BuildKit bool  `hcl:"buildkit,optional"`
 	Auth     *Auth `hcl:"auth,block"`
+
+	isolated bool // isolate has been called
 }
 
 // NewBody implements plugin.Configurable.
@@ -146,7 +148,7 @@ func (b *Body) Run(ctx context.Context, req *plugin.BuildRequest, e *engine.Engi
 	if flavor.Podman {
 		env["DOCKER_BUILDKIT"] = "0"
 	}
-	logOut, err := b.Auth.logIn(env, req.Output)
+	logOut, err := b.Auth.logIn(env, plugin.CheckLogins(ctx) == nil, req.Output)
 	if err != nil {
 		return err
 	}
@@ -165,7 +167,7 @@ func (b *Body) Run(ctx context.Context, req *plugin.BuildRequest, e *engine.Engi
 	if !flavor.Podman && buildHelp(ctx, program) == "" {
 		return errs.New(errs.Invalid, "%s has no BuildKit: %s", program, plugin.Remedy(ctx, buildxRemedy))
 	}
-	return err
+	return fmt.Errorf("%w%s", err, plugin.LoginsHint(ctx))
 }
 
 // buildCommand returns the program that builds images in an engine, and its first arguments.

@@ -52,23 +52,22 @@ func (a *Auth) registryKey() string {
 	return host
 }
 
-// logIn adds a variable to env with which the Docker CLI has this login besides its own logins, until logOut is called.
-// The receiver may be nil.
-func (a *Auth) logIn(env map[string]string, output io.Writer) (logOut func() error, err error) {
-	nothingToDo := func() error { return nil }
-	if a == nil {
-		return nothingToDo, nil
-	}
-	if a.registryKey() == "" {
+// logIn adds a variable to env with which the Docker CLI has this login, until logOut is called. The CLI has its own
+// logins too if keepsOwn is set. The receiver may be nil.
+func (a *Auth) logIn(env map[string]string, keepsOwn bool, output io.Writer) (logOut func() error, err error) {
+	if a != nil && a.registryKey() == "" {
 		// The registry is not guessed, because a wrong guess would send the password to somebody else.
 		fmt.Fprintln(output, "warning: the auth block has no effect without the hostname of its registry")
-		return nothingToDo, nil
+		a = nil
+	}
+	if a == nil && keepsOwn {
+		return func() error { return nil }, nil
 	}
 	temp, err := statedir.NewTemp("login")
 	if err != nil {
 		return nil, err
 	}
-	if err := a.writeConfig(engine.ConfigDir(), temp.Path); err != nil {
+	if err := a.writeConfig(engine.ConfigDir(), temp.Path, keepsOwn); err != nil {
 		return nil, errors.Join(errs.New(errs.Invalid, "give the login to the Docker CLI: %w", err), temp.Remove())
 	}
 	env["DOCKER_CONFIG"] = temp.Path
@@ -76,7 +75,7 @@ func (a *Auth) logIn(env map[string]string, output io.Writer) (logOut func() err
 }
 
 // writeConfig makes the directory "to" a copy of the CLI's directory "from", with this login added.
-func (a *Auth) writeConfig(from, to string) error {
+func (a *Auth) writeConfig(from, to string, keepsOwn bool) error {
 	config, err := linkConfigDir(from, to)
 	if err != nil {
 		return err
@@ -84,6 +83,32 @@ func (a *Auth) writeConfig(from, to string) error {
 	if config == nil {
 		config = map[string]any{}
 	}
+	if !keepsOwn {
+		removeLogins(config)
+	}
+	if a != nil {
+		a.addTo(config)
+	}
+	text, err := json.Marshal(config)
+	if err != nil {
+		return err
+	}
+	return os.WriteFile(filepath.Join(to, configFile), text, 0o600)
+}
+
+// removeLogins removes the logins to registries and to proxies from the CLI's configuration.
+func removeLogins(config map[string]any) {
+	delete(config, "credsStore")
+	delete(config, "credHelpers")
+	// Without any entry, the CLI would look for the system's credential store.
+	config["auths"] = map[string]any{"waypoint.invalid": map[string]any{}}
+	if strings.Contains(fmt.Sprint(config["proxies"]), "@") { // Builds get these URLs as arguments.
+		delete(config, "proxies")
+	}
+}
+
+// addTo adds the login to the CLI's configuration.
+func (a *Auth) addTo(config map[string]any) {
 	login := map[string]string{"auth": a.Auth, "identitytoken": a.IdentityToken, "registrytoken": a.RegistryToken}
 	if a.Username != "" {
 		login["auth"] = base64.StdEncoding.EncodeToString([]byte(a.Username + ":" + a.Password))
@@ -99,11 +124,6 @@ func (a *Auth) writeConfig(from, to string) error {
 	setForRegistry("auths", login)
 	// Without a credential helper, the CLI takes the login from the file and not from a credential store.
 	setForRegistry("credHelpers", "")
-	text, err := json.Marshal(config)
-	if err != nil {
-		return err
-	}
-	return os.WriteFile(filepath.Join(to, configFile), text, 0o600)
 }
 
 // configFile is the name of the file with the Docker CLI's settings and logins.

@@ -13,6 +13,7 @@ import (
 	"github.com/moby/moby/api/types/mount"
 
 	"waypoint/errs"
+	"waypoint/internal/allowance"
 	"waypoint/runner/engine"
 	"waypoint/runner/plugin"
 )
@@ -247,6 +248,8 @@ func (p *directoryPlanner) plan(ctx context.Context, b projectBind) (plan bindPl
 		plan.Volumes = []string{b.mountText(source, "")}
 	case !p.req.App.Temporary:
 		plan.Bind = b.text
+	case earlier != "" && p.req.App.Forbids(allowance.Directories):
+		return plan, p.req.App.Refuse(allowance.Directories, earlier+b.path+", in which the app has its data")
 	case earlier != "":
 		plan.Bind = b.mountText(earlier+b.path, "")
 		p.printf("./%s stays the directory %s, in which earlier deployments have their data\n", b.path, earlier+b.path)

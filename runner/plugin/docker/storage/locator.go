@@ -190,6 +190,9 @@ func (l *locator) checkExternal(entries []string) error {
 		if err != nil {
 			return err
 		}
+		if err := l.checkNotInternal(m.Source); err != nil {
+			return err
+		}
 		if !l.exists(m.Source) {
 			return errNoExternal(m.Source, l.Settings.Name)
 		}
