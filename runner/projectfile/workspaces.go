@@ -3,6 +3,7 @@ package projectfile
 import (
 	"fmt"
 	"maps"
+	"regexp"
 	"slices"
 
 	"github.com/hashicorp/hcl/v2"
@@ -14,11 +15,12 @@ import (
 	"waypoint/runner/projectfile/eval"
 )
 
-// isProduction reports whether a workspace has a usual name for production. Its blocks have the live settings, whereas
-// those of other workspaces replace live settings with harmless ones.
-func isProduction(workspace string) bool {
-	return slices.Contains([]string{DefaultWorkspace, "production", "prod", "live"}, workspace)
-}
+// trialName matches the usual names of workspaces that are not for production, such as "staging" and "qa-2".
+var trialName = regexp.MustCompile(`^(staging|stage|test|testing|qa|uat|dev|development|demo|sandbox)([-_\d]|$)`)
+
+// mayBeProduction reports whether the blocks of a workspace may have live settings. Those of other workspaces replace
+// live settings with harmless ones.
+func mayBeProduction(workspace string) bool { return !trialName.MatchString(workspace) }
 
 // workspaceBlocks decides which workspace blocks apply, and in which order.
 type workspaceBlocks struct {
@@ -33,7 +35,7 @@ func (w *workspaceBlocks) rank(workspace string) int {
 	switch {
 	case workspace == w.selected:
 		return len(w.sources)
-	case isProduction(workspace):
+	case mayBeProduction(workspace):
 		return -1
 	}
 	return slices.Index(w.sources, workspace)
@@ -124,7 +126,7 @@ func (l *loader) compareWithSource(src []byte) {
 		case readsWorkspaceName(node):
 			note(node.Range(), "this may differ from workspace %q, because workspace.name is %q", sources[len(sources)-1])
 		case !isWorkspaceBlock || !slices.Contains(sources, block.Labels[0]):
-		case isProduction(block.Labels[0]):
+		case mayBeProduction(block.Labels[0]):
 			note(block.TypeRange, "the block for workspace %q does not apply to its copy %s", block.Labels[0])
 		default:
 			note(block.TypeRange, "the block for workspace %q also applies to its copy %s", block.Labels[0])

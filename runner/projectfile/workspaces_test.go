@@ -15,6 +15,7 @@ app "web" {
     workspace "try" { env = { B = "own" } }
     workspace "qa" { env = { A = "qa" } }
     workspace "staging" { env = { A = "staging" } }
+    workspace "devon" { env = { A = "live" } }
     workspace "default" { env = { A = "live" } }
   }
   deploy {
@@ -32,6 +33,7 @@ app "web" {
 	for _, c := range []struct{ sources, env, warning string }{
 		{"staging", "map[A:staging B:own C:try]", `workspace "staging" also applies`},
 		{"staging qa", "map[A:qa B:own C:try]", `may differ from workspace "qa"`},
+		{"devon", "map[A:top B:own C:top]", `workspace "devon" does not apply`},
 		{"default", "map[A:top B:own C:top]", `workspace "default" does not apply`},
 	} {
 		p := loadFile(t, In(dir, Options{}), Options{Workspace: "try", Sources: strings.Fields(c.sources)})
