@@ -49,8 +49,12 @@ func (l *loader) checkWithheld(blocks []variableBlock, given map[string]string) 
 		if block != nil {
 			at = block.Range
 		}
+		remedy := PreviewRemedy(name)
+		if l.options.PreviewRoot == "" {
+			remedy = "give it a value with -var " + name + "=..."
+		}
 		diags = append(diags, hclfile.Invalid(at, "Missing value", "This job does not get the stored value of variable "+
-			strconv.Quote(name)+", and a default cannot stand in for a secret: "+PreviewRemedy(name)+"."))
+			strconv.Quote(name)+", and a default cannot stand in for a secret: "+remedy+"."))
 	}
 	return diags
 }
