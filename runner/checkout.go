@@ -11,6 +11,7 @@ import (
 	"waypoint/internal/git/checkout"
 	"waypoint/internal/git/remote"
 	"waypoint/internal/statedir"
+	"waypoint/runner/plugin"
 )
 
 // openCheckout checks out the commit that the job is to be built from.
@@ -62,6 +63,7 @@ func (s fetchStage) fetch(ctx context.Context, f *projectFolder) (string, error)
 		Ref:         source.GetRef(),
 		Path:        source.GetPath(),
 		Submodules:  s.attempt.assign.GetGit().GetSubmodules(),
+		NoOwnLogins: plugin.CheckLogins(ctx),
 		Output:      s.attempt,
 	}
 	queuedByPolling := s.attempt.job.GetCreatedBy() == ""
@@ -83,7 +85,11 @@ func (s fetchStage) fetch(ctx context.Context, f *projectFolder) (string, error)
 	if err != nil {
 		return "", err
 	}
-	f.checkout, err = checkout.Cache{Dir: cacheDir}.Open(ctx, request, f.temp.Path)
+	cache := checkout.Cache{Dir: cacheDir}
+	if s.attempt.lacksRunnerUser() {
+		cache.Partition = s.spec.GetProject()
+	}
+	f.checkout, err = cache.Open(ctx, request, f.temp.Path)
 	if err != nil {
 		return "", err
 	}

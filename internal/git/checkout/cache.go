@@ -24,6 +24,9 @@ type Cache struct {
 	Dir string
 	// MaxBytes is the size above which the least recently used repositories are deleted. The default is 4 GiB.
 	MaxBytes int64
+	// Partition, if it is set, selects repositories of their own. A cached commit is checked out without asking the
+	// server, so callers who must not read each other's repositories need different partitions.
+	Partition string
 }
 
 const maxCache = 4 << 30
@@ -43,7 +46,11 @@ type repository struct {
 
 // open returns the repository for a URL. The caller closes it.
 func (c Cache) open(ctx context.Context, program *program, url *remote.URL, l layout) (*repository, error) {
-	hash := sha256.Sum256([]byte(url.String()))
+	key := url.String()
+	if c.Partition != "" {
+		key += "\n" + c.Partition
+	}
+	hash := sha256.Sum256([]byte(key))
 	dir := filepath.Join(c.Dir, hex.EncodeToString(hash[:16]))
 	if l.sha256 {
 		dir += "-sha256"

@@ -30,6 +30,9 @@ type Request struct {
 	Ref         string // the branch or tag that was asked for, if any
 	Path        string // the project's folder in the repository, with slashes; "" for the root
 	Submodules  bool
+	// NoOwnLogins, if it is set, keeps git from the SSH keys and the .netrc of this machine's user. It is the error for
+	// a submodule that would need those keys.
+	NoOwnLogins error
 	// Previous is a commit to compare with. It may be empty.
 	Previous string
 	Output   io.Writer // gets the messages of the git program
@@ -90,7 +93,7 @@ func (c *Checkout) Close() {
 }
 
 func (c *Checkout) fill(ctx context.Context, req *Request, dir string) error {
-	project := source{url: req.URL, credentials: req.Credentials}
+	project := source{url: req.URL, credentials: req.Credentials, noOwnLogins: req.NoOwnLogins}
 	program, err := newProgram(project, req.Output)
 	if err != nil {
 		return err

@@ -1,6 +1,7 @@
 package checkout_test
 
 import (
+	"errors"
 	"fmt"
 	"net/http"
 	"os"
@@ -225,4 +226,37 @@ func TestFilesInLFS(t *testing.T) {
 			t.Errorf("%s has the password", found)
 		}
 	})
+}
+
+func TestARequestCanDoWithoutTheUsersLogins(t *testing.T) {
+	b := newBench(t)
+	library, key := gittest.New(t), gittest.Key(t)
+	commit := library.Commit(map[string]string{"a": "lib"})
+	ownSSH(t, key)
+	home := t.TempDir()
+	t.Setenv("HOME", home)
+	must.NoError(t, os.WriteFile(filepath.Join(home, ".netrc"), []byte("machine 127.0.0.1 login user password secret\n"), 0o600))
+	bySSH, _ := library.SSH(key, true)
+	for url, want := range map[string]string{bySSH: "ask an admin", library.HTTP("user", "secret", nil): "credentials are only for"} {
+		link(t, b.repo, "lib", url, commit)
+		req := b.request(b.repo.Commit(nil))
+		req.Submodules = true
+		_, dir := b.open(req) // This also puts the submodule into the cache.
+		b.has(dir, "lib/a", "lib")
+
+		confined := b.cache
+		confined.Partition = "shop"
+		req.NoOwnLogins = errors.New("ask an admin")
+		if _, err := confined.Open(t.Context(), req, t.TempDir()); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("the submodule at %s: %v", url, err)
+		}
+	}
+
+	url, hostKey := library.SSH(key, true)
+	b.url = url
+	b.Key = key
+	b.HostKeys = []string{hostKey}
+	withOwnKey := b.request(commit)
+	withOwnKey.NoOwnLogins = errors.New("ask an admin")
+	b.open(withOwnKey)
 }

@@ -39,7 +39,8 @@ var errUnadvertised = errs.New(errs.Invalid, "the commit is in no branch or tag 
 type source struct {
 	url         *remote.URL
 	credentials remote.Credentials
-	ownSSH      bool // ssh uses the keys and known hosts of this machine's user instead
+	ownSSH      bool  // ssh uses the keys and known hosts of this machine's user instead
+	noOwnLogins error // see Request
 }
 
 // program is the git program with the credentials for one repository.
@@ -52,6 +53,9 @@ type program struct {
 }
 
 func newProgram(from source, output io.Writer) (*program, error) {
+	if from.ownSSH && from.noOwnLogins != nil {
+		return nil, from.noOwnLogins
+	}
 	p := &program{output: output}
 	settings := [][2]string{
 		{"advice.detachedHead", "false"},
@@ -83,6 +87,10 @@ func newProgram(from source, output io.Writer) (*program, error) {
 		p.env = append(p.env, "GIT_CONFIG_KEY_"+n+"="+setting[0], "GIT_CONFIG_VALUE_"+n+"="+setting[1])
 	}
 	p.env = append(p.env, "GIT_CONFIG_COUNT="+strconv.Itoa(len(settings)))
+	if from.noOwnLogins != nil {
+		// A repository can name any server for Git LFS, also one with SSH. An agent replaces the command again.
+		p.env = append(p.env, "HOME=/nonexistent", "NETRC="+os.DevNull, "GIT_SSH_COMMAND=false")
+	}
 	if from.url.Scheme != "ssh" {
 		return p, nil
 	}

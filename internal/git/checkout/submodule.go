@@ -103,6 +103,7 @@ func (s submodules) fillOne(ctx context.Context, parent *remote.URL, m submodule
 }
 
 func (s submodules) try(ctx context.Context, from source, commit, dir string, messages io.Writer) error {
+	from.noOwnLogins = s.project.noOwnLogins
 	program, err := newProgram(from, messages)
 	if err != nil {
 		return err
