@@ -21,7 +21,7 @@ const probeScript = `try() {
 echo "$1" reaches $({
 	try link-local ` + linkLocal + ` 8080 &
 	try gateway 172.17.0.1 22 &
-	for n in 1 2; do try machine 198.18.7.$n 22 & try mesh 10.197.0.$n 22 & try server 198.18.7.$n 9701 & done
+	for n in 1 2; do try machine 198.18.7.$n 22 & try machine 10.197.0.$n 22 & try server 198.18.7.$n 9701 & done
 	try outside 198.18.7.254 8080
 } | sort -u).
 `
@@ -92,8 +92,14 @@ func TestConfinedJobsStayAwayFromTheMachines(t *testing.T) {
 	}
 	p.wants("", "build", "-app=web")
 
+	// The other programs of root keep their link-local services during a confined build.
+	a := l.Machine("a")
+	id := a.Run("docker run --detach --label waypoint.confined=build busybox sleep 999")
+	l.Until(recovery, func() error { return a.Command("nft list table inet waypoint_downloads").Run() })
+	a.Run("bash -c '</dev/tcp/" + linkLocal + "/8080' && docker rm --force " + id)
+
 	l.PowerOff("c")
-	wantReach(l, l.Machine("a"), l.Machine("b"))
+	wantReach(l, a, l.Machine("b"))
 	l.PowerOff("a", "b")
 	l.PowerOn("a", "b", "c")
 	wantReach(l, l.Machines...)
@@ -106,7 +112,7 @@ func wantReach(l *Lab, machines ...*Machine) {
 	const script = `for id in $(docker ps --quiet --filter label=waypoint.app=web --filter label=waypoint.workspace=%s); do
 		docker exec $id cat index.html; done`
 	for workspace, reach := range map[string]string{
-		"default": "gateway link-local machine mesh outside server",
+		"default": "gateway link-local machine outside server",
 		"ci":      "outside server",
 	} {
 		var pages string
