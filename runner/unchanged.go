@@ -11,6 +11,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"waypoint/api/deploymentpb"
+	"waypoint/internal/allowance"
 	"waypoint/runner/plugin"
 	"waypoint/runner/projectfile"
 )
@@ -66,6 +67,9 @@ func (s *deployStage) unchanged(ctx context.Context, record *deploymentpb.Artifa
 		return nil
 	}
 	req.KeepAddresses = s.keepsAddresses(ctx)
+	// Otherwise a database would restart each time that an admin and a limited token take turns.
+	forbidden := allowance.Forbidden(s.attempt.registration.GetAllowances())
+	req.KeepConfined = slices.Contains(forbidden, allowance.MachineAddresses)
 	if same, err := comparer.Unchanged(ctx, serving.describe(), req); err != nil || !same {
 		return nil
 	}

@@ -225,6 +225,8 @@ type DeployRequest struct {
 	DryRun bool
 	// KeepAddresses is for Comparer. It says that other apps would suffer if the instances were replaced needlessly.
 	KeepAddresses bool
+	// KeepConfined is for Comparer. It says that confined instances count as equal although the job is not confined.
+	KeepConfined bool
 	// ShareData lets the instances write to volumes and directories that another program is writing to.
 	ShareData bool
 	// Hosts maps names to the addresses that they must have in the instances, such as the names of databases in a

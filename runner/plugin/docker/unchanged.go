@@ -42,7 +42,9 @@ func (Platform) Unchanged(ctx context.Context, current *plugin.Deployment, req *
 		return false, nil
 	}
 	labels := found.allLabels()
-	if engine.IsConfined(labels) != req.App.Forbids(allowance.MachineAddresses) {
+	isConfined := engine.IsConfined(labels)
+	wantsConfined := req.App.Forbids(allowance.MachineAddresses) || (isConfined && req.KeepConfined)
+	if isConfined != wantsConfined {
 		return false, nil
 	}
 	if withoutShared(labels, labels) == "" && !req.KeepAddresses {
