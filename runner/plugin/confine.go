@@ -4,6 +4,7 @@ import (
 	"context"
 	"path/filepath"
 	"reflect"
+	"regexp"
 	"slices"
 
 	"waypoint/internal/allowance"
@@ -97,9 +98,14 @@ func CheckLogins(ctx context.Context) error {
 	return nil
 }
 
-// LoginsHint returns the end of a message about a failure that may be due to WithoutLogins. It is empty for other jobs.
-func LoginsHint(ctx context.Context) string {
-	if err := CheckLogins(ctx); err != nil {
+// missingLogin matches the words in which engines and builders report that a registry wants a login.
+var missingLogin = regexp.MustCompile(`(?i)unauthorized|unauthenticated|forbidden|access denied|: denied|` +
+	`failed to authorize|authorization failed|authentication required|no basic auth credentials`)
+
+// LoginsHint returns the end of a message about a failure whose text suggests that it is due to WithoutLogins. It is
+// empty for other failures, so that nobody asks for a far-reaching allowance in vain.
+func LoginsHint(ctx context.Context, failure string) string {
+	if err := CheckLogins(ctx); err != nil && missingLogin.MatchString(failure) {
 		return "; if an image needs a login, put that into the project file, because " + err.Error()
 	}
 	return ""

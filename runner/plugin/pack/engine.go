@@ -94,7 +94,7 @@ func (e *engine) pull(ctx context.Context, name string, like *engineImage) error
 	fmt.Fprintf(e.output, "pull %s\n", name)
 	pull, err := e.ImagePull(ctx, name, options)
 	if err != nil {
-		return fmt.Errorf("%w%s", err, plugin.LoginsHint(ctx))
+		return fmt.Errorf("%w%s", err, plugin.LoginsHint(ctx, err.Error()))
 	}
 	return pull.Wait(ctx)
 }

@@ -46,7 +46,7 @@ func explain(ctx context.Context, what string, ref name.Reference, err error) er
 		remedy = "; " + remedy
 	}
 	if refused, ok := errors.AsType[*transport.Error](err); ok && needsLogin(refused) {
-		remedy = cmp.Or(plugin.LoginsHint(ctx), remedy)
+		remedy = cmp.Or(plugin.LoginsHint(ctx, http.StatusText(refused.StatusCode)), remedy)
 	}
 	return errs.New(kind, "%s %s: %s%s", what, ref, readable(err), remedy)
 }

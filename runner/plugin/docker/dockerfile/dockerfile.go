@@ -8,6 +8,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"io"
 	"maps"
 	"os/exec"
 	"slices"
@@ -17,6 +18,7 @@ import (
 
 	"waypoint/errs"
 	"waypoint/internal/allowance"
+	"waypoint/internal/headtail"
 	"waypoint/internal/ids"
 	"waypoint/internal/subprocess"
 	"waypoint/runner/engine"
@@ -24,6 +26,9 @@ import (
 	"waypoint/runner/plugin/image"
 	"waypoint/runner/plugin/sandbox"
 )
+
+// keptOutput is how many bytes of a build's output are searched for the cause of a failure.
+const keptOutput = 8 << 10
 
 // Builder is the builder "docker": it builds a Dockerfile with the BuildKit of the Docker CLI.
 type Builder struct{}
@@ -154,12 +159,13 @@ func (b *Body) Run(ctx context.Context, req *plugin.BuildRequest, e *engine.Engi
 	}
 	defer logOut()
 
+	printed := headtail.New(keptOutput)
 	err = sandbox.Build(ctx, e, req.App, subprocess.Command{
 		Args:   slices.Concat(command, naming, args),
 		Name:   "docker build",
 		Dir:    req.App.Dir,
 		Env:    env,
-		Output: req.Output,
+		Output: io.MultiWriter(req.Output, printed),
 	})
 	if err == nil || ctx.Err() != nil {
 		return err
@@ -167,7 +173,8 @@ func (b *Body) Run(ctx context.Context, req *plugin.BuildRequest, e *engine.Engi
 	if !flavor.Podman && buildHelp(ctx, program) == "" {
 		return errs.New(errs.Invalid, "%s has no BuildKit: %s", program, plugin.Remedy(ctx, buildxRemedy))
 	}
-	return fmt.Errorf("%w%s", err, plugin.LoginsHint(ctx))
+	failure, _ := printed.Bytes(keptOutput)
+	return fmt.Errorf("%w%s", err, plugin.LoginsHint(ctx, string(failure)))
 }
 
 // buildCommand returns the program that builds images in an engine, and its first arguments.
