@@ -104,3 +104,28 @@ func TestOpenStartsABrowserOnATerminal(t *testing.T) {
 		t.Errorf("the hint is %q", hint)
 	}
 }
+
+func TestOpenChoosesTheOnlyAppWithAURL(t *testing.T) {
+	w := newTestEnv(t)
+	w.WriteProject("shop", "db", "web")
+	db := &hostnamepb.Hostname{Name: "db", App: web()}
+	db.App.App = "db"
+	answer := func(list ...*hostnamepb.Hostname) {
+		w.Cluster.Answer(hostnames+"ListHostnames", &hostnamepb.ListHostnamesResponse{Hostnames: list})
+	}
+	answer(db)
+	w.Fails(cli.ExitUsage, "select one with -app", "open")
+
+	site := &hostnamepb.Hostname{App: web(), Url: "http://shop.test/"}
+	answer(db, site, &hostnamepb.Hostname{App: web(), Url: "http://www.shop.test/"})
+	w.Cluster.Answer(hostnames+"GetURL", &hostnamepb.GetURLResponse{Url: site.GetUrl()})
+	w.Prints("http://shop.test/\n", "open")
+	listed := w.Cluster.Request(hostnames + "ListHostnames").(*hostnamepb.ListHostnamesRequest).GetApp()
+	opened := w.Cluster.Request(hostnames + "GetURL").(*hostnamepb.GetURLRequest).GetApp()
+	if listed.GetWorkspace() != "default" || opened.GetApp() != "web" {
+		t.Errorf("it listed %v and opened %v", listed, opened)
+	}
+
+	answer(&hostnamepb.Hostname{App: db.GetApp(), Url: "http://db.test/"}, site)
+	w.Fails(cli.ExitUsage, "select one with -app", "open")
+}

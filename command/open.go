@@ -7,6 +7,7 @@ import (
 	"net/url"
 	"strings"
 
+	"waypoint/api/apppb"
 	"waypoint/api/deploymentpb"
 	"waypoint/api/hostnamepb"
 	"waypoint/command/cli"
@@ -15,7 +16,7 @@ import (
 
 func openCommand() *cli.Command {
 	f := cli.NewFlags()
-	scope := cli.ScopeFlags(f, "the `app`; default: the project's only app", cli.DefaultWorkspaceUsage)
+	scope := cli.ScopeFlags(f, "the `app`; default: the project's only app with a URL", cli.DefaultWorkspaceUsage)
 	var deployment string
 	deploymentFlag(f, &deployment)
 	conn := cli.CallFlags(f)
@@ -33,11 +34,11 @@ gets a cookie for 12 hours. A script can do that with: curl -L -c cookies "$(way
 			if err != nil {
 				return err
 			}
-			ref, err := sel.OneApp()
-			if err != nil {
-				return err
-			}
 			return conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
+				ref, err := appToOpen(ctx, cc, sel)
+				if err != nil {
+					return err
+				}
 				id, err := deploymentID(ctx, deploymentpb.NewDeploymentServiceClient(cc), ref, deployment)
 				if err != nil {
 					return err
@@ -61,6 +62,32 @@ gets a cookie for 12 hours. A script can do that with: curl -L -c cookies "$(way
 			})
 		},
 	}
+}
+
+// appToOpen returns the selected app, or else the only one that has a URL in the workspace.
+func appToOpen(ctx context.Context, cc cli.Conn, sel *cli.Selection) (*apppb.Ref, error) {
+	ref, ambiguous := sel.OneApp()
+	if ambiguous == nil {
+		return ref, nil
+	}
+	request := &hostnamepb.ListHostnamesRequest{App: sel.Ref()}
+	reply, err := hostnamepb.NewHostnameServiceClient(cc).ListHostnames(ctx, request)
+	if err != nil {
+		return nil, fmt.Errorf("list hostnames: %w", err)
+	}
+	for _, hostname := range reply.GetHostnames() {
+		if hostname.GetUrl() == "" {
+			continue
+		}
+		if ref != nil && ref.GetApp() != hostname.GetApp().GetApp() {
+			return nil, ambiguous
+		}
+		ref = hostname.GetApp()
+	}
+	if ref == nil {
+		return nil, ambiguous
+	}
+	return ref, nil
 }
 
 // localhostHint returns advice for programs that cannot resolve a host below localhost. For any other URL it returns

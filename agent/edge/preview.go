@@ -57,8 +57,8 @@ func (e *Edge) needsLogin(to *route, r *http.Request) *problem {
 	p := &problem{
 		status: http.StatusForbidden,
 		title:  fmt.Sprintf("The preview at %s needs a login.", to.host),
-		text: fmt.Sprintf(`Log in to the web UI, or open it with "waypoint open -workspace=%s".`,
-			to.app.ref.GetWorkspace()),
+		text: fmt.Sprintf(`Log in to the web UI, or open it with "waypoint open -workspace=%s -app=%s".`,
+			to.app.ref.GetWorkspace(), to.app.ref.GetApp()),
 	}
 	if e.cfg.WebURL == nil {
 		return p
