@@ -39,3 +39,15 @@ func TestAPathIsWithinIfItsFileIs(t *testing.T) {
 		}
 	}
 }
+
+func TestAPathThatDependsOnTheProcessIsNotWithin(t *testing.T) {
+	root := t.TempDir()
+	t.Chdir(root)
+	must.NoError(t, os.Symlink("/", "top"))
+	must.NoError(t, os.Symlink("top/dev/../proc/self/cwd", "here"))
+	for _, path := range []string{"/proc/self/cwd", root + "/here", root + "/here/new"} {
+		if within.Dir(root, path) {
+			t.Errorf("%s is within", path)
+		}
+	}
+}
