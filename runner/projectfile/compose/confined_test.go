@@ -1,10 +1,13 @@
 package compose_test
 
 import (
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
 	"waypoint/runner/projectfile"
+	"waypoint/test/must"
 )
 
 func TestOnlyStoredFilesAreKeptFromTheRunnersKeysAndDirectories(t *testing.T) {
@@ -33,6 +36,46 @@ func TestOnlyStoredFilesAreKeptFromTheRunnersKeysAndDirectories(t *testing.T) {
 		got := said(t, dir, projectfile.Options{Confined: true})
 		if strings.Contains(got, "stored files may not") != wantsRefusal {
 			t.Errorf("%s as a stored file: %q", text, got)
+		}
+	}
+}
+
+func TestTheLibraryOpensNoFileOutsideOfTheRoot(t *testing.T) {
+	// Whoever reads one of these files complains about its text.
+	const env = "a=${unset?CANARY}"
+	outside := folder(t, files{".env": env, "sub/env": env, "part.yaml": "services: {a: {image: '${unset?CANARY}'}}"})
+	t.Chdir(outside)
+	t.Setenv("HOME", outside)
+	const part = "services: {a: {image: a}}"
+	for text, leadsOut := range map[string]bool{
+		"include: [{path: part.yaml, ENV_FILE: " + outside + "/.env}]":       true,
+		"include: [{<<: {Path: " + outside + "/part.yaml}}]":                 true,
+		"include: [{path: part.yaml, project_directory: 1}]":                 true,
+		"include: ['${PWD}/link/../part.yaml']":                              true,
+		"include: [env.yaml]":                                                true,
+		"include: [directory.yaml]":                                          true,
+		"services: {web: {extends: {file: home.yaml, service: b}}}":          true,
+		"include: [{path: part.yaml, env_file: own, project_directory: ./}]": false,
+		"include: [anchored.yaml]":                                           false,
+	} {
+		dir := folder(t, files{
+			"compose.yaml":   text,
+			"part.yaml":      part,
+			"~/part.yaml":    part,
+			"own":            "a=b",
+			"env.yaml":       "include: [{path: part.yaml, env_file: sub/env}]",
+			"directory.yaml": "include: [{path: part.yaml, project_directory: .}]",
+			"anchored.yaml":  "include: [{path: part.yaml, env_file: '${PWD}/own'}]",
+			"home.yaml":      "services: {b: {extends: {file: ~/part.yaml, service: a}}}",
+		})
+		must.NoError(t, os.Symlink(outside, filepath.Join(dir, "1")))
+		must.NoError(t, os.Symlink(filepath.Join(outside, "sub"), filepath.Join(dir, "link")))
+		if got := said(t, dir, projectfile.Options{}); strings.Contains(got, "CANARY") != leadsOut {
+			t.Errorf("%s without a root: %q", text, got)
+		}
+		got := said(t, dir, projectfile.Options{PreviewRoot: dir})
+		if strings.Contains(got, "CANARY") || (!leadsOut && strings.Contains(got, "refused")) {
+			t.Errorf("%s in a preview: %q", text, got)
 		}
 	}
 }

@@ -317,6 +317,9 @@ func (r *reader) addSource(path string, text []byte) error {
 		if err := found.inspect(document.root, false); err != nil {
 			return err
 		}
+		if err := checkIncludes(document, r.options); err != nil {
+			return err
+		}
 		r.noteUses(path, document.root)
 	}
 	r.suspects = append(r.suspects, found.suspects...)
@@ -363,6 +366,7 @@ func (r *reader) configure(o *loader.Options, workingDir string) {
 		_, err := r.noteEnvFile(filepath.Join(dir, dotEnv))
 		return dir, cmp.Or(err, r.noteIncludeDir(dir))
 	}
+	confineLibrary(r, o)
 }
 
 // baseDirs returns the directories at which a relative path may begin.
