@@ -39,6 +39,14 @@ func ReadFile(path string, limit int) ([]byte, error) {
 	return text, nil
 }
 
+// ReadRegular is ReadFile for a path that somebody else controls. It refuses pipes and devices, which may never open.
+func ReadRegular(path string, limit int) ([]byte, error) {
+	if info, err := os.Stat(path); err == nil && !info.Mode().IsRegular() {
+		return nil, fmt.Errorf("%s is not a regular file", path)
+	}
+	return ReadFile(path, limit)
+}
+
 // Read reads and decodes at most limit bytes.
 func Read(r io.Reader, limit int) ([]byte, error) {
 	raw, err := ReadRaw(r, limit)

@@ -86,14 +86,20 @@ func (b buildpack) write(a *archive) error {
 
 // inPath returns the buildpack in a folder or an archive.
 func inPath(name string) (buildpack, error) {
+	info, err := os.Stat(name)
+	switch {
+	case err != nil:
+		return buildpack{}, err
+	case info.IsDir():
+		return fromFiles(func(fn visit) error { return selection{}.walk(name, fn) })
+	case !info.Mode().IsRegular(): // Opening a pipe could block for good.
+		return buildpack{}, fmt.Errorf("%s is neither a file nor a folder", name)
+	}
 	file, err := os.Open(name)
 	if err != nil {
 		return buildpack{}, err
 	}
 	defer file.Close()
-	if info, err := file.Stat(); err == nil && info.IsDir() {
-		return fromFiles(func(fn visit) error { return selection{}.walk(name, fn) })
-	}
 	content, err := textfile.ReadRaw(file, maxArchive)
 	if err != nil {
 		return buildpack{}, err

@@ -64,7 +64,7 @@ func (g *gitIgnored) lists(name string, isFolder bool) bool {
 		rules, known := g.rules[folder]
 		if !known {
 			// An unreadable file lists nothing.
-			text, _ := textfile.ReadFile(filepath.Join(folder, ".gitignore"), maxText)
+			text, _ := textfile.ReadRegular(filepath.Join(folder, ".gitignore"), maxText)
 			rules = ignore.ParseGit(string(text), false)
 			g.rules[folder] = rules
 		}

@@ -66,7 +66,7 @@ type descriptor struct {
 
 func newRecipe(body *Body, dir string) (*recipe, error) {
 	path := filepath.Join(dir, descriptorFile)
-	text, err := textfile.ReadFile(path, maxText)
+	text, err := textfile.ReadRegular(path, maxText)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, errs.New(errs.Invalid, "%w", err)
 	}

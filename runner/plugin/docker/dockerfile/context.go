@@ -77,7 +77,7 @@ func (b *Body) warnOfOwnFolders(dir string, output io.Writer) {
 	if !mayExist(file) {
 		file = filepath.Join(context, ".dockerignore")
 	}
-	text, _ := textfile.ReadFile(file, maxIgnoreFile) // A file that cannot be read leaves nothing out.
+	text, _ := textfile.ReadRegular(file, maxIgnoreFile) // A file that cannot be read leaves nothing out.
 	rules := ignore.ParseDocker(string(text))
 	for _, own := range statedir.OwnPaths() {
 		relative, err := filepath.Rel(withoutLinks(context), withoutLinks(own))
