@@ -2,10 +2,13 @@ package engine
 
 import (
 	"maps"
+	"slices"
+	"strings"
 
 	"waypoint/internal/allowance"
 	"waypoint/internal/confined"
 	"waypoint/runner/plugin"
+	"waypoint/runner/plugin/image"
 )
 
 // WithConfinement returns the labels for a container of an app. If the app's job must stay away from the machines, they
@@ -21,3 +24,14 @@ func WithConfinement(app plugin.App, labels map[string]string) map[string]string
 
 // IsConfined reports whether a container with these labels must stay away from the machines.
 func IsConfined(labels map[string]string) bool { return labels[confined.Label] != "" }
+
+// AdmitLabels refuses the labels that runners act on, if the app's job is confined. It is also for the labels of an
+// image, because containers inherit them. With such labels, a relay or a builder could pose as another workspace's app.
+func AdmitLabels(app plugin.App, labels map[string]string) error {
+	for _, name := range slices.Sorted(maps.Keys(labels)) {
+		if name == LabelTask || (strings.HasPrefix(name, "waypoint.") && name != image.BuildLabel) {
+			return app.Require(allowance.RunnerUser, "the label "+name+", which runners act on")
+		}
+	}
+	return nil
+}

@@ -159,6 +159,14 @@ func (d *Database) build(ctx context.Context, e *engine.Engine, base string, fil
 	if err := body.Run(ctx, req, e, name); err != nil {
 		return "", fmt.Errorf("make the image from %s: %w", base, err)
 	}
+	built, err := e.Images.Inspect(ctx, name)
+	if err == nil {
+		err = engine.AdmitLabels(d.App, built.Config.Labels)
+	}
+	if err != nil {
+		discard(ctx, e, name)
+		return "", fmt.Errorf("image %s: %w", base, err)
+	}
 	return name, nil
 }
 

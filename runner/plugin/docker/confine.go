@@ -2,11 +2,10 @@ package docker
 
 import (
 	"errors"
-	"maps"
 	"slices"
-	"strings"
 
 	"waypoint/internal/allowance"
+	"waypoint/runner/engine"
 	"waypoint/runner/plugin"
 )
 
@@ -39,14 +38,9 @@ func (b *Body) Environments() []map[string]string { return []map[string]string{b
 
 // Admit implements plugin.Confinable.
 func (b *Body) Admit(app plugin.App) error {
-	found := []error{b.spec().Admit(app)}
+	found := []error{b.spec().Admit(app), engine.AdmitLabels(app, b.Labels)}
 	for _, name := range b.Networks {
 		found = append(found, app.Require(allowance.OtherNetworks, "the network "+name))
-	}
-	for _, name := range slices.Sorted(maps.Keys(b.Labels)) {
-		if strings.HasPrefix(name, "waypoint.") {
-			found = append(found, app.Require(allowance.RunnerUser, "the label "+name+", which runners act on"))
-		}
 	}
 	return errors.Join(found...)
 }

@@ -59,7 +59,7 @@ func deployContainers(
 		return nil, err
 	}
 	config := image.Config
-	if err := storage.CheckImageVolumes(storageRequest(req, body), config.Volumes); err != nil {
+	if err := checkImage(req, body, image); err != nil {
 		return nil, err
 	}
 	portTaken, err := makeRoom(ctx, e, req, body)
@@ -123,6 +123,14 @@ func deployContainers(
 	}
 	deployed.Replaced, err = runContainers(ctx, e, l.labels, req.Output)
 	return deployed, err
+}
+
+// checkImage checks the labels and the volumes that containers get from their image.
+func checkImage(req *plugin.DeployRequest, body *Body, image *engine.Image) error {
+	if err := engine.AdmitLabels(req.App, image.Config.Labels); err != nil {
+		return fmt.Errorf("image %s: %w", image.Name, err)
+	}
+	return storage.CheckImageVolumes(storageRequest(req, body), image.Config.Volumes)
 }
 
 // mountServers gives the entrypoint the list of the servers and their sockets, as far as the machine has them.

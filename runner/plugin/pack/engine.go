@@ -16,6 +16,7 @@ import (
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
 	"waypoint/errs"
+	dockerengine "waypoint/runner/engine"
 	"waypoint/runner/plugin"
 	"waypoint/runner/plugin/registry"
 )
@@ -27,6 +28,7 @@ const Label = "waypoint.pack"
 type engine struct {
 	*client.Client
 	images  Engine
+	app     plugin.App
 	buildID string
 	output  io.Writer
 }
@@ -77,6 +79,11 @@ func (e *engine) provide(ctx context.Context, name string, like *engineImage) (*
 		if err := e.describeIncomplete(ctx, provided, like); err != nil {
 			return nil, errs.New(errs.Invalid,
 				"the engine has image %s only in part, so its registry must provide the rest: %w", name, err)
+		}
+	}
+	if provided.Config != nil {
+		if err := dockerengine.AdmitLabels(e.app, provided.Config.Labels); err != nil {
+			return nil, fmt.Errorf("image %s: %w", name, err)
 		}
 	}
 	return provided, nil

@@ -106,7 +106,7 @@ func (p Builder) Build(ctx context.Context, req *plugin.BuildRequest) (*plugin.A
 		app:    req.App,
 		tag:    ids.New(),
 		output: req.Output,
-		engine: &engine{Client: c, images: p.Engine, buildID: image.BuildID(req.App), output: req.Output},
+		engine: &engine{Client: c, images: p.Engine, app: req.App, buildID: image.BuildID(req.App), output: req.Output},
 	}
 	artifact, err := p.build(ctx, b)
 	if err != nil && ctx.Err() != nil {
