@@ -1,6 +1,8 @@
 package fsm
 
 import (
+	"cmp"
+
 	"google.golang.org/protobuf/proto"
 
 	"waypoint/api/apppb"
@@ -137,7 +139,7 @@ func checkNewDatabase(o *op, db *databasepb.Database) error {
 	case o.Deployment(db.GetId()) != nil:
 		return errs.New(errs.AlreadyExists, "database id %q is already in use", db.GetId())
 	}
-	if err := checkDatabaseName(o, ref); err != nil {
+	if err := cmp.Or(checkDatabaseName(o, ref), checkOwnDatabaseID(o, db.GetId())); err != nil {
 		return err
 	}
 	if len(o.Databases(&apppb.Ref{Project: project.GetName()})) >= maxDatabases {

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"waypoint/api/commandpb"
+	"waypoint/api/databasepb"
 	"waypoint/api/gitpb"
 	"waypoint/api/jobpb"
 	"waypoint/api/runnerpb"
@@ -126,7 +127,20 @@ func TestALimitedTokenChoosesNoProgramForBackups(t *testing.T) {
 		return m.as(token, &commandpb.VolumeConfigure{App: shopRef(), Schedules: []*commandpb.VolumeSchedule{schedule}})
 	}
 	m.refused(errs.PermissionDenied, configure("project", "team/tools"))
+	m.refused(errs.PermissionDenied, configure("project", "restic/restic:0.17.3@sha256:0123"))
 	m.ok(configure("project", "restic/restic:0.17.3"))
 	m.ok(configure("all", "team/tools"))
 	m.unchanged(configure("project", "team/tools"))
+}
+
+func TestALimitedTokenGetsNoVolumesOfADatabaseByASimilarID(t *testing.T) {
+	m := newConfinedShop(t)
+	create := func(id, workspace string) *commandpb.Result {
+		apply := applyDatabase(id, "db", databasepb.State_STATE_CREATING)
+		apply.Database.App.Workspace = workspace
+		return m.as("project", apply)
+	}
+	m.ok(create("1ABCDEFGH", "default"))
+	m.refused(errs.AlreadyExists, create("2abcdefgh", "staging"))
+	m.ok(create("2ZBCDEFGH", "staging"))
 }

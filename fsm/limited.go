@@ -1,9 +1,11 @@
 package fsm
 
 import (
+	"regexp"
 	"slices"
 	"strings"
 
+	"waypoint/api/apppb"
 	"waypoint/api/authpb"
 	"waypoint/api/copiespb"
 	"waypoint/api/deploymentpb"
@@ -105,11 +107,31 @@ func checkFillStaysInside(o *op, v *copiespb.Volume) error {
 	return checkOwnSource(o, v.GetProject(), v.GetWorkspace(), v.GetFill().GetSource())
 }
 
+// checkOwnDatabaseID keeps a limited token from choosing an ID that ends like that of another database. Runners name
+// the volumes of a database after that end, and not after its workspace.
+func checkOwnDatabaseID(o *op, id string) error {
+	if !o.hasLimitedToken() {
+		return nil
+	}
+	end := func(id string) string { return strings.ToLower(id[max(0, len(id)-8):]) }
+	for _, project := range o.Projects() {
+		for _, other := range o.Databases(&apppb.Ref{Project: project.GetName()}) {
+			if end(other.GetId()) == end(id) {
+				return errs.New(errs.AlreadyExists, "database id %q ends like one that is in use: try again", id)
+			}
+		}
+	}
+	return nil
+}
+
+// resticRelease matches the official images. A digest could select any image that a build has given restic's name.
+var resticRelease = regexp.MustCompile(`^restic/restic:0\.[0-9.]+$`)
+
 // checkBackupImage keeps a limited token from choosing the program of backups, which the cluster's runners start as
 // root in the network of their machine. It may name an official release, or an image that the project has.
 func checkBackupImage(o *op, project *projectpb.Project, image string) error {
 	hasImage := func(b *volumepb.Backups) bool { return b.GetSchedule().GetImage() == image }
-	isTrusted := strings.HasPrefix(image, "restic/restic:0.") || slices.ContainsFunc(project.GetBackups(), hasImage)
+	isTrusted := resticRelease.MatchString(image) || slices.ContainsFunc(project.GetBackups(), hasImage)
 	isForbidden := slices.Contains(allowance.Forbidden(project.GetAllowances()), allowance.MachineAddresses)
 	if isTrusted || !isForbidden || !o.hasLimitedToken() {
 		return nil

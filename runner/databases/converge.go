@@ -205,6 +205,9 @@ func (t *target) start(ctx context.Context, list ...*databasepb.Member) error {
 	if len(list) == 0 {
 		return nil
 	}
+	if err := t.admit(); err != nil {
+		return err
+	}
 	before, err := t.Find(ctx, t.db.Name())
 	if err != nil {
 		return err

@@ -110,6 +110,8 @@ type target struct {
 
 	wasRunning bool // a member was connected to a server when the job opened the database
 	hadPrimary bool // the database had a primary at that time
+	// earlierOrigin is the volume with backups that the record named at that time.
+	earlierOrigin string
 
 	recorded *databasepb.ApplyDatabaseResponse // what the servers have answered to the last call of record
 	keyNote  string                            // what chooseKey has decided, for users
@@ -134,6 +136,8 @@ func (j *Job) open(ctx context.Context, name string) (*target, error) {
 		db:         status.GetDatabase(),
 		wasRunning: status.Running(),
 		hadPrimary: status.With(databasepb.Role_ROLE_PRIMARY) != nil,
+
+		earlierOrigin: status.GetDatabase().GetSpec().GetOrigin().GetVolume(),
 	}
 	if t.engine, err = engines.Find(t.db.GetSpec().GetEngine()); err != nil {
 		return nil, err

@@ -80,5 +80,8 @@ func (t *target) forward(ctx context.Context) error {
 	case hostPort == 0:
 		return containers.StopForwarding(ctx, t.containers())
 	}
+	if err := t.admit(); err != nil {
+		return err
+	}
 	return containers.Forward(ctx, t.containers(), spec.GetImage(), t.engine.Traits().Port, hostPort)
 }
