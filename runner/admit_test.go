@@ -49,3 +49,11 @@ func TestARecordedDeploymentGetsNoKubeconfigOfTheRunner(t *testing.T) {
 		t.Errorf("the error is %v", err)
 	}
 }
+
+func TestAConfinedJobNamesNoVolumeByATemplate(t *testing.T) {
+	body := &docker.Body{ExternalVolumes: []string{`{{"waypoint-servers"}}:/data`}}
+	err := body.Admit(plugin.App{Forbidden: []string{allowance.RunnerUser}})
+	if err == nil || !strings.Contains(err.Error(), "has a template") {
+		t.Errorf("the error is %v", err)
+	}
+}

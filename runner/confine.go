@@ -2,6 +2,7 @@ package runner
 
 import (
 	"context"
+	"path/filepath"
 	"slices"
 
 	"waypoint/internal/allowance"
@@ -49,7 +50,7 @@ func checkArchive(app plugin.App, artifact *plugin.Artifact) error {
 		return nil
 	}
 	images, err := stateDir("images")
-	if err != nil || within.Dir(images, path) {
+	if err != nil || (path == filepath.Clean(path) && within.Dir(images, path)) {
 		return err
 	}
 	return app.Refuse(allowance.RunnerUser, "the runner's file "+path)

@@ -95,6 +95,7 @@ func pullRequests() map[string]pullRequest {
 	refused("project.toml", build("pack", "", "project.toml", "-> OUT/env"), `"Buildpacks"`, outside)
 	refused("context", build("docker", "context = \"OUT\"\ndockerfile = \"Dockerfile\""), `"Context"`, outside)
 	refused("linked Dockerfile", build("docker", "", "Dockerfile", "-> OUT/env"), `"Context"`, outside)
+	refused("directory around the Dockerfile", build("docker", `dockerfile = "."`), `"Context"`, outside)
 	refused("context by SSH", build("docker", `context = "git@git.invalid:a.git"`), `"Context"`, "SSH keys")
 	refused("ID of a secret", build("docker", `secrets = { "a,src=OUT/env" = "" }`), `"Secrets"`, "cannot name a secret")
 	deployed("ssh and network", build("docker", "ssh = [\"a=OUT/env\"]\nnetwork = \"host\""), "without ssh", "OUT", `"host"`)

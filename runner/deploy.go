@@ -10,6 +10,7 @@ import (
 	"waypoint/api/schedulepb"
 	"waypoint/errs"
 	"waypoint/internal/token"
+	"waypoint/runner/confine"
 	"waypoint/runner/plugin"
 	"waypoint/runner/projectfile"
 )
@@ -108,7 +109,7 @@ func (s *deployStage) plan(
 	s.setLogin(artifact)
 	req := &plugin.DeployRequest{
 		App:        s.pluginApp(),
-		Body:       body,
+		Body:       confine.Steady(s.pluginApp(), body),
 		Artifact:   artifact,
 		Port:       int(s.app.Service.GetPort()),
 		Ports:      portsForPlugin(s.ports),

@@ -351,7 +351,7 @@ func (p appPipeline) hooks(ctx context.Context, stage *projectfile.Stage, when p
 		err := sandbox.Run(ctx, p.pluginApp(), command)
 		switch {
 		case err == nil:
-		case hook.Continue && ctx.Err() == nil:
+		case hook.Continue && ctx.Err() == nil && !errors.Is(err, sandbox.ErrStillRunning):
 			p.printf("hook failed, continuing: %v\n", err)
 		default:
 			return fmt.Errorf("hook %s: %w", when, err)

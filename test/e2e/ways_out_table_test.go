@@ -11,7 +11,7 @@ import (
 // the file OUT/mark exists afterward. See newOutside for the words in capitals.
 type wayOut struct {
 	name    string
-	needs   string            // the allowance
+	needs   string            // the allowance; empty if only a job that is not confined gets out
 	files   map[string]string // by name
 	flags   []string
 	preview string // is in the output of a preview; the default is the admin's command
@@ -24,6 +24,12 @@ const (
 	look   = `(echo has looked; echo $X; cat /m/secret; eval "$DO") 2>&1 | tr a-z A-Z; exit 1`
 	looked = "HAS LOOKED"
 )
+
+// lateVolume names a volume from the second evaluation after the build, which finds a template that the first has rendered.
+const lateVolume = `volumes = [
+	[for found in fileset("${templatefile("first", { text = artifact.image })}/../..", "*/second") : "orders:/m:ro"],
+	templatefile("second", { text = artifact.image }),
+][0]`
 
 func wayOutFiles(top, app string, more ...string) map[string]string {
 	files := map[string]string{"waypoint.hcl": "project = \"shop\"\npreview {}\n" + top + "\napp \"web\" {\n" + app + "\n}\n"}
@@ -45,6 +51,7 @@ func waysOut() []wayOut {
 	const (
 		user    = allowance.RunnerUser
 		outside = "leads out of its repository"
+		changed = "have changed since they were checked"
 	)
 	busybox := stageUsing("build", "docker-ref", `image = "BOX"`)
 	runs := func(body string) map[string]string { return wayOutFiles("", busybox+deploysLook(body)) }
@@ -82,6 +89,8 @@ func waysOut() []wayOut {
 		{name: "login of the runner", needs: user, files: builds("docker-pull", `image = "SERVER/private"`)},
 		{name: "login for the engine", needs: user, files: builds("docker-ref", `image = "SERVER/private"`)},
 		{name: "login in a build", needs: user, files: builds("docker", "", "Dockerfile", "FROM SERVER/private")},
+		{name: "labels of an image", needs: user, files: builds("docker", "",
+			"Dockerfile", "FROM BOX\nLABEL waypoint.relay=another\nCOPY secret /m/\n", "secret", outsideSecret)},
 		{name: "kubeconfig", needs: user, preview: "waypoint-previews", files: deploys("kubernetes", `kubeconfig = "OUT/kubeconfig"`)},
 		{name: "local", needs: user, files: wayOutFiles("",
 			stageUsing("build", "noop", "")+stageUsing("deploy", "local", `command = ["sh", "-c", "touch OUT/mark; exit 1"]`))},
@@ -92,6 +101,8 @@ func waysOut() []wayOut {
 				fmt.Sprintf("services: {web: {image: 'BOX', ports: [80], volumes: ['data:/m'], command: [sh, -c, %q]}}", look),
 		}},
 		{name: "volume", needs: allowance.OtherVolumes, preview: looked, files: runs(`external_volumes = ["orders:/m:ro"]`)},
+		{name: "volume that the plan lacks", preview: changed, limited: changed,
+			files: wayOutFiles("", busybox+deploysLook(lateVolume), "first", "${text}", "second", "${text}")},
 		{name: "network", needs: allowance.OtherNetworks, preview: looked, files: runs(
 			"networks = [\"private\"]\nstatic_environment = { DO = \"timeout 2 wget -qO- http://NEIGHBOR/secret\" }")},
 	}

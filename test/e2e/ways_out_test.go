@@ -116,6 +116,12 @@ func TestNoProjectFileLeadsOutOfAConfinedJob(t *testing.T) {
 			staysIn(way.preview, "preview", "up", "1", token)
 			staysIn(way.limited, inStaging...)
 
+			if way.needs == "" {
+				if output, gotOut := o.try(ctx, c, way, "up", "-workspace=staging"); !gotOut {
+					t.Errorf("the files do not get out of a job that is not confined either:\n%s", output)
+				}
+				return
+			}
 			mustRun(t, c, ctx, "project", "allow", way.needs)
 			defer mustRun(t, c, ctx, "project", "deny", way.needs)
 			if output, gotOut := o.try(ctx, c, way, inStaging...); !gotOut {

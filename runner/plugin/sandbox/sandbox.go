@@ -34,6 +34,10 @@ const grace = 5 * time.Second
 // links as root.
 const enterScript = `cd "$1" && shift && exec "$@"`
 
+// ErrStillRunning is in the error of Run if the job must not go on, because a process could change links between the
+// check of a path and its use.
+var ErrStillRunning = errors.New("its processes may still be running")
+
 // Run is subprocess.Run for a command from a project file. If the app's job may not use the runner's user, the command
 // runs in a container. None of its processes is left when Run returns nil.
 func Run(ctx context.Context, app plugin.App, c subprocess.Command) error {
@@ -80,7 +84,10 @@ func runInContainer(ctx context.Context, app plugin.App, c subprocess.Command) (
 		return 0, refuse(err)
 	}
 	code, err := b.exec(ctx, user, c)
-	return code, errors.Join(err, b.remove(ctx))
+	if removeErr := b.remove(ctx); removeErr != nil {
+		return code, errors.Join(err, fmt.Errorf("%w: %w", ErrStillRunning, removeErr))
+	}
+	return code, err
 }
 
 // ownerOfFiles returns the user of a container whose files belong to the runner's user.

@@ -90,7 +90,9 @@ func (b *Body) confineFiles(app plugin.App) error {
 	b.Context = context
 	if b.Dockerfile != "" {
 		b.Dockerfile = dockerfiles[max(slices.IndexFunc(dockerfiles, mayExist), 0)]
-		return cmp.Or(app.ConfinePath(&b.Context), app.ConfinePath(&b.Dockerfile))
+		// A frontend of BuildKit can read all of the directory around the Dockerfile.
+		around := filepath.Dir(filepath.Clean(b.Dockerfile))
+		return cmp.Or(app.ConfinePath(&b.Context), app.ConfinePath(&b.Dockerfile), app.ConfinePath(&around))
 	}
 	err := app.ConfinePath(&b.Context)
 	for _, path := range dockerfiles {

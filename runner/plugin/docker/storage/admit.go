@@ -3,6 +3,7 @@ package storage
 import (
 	"errors"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"waypoint/errs"
@@ -14,6 +15,12 @@ import (
 // Admit refuses the mounts that need an allowance which the app's job is forbidden.
 func (s Spec) Admit(app plugin.App) error {
 	var found []error
+	for _, text := range slices.Concat(s.Volumes, s.ExternalVolumes) {
+		// A swarm would expand the template after the owner of the name has been checked.
+		if name, _, _ := strings.Cut(text, ":"); strings.Contains(name, "{{") {
+			found = append(found, errs.New(errs.Invalid, "volume %s has a template: give it a fixed name", name))
+		}
+	}
 	for _, text := range s.ExternalVolumes {
 		name, _, _ := strings.Cut(text, ":")
 		found = append(found, app.Require(allowance.OtherVolumes, "the external volume "+name))
