@@ -91,7 +91,7 @@ func showProject(w io.Writer, env *cli.Env, p *projectpb.Project, predecessor *p
 	}
 	fields.Add("Variables", strings.Join(variables, ", "))
 	fields.Add("Allowed", describeAllowances(p))
-	fields.Add("Jobs", allowance.DescribeConfined(p))
+	fields.Add("Isolation", allowance.DescribeConfined(p))
 	if files := p.GetFiles(); files != nil {
 		fields.Add("Files", strings.Join(files.GetNames(), ", "))
 	}

@@ -54,6 +54,6 @@ func TestProjectAllowSaysWhatConfinedJobsStillLack(t *testing.T) {
 	w.Cluster.Answer(projects+"Allow", &projectpb.AllowResponse{Project: &projectpb.Project{Name: "shop", Allowances: has}})
 	w.Prints(`
 Project shop is allowed: directories, runner-user.
-Its previews and limited tokens lack machine-addresses, other-networks, other-volumes, shared-values.
+Its previews and limited tokens may not use machine-addresses, other-networks, other-volumes, shared-values.
 `, "project", "allow", "-p=shop", "runner-user")
 }

@@ -52,13 +52,13 @@ func Forbidden(has *projectpb.Allowances) []string {
 	return Missing(OfConfined(), has.GetNames())
 }
 
-// DescribeConfined says what the confined jobs of a project lack, as in "previews and limited tokens lack runner-user".
+// DescribeConfined describes the confined jobs of a project, as in "previews and limited tokens may not use directories".
 // It returns "" for a project from before release 0.4 that has no previews.
 func DescribeConfined(project *projectpb.Project) string {
 	forbidden := Forbidden(project.GetAllowances())
 	switch {
 	case len(forbidden) > 0:
-		return "previews and limited tokens lack " + strings.Join(forbidden, ", ")
+		return "previews and limited tokens may not use " + strings.Join(forbidden, ", ")
 	case project.GetAllowances().GetConfines():
 		return "previews and limited tokens are not confined"
 	case project.GetPreviews() != nil:
