@@ -74,7 +74,7 @@ func TestASubpathNeverLeadsOutOfItsVolume(t *testing.T) {
 	c.snapshot("RESTORED")
 	wantFiles(t, shownOn(a), "restored")
 
-	c.move("b")
+	c.moveWhenReady("b") // The copies may still be catching up after the restarts.
 	c.awaitWriter("b", "a", "c")
 	wantFiles(t, shownOn(b), "restored")
 	if _, err := os.Lstat(shownOn(a)); err == nil || len(mountsOf(a)) > 0 {
