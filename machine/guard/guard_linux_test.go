@@ -51,6 +51,14 @@ func setUp(t *testing.T) {
 	plug := `ip link add lan up type veth peer name eth0 netns "$0"
 		ip address add 192.0.2.1/24 dev lan; ip route add 169.254.77.7 dev lan`
 	must.NoError(t, exec.Command("sh", "-ec", plug, others.Path()).Run())
+	t.Cleanup(func() {
+		must.NoError(t, exec.Command("ip", "link", "delete", "lan").Run())
+		// The engine is that of this package alone.
+		for id := range strings.FieldsSeq(dockerd.Docker(t, "ps", "--all", "--quiet")) {
+			dockerd.Docker(t, "rm", "--force", id)
+		}
+		dockerd.Docker(t, "network", "prune", "--force")
+	})
 	others.Sh("ip link set eth0 up; for a in 192.0.2.2/24 192.0.2.3/24 169.254.77.7; do ip address add $a dev eth0; done")
 	server := &http.Server{Handler: http.HandlerFunc(func(http.ResponseWriter, *http.Request) {})}
 	t.Cleanup(func() { server.Close() })
