@@ -54,12 +54,7 @@ func (g *Guard) Problem() error {
 // Run gives new interfaces their groups until ctx ends.
 func (g *Guard) Run(ctx context.Context) error {
 	changes := make(chan struct{}, 1)
-	changed := func() {
-		select {
-		case changes <- struct{}{}:
-		default:
-		}
-	}
+	changed := func() { task.Wake(changes) }
 	var watching task.WaitGroup
 	defer watching.Wait()
 	watching.Go(func() { _ = firewall.WatchLinks(ctx, changed) }) // Without it, the timer finds new interfaces.
