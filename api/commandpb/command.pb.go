@@ -283,6 +283,7 @@ type Command struct {
 	//	*Command_CopiesRestore
 	//	*Command_CopiesRemove
 	//	*Command_CopiesAdvance
+	//	*Command_CopiesDeleteSnapshots
 	//	*Command_ProjectAllow
 	//	*Command_MachineLabel
 	//	*Command_PortRangesChange
@@ -1439,6 +1440,15 @@ func (x *Command) GetCopiesAdvance() *CopiesAdvance {
 	return nil
 }
 
+func (x *Command) GetCopiesDeleteSnapshots() *CopiesDeleteSnapshots {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_CopiesDeleteSnapshots); ok {
+			return x.CopiesDeleteSnapshots
+		}
+	}
+	return nil
+}
+
 func (x *Command) GetProjectAllow() *ProjectAllow {
 	if x != nil {
 		if x, ok := x.Kind.(*Command_ProjectAllow); ok {
@@ -1963,6 +1973,10 @@ type Command_CopiesAdvance struct {
 	CopiesAdvance *CopiesAdvance `protobuf:"bytes,278,opt,name=copies_advance,json=copiesAdvance,proto3,oneof"` // 5
 }
 
+type Command_CopiesDeleteSnapshots struct {
+	CopiesDeleteSnapshots *CopiesDeleteSnapshots `protobuf:"bytes,279,opt,name=copies_delete_snapshots,json=copiesDeleteSnapshots,proto3,oneof"` // 6
+}
+
 type Command_ProjectAllow struct {
 	ProjectAllow *ProjectAllow `protobuf:"bytes,320,opt,name=project_allow,json=projectAllow,proto3,oneof"` // 5
 }
@@ -2220,6 +2234,8 @@ func (*Command_CopiesRestore) isCommand_Kind() {}
 func (*Command_CopiesRemove) isCommand_Kind() {}
 
 func (*Command_CopiesAdvance) isCommand_Kind() {}
+
+func (*Command_CopiesDeleteSnapshots) isCommand_Kind() {}
 
 func (*Command_ProjectAllow) isCommand_Kind() {}
 
@@ -10479,6 +10495,51 @@ func (x *CopiesRestore) GetSnapshotId() string {
 	return ""
 }
 
+// CopiesDeleteSnapshots deletes snapshots of a volume for a user.
+type CopiesDeleteSnapshots struct {
+	state         protoimpl.MessageState           `protogen:"open.v1"`
+	Request       *copiespb.DeleteSnapshotsRequest `protobuf:"bytes,1,opt,name=request,proto3" json:"request,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CopiesDeleteSnapshots) Reset() {
+	*x = CopiesDeleteSnapshots{}
+	mi := &file_api_commandpb_command_proto_msgTypes[140]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CopiesDeleteSnapshots) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CopiesDeleteSnapshots) ProtoMessage() {}
+
+func (x *CopiesDeleteSnapshots) ProtoReflect() protoreflect.Message {
+	mi := &file_api_commandpb_command_proto_msgTypes[140]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CopiesDeleteSnapshots.ProtoReflect.Descriptor instead.
+func (*CopiesDeleteSnapshots) Descriptor() ([]byte, []int) {
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{140}
+}
+
+func (x *CopiesDeleteSnapshots) GetRequest() *copiespb.DeleteSnapshotsRequest {
+	if x != nil {
+		return x.Request
+	}
+	return nil
+}
+
 // CopiesRemove asks the holders of a volume to delete it.
 type CopiesRemove struct {
 	state         protoimpl.MessageState  `protogen:"open.v1"`
@@ -10489,7 +10550,7 @@ type CopiesRemove struct {
 
 func (x *CopiesRemove) Reset() {
 	*x = CopiesRemove{}
-	mi := &file_api_commandpb_command_proto_msgTypes[140]
+	mi := &file_api_commandpb_command_proto_msgTypes[141]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10501,7 +10562,7 @@ func (x *CopiesRemove) String() string {
 func (*CopiesRemove) ProtoMessage() {}
 
 func (x *CopiesRemove) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[140]
+	mi := &file_api_commandpb_command_proto_msgTypes[141]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10514,7 +10575,7 @@ func (x *CopiesRemove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesRemove.ProtoReflect.Descriptor instead.
 func (*CopiesRemove) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{140}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{141}
 }
 
 func (x *CopiesRemove) GetRequest() *copiespb.RemoveRequest {
@@ -10540,7 +10601,7 @@ type CopiesAdvance struct {
 
 func (x *CopiesAdvance) Reset() {
 	*x = CopiesAdvance{}
-	mi := &file_api_commandpb_command_proto_msgTypes[141]
+	mi := &file_api_commandpb_command_proto_msgTypes[142]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10552,7 +10613,7 @@ func (x *CopiesAdvance) String() string {
 func (*CopiesAdvance) ProtoMessage() {}
 
 func (x *CopiesAdvance) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[141]
+	mi := &file_api_commandpb_command_proto_msgTypes[142]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10565,7 +10626,7 @@ func (x *CopiesAdvance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesAdvance.ProtoReflect.Descriptor instead.
 func (*CopiesAdvance) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{141}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{142}
 }
 
 func (x *CopiesAdvance) GetProject() string {
@@ -10606,7 +10667,7 @@ type DeploymentsSleep_Deployment struct {
 
 func (x *DeploymentsSleep_Deployment) Reset() {
 	*x = DeploymentsSleep_Deployment{}
-	mi := &file_api_commandpb_command_proto_msgTypes[143]
+	mi := &file_api_commandpb_command_proto_msgTypes[144]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10618,7 +10679,7 @@ func (x *DeploymentsSleep_Deployment) String() string {
 func (*DeploymentsSleep_Deployment) ProtoMessage() {}
 
 func (x *DeploymentsSleep_Deployment) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[143]
+	mi := &file_api_commandpb_command_proto_msgTypes[144]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10659,7 +10720,7 @@ type RestartGrant_Instance struct {
 
 func (x *RestartGrant_Instance) Reset() {
 	*x = RestartGrant_Instance{}
-	mi := &file_api_commandpb_command_proto_msgTypes[144]
+	mi := &file_api_commandpb_command_proto_msgTypes[145]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10671,7 +10732,7 @@ func (x *RestartGrant_Instance) String() string {
 func (*RestartGrant_Instance) ProtoMessage() {}
 
 func (x *RestartGrant_Instance) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[144]
+	mi := &file_api_commandpb_command_proto_msgTypes[145]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10715,7 +10776,7 @@ const file_api_commandpb_command_proto_rawDesc = "" +
 	"\x1bapi/commandpb/command.proto\x12\x10waypoint.command\x1a\x13api/apppb/app.proto\x1a\x15api/authpb/auth.proto\x1a\x1bapi/clusterpb/cluster.proto\x1a\x19api/configpb/config.proto\x1a\x19api/copiespb/copies.proto\x1a\x1dapi/databasepb/database.proto\x1a!api/deploymentpb/deployment.proto\x1a\x13api/errpb/err.proto\x1a\x15api/execpb/exec.proto\x1a\x13api/gitpb/git.proto\x1a\x1dapi/hostnamepb/hostname.proto\x1a\x19api/hostnamepb/site.proto\x1a\x13api/jobpb/job.proto\x1a\x15api/lockpb/lock.proto\x1a\x1bapi/machinepb/machine.proto\x1a\x19api/notifypb/notify.proto\x1a\x15api/portpb/port.proto\x1a\x1bapi/previewpb/preview.proto\x1a\x1bapi/projectpb/project.proto\x1a\x19api/runnerpb/runner.proto\x1a\x1dapi/schedulepb/schedule.proto\x1a\x19api/volumepb/volume.proto\x1a\x1capi/volumepb/workspace.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"R\n" +
 	"\x05Entry\x12\x12\n" +
 	"\x04time\x18\x01 \x01(\x03R\x04time\x125\n" +
-	"\bcommands\x18\x02 \x03(\v2\x19.waypoint.command.CommandR\bcommands\"\xb0F\n" +
+	"\bcommands\x18\x02 \x03(\v2\x19.waypoint.command.CommandR\bcommands\"\x94G\n" +
 	"\aCommand\x12\x1d\n" +
 	"\n" +
 	"request_id\x18\x01 \x01(\tR\trequestId\x12\x19\n" +
@@ -10865,7 +10926,8 @@ const file_api_commandpb_command_proto_rawDesc = "" +
 	"copiesMove\x12I\n" +
 	"\x0ecopies_restore\x18\x94\x02 \x01(\v2\x1f.waypoint.command.CopiesRestoreH\x00R\rcopiesRestore\x12F\n" +
 	"\rcopies_remove\x18\x95\x02 \x01(\v2\x1e.waypoint.command.CopiesRemoveH\x00R\fcopiesRemove\x12I\n" +
-	"\x0ecopies_advance\x18\x96\x02 \x01(\v2\x1f.waypoint.command.CopiesAdvanceH\x00R\rcopiesAdvance\x12F\n" +
+	"\x0ecopies_advance\x18\x96\x02 \x01(\v2\x1f.waypoint.command.CopiesAdvanceH\x00R\rcopiesAdvance\x12b\n" +
+	"\x17copies_delete_snapshots\x18\x97\x02 \x01(\v2'.waypoint.command.CopiesDeleteSnapshotsH\x00R\x15copiesDeleteSnapshots\x12F\n" +
 	"\rproject_allow\x18\xc0\x02 \x01(\v2\x1e.waypoint.command.ProjectAllowH\x00R\fprojectAllow\x12F\n" +
 	"\rmachine_label\x18\xc1\x02 \x01(\v2\x1e.waypoint.command.MachineLabelH\x00R\fmachineLabel\x12S\n" +
 	"\x12port_ranges_change\x18\xde\x02 \x01(\v2\".waypoint.command.PortRangesChangeH\x00R\x10portRangesChange\x12C\n" +
@@ -11466,7 +11528,9 @@ const file_api_commandpb_command_proto_rawDesc = "" +
 	"\rCopiesRestore\x129\n" +
 	"\arequest\x18\x01 \x01(\v2\x1f.waypoint.copies.RestoreRequestR\arequest\x12\x1f\n" +
 	"\vsnapshot_id\x18\x02 \x01(\tR\n" +
-	"snapshotId\"H\n" +
+	"snapshotId\"Z\n" +
+	"\x15CopiesDeleteSnapshots\x12A\n" +
+	"\arequest\x18\x01 \x01(\v2'.waypoint.copies.DeleteSnapshotsRequestR\arequest\"H\n" +
 	"\fCopiesRemove\x128\n" +
 	"\arequest\x18\x01 \x01(\v2\x1e.waypoint.copies.RemoveRequestR\arequest\"o\n" +
 	"\rCopiesAdvance\x12\x18\n" +
@@ -11488,232 +11552,234 @@ func file_api_commandpb_command_proto_rawDescGZIP() []byte {
 }
 
 var file_api_commandpb_command_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_api_commandpb_command_proto_msgTypes = make([]protoimpl.MessageInfo, 145)
+var file_api_commandpb_command_proto_msgTypes = make([]protoimpl.MessageInfo, 146)
 var file_api_commandpb_command_proto_goTypes = []any{
-	(AuthorityStep_Step)(0),                // 0: waypoint.command.AuthorityStep.Step
-	(*Entry)(nil),                          // 1: waypoint.command.Entry
-	(*Command)(nil),                        // 2: waypoint.command.Command
-	(*Result)(nil),                         // 3: waypoint.command.Result
-	(*Rows)(nil),                           // 4: waypoint.command.Rows
-	(*DatabaseApply)(nil),                  // 5: waypoint.command.DatabaseApply
-	(*DatabaseDelete)(nil),                 // 6: waypoint.command.DatabaseDelete
-	(*DatabaseReplace)(nil),                // 7: waypoint.command.DatabaseReplace
-	(*DatabaseRequest)(nil),                // 8: waypoint.command.DatabaseRequest
-	(*DatabaseReport)(nil),                 // 9: waypoint.command.DatabaseReport
-	(*DatabaseRelease)(nil),                // 10: waypoint.command.DatabaseRelease
-	(*VolumeConfigure)(nil),                // 11: waypoint.command.VolumeConfigure
-	(*VolumeSchedule)(nil),                 // 12: waypoint.command.VolumeSchedule
-	(*VolumeReport)(nil),                   // 13: waypoint.command.VolumeReport
-	(*VolumeFork)(nil),                     // 14: waypoint.command.VolumeFork
-	(*VolumesDrop)(nil),                    // 15: waypoint.command.VolumesDrop
-	(*VolumeObserve)(nil),                  // 16: waypoint.command.VolumeObserve
-	(*Bootstrap)(nil),                      // 17: waypoint.command.Bootstrap
-	(*Authority)(nil),                      // 18: waypoint.command.Authority
-	(*CA)(nil),                             // 19: waypoint.command.CA
-	(*AuthorityReplace)(nil),               // 20: waypoint.command.AuthorityReplace
-	(*AuthorityStep)(nil),                  // 21: waypoint.command.AuthorityStep
-	(*Secret)(nil),                         // 22: waypoint.command.Secret
-	(*RootKeyReplace)(nil),                 // 23: waypoint.command.RootKeyReplace
-	(*Reseal)(nil),                         // 24: waypoint.command.Reseal
-	(*Resealed)(nil),                       // 25: waypoint.command.Resealed
-	(*SecretReplace)(nil),                  // 26: waypoint.command.SecretReplace
-	(*Recover)(nil),                        // 27: waypoint.command.Recover
-	(*Restore)(nil),                        // 28: waypoint.command.Restore
-	(*Noop)(nil),                           // 29: waypoint.command.Noop
-	(*NodeUpsert)(nil),                     // 30: waypoint.command.NodeUpsert
-	(*NodeRemove)(nil),                     // 31: waypoint.command.NodeRemove
-	(*NodeVersionRaise)(nil),               // 32: waypoint.command.NodeVersionRaise
-	(*NodeLost)(nil),                       // 33: waypoint.command.NodeLost
-	(*NodeDrain)(nil),                      // 34: waypoint.command.NodeDrain
-	(*NodeURLReport)(nil),                  // 35: waypoint.command.NodeURLReport
-	(*TokenCreate)(nil),                    // 36: waypoint.command.TokenCreate
-	(*TokenRevoke)(nil),                    // 37: waypoint.command.TokenRevoke
-	(*SSOSet)(nil),                         // 38: waypoint.command.SSOSet
-	(*SSOLogin)(nil),                       // 39: waypoint.command.SSOLogin
-	(*JoinTokenUse)(nil),                   // 40: waypoint.command.JoinTokenUse
-	(*ProjectApply)(nil),                   // 41: waypoint.command.ProjectApply
-	(*SecretsUpdate)(nil),                  // 42: waypoint.command.SecretsUpdate
-	(*SecretsChange)(nil),                  // 43: waypoint.command.SecretsChange
-	(*ProjectAllow)(nil),                   // 44: waypoint.command.ProjectAllow
-	(*ProjectDestroy)(nil),                 // 45: waypoint.command.ProjectDestroy
-	(*AppDestroy)(nil),                     // 46: waypoint.command.AppDestroy
-	(*SourceReport)(nil),                   // 47: waypoint.command.SourceReport
-	(*SourceAsk)(nil),                      // 48: waypoint.command.SourceAsk
-	(*PreviewConfigure)(nil),               // 49: waypoint.command.PreviewConfigure
-	(*PreviewOpen)(nil),                    // 50: waypoint.command.PreviewOpen
-	(*PreviewDestroy)(nil),                 // 51: waypoint.command.PreviewDestroy
-	(*PreviewPrepared)(nil),                // 52: waypoint.command.PreviewPrepared
-	(*PreviewReport)(nil),                  // 53: waypoint.command.PreviewReport
-	(*DeclinedPullRequests)(nil),           // 54: waypoint.command.DeclinedPullRequests
-	(*PreviewAdvance)(nil),                 // 55: waypoint.command.PreviewAdvance
-	(*ConfigSet)(nil),                      // 56: waypoint.command.ConfigSet
-	(*ConfigPolicySet)(nil),                // 57: waypoint.command.ConfigPolicySet
-	(*ForkBegin)(nil),                      // 58: waypoint.command.ForkBegin
-	(*ForkCopy)(nil),                       // 59: waypoint.command.ForkCopy
-	(*ArtifactCopy)(nil),                   // 60: waypoint.command.ArtifactCopy
-	(*ForkFinish)(nil),                     // 61: waypoint.command.ForkFinish
-	(*WorkspaceForget)(nil),                // 62: waypoint.command.WorkspaceForget
-	(*BuildCreate)(nil),                    // 63: waypoint.command.BuildCreate
-	(*BuildFinish)(nil),                    // 64: waypoint.command.BuildFinish
-	(*DeploymentCreate)(nil),               // 65: waypoint.command.DeploymentCreate
-	(*DeploymentFinish)(nil),               // 66: waypoint.command.DeploymentFinish
-	(*DeploymentDestroy)(nil),              // 67: waypoint.command.DeploymentDestroy
-	(*DeploymentRestart)(nil),              // 68: waypoint.command.DeploymentRestart
-	(*DeploymentScale)(nil),                // 69: waypoint.command.DeploymentScale
-	(*ReleaseCreate)(nil),                  // 70: waypoint.command.ReleaseCreate
-	(*ReleaseFinish)(nil),                  // 71: waypoint.command.ReleaseFinish
-	(*InstanceAttach)(nil),                 // 72: waypoint.command.InstanceAttach
-	(*InstanceUpdate)(nil),                 // 73: waypoint.command.InstanceUpdate
-	(*DeploymentsSleep)(nil),               // 74: waypoint.command.DeploymentsSleep
-	(*DeploymentsWake)(nil),                // 75: waypoint.command.DeploymentsWake
-	(*RestartGrant)(nil),                   // 76: waypoint.command.RestartGrant
-	(*ExecStart)(nil),                      // 77: waypoint.command.ExecStart
-	(*ExecEnd)(nil),                        // 78: waypoint.command.ExecEnd
-	(*RunnerAttach)(nil),                   // 79: waypoint.command.RunnerAttach
-	(*RunnerDetach)(nil),                   // 80: waypoint.command.RunnerDetach
-	(*SwarmSet)(nil),                       // 81: waypoint.command.SwarmSet
-	(*JobSubmit)(nil),                      // 82: waypoint.command.JobSubmit
-	(*JobAssign)(nil),                      // 83: waypoint.command.JobAssign
-	(*JobStage)(nil),                       // 84: waypoint.command.JobStage
-	(*JobFinish)(nil),                      // 85: waypoint.command.JobFinish
-	(*JobCancel)(nil),                      // 86: waypoint.command.JobCancel
-	(*JobExpire)(nil),                      // 87: waypoint.command.JobExpire
-	(*Prune)(nil),                          // 88: waypoint.command.Prune
-	(*HostnameAdd)(nil),                    // 89: waypoint.command.HostnameAdd
-	(*HostnameDelete)(nil),                 // 90: waypoint.command.HostnameDelete
-	(*LabelsReserve)(nil),                  // 91: waypoint.command.LabelsReserve
-	(*HostnameRedirect)(nil),               // 92: waypoint.command.HostnameRedirect
-	(*PathAdd)(nil),                        // 93: waypoint.command.PathAdd
-	(*PathDelete)(nil),                     // 94: waypoint.command.PathDelete
-	(*RulesSet)(nil),                       // 95: waypoint.command.RulesSet
-	(*MaintenanceSet)(nil),                 // 96: waypoint.command.MaintenanceSet
-	(*PortRangesChange)(nil),               // 97: waypoint.command.PortRangesChange
-	(*PortsReport)(nil),                    // 98: waypoint.command.PortsReport
-	(*PortResult)(nil),                     // 99: waypoint.command.PortResult
-	(*ScheduleDue)(nil),                    // 100: waypoint.command.ScheduleDue
-	(*ScheduleStart)(nil),                  // 101: waypoint.command.ScheduleStart
-	(*ScheduleStop)(nil),                   // 102: waypoint.command.ScheduleStop
-	(*ScheduleClaim)(nil),                  // 103: waypoint.command.ScheduleClaim
-	(*ScheduleReport)(nil),                 // 104: waypoint.command.ScheduleReport
-	(*URLSettingsSet)(nil),                 // 105: waypoint.command.URLSettingsSet
-	(*CertificatePut)(nil),                 // 106: waypoint.command.CertificatePut
-	(*CertificateDelete)(nil),              // 107: waypoint.command.CertificateDelete
-	(*ChallengeSet)(nil),                   // 108: waypoint.command.ChallengeSet
-	(*NotifyAdd)(nil),                      // 109: waypoint.command.NotifyAdd
-	(*NotifyRemove)(nil),                   // 110: waypoint.command.NotifyRemove
-	(*NotifyTest)(nil),                     // 111: waypoint.command.NotifyTest
-	(*NotifyAlerts)(nil),                   // 112: waypoint.command.NotifyAlerts
-	(*NotifyAttempt)(nil),                  // 113: waypoint.command.NotifyAttempt
-	(*NotifyReport)(nil),                   // 114: waypoint.command.NotifyReport
-	(*PostAttempt)(nil),                    // 115: waypoint.command.PostAttempt
-	(*PostReport)(nil),                     // 116: waypoint.command.PostReport
-	(*LockTxn)(nil),                        // 117: waypoint.command.LockTxn
-	(*LockGrant)(nil),                      // 118: waypoint.command.LockGrant
-	(*LockRevoke)(nil),                     // 119: waypoint.command.LockRevoke
-	(*LockExpire)(nil),                     // 120: waypoint.command.LockExpire
-	(*Request)(nil),                        // 121: waypoint.command.Request
-	(*Meta)(nil),                           // 122: waypoint.command.Meta
-	(*Counters)(nil),                       // 123: waypoint.command.Counters
-	(*SnapshotEnd)(nil),                    // 124: waypoint.command.SnapshotEnd
-	(*TableRows)(nil),                      // 125: waypoint.command.TableRows
-	(*MachineSettingsSet)(nil),             // 126: waypoint.command.MachineSettingsSet
-	(*MachineRegister)(nil),                // 127: waypoint.command.MachineRegister
-	(*MachineRemove)(nil),                  // 128: waypoint.command.MachineRemove
-	(*MachineLabel)(nil),                   // 129: waypoint.command.MachineLabel
-	(*MachineReport)(nil),                  // 130: waypoint.command.MachineReport
-	(*MachineDrain)(nil),                   // 131: waypoint.command.MachineDrain
-	(*MachineResume)(nil),                  // 132: waypoint.command.MachineResume
-	(*MachineProgress)(nil),                // 133: waypoint.command.MachineProgress
-	(*CopiesProvide)(nil),                  // 134: waypoint.command.CopiesProvide
-	(*CopiesReport)(nil),                   // 135: waypoint.command.CopiesReport
-	(*CopiesConfirmers)(nil),               // 136: waypoint.command.CopiesConfirmers
-	(*CopiesSnapshot)(nil),                 // 137: waypoint.command.CopiesSnapshot
-	(*CopiesPlaced)(nil),                   // 138: waypoint.command.CopiesPlaced
-	(*CopiesMove)(nil),                     // 139: waypoint.command.CopiesMove
-	(*CopiesRestore)(nil),                  // 140: waypoint.command.CopiesRestore
-	(*CopiesRemove)(nil),                   // 141: waypoint.command.CopiesRemove
-	(*CopiesAdvance)(nil),                  // 142: waypoint.command.CopiesAdvance
-	nil,                                    // 143: waypoint.command.SSOLogin.GenerationsEntry
-	(*DeploymentsSleep_Deployment)(nil),    // 144: waypoint.command.DeploymentsSleep.Deployment
-	(*RestartGrant_Instance)(nil),          // 145: waypoint.command.RestartGrant.Instance
-	(*errpb.Error)(nil),                    // 146: waypoint.err.Error
-	(*lockpb.TxnResponse)(nil),             // 147: waypoint.lock.TxnResponse
-	(*authpb.Token)(nil),                   // 148: waypoint.auth.Token
-	(*projectpb.Project)(nil),              // 149: waypoint.project.Project
-	(*configpb.Variable)(nil),              // 150: waypoint.config.Variable
-	(*configpb.Policy)(nil),                // 151: waypoint.config.Policy
-	(*deploymentpb.Build)(nil),             // 152: waypoint.deployment.Build
-	(*deploymentpb.Artifact)(nil),          // 153: waypoint.deployment.Artifact
-	(*deploymentpb.Deployment)(nil),        // 154: waypoint.deployment.Deployment
-	(*deploymentpb.Release)(nil),           // 155: waypoint.deployment.Release
-	(*jobpb.Job)(nil),                      // 156: waypoint.job.Job
-	(*hostnamepb.Hostname)(nil),            // 157: waypoint.hostname.Hostname
-	(*hostnamepb.Settings)(nil),            // 158: waypoint.hostname.Settings
-	(*databasepb.Backups)(nil),             // 159: waypoint.database.Backups
-	(*schedulepb.Run)(nil),                 // 160: waypoint.schedule.Run
-	(*notifypb.Target)(nil),                // 161: waypoint.notify.Target
-	(*projectpb.Predecessor)(nil),          // 162: waypoint.project.Predecessor
-	(*machinepb.Machine)(nil),              // 163: waypoint.machine.Machine
-	(*machinepb.Settings)(nil),             // 164: waypoint.machine.Settings
-	(*copiespb.Volume)(nil),                // 165: waypoint.copies.Volume
-	(*deploymentpb.Fence)(nil),             // 166: waypoint.deployment.Fence
-	(*databasepb.Database)(nil),            // 167: waypoint.database.Database
-	(*apppb.Ref)(nil),                      // 168: waypoint.app.Ref
-	(*volumepb.Schedule)(nil),              // 169: waypoint.volume.Schedule
-	(*volumepb.ReportRequest)(nil),         // 170: waypoint.volume.ReportRequest
-	(*volumepb.ForkRequest)(nil),           // 171: waypoint.volume.ForkRequest
-	(*volumepb.DropRequest)(nil),           // 172: waypoint.volume.DropRequest
-	(*volumepb.ObserveRequest)(nil),        // 173: waypoint.volume.ObserveRequest
-	(*clusterpb.Node)(nil),                 // 174: waypoint.cluster.Node
-	(*timestamppb.Timestamp)(nil),          // 175: google.protobuf.Timestamp
-	(*configpb.Change)(nil),                // 176: waypoint.config.Change
-	(*hostnamepb.Certificate)(nil),         // 177: waypoint.hostname.Certificate
-	(*projectpb.GeneratedSecret)(nil),      // 178: waypoint.project.GeneratedSecret
-	(*projectpb.Variable)(nil),             // 179: waypoint.project.Variable
-	(*gitpb.Source)(nil),                   // 180: waypoint.git.Source
-	(*projectpb.StoredFiles)(nil),          // 181: waypoint.project.StoredFiles
-	(*projectpb.SecretUpdate)(nil),         // 182: waypoint.project.SecretUpdate
-	(*projectpb.ChangeSecretsRequest)(nil), // 183: waypoint.project.ChangeSecretsRequest
-	(*projectpb.AllowRequest)(nil),         // 184: waypoint.project.AllowRequest
-	(*gitpb.Report)(nil),                   // 185: waypoint.git.Report
-	(*previewpb.Settings)(nil),             // 186: waypoint.preview.Settings
-	(*previewpb.PullRequest)(nil),          // 187: waypoint.preview.PullRequest
-	(*notifypb.Declined)(nil),              // 188: waypoint.notify.Declined
-	(*hostnamepb.Site)(nil),                // 189: waypoint.hostname.Site
-	(*deploymentpb.Instance)(nil),          // 190: waypoint.deployment.Instance
-	(deploymentpb.InstanceState)(0),        // 191: waypoint.deployment.InstanceState
-	(deploymentpb.Phase)(0),                // 192: waypoint.deployment.Phase
-	(*execpb.Session)(nil),                 // 193: waypoint.exec.Session
-	(*execpb.Exit)(nil),                    // 194: waypoint.exec.Exit
-	(*runnerpb.Runner)(nil),                // 195: waypoint.runner.Runner
-	(*jobpb.Spec)(nil),                     // 196: waypoint.job.Spec
-	(*jobpb.Credential)(nil),               // 197: waypoint.job.Credential
-	(*jobpb.Stage)(nil),                    // 198: waypoint.job.Stage
-	(jobpb.State)(0),                       // 199: waypoint.job.State
-	(*jobpb.Report)(nil),                   // 200: waypoint.job.Report
-	(*durationpb.Duration)(nil),            // 201: google.protobuf.Duration
-	(*hostnamepb.Rules)(nil),               // 202: waypoint.hostname.Rules
-	(*portpb.ChangeRangesRequest)(nil),     // 203: waypoint.port.ChangeRangesRequest
-	(schedulepb.State)(0),                  // 204: waypoint.schedule.State
-	(*schedulepb.Output)(nil),              // 205: waypoint.schedule.Output
-	(*hostnamepb.Challenge)(nil),           // 206: waypoint.hostname.Challenge
-	(*notifypb.Event)(nil),                 // 207: waypoint.notify.Event
-	(*notifypb.Alert)(nil),                 // 208: waypoint.notify.Alert
-	(*lockpb.TxnRequest)(nil),              // 209: waypoint.lock.TxnRequest
-	(*lockpb.Lease)(nil),                   // 210: waypoint.lock.Lease
-	(*machinepb.SetSettingsRequest)(nil),   // 211: waypoint.machine.SetSettingsRequest
-	(*machinepb.LabelRequest)(nil),         // 212: waypoint.machine.LabelRequest
-	(*machinepb.Facts)(nil),                // 213: waypoint.machine.Facts
-	(machinepb.Drain_Reason)(0),            // 214: waypoint.machine.Drain.Reason
-	(machinepb.Drain_Phase)(0),             // 215: waypoint.machine.Drain.Phase
-	(*copiespb.ProvideRequest)(nil),        // 216: waypoint.copies.ProvideRequest
-	(*copiespb.ReportRequest)(nil),         // 217: waypoint.copies.ReportRequest
-	(*copiespb.SetConfirmersRequest)(nil),  // 218: waypoint.copies.SetConfirmersRequest
-	(*copiespb.TakeSnapshotRequest)(nil),   // 219: waypoint.copies.TakeSnapshotRequest
-	(*copiespb.PlacedRequest)(nil),         // 220: waypoint.copies.PlacedRequest
-	(*copiespb.MoveRequest)(nil),           // 221: waypoint.copies.MoveRequest
-	(*copiespb.RestoreRequest)(nil),        // 222: waypoint.copies.RestoreRequest
-	(*copiespb.RemoveRequest)(nil),         // 223: waypoint.copies.RemoveRequest
+	(AuthorityStep_Step)(0),                 // 0: waypoint.command.AuthorityStep.Step
+	(*Entry)(nil),                           // 1: waypoint.command.Entry
+	(*Command)(nil),                         // 2: waypoint.command.Command
+	(*Result)(nil),                          // 3: waypoint.command.Result
+	(*Rows)(nil),                            // 4: waypoint.command.Rows
+	(*DatabaseApply)(nil),                   // 5: waypoint.command.DatabaseApply
+	(*DatabaseDelete)(nil),                  // 6: waypoint.command.DatabaseDelete
+	(*DatabaseReplace)(nil),                 // 7: waypoint.command.DatabaseReplace
+	(*DatabaseRequest)(nil),                 // 8: waypoint.command.DatabaseRequest
+	(*DatabaseReport)(nil),                  // 9: waypoint.command.DatabaseReport
+	(*DatabaseRelease)(nil),                 // 10: waypoint.command.DatabaseRelease
+	(*VolumeConfigure)(nil),                 // 11: waypoint.command.VolumeConfigure
+	(*VolumeSchedule)(nil),                  // 12: waypoint.command.VolumeSchedule
+	(*VolumeReport)(nil),                    // 13: waypoint.command.VolumeReport
+	(*VolumeFork)(nil),                      // 14: waypoint.command.VolumeFork
+	(*VolumesDrop)(nil),                     // 15: waypoint.command.VolumesDrop
+	(*VolumeObserve)(nil),                   // 16: waypoint.command.VolumeObserve
+	(*Bootstrap)(nil),                       // 17: waypoint.command.Bootstrap
+	(*Authority)(nil),                       // 18: waypoint.command.Authority
+	(*CA)(nil),                              // 19: waypoint.command.CA
+	(*AuthorityReplace)(nil),                // 20: waypoint.command.AuthorityReplace
+	(*AuthorityStep)(nil),                   // 21: waypoint.command.AuthorityStep
+	(*Secret)(nil),                          // 22: waypoint.command.Secret
+	(*RootKeyReplace)(nil),                  // 23: waypoint.command.RootKeyReplace
+	(*Reseal)(nil),                          // 24: waypoint.command.Reseal
+	(*Resealed)(nil),                        // 25: waypoint.command.Resealed
+	(*SecretReplace)(nil),                   // 26: waypoint.command.SecretReplace
+	(*Recover)(nil),                         // 27: waypoint.command.Recover
+	(*Restore)(nil),                         // 28: waypoint.command.Restore
+	(*Noop)(nil),                            // 29: waypoint.command.Noop
+	(*NodeUpsert)(nil),                      // 30: waypoint.command.NodeUpsert
+	(*NodeRemove)(nil),                      // 31: waypoint.command.NodeRemove
+	(*NodeVersionRaise)(nil),                // 32: waypoint.command.NodeVersionRaise
+	(*NodeLost)(nil),                        // 33: waypoint.command.NodeLost
+	(*NodeDrain)(nil),                       // 34: waypoint.command.NodeDrain
+	(*NodeURLReport)(nil),                   // 35: waypoint.command.NodeURLReport
+	(*TokenCreate)(nil),                     // 36: waypoint.command.TokenCreate
+	(*TokenRevoke)(nil),                     // 37: waypoint.command.TokenRevoke
+	(*SSOSet)(nil),                          // 38: waypoint.command.SSOSet
+	(*SSOLogin)(nil),                        // 39: waypoint.command.SSOLogin
+	(*JoinTokenUse)(nil),                    // 40: waypoint.command.JoinTokenUse
+	(*ProjectApply)(nil),                    // 41: waypoint.command.ProjectApply
+	(*SecretsUpdate)(nil),                   // 42: waypoint.command.SecretsUpdate
+	(*SecretsChange)(nil),                   // 43: waypoint.command.SecretsChange
+	(*ProjectAllow)(nil),                    // 44: waypoint.command.ProjectAllow
+	(*ProjectDestroy)(nil),                  // 45: waypoint.command.ProjectDestroy
+	(*AppDestroy)(nil),                      // 46: waypoint.command.AppDestroy
+	(*SourceReport)(nil),                    // 47: waypoint.command.SourceReport
+	(*SourceAsk)(nil),                       // 48: waypoint.command.SourceAsk
+	(*PreviewConfigure)(nil),                // 49: waypoint.command.PreviewConfigure
+	(*PreviewOpen)(nil),                     // 50: waypoint.command.PreviewOpen
+	(*PreviewDestroy)(nil),                  // 51: waypoint.command.PreviewDestroy
+	(*PreviewPrepared)(nil),                 // 52: waypoint.command.PreviewPrepared
+	(*PreviewReport)(nil),                   // 53: waypoint.command.PreviewReport
+	(*DeclinedPullRequests)(nil),            // 54: waypoint.command.DeclinedPullRequests
+	(*PreviewAdvance)(nil),                  // 55: waypoint.command.PreviewAdvance
+	(*ConfigSet)(nil),                       // 56: waypoint.command.ConfigSet
+	(*ConfigPolicySet)(nil),                 // 57: waypoint.command.ConfigPolicySet
+	(*ForkBegin)(nil),                       // 58: waypoint.command.ForkBegin
+	(*ForkCopy)(nil),                        // 59: waypoint.command.ForkCopy
+	(*ArtifactCopy)(nil),                    // 60: waypoint.command.ArtifactCopy
+	(*ForkFinish)(nil),                      // 61: waypoint.command.ForkFinish
+	(*WorkspaceForget)(nil),                 // 62: waypoint.command.WorkspaceForget
+	(*BuildCreate)(nil),                     // 63: waypoint.command.BuildCreate
+	(*BuildFinish)(nil),                     // 64: waypoint.command.BuildFinish
+	(*DeploymentCreate)(nil),                // 65: waypoint.command.DeploymentCreate
+	(*DeploymentFinish)(nil),                // 66: waypoint.command.DeploymentFinish
+	(*DeploymentDestroy)(nil),               // 67: waypoint.command.DeploymentDestroy
+	(*DeploymentRestart)(nil),               // 68: waypoint.command.DeploymentRestart
+	(*DeploymentScale)(nil),                 // 69: waypoint.command.DeploymentScale
+	(*ReleaseCreate)(nil),                   // 70: waypoint.command.ReleaseCreate
+	(*ReleaseFinish)(nil),                   // 71: waypoint.command.ReleaseFinish
+	(*InstanceAttach)(nil),                  // 72: waypoint.command.InstanceAttach
+	(*InstanceUpdate)(nil),                  // 73: waypoint.command.InstanceUpdate
+	(*DeploymentsSleep)(nil),                // 74: waypoint.command.DeploymentsSleep
+	(*DeploymentsWake)(nil),                 // 75: waypoint.command.DeploymentsWake
+	(*RestartGrant)(nil),                    // 76: waypoint.command.RestartGrant
+	(*ExecStart)(nil),                       // 77: waypoint.command.ExecStart
+	(*ExecEnd)(nil),                         // 78: waypoint.command.ExecEnd
+	(*RunnerAttach)(nil),                    // 79: waypoint.command.RunnerAttach
+	(*RunnerDetach)(nil),                    // 80: waypoint.command.RunnerDetach
+	(*SwarmSet)(nil),                        // 81: waypoint.command.SwarmSet
+	(*JobSubmit)(nil),                       // 82: waypoint.command.JobSubmit
+	(*JobAssign)(nil),                       // 83: waypoint.command.JobAssign
+	(*JobStage)(nil),                        // 84: waypoint.command.JobStage
+	(*JobFinish)(nil),                       // 85: waypoint.command.JobFinish
+	(*JobCancel)(nil),                       // 86: waypoint.command.JobCancel
+	(*JobExpire)(nil),                       // 87: waypoint.command.JobExpire
+	(*Prune)(nil),                           // 88: waypoint.command.Prune
+	(*HostnameAdd)(nil),                     // 89: waypoint.command.HostnameAdd
+	(*HostnameDelete)(nil),                  // 90: waypoint.command.HostnameDelete
+	(*LabelsReserve)(nil),                   // 91: waypoint.command.LabelsReserve
+	(*HostnameRedirect)(nil),                // 92: waypoint.command.HostnameRedirect
+	(*PathAdd)(nil),                         // 93: waypoint.command.PathAdd
+	(*PathDelete)(nil),                      // 94: waypoint.command.PathDelete
+	(*RulesSet)(nil),                        // 95: waypoint.command.RulesSet
+	(*MaintenanceSet)(nil),                  // 96: waypoint.command.MaintenanceSet
+	(*PortRangesChange)(nil),                // 97: waypoint.command.PortRangesChange
+	(*PortsReport)(nil),                     // 98: waypoint.command.PortsReport
+	(*PortResult)(nil),                      // 99: waypoint.command.PortResult
+	(*ScheduleDue)(nil),                     // 100: waypoint.command.ScheduleDue
+	(*ScheduleStart)(nil),                   // 101: waypoint.command.ScheduleStart
+	(*ScheduleStop)(nil),                    // 102: waypoint.command.ScheduleStop
+	(*ScheduleClaim)(nil),                   // 103: waypoint.command.ScheduleClaim
+	(*ScheduleReport)(nil),                  // 104: waypoint.command.ScheduleReport
+	(*URLSettingsSet)(nil),                  // 105: waypoint.command.URLSettingsSet
+	(*CertificatePut)(nil),                  // 106: waypoint.command.CertificatePut
+	(*CertificateDelete)(nil),               // 107: waypoint.command.CertificateDelete
+	(*ChallengeSet)(nil),                    // 108: waypoint.command.ChallengeSet
+	(*NotifyAdd)(nil),                       // 109: waypoint.command.NotifyAdd
+	(*NotifyRemove)(nil),                    // 110: waypoint.command.NotifyRemove
+	(*NotifyTest)(nil),                      // 111: waypoint.command.NotifyTest
+	(*NotifyAlerts)(nil),                    // 112: waypoint.command.NotifyAlerts
+	(*NotifyAttempt)(nil),                   // 113: waypoint.command.NotifyAttempt
+	(*NotifyReport)(nil),                    // 114: waypoint.command.NotifyReport
+	(*PostAttempt)(nil),                     // 115: waypoint.command.PostAttempt
+	(*PostReport)(nil),                      // 116: waypoint.command.PostReport
+	(*LockTxn)(nil),                         // 117: waypoint.command.LockTxn
+	(*LockGrant)(nil),                       // 118: waypoint.command.LockGrant
+	(*LockRevoke)(nil),                      // 119: waypoint.command.LockRevoke
+	(*LockExpire)(nil),                      // 120: waypoint.command.LockExpire
+	(*Request)(nil),                         // 121: waypoint.command.Request
+	(*Meta)(nil),                            // 122: waypoint.command.Meta
+	(*Counters)(nil),                        // 123: waypoint.command.Counters
+	(*SnapshotEnd)(nil),                     // 124: waypoint.command.SnapshotEnd
+	(*TableRows)(nil),                       // 125: waypoint.command.TableRows
+	(*MachineSettingsSet)(nil),              // 126: waypoint.command.MachineSettingsSet
+	(*MachineRegister)(nil),                 // 127: waypoint.command.MachineRegister
+	(*MachineRemove)(nil),                   // 128: waypoint.command.MachineRemove
+	(*MachineLabel)(nil),                    // 129: waypoint.command.MachineLabel
+	(*MachineReport)(nil),                   // 130: waypoint.command.MachineReport
+	(*MachineDrain)(nil),                    // 131: waypoint.command.MachineDrain
+	(*MachineResume)(nil),                   // 132: waypoint.command.MachineResume
+	(*MachineProgress)(nil),                 // 133: waypoint.command.MachineProgress
+	(*CopiesProvide)(nil),                   // 134: waypoint.command.CopiesProvide
+	(*CopiesReport)(nil),                    // 135: waypoint.command.CopiesReport
+	(*CopiesConfirmers)(nil),                // 136: waypoint.command.CopiesConfirmers
+	(*CopiesSnapshot)(nil),                  // 137: waypoint.command.CopiesSnapshot
+	(*CopiesPlaced)(nil),                    // 138: waypoint.command.CopiesPlaced
+	(*CopiesMove)(nil),                      // 139: waypoint.command.CopiesMove
+	(*CopiesRestore)(nil),                   // 140: waypoint.command.CopiesRestore
+	(*CopiesDeleteSnapshots)(nil),           // 141: waypoint.command.CopiesDeleteSnapshots
+	(*CopiesRemove)(nil),                    // 142: waypoint.command.CopiesRemove
+	(*CopiesAdvance)(nil),                   // 143: waypoint.command.CopiesAdvance
+	nil,                                     // 144: waypoint.command.SSOLogin.GenerationsEntry
+	(*DeploymentsSleep_Deployment)(nil),     // 145: waypoint.command.DeploymentsSleep.Deployment
+	(*RestartGrant_Instance)(nil),           // 146: waypoint.command.RestartGrant.Instance
+	(*errpb.Error)(nil),                     // 147: waypoint.err.Error
+	(*lockpb.TxnResponse)(nil),              // 148: waypoint.lock.TxnResponse
+	(*authpb.Token)(nil),                    // 149: waypoint.auth.Token
+	(*projectpb.Project)(nil),               // 150: waypoint.project.Project
+	(*configpb.Variable)(nil),               // 151: waypoint.config.Variable
+	(*configpb.Policy)(nil),                 // 152: waypoint.config.Policy
+	(*deploymentpb.Build)(nil),              // 153: waypoint.deployment.Build
+	(*deploymentpb.Artifact)(nil),           // 154: waypoint.deployment.Artifact
+	(*deploymentpb.Deployment)(nil),         // 155: waypoint.deployment.Deployment
+	(*deploymentpb.Release)(nil),            // 156: waypoint.deployment.Release
+	(*jobpb.Job)(nil),                       // 157: waypoint.job.Job
+	(*hostnamepb.Hostname)(nil),             // 158: waypoint.hostname.Hostname
+	(*hostnamepb.Settings)(nil),             // 159: waypoint.hostname.Settings
+	(*databasepb.Backups)(nil),              // 160: waypoint.database.Backups
+	(*schedulepb.Run)(nil),                  // 161: waypoint.schedule.Run
+	(*notifypb.Target)(nil),                 // 162: waypoint.notify.Target
+	(*projectpb.Predecessor)(nil),           // 163: waypoint.project.Predecessor
+	(*machinepb.Machine)(nil),               // 164: waypoint.machine.Machine
+	(*machinepb.Settings)(nil),              // 165: waypoint.machine.Settings
+	(*copiespb.Volume)(nil),                 // 166: waypoint.copies.Volume
+	(*deploymentpb.Fence)(nil),              // 167: waypoint.deployment.Fence
+	(*databasepb.Database)(nil),             // 168: waypoint.database.Database
+	(*apppb.Ref)(nil),                       // 169: waypoint.app.Ref
+	(*volumepb.Schedule)(nil),               // 170: waypoint.volume.Schedule
+	(*volumepb.ReportRequest)(nil),          // 171: waypoint.volume.ReportRequest
+	(*volumepb.ForkRequest)(nil),            // 172: waypoint.volume.ForkRequest
+	(*volumepb.DropRequest)(nil),            // 173: waypoint.volume.DropRequest
+	(*volumepb.ObserveRequest)(nil),         // 174: waypoint.volume.ObserveRequest
+	(*clusterpb.Node)(nil),                  // 175: waypoint.cluster.Node
+	(*timestamppb.Timestamp)(nil),           // 176: google.protobuf.Timestamp
+	(*configpb.Change)(nil),                 // 177: waypoint.config.Change
+	(*hostnamepb.Certificate)(nil),          // 178: waypoint.hostname.Certificate
+	(*projectpb.GeneratedSecret)(nil),       // 179: waypoint.project.GeneratedSecret
+	(*projectpb.Variable)(nil),              // 180: waypoint.project.Variable
+	(*gitpb.Source)(nil),                    // 181: waypoint.git.Source
+	(*projectpb.StoredFiles)(nil),           // 182: waypoint.project.StoredFiles
+	(*projectpb.SecretUpdate)(nil),          // 183: waypoint.project.SecretUpdate
+	(*projectpb.ChangeSecretsRequest)(nil),  // 184: waypoint.project.ChangeSecretsRequest
+	(*projectpb.AllowRequest)(nil),          // 185: waypoint.project.AllowRequest
+	(*gitpb.Report)(nil),                    // 186: waypoint.git.Report
+	(*previewpb.Settings)(nil),              // 187: waypoint.preview.Settings
+	(*previewpb.PullRequest)(nil),           // 188: waypoint.preview.PullRequest
+	(*notifypb.Declined)(nil),               // 189: waypoint.notify.Declined
+	(*hostnamepb.Site)(nil),                 // 190: waypoint.hostname.Site
+	(*deploymentpb.Instance)(nil),           // 191: waypoint.deployment.Instance
+	(deploymentpb.InstanceState)(0),         // 192: waypoint.deployment.InstanceState
+	(deploymentpb.Phase)(0),                 // 193: waypoint.deployment.Phase
+	(*execpb.Session)(nil),                  // 194: waypoint.exec.Session
+	(*execpb.Exit)(nil),                     // 195: waypoint.exec.Exit
+	(*runnerpb.Runner)(nil),                 // 196: waypoint.runner.Runner
+	(*jobpb.Spec)(nil),                      // 197: waypoint.job.Spec
+	(*jobpb.Credential)(nil),                // 198: waypoint.job.Credential
+	(*jobpb.Stage)(nil),                     // 199: waypoint.job.Stage
+	(jobpb.State)(0),                        // 200: waypoint.job.State
+	(*jobpb.Report)(nil),                    // 201: waypoint.job.Report
+	(*durationpb.Duration)(nil),             // 202: google.protobuf.Duration
+	(*hostnamepb.Rules)(nil),                // 203: waypoint.hostname.Rules
+	(*portpb.ChangeRangesRequest)(nil),      // 204: waypoint.port.ChangeRangesRequest
+	(schedulepb.State)(0),                   // 205: waypoint.schedule.State
+	(*schedulepb.Output)(nil),               // 206: waypoint.schedule.Output
+	(*hostnamepb.Challenge)(nil),            // 207: waypoint.hostname.Challenge
+	(*notifypb.Event)(nil),                  // 208: waypoint.notify.Event
+	(*notifypb.Alert)(nil),                  // 209: waypoint.notify.Alert
+	(*lockpb.TxnRequest)(nil),               // 210: waypoint.lock.TxnRequest
+	(*lockpb.Lease)(nil),                    // 211: waypoint.lock.Lease
+	(*machinepb.SetSettingsRequest)(nil),    // 212: waypoint.machine.SetSettingsRequest
+	(*machinepb.LabelRequest)(nil),          // 213: waypoint.machine.LabelRequest
+	(*machinepb.Facts)(nil),                 // 214: waypoint.machine.Facts
+	(machinepb.Drain_Reason)(0),             // 215: waypoint.machine.Drain.Reason
+	(machinepb.Drain_Phase)(0),              // 216: waypoint.machine.Drain.Phase
+	(*copiespb.ProvideRequest)(nil),         // 217: waypoint.copies.ProvideRequest
+	(*copiespb.ReportRequest)(nil),          // 218: waypoint.copies.ReportRequest
+	(*copiespb.SetConfirmersRequest)(nil),   // 219: waypoint.copies.SetConfirmersRequest
+	(*copiespb.TakeSnapshotRequest)(nil),    // 220: waypoint.copies.TakeSnapshotRequest
+	(*copiespb.PlacedRequest)(nil),          // 221: waypoint.copies.PlacedRequest
+	(*copiespb.MoveRequest)(nil),            // 222: waypoint.copies.MoveRequest
+	(*copiespb.RestoreRequest)(nil),         // 223: waypoint.copies.RestoreRequest
+	(*copiespb.DeleteSnapshotsRequest)(nil), // 224: waypoint.copies.DeleteSnapshotsRequest
+	(*copiespb.RemoveRequest)(nil),          // 225: waypoint.copies.RemoveRequest
 }
 var file_api_commandpb_command_proto_depIdxs = []int32{
 	2,   // 0: waypoint.command.Entry.commands:type_name -> waypoint.command.Command
@@ -11836,181 +11902,183 @@ var file_api_commandpb_command_proto_depIdxs = []int32{
 	138, // 117: waypoint.command.Command.copies_placed:type_name -> waypoint.command.CopiesPlaced
 	139, // 118: waypoint.command.Command.copies_move:type_name -> waypoint.command.CopiesMove
 	140, // 119: waypoint.command.Command.copies_restore:type_name -> waypoint.command.CopiesRestore
-	141, // 120: waypoint.command.Command.copies_remove:type_name -> waypoint.command.CopiesRemove
-	142, // 121: waypoint.command.Command.copies_advance:type_name -> waypoint.command.CopiesAdvance
-	44,  // 122: waypoint.command.Command.project_allow:type_name -> waypoint.command.ProjectAllow
-	129, // 123: waypoint.command.Command.machine_label:type_name -> waypoint.command.MachineLabel
-	97,  // 124: waypoint.command.Command.port_ranges_change:type_name -> waypoint.command.PortRangesChange
-	98,  // 125: waypoint.command.Command.ports_report:type_name -> waypoint.command.PortsReport
-	146, // 126: waypoint.command.Result.error:type_name -> waypoint.err.Error
-	4,   // 127: waypoint.command.Result.rows:type_name -> waypoint.command.Rows
-	147, // 128: waypoint.command.Result.lock:type_name -> waypoint.lock.TxnResponse
-	148, // 129: waypoint.command.Rows.token:type_name -> waypoint.auth.Token
-	149, // 130: waypoint.command.Rows.project:type_name -> waypoint.project.Project
-	150, // 131: waypoint.command.Rows.variables:type_name -> waypoint.config.Variable
-	151, // 132: waypoint.command.Rows.policy:type_name -> waypoint.config.Policy
-	152, // 133: waypoint.command.Rows.build:type_name -> waypoint.deployment.Build
-	153, // 134: waypoint.command.Rows.artifact:type_name -> waypoint.deployment.Artifact
-	154, // 135: waypoint.command.Rows.deployment:type_name -> waypoint.deployment.Deployment
-	155, // 136: waypoint.command.Rows.release:type_name -> waypoint.deployment.Release
-	156, // 137: waypoint.command.Rows.job:type_name -> waypoint.job.Job
-	157, // 138: waypoint.command.Rows.hostname:type_name -> waypoint.hostname.Hostname
-	158, // 139: waypoint.command.Rows.url_settings:type_name -> waypoint.hostname.Settings
-	159, // 140: waypoint.command.Rows.database_backups:type_name -> waypoint.database.Backups
-	160, // 141: waypoint.command.Rows.schedule_run:type_name -> waypoint.schedule.Run
-	161, // 142: waypoint.command.Rows.notify_target:type_name -> waypoint.notify.Target
-	162, // 143: waypoint.command.Rows.predecessor:type_name -> waypoint.project.Predecessor
-	163, // 144: waypoint.command.Rows.machine:type_name -> waypoint.machine.Machine
-	164, // 145: waypoint.command.Rows.machine_settings:type_name -> waypoint.machine.Settings
-	165, // 146: waypoint.command.Rows.copies:type_name -> waypoint.copies.Volume
-	166, // 147: waypoint.command.DatabaseApply.fence:type_name -> waypoint.deployment.Fence
-	167, // 148: waypoint.command.DatabaseApply.database:type_name -> waypoint.database.Database
-	148, // 149: waypoint.command.DatabaseApply.entrypoint_token:type_name -> waypoint.auth.Token
-	148, // 150: waypoint.command.DatabaseApply.lock_token:type_name -> waypoint.auth.Token
-	166, // 151: waypoint.command.DatabaseDelete.fence:type_name -> waypoint.deployment.Fence
-	166, // 152: waypoint.command.DatabaseReplace.fence:type_name -> waypoint.deployment.Fence
-	168, // 153: waypoint.command.VolumeConfigure.app:type_name -> waypoint.app.Ref
-	166, // 154: waypoint.command.VolumeConfigure.fence:type_name -> waypoint.deployment.Fence
-	12,  // 155: waypoint.command.VolumeConfigure.schedules:type_name -> waypoint.command.VolumeSchedule
-	169, // 156: waypoint.command.VolumeSchedule.schedule:type_name -> waypoint.volume.Schedule
-	170, // 157: waypoint.command.VolumeReport.report:type_name -> waypoint.volume.ReportRequest
-	171, // 158: waypoint.command.VolumeFork.request:type_name -> waypoint.volume.ForkRequest
-	172, // 159: waypoint.command.VolumesDrop.request:type_name -> waypoint.volume.DropRequest
-	173, // 160: waypoint.command.VolumeObserve.observation:type_name -> waypoint.volume.ObserveRequest
-	174, // 161: waypoint.command.Bootstrap.node:type_name -> waypoint.cluster.Node
-	22,  // 162: waypoint.command.Bootstrap.secrets:type_name -> waypoint.command.Secret
-	148, // 163: waypoint.command.Bootstrap.token:type_name -> waypoint.auth.Token
-	19,  // 164: waypoint.command.Bootstrap.authority:type_name -> waypoint.command.CA
-	19,  // 165: waypoint.command.Authority.current:type_name -> waypoint.command.CA
-	19,  // 166: waypoint.command.Authority.next:type_name -> waypoint.command.CA
-	19,  // 167: waypoint.command.Authority.older:type_name -> waypoint.command.CA
-	175, // 168: waypoint.command.CA.since:type_name -> google.protobuf.Timestamp
-	0,   // 169: waypoint.command.AuthorityStep.step:type_name -> waypoint.command.AuthorityStep.Step
-	19,  // 170: waypoint.command.AuthorityStep.next:type_name -> waypoint.command.CA
-	25,  // 171: waypoint.command.Reseal.values:type_name -> waypoint.command.Resealed
-	174, // 172: waypoint.command.Recover.node:type_name -> waypoint.cluster.Node
-	149, // 173: waypoint.command.Restore.projects:type_name -> waypoint.project.Project
-	158, // 174: waypoint.command.Restore.url_settings:type_name -> waypoint.hostname.Settings
-	157, // 175: waypoint.command.Restore.hostnames:type_name -> waypoint.hostname.Hostname
-	176, // 176: waypoint.command.Restore.variables:type_name -> waypoint.config.Change
-	177, // 177: waypoint.command.Restore.certificates:type_name -> waypoint.hostname.Certificate
-	123, // 178: waypoint.command.Restore.counters:type_name -> waypoint.command.Counters
-	152, // 179: waypoint.command.Restore.builds:type_name -> waypoint.deployment.Build
-	153, // 180: waypoint.command.Restore.artifacts:type_name -> waypoint.deployment.Artifact
-	178, // 181: waypoint.command.Restore.generated_secrets:type_name -> waypoint.project.GeneratedSecret
-	174, // 182: waypoint.command.NodeUpsert.node:type_name -> waypoint.cluster.Node
-	148, // 183: waypoint.command.TokenCreate.token:type_name -> waypoint.auth.Token
-	148, // 184: waypoint.command.SSOLogin.token:type_name -> waypoint.auth.Token
-	143, // 185: waypoint.command.SSOLogin.generations:type_name -> waypoint.command.SSOLogin.GenerationsEntry
-	174, // 186: waypoint.command.JoinTokenUse.node:type_name -> waypoint.cluster.Node
-	179, // 187: waypoint.command.ProjectApply.variables:type_name -> waypoint.project.Variable
-	179, // 188: waypoint.command.ProjectApply.preview_variables:type_name -> waypoint.project.Variable
-	180, // 189: waypoint.command.ProjectApply.source:type_name -> waypoint.git.Source
-	181, // 190: waypoint.command.ProjectApply.files:type_name -> waypoint.project.StoredFiles
-	182, // 191: waypoint.command.SecretsUpdate.updates:type_name -> waypoint.project.SecretUpdate
-	183, // 192: waypoint.command.SecretsChange.request:type_name -> waypoint.project.ChangeSecretsRequest
-	184, // 193: waypoint.command.ProjectAllow.request:type_name -> waypoint.project.AllowRequest
-	185, // 194: waypoint.command.SourceReport.report:type_name -> waypoint.git.Report
-	186, // 195: waypoint.command.PreviewConfigure.settings:type_name -> waypoint.preview.Settings
-	187, // 196: waypoint.command.PreviewOpen.pull_request:type_name -> waypoint.preview.PullRequest
-	187, // 197: waypoint.command.PreviewReport.open:type_name -> waypoint.preview.PullRequest
-	54,  // 198: waypoint.command.PreviewReport.declined:type_name -> waypoint.command.DeclinedPullRequests
-	188, // 199: waypoint.command.DeclinedPullRequests.all:type_name -> waypoint.notify.Declined
-	176, // 200: waypoint.command.ConfigSet.changes:type_name -> waypoint.config.Change
-	151, // 201: waypoint.command.ConfigPolicySet.policy:type_name -> waypoint.config.Policy
-	176, // 202: waypoint.command.ForkCopy.variables:type_name -> waypoint.config.Change
-	182, // 203: waypoint.command.ForkCopy.secrets:type_name -> waypoint.project.SecretUpdate
-	189, // 204: waypoint.command.ForkCopy.sites:type_name -> waypoint.hostname.Site
-	60,  // 205: waypoint.command.ForkCopy.artifacts:type_name -> waypoint.command.ArtifactCopy
-	152, // 206: waypoint.command.BuildCreate.build:type_name -> waypoint.deployment.Build
-	166, // 207: waypoint.command.BuildFinish.fence:type_name -> waypoint.deployment.Fence
-	153, // 208: waypoint.command.BuildFinish.artifact:type_name -> waypoint.deployment.Artifact
-	154, // 209: waypoint.command.DeploymentCreate.deployment:type_name -> waypoint.deployment.Deployment
-	148, // 210: waypoint.command.DeploymentCreate.token:type_name -> waypoint.auth.Token
-	166, // 211: waypoint.command.DeploymentFinish.fence:type_name -> waypoint.deployment.Fence
-	166, // 212: waypoint.command.DeploymentDestroy.fence:type_name -> waypoint.deployment.Fence
-	166, // 213: waypoint.command.DeploymentScale.fence:type_name -> waypoint.deployment.Fence
-	155, // 214: waypoint.command.ReleaseCreate.release:type_name -> waypoint.deployment.Release
-	166, // 215: waypoint.command.ReleaseFinish.fence:type_name -> waypoint.deployment.Fence
-	190, // 216: waypoint.command.InstanceAttach.instance:type_name -> waypoint.deployment.Instance
-	191, // 217: waypoint.command.InstanceUpdate.state:type_name -> waypoint.deployment.InstanceState
-	192, // 218: waypoint.command.InstanceUpdate.phase:type_name -> waypoint.deployment.Phase
-	144, // 219: waypoint.command.DeploymentsSleep.deployments:type_name -> waypoint.command.DeploymentsSleep.Deployment
-	145, // 220: waypoint.command.RestartGrant.instances:type_name -> waypoint.command.RestartGrant.Instance
-	193, // 221: waypoint.command.ExecStart.session:type_name -> waypoint.exec.Session
-	175, // 222: waypoint.command.ExecEnd.ended_at:type_name -> google.protobuf.Timestamp
-	194, // 223: waypoint.command.ExecEnd.exit:type_name -> waypoint.exec.Exit
-	195, // 224: waypoint.command.RunnerAttach.runner:type_name -> waypoint.runner.Runner
-	166, // 225: waypoint.command.SwarmSet.fence:type_name -> waypoint.deployment.Fence
-	196, // 226: waypoint.command.JobSubmit.spec:type_name -> waypoint.job.Spec
-	197, // 227: waypoint.command.JobAssign.credential:type_name -> waypoint.job.Credential
-	166, // 228: waypoint.command.JobStage.fence:type_name -> waypoint.deployment.Fence
-	198, // 229: waypoint.command.JobStage.stage:type_name -> waypoint.job.Stage
-	166, // 230: waypoint.command.JobFinish.fence:type_name -> waypoint.deployment.Fence
-	199, // 231: waypoint.command.JobFinish.state:type_name -> waypoint.job.State
-	200, // 232: waypoint.command.JobFinish.report:type_name -> waypoint.job.Report
-	166, // 233: waypoint.command.JobExpire.fence:type_name -> waypoint.deployment.Fence
-	201, // 234: waypoint.command.Prune.instance_age:type_name -> google.protobuf.Duration
-	168, // 235: waypoint.command.Prune.apps:type_name -> waypoint.app.Ref
-	157, // 236: waypoint.command.HostnameAdd.hostname:type_name -> waypoint.hostname.Hostname
-	168, // 237: waypoint.command.LabelsReserve.app:type_name -> waypoint.app.Ref
-	166, // 238: waypoint.command.LabelsReserve.fence:type_name -> waypoint.deployment.Fence
-	157, // 239: waypoint.command.HostnameRedirect.hostname:type_name -> waypoint.hostname.Hostname
-	168, // 240: waypoint.command.PathAdd.app:type_name -> waypoint.app.Ref
-	168, // 241: waypoint.command.RulesSet.app:type_name -> waypoint.app.Ref
-	166, // 242: waypoint.command.RulesSet.fence:type_name -> waypoint.deployment.Fence
-	202, // 243: waypoint.command.RulesSet.rules:type_name -> waypoint.hostname.Rules
-	168, // 244: waypoint.command.MaintenanceSet.app:type_name -> waypoint.app.Ref
-	201, // 245: waypoint.command.MaintenanceSet.retry_after:type_name -> google.protobuf.Duration
-	203, // 246: waypoint.command.PortRangesChange.change:type_name -> waypoint.port.ChangeRangesRequest
-	99,  // 247: waypoint.command.PortsReport.ports:type_name -> waypoint.command.PortResult
-	168, // 248: waypoint.command.ScheduleDue.app:type_name -> waypoint.app.Ref
-	175, // 249: waypoint.command.ScheduleDue.due_at:type_name -> google.protobuf.Timestamp
-	175, // 250: waypoint.command.ScheduleDue.until:type_name -> google.protobuf.Timestamp
-	168, // 251: waypoint.command.ScheduleStart.app:type_name -> waypoint.app.Ref
-	168, // 252: waypoint.command.ScheduleStop.app:type_name -> waypoint.app.Ref
-	204, // 253: waypoint.command.ScheduleReport.state:type_name -> waypoint.schedule.State
-	205, // 254: waypoint.command.ScheduleReport.output:type_name -> waypoint.schedule.Output
-	158, // 255: waypoint.command.URLSettingsSet.settings:type_name -> waypoint.hostname.Settings
-	177, // 256: waypoint.command.CertificatePut.certificate:type_name -> waypoint.hostname.Certificate
-	206, // 257: waypoint.command.ChallengeSet.challenge:type_name -> waypoint.hostname.Challenge
-	161, // 258: waypoint.command.NotifyAdd.target:type_name -> waypoint.notify.Target
-	207, // 259: waypoint.command.NotifyTest.event:type_name -> waypoint.notify.Event
-	208, // 260: waypoint.command.NotifyAlerts.alerts:type_name -> waypoint.notify.Alert
-	175, // 261: waypoint.command.NotifyAttempt.retry_at:type_name -> google.protobuf.Timestamp
-	175, // 262: waypoint.command.NotifyAttempt.paced_until:type_name -> google.protobuf.Timestamp
-	175, // 263: waypoint.command.NotifyReport.retry_at:type_name -> google.protobuf.Timestamp
-	175, // 264: waypoint.command.PostAttempt.retry_at:type_name -> google.protobuf.Timestamp
-	175, // 265: waypoint.command.PostReport.retry_at:type_name -> google.protobuf.Timestamp
-	175, // 266: waypoint.command.PostReport.post_retry_at:type_name -> google.protobuf.Timestamp
-	209, // 267: waypoint.command.LockTxn.txn:type_name -> waypoint.lock.TxnRequest
-	210, // 268: waypoint.command.LockExpire.leases:type_name -> waypoint.lock.Lease
-	3,   // 269: waypoint.command.Request.result:type_name -> waypoint.command.Result
-	175, // 270: waypoint.command.Request.at:type_name -> google.protobuf.Timestamp
-	168, // 271: waypoint.command.Counters.app:type_name -> waypoint.app.Ref
-	175, // 272: waypoint.command.Counters.active_at:type_name -> google.protobuf.Timestamp
-	175, // 273: waypoint.command.Counters.created_at:type_name -> google.protobuf.Timestamp
-	125, // 274: waypoint.command.SnapshotEnd.tables:type_name -> waypoint.command.TableRows
-	211, // 275: waypoint.command.MachineSettingsSet.change:type_name -> waypoint.machine.SetSettingsRequest
-	163, // 276: waypoint.command.MachineRegister.machine:type_name -> waypoint.machine.Machine
-	148, // 277: waypoint.command.MachineRegister.token:type_name -> waypoint.auth.Token
-	212, // 278: waypoint.command.MachineLabel.request:type_name -> waypoint.machine.LabelRequest
-	213, // 279: waypoint.command.MachineReport.facts:type_name -> waypoint.machine.Facts
-	214, // 280: waypoint.command.MachineDrain.reason:type_name -> waypoint.machine.Drain.Reason
-	215, // 281: waypoint.command.MachineProgress.phase:type_name -> waypoint.machine.Drain.Phase
-	216, // 282: waypoint.command.CopiesProvide.request:type_name -> waypoint.copies.ProvideRequest
-	217, // 283: waypoint.command.CopiesReport.request:type_name -> waypoint.copies.ReportRequest
-	218, // 284: waypoint.command.CopiesConfirmers.request:type_name -> waypoint.copies.SetConfirmersRequest
-	219, // 285: waypoint.command.CopiesSnapshot.request:type_name -> waypoint.copies.TakeSnapshotRequest
-	220, // 286: waypoint.command.CopiesPlaced.request:type_name -> waypoint.copies.PlacedRequest
-	221, // 287: waypoint.command.CopiesMove.request:type_name -> waypoint.copies.MoveRequest
-	222, // 288: waypoint.command.CopiesRestore.request:type_name -> waypoint.copies.RestoreRequest
-	223, // 289: waypoint.command.CopiesRemove.request:type_name -> waypoint.copies.RemoveRequest
-	290, // [290:290] is the sub-list for method output_type
-	290, // [290:290] is the sub-list for method input_type
-	290, // [290:290] is the sub-list for extension type_name
-	290, // [290:290] is the sub-list for extension extendee
-	0,   // [0:290] is the sub-list for field type_name
+	142, // 120: waypoint.command.Command.copies_remove:type_name -> waypoint.command.CopiesRemove
+	143, // 121: waypoint.command.Command.copies_advance:type_name -> waypoint.command.CopiesAdvance
+	141, // 122: waypoint.command.Command.copies_delete_snapshots:type_name -> waypoint.command.CopiesDeleteSnapshots
+	44,  // 123: waypoint.command.Command.project_allow:type_name -> waypoint.command.ProjectAllow
+	129, // 124: waypoint.command.Command.machine_label:type_name -> waypoint.command.MachineLabel
+	97,  // 125: waypoint.command.Command.port_ranges_change:type_name -> waypoint.command.PortRangesChange
+	98,  // 126: waypoint.command.Command.ports_report:type_name -> waypoint.command.PortsReport
+	147, // 127: waypoint.command.Result.error:type_name -> waypoint.err.Error
+	4,   // 128: waypoint.command.Result.rows:type_name -> waypoint.command.Rows
+	148, // 129: waypoint.command.Result.lock:type_name -> waypoint.lock.TxnResponse
+	149, // 130: waypoint.command.Rows.token:type_name -> waypoint.auth.Token
+	150, // 131: waypoint.command.Rows.project:type_name -> waypoint.project.Project
+	151, // 132: waypoint.command.Rows.variables:type_name -> waypoint.config.Variable
+	152, // 133: waypoint.command.Rows.policy:type_name -> waypoint.config.Policy
+	153, // 134: waypoint.command.Rows.build:type_name -> waypoint.deployment.Build
+	154, // 135: waypoint.command.Rows.artifact:type_name -> waypoint.deployment.Artifact
+	155, // 136: waypoint.command.Rows.deployment:type_name -> waypoint.deployment.Deployment
+	156, // 137: waypoint.command.Rows.release:type_name -> waypoint.deployment.Release
+	157, // 138: waypoint.command.Rows.job:type_name -> waypoint.job.Job
+	158, // 139: waypoint.command.Rows.hostname:type_name -> waypoint.hostname.Hostname
+	159, // 140: waypoint.command.Rows.url_settings:type_name -> waypoint.hostname.Settings
+	160, // 141: waypoint.command.Rows.database_backups:type_name -> waypoint.database.Backups
+	161, // 142: waypoint.command.Rows.schedule_run:type_name -> waypoint.schedule.Run
+	162, // 143: waypoint.command.Rows.notify_target:type_name -> waypoint.notify.Target
+	163, // 144: waypoint.command.Rows.predecessor:type_name -> waypoint.project.Predecessor
+	164, // 145: waypoint.command.Rows.machine:type_name -> waypoint.machine.Machine
+	165, // 146: waypoint.command.Rows.machine_settings:type_name -> waypoint.machine.Settings
+	166, // 147: waypoint.command.Rows.copies:type_name -> waypoint.copies.Volume
+	167, // 148: waypoint.command.DatabaseApply.fence:type_name -> waypoint.deployment.Fence
+	168, // 149: waypoint.command.DatabaseApply.database:type_name -> waypoint.database.Database
+	149, // 150: waypoint.command.DatabaseApply.entrypoint_token:type_name -> waypoint.auth.Token
+	149, // 151: waypoint.command.DatabaseApply.lock_token:type_name -> waypoint.auth.Token
+	167, // 152: waypoint.command.DatabaseDelete.fence:type_name -> waypoint.deployment.Fence
+	167, // 153: waypoint.command.DatabaseReplace.fence:type_name -> waypoint.deployment.Fence
+	169, // 154: waypoint.command.VolumeConfigure.app:type_name -> waypoint.app.Ref
+	167, // 155: waypoint.command.VolumeConfigure.fence:type_name -> waypoint.deployment.Fence
+	12,  // 156: waypoint.command.VolumeConfigure.schedules:type_name -> waypoint.command.VolumeSchedule
+	170, // 157: waypoint.command.VolumeSchedule.schedule:type_name -> waypoint.volume.Schedule
+	171, // 158: waypoint.command.VolumeReport.report:type_name -> waypoint.volume.ReportRequest
+	172, // 159: waypoint.command.VolumeFork.request:type_name -> waypoint.volume.ForkRequest
+	173, // 160: waypoint.command.VolumesDrop.request:type_name -> waypoint.volume.DropRequest
+	174, // 161: waypoint.command.VolumeObserve.observation:type_name -> waypoint.volume.ObserveRequest
+	175, // 162: waypoint.command.Bootstrap.node:type_name -> waypoint.cluster.Node
+	22,  // 163: waypoint.command.Bootstrap.secrets:type_name -> waypoint.command.Secret
+	149, // 164: waypoint.command.Bootstrap.token:type_name -> waypoint.auth.Token
+	19,  // 165: waypoint.command.Bootstrap.authority:type_name -> waypoint.command.CA
+	19,  // 166: waypoint.command.Authority.current:type_name -> waypoint.command.CA
+	19,  // 167: waypoint.command.Authority.next:type_name -> waypoint.command.CA
+	19,  // 168: waypoint.command.Authority.older:type_name -> waypoint.command.CA
+	176, // 169: waypoint.command.CA.since:type_name -> google.protobuf.Timestamp
+	0,   // 170: waypoint.command.AuthorityStep.step:type_name -> waypoint.command.AuthorityStep.Step
+	19,  // 171: waypoint.command.AuthorityStep.next:type_name -> waypoint.command.CA
+	25,  // 172: waypoint.command.Reseal.values:type_name -> waypoint.command.Resealed
+	175, // 173: waypoint.command.Recover.node:type_name -> waypoint.cluster.Node
+	150, // 174: waypoint.command.Restore.projects:type_name -> waypoint.project.Project
+	159, // 175: waypoint.command.Restore.url_settings:type_name -> waypoint.hostname.Settings
+	158, // 176: waypoint.command.Restore.hostnames:type_name -> waypoint.hostname.Hostname
+	177, // 177: waypoint.command.Restore.variables:type_name -> waypoint.config.Change
+	178, // 178: waypoint.command.Restore.certificates:type_name -> waypoint.hostname.Certificate
+	123, // 179: waypoint.command.Restore.counters:type_name -> waypoint.command.Counters
+	153, // 180: waypoint.command.Restore.builds:type_name -> waypoint.deployment.Build
+	154, // 181: waypoint.command.Restore.artifacts:type_name -> waypoint.deployment.Artifact
+	179, // 182: waypoint.command.Restore.generated_secrets:type_name -> waypoint.project.GeneratedSecret
+	175, // 183: waypoint.command.NodeUpsert.node:type_name -> waypoint.cluster.Node
+	149, // 184: waypoint.command.TokenCreate.token:type_name -> waypoint.auth.Token
+	149, // 185: waypoint.command.SSOLogin.token:type_name -> waypoint.auth.Token
+	144, // 186: waypoint.command.SSOLogin.generations:type_name -> waypoint.command.SSOLogin.GenerationsEntry
+	175, // 187: waypoint.command.JoinTokenUse.node:type_name -> waypoint.cluster.Node
+	180, // 188: waypoint.command.ProjectApply.variables:type_name -> waypoint.project.Variable
+	180, // 189: waypoint.command.ProjectApply.preview_variables:type_name -> waypoint.project.Variable
+	181, // 190: waypoint.command.ProjectApply.source:type_name -> waypoint.git.Source
+	182, // 191: waypoint.command.ProjectApply.files:type_name -> waypoint.project.StoredFiles
+	183, // 192: waypoint.command.SecretsUpdate.updates:type_name -> waypoint.project.SecretUpdate
+	184, // 193: waypoint.command.SecretsChange.request:type_name -> waypoint.project.ChangeSecretsRequest
+	185, // 194: waypoint.command.ProjectAllow.request:type_name -> waypoint.project.AllowRequest
+	186, // 195: waypoint.command.SourceReport.report:type_name -> waypoint.git.Report
+	187, // 196: waypoint.command.PreviewConfigure.settings:type_name -> waypoint.preview.Settings
+	188, // 197: waypoint.command.PreviewOpen.pull_request:type_name -> waypoint.preview.PullRequest
+	188, // 198: waypoint.command.PreviewReport.open:type_name -> waypoint.preview.PullRequest
+	54,  // 199: waypoint.command.PreviewReport.declined:type_name -> waypoint.command.DeclinedPullRequests
+	189, // 200: waypoint.command.DeclinedPullRequests.all:type_name -> waypoint.notify.Declined
+	177, // 201: waypoint.command.ConfigSet.changes:type_name -> waypoint.config.Change
+	152, // 202: waypoint.command.ConfigPolicySet.policy:type_name -> waypoint.config.Policy
+	177, // 203: waypoint.command.ForkCopy.variables:type_name -> waypoint.config.Change
+	183, // 204: waypoint.command.ForkCopy.secrets:type_name -> waypoint.project.SecretUpdate
+	190, // 205: waypoint.command.ForkCopy.sites:type_name -> waypoint.hostname.Site
+	60,  // 206: waypoint.command.ForkCopy.artifacts:type_name -> waypoint.command.ArtifactCopy
+	153, // 207: waypoint.command.BuildCreate.build:type_name -> waypoint.deployment.Build
+	167, // 208: waypoint.command.BuildFinish.fence:type_name -> waypoint.deployment.Fence
+	154, // 209: waypoint.command.BuildFinish.artifact:type_name -> waypoint.deployment.Artifact
+	155, // 210: waypoint.command.DeploymentCreate.deployment:type_name -> waypoint.deployment.Deployment
+	149, // 211: waypoint.command.DeploymentCreate.token:type_name -> waypoint.auth.Token
+	167, // 212: waypoint.command.DeploymentFinish.fence:type_name -> waypoint.deployment.Fence
+	167, // 213: waypoint.command.DeploymentDestroy.fence:type_name -> waypoint.deployment.Fence
+	167, // 214: waypoint.command.DeploymentScale.fence:type_name -> waypoint.deployment.Fence
+	156, // 215: waypoint.command.ReleaseCreate.release:type_name -> waypoint.deployment.Release
+	167, // 216: waypoint.command.ReleaseFinish.fence:type_name -> waypoint.deployment.Fence
+	191, // 217: waypoint.command.InstanceAttach.instance:type_name -> waypoint.deployment.Instance
+	192, // 218: waypoint.command.InstanceUpdate.state:type_name -> waypoint.deployment.InstanceState
+	193, // 219: waypoint.command.InstanceUpdate.phase:type_name -> waypoint.deployment.Phase
+	145, // 220: waypoint.command.DeploymentsSleep.deployments:type_name -> waypoint.command.DeploymentsSleep.Deployment
+	146, // 221: waypoint.command.RestartGrant.instances:type_name -> waypoint.command.RestartGrant.Instance
+	194, // 222: waypoint.command.ExecStart.session:type_name -> waypoint.exec.Session
+	176, // 223: waypoint.command.ExecEnd.ended_at:type_name -> google.protobuf.Timestamp
+	195, // 224: waypoint.command.ExecEnd.exit:type_name -> waypoint.exec.Exit
+	196, // 225: waypoint.command.RunnerAttach.runner:type_name -> waypoint.runner.Runner
+	167, // 226: waypoint.command.SwarmSet.fence:type_name -> waypoint.deployment.Fence
+	197, // 227: waypoint.command.JobSubmit.spec:type_name -> waypoint.job.Spec
+	198, // 228: waypoint.command.JobAssign.credential:type_name -> waypoint.job.Credential
+	167, // 229: waypoint.command.JobStage.fence:type_name -> waypoint.deployment.Fence
+	199, // 230: waypoint.command.JobStage.stage:type_name -> waypoint.job.Stage
+	167, // 231: waypoint.command.JobFinish.fence:type_name -> waypoint.deployment.Fence
+	200, // 232: waypoint.command.JobFinish.state:type_name -> waypoint.job.State
+	201, // 233: waypoint.command.JobFinish.report:type_name -> waypoint.job.Report
+	167, // 234: waypoint.command.JobExpire.fence:type_name -> waypoint.deployment.Fence
+	202, // 235: waypoint.command.Prune.instance_age:type_name -> google.protobuf.Duration
+	169, // 236: waypoint.command.Prune.apps:type_name -> waypoint.app.Ref
+	158, // 237: waypoint.command.HostnameAdd.hostname:type_name -> waypoint.hostname.Hostname
+	169, // 238: waypoint.command.LabelsReserve.app:type_name -> waypoint.app.Ref
+	167, // 239: waypoint.command.LabelsReserve.fence:type_name -> waypoint.deployment.Fence
+	158, // 240: waypoint.command.HostnameRedirect.hostname:type_name -> waypoint.hostname.Hostname
+	169, // 241: waypoint.command.PathAdd.app:type_name -> waypoint.app.Ref
+	169, // 242: waypoint.command.RulesSet.app:type_name -> waypoint.app.Ref
+	167, // 243: waypoint.command.RulesSet.fence:type_name -> waypoint.deployment.Fence
+	203, // 244: waypoint.command.RulesSet.rules:type_name -> waypoint.hostname.Rules
+	169, // 245: waypoint.command.MaintenanceSet.app:type_name -> waypoint.app.Ref
+	202, // 246: waypoint.command.MaintenanceSet.retry_after:type_name -> google.protobuf.Duration
+	204, // 247: waypoint.command.PortRangesChange.change:type_name -> waypoint.port.ChangeRangesRequest
+	99,  // 248: waypoint.command.PortsReport.ports:type_name -> waypoint.command.PortResult
+	169, // 249: waypoint.command.ScheduleDue.app:type_name -> waypoint.app.Ref
+	176, // 250: waypoint.command.ScheduleDue.due_at:type_name -> google.protobuf.Timestamp
+	176, // 251: waypoint.command.ScheduleDue.until:type_name -> google.protobuf.Timestamp
+	169, // 252: waypoint.command.ScheduleStart.app:type_name -> waypoint.app.Ref
+	169, // 253: waypoint.command.ScheduleStop.app:type_name -> waypoint.app.Ref
+	205, // 254: waypoint.command.ScheduleReport.state:type_name -> waypoint.schedule.State
+	206, // 255: waypoint.command.ScheduleReport.output:type_name -> waypoint.schedule.Output
+	159, // 256: waypoint.command.URLSettingsSet.settings:type_name -> waypoint.hostname.Settings
+	178, // 257: waypoint.command.CertificatePut.certificate:type_name -> waypoint.hostname.Certificate
+	207, // 258: waypoint.command.ChallengeSet.challenge:type_name -> waypoint.hostname.Challenge
+	162, // 259: waypoint.command.NotifyAdd.target:type_name -> waypoint.notify.Target
+	208, // 260: waypoint.command.NotifyTest.event:type_name -> waypoint.notify.Event
+	209, // 261: waypoint.command.NotifyAlerts.alerts:type_name -> waypoint.notify.Alert
+	176, // 262: waypoint.command.NotifyAttempt.retry_at:type_name -> google.protobuf.Timestamp
+	176, // 263: waypoint.command.NotifyAttempt.paced_until:type_name -> google.protobuf.Timestamp
+	176, // 264: waypoint.command.NotifyReport.retry_at:type_name -> google.protobuf.Timestamp
+	176, // 265: waypoint.command.PostAttempt.retry_at:type_name -> google.protobuf.Timestamp
+	176, // 266: waypoint.command.PostReport.retry_at:type_name -> google.protobuf.Timestamp
+	176, // 267: waypoint.command.PostReport.post_retry_at:type_name -> google.protobuf.Timestamp
+	210, // 268: waypoint.command.LockTxn.txn:type_name -> waypoint.lock.TxnRequest
+	211, // 269: waypoint.command.LockExpire.leases:type_name -> waypoint.lock.Lease
+	3,   // 270: waypoint.command.Request.result:type_name -> waypoint.command.Result
+	176, // 271: waypoint.command.Request.at:type_name -> google.protobuf.Timestamp
+	169, // 272: waypoint.command.Counters.app:type_name -> waypoint.app.Ref
+	176, // 273: waypoint.command.Counters.active_at:type_name -> google.protobuf.Timestamp
+	176, // 274: waypoint.command.Counters.created_at:type_name -> google.protobuf.Timestamp
+	125, // 275: waypoint.command.SnapshotEnd.tables:type_name -> waypoint.command.TableRows
+	212, // 276: waypoint.command.MachineSettingsSet.change:type_name -> waypoint.machine.SetSettingsRequest
+	164, // 277: waypoint.command.MachineRegister.machine:type_name -> waypoint.machine.Machine
+	149, // 278: waypoint.command.MachineRegister.token:type_name -> waypoint.auth.Token
+	213, // 279: waypoint.command.MachineLabel.request:type_name -> waypoint.machine.LabelRequest
+	214, // 280: waypoint.command.MachineReport.facts:type_name -> waypoint.machine.Facts
+	215, // 281: waypoint.command.MachineDrain.reason:type_name -> waypoint.machine.Drain.Reason
+	216, // 282: waypoint.command.MachineProgress.phase:type_name -> waypoint.machine.Drain.Phase
+	217, // 283: waypoint.command.CopiesProvide.request:type_name -> waypoint.copies.ProvideRequest
+	218, // 284: waypoint.command.CopiesReport.request:type_name -> waypoint.copies.ReportRequest
+	219, // 285: waypoint.command.CopiesConfirmers.request:type_name -> waypoint.copies.SetConfirmersRequest
+	220, // 286: waypoint.command.CopiesSnapshot.request:type_name -> waypoint.copies.TakeSnapshotRequest
+	221, // 287: waypoint.command.CopiesPlaced.request:type_name -> waypoint.copies.PlacedRequest
+	222, // 288: waypoint.command.CopiesMove.request:type_name -> waypoint.copies.MoveRequest
+	223, // 289: waypoint.command.CopiesRestore.request:type_name -> waypoint.copies.RestoreRequest
+	224, // 290: waypoint.command.CopiesDeleteSnapshots.request:type_name -> waypoint.copies.DeleteSnapshotsRequest
+	225, // 291: waypoint.command.CopiesRemove.request:type_name -> waypoint.copies.RemoveRequest
+	292, // [292:292] is the sub-list for method output_type
+	292, // [292:292] is the sub-list for method input_type
+	292, // [292:292] is the sub-list for extension type_name
+	292, // [292:292] is the sub-list for extension extendee
+	0,   // [0:292] is the sub-list for field type_name
 }
 
 func init() { file_api_commandpb_command_proto_init() }
@@ -12140,6 +12208,7 @@ func file_api_commandpb_command_proto_init() {
 		(*Command_CopiesRestore)(nil),
 		(*Command_CopiesRemove)(nil),
 		(*Command_CopiesAdvance)(nil),
+		(*Command_CopiesDeleteSnapshots)(nil),
 		(*Command_ProjectAllow)(nil),
 		(*Command_MachineLabel)(nil),
 		(*Command_PortRangesChange)(nil),
@@ -12159,7 +12228,7 @@ func file_api_commandpb_command_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_commandpb_command_proto_rawDesc), len(file_api_commandpb_command_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   145,
+			NumMessages:   146,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

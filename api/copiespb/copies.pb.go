@@ -237,6 +237,8 @@ type Volume struct {
 	PlacedNode string `protobuf:"bytes,19,opt,name=placed_node,json=placedNode,proto3" json:"placed_node,omitempty"`
 	// snapshots are the rounds that are kept by name, oldest first.
 	Snapshots []*Snapshot `protobuf:"bytes,20,rep,name=snapshots,proto3" json:"snapshots,omitempty"`
+	// evictions are the last snapshots that were deleted to make room, oldest first. Since node version 6.
+	Evictions []*Eviction `protobuf:"bytes,40,rep,name=evictions,proto3" json:"evictions,omitempty"`
 	// fill is set while the volume gets its first files. Until then no app can mount it, and it does not move.
 	Fill *Fill `protobuf:"bytes,21,opt,name=fill,proto3" json:"fill,omitempty"`
 	// removed is true once a user has removed the volume. The row ends when all holders have deleted their files.
@@ -414,6 +416,13 @@ func (x *Volume) GetPlacedNode() string {
 func (x *Volume) GetSnapshots() []*Snapshot {
 	if x != nil {
 		return x.Snapshots
+	}
+	return nil
+}
+
+func (x *Volume) GetEvictions() []*Eviction {
+	if x != nil {
+		return x.Evictions
 	}
 	return nil
 }
@@ -644,12 +653,17 @@ type Holding struct {
 	Hung bool `protobuf:"varint,21,opt,name=hung,proto3" json:"hung,omitempty"`
 	// earlier has the machine's last rounds before round, oldest first. It is set only during a handover.
 	Earlier []*Round `protobuf:"bytes,22,rep,name=earlier,proto3" json:"earlier,omitempty"`
+	// evict has the IDs of automatic snapshots that the cluster should delete, because the machine's store fills up. The
+	// cluster keeps those that are in use. Since node version 6.
+	Evict []string `protobuf:"bytes,40,rep,name=evict,proto3" json:"evict,omitempty"`
 	// lags has the copies that have been behind for more than some seconds.
 	Lags []*Lag `protobuf:"bytes,8,rep,name=lags,proto3" json:"lags,omitempty"`
 	// bytes is the size of the volume's files. It can be some minutes old.
 	Bytes uint64 `protobuf:"varint,9,opt,name=bytes,proto3" json:"bytes,omitempty"`
 	// taken has the id and the round of each snapshot that the volume lists without a round.
 	Taken []*Snapshot `protobuf:"bytes,10,rep,name=taken,proto3" json:"taken,omitempty"`
+	// snapshot_sizes has the snapshots that the writer has measured. It can be some minutes old.
+	SnapshotSizes []*SnapshotSize `protobuf:"bytes,41,rep,name=snapshot_sizes,json=snapshotSizes,proto3" json:"snapshot_sizes,omitempty"`
 	// filled_pass is the last pass of the volume's fill that is complete and confirmed.
 	FilledPass uint32 `protobuf:"varint,11,opt,name=filled_pass,json=filledPass,proto3" json:"filled_pass,omitempty"`
 	// lost_snapshots are the IDs of the snapshots whose rounds had not reached this machine before it took over.
@@ -760,6 +774,13 @@ func (x *Holding) GetEarlier() []*Round {
 	return nil
 }
 
+func (x *Holding) GetEvict() []string {
+	if x != nil {
+		return x.Evict
+	}
+	return nil
+}
+
 func (x *Holding) GetLags() []*Lag {
 	if x != nil {
 		return x.Lags
@@ -777,6 +798,13 @@ func (x *Holding) GetBytes() uint64 {
 func (x *Holding) GetTaken() []*Snapshot {
 	if x != nil {
 		return x.Taken
+	}
+	return nil
+}
+
+func (x *Holding) GetSnapshotSizes() []*SnapshotSize {
+	if x != nil {
+		return x.SnapshotSizes
 	}
 	return nil
 }
@@ -1309,6 +1337,130 @@ func (x *Snapshot) GetCreatedAt() *timestamppb.Timestamp {
 	return nil
 }
 
+// SnapshotSize is the room that a snapshot takes in the writer's store, after compression.
+type SnapshotSize struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Id    string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	// held_bytes is the snapshot's data that the volume's present files no longer have.
+	HeldBytes uint64 `protobuf:"varint,2,opt,name=held_bytes,json=heldBytes,proto3" json:"held_bytes,omitempty"`
+	// exclusive_bytes is the part of held_bytes that no other snapshot of the volume has.
+	ExclusiveBytes uint64 `protobuf:"varint,3,opt,name=exclusive_bytes,json=exclusiveBytes,proto3" json:"exclusive_bytes,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
+}
+
+func (x *SnapshotSize) Reset() {
+	*x = SnapshotSize{}
+	mi := &file_api_copiespb_copies_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SnapshotSize) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SnapshotSize) ProtoMessage() {}
+
+func (x *SnapshotSize) ProtoReflect() protoreflect.Message {
+	mi := &file_api_copiespb_copies_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SnapshotSize.ProtoReflect.Descriptor instead.
+func (*SnapshotSize) Descriptor() ([]byte, []int) {
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *SnapshotSize) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *SnapshotSize) GetHeldBytes() uint64 {
+	if x != nil {
+		return x.HeldBytes
+	}
+	return 0
+}
+
+func (x *SnapshotSize) GetExclusiveBytes() uint64 {
+	if x != nil {
+		return x.ExclusiveBytes
+	}
+	return 0
+}
+
+// Eviction records that an automatic snapshot was deleted because a machine's store was filling up.
+type Eviction struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Snapshot      *Snapshot              `protobuf:"bytes,1,opt,name=snapshot,proto3" json:"snapshot,omitempty"`
+	Machine       string                 `protobuf:"bytes,2,opt,name=machine,proto3" json:"machine,omitempty"`
+	EvictedAt     *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=evicted_at,json=evictedAt,proto3" json:"evicted_at,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Eviction) Reset() {
+	*x = Eviction{}
+	mi := &file_api_copiespb_copies_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Eviction) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Eviction) ProtoMessage() {}
+
+func (x *Eviction) ProtoReflect() protoreflect.Message {
+	mi := &file_api_copiespb_copies_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Eviction.ProtoReflect.Descriptor instead.
+func (*Eviction) Descriptor() ([]byte, []int) {
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{13}
+}
+
+func (x *Eviction) GetSnapshot() *Snapshot {
+	if x != nil {
+		return x.Snapshot
+	}
+	return nil
+}
+
+func (x *Eviction) GetMachine() string {
+	if x != nil {
+		return x.Machine
+	}
+	return ""
+}
+
+func (x *Eviction) GetEvictedAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.EvictedAt
+	}
+	return nil
+}
+
 // Fill asks the writer to make the volume's files equal to those of a plain Docker volume on its machine.
 type Fill struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1324,7 +1476,7 @@ type Fill struct {
 
 func (x *Fill) Reset() {
 	*x = Fill{}
-	mi := &file_api_copiespb_copies_proto_msgTypes[12]
+	mi := &file_api_copiespb_copies_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1336,7 +1488,7 @@ func (x *Fill) String() string {
 func (*Fill) ProtoMessage() {}
 
 func (x *Fill) ProtoReflect() protoreflect.Message {
-	mi := &file_api_copiespb_copies_proto_msgTypes[12]
+	mi := &file_api_copiespb_copies_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1349,7 +1501,7 @@ func (x *Fill) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Fill.ProtoReflect.Descriptor instead.
 func (*Fill) Descriptor() ([]byte, []int) {
-	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{12}
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Fill) GetSource() string {
@@ -1386,7 +1538,7 @@ type Origin struct {
 
 func (x *Origin) Reset() {
 	*x = Origin{}
-	mi := &file_api_copiespb_copies_proto_msgTypes[13]
+	mi := &file_api_copiespb_copies_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1398,7 +1550,7 @@ func (x *Origin) String() string {
 func (*Origin) ProtoMessage() {}
 
 func (x *Origin) ProtoReflect() protoreflect.Message {
-	mi := &file_api_copiespb_copies_proto_msgTypes[13]
+	mi := &file_api_copiespb_copies_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1411,7 +1563,7 @@ func (x *Origin) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Origin.ProtoReflect.Descriptor instead.
 func (*Origin) Descriptor() ([]byte, []int) {
-	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{13}
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Origin) GetId() string {
@@ -1457,7 +1609,7 @@ type StoreFacts struct {
 
 func (x *StoreFacts) Reset() {
 	*x = StoreFacts{}
-	mi := &file_api_copiespb_copies_proto_msgTypes[14]
+	mi := &file_api_copiespb_copies_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1469,7 +1621,7 @@ func (x *StoreFacts) String() string {
 func (*StoreFacts) ProtoMessage() {}
 
 func (x *StoreFacts) ProtoReflect() protoreflect.Message {
-	mi := &file_api_copiespb_copies_proto_msgTypes[14]
+	mi := &file_api_copiespb_copies_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1482,7 +1634,7 @@ func (x *StoreFacts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoreFacts.ProtoReflect.Descriptor instead.
 func (*StoreFacts) Descriptor() ([]byte, []int) {
-	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{14}
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *StoreFacts) GetKey() []byte {
@@ -1543,7 +1695,7 @@ type GetRequest struct {
 
 func (x *GetRequest) Reset() {
 	*x = GetRequest{}
-	mi := &file_api_copiespb_copies_proto_msgTypes[15]
+	mi := &file_api_copiespb_copies_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1555,7 +1707,7 @@ func (x *GetRequest) String() string {
 func (*GetRequest) ProtoMessage() {}
 
 func (x *GetRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_copiespb_copies_proto_msgTypes[15]
+	mi := &file_api_copiespb_copies_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1568,7 +1720,7 @@ func (x *GetRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRequest.ProtoReflect.Descriptor instead.
 func (*GetRequest) Descriptor() ([]byte, []int) {
-	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{15}
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *GetRequest) GetId() string {
@@ -1588,7 +1740,7 @@ type VolumeResponse struct {
 
 func (x *VolumeResponse) Reset() {
 	*x = VolumeResponse{}
-	mi := &file_api_copiespb_copies_proto_msgTypes[16]
+	mi := &file_api_copiespb_copies_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1600,7 +1752,7 @@ func (x *VolumeResponse) String() string {
 func (*VolumeResponse) ProtoMessage() {}
 
 func (x *VolumeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_copiespb_copies_proto_msgTypes[16]
+	mi := &file_api_copiespb_copies_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1613,7 +1765,7 @@ func (x *VolumeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeResponse.ProtoReflect.Descriptor instead.
 func (*VolumeResponse) Descriptor() ([]byte, []int) {
-	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{16}
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *VolumeResponse) GetVolume() *Volume {
@@ -1633,7 +1785,7 @@ type ReportRequest struct {
 
 func (x *ReportRequest) Reset() {
 	*x = ReportRequest{}
-	mi := &file_api_copiespb_copies_proto_msgTypes[17]
+	mi := &file_api_copiespb_copies_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1645,7 +1797,7 @@ func (x *ReportRequest) String() string {
 func (*ReportRequest) ProtoMessage() {}
 
 func (x *ReportRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_copiespb_copies_proto_msgTypes[17]
+	mi := &file_api_copiespb_copies_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1658,7 +1810,7 @@ func (x *ReportRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportRequest.ProtoReflect.Descriptor instead.
 func (*ReportRequest) Descriptor() ([]byte, []int) {
-	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{17}
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *ReportRequest) GetId() string {
@@ -1683,7 +1835,7 @@ type ReportResponse struct {
 
 func (x *ReportResponse) Reset() {
 	*x = ReportResponse{}
-	mi := &file_api_copiespb_copies_proto_msgTypes[18]
+	mi := &file_api_copiespb_copies_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1695,7 +1847,7 @@ func (x *ReportResponse) String() string {
 func (*ReportResponse) ProtoMessage() {}
 
 func (x *ReportResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_copiespb_copies_proto_msgTypes[18]
+	mi := &file_api_copiespb_copies_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1708,7 +1860,7 @@ func (x *ReportResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportResponse.ProtoReflect.Descriptor instead.
 func (*ReportResponse) Descriptor() ([]byte, []int) {
-	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{18}
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{20}
 }
 
 // SetConfirmersRequest is refused unless the caller writes in this generation. It changes nothing, and is no error,
@@ -1725,7 +1877,7 @@ type SetConfirmersRequest struct {
 
 func (x *SetConfirmersRequest) Reset() {
 	*x = SetConfirmersRequest{}
-	mi := &file_api_copiespb_copies_proto_msgTypes[19]
+	mi := &file_api_copiespb_copies_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1737,7 +1889,7 @@ func (x *SetConfirmersRequest) String() string {
 func (*SetConfirmersRequest) ProtoMessage() {}
 
 func (x *SetConfirmersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_copiespb_copies_proto_msgTypes[19]
+	mi := &file_api_copiespb_copies_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1750,7 +1902,7 @@ func (x *SetConfirmersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetConfirmersRequest.ProtoReflect.Descriptor instead.
 func (*SetConfirmersRequest) Descriptor() ([]byte, []int) {
-	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{19}
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *SetConfirmersRequest) GetId() string {
@@ -1804,7 +1956,7 @@ type ProvideRequest struct {
 
 func (x *ProvideRequest) Reset() {
 	*x = ProvideRequest{}
-	mi := &file_api_copiespb_copies_proto_msgTypes[20]
+	mi := &file_api_copiespb_copies_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1816,7 +1968,7 @@ func (x *ProvideRequest) String() string {
 func (*ProvideRequest) ProtoMessage() {}
 
 func (x *ProvideRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_copiespb_copies_proto_msgTypes[20]
+	mi := &file_api_copiespb_copies_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1829,7 +1981,7 @@ func (x *ProvideRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProvideRequest.ProtoReflect.Descriptor instead.
 func (*ProvideRequest) Descriptor() ([]byte, []int) {
-	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{20}
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *ProvideRequest) GetFence() *deploymentpb.Fence {
@@ -1901,7 +2053,7 @@ type TakeSnapshotRequest struct {
 
 func (x *TakeSnapshotRequest) Reset() {
 	*x = TakeSnapshotRequest{}
-	mi := &file_api_copiespb_copies_proto_msgTypes[21]
+	mi := &file_api_copiespb_copies_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1913,7 +2065,7 @@ func (x *TakeSnapshotRequest) String() string {
 func (*TakeSnapshotRequest) ProtoMessage() {}
 
 func (x *TakeSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_copiespb_copies_proto_msgTypes[21]
+	mi := &file_api_copiespb_copies_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1926,7 +2078,7 @@ func (x *TakeSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TakeSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*TakeSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{21}
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *TakeSnapshotRequest) GetFence() *deploymentpb.Fence {
@@ -1963,7 +2115,7 @@ type PlacedRequest struct {
 
 func (x *PlacedRequest) Reset() {
 	*x = PlacedRequest{}
-	mi := &file_api_copiespb_copies_proto_msgTypes[22]
+	mi := &file_api_copiespb_copies_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1975,7 +2127,7 @@ func (x *PlacedRequest) String() string {
 func (*PlacedRequest) ProtoMessage() {}
 
 func (x *PlacedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_copiespb_copies_proto_msgTypes[22]
+	mi := &file_api_copiespb_copies_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1988,7 +2140,7 @@ func (x *PlacedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlacedRequest.ProtoReflect.Descriptor instead.
 func (*PlacedRequest) Descriptor() ([]byte, []int) {
-	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{22}
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *PlacedRequest) GetFence() *deploymentpb.Fence {
@@ -2037,7 +2189,7 @@ type MoveRequest struct {
 
 func (x *MoveRequest) Reset() {
 	*x = MoveRequest{}
-	mi := &file_api_copiespb_copies_proto_msgTypes[23]
+	mi := &file_api_copiespb_copies_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2049,7 +2201,7 @@ func (x *MoveRequest) String() string {
 func (*MoveRequest) ProtoMessage() {}
 
 func (x *MoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_copiespb_copies_proto_msgTypes[23]
+	mi := &file_api_copiespb_copies_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2062,7 +2214,7 @@ func (x *MoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveRequest.ProtoReflect.Descriptor instead.
 func (*MoveRequest) Descriptor() ([]byte, []int) {
-	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{23}
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *MoveRequest) GetProject() string {
@@ -2109,7 +2261,7 @@ type MoveResponse struct {
 
 func (x *MoveResponse) Reset() {
 	*x = MoveResponse{}
-	mi := &file_api_copiespb_copies_proto_msgTypes[24]
+	mi := &file_api_copiespb_copies_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2121,7 +2273,7 @@ func (x *MoveResponse) String() string {
 func (*MoveResponse) ProtoMessage() {}
 
 func (x *MoveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_copiespb_copies_proto_msgTypes[24]
+	mi := &file_api_copiespb_copies_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2134,7 +2286,7 @@ func (x *MoveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveResponse.ProtoReflect.Descriptor instead.
 func (*MoveResponse) Descriptor() ([]byte, []int) {
-	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{24}
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *MoveResponse) GetVolumes() []*Volume {
@@ -2158,7 +2310,7 @@ type RestoreRequest struct {
 
 func (x *RestoreRequest) Reset() {
 	*x = RestoreRequest{}
-	mi := &file_api_copiespb_copies_proto_msgTypes[25]
+	mi := &file_api_copiespb_copies_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2170,7 +2322,7 @@ func (x *RestoreRequest) String() string {
 func (*RestoreRequest) ProtoMessage() {}
 
 func (x *RestoreRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_copiespb_copies_proto_msgTypes[25]
+	mi := &file_api_copiespb_copies_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2183,7 +2335,7 @@ func (x *RestoreRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreRequest.ProtoReflect.Descriptor instead.
 func (*RestoreRequest) Descriptor() ([]byte, []int) {
-	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{25}
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *RestoreRequest) GetProject() string {
@@ -2214,6 +2366,75 @@ func (x *RestoreRequest) GetSnapshotId() string {
 	return ""
 }
 
+// DeleteSnapshotsRequest deletes snapshots on all holders. It deletes none if one of them is unknown or in use.
+type DeleteSnapshotsRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Project       string                 `protobuf:"bytes,1,opt,name=project,proto3" json:"project,omitempty"`
+	Workspace     string                 `protobuf:"bytes,2,opt,name=workspace,proto3" json:"workspace,omitempty"`
+	Name          string                 `protobuf:"bytes,3,opt,name=name,proto3" json:"name,omitempty"`
+	SnapshotIds   []string               `protobuf:"bytes,4,rep,name=snapshot_ids,json=snapshotIds,proto3" json:"snapshot_ids,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DeleteSnapshotsRequest) Reset() {
+	*x = DeleteSnapshotsRequest{}
+	mi := &file_api_copiespb_copies_proto_msgTypes[28]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DeleteSnapshotsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DeleteSnapshotsRequest) ProtoMessage() {}
+
+func (x *DeleteSnapshotsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_api_copiespb_copies_proto_msgTypes[28]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DeleteSnapshotsRequest.ProtoReflect.Descriptor instead.
+func (*DeleteSnapshotsRequest) Descriptor() ([]byte, []int) {
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{28}
+}
+
+func (x *DeleteSnapshotsRequest) GetProject() string {
+	if x != nil {
+		return x.Project
+	}
+	return ""
+}
+
+func (x *DeleteSnapshotsRequest) GetWorkspace() string {
+	if x != nil {
+		return x.Workspace
+	}
+	return ""
+}
+
+func (x *DeleteSnapshotsRequest) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *DeleteSnapshotsRequest) GetSnapshotIds() []string {
+	if x != nil {
+		return x.SnapshotIds
+	}
+	return nil
+}
+
 // RemoveRequest deletes a volume with all of its copies and snapshots. It is refused while a deployment mounts it.
 type RemoveRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -2225,7 +2446,7 @@ type RemoveRequest struct {
 
 func (x *RemoveRequest) Reset() {
 	*x = RemoveRequest{}
-	mi := &file_api_copiespb_copies_proto_msgTypes[26]
+	mi := &file_api_copiespb_copies_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2237,7 +2458,7 @@ func (x *RemoveRequest) String() string {
 func (*RemoveRequest) ProtoMessage() {}
 
 func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_copiespb_copies_proto_msgTypes[26]
+	mi := &file_api_copiespb_copies_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2250,7 +2471,7 @@ func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveRequest.ProtoReflect.Descriptor instead.
 func (*RemoveRequest) Descriptor() ([]byte, []int) {
-	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{26}
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *RemoveRequest) GetProject() string {
@@ -2280,7 +2501,7 @@ type ListRequest struct {
 
 func (x *ListRequest) Reset() {
 	*x = ListRequest{}
-	mi := &file_api_copiespb_copies_proto_msgTypes[27]
+	mi := &file_api_copiespb_copies_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2292,7 +2513,7 @@ func (x *ListRequest) String() string {
 func (*ListRequest) ProtoMessage() {}
 
 func (x *ListRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_copiespb_copies_proto_msgTypes[27]
+	mi := &file_api_copiespb_copies_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2305,7 +2526,7 @@ func (x *ListRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRequest.ProtoReflect.Descriptor instead.
 func (*ListRequest) Descriptor() ([]byte, []int) {
-	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{27}
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *ListRequest) GetProject() string {
@@ -2347,7 +2568,7 @@ type ListResponse struct {
 
 func (x *ListResponse) Reset() {
 	*x = ListResponse{}
-	mi := &file_api_copiespb_copies_proto_msgTypes[28]
+	mi := &file_api_copiespb_copies_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2359,7 +2580,7 @@ func (x *ListResponse) String() string {
 func (*ListResponse) ProtoMessage() {}
 
 func (x *ListResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_copiespb_copies_proto_msgTypes[28]
+	mi := &file_api_copiespb_copies_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2372,7 +2593,7 @@ func (x *ListResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListResponse.ProtoReflect.Descriptor instead.
 func (*ListResponse) Descriptor() ([]byte, []int) {
-	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{28}
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *ListResponse) GetVolumes() []*Volume {
@@ -2393,7 +2614,7 @@ var File_api_copiespb_copies_proto protoreflect.FileDescriptor
 
 const file_api_copiespb_copies_proto_rawDesc = "" +
 	"\n" +
-	"\x19api/copiespb/copies.proto\x12\x0fwaypoint.copies\x1a!api/deploymentpb/deployment.proto\x1a\x19api/policypb/policy.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xee\a\n" +
+	"\x19api/copiespb/copies.proto\x12\x0fwaypoint.copies\x1a!api/deploymentpb/deployment.proto\x1a\x19api/policypb/policy.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xa7\b\n" +
 	"\x06Volume\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\aproject\x18\x02 \x01(\tR\aproject\x12\x1c\n" +
@@ -2422,7 +2643,8 @@ const file_api_copiespb_copies_proto_rawDesc = "" +
 	"\adeposed\x18\x12 \x03(\tR\adeposed\x12\x1f\n" +
 	"\vplaced_node\x18\x13 \x01(\tR\n" +
 	"placedNode\x127\n" +
-	"\tsnapshots\x18\x14 \x03(\v2\x19.waypoint.copies.SnapshotR\tsnapshots\x12)\n" +
+	"\tsnapshots\x18\x14 \x03(\v2\x19.waypoint.copies.SnapshotR\tsnapshots\x127\n" +
+	"\tevictions\x18( \x03(\v2\x19.waypoint.copies.EvictionR\tevictions\x12)\n" +
 	"\x04fill\x18\x15 \x01(\v2\x15.waypoint.copies.FillR\x04fill\x12\x18\n" +
 	"\aremoved\x18\x16 \x01(\bR\aremoved\x12\x1a\n" +
 	"\bsubpaths\x18\x17 \x03(\tR\bsubpaths\"k\n" +
@@ -2444,7 +2666,7 @@ const file_api_copiespb_copies_proto_rawDesc = "" +
 	"\x06Holder\x12\x18\n" +
 	"\amachine\x18\x01 \x01(\tR\amachine\x122\n" +
 	"\aholding\x18\x02 \x01(\v2\x18.waypoint.copies.HoldingR\aholding\x12\x18\n" +
-	"\aleaving\x18\x03 \x01(\bR\aleaving\"\x89\x05\n" +
+	"\aleaving\x18\x03 \x01(\bR\aleaving\"\xf2\x05\n" +
 	"\aHolding\x12\x1e\n" +
 	"\n" +
 	"generation\x18\x01 \x01(\x04R\n" +
@@ -2457,11 +2679,13 @@ const file_api_copiespb_copies_proto_rawDesc = "" +
 	"\x06asides\x18\a \x03(\v2\x16.waypoint.copies.AsideB\x04\x80\xe1\x18@R\x06asides\x128\n" +
 	"\tintegrity\x18\x14 \x01(\v2\x1a.waypoint.copies.IntegrityR\tintegrity\x12\x12\n" +
 	"\x04hung\x18\x15 \x01(\bR\x04hung\x126\n" +
-	"\aearlier\x18\x16 \x03(\v2\x16.waypoint.copies.RoundB\x04\x80\xe1\x18\bR\aearlier\x12.\n" +
+	"\aearlier\x18\x16 \x03(\v2\x16.waypoint.copies.RoundB\x04\x80\xe1\x18\bR\aearlier\x12\x1a\n" +
+	"\x05evict\x18( \x03(\tB\x04\x80\xe1\x18@R\x05evict\x12.\n" +
 	"\x04lags\x18\b \x03(\v2\x14.waypoint.copies.LagB\x04\x80\xe1\x18\x10R\x04lags\x12\x14\n" +
 	"\x05bytes\x18\t \x01(\x04R\x05bytes\x125\n" +
 	"\x05taken\x18\n" +
-	" \x03(\v2\x19.waypoint.copies.SnapshotB\x04\x80\xe1\x18@R\x05taken\x12\x1f\n" +
+	" \x03(\v2\x19.waypoint.copies.SnapshotB\x04\x80\xe1\x18@R\x05taken\x12K\n" +
+	"\x0esnapshot_sizes\x18) \x03(\v2\x1d.waypoint.copies.SnapshotSizeB\x05\x80\xe1\x18\x80\x01R\rsnapshotSizes\x12\x1f\n" +
 	"\vfilled_pass\x18\v \x01(\rR\n" +
 	"filledPass\x12,\n" +
 	"\x0elost_snapshots\x18\f \x03(\tB\x05\x80\xe1\x18\x80\x02R\rlostSnapshots\x12;\n" +
@@ -2518,7 +2742,17 @@ const file_api_copiespb_copies_proto_rawDesc = "" +
 	"\x0fKIND_DEPLOYMENT\x10\x01\x12\x10\n" +
 	"\fKIND_RESTORE\x10\x02\x12\x0f\n" +
 	"\vKIND_BACKUP\x10\x03\x12\x11\n" +
-	"\rKIND_TAKEOVER\x10\x04\"d\n" +
+	"\rKIND_TAKEOVER\x10\x04\"f\n" +
+	"\fSnapshotSize\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1d\n" +
+	"\n" +
+	"held_bytes\x18\x02 \x01(\x04R\theldBytes\x12'\n" +
+	"\x0fexclusive_bytes\x18\x03 \x01(\x04R\x0eexclusiveBytes\"\x96\x01\n" +
+	"\bEviction\x125\n" +
+	"\bsnapshot\x18\x01 \x01(\v2\x19.waypoint.copies.SnapshotR\bsnapshot\x12\x18\n" +
+	"\amachine\x18\x02 \x01(\tR\amachine\x129\n" +
+	"\n" +
+	"evicted_at\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\tevictedAt\"d\n" +
 	"\x04Fill\x12\x16\n" +
 	"\x06source\x18\x01 \x01(\tR\x06source\x12\x12\n" +
 	"\x04pass\x18\x02 \x01(\rR\x04pass\x120\n" +
@@ -2593,7 +2827,12 @@ const file_api_copiespb_copies_proto_rawDesc = "" +
 	"\tworkspace\x18\x02 \x01(\tR\tworkspace\x12\x12\n" +
 	"\x04name\x18\x03 \x01(\tR\x04name\x12\x1f\n" +
 	"\vsnapshot_id\x18\x04 \x01(\tR\n" +
-	"snapshotId\"9\n" +
+	"snapshotId\"\x8e\x01\n" +
+	"\x16DeleteSnapshotsRequest\x12\x18\n" +
+	"\aproject\x18\x01 \x01(\tR\aproject\x12\x1c\n" +
+	"\tworkspace\x18\x02 \x01(\tR\tworkspace\x12\x12\n" +
+	"\x04name\x18\x03 \x01(\tR\x04name\x12(\n" +
+	"\fsnapshot_ids\x18\x04 \x03(\tB\x05\x80\xe1\x18\x80\x01R\vsnapshotIds\"9\n" +
 	"\rRemoveRequest\x12\x18\n" +
 	"\aproject\x18\x01 \x01(\tR\aproject\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\"\x88\x01\n" +
@@ -2605,7 +2844,7 @@ const file_api_copiespb_copies_proto_rawDesc = "" +
 	"page_token\x18\x04 \x01(\tB\x05\xf8\xe0\x18\x80\bR\tpageToken\"i\n" +
 	"\fListResponse\x121\n" +
 	"\avolumes\x18\x01 \x03(\v2\x17.waypoint.copies.VolumeR\avolumes\x12&\n" +
-	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken2\xea\a\n" +
+	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken2\xd4\b\n" +
 	"\rCopiesService\x12S\n" +
 	"\x03Get\x12\x1b.waypoint.copies.GetRequest\x1a\x1f.waypoint.copies.VolumeResponse\"\x0e\xea\xe0\x18\n" +
 	"\n" +
@@ -2616,6 +2855,8 @@ const file_api_copiespb_copies_proto_rawDesc = "" +
 	"\x04Move\x12\x1c.waypoint.copies.MoveRequest\x1a\x1d.waypoint.copies.MoveResponse\"\f\xea\xe0\x18\b\n" +
 	"\x02\x02\x06\x10\x02(\x04\x12X\n" +
 	"\aRestore\x12\x1f.waypoint.copies.RestoreRequest\x1a\x1f.waypoint.copies.VolumeResponse\"\v\xea\xe0\x18\a\n" +
+	"\x01\x02\x10\x02(\x04\x12h\n" +
+	"\x0fDeleteSnapshots\x12'.waypoint.copies.DeleteSnapshotsRequest\x1a\x1f.waypoint.copies.VolumeResponse\"\v\xea\xe0\x18\a\n" +
 	"\x01\x02\x10\x02(\x04\x12V\n" +
 	"\x06Remove\x12\x1e.waypoint.copies.RemoveRequest\x1a\x1f.waypoint.copies.VolumeResponse\"\v\xea\xe0\x18\a\n" +
 	"\x01\x02\x10\x02(\x04\x12X\n" +
@@ -2645,109 +2886,118 @@ func file_api_copiespb_copies_proto_rawDescGZIP() []byte {
 }
 
 var file_api_copiespb_copies_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_api_copiespb_copies_proto_msgTypes = make([]protoimpl.MessageInfo, 29)
+var file_api_copiespb_copies_proto_msgTypes = make([]protoimpl.MessageInfo, 32)
 var file_api_copiespb_copies_proto_goTypes = []any{
-	(Volume_Phase)(0),             // 0: waypoint.copies.Volume.Phase
-	(Handover_Reason)(0),          // 1: waypoint.copies.Handover.Reason
-	(Snapshot_Kind)(0),            // 2: waypoint.copies.Snapshot.Kind
-	(*Volume)(nil),                // 3: waypoint.copies.Volume
-	(*Options)(nil),               // 4: waypoint.copies.Options
-	(*Round)(nil),                 // 5: waypoint.copies.Round
-	(*Holder)(nil),                // 6: waypoint.copies.Holder
-	(*Holding)(nil),               // 7: waypoint.copies.Holding
-	(*Subpath)(nil),               // 8: waypoint.copies.Subpath
-	(*Integrity)(nil),             // 9: waypoint.copies.Integrity
-	(*Damage)(nil),                // 10: waypoint.copies.Damage
-	(*Lag)(nil),                   // 11: waypoint.copies.Lag
-	(*Aside)(nil),                 // 12: waypoint.copies.Aside
-	(*Handover)(nil),              // 13: waypoint.copies.Handover
-	(*Snapshot)(nil),              // 14: waypoint.copies.Snapshot
-	(*Fill)(nil),                  // 15: waypoint.copies.Fill
-	(*Origin)(nil),                // 16: waypoint.copies.Origin
-	(*StoreFacts)(nil),            // 17: waypoint.copies.StoreFacts
-	(*GetRequest)(nil),            // 18: waypoint.copies.GetRequest
-	(*VolumeResponse)(nil),        // 19: waypoint.copies.VolumeResponse
-	(*ReportRequest)(nil),         // 20: waypoint.copies.ReportRequest
-	(*ReportResponse)(nil),        // 21: waypoint.copies.ReportResponse
-	(*SetConfirmersRequest)(nil),  // 22: waypoint.copies.SetConfirmersRequest
-	(*ProvideRequest)(nil),        // 23: waypoint.copies.ProvideRequest
-	(*TakeSnapshotRequest)(nil),   // 24: waypoint.copies.TakeSnapshotRequest
-	(*PlacedRequest)(nil),         // 25: waypoint.copies.PlacedRequest
-	(*MoveRequest)(nil),           // 26: waypoint.copies.MoveRequest
-	(*MoveResponse)(nil),          // 27: waypoint.copies.MoveResponse
-	(*RestoreRequest)(nil),        // 28: waypoint.copies.RestoreRequest
-	(*RemoveRequest)(nil),         // 29: waypoint.copies.RemoveRequest
-	(*ListRequest)(nil),           // 30: waypoint.copies.ListRequest
-	(*ListResponse)(nil),          // 31: waypoint.copies.ListResponse
-	(*timestamppb.Timestamp)(nil), // 32: google.protobuf.Timestamp
-	(*deploymentpb.Fence)(nil),    // 33: waypoint.deployment.Fence
+	(Volume_Phase)(0),              // 0: waypoint.copies.Volume.Phase
+	(Handover_Reason)(0),           // 1: waypoint.copies.Handover.Reason
+	(Snapshot_Kind)(0),             // 2: waypoint.copies.Snapshot.Kind
+	(*Volume)(nil),                 // 3: waypoint.copies.Volume
+	(*Options)(nil),                // 4: waypoint.copies.Options
+	(*Round)(nil),                  // 5: waypoint.copies.Round
+	(*Holder)(nil),                 // 6: waypoint.copies.Holder
+	(*Holding)(nil),                // 7: waypoint.copies.Holding
+	(*Subpath)(nil),                // 8: waypoint.copies.Subpath
+	(*Integrity)(nil),              // 9: waypoint.copies.Integrity
+	(*Damage)(nil),                 // 10: waypoint.copies.Damage
+	(*Lag)(nil),                    // 11: waypoint.copies.Lag
+	(*Aside)(nil),                  // 12: waypoint.copies.Aside
+	(*Handover)(nil),               // 13: waypoint.copies.Handover
+	(*Snapshot)(nil),               // 14: waypoint.copies.Snapshot
+	(*SnapshotSize)(nil),           // 15: waypoint.copies.SnapshotSize
+	(*Eviction)(nil),               // 16: waypoint.copies.Eviction
+	(*Fill)(nil),                   // 17: waypoint.copies.Fill
+	(*Origin)(nil),                 // 18: waypoint.copies.Origin
+	(*StoreFacts)(nil),             // 19: waypoint.copies.StoreFacts
+	(*GetRequest)(nil),             // 20: waypoint.copies.GetRequest
+	(*VolumeResponse)(nil),         // 21: waypoint.copies.VolumeResponse
+	(*ReportRequest)(nil),          // 22: waypoint.copies.ReportRequest
+	(*ReportResponse)(nil),         // 23: waypoint.copies.ReportResponse
+	(*SetConfirmersRequest)(nil),   // 24: waypoint.copies.SetConfirmersRequest
+	(*ProvideRequest)(nil),         // 25: waypoint.copies.ProvideRequest
+	(*TakeSnapshotRequest)(nil),    // 26: waypoint.copies.TakeSnapshotRequest
+	(*PlacedRequest)(nil),          // 27: waypoint.copies.PlacedRequest
+	(*MoveRequest)(nil),            // 28: waypoint.copies.MoveRequest
+	(*MoveResponse)(nil),           // 29: waypoint.copies.MoveResponse
+	(*RestoreRequest)(nil),         // 30: waypoint.copies.RestoreRequest
+	(*DeleteSnapshotsRequest)(nil), // 31: waypoint.copies.DeleteSnapshotsRequest
+	(*RemoveRequest)(nil),          // 32: waypoint.copies.RemoveRequest
+	(*ListRequest)(nil),            // 33: waypoint.copies.ListRequest
+	(*ListResponse)(nil),           // 34: waypoint.copies.ListResponse
+	(*timestamppb.Timestamp)(nil),  // 35: google.protobuf.Timestamp
+	(*deploymentpb.Fence)(nil),     // 36: waypoint.deployment.Fence
 }
 var file_api_copiespb_copies_proto_depIdxs = []int32{
 	4,  // 0: waypoint.copies.Volume.options:type_name -> waypoint.copies.Options
-	32, // 1: waypoint.copies.Volume.created_at:type_name -> google.protobuf.Timestamp
+	35, // 1: waypoint.copies.Volume.created_at:type_name -> google.protobuf.Timestamp
 	0,  // 2: waypoint.copies.Volume.phase:type_name -> waypoint.copies.Volume.Phase
-	32, // 3: waypoint.copies.Volume.phase_at:type_name -> google.protobuf.Timestamp
+	35, // 3: waypoint.copies.Volume.phase_at:type_name -> google.protobuf.Timestamp
 	5,  // 4: waypoint.copies.Volume.base:type_name -> waypoint.copies.Round
 	6,  // 5: waypoint.copies.Volume.holders:type_name -> waypoint.copies.Holder
 	13, // 6: waypoint.copies.Volume.handover:type_name -> waypoint.copies.Handover
 	14, // 7: waypoint.copies.Volume.snapshots:type_name -> waypoint.copies.Snapshot
-	15, // 8: waypoint.copies.Volume.fill:type_name -> waypoint.copies.Fill
-	7,  // 9: waypoint.copies.Holder.holding:type_name -> waypoint.copies.Holding
-	5,  // 10: waypoint.copies.Holding.round:type_name -> waypoint.copies.Round
-	12, // 11: waypoint.copies.Holding.asides:type_name -> waypoint.copies.Aside
-	9,  // 12: waypoint.copies.Holding.integrity:type_name -> waypoint.copies.Integrity
-	5,  // 13: waypoint.copies.Holding.earlier:type_name -> waypoint.copies.Round
-	11, // 14: waypoint.copies.Holding.lags:type_name -> waypoint.copies.Lag
-	14, // 15: waypoint.copies.Holding.taken:type_name -> waypoint.copies.Snapshot
-	8,  // 16: waypoint.copies.Holding.subpaths:type_name -> waypoint.copies.Subpath
-	10, // 17: waypoint.copies.Integrity.damage:type_name -> waypoint.copies.Damage
-	10, // 18: waypoint.copies.Integrity.repaired:type_name -> waypoint.copies.Damage
-	32, // 19: waypoint.copies.Lag.since:type_name -> google.protobuf.Timestamp
-	32, // 20: waypoint.copies.Aside.kept_until:type_name -> google.protobuf.Timestamp
-	1,  // 21: waypoint.copies.Handover.reason:type_name -> waypoint.copies.Handover.Reason
-	32, // 22: waypoint.copies.Handover.started_at:type_name -> google.protobuf.Timestamp
-	5,  // 23: waypoint.copies.Handover.round:type_name -> waypoint.copies.Round
-	2,  // 24: waypoint.copies.Snapshot.kind:type_name -> waypoint.copies.Snapshot.Kind
-	5,  // 25: waypoint.copies.Snapshot.round:type_name -> waypoint.copies.Round
-	32, // 26: waypoint.copies.Snapshot.created_at:type_name -> google.protobuf.Timestamp
-	16, // 27: waypoint.copies.Fill.origin:type_name -> waypoint.copies.Origin
-	5,  // 28: waypoint.copies.Origin.round:type_name -> waypoint.copies.Round
-	3,  // 29: waypoint.copies.VolumeResponse.volume:type_name -> waypoint.copies.Volume
-	7,  // 30: waypoint.copies.ReportRequest.holding:type_name -> waypoint.copies.Holding
-	33, // 31: waypoint.copies.ProvideRequest.fence:type_name -> waypoint.deployment.Fence
-	4,  // 32: waypoint.copies.ProvideRequest.options:type_name -> waypoint.copies.Options
-	33, // 33: waypoint.copies.TakeSnapshotRequest.fence:type_name -> waypoint.deployment.Fence
-	14, // 34: waypoint.copies.TakeSnapshotRequest.snapshot:type_name -> waypoint.copies.Snapshot
-	33, // 35: waypoint.copies.PlacedRequest.fence:type_name -> waypoint.deployment.Fence
-	3,  // 36: waypoint.copies.MoveResponse.volumes:type_name -> waypoint.copies.Volume
-	3,  // 37: waypoint.copies.ListResponse.volumes:type_name -> waypoint.copies.Volume
-	18, // 38: waypoint.copies.CopiesService.Get:input_type -> waypoint.copies.GetRequest
-	30, // 39: waypoint.copies.CopiesService.List:input_type -> waypoint.copies.ListRequest
-	26, // 40: waypoint.copies.CopiesService.Move:input_type -> waypoint.copies.MoveRequest
-	28, // 41: waypoint.copies.CopiesService.Restore:input_type -> waypoint.copies.RestoreRequest
-	29, // 42: waypoint.copies.CopiesService.Remove:input_type -> waypoint.copies.RemoveRequest
-	23, // 43: waypoint.copies.CopiesService.Provide:input_type -> waypoint.copies.ProvideRequest
-	24, // 44: waypoint.copies.CopiesService.TakeSnapshot:input_type -> waypoint.copies.TakeSnapshotRequest
-	25, // 45: waypoint.copies.CopiesService.Placed:input_type -> waypoint.copies.PlacedRequest
-	18, // 46: waypoint.copies.CopiesService.GetHeld:input_type -> waypoint.copies.GetRequest
-	20, // 47: waypoint.copies.CopiesService.Report:input_type -> waypoint.copies.ReportRequest
-	22, // 48: waypoint.copies.CopiesService.SetConfirmers:input_type -> waypoint.copies.SetConfirmersRequest
-	19, // 49: waypoint.copies.CopiesService.Get:output_type -> waypoint.copies.VolumeResponse
-	31, // 50: waypoint.copies.CopiesService.List:output_type -> waypoint.copies.ListResponse
-	27, // 51: waypoint.copies.CopiesService.Move:output_type -> waypoint.copies.MoveResponse
-	19, // 52: waypoint.copies.CopiesService.Restore:output_type -> waypoint.copies.VolumeResponse
-	19, // 53: waypoint.copies.CopiesService.Remove:output_type -> waypoint.copies.VolumeResponse
-	19, // 54: waypoint.copies.CopiesService.Provide:output_type -> waypoint.copies.VolumeResponse
-	19, // 55: waypoint.copies.CopiesService.TakeSnapshot:output_type -> waypoint.copies.VolumeResponse
-	19, // 56: waypoint.copies.CopiesService.Placed:output_type -> waypoint.copies.VolumeResponse
-	19, // 57: waypoint.copies.CopiesService.GetHeld:output_type -> waypoint.copies.VolumeResponse
-	21, // 58: waypoint.copies.CopiesService.Report:output_type -> waypoint.copies.ReportResponse
-	19, // 59: waypoint.copies.CopiesService.SetConfirmers:output_type -> waypoint.copies.VolumeResponse
-	49, // [49:60] is the sub-list for method output_type
-	38, // [38:49] is the sub-list for method input_type
-	38, // [38:38] is the sub-list for extension type_name
-	38, // [38:38] is the sub-list for extension extendee
-	0,  // [0:38] is the sub-list for field type_name
+	16, // 8: waypoint.copies.Volume.evictions:type_name -> waypoint.copies.Eviction
+	17, // 9: waypoint.copies.Volume.fill:type_name -> waypoint.copies.Fill
+	7,  // 10: waypoint.copies.Holder.holding:type_name -> waypoint.copies.Holding
+	5,  // 11: waypoint.copies.Holding.round:type_name -> waypoint.copies.Round
+	12, // 12: waypoint.copies.Holding.asides:type_name -> waypoint.copies.Aside
+	9,  // 13: waypoint.copies.Holding.integrity:type_name -> waypoint.copies.Integrity
+	5,  // 14: waypoint.copies.Holding.earlier:type_name -> waypoint.copies.Round
+	11, // 15: waypoint.copies.Holding.lags:type_name -> waypoint.copies.Lag
+	14, // 16: waypoint.copies.Holding.taken:type_name -> waypoint.copies.Snapshot
+	15, // 17: waypoint.copies.Holding.snapshot_sizes:type_name -> waypoint.copies.SnapshotSize
+	8,  // 18: waypoint.copies.Holding.subpaths:type_name -> waypoint.copies.Subpath
+	10, // 19: waypoint.copies.Integrity.damage:type_name -> waypoint.copies.Damage
+	10, // 20: waypoint.copies.Integrity.repaired:type_name -> waypoint.copies.Damage
+	35, // 21: waypoint.copies.Lag.since:type_name -> google.protobuf.Timestamp
+	35, // 22: waypoint.copies.Aside.kept_until:type_name -> google.protobuf.Timestamp
+	1,  // 23: waypoint.copies.Handover.reason:type_name -> waypoint.copies.Handover.Reason
+	35, // 24: waypoint.copies.Handover.started_at:type_name -> google.protobuf.Timestamp
+	5,  // 25: waypoint.copies.Handover.round:type_name -> waypoint.copies.Round
+	2,  // 26: waypoint.copies.Snapshot.kind:type_name -> waypoint.copies.Snapshot.Kind
+	5,  // 27: waypoint.copies.Snapshot.round:type_name -> waypoint.copies.Round
+	35, // 28: waypoint.copies.Snapshot.created_at:type_name -> google.protobuf.Timestamp
+	14, // 29: waypoint.copies.Eviction.snapshot:type_name -> waypoint.copies.Snapshot
+	35, // 30: waypoint.copies.Eviction.evicted_at:type_name -> google.protobuf.Timestamp
+	18, // 31: waypoint.copies.Fill.origin:type_name -> waypoint.copies.Origin
+	5,  // 32: waypoint.copies.Origin.round:type_name -> waypoint.copies.Round
+	3,  // 33: waypoint.copies.VolumeResponse.volume:type_name -> waypoint.copies.Volume
+	7,  // 34: waypoint.copies.ReportRequest.holding:type_name -> waypoint.copies.Holding
+	36, // 35: waypoint.copies.ProvideRequest.fence:type_name -> waypoint.deployment.Fence
+	4,  // 36: waypoint.copies.ProvideRequest.options:type_name -> waypoint.copies.Options
+	36, // 37: waypoint.copies.TakeSnapshotRequest.fence:type_name -> waypoint.deployment.Fence
+	14, // 38: waypoint.copies.TakeSnapshotRequest.snapshot:type_name -> waypoint.copies.Snapshot
+	36, // 39: waypoint.copies.PlacedRequest.fence:type_name -> waypoint.deployment.Fence
+	3,  // 40: waypoint.copies.MoveResponse.volumes:type_name -> waypoint.copies.Volume
+	3,  // 41: waypoint.copies.ListResponse.volumes:type_name -> waypoint.copies.Volume
+	20, // 42: waypoint.copies.CopiesService.Get:input_type -> waypoint.copies.GetRequest
+	33, // 43: waypoint.copies.CopiesService.List:input_type -> waypoint.copies.ListRequest
+	28, // 44: waypoint.copies.CopiesService.Move:input_type -> waypoint.copies.MoveRequest
+	30, // 45: waypoint.copies.CopiesService.Restore:input_type -> waypoint.copies.RestoreRequest
+	31, // 46: waypoint.copies.CopiesService.DeleteSnapshots:input_type -> waypoint.copies.DeleteSnapshotsRequest
+	32, // 47: waypoint.copies.CopiesService.Remove:input_type -> waypoint.copies.RemoveRequest
+	25, // 48: waypoint.copies.CopiesService.Provide:input_type -> waypoint.copies.ProvideRequest
+	26, // 49: waypoint.copies.CopiesService.TakeSnapshot:input_type -> waypoint.copies.TakeSnapshotRequest
+	27, // 50: waypoint.copies.CopiesService.Placed:input_type -> waypoint.copies.PlacedRequest
+	20, // 51: waypoint.copies.CopiesService.GetHeld:input_type -> waypoint.copies.GetRequest
+	22, // 52: waypoint.copies.CopiesService.Report:input_type -> waypoint.copies.ReportRequest
+	24, // 53: waypoint.copies.CopiesService.SetConfirmers:input_type -> waypoint.copies.SetConfirmersRequest
+	21, // 54: waypoint.copies.CopiesService.Get:output_type -> waypoint.copies.VolumeResponse
+	34, // 55: waypoint.copies.CopiesService.List:output_type -> waypoint.copies.ListResponse
+	29, // 56: waypoint.copies.CopiesService.Move:output_type -> waypoint.copies.MoveResponse
+	21, // 57: waypoint.copies.CopiesService.Restore:output_type -> waypoint.copies.VolumeResponse
+	21, // 58: waypoint.copies.CopiesService.DeleteSnapshots:output_type -> waypoint.copies.VolumeResponse
+	21, // 59: waypoint.copies.CopiesService.Remove:output_type -> waypoint.copies.VolumeResponse
+	21, // 60: waypoint.copies.CopiesService.Provide:output_type -> waypoint.copies.VolumeResponse
+	21, // 61: waypoint.copies.CopiesService.TakeSnapshot:output_type -> waypoint.copies.VolumeResponse
+	21, // 62: waypoint.copies.CopiesService.Placed:output_type -> waypoint.copies.VolumeResponse
+	21, // 63: waypoint.copies.CopiesService.GetHeld:output_type -> waypoint.copies.VolumeResponse
+	23, // 64: waypoint.copies.CopiesService.Report:output_type -> waypoint.copies.ReportResponse
+	21, // 65: waypoint.copies.CopiesService.SetConfirmers:output_type -> waypoint.copies.VolumeResponse
+	54, // [54:66] is the sub-list for method output_type
+	42, // [42:54] is the sub-list for method input_type
+	42, // [42:42] is the sub-list for extension type_name
+	42, // [42:42] is the sub-list for extension extendee
+	0,  // [0:42] is the sub-list for field type_name
 }
 
 func init() { file_api_copiespb_copies_proto_init() }
@@ -2761,7 +3011,7 @@ func file_api_copiespb_copies_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_copiespb_copies_proto_rawDesc), len(file_api_copiespb_copies_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   29,
+			NumMessages:   32,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -25,17 +25,18 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	CopiesService_Get_FullMethodName           = "/waypoint.copies.CopiesService/Get"
-	CopiesService_List_FullMethodName          = "/waypoint.copies.CopiesService/List"
-	CopiesService_Move_FullMethodName          = "/waypoint.copies.CopiesService/Move"
-	CopiesService_Restore_FullMethodName       = "/waypoint.copies.CopiesService/Restore"
-	CopiesService_Remove_FullMethodName        = "/waypoint.copies.CopiesService/Remove"
-	CopiesService_Provide_FullMethodName       = "/waypoint.copies.CopiesService/Provide"
-	CopiesService_TakeSnapshot_FullMethodName  = "/waypoint.copies.CopiesService/TakeSnapshot"
-	CopiesService_Placed_FullMethodName        = "/waypoint.copies.CopiesService/Placed"
-	CopiesService_GetHeld_FullMethodName       = "/waypoint.copies.CopiesService/GetHeld"
-	CopiesService_Report_FullMethodName        = "/waypoint.copies.CopiesService/Report"
-	CopiesService_SetConfirmers_FullMethodName = "/waypoint.copies.CopiesService/SetConfirmers"
+	CopiesService_Get_FullMethodName             = "/waypoint.copies.CopiesService/Get"
+	CopiesService_List_FullMethodName            = "/waypoint.copies.CopiesService/List"
+	CopiesService_Move_FullMethodName            = "/waypoint.copies.CopiesService/Move"
+	CopiesService_Restore_FullMethodName         = "/waypoint.copies.CopiesService/Restore"
+	CopiesService_DeleteSnapshots_FullMethodName = "/waypoint.copies.CopiesService/DeleteSnapshots"
+	CopiesService_Remove_FullMethodName          = "/waypoint.copies.CopiesService/Remove"
+	CopiesService_Provide_FullMethodName         = "/waypoint.copies.CopiesService/Provide"
+	CopiesService_TakeSnapshot_FullMethodName    = "/waypoint.copies.CopiesService/TakeSnapshot"
+	CopiesService_Placed_FullMethodName          = "/waypoint.copies.CopiesService/Placed"
+	CopiesService_GetHeld_FullMethodName         = "/waypoint.copies.CopiesService/GetHeld"
+	CopiesService_Report_FullMethodName          = "/waypoint.copies.CopiesService/Report"
+	CopiesService_SetConfirmers_FullMethodName   = "/waypoint.copies.CopiesService/SetConfirmers"
 )
 
 // CopiesServiceClient is the client API for CopiesService service.
@@ -46,6 +47,7 @@ type CopiesServiceClient interface {
 	List(ctx context.Context, in *ListRequest, opts ...grpc.CallOption) (*ListResponse, error)
 	Move(ctx context.Context, in *MoveRequest, opts ...grpc.CallOption) (*MoveResponse, error)
 	Restore(ctx context.Context, in *RestoreRequest, opts ...grpc.CallOption) (*VolumeResponse, error)
+	DeleteSnapshots(ctx context.Context, in *DeleteSnapshotsRequest, opts ...grpc.CallOption) (*VolumeResponse, error)
 	Remove(ctx context.Context, in *RemoveRequest, opts ...grpc.CallOption) (*VolumeResponse, error)
 	Provide(ctx context.Context, in *ProvideRequest, opts ...grpc.CallOption) (*VolumeResponse, error)
 	TakeSnapshot(ctx context.Context, in *TakeSnapshotRequest, opts ...grpc.CallOption) (*VolumeResponse, error)
@@ -99,6 +101,16 @@ func (c *copiesServiceClient) Restore(ctx context.Context, in *RestoreRequest, o
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(VolumeResponse)
 	err := c.cc.Invoke(ctx, CopiesService_Restore_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *copiesServiceClient) DeleteSnapshots(ctx context.Context, in *DeleteSnapshotsRequest, opts ...grpc.CallOption) (*VolumeResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(VolumeResponse)
+	err := c.cc.Invoke(ctx, CopiesService_DeleteSnapshots_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -183,6 +195,7 @@ type CopiesServiceServer interface {
 	List(context.Context, *ListRequest) (*ListResponse, error)
 	Move(context.Context, *MoveRequest) (*MoveResponse, error)
 	Restore(context.Context, *RestoreRequest) (*VolumeResponse, error)
+	DeleteSnapshots(context.Context, *DeleteSnapshotsRequest) (*VolumeResponse, error)
 	Remove(context.Context, *RemoveRequest) (*VolumeResponse, error)
 	Provide(context.Context, *ProvideRequest) (*VolumeResponse, error)
 	TakeSnapshot(context.Context, *TakeSnapshotRequest) (*VolumeResponse, error)
@@ -213,6 +226,9 @@ func (UnimplementedCopiesServiceServer) Move(context.Context, *MoveRequest) (*Mo
 }
 func (UnimplementedCopiesServiceServer) Restore(context.Context, *RestoreRequest) (*VolumeResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Restore not implemented")
+}
+func (UnimplementedCopiesServiceServer) DeleteSnapshots(context.Context, *DeleteSnapshotsRequest) (*VolumeResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method DeleteSnapshots not implemented")
 }
 func (UnimplementedCopiesServiceServer) Remove(context.Context, *RemoveRequest) (*VolumeResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Remove not implemented")
@@ -324,6 +340,24 @@ func _CopiesService_Restore_Handler(srv interface{}, ctx context.Context, dec fu
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(CopiesServiceServer).Restore(ctx, req.(*RestoreRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _CopiesService_DeleteSnapshots_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(DeleteSnapshotsRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(CopiesServiceServer).DeleteSnapshots(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: CopiesService_DeleteSnapshots_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(CopiesServiceServer).DeleteSnapshots(ctx, req.(*DeleteSnapshotsRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -476,6 +510,10 @@ var CopiesService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Restore",
 			Handler:    _CopiesService_Restore_Handler,
+		},
+		{
+			MethodName: "DeleteSnapshots",
+			Handler:    _CopiesService_DeleteSnapshots_Handler,
 		},
 		{
 			MethodName: "Remove",

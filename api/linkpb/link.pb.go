@@ -36,7 +36,12 @@ type Ref struct {
 	BootId string `protobuf:"bytes,3,opt,name=boot_id,json=bootId,proto3" json:"boot_id,omitempty"`
 	// rebuild is only for Receive. The round has all files, and replaces all rounds of a damaged copy. The writer has
 	// just read its own files and snapshots without an error.
-	Rebuild       bool `protobuf:"varint,4,opt,name=rebuild,proto3" json:"rebuild,omitempty"`
+	Rebuild bool `protobuf:"varint,4,opt,name=rebuild,proto3" json:"rebuild,omitempty"`
+	// keep is only for Rounds. Unless it is empty, the copy deletes old rounds as it does for a Header.
+	Keep []*copiespb.Round `protobuf:"bytes,40,rep,name=keep,proto3" json:"keep,omitempty"`
+	// settled is only for Rounds. The writer's files have long been equal to this round, so no app was in the middle of
+	// saving a file when it was taken.
+	Settled       *copiespb.Round `protobuf:"bytes,41,opt,name=settled,proto3" json:"settled,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -97,6 +102,20 @@ func (x *Ref) GetRebuild() bool {
 		return x.Rebuild
 	}
 	return false
+}
+
+func (x *Ref) GetKeep() []*copiespb.Round {
+	if x != nil {
+		return x.Keep
+	}
+	return nil
+}
+
+func (x *Ref) GetSettled() *copiespb.Round {
+	if x != nil {
+		return x.Settled
+	}
+	return nil
 }
 
 // Piece is a part of a round. Only the first piece has a header.
@@ -413,14 +432,16 @@ var File_api_linkpb_link_proto protoreflect.FileDescriptor
 
 const file_api_linkpb_link_proto_rawDesc = "" +
 	"\n" +
-	"\x15api/linkpb/link.proto\x12\vmachinelink\x1a\x19api/copiespb/copies.proto\"h\n" +
+	"\x15api/linkpb/link.proto\x12\vmachinelink\x1a\x19api/copiespb/copies.proto\"\xc6\x01\n" +
 	"\x03Ref\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1e\n" +
 	"\n" +
 	"generation\x18\x02 \x01(\x04R\n" +
 	"generation\x12\x17\n" +
 	"\aboot_id\x18\x03 \x01(\tR\x06bootId\x12\x18\n" +
-	"\arebuild\x18\x04 \x01(\bR\arebuild\"H\n" +
+	"\arebuild\x18\x04 \x01(\bR\arebuild\x12*\n" +
+	"\x04keep\x18( \x03(\v2\x16.waypoint.copies.RoundR\x04keep\x120\n" +
+	"\asettled\x18) \x01(\v2\x16.waypoint.copies.RoundR\asettled\"H\n" +
 	"\x05Piece\x12+\n" +
 	"\x06header\x18\x01 \x01(\v2\x13.machinelink.HeaderR\x06header\x12\x12\n" +
 	"\x04data\x18\x02 \x01(\fR\x04data\"\xbc\x01\n" +
@@ -468,27 +489,29 @@ var file_api_linkpb_link_proto_goTypes = []any{
 	(*copiespb.Round)(nil),  // 7: waypoint.copies.Round
 }
 var file_api_linkpb_link_proto_depIdxs = []int32{
-	2,  // 0: machinelink.Piece.header:type_name -> machinelink.Header
-	0,  // 1: machinelink.Header.volume:type_name -> machinelink.Ref
-	7,  // 2: machinelink.Header.round:type_name -> waypoint.copies.Round
-	7,  // 3: machinelink.Header.parent:type_name -> waypoint.copies.Round
-	7,  // 4: machinelink.Header.keep:type_name -> waypoint.copies.Round
-	7,  // 5: machinelink.RoundsResponse.rounds:type_name -> waypoint.copies.Round
-	0,  // 6: machinelink.CompareRequest.volume:type_name -> machinelink.Ref
-	7,  // 7: machinelink.CompareRequest.round:type_name -> waypoint.copies.Round
-	0,  // 8: machinelink.LinkService.Rounds:input_type -> machinelink.Ref
-	1,  // 9: machinelink.LinkService.Receive:input_type -> machinelink.Piece
-	5,  // 10: machinelink.LinkService.Compare:input_type -> machinelink.CompareRequest
-	0,  // 11: machinelink.LinkService.Confirm:input_type -> machinelink.Ref
-	3,  // 12: machinelink.LinkService.Rounds:output_type -> machinelink.RoundsResponse
-	3,  // 13: machinelink.LinkService.Receive:output_type -> machinelink.RoundsResponse
-	6,  // 14: machinelink.LinkService.Compare:output_type -> machinelink.CompareResponse
-	4,  // 15: machinelink.LinkService.Confirm:output_type -> machinelink.ConfirmResponse
-	12, // [12:16] is the sub-list for method output_type
-	8,  // [8:12] is the sub-list for method input_type
-	8,  // [8:8] is the sub-list for extension type_name
-	8,  // [8:8] is the sub-list for extension extendee
-	0,  // [0:8] is the sub-list for field type_name
+	7,  // 0: machinelink.Ref.keep:type_name -> waypoint.copies.Round
+	7,  // 1: machinelink.Ref.settled:type_name -> waypoint.copies.Round
+	2,  // 2: machinelink.Piece.header:type_name -> machinelink.Header
+	0,  // 3: machinelink.Header.volume:type_name -> machinelink.Ref
+	7,  // 4: machinelink.Header.round:type_name -> waypoint.copies.Round
+	7,  // 5: machinelink.Header.parent:type_name -> waypoint.copies.Round
+	7,  // 6: machinelink.Header.keep:type_name -> waypoint.copies.Round
+	7,  // 7: machinelink.RoundsResponse.rounds:type_name -> waypoint.copies.Round
+	0,  // 8: machinelink.CompareRequest.volume:type_name -> machinelink.Ref
+	7,  // 9: machinelink.CompareRequest.round:type_name -> waypoint.copies.Round
+	0,  // 10: machinelink.LinkService.Rounds:input_type -> machinelink.Ref
+	1,  // 11: machinelink.LinkService.Receive:input_type -> machinelink.Piece
+	5,  // 12: machinelink.LinkService.Compare:input_type -> machinelink.CompareRequest
+	0,  // 13: machinelink.LinkService.Confirm:input_type -> machinelink.Ref
+	3,  // 14: machinelink.LinkService.Rounds:output_type -> machinelink.RoundsResponse
+	3,  // 15: machinelink.LinkService.Receive:output_type -> machinelink.RoundsResponse
+	6,  // 16: machinelink.LinkService.Compare:output_type -> machinelink.CompareResponse
+	4,  // 17: machinelink.LinkService.Confirm:output_type -> machinelink.ConfirmResponse
+	14, // [14:18] is the sub-list for method output_type
+	10, // [10:14] is the sub-list for method input_type
+	10, // [10:10] is the sub-list for extension type_name
+	10, // [10:10] is the sub-list for extension extendee
+	0,  // [0:10] is the sub-list for field type_name
 }
 
 func init() { file_api_linkpb_link_proto_init() }

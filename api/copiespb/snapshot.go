@@ -1,0 +1,18 @@
+package copiespb
+
+// IsEvictable reports whether a snapshot may be deleted to make room. One from before a restore may not, because it
+// has the files that a user has replaced, and that user was promised a way back.
+func (s *Snapshot) IsEvictable() bool {
+	isAutomatic := s.GetKind() == Snapshot_KIND_DEPLOYMENT || s.GetKind() == Snapshot_KIND_TAKEOVER
+	return isAutomatic && s.GetRound() != nil
+}
+
+// SnapshotSize returns what the snapshot with an ID holds, or nil if the writer has not measured it.
+func (v *Volume) SnapshotSize(id string) *SnapshotSize {
+	for _, size := range v.Holder(v.GetWriter()).GetHolding().GetSnapshotSizes() {
+		if size.GetId() == id {
+			return size
+		}
+	}
+	return nil
+}
