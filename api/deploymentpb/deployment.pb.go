@@ -85,6 +85,56 @@ func (Status) EnumDescriptor() ([]byte, []int) {
 	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{0}
 }
 
+// FileFormat says in which kind of file an app is described, so that advice can name settings as that file does.
+type FileFormat int32
+
+const (
+	FileFormat_FILE_FORMAT_UNSPECIFIED FileFormat = 0 // the deployment is older than node version 6
+	FileFormat_FILE_FORMAT_HCL         FileFormat = 1
+	FileFormat_FILE_FORMAT_COMPOSE     FileFormat = 2
+)
+
+// Enum value maps for FileFormat.
+var (
+	FileFormat_name = map[int32]string{
+		0: "FILE_FORMAT_UNSPECIFIED",
+		1: "FILE_FORMAT_HCL",
+		2: "FILE_FORMAT_COMPOSE",
+	}
+	FileFormat_value = map[string]int32{
+		"FILE_FORMAT_UNSPECIFIED": 0,
+		"FILE_FORMAT_HCL":         1,
+		"FILE_FORMAT_COMPOSE":     2,
+	}
+)
+
+func (x FileFormat) Enum() *FileFormat {
+	p := new(FileFormat)
+	*p = x
+	return p
+}
+
+func (x FileFormat) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (FileFormat) Descriptor() protoreflect.EnumDescriptor {
+	return file_api_deploymentpb_deployment_proto_enumTypes[1].Descriptor()
+}
+
+func (FileFormat) Type() protoreflect.EnumType {
+	return &file_api_deploymentpb_deployment_proto_enumTypes[1]
+}
+
+func (x FileFormat) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use FileFormat.Descriptor instead.
+func (FileFormat) EnumDescriptor() ([]byte, []int) {
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{1}
+}
+
 type SleepState int32
 
 const (
@@ -118,11 +168,11 @@ func (x SleepState) String() string {
 }
 
 func (SleepState) Descriptor() protoreflect.EnumDescriptor {
-	return file_api_deploymentpb_deployment_proto_enumTypes[1].Descriptor()
+	return file_api_deploymentpb_deployment_proto_enumTypes[2].Descriptor()
 }
 
 func (SleepState) Type() protoreflect.EnumType {
-	return &file_api_deploymentpb_deployment_proto_enumTypes[1]
+	return &file_api_deploymentpb_deployment_proto_enumTypes[2]
 }
 
 func (x SleepState) Number() protoreflect.EnumNumber {
@@ -131,7 +181,7 @@ func (x SleepState) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use SleepState.Descriptor instead.
 func (SleepState) EnumDescriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{1}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{2}
 }
 
 // Lifetime says what it means if the command of an instance exits with code 0 by itself.
@@ -168,11 +218,11 @@ func (x Lifetime) String() string {
 }
 
 func (Lifetime) Descriptor() protoreflect.EnumDescriptor {
-	return file_api_deploymentpb_deployment_proto_enumTypes[2].Descriptor()
+	return file_api_deploymentpb_deployment_proto_enumTypes[3].Descriptor()
 }
 
 func (Lifetime) Type() protoreflect.EnumType {
-	return &file_api_deploymentpb_deployment_proto_enumTypes[2]
+	return &file_api_deploymentpb_deployment_proto_enumTypes[3]
 }
 
 func (x Lifetime) Number() protoreflect.EnumNumber {
@@ -181,7 +231,7 @@ func (x Lifetime) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Lifetime.Descriptor instead.
 func (Lifetime) EnumDescriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{2}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{3}
 }
 
 type PortState int32
@@ -232,11 +282,11 @@ func (x PortState) String() string {
 }
 
 func (PortState) Descriptor() protoreflect.EnumDescriptor {
-	return file_api_deploymentpb_deployment_proto_enumTypes[3].Descriptor()
+	return file_api_deploymentpb_deployment_proto_enumTypes[4].Descriptor()
 }
 
 func (PortState) Type() protoreflect.EnumType {
-	return &file_api_deploymentpb_deployment_proto_enumTypes[3]
+	return &file_api_deploymentpb_deployment_proto_enumTypes[4]
 }
 
 func (x PortState) Number() protoreflect.EnumNumber {
@@ -245,7 +295,7 @@ func (x PortState) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use PortState.Descriptor instead.
 func (PortState) EnumDescriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{3}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{4}
 }
 
 // Overlap says what happens to a run while an earlier one of its schedule has not ended.
@@ -285,11 +335,11 @@ func (x Overlap) String() string {
 }
 
 func (Overlap) Descriptor() protoreflect.EnumDescriptor {
-	return file_api_deploymentpb_deployment_proto_enumTypes[4].Descriptor()
+	return file_api_deploymentpb_deployment_proto_enumTypes[5].Descriptor()
 }
 
 func (Overlap) Type() protoreflect.EnumType {
-	return &file_api_deploymentpb_deployment_proto_enumTypes[4]
+	return &file_api_deploymentpb_deployment_proto_enumTypes[5]
 }
 
 func (x Overlap) Number() protoreflect.EnumNumber {
@@ -298,7 +348,7 @@ func (x Overlap) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Overlap.Descriptor instead.
 func (Overlap) EnumDescriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{4}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{5}
 }
 
 type InstanceState int32
@@ -340,11 +390,11 @@ func (x InstanceState) String() string {
 }
 
 func (InstanceState) Descriptor() protoreflect.EnumDescriptor {
-	return file_api_deploymentpb_deployment_proto_enumTypes[5].Descriptor()
+	return file_api_deploymentpb_deployment_proto_enumTypes[6].Descriptor()
 }
 
 func (InstanceState) Type() protoreflect.EnumType {
-	return &file_api_deploymentpb_deployment_proto_enumTypes[5]
+	return &file_api_deploymentpb_deployment_proto_enumTypes[6]
 }
 
 func (x InstanceState) Number() protoreflect.EnumNumber {
@@ -353,7 +403,7 @@ func (x InstanceState) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use InstanceState.Descriptor instead.
 func (InstanceState) EnumDescriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{5}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{6}
 }
 
 // Phase is where an instance is in its life. Only that of an attached instance is
@@ -400,11 +450,11 @@ func (x Phase) String() string {
 }
 
 func (Phase) Descriptor() protoreflect.EnumDescriptor {
-	return file_api_deploymentpb_deployment_proto_enumTypes[6].Descriptor()
+	return file_api_deploymentpb_deployment_proto_enumTypes[7].Descriptor()
 }
 
 func (Phase) Type() protoreflect.EnumType {
-	return &file_api_deploymentpb_deployment_proto_enumTypes[6]
+	return &file_api_deploymentpb_deployment_proto_enumTypes[7]
 }
 
 func (x Phase) Number() protoreflect.EnumNumber {
@@ -413,7 +463,7 @@ func (x Phase) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Phase.Descriptor instead.
 func (Phase) EnumDescriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{6}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{7}
 }
 
 type Problem_Severity int32
@@ -452,11 +502,11 @@ func (x Problem_Severity) String() string {
 }
 
 func (Problem_Severity) Descriptor() protoreflect.EnumDescriptor {
-	return file_api_deploymentpb_deployment_proto_enumTypes[7].Descriptor()
+	return file_api_deploymentpb_deployment_proto_enumTypes[8].Descriptor()
 }
 
 func (Problem_Severity) Type() protoreflect.EnumType {
-	return &file_api_deploymentpb_deployment_proto_enumTypes[7]
+	return &file_api_deploymentpb_deployment_proto_enumTypes[8]
 }
 
 func (x Problem_Severity) Number() protoreflect.EnumNumber {
@@ -1155,14 +1205,15 @@ type Deployment struct {
 	Ports          []*PortSpec            `protobuf:"bytes,55,rep,name=ports,proto3" json:"ports,omitempty"`         // they lead to it while it serves; since node version 5
 	Actor          *actorpb.Actor         `protobuf:"bytes,40,opt,name=actor,proto3" json:"actor,omitempty"`
 	DestroyedBy    *actorpb.Actor         `protobuf:"bytes,41,opt,name=destroyed_by,json=destroyedBy,proto3" json:"destroyed_by,omitempty"`
-	Demands        *Demands               `protobuf:"bytes,280,opt,name=demands,proto3" json:"demands,omitempty"`                                      // unset: it has none, or is older than node version 5
-	Lifetime       Lifetime               `protobuf:"varint,50,opt,name=lifetime,proto3,enum=waypoint.deployment.Lifetime" json:"lifetime,omitempty"`  // since node version 5, as are the next three
-	Completed      uint32                 `protobuf:"varint,51,opt,name=completed,proto3" json:"completed,omitempty"`                                  // instances that have done their work; they no longer count in instances
-	Backends       []*Backend             `protobuf:"bytes,52,rep,name=backends,proto3" json:"backends,omitempty"`                                     // its instances are restarted when one of these has moved
-	BackendMovedAt *timestamppb.Timestamp `protobuf:"bytes,53,opt,name=backend_moved_at,json=backendMovedAt,proto3" json:"backend_moved_at,omitempty"` // of the newest such restart
-	Uses           []string               `protobuf:"bytes,60,rep,name=uses,proto3" json:"uses,omitempty"`                                             // the apps and databases that its configuration names, for display; since node version 5
-	SleepSpec      *SleepSpec             `protobuf:"bytes,460,opt,name=sleep_spec,json=sleepSpec,proto3" json:"sleep_spec,omitempty"`                 // since node version 5
-	Sleep          *Sleep                 `protobuf:"bytes,461,opt,name=sleep,proto3" json:"sleep,omitempty"`                                          // unset: it has always been awake
+	Demands        *Demands               `protobuf:"bytes,280,opt,name=demands,proto3" json:"demands,omitempty"`                                                              // unset: it has none, or is older than node version 5
+	Lifetime       Lifetime               `protobuf:"varint,50,opt,name=lifetime,proto3,enum=waypoint.deployment.Lifetime" json:"lifetime,omitempty"`                          // since node version 5, as are the next three
+	Completed      uint32                 `protobuf:"varint,51,opt,name=completed,proto3" json:"completed,omitempty"`                                                          // instances that have done their work; they no longer count in instances
+	Backends       []*Backend             `protobuf:"bytes,52,rep,name=backends,proto3" json:"backends,omitempty"`                                                             // its instances are restarted when one of these has moved
+	BackendMovedAt *timestamppb.Timestamp `protobuf:"bytes,53,opt,name=backend_moved_at,json=backendMovedAt,proto3" json:"backend_moved_at,omitempty"`                         // of the newest such restart
+	Uses           []string               `protobuf:"bytes,60,rep,name=uses,proto3" json:"uses,omitempty"`                                                                     // the apps and databases that its configuration names, for display; since node version 5
+	SleepSpec      *SleepSpec             `protobuf:"bytes,460,opt,name=sleep_spec,json=sleepSpec,proto3" json:"sleep_spec,omitempty"`                                         // since node version 5
+	Sleep          *Sleep                 `protobuf:"bytes,461,opt,name=sleep,proto3" json:"sleep,omitempty"`                                                                  // unset: it has always been awake
+	FileFormat     FileFormat             `protobuf:"varint,710,opt,name=file_format,json=fileFormat,proto3,enum=waypoint.deployment.FileFormat" json:"file_format,omitempty"` // since node version 6
 	// only_marked_values says that a token which is limited to workspaces has made it. Of the configuration without a
 	// workspace, it gets only what is marked for previews. Since node version 6.
 	OnlyMarkedValues bool `protobuf:"varint,560,opt,name=only_marked_values,json=onlyMarkedValues,proto3" json:"only_marked_values,omitempty"`
@@ -1429,6 +1480,13 @@ func (x *Deployment) GetSleep() *Sleep {
 		return x.Sleep
 	}
 	return nil
+}
+
+func (x *Deployment) GetFileFormat() FileFormat {
+	if x != nil {
+		return x.FileFormat
+	}
+	return FileFormat_FILE_FORMAT_UNSPECIFIED
 }
 
 func (x *Deployment) GetOnlyMarkedValues() bool {
@@ -3197,6 +3255,7 @@ type CreateDeploymentRequest struct {
 	RestartWith          []string               `protobuf:"bytes,51,rep,name=restart_with,json=restartWith,proto3" json:"restart_with,omitempty"`                              // names of apps
 	Uses                 []string               `protobuf:"bytes,60,rep,name=uses,proto3" json:"uses,omitempty"`                                                               // before node protocol 5, the deployment does not get them
 	SleepSpec            *SleepSpec             `protobuf:"bytes,460,opt,name=sleep_spec,json=sleepSpec,proto3" json:"sleep_spec,omitempty"`                                   // before node protocol 5, the deployment does not get it
+	FileFormat           FileFormat             `protobuf:"varint,710,opt,name=file_format,json=fileFormat,proto3,enum=waypoint.deployment.FileFormat" json:"file_format,omitempty"`
 	unknownFields        protoimpl.UnknownFields
 	sizeCache            protoimpl.SizeCache
 }
@@ -3355,6 +3414,13 @@ func (x *CreateDeploymentRequest) GetSleepSpec() *SleepSpec {
 		return x.SleepSpec
 	}
 	return nil
+}
+
+func (x *CreateDeploymentRequest) GetFileFormat() FileFormat {
+	if x != nil {
+		return x.FileFormat
+	}
+	return FileFormat_FILE_FORMAT_UNSPECIFIED
 }
 
 type CreateDeploymentResponse struct {
@@ -5608,7 +5674,7 @@ const file_api_deploymentpb_deployment_proto_rawDesc = "" +
 	"\xf8\xe0\x18\x80 \x80\xe1\x18\x80\x02R\acommand\x125\n" +
 	"\binterval\x18\x04 \x01(\v2\x19.google.protobuf.DurationR\binterval\x123\n" +
 	"\atimeout\x18\x05 \x01(\v2\x19.google.protobuf.DurationR\atimeout\x12\x12\n" +
-	"\x04host\x18\x06 \x01(\tR\x04host\"\xa4\v\n" +
+	"\x04host\x18\x06 \x01(\tR\x04host\"\xe7\v\n" +
 	"\n" +
 	"Deployment\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12#\n" +
@@ -5649,7 +5715,9 @@ const file_api_deploymentpb_deployment_proto_rawDesc = "" +
 	"\x04uses\x18< \x03(\tR\x04uses\x12>\n" +
 	"\n" +
 	"sleep_spec\x18\xcc\x03 \x01(\v2\x1e.waypoint.deployment.SleepSpecR\tsleepSpec\x121\n" +
-	"\x05sleep\x18\xcd\x03 \x01(\v2\x1a.waypoint.deployment.SleepR\x05sleep\x12-\n" +
+	"\x05sleep\x18\xcd\x03 \x01(\v2\x1a.waypoint.deployment.SleepR\x05sleep\x12A\n" +
+	"\vfile_format\x18\xc6\x05 \x01(\x0e2\x1f.waypoint.deployment.FileFormatR\n" +
+	"fileFormat\x12-\n" +
 	"\x12only_marked_values\x18\xb0\x04 \x01(\bR\x10onlyMarkedValues\"s\n" +
 	"\tSleepSpec\x12-\n" +
 	"\x04idle\x18\x01 \x01(\v2\x19.google.protobuf.DurationR\x04idle\x12\x1b\n" +
@@ -5816,7 +5884,7 @@ const file_api_deploymentpb_deployment_proto_rawDesc = "" +
 	"\tplacement\x18\x01 \x03(\tB\x04\x80\xe1\x18 R\tplacement\x12$\n" +
 	"\n" +
 	"allowances\x18\x02 \x03(\tB\x04\x80\xe1\x18\x10R\n" +
-	"allowances\"\xbd\x06\n" +
+	"allowances\"\x80\a\n" +
 	"\x17CreateDeploymentRequest\x12#\n" +
 	"\x03app\x18\x01 \x01(\v2\x11.waypoint.app.RefR\x03app\x120\n" +
 	"\x05fence\x18\x02 \x01(\v2\x1a.waypoint.deployment.FenceR\x05fence\x12\x1f\n" +
@@ -5840,7 +5908,9 @@ const file_api_deploymentpb_deployment_proto_rawDesc = "" +
 	"\frestart_with\x183 \x03(\tB\x04\x80\xe1\x18@R\vrestartWith\x12\x18\n" +
 	"\x04uses\x18< \x03(\tB\x04\x80\xe1\x18@R\x04uses\x12>\n" +
 	"\n" +
-	"sleep_spec\x18\xcc\x03 \x01(\v2\x1e.waypoint.deployment.SleepSpecR\tsleepSpec\"\xe3\x01\n" +
+	"sleep_spec\x18\xcc\x03 \x01(\v2\x1e.waypoint.deployment.SleepSpecR\tsleepSpec\x12A\n" +
+	"\vfile_format\x18\xc6\x05 \x01(\x0e2\x1f.waypoint.deployment.FileFormatR\n" +
+	"fileFormat\"\xe3\x01\n" +
 	"\x18CreateDeploymentResponse\x12?\n" +
 	"\n" +
 	"deployment\x18\x01 \x01(\v2\x1f.waypoint.deployment.DeploymentR\n" +
@@ -6027,7 +6097,12 @@ const file_api_deploymentpb_deployment_proto_rawDesc = "" +
 	"\x0eSTATUS_RUNNING\x10\x01\x12\x14\n" +
 	"\x10STATUS_SUCCEEDED\x10\x02\x12\x11\n" +
 	"\rSTATUS_FAILED\x10\x03\x12\x14\n" +
-	"\x10STATUS_DESTROYED\x10\x04*Q\n" +
+	"\x10STATUS_DESTROYED\x10\x04*W\n" +
+	"\n" +
+	"FileFormat\x12\x1b\n" +
+	"\x17FILE_FORMAT_UNSPECIFIED\x10\x00\x12\x13\n" +
+	"\x0fFILE_FORMAT_HCL\x10\x01\x12\x17\n" +
+	"\x13FILE_FORMAT_COMPOSE\x10\x02*Q\n" +
 	"\n" +
 	"SleepState\x12\x15\n" +
 	"\x11SLEEP_STATE_AWAKE\x10\x00\x12\x14\n" +
@@ -6123,256 +6198,259 @@ func file_api_deploymentpb_deployment_proto_rawDescGZIP() []byte {
 	return file_api_deploymentpb_deployment_proto_rawDescData
 }
 
-var file_api_deploymentpb_deployment_proto_enumTypes = make([]protoimpl.EnumInfo, 8)
+var file_api_deploymentpb_deployment_proto_enumTypes = make([]protoimpl.EnumInfo, 9)
 var file_api_deploymentpb_deployment_proto_msgTypes = make([]protoimpl.MessageInfo, 62)
 var file_api_deploymentpb_deployment_proto_goTypes = []any{
 	(Status)(0),                       // 0: waypoint.deployment.Status
-	(SleepState)(0),                   // 1: waypoint.deployment.SleepState
-	(Lifetime)(0),                     // 2: waypoint.deployment.Lifetime
-	(PortState)(0),                    // 3: waypoint.deployment.PortState
-	(Overlap)(0),                      // 4: waypoint.deployment.Overlap
-	(InstanceState)(0),                // 5: waypoint.deployment.InstanceState
-	(Phase)(0),                        // 6: waypoint.deployment.Phase
-	(Problem_Severity)(0),             // 7: waypoint.deployment.Problem.Severity
-	(*Fence)(nil),                     // 8: waypoint.deployment.Fence
-	(*Build)(nil),                     // 9: waypoint.deployment.Build
-	(*Source)(nil),                    // 10: waypoint.deployment.Source
-	(*Artifact)(nil),                  // 11: waypoint.deployment.Artifact
-	(*Image)(nil),                     // 12: waypoint.deployment.Image
-	(*Service)(nil),                   // 13: waypoint.deployment.Service
-	(*HealthCheck)(nil),               // 14: waypoint.deployment.HealthCheck
-	(*Deployment)(nil),                // 15: waypoint.deployment.Deployment
-	(*SleepSpec)(nil),                 // 16: waypoint.deployment.SleepSpec
-	(*Sleep)(nil),                     // 17: waypoint.deployment.Sleep
-	(*Backend)(nil),                   // 18: waypoint.deployment.Backend
-	(*PortSpec)(nil),                  // 19: waypoint.deployment.PortSpec
-	(*PortStatus)(nil),                // 20: waypoint.deployment.PortStatus
-	(*ScheduleSpec)(nil),              // 21: waypoint.deployment.ScheduleSpec
-	(*Storage)(nil),                   // 22: waypoint.deployment.Storage
-	(*Volume)(nil),                    // 23: waypoint.deployment.Volume
-	(*Release)(nil),                   // 24: waypoint.deployment.Release
-	(*Instance)(nil),                  // 25: waypoint.deployment.Instance
-	(*Home)(nil),                      // 26: waypoint.deployment.Home
-	(*RestartGrant)(nil),              // 27: waypoint.deployment.RestartGrant
-	(*CreateBuildRequest)(nil),        // 28: waypoint.deployment.CreateBuildRequest
-	(*CreateBuildResponse)(nil),       // 29: waypoint.deployment.CreateBuildResponse
-	(*FinishBuildRequest)(nil),        // 30: waypoint.deployment.FinishBuildRequest
-	(*FinishBuildResponse)(nil),       // 31: waypoint.deployment.FinishBuildResponse
-	(*ListBuildsRequest)(nil),         // 32: waypoint.deployment.ListBuildsRequest
-	(*ListBuildsResponse)(nil),        // 33: waypoint.deployment.ListBuildsResponse
-	(*GetArtifactRequest)(nil),        // 34: waypoint.deployment.GetArtifactRequest
-	(*GetArtifactResponse)(nil),       // 35: waypoint.deployment.GetArtifactResponse
-	(*Demands)(nil),                   // 36: waypoint.deployment.Demands
-	(*CreateDeploymentRequest)(nil),   // 37: waypoint.deployment.CreateDeploymentRequest
-	(*CreateDeploymentResponse)(nil),  // 38: waypoint.deployment.CreateDeploymentResponse
-	(*FinishDeploymentRequest)(nil),   // 39: waypoint.deployment.FinishDeploymentRequest
-	(*FinishDeploymentResponse)(nil),  // 40: waypoint.deployment.FinishDeploymentResponse
-	(*DestroyDeploymentRequest)(nil),  // 41: waypoint.deployment.DestroyDeploymentRequest
-	(*DestroyDeploymentResponse)(nil), // 42: waypoint.deployment.DestroyDeploymentResponse
-	(*GetDeploymentRequest)(nil),      // 43: waypoint.deployment.GetDeploymentRequest
-	(*GetDeploymentResponse)(nil),     // 44: waypoint.deployment.GetDeploymentResponse
-	(*ListDeploymentsRequest)(nil),    // 45: waypoint.deployment.ListDeploymentsRequest
-	(*ListDeploymentsResponse)(nil),   // 46: waypoint.deployment.ListDeploymentsResponse
-	(*CreateReleaseRequest)(nil),      // 47: waypoint.deployment.CreateReleaseRequest
-	(*CreateReleaseResponse)(nil),     // 48: waypoint.deployment.CreateReleaseResponse
-	(*FinishReleaseRequest)(nil),      // 49: waypoint.deployment.FinishReleaseRequest
-	(*FinishReleaseResponse)(nil),     // 50: waypoint.deployment.FinishReleaseResponse
-	(*ListReleasesRequest)(nil),       // 51: waypoint.deployment.ListReleasesRequest
-	(*ListReleasesResponse)(nil),      // 52: waypoint.deployment.ListReleasesResponse
-	(*ListInstancesRequest)(nil),      // 53: waypoint.deployment.ListInstancesRequest
-	(*ListInstancesResponse)(nil),     // 54: waypoint.deployment.ListInstancesResponse
-	(*StatusRequest)(nil),             // 55: waypoint.deployment.StatusRequest
-	(*AppStatus)(nil),                 // 56: waypoint.deployment.AppStatus
-	(*SiteStatus)(nil),                // 57: waypoint.deployment.SiteStatus
-	(*StatusResponse)(nil),            // 58: waypoint.deployment.StatusResponse
-	(*Problem)(nil),                   // 59: waypoint.deployment.Problem
-	(*Subject)(nil),                   // 60: waypoint.deployment.Subject
-	(*Cause)(nil),                     // 61: waypoint.deployment.Cause
-	(*Consequence)(nil),               // 62: waypoint.deployment.Consequence
-	(*MachineCheck)(nil),              // 63: waypoint.deployment.MachineCheck
-	(*WatchRequest)(nil),              // 64: waypoint.deployment.WatchRequest
-	(*WatchResponse)(nil),             // 65: waypoint.deployment.WatchResponse
-	(*RestartRequest)(nil),            // 66: waypoint.deployment.RestartRequest
-	(*RestartResponse)(nil),           // 67: waypoint.deployment.RestartResponse
-	(*ScaleRequest)(nil),              // 68: waypoint.deployment.ScaleRequest
-	(*ScaleResponse)(nil),             // 69: waypoint.deployment.ScaleResponse
-	(*apppb.Ref)(nil),                 // 70: waypoint.app.Ref
-	(*timestamppb.Timestamp)(nil),     // 71: google.protobuf.Timestamp
-	(*actorpb.Actor)(nil),             // 72: waypoint.actor.Actor
-	(*durationpb.Duration)(nil),       // 73: google.protobuf.Duration
-	(*versionpb.Build)(nil),           // 74: waypoint.version.Build
+	(FileFormat)(0),                   // 1: waypoint.deployment.FileFormat
+	(SleepState)(0),                   // 2: waypoint.deployment.SleepState
+	(Lifetime)(0),                     // 3: waypoint.deployment.Lifetime
+	(PortState)(0),                    // 4: waypoint.deployment.PortState
+	(Overlap)(0),                      // 5: waypoint.deployment.Overlap
+	(InstanceState)(0),                // 6: waypoint.deployment.InstanceState
+	(Phase)(0),                        // 7: waypoint.deployment.Phase
+	(Problem_Severity)(0),             // 8: waypoint.deployment.Problem.Severity
+	(*Fence)(nil),                     // 9: waypoint.deployment.Fence
+	(*Build)(nil),                     // 10: waypoint.deployment.Build
+	(*Source)(nil),                    // 11: waypoint.deployment.Source
+	(*Artifact)(nil),                  // 12: waypoint.deployment.Artifact
+	(*Image)(nil),                     // 13: waypoint.deployment.Image
+	(*Service)(nil),                   // 14: waypoint.deployment.Service
+	(*HealthCheck)(nil),               // 15: waypoint.deployment.HealthCheck
+	(*Deployment)(nil),                // 16: waypoint.deployment.Deployment
+	(*SleepSpec)(nil),                 // 17: waypoint.deployment.SleepSpec
+	(*Sleep)(nil),                     // 18: waypoint.deployment.Sleep
+	(*Backend)(nil),                   // 19: waypoint.deployment.Backend
+	(*PortSpec)(nil),                  // 20: waypoint.deployment.PortSpec
+	(*PortStatus)(nil),                // 21: waypoint.deployment.PortStatus
+	(*ScheduleSpec)(nil),              // 22: waypoint.deployment.ScheduleSpec
+	(*Storage)(nil),                   // 23: waypoint.deployment.Storage
+	(*Volume)(nil),                    // 24: waypoint.deployment.Volume
+	(*Release)(nil),                   // 25: waypoint.deployment.Release
+	(*Instance)(nil),                  // 26: waypoint.deployment.Instance
+	(*Home)(nil),                      // 27: waypoint.deployment.Home
+	(*RestartGrant)(nil),              // 28: waypoint.deployment.RestartGrant
+	(*CreateBuildRequest)(nil),        // 29: waypoint.deployment.CreateBuildRequest
+	(*CreateBuildResponse)(nil),       // 30: waypoint.deployment.CreateBuildResponse
+	(*FinishBuildRequest)(nil),        // 31: waypoint.deployment.FinishBuildRequest
+	(*FinishBuildResponse)(nil),       // 32: waypoint.deployment.FinishBuildResponse
+	(*ListBuildsRequest)(nil),         // 33: waypoint.deployment.ListBuildsRequest
+	(*ListBuildsResponse)(nil),        // 34: waypoint.deployment.ListBuildsResponse
+	(*GetArtifactRequest)(nil),        // 35: waypoint.deployment.GetArtifactRequest
+	(*GetArtifactResponse)(nil),       // 36: waypoint.deployment.GetArtifactResponse
+	(*Demands)(nil),                   // 37: waypoint.deployment.Demands
+	(*CreateDeploymentRequest)(nil),   // 38: waypoint.deployment.CreateDeploymentRequest
+	(*CreateDeploymentResponse)(nil),  // 39: waypoint.deployment.CreateDeploymentResponse
+	(*FinishDeploymentRequest)(nil),   // 40: waypoint.deployment.FinishDeploymentRequest
+	(*FinishDeploymentResponse)(nil),  // 41: waypoint.deployment.FinishDeploymentResponse
+	(*DestroyDeploymentRequest)(nil),  // 42: waypoint.deployment.DestroyDeploymentRequest
+	(*DestroyDeploymentResponse)(nil), // 43: waypoint.deployment.DestroyDeploymentResponse
+	(*GetDeploymentRequest)(nil),      // 44: waypoint.deployment.GetDeploymentRequest
+	(*GetDeploymentResponse)(nil),     // 45: waypoint.deployment.GetDeploymentResponse
+	(*ListDeploymentsRequest)(nil),    // 46: waypoint.deployment.ListDeploymentsRequest
+	(*ListDeploymentsResponse)(nil),   // 47: waypoint.deployment.ListDeploymentsResponse
+	(*CreateReleaseRequest)(nil),      // 48: waypoint.deployment.CreateReleaseRequest
+	(*CreateReleaseResponse)(nil),     // 49: waypoint.deployment.CreateReleaseResponse
+	(*FinishReleaseRequest)(nil),      // 50: waypoint.deployment.FinishReleaseRequest
+	(*FinishReleaseResponse)(nil),     // 51: waypoint.deployment.FinishReleaseResponse
+	(*ListReleasesRequest)(nil),       // 52: waypoint.deployment.ListReleasesRequest
+	(*ListReleasesResponse)(nil),      // 53: waypoint.deployment.ListReleasesResponse
+	(*ListInstancesRequest)(nil),      // 54: waypoint.deployment.ListInstancesRequest
+	(*ListInstancesResponse)(nil),     // 55: waypoint.deployment.ListInstancesResponse
+	(*StatusRequest)(nil),             // 56: waypoint.deployment.StatusRequest
+	(*AppStatus)(nil),                 // 57: waypoint.deployment.AppStatus
+	(*SiteStatus)(nil),                // 58: waypoint.deployment.SiteStatus
+	(*StatusResponse)(nil),            // 59: waypoint.deployment.StatusResponse
+	(*Problem)(nil),                   // 60: waypoint.deployment.Problem
+	(*Subject)(nil),                   // 61: waypoint.deployment.Subject
+	(*Cause)(nil),                     // 62: waypoint.deployment.Cause
+	(*Consequence)(nil),               // 63: waypoint.deployment.Consequence
+	(*MachineCheck)(nil),              // 64: waypoint.deployment.MachineCheck
+	(*WatchRequest)(nil),              // 65: waypoint.deployment.WatchRequest
+	(*WatchResponse)(nil),             // 66: waypoint.deployment.WatchResponse
+	(*RestartRequest)(nil),            // 67: waypoint.deployment.RestartRequest
+	(*RestartResponse)(nil),           // 68: waypoint.deployment.RestartResponse
+	(*ScaleRequest)(nil),              // 69: waypoint.deployment.ScaleRequest
+	(*ScaleResponse)(nil),             // 70: waypoint.deployment.ScaleResponse
+	(*apppb.Ref)(nil),                 // 71: waypoint.app.Ref
+	(*timestamppb.Timestamp)(nil),     // 72: google.protobuf.Timestamp
+	(*actorpb.Actor)(nil),             // 73: waypoint.actor.Actor
+	(*durationpb.Duration)(nil),       // 74: google.protobuf.Duration
+	(*versionpb.Build)(nil),           // 75: waypoint.version.Build
 }
 var file_api_deploymentpb_deployment_proto_depIdxs = []int32{
-	70,  // 0: waypoint.deployment.Build.app:type_name -> waypoint.app.Ref
-	8,   // 1: waypoint.deployment.Build.fence:type_name -> waypoint.deployment.Fence
+	71,  // 0: waypoint.deployment.Build.app:type_name -> waypoint.app.Ref
+	9,   // 1: waypoint.deployment.Build.fence:type_name -> waypoint.deployment.Fence
 	0,   // 2: waypoint.deployment.Build.status:type_name -> waypoint.deployment.Status
-	71,  // 3: waypoint.deployment.Build.created_at:type_name -> google.protobuf.Timestamp
-	71,  // 4: waypoint.deployment.Build.ended_at:type_name -> google.protobuf.Timestamp
-	10,  // 5: waypoint.deployment.Build.source:type_name -> waypoint.deployment.Source
-	72,  // 6: waypoint.deployment.Build.actor:type_name -> waypoint.actor.Actor
-	70,  // 7: waypoint.deployment.Artifact.app:type_name -> waypoint.app.Ref
-	71,  // 8: waypoint.deployment.Artifact.created_at:type_name -> google.protobuf.Timestamp
-	12,  // 9: waypoint.deployment.Artifact.image:type_name -> waypoint.deployment.Image
-	14,  // 10: waypoint.deployment.Service.health:type_name -> waypoint.deployment.HealthCheck
-	73,  // 11: waypoint.deployment.Service.start_timeout:type_name -> google.protobuf.Duration
-	73,  // 12: waypoint.deployment.HealthCheck.interval:type_name -> google.protobuf.Duration
-	73,  // 13: waypoint.deployment.HealthCheck.timeout:type_name -> google.protobuf.Duration
-	70,  // 14: waypoint.deployment.Deployment.app:type_name -> waypoint.app.Ref
-	8,   // 15: waypoint.deployment.Deployment.fence:type_name -> waypoint.deployment.Fence
+	72,  // 3: waypoint.deployment.Build.created_at:type_name -> google.protobuf.Timestamp
+	72,  // 4: waypoint.deployment.Build.ended_at:type_name -> google.protobuf.Timestamp
+	11,  // 5: waypoint.deployment.Build.source:type_name -> waypoint.deployment.Source
+	73,  // 6: waypoint.deployment.Build.actor:type_name -> waypoint.actor.Actor
+	71,  // 7: waypoint.deployment.Artifact.app:type_name -> waypoint.app.Ref
+	72,  // 8: waypoint.deployment.Artifact.created_at:type_name -> google.protobuf.Timestamp
+	13,  // 9: waypoint.deployment.Artifact.image:type_name -> waypoint.deployment.Image
+	15,  // 10: waypoint.deployment.Service.health:type_name -> waypoint.deployment.HealthCheck
+	74,  // 11: waypoint.deployment.Service.start_timeout:type_name -> google.protobuf.Duration
+	74,  // 12: waypoint.deployment.HealthCheck.interval:type_name -> google.protobuf.Duration
+	74,  // 13: waypoint.deployment.HealthCheck.timeout:type_name -> google.protobuf.Duration
+	71,  // 14: waypoint.deployment.Deployment.app:type_name -> waypoint.app.Ref
+	9,   // 15: waypoint.deployment.Deployment.fence:type_name -> waypoint.deployment.Fence
 	0,   // 16: waypoint.deployment.Deployment.status:type_name -> waypoint.deployment.Status
-	71,  // 17: waypoint.deployment.Deployment.created_at:type_name -> google.protobuf.Timestamp
-	71,  // 18: waypoint.deployment.Deployment.ended_at:type_name -> google.protobuf.Timestamp
-	71,  // 19: waypoint.deployment.Deployment.destroyed_at:type_name -> google.protobuf.Timestamp
-	13,  // 20: waypoint.deployment.Deployment.service:type_name -> waypoint.deployment.Service
-	22,  // 21: waypoint.deployment.Deployment.storage:type_name -> waypoint.deployment.Storage
-	21,  // 22: waypoint.deployment.Deployment.schedules:type_name -> waypoint.deployment.ScheduleSpec
-	19,  // 23: waypoint.deployment.Deployment.ports:type_name -> waypoint.deployment.PortSpec
-	72,  // 24: waypoint.deployment.Deployment.actor:type_name -> waypoint.actor.Actor
-	72,  // 25: waypoint.deployment.Deployment.destroyed_by:type_name -> waypoint.actor.Actor
-	36,  // 26: waypoint.deployment.Deployment.demands:type_name -> waypoint.deployment.Demands
-	2,   // 27: waypoint.deployment.Deployment.lifetime:type_name -> waypoint.deployment.Lifetime
-	18,  // 28: waypoint.deployment.Deployment.backends:type_name -> waypoint.deployment.Backend
-	71,  // 29: waypoint.deployment.Deployment.backend_moved_at:type_name -> google.protobuf.Timestamp
-	16,  // 30: waypoint.deployment.Deployment.sleep_spec:type_name -> waypoint.deployment.SleepSpec
-	17,  // 31: waypoint.deployment.Deployment.sleep:type_name -> waypoint.deployment.Sleep
-	73,  // 32: waypoint.deployment.SleepSpec.idle:type_name -> google.protobuf.Duration
-	1,   // 33: waypoint.deployment.Sleep.state:type_name -> waypoint.deployment.SleepState
-	71,  // 34: waypoint.deployment.Sleep.since:type_name -> google.protobuf.Timestamp
-	70,  // 35: waypoint.deployment.PortStatus.app:type_name -> waypoint.app.Ref
-	19,  // 36: waypoint.deployment.PortStatus.spec:type_name -> waypoint.deployment.PortSpec
-	3,   // 37: waypoint.deployment.PortStatus.state:type_name -> waypoint.deployment.PortState
-	70,  // 38: waypoint.deployment.PortStatus.owner:type_name -> waypoint.app.Ref
-	4,   // 39: waypoint.deployment.ScheduleSpec.overlap:type_name -> waypoint.deployment.Overlap
-	73,  // 40: waypoint.deployment.ScheduleSpec.timeout:type_name -> google.protobuf.Duration
-	73,  // 41: waypoint.deployment.ScheduleSpec.start_within:type_name -> google.protobuf.Duration
-	23,  // 42: waypoint.deployment.Storage.volumes:type_name -> waypoint.deployment.Volume
-	71,  // 43: waypoint.deployment.Volume.created_at:type_name -> google.protobuf.Timestamp
-	71,  // 44: waypoint.deployment.Volume.missing_since:type_name -> google.protobuf.Timestamp
-	70,  // 45: waypoint.deployment.Release.app:type_name -> waypoint.app.Ref
-	8,   // 46: waypoint.deployment.Release.fence:type_name -> waypoint.deployment.Fence
-	0,   // 47: waypoint.deployment.Release.status:type_name -> waypoint.deployment.Status
-	71,  // 48: waypoint.deployment.Release.created_at:type_name -> google.protobuf.Timestamp
-	71,  // 49: waypoint.deployment.Release.ended_at:type_name -> google.protobuf.Timestamp
-	72,  // 50: waypoint.deployment.Release.actor:type_name -> waypoint.actor.Actor
-	70,  // 51: waypoint.deployment.Instance.app:type_name -> waypoint.app.Ref
-	5,   // 52: waypoint.deployment.Instance.state:type_name -> waypoint.deployment.InstanceState
-	74,  // 53: waypoint.deployment.Instance.build:type_name -> waypoint.version.Build
-	71,  // 54: waypoint.deployment.Instance.started_at:type_name -> google.protobuf.Timestamp
-	71,  // 55: waypoint.deployment.Instance.attached_at:type_name -> google.protobuf.Timestamp
-	71,  // 56: waypoint.deployment.Instance.changed_at:type_name -> google.protobuf.Timestamp
-	71,  // 57: waypoint.deployment.Instance.child_since:type_name -> google.protobuf.Timestamp
-	27,  // 58: waypoint.deployment.Instance.restart_grant:type_name -> waypoint.deployment.RestartGrant
-	6,   // 59: waypoint.deployment.Instance.phase:type_name -> waypoint.deployment.Phase
-	71,  // 60: waypoint.deployment.Instance.phase_since:type_name -> google.protobuf.Timestamp
-	26,  // 61: waypoint.deployment.Instance.homes:type_name -> waypoint.deployment.Home
-	23,  // 62: waypoint.deployment.Instance.volumes:type_name -> waypoint.deployment.Volume
-	71,  // 63: waypoint.deployment.Home.since:type_name -> google.protobuf.Timestamp
-	71,  // 64: waypoint.deployment.RestartGrant.at:type_name -> google.protobuf.Timestamp
-	70,  // 65: waypoint.deployment.CreateBuildRequest.app:type_name -> waypoint.app.Ref
-	8,   // 66: waypoint.deployment.CreateBuildRequest.fence:type_name -> waypoint.deployment.Fence
-	10,  // 67: waypoint.deployment.CreateBuildRequest.source:type_name -> waypoint.deployment.Source
-	9,   // 68: waypoint.deployment.CreateBuildResponse.build:type_name -> waypoint.deployment.Build
-	8,   // 69: waypoint.deployment.FinishBuildRequest.fence:type_name -> waypoint.deployment.Fence
-	11,  // 70: waypoint.deployment.FinishBuildRequest.artifact:type_name -> waypoint.deployment.Artifact
-	9,   // 71: waypoint.deployment.FinishBuildResponse.build:type_name -> waypoint.deployment.Build
-	11,  // 72: waypoint.deployment.FinishBuildResponse.artifact:type_name -> waypoint.deployment.Artifact
-	70,  // 73: waypoint.deployment.ListBuildsRequest.app:type_name -> waypoint.app.Ref
-	9,   // 74: waypoint.deployment.ListBuildsResponse.builds:type_name -> waypoint.deployment.Build
-	70,  // 75: waypoint.deployment.GetArtifactRequest.app:type_name -> waypoint.app.Ref
-	11,  // 76: waypoint.deployment.GetArtifactResponse.artifact:type_name -> waypoint.deployment.Artifact
-	70,  // 77: waypoint.deployment.CreateDeploymentRequest.app:type_name -> waypoint.app.Ref
-	8,   // 78: waypoint.deployment.CreateDeploymentRequest.fence:type_name -> waypoint.deployment.Fence
-	13,  // 79: waypoint.deployment.CreateDeploymentRequest.service:type_name -> waypoint.deployment.Service
-	22,  // 80: waypoint.deployment.CreateDeploymentRequest.storage:type_name -> waypoint.deployment.Storage
-	21,  // 81: waypoint.deployment.CreateDeploymentRequest.schedules:type_name -> waypoint.deployment.ScheduleSpec
-	36,  // 82: waypoint.deployment.CreateDeploymentRequest.demands:type_name -> waypoint.deployment.Demands
-	19,  // 83: waypoint.deployment.CreateDeploymentRequest.ports:type_name -> waypoint.deployment.PortSpec
-	2,   // 84: waypoint.deployment.CreateDeploymentRequest.lifetime:type_name -> waypoint.deployment.Lifetime
-	16,  // 85: waypoint.deployment.CreateDeploymentRequest.sleep_spec:type_name -> waypoint.deployment.SleepSpec
-	15,  // 86: waypoint.deployment.CreateDeploymentResponse.deployment:type_name -> waypoint.deployment.Deployment
-	8,   // 87: waypoint.deployment.FinishDeploymentRequest.fence:type_name -> waypoint.deployment.Fence
-	15,  // 88: waypoint.deployment.FinishDeploymentResponse.deployment:type_name -> waypoint.deployment.Deployment
-	8,   // 89: waypoint.deployment.DestroyDeploymentRequest.fence:type_name -> waypoint.deployment.Fence
-	15,  // 90: waypoint.deployment.DestroyDeploymentResponse.deployment:type_name -> waypoint.deployment.Deployment
-	15,  // 91: waypoint.deployment.GetDeploymentResponse.deployment:type_name -> waypoint.deployment.Deployment
-	11,  // 92: waypoint.deployment.GetDeploymentResponse.artifact:type_name -> waypoint.deployment.Artifact
-	9,   // 93: waypoint.deployment.GetDeploymentResponse.build:type_name -> waypoint.deployment.Build
-	70,  // 94: waypoint.deployment.ListDeploymentsRequest.app:type_name -> waypoint.app.Ref
-	15,  // 95: waypoint.deployment.ListDeploymentsResponse.deployments:type_name -> waypoint.deployment.Deployment
-	70,  // 96: waypoint.deployment.CreateReleaseRequest.app:type_name -> waypoint.app.Ref
-	8,   // 97: waypoint.deployment.CreateReleaseRequest.fence:type_name -> waypoint.deployment.Fence
-	24,  // 98: waypoint.deployment.CreateReleaseResponse.release:type_name -> waypoint.deployment.Release
-	8,   // 99: waypoint.deployment.FinishReleaseRequest.fence:type_name -> waypoint.deployment.Fence
-	24,  // 100: waypoint.deployment.FinishReleaseResponse.release:type_name -> waypoint.deployment.Release
-	70,  // 101: waypoint.deployment.ListReleasesRequest.app:type_name -> waypoint.app.Ref
-	24,  // 102: waypoint.deployment.ListReleasesResponse.releases:type_name -> waypoint.deployment.Release
-	70,  // 103: waypoint.deployment.ListInstancesRequest.app:type_name -> waypoint.app.Ref
-	25,  // 104: waypoint.deployment.ListInstancesResponse.instances:type_name -> waypoint.deployment.Instance
-	70,  // 105: waypoint.deployment.StatusRequest.app:type_name -> waypoint.app.Ref
-	70,  // 106: waypoint.deployment.AppStatus.app:type_name -> waypoint.app.Ref
-	9,   // 107: waypoint.deployment.AppStatus.build:type_name -> waypoint.deployment.Build
-	15,  // 108: waypoint.deployment.AppStatus.deployment:type_name -> waypoint.deployment.Deployment
-	24,  // 109: waypoint.deployment.AppStatus.release:type_name -> waypoint.deployment.Release
-	15,  // 110: waypoint.deployment.AppStatus.released:type_name -> waypoint.deployment.Deployment
-	57,  // 111: waypoint.deployment.AppStatus.site:type_name -> waypoint.deployment.SiteStatus
-	23,  // 112: waypoint.deployment.AppStatus.volumes:type_name -> waypoint.deployment.Volume
-	20,  // 113: waypoint.deployment.AppStatus.ports:type_name -> waypoint.deployment.PortStatus
-	71,  // 114: waypoint.deployment.SiteStatus.maintenance_since:type_name -> google.protobuf.Timestamp
-	56,  // 115: waypoint.deployment.StatusResponse.apps:type_name -> waypoint.deployment.AppStatus
-	63,  // 116: waypoint.deployment.StatusResponse.machine_check:type_name -> waypoint.deployment.MachineCheck
-	61,  // 117: waypoint.deployment.StatusResponse.causes:type_name -> waypoint.deployment.Cause
-	59,  // 118: waypoint.deployment.StatusResponse.problems:type_name -> waypoint.deployment.Problem
-	60,  // 119: waypoint.deployment.Problem.subject:type_name -> waypoint.deployment.Subject
-	7,   // 120: waypoint.deployment.Problem.severity:type_name -> waypoint.deployment.Problem.Severity
-	71,  // 121: waypoint.deployment.Problem.since:type_name -> google.protobuf.Timestamp
-	70,  // 122: waypoint.deployment.Subject.app:type_name -> waypoint.app.Ref
-	71,  // 123: waypoint.deployment.Cause.since:type_name -> google.protobuf.Timestamp
-	62,  // 124: waypoint.deployment.Cause.moved:type_name -> waypoint.deployment.Consequence
-	62,  // 125: waypoint.deployment.Cause.waiting:type_name -> waypoint.deployment.Consequence
-	70,  // 126: waypoint.deployment.Consequence.app:type_name -> waypoint.app.Ref
-	70,  // 127: waypoint.deployment.WatchRequest.app:type_name -> waypoint.app.Ref
-	15,  // 128: waypoint.deployment.RestartResponse.deployment:type_name -> waypoint.deployment.Deployment
-	8,   // 129: waypoint.deployment.ScaleRequest.fence:type_name -> waypoint.deployment.Fence
-	15,  // 130: waypoint.deployment.ScaleResponse.deployment:type_name -> waypoint.deployment.Deployment
-	28,  // 131: waypoint.deployment.DeploymentService.CreateBuild:input_type -> waypoint.deployment.CreateBuildRequest
-	30,  // 132: waypoint.deployment.DeploymentService.FinishBuild:input_type -> waypoint.deployment.FinishBuildRequest
-	32,  // 133: waypoint.deployment.DeploymentService.ListBuilds:input_type -> waypoint.deployment.ListBuildsRequest
-	34,  // 134: waypoint.deployment.DeploymentService.GetArtifact:input_type -> waypoint.deployment.GetArtifactRequest
-	37,  // 135: waypoint.deployment.DeploymentService.CreateDeployment:input_type -> waypoint.deployment.CreateDeploymentRequest
-	39,  // 136: waypoint.deployment.DeploymentService.FinishDeployment:input_type -> waypoint.deployment.FinishDeploymentRequest
-	41,  // 137: waypoint.deployment.DeploymentService.DestroyDeployment:input_type -> waypoint.deployment.DestroyDeploymentRequest
-	43,  // 138: waypoint.deployment.DeploymentService.GetDeployment:input_type -> waypoint.deployment.GetDeploymentRequest
-	45,  // 139: waypoint.deployment.DeploymentService.ListDeployments:input_type -> waypoint.deployment.ListDeploymentsRequest
-	47,  // 140: waypoint.deployment.DeploymentService.CreateRelease:input_type -> waypoint.deployment.CreateReleaseRequest
-	49,  // 141: waypoint.deployment.DeploymentService.FinishRelease:input_type -> waypoint.deployment.FinishReleaseRequest
-	51,  // 142: waypoint.deployment.DeploymentService.ListReleases:input_type -> waypoint.deployment.ListReleasesRequest
-	53,  // 143: waypoint.deployment.DeploymentService.ListInstances:input_type -> waypoint.deployment.ListInstancesRequest
-	55,  // 144: waypoint.deployment.DeploymentService.Status:input_type -> waypoint.deployment.StatusRequest
-	68,  // 145: waypoint.deployment.InstanceService.Scale:input_type -> waypoint.deployment.ScaleRequest
-	66,  // 146: waypoint.deployment.InstanceService.Restart:input_type -> waypoint.deployment.RestartRequest
-	64,  // 147: waypoint.deployment.WatchService.Watch:input_type -> waypoint.deployment.WatchRequest
-	29,  // 148: waypoint.deployment.DeploymentService.CreateBuild:output_type -> waypoint.deployment.CreateBuildResponse
-	31,  // 149: waypoint.deployment.DeploymentService.FinishBuild:output_type -> waypoint.deployment.FinishBuildResponse
-	33,  // 150: waypoint.deployment.DeploymentService.ListBuilds:output_type -> waypoint.deployment.ListBuildsResponse
-	35,  // 151: waypoint.deployment.DeploymentService.GetArtifact:output_type -> waypoint.deployment.GetArtifactResponse
-	38,  // 152: waypoint.deployment.DeploymentService.CreateDeployment:output_type -> waypoint.deployment.CreateDeploymentResponse
-	40,  // 153: waypoint.deployment.DeploymentService.FinishDeployment:output_type -> waypoint.deployment.FinishDeploymentResponse
-	42,  // 154: waypoint.deployment.DeploymentService.DestroyDeployment:output_type -> waypoint.deployment.DestroyDeploymentResponse
-	44,  // 155: waypoint.deployment.DeploymentService.GetDeployment:output_type -> waypoint.deployment.GetDeploymentResponse
-	46,  // 156: waypoint.deployment.DeploymentService.ListDeployments:output_type -> waypoint.deployment.ListDeploymentsResponse
-	48,  // 157: waypoint.deployment.DeploymentService.CreateRelease:output_type -> waypoint.deployment.CreateReleaseResponse
-	50,  // 158: waypoint.deployment.DeploymentService.FinishRelease:output_type -> waypoint.deployment.FinishReleaseResponse
-	52,  // 159: waypoint.deployment.DeploymentService.ListReleases:output_type -> waypoint.deployment.ListReleasesResponse
-	54,  // 160: waypoint.deployment.DeploymentService.ListInstances:output_type -> waypoint.deployment.ListInstancesResponse
-	58,  // 161: waypoint.deployment.DeploymentService.Status:output_type -> waypoint.deployment.StatusResponse
-	69,  // 162: waypoint.deployment.InstanceService.Scale:output_type -> waypoint.deployment.ScaleResponse
-	67,  // 163: waypoint.deployment.InstanceService.Restart:output_type -> waypoint.deployment.RestartResponse
-	65,  // 164: waypoint.deployment.WatchService.Watch:output_type -> waypoint.deployment.WatchResponse
-	148, // [148:165] is the sub-list for method output_type
-	131, // [131:148] is the sub-list for method input_type
-	131, // [131:131] is the sub-list for extension type_name
-	131, // [131:131] is the sub-list for extension extendee
-	0,   // [0:131] is the sub-list for field type_name
+	72,  // 17: waypoint.deployment.Deployment.created_at:type_name -> google.protobuf.Timestamp
+	72,  // 18: waypoint.deployment.Deployment.ended_at:type_name -> google.protobuf.Timestamp
+	72,  // 19: waypoint.deployment.Deployment.destroyed_at:type_name -> google.protobuf.Timestamp
+	14,  // 20: waypoint.deployment.Deployment.service:type_name -> waypoint.deployment.Service
+	23,  // 21: waypoint.deployment.Deployment.storage:type_name -> waypoint.deployment.Storage
+	22,  // 22: waypoint.deployment.Deployment.schedules:type_name -> waypoint.deployment.ScheduleSpec
+	20,  // 23: waypoint.deployment.Deployment.ports:type_name -> waypoint.deployment.PortSpec
+	73,  // 24: waypoint.deployment.Deployment.actor:type_name -> waypoint.actor.Actor
+	73,  // 25: waypoint.deployment.Deployment.destroyed_by:type_name -> waypoint.actor.Actor
+	37,  // 26: waypoint.deployment.Deployment.demands:type_name -> waypoint.deployment.Demands
+	3,   // 27: waypoint.deployment.Deployment.lifetime:type_name -> waypoint.deployment.Lifetime
+	19,  // 28: waypoint.deployment.Deployment.backends:type_name -> waypoint.deployment.Backend
+	72,  // 29: waypoint.deployment.Deployment.backend_moved_at:type_name -> google.protobuf.Timestamp
+	17,  // 30: waypoint.deployment.Deployment.sleep_spec:type_name -> waypoint.deployment.SleepSpec
+	18,  // 31: waypoint.deployment.Deployment.sleep:type_name -> waypoint.deployment.Sleep
+	1,   // 32: waypoint.deployment.Deployment.file_format:type_name -> waypoint.deployment.FileFormat
+	74,  // 33: waypoint.deployment.SleepSpec.idle:type_name -> google.protobuf.Duration
+	2,   // 34: waypoint.deployment.Sleep.state:type_name -> waypoint.deployment.SleepState
+	72,  // 35: waypoint.deployment.Sleep.since:type_name -> google.protobuf.Timestamp
+	71,  // 36: waypoint.deployment.PortStatus.app:type_name -> waypoint.app.Ref
+	20,  // 37: waypoint.deployment.PortStatus.spec:type_name -> waypoint.deployment.PortSpec
+	4,   // 38: waypoint.deployment.PortStatus.state:type_name -> waypoint.deployment.PortState
+	71,  // 39: waypoint.deployment.PortStatus.owner:type_name -> waypoint.app.Ref
+	5,   // 40: waypoint.deployment.ScheduleSpec.overlap:type_name -> waypoint.deployment.Overlap
+	74,  // 41: waypoint.deployment.ScheduleSpec.timeout:type_name -> google.protobuf.Duration
+	74,  // 42: waypoint.deployment.ScheduleSpec.start_within:type_name -> google.protobuf.Duration
+	24,  // 43: waypoint.deployment.Storage.volumes:type_name -> waypoint.deployment.Volume
+	72,  // 44: waypoint.deployment.Volume.created_at:type_name -> google.protobuf.Timestamp
+	72,  // 45: waypoint.deployment.Volume.missing_since:type_name -> google.protobuf.Timestamp
+	71,  // 46: waypoint.deployment.Release.app:type_name -> waypoint.app.Ref
+	9,   // 47: waypoint.deployment.Release.fence:type_name -> waypoint.deployment.Fence
+	0,   // 48: waypoint.deployment.Release.status:type_name -> waypoint.deployment.Status
+	72,  // 49: waypoint.deployment.Release.created_at:type_name -> google.protobuf.Timestamp
+	72,  // 50: waypoint.deployment.Release.ended_at:type_name -> google.protobuf.Timestamp
+	73,  // 51: waypoint.deployment.Release.actor:type_name -> waypoint.actor.Actor
+	71,  // 52: waypoint.deployment.Instance.app:type_name -> waypoint.app.Ref
+	6,   // 53: waypoint.deployment.Instance.state:type_name -> waypoint.deployment.InstanceState
+	75,  // 54: waypoint.deployment.Instance.build:type_name -> waypoint.version.Build
+	72,  // 55: waypoint.deployment.Instance.started_at:type_name -> google.protobuf.Timestamp
+	72,  // 56: waypoint.deployment.Instance.attached_at:type_name -> google.protobuf.Timestamp
+	72,  // 57: waypoint.deployment.Instance.changed_at:type_name -> google.protobuf.Timestamp
+	72,  // 58: waypoint.deployment.Instance.child_since:type_name -> google.protobuf.Timestamp
+	28,  // 59: waypoint.deployment.Instance.restart_grant:type_name -> waypoint.deployment.RestartGrant
+	7,   // 60: waypoint.deployment.Instance.phase:type_name -> waypoint.deployment.Phase
+	72,  // 61: waypoint.deployment.Instance.phase_since:type_name -> google.protobuf.Timestamp
+	27,  // 62: waypoint.deployment.Instance.homes:type_name -> waypoint.deployment.Home
+	24,  // 63: waypoint.deployment.Instance.volumes:type_name -> waypoint.deployment.Volume
+	72,  // 64: waypoint.deployment.Home.since:type_name -> google.protobuf.Timestamp
+	72,  // 65: waypoint.deployment.RestartGrant.at:type_name -> google.protobuf.Timestamp
+	71,  // 66: waypoint.deployment.CreateBuildRequest.app:type_name -> waypoint.app.Ref
+	9,   // 67: waypoint.deployment.CreateBuildRequest.fence:type_name -> waypoint.deployment.Fence
+	11,  // 68: waypoint.deployment.CreateBuildRequest.source:type_name -> waypoint.deployment.Source
+	10,  // 69: waypoint.deployment.CreateBuildResponse.build:type_name -> waypoint.deployment.Build
+	9,   // 70: waypoint.deployment.FinishBuildRequest.fence:type_name -> waypoint.deployment.Fence
+	12,  // 71: waypoint.deployment.FinishBuildRequest.artifact:type_name -> waypoint.deployment.Artifact
+	10,  // 72: waypoint.deployment.FinishBuildResponse.build:type_name -> waypoint.deployment.Build
+	12,  // 73: waypoint.deployment.FinishBuildResponse.artifact:type_name -> waypoint.deployment.Artifact
+	71,  // 74: waypoint.deployment.ListBuildsRequest.app:type_name -> waypoint.app.Ref
+	10,  // 75: waypoint.deployment.ListBuildsResponse.builds:type_name -> waypoint.deployment.Build
+	71,  // 76: waypoint.deployment.GetArtifactRequest.app:type_name -> waypoint.app.Ref
+	12,  // 77: waypoint.deployment.GetArtifactResponse.artifact:type_name -> waypoint.deployment.Artifact
+	71,  // 78: waypoint.deployment.CreateDeploymentRequest.app:type_name -> waypoint.app.Ref
+	9,   // 79: waypoint.deployment.CreateDeploymentRequest.fence:type_name -> waypoint.deployment.Fence
+	14,  // 80: waypoint.deployment.CreateDeploymentRequest.service:type_name -> waypoint.deployment.Service
+	23,  // 81: waypoint.deployment.CreateDeploymentRequest.storage:type_name -> waypoint.deployment.Storage
+	22,  // 82: waypoint.deployment.CreateDeploymentRequest.schedules:type_name -> waypoint.deployment.ScheduleSpec
+	37,  // 83: waypoint.deployment.CreateDeploymentRequest.demands:type_name -> waypoint.deployment.Demands
+	20,  // 84: waypoint.deployment.CreateDeploymentRequest.ports:type_name -> waypoint.deployment.PortSpec
+	3,   // 85: waypoint.deployment.CreateDeploymentRequest.lifetime:type_name -> waypoint.deployment.Lifetime
+	17,  // 86: waypoint.deployment.CreateDeploymentRequest.sleep_spec:type_name -> waypoint.deployment.SleepSpec
+	1,   // 87: waypoint.deployment.CreateDeploymentRequest.file_format:type_name -> waypoint.deployment.FileFormat
+	16,  // 88: waypoint.deployment.CreateDeploymentResponse.deployment:type_name -> waypoint.deployment.Deployment
+	9,   // 89: waypoint.deployment.FinishDeploymentRequest.fence:type_name -> waypoint.deployment.Fence
+	16,  // 90: waypoint.deployment.FinishDeploymentResponse.deployment:type_name -> waypoint.deployment.Deployment
+	9,   // 91: waypoint.deployment.DestroyDeploymentRequest.fence:type_name -> waypoint.deployment.Fence
+	16,  // 92: waypoint.deployment.DestroyDeploymentResponse.deployment:type_name -> waypoint.deployment.Deployment
+	16,  // 93: waypoint.deployment.GetDeploymentResponse.deployment:type_name -> waypoint.deployment.Deployment
+	12,  // 94: waypoint.deployment.GetDeploymentResponse.artifact:type_name -> waypoint.deployment.Artifact
+	10,  // 95: waypoint.deployment.GetDeploymentResponse.build:type_name -> waypoint.deployment.Build
+	71,  // 96: waypoint.deployment.ListDeploymentsRequest.app:type_name -> waypoint.app.Ref
+	16,  // 97: waypoint.deployment.ListDeploymentsResponse.deployments:type_name -> waypoint.deployment.Deployment
+	71,  // 98: waypoint.deployment.CreateReleaseRequest.app:type_name -> waypoint.app.Ref
+	9,   // 99: waypoint.deployment.CreateReleaseRequest.fence:type_name -> waypoint.deployment.Fence
+	25,  // 100: waypoint.deployment.CreateReleaseResponse.release:type_name -> waypoint.deployment.Release
+	9,   // 101: waypoint.deployment.FinishReleaseRequest.fence:type_name -> waypoint.deployment.Fence
+	25,  // 102: waypoint.deployment.FinishReleaseResponse.release:type_name -> waypoint.deployment.Release
+	71,  // 103: waypoint.deployment.ListReleasesRequest.app:type_name -> waypoint.app.Ref
+	25,  // 104: waypoint.deployment.ListReleasesResponse.releases:type_name -> waypoint.deployment.Release
+	71,  // 105: waypoint.deployment.ListInstancesRequest.app:type_name -> waypoint.app.Ref
+	26,  // 106: waypoint.deployment.ListInstancesResponse.instances:type_name -> waypoint.deployment.Instance
+	71,  // 107: waypoint.deployment.StatusRequest.app:type_name -> waypoint.app.Ref
+	71,  // 108: waypoint.deployment.AppStatus.app:type_name -> waypoint.app.Ref
+	10,  // 109: waypoint.deployment.AppStatus.build:type_name -> waypoint.deployment.Build
+	16,  // 110: waypoint.deployment.AppStatus.deployment:type_name -> waypoint.deployment.Deployment
+	25,  // 111: waypoint.deployment.AppStatus.release:type_name -> waypoint.deployment.Release
+	16,  // 112: waypoint.deployment.AppStatus.released:type_name -> waypoint.deployment.Deployment
+	58,  // 113: waypoint.deployment.AppStatus.site:type_name -> waypoint.deployment.SiteStatus
+	24,  // 114: waypoint.deployment.AppStatus.volumes:type_name -> waypoint.deployment.Volume
+	21,  // 115: waypoint.deployment.AppStatus.ports:type_name -> waypoint.deployment.PortStatus
+	72,  // 116: waypoint.deployment.SiteStatus.maintenance_since:type_name -> google.protobuf.Timestamp
+	57,  // 117: waypoint.deployment.StatusResponse.apps:type_name -> waypoint.deployment.AppStatus
+	64,  // 118: waypoint.deployment.StatusResponse.machine_check:type_name -> waypoint.deployment.MachineCheck
+	62,  // 119: waypoint.deployment.StatusResponse.causes:type_name -> waypoint.deployment.Cause
+	60,  // 120: waypoint.deployment.StatusResponse.problems:type_name -> waypoint.deployment.Problem
+	61,  // 121: waypoint.deployment.Problem.subject:type_name -> waypoint.deployment.Subject
+	8,   // 122: waypoint.deployment.Problem.severity:type_name -> waypoint.deployment.Problem.Severity
+	72,  // 123: waypoint.deployment.Problem.since:type_name -> google.protobuf.Timestamp
+	71,  // 124: waypoint.deployment.Subject.app:type_name -> waypoint.app.Ref
+	72,  // 125: waypoint.deployment.Cause.since:type_name -> google.protobuf.Timestamp
+	63,  // 126: waypoint.deployment.Cause.moved:type_name -> waypoint.deployment.Consequence
+	63,  // 127: waypoint.deployment.Cause.waiting:type_name -> waypoint.deployment.Consequence
+	71,  // 128: waypoint.deployment.Consequence.app:type_name -> waypoint.app.Ref
+	71,  // 129: waypoint.deployment.WatchRequest.app:type_name -> waypoint.app.Ref
+	16,  // 130: waypoint.deployment.RestartResponse.deployment:type_name -> waypoint.deployment.Deployment
+	9,   // 131: waypoint.deployment.ScaleRequest.fence:type_name -> waypoint.deployment.Fence
+	16,  // 132: waypoint.deployment.ScaleResponse.deployment:type_name -> waypoint.deployment.Deployment
+	29,  // 133: waypoint.deployment.DeploymentService.CreateBuild:input_type -> waypoint.deployment.CreateBuildRequest
+	31,  // 134: waypoint.deployment.DeploymentService.FinishBuild:input_type -> waypoint.deployment.FinishBuildRequest
+	33,  // 135: waypoint.deployment.DeploymentService.ListBuilds:input_type -> waypoint.deployment.ListBuildsRequest
+	35,  // 136: waypoint.deployment.DeploymentService.GetArtifact:input_type -> waypoint.deployment.GetArtifactRequest
+	38,  // 137: waypoint.deployment.DeploymentService.CreateDeployment:input_type -> waypoint.deployment.CreateDeploymentRequest
+	40,  // 138: waypoint.deployment.DeploymentService.FinishDeployment:input_type -> waypoint.deployment.FinishDeploymentRequest
+	42,  // 139: waypoint.deployment.DeploymentService.DestroyDeployment:input_type -> waypoint.deployment.DestroyDeploymentRequest
+	44,  // 140: waypoint.deployment.DeploymentService.GetDeployment:input_type -> waypoint.deployment.GetDeploymentRequest
+	46,  // 141: waypoint.deployment.DeploymentService.ListDeployments:input_type -> waypoint.deployment.ListDeploymentsRequest
+	48,  // 142: waypoint.deployment.DeploymentService.CreateRelease:input_type -> waypoint.deployment.CreateReleaseRequest
+	50,  // 143: waypoint.deployment.DeploymentService.FinishRelease:input_type -> waypoint.deployment.FinishReleaseRequest
+	52,  // 144: waypoint.deployment.DeploymentService.ListReleases:input_type -> waypoint.deployment.ListReleasesRequest
+	54,  // 145: waypoint.deployment.DeploymentService.ListInstances:input_type -> waypoint.deployment.ListInstancesRequest
+	56,  // 146: waypoint.deployment.DeploymentService.Status:input_type -> waypoint.deployment.StatusRequest
+	69,  // 147: waypoint.deployment.InstanceService.Scale:input_type -> waypoint.deployment.ScaleRequest
+	67,  // 148: waypoint.deployment.InstanceService.Restart:input_type -> waypoint.deployment.RestartRequest
+	65,  // 149: waypoint.deployment.WatchService.Watch:input_type -> waypoint.deployment.WatchRequest
+	30,  // 150: waypoint.deployment.DeploymentService.CreateBuild:output_type -> waypoint.deployment.CreateBuildResponse
+	32,  // 151: waypoint.deployment.DeploymentService.FinishBuild:output_type -> waypoint.deployment.FinishBuildResponse
+	34,  // 152: waypoint.deployment.DeploymentService.ListBuilds:output_type -> waypoint.deployment.ListBuildsResponse
+	36,  // 153: waypoint.deployment.DeploymentService.GetArtifact:output_type -> waypoint.deployment.GetArtifactResponse
+	39,  // 154: waypoint.deployment.DeploymentService.CreateDeployment:output_type -> waypoint.deployment.CreateDeploymentResponse
+	41,  // 155: waypoint.deployment.DeploymentService.FinishDeployment:output_type -> waypoint.deployment.FinishDeploymentResponse
+	43,  // 156: waypoint.deployment.DeploymentService.DestroyDeployment:output_type -> waypoint.deployment.DestroyDeploymentResponse
+	45,  // 157: waypoint.deployment.DeploymentService.GetDeployment:output_type -> waypoint.deployment.GetDeploymentResponse
+	47,  // 158: waypoint.deployment.DeploymentService.ListDeployments:output_type -> waypoint.deployment.ListDeploymentsResponse
+	49,  // 159: waypoint.deployment.DeploymentService.CreateRelease:output_type -> waypoint.deployment.CreateReleaseResponse
+	51,  // 160: waypoint.deployment.DeploymentService.FinishRelease:output_type -> waypoint.deployment.FinishReleaseResponse
+	53,  // 161: waypoint.deployment.DeploymentService.ListReleases:output_type -> waypoint.deployment.ListReleasesResponse
+	55,  // 162: waypoint.deployment.DeploymentService.ListInstances:output_type -> waypoint.deployment.ListInstancesResponse
+	59,  // 163: waypoint.deployment.DeploymentService.Status:output_type -> waypoint.deployment.StatusResponse
+	70,  // 164: waypoint.deployment.InstanceService.Scale:output_type -> waypoint.deployment.ScaleResponse
+	68,  // 165: waypoint.deployment.InstanceService.Restart:output_type -> waypoint.deployment.RestartResponse
+	66,  // 166: waypoint.deployment.WatchService.Watch:output_type -> waypoint.deployment.WatchResponse
+	150, // [150:167] is the sub-list for method output_type
+	133, // [133:150] is the sub-list for method input_type
+	133, // [133:133] is the sub-list for extension type_name
+	133, // [133:133] is the sub-list for extension extendee
+	0,   // [0:133] is the sub-list for field type_name
 }
 
 func init() { file_api_deploymentpb_deployment_proto_init() }
@@ -6385,7 +6463,7 @@ func file_api_deploymentpb_deployment_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_deploymentpb_deployment_proto_rawDesc), len(file_api_deploymentpb_deployment_proto_rawDesc)),
-			NumEnums:      8,
+			NumEnums:      9,
 			NumMessages:   62,
 			NumExtensions: 0,
 			NumServices:   3,

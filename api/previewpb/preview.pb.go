@@ -138,14 +138,18 @@ func (Skipped_Reason) EnumDescriptor() ([]byte, []int) {
 
 // Settings are the "preview" block of a project. They never come from a pull request.
 type Settings struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	From          string                 `protobuf:"bytes,1,opt,name=from,proto3" json:"from,omitempty"`                               // the workspace whose data and configuration a preview starts with; empty: none
-	Prepare       []string               `protobuf:"bytes,2,rep,name=prepare,proto3" json:"prepare,omitempty"`                         // runs on the copy before it gets a URL
-	PrepareApp    string                 `protobuf:"bytes,3,opt,name=prepare_app,json=prepareApp,proto3" json:"prepare_app,omitempty"` // in whose instance prepare runs
-	Limit         uint32                 `protobuf:"varint,4,opt,name=limit,proto3" json:"limit,omitempty"`                            // the most previews at a time
-	Idle          *durationpb.Duration   `protobuf:"bytes,5,opt,name=idle,proto3" json:"idle,omitempty"`                               // after which the apps of a preview sleep; unset: never
-	Label         string                 `protobuf:"bytes,20,opt,name=label,proto3" json:"label,omitempty"`                            // that a pull request needs; empty: none. Since node version 6
-	Public        bool                   `protobuf:"varint,620,opt,name=public,proto3" json:"public,omitempty"`                        // visitors need no ticket, even if the preview has copied data
+	state      protoimpl.MessageState `protogen:"open.v1"`
+	From       string                 `protobuf:"bytes,1,opt,name=from,proto3" json:"from,omitempty"`                               // the workspace whose data and configuration a preview starts with; empty: none
+	Prepare    []string               `protobuf:"bytes,2,rep,name=prepare,proto3" json:"prepare,omitempty"`                         // runs on the copy before it gets a URL
+	PrepareApp string                 `protobuf:"bytes,3,opt,name=prepare_app,json=prepareApp,proto3" json:"prepare_app,omitempty"` // in whose instance prepare runs
+	Limit      uint32                 `protobuf:"varint,4,opt,name=limit,proto3" json:"limit,omitempty"`                            // the most previews at a time
+	Idle       *durationpb.Duration   `protobuf:"bytes,5,opt,name=idle,proto3" json:"idle,omitempty"`                               // after which the apps of a preview sleep; unset: never
+	Label      string                 `protobuf:"bytes,20,opt,name=label,proto3" json:"label,omitempty"`                            // that a pull request needs; empty: none. Since node version 6
+	Public     bool                   `protobuf:"varint,620,opt,name=public,proto3" json:"public,omitempty"`                        // visitors need no ticket, even if the preview has copied data
+	// These limit each container of a preview. 0 stands for the default. Since release 0.4.
+	MemoryBytes   int64  `protobuf:"varint,710,opt,name=memory_bytes,json=memoryBytes,proto3" json:"memory_bytes,omitempty"`
+	CpuMillicores uint32 `protobuf:"varint,711,opt,name=cpu_millicores,json=cpuMillicores,proto3" json:"cpu_millicores,omitempty"`
+	PidsLimit     uint32 `protobuf:"varint,712,opt,name=pids_limit,json=pidsLimit,proto3" json:"pids_limit,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -227,6 +231,27 @@ func (x *Settings) GetPublic() bool {
 		return x.Public
 	}
 	return false
+}
+
+func (x *Settings) GetMemoryBytes() int64 {
+	if x != nil {
+		return x.MemoryBytes
+	}
+	return 0
+}
+
+func (x *Settings) GetCpuMillicores() uint32 {
+	if x != nil {
+		return x.CpuMillicores
+	}
+	return 0
+}
+
+func (x *Settings) GetPidsLimit() uint32 {
+	if x != nil {
+		return x.PidsLimit
+	}
+	return 0
 }
 
 // Preview is a workspace that shows a pull request. A workspace without this record is no preview, whatever its name.
@@ -1149,7 +1174,7 @@ var File_api_previewpb_preview_proto protoreflect.FileDescriptor
 
 const file_api_previewpb_preview_proto_rawDesc = "" +
 	"\n" +
-	"\x1bapi/previewpb/preview.proto\x12\x10waypoint.preview\x1a\x19api/policypb/policy.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xd9\x01\n" +
+	"\x1bapi/previewpb/preview.proto\x12\x10waypoint.preview\x1a\x19api/policypb/policy.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xc5\x02\n" +
 	"\bSettings\x12\x12\n" +
 	"\x04from\x18\x01 \x01(\tR\x04from\x12$\n" +
 	"\aprepare\x18\x02 \x03(\tB\n" +
@@ -1159,7 +1184,11 @@ const file_api_previewpb_preview_proto_rawDesc = "" +
 	"\x05limit\x18\x04 \x01(\rR\x05limit\x12-\n" +
 	"\x04idle\x18\x05 \x01(\v2\x19.google.protobuf.DurationR\x04idle\x12\x14\n" +
 	"\x05label\x18\x14 \x01(\tR\x05label\x12\x17\n" +
-	"\x06public\x18\xec\x04 \x01(\bR\x06public\"\xfc\x06\n" +
+	"\x06public\x18\xec\x04 \x01(\bR\x06public\x12\"\n" +
+	"\fmemory_bytes\x18\xc6\x05 \x01(\x03R\vmemoryBytes\x12&\n" +
+	"\x0ecpu_millicores\x18\xc7\x05 \x01(\rR\rcpuMillicores\x12\x1e\n" +
+	"\n" +
+	"pids_limit\x18\xc8\x05 \x01(\rR\tpidsLimit\"\xfc\x06\n" +
 	"\aPreview\x12\x18\n" +
 	"\aproject\x18\x01 \x01(\tR\aproject\x12\x1c\n" +
 	"\tworkspace\x18\x02 \x01(\tR\tworkspace\x12\x16\n" +
