@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/hashicorp/go-hclog"
+	"google.golang.org/protobuf/proto"
 
 	"waypoint/api/copiespb"
 	"waypoint/api/machinepb"
@@ -137,7 +138,10 @@ func hasNews(before, now *machinepb.Facts) bool {
 		slices.Equal(before.GetPublicKey(), now.GetPublicKey()) &&
 		slices.Equal(before.GetMeshPeers(), now.GetMeshPeers())
 	isSameConfinement := before.GetConfines() == now.GetConfines() && slices.Equal(before.GetAddrs(), now.GetAddrs())
-	return !isSameMesh || !isSameConfinement || before.GetProblem() != now.GetProblem() ||
+	isSameIncident := func(a, b *machinepb.Incident) bool { return proto.Equal(a, b) }
+	isSameUse := proto.Equal(before.GetLimits(), now.GetLimits()) &&
+		slices.EqualFunc(before.GetIncidents(), now.GetIncidents(), isSameIncident)
+	return !isSameMesh || !isSameConfinement || !isSameUse || before.GetProblem() != now.GetProblem() ||
 		before.GetRebootRequired() != now.GetRebootRequired() || hasStoreNews(before.GetStore(), now.GetStore())
 }
 

@@ -26,6 +26,7 @@ import (
 	"waypoint/machine/docker"
 	"waypoint/machine/firewall"
 	"waypoint/machine/guard"
+	"waypoint/machine/incident"
 	"waypoint/machine/mesh"
 )
 
@@ -82,6 +83,8 @@ type Service struct {
 	reaper *deadconn.Reaper
 	guard  *guard.Guard
 
+	incidents *incident.Log
+
 	// The goroutines of Run tell each other the latest news through these channels.
 	wishes       latest[*machinepb.WatchResponse]
 	accepted     latest[*machinepb.WatchResponse]
@@ -122,6 +125,7 @@ type keeper struct {
 func New(cfg Config) *Service {
 	overlays := &docker.Overlays{}
 	reaping := deadconn.Config{Namespaces: overlays.Namespaces, Timing: deadconn.DefaultTiming(), Logger: cfg.Logger}
+	incidents := incident.NewLog(cfg.Logger)
 	return &Service{
 		cfg:          cfg,
 		api:          machinepb.NewMachineServiceClient(cfg.Cluster.Conn()),
@@ -129,6 +133,7 @@ func New(cfg Config) *Service {
 		ready:        make(chan struct{}),
 		reaper:       deadconn.New(reaping),
 		guard:        &guard.Guard{BuildsFile: confined.BuildsFile},
+		incidents:    incidents,
 		wishes:       newLatest[*machinepb.WatchResponse](),
 		accepted:     newLatest[*machinepb.WatchResponse](),
 		surveys:      newLatest[survey](),
@@ -250,6 +255,7 @@ func (s *Service) repair(ctx context.Context) time.Duration {
 	facts.Mesh = status.Kind
 	facts.MeshPeers = status.Reached
 	facts.Store = s.cfg.Volumes.Facts()
+	facts.Incidents = s.incidents.Recent(time.Now())
 	problems := errors.Join(k.refusal, saveErr, keyErr, rulesErr, meshErr, k.rebootError, k.portError, s.guard.Problem())
 	facts.Problem = s.noteProblem(problems)
 	s.facts.put(facts)

@@ -80,6 +80,116 @@ func (Network) EnumDescriptor() ([]byte, []int) {
 	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{0}
 }
 
+type Incident_Resource int32
+
+const (
+	Incident_RESOURCE_UNSPECIFIED Incident_Resource = 0
+	Incident_RESOURCE_MEMORY      Incident_Resource = 1 // Amounts are bytes.
+	Incident_RESOURCE_PROCESSES   Incident_Resource = 2 // Amounts count processes and threads.
+	Incident_RESOURCE_CPU         Incident_Resource = 3 // Amounts are thousandths of a core.
+	Incident_RESOURCE_DISK        Incident_Resource = 4 // Amounts are bytes.
+)
+
+// Enum value maps for Incident_Resource.
+var (
+	Incident_Resource_name = map[int32]string{
+		0: "RESOURCE_UNSPECIFIED",
+		1: "RESOURCE_MEMORY",
+		2: "RESOURCE_PROCESSES",
+		3: "RESOURCE_CPU",
+		4: "RESOURCE_DISK",
+	}
+	Incident_Resource_value = map[string]int32{
+		"RESOURCE_UNSPECIFIED": 0,
+		"RESOURCE_MEMORY":      1,
+		"RESOURCE_PROCESSES":   2,
+		"RESOURCE_CPU":         3,
+		"RESOURCE_DISK":        4,
+	}
+)
+
+func (x Incident_Resource) Enum() *Incident_Resource {
+	p := new(Incident_Resource)
+	*p = x
+	return p
+}
+
+func (x Incident_Resource) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (Incident_Resource) Descriptor() protoreflect.EnumDescriptor {
+	return file_api_machinepb_machine_proto_enumTypes[1].Descriptor()
+}
+
+func (Incident_Resource) Type() protoreflect.EnumType {
+	return &file_api_machinepb_machine_proto_enumTypes[1]
+}
+
+func (x Incident_Resource) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use Incident_Resource.Descriptor instead.
+func (Incident_Resource) EnumDescriptor() ([]byte, []int) {
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{3, 0}
+}
+
+type Incident_Action int32
+
+const (
+	Incident_ACTION_UNSPECIFIED Incident_Action = 0
+	Incident_ACTION_KILLED      Incident_Action = 1 // The machine service has ended the container or the build.
+	Incident_ACTION_OOM_KILLED  Incident_Action = 2 // The kernel has ended one of its processes.
+	Incident_ACTION_LIMITED     Incident_Action = 3 // It runs on, but has got less than it has asked for.
+	Incident_ACTION_WARNED      Incident_Action = 4 // Nothing was done yet.
+)
+
+// Enum value maps for Incident_Action.
+var (
+	Incident_Action_name = map[int32]string{
+		0: "ACTION_UNSPECIFIED",
+		1: "ACTION_KILLED",
+		2: "ACTION_OOM_KILLED",
+		3: "ACTION_LIMITED",
+		4: "ACTION_WARNED",
+	}
+	Incident_Action_value = map[string]int32{
+		"ACTION_UNSPECIFIED": 0,
+		"ACTION_KILLED":      1,
+		"ACTION_OOM_KILLED":  2,
+		"ACTION_LIMITED":     3,
+		"ACTION_WARNED":      4,
+	}
+)
+
+func (x Incident_Action) Enum() *Incident_Action {
+	p := new(Incident_Action)
+	*p = x
+	return p
+}
+
+func (x Incident_Action) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (Incident_Action) Descriptor() protoreflect.EnumDescriptor {
+	return file_api_machinepb_machine_proto_enumTypes[2].Descriptor()
+}
+
+func (Incident_Action) Type() protoreflect.EnumType {
+	return &file_api_machinepb_machine_proto_enumTypes[2]
+}
+
+func (x Incident_Action) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use Incident_Action.Descriptor instead.
+func (Incident_Action) EnumDescriptor() ([]byte, []int) {
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{3, 1}
+}
+
 type Drain_Reason int32
 
 const (
@@ -119,11 +229,11 @@ func (x Drain_Reason) String() string {
 }
 
 func (Drain_Reason) Descriptor() protoreflect.EnumDescriptor {
-	return file_api_machinepb_machine_proto_enumTypes[1].Descriptor()
+	return file_api_machinepb_machine_proto_enumTypes[3].Descriptor()
 }
 
 func (Drain_Reason) Type() protoreflect.EnumType {
-	return &file_api_machinepb_machine_proto_enumTypes[1]
+	return &file_api_machinepb_machine_proto_enumTypes[3]
 }
 
 func (x Drain_Reason) Number() protoreflect.EnumNumber {
@@ -132,7 +242,7 @@ func (x Drain_Reason) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Drain_Reason.Descriptor instead.
 func (Drain_Reason) EnumDescriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{2, 0}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{4, 0}
 }
 
 type Drain_Phase int32
@@ -171,11 +281,11 @@ func (x Drain_Phase) String() string {
 }
 
 func (Drain_Phase) Descriptor() protoreflect.EnumDescriptor {
-	return file_api_machinepb_machine_proto_enumTypes[2].Descriptor()
+	return file_api_machinepb_machine_proto_enumTypes[4].Descriptor()
 }
 
 func (Drain_Phase) Type() protoreflect.EnumType {
-	return &file_api_machinepb_machine_proto_enumTypes[2]
+	return &file_api_machinepb_machine_proto_enumTypes[4]
 }
 
 func (x Drain_Phase) Number() protoreflect.EnumNumber {
@@ -184,7 +294,7 @@ func (x Drain_Phase) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Drain_Phase.Descriptor instead.
 func (Drain_Phase) EnumDescriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{2, 1}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{4, 1}
 }
 
 type Workload_Outcome int32
@@ -223,11 +333,11 @@ func (x Workload_Outcome) String() string {
 }
 
 func (Workload_Outcome) Descriptor() protoreflect.EnumDescriptor {
-	return file_api_machinepb_machine_proto_enumTypes[3].Descriptor()
+	return file_api_machinepb_machine_proto_enumTypes[5].Descriptor()
 }
 
 func (Workload_Outcome) Type() protoreflect.EnumType {
-	return &file_api_machinepb_machine_proto_enumTypes[3]
+	return &file_api_machinepb_machine_proto_enumTypes[5]
 }
 
 func (x Workload_Outcome) Number() protoreflect.EnumNumber {
@@ -236,7 +346,7 @@ func (x Workload_Outcome) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Workload_Outcome.Descriptor instead.
 func (Workload_Outcome) EnumDescriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{6, 0}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{8, 0}
 }
 
 type Finding_Effect int32
@@ -275,11 +385,11 @@ func (x Finding_Effect) String() string {
 }
 
 func (Finding_Effect) Descriptor() protoreflect.EnumDescriptor {
-	return file_api_machinepb_machine_proto_enumTypes[4].Descriptor()
+	return file_api_machinepb_machine_proto_enumTypes[6].Descriptor()
 }
 
 func (Finding_Effect) Type() protoreflect.EnumType {
-	return &file_api_machinepb_machine_proto_enumTypes[4]
+	return &file_api_machinepb_machine_proto_enumTypes[6]
 }
 
 func (x Finding_Effect) Number() protoreflect.EnumNumber {
@@ -288,7 +398,7 @@ func (x Finding_Effect) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Finding_Effect.Descriptor instead.
 func (Finding_Effect) EnumDescriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{7, 0}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{9, 0}
 }
 
 // Machine is a computer of the cluster. It has a runner, a Docker engine and a machine service, and may have a server.
@@ -499,7 +609,11 @@ type Facts struct {
 	// addrs are the sorted IP addresses of the machine's interfaces, except for loopback, link-local and Docker's.
 	Addrs []string `protobuf:"bytes,56,rep,name=addrs,proto3" json:"addrs,omitempty"`
 	// confines is true while the firewall has the rules for confined containers.
-	Confines      bool `protobuf:"varint,57,opt,name=confines,proto3" json:"confines,omitempty"`
+	Confines bool `protobuf:"varint,57,opt,name=confines,proto3" json:"confines,omitempty"`
+	// incidents are those of the last hour, the oldest first. A restart of the machine service forgets them.
+	Incidents []*Incident `protobuf:"bytes,58,rep,name=incidents,proto3" json:"incidents,omitempty"`
+	// limits is unset if the machine service does not look after them, as in release 0.3.
+	Limits        *Limits `protobuf:"bytes,59,opt,name=limits,proto3" json:"limits,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -674,6 +788,207 @@ func (x *Facts) GetConfines() bool {
 	return false
 }
 
+func (x *Facts) GetIncidents() []*Incident {
+	if x != nil {
+		return x.Incidents
+	}
+	return nil
+}
+
+func (x *Facts) GetLimits() *Limits {
+	if x != nil {
+		return x.Limits
+	}
+	return nil
+}
+
+// Limits says what all containers and builds of a machine may use together.
+type Limits struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// memory_bytes is 0 while the containers have no common limit.
+	MemoryBytes uint64 `protobuf:"varint,1,opt,name=memory_bytes,json=memoryBytes,proto3" json:"memory_bytes,omitempty"`
+	// needs_reboot is true if the limits apply once Docker has restarted.
+	NeedsReboot bool `protobuf:"varint,2,opt,name=needs_reboot,json=needsReboot,proto3" json:"needs_reboot,omitempty"`
+	// problem says why the containers cannot get the limits, and what to do.
+	Problem       string `protobuf:"bytes,3,opt,name=problem,proto3" json:"problem,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Limits) Reset() {
+	*x = Limits{}
+	mi := &file_api_machinepb_machine_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Limits) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Limits) ProtoMessage() {}
+
+func (x *Limits) ProtoReflect() protoreflect.Message {
+	mi := &file_api_machinepb_machine_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Limits.ProtoReflect.Descriptor instead.
+func (*Limits) Descriptor() ([]byte, []int) {
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *Limits) GetMemoryBytes() uint64 {
+	if x != nil {
+		return x.MemoryBytes
+	}
+	return 0
+}
+
+func (x *Limits) GetNeedsReboot() bool {
+	if x != nil {
+		return x.NeedsReboot
+	}
+	return false
+}
+
+func (x *Limits) GetProblem() string {
+	if x != nil {
+		return x.Problem
+	}
+	return ""
+}
+
+// Incident says that a container or a build has used too much of a resource of its machine.
+type Incident struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// at is when it last happened.
+	At       *timestamppb.Timestamp `protobuf:"bytes,1,opt,name=at,proto3" json:"at,omitempty"`
+	Resource Incident_Resource      `protobuf:"varint,2,opt,name=resource,proto3,enum=waypoint.machine.Incident_Resource" json:"resource,omitempty"`
+	Action   Incident_Action        `protobuf:"varint,3,opt,name=action,proto3,enum=waypoint.machine.Incident_Action" json:"action,omitempty"`
+	// app has the name of a database in place of the name of an app. It is unset if the container belongs to no project.
+	App      *apppb.Ref `protobuf:"bytes,4,opt,name=app,proto3" json:"app,omitempty"`
+	Build    bool       `protobuf:"varint,5,opt,name=build,proto3" json:"build,omitempty"`
+	Database bool       `protobuf:"varint,6,opt,name=database,proto3" json:"database,omitempty"`
+	// container is the name of a container that belongs to no project.
+	Container string `protobuf:"bytes,7,opt,name=container,proto3" json:"container,omitempty"`
+	// used is the amount that was last measured, or 0.
+	Used uint64 `protobuf:"varint,8,opt,name=used,proto3" json:"used,omitempty"`
+	// limit is the container's own limit. It is 0 if it has none, or if the machine as a whole has run short.
+	Limit uint64 `protobuf:"varint,9,opt,name=limit,proto3" json:"limit,omitempty"`
+	// count is how often it has happened, with less than an hour in between.
+	Count         uint32 `protobuf:"varint,10,opt,name=count,proto3" json:"count,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Incident) Reset() {
+	*x = Incident{}
+	mi := &file_api_machinepb_machine_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Incident) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Incident) ProtoMessage() {}
+
+func (x *Incident) ProtoReflect() protoreflect.Message {
+	mi := &file_api_machinepb_machine_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Incident.ProtoReflect.Descriptor instead.
+func (*Incident) Descriptor() ([]byte, []int) {
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *Incident) GetAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.At
+	}
+	return nil
+}
+
+func (x *Incident) GetResource() Incident_Resource {
+	if x != nil {
+		return x.Resource
+	}
+	return Incident_RESOURCE_UNSPECIFIED
+}
+
+func (x *Incident) GetAction() Incident_Action {
+	if x != nil {
+		return x.Action
+	}
+	return Incident_ACTION_UNSPECIFIED
+}
+
+func (x *Incident) GetApp() *apppb.Ref {
+	if x != nil {
+		return x.App
+	}
+	return nil
+}
+
+func (x *Incident) GetBuild() bool {
+	if x != nil {
+		return x.Build
+	}
+	return false
+}
+
+func (x *Incident) GetDatabase() bool {
+	if x != nil {
+		return x.Database
+	}
+	return false
+}
+
+func (x *Incident) GetContainer() string {
+	if x != nil {
+		return x.Container
+	}
+	return ""
+}
+
+func (x *Incident) GetUsed() uint64 {
+	if x != nil {
+		return x.Used
+	}
+	return 0
+}
+
+func (x *Incident) GetLimit() uint64 {
+	if x != nil {
+		return x.Limit
+	}
+	return 0
+}
+
+func (x *Incident) GetCount() uint32 {
+	if x != nil {
+		return x.Count
+	}
+	return 0
+}
+
 // Drain is the moving of all work off a machine, and back. At most one machine has a drain at a time.
 type Drain struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -701,7 +1016,7 @@ type Drain struct {
 
 func (x *Drain) Reset() {
 	*x = Drain{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[2]
+	mi := &file_api_machinepb_machine_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -713,7 +1028,7 @@ func (x *Drain) String() string {
 func (*Drain) ProtoMessage() {}
 
 func (x *Drain) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[2]
+	mi := &file_api_machinepb_machine_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -726,7 +1041,7 @@ func (x *Drain) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Drain.ProtoReflect.Descriptor instead.
 func (*Drain) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{2}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *Drain) GetId() string {
@@ -823,7 +1138,7 @@ type Settings struct {
 
 func (x *Settings) Reset() {
 	*x = Settings{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[3]
+	mi := &file_api_machinepb_machine_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -835,7 +1150,7 @@ func (x *Settings) String() string {
 func (*Settings) ProtoMessage() {}
 
 func (x *Settings) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[3]
+	mi := &file_api_machinepb_machine_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -848,7 +1163,7 @@ func (x *Settings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Settings.ProtoReflect.Descriptor instead.
 func (*Settings) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{3}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Settings) GetRemote() bool {
@@ -918,7 +1233,7 @@ type Labels struct {
 
 func (x *Labels) Reset() {
 	*x = Labels{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[4]
+	mi := &file_api_machinepb_machine_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -930,7 +1245,7 @@ func (x *Labels) String() string {
 func (*Labels) ProtoMessage() {}
 
 func (x *Labels) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[4]
+	mi := &file_api_machinepb_machine_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -943,7 +1258,7 @@ func (x *Labels) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Labels.ProtoReflect.Descriptor instead.
 func (*Labels) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{4}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Labels) GetMachine() string {
@@ -983,7 +1298,7 @@ type Status struct {
 
 func (x *Status) Reset() {
 	*x = Status{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[5]
+	mi := &file_api_machinepb_machine_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -995,7 +1310,7 @@ func (x *Status) String() string {
 func (*Status) ProtoMessage() {}
 
 func (x *Status) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[5]
+	mi := &file_api_machinepb_machine_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1008,7 +1323,7 @@ func (x *Status) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Status.ProtoReflect.Descriptor instead.
 func (*Status) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{5}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Status) GetMachine() *Machine {
@@ -1087,7 +1402,7 @@ type Workload struct {
 
 func (x *Workload) Reset() {
 	*x = Workload{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[6]
+	mi := &file_api_machinepb_machine_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1099,7 +1414,7 @@ func (x *Workload) String() string {
 func (*Workload) ProtoMessage() {}
 
 func (x *Workload) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[6]
+	mi := &file_api_machinepb_machine_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1112,7 +1427,7 @@ func (x *Workload) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Workload.ProtoReflect.Descriptor instead.
 func (*Workload) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{6}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Workload) GetKind() string {
@@ -1178,7 +1493,7 @@ type Finding struct {
 
 func (x *Finding) Reset() {
 	*x = Finding{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[7]
+	mi := &file_api_machinepb_machine_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1190,7 +1505,7 @@ func (x *Finding) String() string {
 func (*Finding) ProtoMessage() {}
 
 func (x *Finding) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[7]
+	mi := &file_api_machinepb_machine_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1203,7 +1518,7 @@ func (x *Finding) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Finding.ProtoReflect.Descriptor instead.
 func (*Finding) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{7}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Finding) GetEffect() Finding_Effect {
@@ -1266,7 +1581,7 @@ type Check struct {
 
 func (x *Check) Reset() {
 	*x = Check{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[8]
+	mi := &file_api_machinepb_machine_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1278,7 +1593,7 @@ func (x *Check) String() string {
 func (*Check) ProtoMessage() {}
 
 func (x *Check) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[8]
+	mi := &file_api_machinepb_machine_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1291,7 +1606,7 @@ func (x *Check) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Check.ProtoReflect.Descriptor instead.
 func (*Check) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{8}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Check) GetMachine() string {
@@ -1316,7 +1631,7 @@ type GetSettingsRequest struct {
 
 func (x *GetSettingsRequest) Reset() {
 	*x = GetSettingsRequest{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[9]
+	mi := &file_api_machinepb_machine_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1328,7 +1643,7 @@ func (x *GetSettingsRequest) String() string {
 func (*GetSettingsRequest) ProtoMessage() {}
 
 func (x *GetSettingsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[9]
+	mi := &file_api_machinepb_machine_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1341,7 +1656,7 @@ func (x *GetSettingsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSettingsRequest.ProtoReflect.Descriptor instead.
 func (*GetSettingsRequest) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{9}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{11}
 }
 
 type GetSettingsResponse struct {
@@ -1353,7 +1668,7 @@ type GetSettingsResponse struct {
 
 func (x *GetSettingsResponse) Reset() {
 	*x = GetSettingsResponse{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[10]
+	mi := &file_api_machinepb_machine_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1365,7 +1680,7 @@ func (x *GetSettingsResponse) String() string {
 func (*GetSettingsResponse) ProtoMessage() {}
 
 func (x *GetSettingsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[10]
+	mi := &file_api_machinepb_machine_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1378,7 +1693,7 @@ func (x *GetSettingsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSettingsResponse.ProtoReflect.Descriptor instead.
 func (*GetSettingsResponse) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{10}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *GetSettingsResponse) GetSettings() *Settings {
@@ -1403,7 +1718,7 @@ type SetSettingsRequest struct {
 
 func (x *SetSettingsRequest) Reset() {
 	*x = SetSettingsRequest{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[11]
+	mi := &file_api_machinepb_machine_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1415,7 +1730,7 @@ func (x *SetSettingsRequest) String() string {
 func (*SetSettingsRequest) ProtoMessage() {}
 
 func (x *SetSettingsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[11]
+	mi := &file_api_machinepb_machine_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1428,7 +1743,7 @@ func (x *SetSettingsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetSettingsRequest.ProtoReflect.Descriptor instead.
 func (*SetSettingsRequest) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{11}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *SetSettingsRequest) GetRemote() bool {
@@ -1482,7 +1797,7 @@ type SetSettingsResponse struct {
 
 func (x *SetSettingsResponse) Reset() {
 	*x = SetSettingsResponse{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[12]
+	mi := &file_api_machinepb_machine_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1494,7 +1809,7 @@ func (x *SetSettingsResponse) String() string {
 func (*SetSettingsResponse) ProtoMessage() {}
 
 func (x *SetSettingsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[12]
+	mi := &file_api_machinepb_machine_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1507,7 +1822,7 @@ func (x *SetSettingsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetSettingsResponse.ProtoReflect.Descriptor instead.
 func (*SetSettingsResponse) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{12}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *SetSettingsResponse) GetSettings() *Settings {
@@ -1530,7 +1845,7 @@ type RegisterRequest struct {
 
 func (x *RegisterRequest) Reset() {
 	*x = RegisterRequest{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[13]
+	mi := &file_api_machinepb_machine_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1542,7 +1857,7 @@ func (x *RegisterRequest) String() string {
 func (*RegisterRequest) ProtoMessage() {}
 
 func (x *RegisterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[13]
+	mi := &file_api_machinepb_machine_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1555,7 +1870,7 @@ func (x *RegisterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RegisterRequest.ProtoReflect.Descriptor instead.
 func (*RegisterRequest) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{13}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *RegisterRequest) GetMachine() *Machine {
@@ -1581,7 +1896,7 @@ type RegisterResponse struct {
 
 func (x *RegisterResponse) Reset() {
 	*x = RegisterResponse{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[14]
+	mi := &file_api_machinepb_machine_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1593,7 +1908,7 @@ func (x *RegisterResponse) String() string {
 func (*RegisterResponse) ProtoMessage() {}
 
 func (x *RegisterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[14]
+	mi := &file_api_machinepb_machine_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1606,7 +1921,7 @@ func (x *RegisterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RegisterResponse.ProtoReflect.Descriptor instead.
 func (*RegisterResponse) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{14}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *RegisterResponse) GetMachine() *Machine {
@@ -1625,7 +1940,7 @@ type RemoveRequest struct {
 
 func (x *RemoveRequest) Reset() {
 	*x = RemoveRequest{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[15]
+	mi := &file_api_machinepb_machine_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1637,7 +1952,7 @@ func (x *RemoveRequest) String() string {
 func (*RemoveRequest) ProtoMessage() {}
 
 func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[15]
+	mi := &file_api_machinepb_machine_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1650,7 +1965,7 @@ func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveRequest.ProtoReflect.Descriptor instead.
 func (*RemoveRequest) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{15}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *RemoveRequest) GetName() string {
@@ -1668,7 +1983,7 @@ type RemoveResponse struct {
 
 func (x *RemoveResponse) Reset() {
 	*x = RemoveResponse{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[16]
+	mi := &file_api_machinepb_machine_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1680,7 +1995,7 @@ func (x *RemoveResponse) String() string {
 func (*RemoveResponse) ProtoMessage() {}
 
 func (x *RemoveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[16]
+	mi := &file_api_machinepb_machine_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1693,7 +2008,7 @@ func (x *RemoveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveResponse.ProtoReflect.Descriptor instead.
 func (*RemoveResponse) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{16}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{18}
 }
 
 type LabelRequest struct {
@@ -1709,7 +2024,7 @@ type LabelRequest struct {
 
 func (x *LabelRequest) Reset() {
 	*x = LabelRequest{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[17]
+	mi := &file_api_machinepb_machine_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1721,7 +2036,7 @@ func (x *LabelRequest) String() string {
 func (*LabelRequest) ProtoMessage() {}
 
 func (x *LabelRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[17]
+	mi := &file_api_machinepb_machine_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1734,7 +2049,7 @@ func (x *LabelRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LabelRequest.ProtoReflect.Descriptor instead.
 func (*LabelRequest) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{17}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *LabelRequest) GetName() string {
@@ -1774,7 +2089,7 @@ type LabelResponse struct {
 
 func (x *LabelResponse) Reset() {
 	*x = LabelResponse{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[18]
+	mi := &file_api_machinepb_machine_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1786,7 +2101,7 @@ func (x *LabelResponse) String() string {
 func (*LabelResponse) ProtoMessage() {}
 
 func (x *LabelResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[18]
+	mi := &file_api_machinepb_machine_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1799,7 +2114,7 @@ func (x *LabelResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LabelResponse.ProtoReflect.Descriptor instead.
 func (*LabelResponse) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{18}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *LabelResponse) GetLabels() *Labels {
@@ -1819,7 +2134,7 @@ type ListRequest struct {
 
 func (x *ListRequest) Reset() {
 	*x = ListRequest{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[19]
+	mi := &file_api_machinepb_machine_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1831,7 +2146,7 @@ func (x *ListRequest) String() string {
 func (*ListRequest) ProtoMessage() {}
 
 func (x *ListRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[19]
+	mi := &file_api_machinepb_machine_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1844,7 +2159,7 @@ func (x *ListRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRequest.ProtoReflect.Descriptor instead.
 func (*ListRequest) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{19}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *ListRequest) GetCheck() bool {
@@ -1869,7 +2184,7 @@ type ListResponse struct {
 
 func (x *ListResponse) Reset() {
 	*x = ListResponse{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[20]
+	mi := &file_api_machinepb_machine_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1881,7 +2196,7 @@ func (x *ListResponse) String() string {
 func (*ListResponse) ProtoMessage() {}
 
 func (x *ListResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[20]
+	mi := &file_api_machinepb_machine_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1894,7 +2209,7 @@ func (x *ListResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListResponse.ProtoReflect.Descriptor instead.
 func (*ListResponse) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{20}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *ListResponse) GetMachines() []*Status {
@@ -1933,7 +2248,7 @@ type CheckRequest struct {
 
 func (x *CheckRequest) Reset() {
 	*x = CheckRequest{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[21]
+	mi := &file_api_machinepb_machine_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1945,7 +2260,7 @@ func (x *CheckRequest) String() string {
 func (*CheckRequest) ProtoMessage() {}
 
 func (x *CheckRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[21]
+	mi := &file_api_machinepb_machine_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1958,7 +2273,7 @@ func (x *CheckRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckRequest.ProtoReflect.Descriptor instead.
 func (*CheckRequest) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{21}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{23}
 }
 
 type CheckResponse struct {
@@ -1980,7 +2295,7 @@ type CheckResponse struct {
 
 func (x *CheckResponse) Reset() {
 	*x = CheckResponse{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[22]
+	mi := &file_api_machinepb_machine_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1992,7 +2307,7 @@ func (x *CheckResponse) String() string {
 func (*CheckResponse) ProtoMessage() {}
 
 func (x *CheckResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[22]
+	mi := &file_api_machinepb_machine_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2005,7 +2320,7 @@ func (x *CheckResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckResponse.ProtoReflect.Descriptor instead.
 func (*CheckResponse) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{22}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *CheckResponse) GetMachines() []*Check {
@@ -2057,7 +2372,7 @@ type DrainRequest struct {
 
 func (x *DrainRequest) Reset() {
 	*x = DrainRequest{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[23]
+	mi := &file_api_machinepb_machine_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2069,7 +2384,7 @@ func (x *DrainRequest) String() string {
 func (*DrainRequest) ProtoMessage() {}
 
 func (x *DrainRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[23]
+	mi := &file_api_machinepb_machine_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2082,7 +2397,7 @@ func (x *DrainRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainRequest.ProtoReflect.Descriptor instead.
 func (*DrainRequest) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{23}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *DrainRequest) GetName() string {
@@ -2115,7 +2430,7 @@ type DrainResponse struct {
 
 func (x *DrainResponse) Reset() {
 	*x = DrainResponse{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[24]
+	mi := &file_api_machinepb_machine_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2127,7 +2442,7 @@ func (x *DrainResponse) String() string {
 func (*DrainResponse) ProtoMessage() {}
 
 func (x *DrainResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[24]
+	mi := &file_api_machinepb_machine_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2140,7 +2455,7 @@ func (x *DrainResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainResponse.ProtoReflect.Descriptor instead.
 func (*DrainResponse) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{24}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *DrainResponse) GetMachine() *Machine {
@@ -2159,7 +2474,7 @@ type ResumeRequest struct {
 
 func (x *ResumeRequest) Reset() {
 	*x = ResumeRequest{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[25]
+	mi := &file_api_machinepb_machine_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2171,7 +2486,7 @@ func (x *ResumeRequest) String() string {
 func (*ResumeRequest) ProtoMessage() {}
 
 func (x *ResumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[25]
+	mi := &file_api_machinepb_machine_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2184,7 +2499,7 @@ func (x *ResumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeRequest.ProtoReflect.Descriptor instead.
 func (*ResumeRequest) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{25}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *ResumeRequest) GetName() string {
@@ -2203,7 +2518,7 @@ type ResumeResponse struct {
 
 func (x *ResumeResponse) Reset() {
 	*x = ResumeResponse{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[26]
+	mi := &file_api_machinepb_machine_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2215,7 +2530,7 @@ func (x *ResumeResponse) String() string {
 func (*ResumeResponse) ProtoMessage() {}
 
 func (x *ResumeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[26]
+	mi := &file_api_machinepb_machine_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2228,7 +2543,7 @@ func (x *ResumeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeResponse.ProtoReflect.Descriptor instead.
 func (*ResumeResponse) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{26}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *ResumeResponse) GetMachine() *Machine {
@@ -2247,7 +2562,7 @@ type ReportRequest struct {
 
 func (x *ReportRequest) Reset() {
 	*x = ReportRequest{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[27]
+	mi := &file_api_machinepb_machine_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2259,7 +2574,7 @@ func (x *ReportRequest) String() string {
 func (*ReportRequest) ProtoMessage() {}
 
 func (x *ReportRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[27]
+	mi := &file_api_machinepb_machine_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2272,7 +2587,7 @@ func (x *ReportRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportRequest.ProtoReflect.Descriptor instead.
 func (*ReportRequest) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{27}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *ReportRequest) GetFacts() *Facts {
@@ -2290,7 +2605,7 @@ type ReportResponse struct {
 
 func (x *ReportResponse) Reset() {
 	*x = ReportResponse{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[28]
+	mi := &file_api_machinepb_machine_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2302,7 +2617,7 @@ func (x *ReportResponse) String() string {
 func (*ReportResponse) ProtoMessage() {}
 
 func (x *ReportResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[28]
+	mi := &file_api_machinepb_machine_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2315,7 +2630,7 @@ func (x *ReportResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportResponse.ProtoReflect.Descriptor instead.
 func (*ReportResponse) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{28}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{30}
 }
 
 type WatchRequest struct {
@@ -2326,7 +2641,7 @@ type WatchRequest struct {
 
 func (x *WatchRequest) Reset() {
 	*x = WatchRequest{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[29]
+	mi := &file_api_machinepb_machine_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2338,7 +2653,7 @@ func (x *WatchRequest) String() string {
 func (*WatchRequest) ProtoMessage() {}
 
 func (x *WatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[29]
+	mi := &file_api_machinepb_machine_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2351,7 +2666,7 @@ func (x *WatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRequest.ProtoReflect.Descriptor instead.
 func (*WatchRequest) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{29}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{31}
 }
 
 // WatchResponse is all that a machine service needs to know. It is sent first, and again after each change.
@@ -2382,7 +2697,7 @@ type WatchResponse struct {
 
 func (x *WatchResponse) Reset() {
 	*x = WatchResponse{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[30]
+	mi := &file_api_machinepb_machine_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2394,7 +2709,7 @@ func (x *WatchResponse) String() string {
 func (*WatchResponse) ProtoMessage() {}
 
 func (x *WatchResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[30]
+	mi := &file_api_machinepb_machine_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2407,7 +2722,7 @@ func (x *WatchResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchResponse.ProtoReflect.Descriptor instead.
 func (*WatchResponse) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{30}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *WatchResponse) GetMachine() *Machine {
@@ -2507,7 +2822,7 @@ type Peer struct {
 
 func (x *Peer) Reset() {
 	*x = Peer{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[31]
+	mi := &file_api_machinepb_machine_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2519,7 +2834,7 @@ func (x *Peer) String() string {
 func (*Peer) ProtoMessage() {}
 
 func (x *Peer) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[31]
+	mi := &file_api_machinepb_machine_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2532,7 +2847,7 @@ func (x *Peer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Peer.ProtoReflect.Descriptor instead.
 func (*Peer) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{31}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *Peer) GetName() string {
@@ -2608,7 +2923,7 @@ const file_api_machinepb_machine_proto_rawDesc = "" +
 	"created_at\x18\r \x01(\v2\x1a.google.protobuf.TimestampR\tcreatedAt\x129\n" +
 	"\n" +
 	"down_since\x18\x0e \x01(\v2\x1a.google.protobuf.TimestampR\tdownSince\x12\x12\n" +
-	"\x04lost\x18\x0f \x01(\bR\x04lost\"\xd5\x05\n" +
+	"\x04lost\x18\x0f \x01(\bR\x04lost\"\xc7\x06\n" +
 	"\x05Facts\x12\x17\n" +
 	"\aboot_id\x18\x01 \x01(\tR\x06bootId\x127\n" +
 	"\tbooted_at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\bbootedAt\x12-\n" +
@@ -2634,8 +2949,38 @@ const file_api_machinepb_machine_proto_rawDesc = "" +
 	"cpuPercent\x88\x01\x01\x12!\n" +
 	"\tssh_ports\x187 \x03(\rB\x04\x80\xe1\x18\x10R\bsshPorts\x12\x1a\n" +
 	"\x05addrs\x188 \x03(\tB\x04\x80\xe1\x18@R\x05addrs\x12\x1a\n" +
-	"\bconfines\x189 \x01(\bR\bconfinesB\x0e\n" +
-	"\f_cpu_percent\"\xbd\x04\n" +
+	"\bconfines\x189 \x01(\bR\bconfines\x12>\n" +
+	"\tincidents\x18: \x03(\v2\x1a.waypoint.machine.IncidentB\x04\x80\xe1\x18 R\tincidents\x120\n" +
+	"\x06limits\x18; \x01(\v2\x18.waypoint.machine.LimitsR\x06limitsB\x0e\n" +
+	"\f_cpu_percent\"o\n" +
+	"\x06Limits\x12!\n" +
+	"\fmemory_bytes\x18\x01 \x01(\x04R\vmemoryBytes\x12!\n" +
+	"\fneeds_reboot\x18\x02 \x01(\bR\vneedsReboot\x12\x1f\n" +
+	"\aproblem\x18\x03 \x01(\tB\x05\xf8\xe0\x18\x80\bR\aproblem\"\xd2\x04\n" +
+	"\bIncident\x12*\n" +
+	"\x02at\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x02at\x12?\n" +
+	"\bresource\x18\x02 \x01(\x0e2#.waypoint.machine.Incident.ResourceR\bresource\x129\n" +
+	"\x06action\x18\x03 \x01(\x0e2!.waypoint.machine.Incident.ActionR\x06action\x12#\n" +
+	"\x03app\x18\x04 \x01(\v2\x11.waypoint.app.RefR\x03app\x12\x14\n" +
+	"\x05build\x18\x05 \x01(\bR\x05build\x12\x1a\n" +
+	"\bdatabase\x18\x06 \x01(\bR\bdatabase\x12\x1c\n" +
+	"\tcontainer\x18\a \x01(\tR\tcontainer\x12\x12\n" +
+	"\x04used\x18\b \x01(\x04R\x04used\x12\x14\n" +
+	"\x05limit\x18\t \x01(\x04R\x05limit\x12\x14\n" +
+	"\x05count\x18\n" +
+	" \x01(\rR\x05count\"v\n" +
+	"\bResource\x12\x18\n" +
+	"\x14RESOURCE_UNSPECIFIED\x10\x00\x12\x13\n" +
+	"\x0fRESOURCE_MEMORY\x10\x01\x12\x16\n" +
+	"\x12RESOURCE_PROCESSES\x10\x02\x12\x10\n" +
+	"\fRESOURCE_CPU\x10\x03\x12\x11\n" +
+	"\rRESOURCE_DISK\x10\x04\"q\n" +
+	"\x06Action\x12\x16\n" +
+	"\x12ACTION_UNSPECIFIED\x10\x00\x12\x11\n" +
+	"\rACTION_KILLED\x10\x01\x12\x15\n" +
+	"\x11ACTION_OOM_KILLED\x10\x02\x12\x12\n" +
+	"\x0eACTION_LIMITED\x10\x03\x12\x11\n" +
+	"\rACTION_WARNED\x10\x04\"\xbd\x04\n" +
 	"\x05Drain\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x126\n" +
 	"\x06reason\x18\x02 \x01(\x0e2\x1e.waypoint.machine.Drain.ReasonR\x06reason\x123\n" +
@@ -2844,132 +3189,142 @@ func file_api_machinepb_machine_proto_rawDescGZIP() []byte {
 	return file_api_machinepb_machine_proto_rawDescData
 }
 
-var file_api_machinepb_machine_proto_enumTypes = make([]protoimpl.EnumInfo, 5)
-var file_api_machinepb_machine_proto_msgTypes = make([]protoimpl.MessageInfo, 36)
+var file_api_machinepb_machine_proto_enumTypes = make([]protoimpl.EnumInfo, 7)
+var file_api_machinepb_machine_proto_msgTypes = make([]protoimpl.MessageInfo, 38)
 var file_api_machinepb_machine_proto_goTypes = []any{
 	(Network)(0),                  // 0: waypoint.machine.Network
-	(Drain_Reason)(0),             // 1: waypoint.machine.Drain.Reason
-	(Drain_Phase)(0),              // 2: waypoint.machine.Drain.Phase
-	(Workload_Outcome)(0),         // 3: waypoint.machine.Workload.Outcome
-	(Finding_Effect)(0),           // 4: waypoint.machine.Finding.Effect
-	(*Machine)(nil),               // 5: waypoint.machine.Machine
-	(*Facts)(nil),                 // 6: waypoint.machine.Facts
-	(*Drain)(nil),                 // 7: waypoint.machine.Drain
-	(*Settings)(nil),              // 8: waypoint.machine.Settings
-	(*Labels)(nil),                // 9: waypoint.machine.Labels
-	(*Status)(nil),                // 10: waypoint.machine.Status
-	(*Workload)(nil),              // 11: waypoint.machine.Workload
-	(*Finding)(nil),               // 12: waypoint.machine.Finding
-	(*Check)(nil),                 // 13: waypoint.machine.Check
-	(*GetSettingsRequest)(nil),    // 14: waypoint.machine.GetSettingsRequest
-	(*GetSettingsResponse)(nil),   // 15: waypoint.machine.GetSettingsResponse
-	(*SetSettingsRequest)(nil),    // 16: waypoint.machine.SetSettingsRequest
-	(*SetSettingsResponse)(nil),   // 17: waypoint.machine.SetSettingsResponse
-	(*RegisterRequest)(nil),       // 18: waypoint.machine.RegisterRequest
-	(*RegisterResponse)(nil),      // 19: waypoint.machine.RegisterResponse
-	(*RemoveRequest)(nil),         // 20: waypoint.machine.RemoveRequest
-	(*RemoveResponse)(nil),        // 21: waypoint.machine.RemoveResponse
-	(*LabelRequest)(nil),          // 22: waypoint.machine.LabelRequest
-	(*LabelResponse)(nil),         // 23: waypoint.machine.LabelResponse
-	(*ListRequest)(nil),           // 24: waypoint.machine.ListRequest
-	(*ListResponse)(nil),          // 25: waypoint.machine.ListResponse
-	(*CheckRequest)(nil),          // 26: waypoint.machine.CheckRequest
-	(*CheckResponse)(nil),         // 27: waypoint.machine.CheckResponse
-	(*DrainRequest)(nil),          // 28: waypoint.machine.DrainRequest
-	(*DrainResponse)(nil),         // 29: waypoint.machine.DrainResponse
-	(*ResumeRequest)(nil),         // 30: waypoint.machine.ResumeRequest
-	(*ResumeResponse)(nil),        // 31: waypoint.machine.ResumeResponse
-	(*ReportRequest)(nil),         // 32: waypoint.machine.ReportRequest
-	(*ReportResponse)(nil),        // 33: waypoint.machine.ReportResponse
-	(*WatchRequest)(nil),          // 34: waypoint.machine.WatchRequest
-	(*WatchResponse)(nil),         // 35: waypoint.machine.WatchResponse
-	(*Peer)(nil),                  // 36: waypoint.machine.Peer
-	nil,                           // 37: waypoint.machine.Labels.ValuesEntry
-	nil,                           // 38: waypoint.machine.Status.ReleasesEntry
-	nil,                           // 39: waypoint.machine.Status.LabelsEntry
-	nil,                           // 40: waypoint.machine.LabelRequest.SetEntry
-	(*timestamppb.Timestamp)(nil), // 41: google.protobuf.Timestamp
-	(*versionpb.Build)(nil),       // 42: waypoint.version.Build
-	(*copiespb.StoreFacts)(nil),   // 43: waypoint.copies.StoreFacts
-	(*portpb.Range)(nil),          // 44: waypoint.port.Range
-	(*apppb.Ref)(nil),             // 45: waypoint.app.Ref
-	(*deploymentpb.Cause)(nil),    // 46: waypoint.deployment.Cause
-	(*copiespb.Volume)(nil),       // 47: waypoint.copies.Volume
+	(Incident_Resource)(0),        // 1: waypoint.machine.Incident.Resource
+	(Incident_Action)(0),          // 2: waypoint.machine.Incident.Action
+	(Drain_Reason)(0),             // 3: waypoint.machine.Drain.Reason
+	(Drain_Phase)(0),              // 4: waypoint.machine.Drain.Phase
+	(Workload_Outcome)(0),         // 5: waypoint.machine.Workload.Outcome
+	(Finding_Effect)(0),           // 6: waypoint.machine.Finding.Effect
+	(*Machine)(nil),               // 7: waypoint.machine.Machine
+	(*Facts)(nil),                 // 8: waypoint.machine.Facts
+	(*Limits)(nil),                // 9: waypoint.machine.Limits
+	(*Incident)(nil),              // 10: waypoint.machine.Incident
+	(*Drain)(nil),                 // 11: waypoint.machine.Drain
+	(*Settings)(nil),              // 12: waypoint.machine.Settings
+	(*Labels)(nil),                // 13: waypoint.machine.Labels
+	(*Status)(nil),                // 14: waypoint.machine.Status
+	(*Workload)(nil),              // 15: waypoint.machine.Workload
+	(*Finding)(nil),               // 16: waypoint.machine.Finding
+	(*Check)(nil),                 // 17: waypoint.machine.Check
+	(*GetSettingsRequest)(nil),    // 18: waypoint.machine.GetSettingsRequest
+	(*GetSettingsResponse)(nil),   // 19: waypoint.machine.GetSettingsResponse
+	(*SetSettingsRequest)(nil),    // 20: waypoint.machine.SetSettingsRequest
+	(*SetSettingsResponse)(nil),   // 21: waypoint.machine.SetSettingsResponse
+	(*RegisterRequest)(nil),       // 22: waypoint.machine.RegisterRequest
+	(*RegisterResponse)(nil),      // 23: waypoint.machine.RegisterResponse
+	(*RemoveRequest)(nil),         // 24: waypoint.machine.RemoveRequest
+	(*RemoveResponse)(nil),        // 25: waypoint.machine.RemoveResponse
+	(*LabelRequest)(nil),          // 26: waypoint.machine.LabelRequest
+	(*LabelResponse)(nil),         // 27: waypoint.machine.LabelResponse
+	(*ListRequest)(nil),           // 28: waypoint.machine.ListRequest
+	(*ListResponse)(nil),          // 29: waypoint.machine.ListResponse
+	(*CheckRequest)(nil),          // 30: waypoint.machine.CheckRequest
+	(*CheckResponse)(nil),         // 31: waypoint.machine.CheckResponse
+	(*DrainRequest)(nil),          // 32: waypoint.machine.DrainRequest
+	(*DrainResponse)(nil),         // 33: waypoint.machine.DrainResponse
+	(*ResumeRequest)(nil),         // 34: waypoint.machine.ResumeRequest
+	(*ResumeResponse)(nil),        // 35: waypoint.machine.ResumeResponse
+	(*ReportRequest)(nil),         // 36: waypoint.machine.ReportRequest
+	(*ReportResponse)(nil),        // 37: waypoint.machine.ReportResponse
+	(*WatchRequest)(nil),          // 38: waypoint.machine.WatchRequest
+	(*WatchResponse)(nil),         // 39: waypoint.machine.WatchResponse
+	(*Peer)(nil),                  // 40: waypoint.machine.Peer
+	nil,                           // 41: waypoint.machine.Labels.ValuesEntry
+	nil,                           // 42: waypoint.machine.Status.ReleasesEntry
+	nil,                           // 43: waypoint.machine.Status.LabelsEntry
+	nil,                           // 44: waypoint.machine.LabelRequest.SetEntry
+	(*timestamppb.Timestamp)(nil), // 45: google.protobuf.Timestamp
+	(*versionpb.Build)(nil),       // 46: waypoint.version.Build
+	(*copiespb.StoreFacts)(nil),   // 47: waypoint.copies.StoreFacts
+	(*apppb.Ref)(nil),             // 48: waypoint.app.Ref
+	(*portpb.Range)(nil),          // 49: waypoint.port.Range
+	(*deploymentpb.Cause)(nil),    // 50: waypoint.deployment.Cause
+	(*copiespb.Volume)(nil),       // 51: waypoint.copies.Volume
 }
 var file_api_machinepb_machine_proto_depIdxs = []int32{
-	6,  // 0: waypoint.machine.Machine.facts:type_name -> waypoint.machine.Facts
-	41, // 1: waypoint.machine.Machine.reported_at:type_name -> google.protobuf.Timestamp
-	7,  // 2: waypoint.machine.Machine.drain:type_name -> waypoint.machine.Drain
-	41, // 3: waypoint.machine.Machine.created_at:type_name -> google.protobuf.Timestamp
-	41, // 4: waypoint.machine.Machine.down_since:type_name -> google.protobuf.Timestamp
-	41, // 5: waypoint.machine.Facts.booted_at:type_name -> google.protobuf.Timestamp
-	42, // 6: waypoint.machine.Facts.build:type_name -> waypoint.version.Build
-	43, // 7: waypoint.machine.Facts.store:type_name -> waypoint.copies.StoreFacts
-	1,  // 8: waypoint.machine.Drain.reason:type_name -> waypoint.machine.Drain.Reason
-	2,  // 9: waypoint.machine.Drain.phase:type_name -> waypoint.machine.Drain.Phase
-	41, // 10: waypoint.machine.Drain.started_at:type_name -> google.protobuf.Timestamp
-	41, // 11: waypoint.machine.Drain.phase_at:type_name -> google.protobuf.Timestamp
-	0,  // 12: waypoint.machine.Settings.network:type_name -> waypoint.machine.Network
-	9,  // 13: waypoint.machine.Settings.labels:type_name -> waypoint.machine.Labels
-	44, // 14: waypoint.machine.Settings.port_ranges:type_name -> waypoint.port.Range
-	37, // 15: waypoint.machine.Labels.values:type_name -> waypoint.machine.Labels.ValuesEntry
-	5,  // 16: waypoint.machine.Status.machine:type_name -> waypoint.machine.Machine
-	38, // 17: waypoint.machine.Status.releases:type_name -> waypoint.machine.Status.ReleasesEntry
-	11, // 18: waypoint.machine.Status.workloads:type_name -> waypoint.machine.Workload
-	39, // 19: waypoint.machine.Status.labels:type_name -> waypoint.machine.Status.LabelsEntry
-	45, // 20: waypoint.machine.Workload.app:type_name -> waypoint.app.Ref
-	3,  // 21: waypoint.machine.Workload.if_off:type_name -> waypoint.machine.Workload.Outcome
-	4,  // 22: waypoint.machine.Finding.effect:type_name -> waypoint.machine.Finding.Effect
-	45, // 23: waypoint.machine.Finding.app:type_name -> waypoint.app.Ref
-	12, // 24: waypoint.machine.Check.findings:type_name -> waypoint.machine.Finding
-	8,  // 25: waypoint.machine.GetSettingsResponse.settings:type_name -> waypoint.machine.Settings
-	0,  // 26: waypoint.machine.SetSettingsRequest.network:type_name -> waypoint.machine.Network
-	8,  // 27: waypoint.machine.SetSettingsResponse.settings:type_name -> waypoint.machine.Settings
-	5,  // 28: waypoint.machine.RegisterRequest.machine:type_name -> waypoint.machine.Machine
-	5,  // 29: waypoint.machine.RegisterResponse.machine:type_name -> waypoint.machine.Machine
-	40, // 30: waypoint.machine.LabelRequest.set:type_name -> waypoint.machine.LabelRequest.SetEntry
-	9,  // 31: waypoint.machine.LabelResponse.labels:type_name -> waypoint.machine.Labels
-	10, // 32: waypoint.machine.ListResponse.machines:type_name -> waypoint.machine.Status
-	8,  // 33: waypoint.machine.ListResponse.settings:type_name -> waypoint.machine.Settings
-	27, // 34: waypoint.machine.ListResponse.check:type_name -> waypoint.machine.CheckResponse
-	46, // 35: waypoint.machine.ListResponse.causes:type_name -> waypoint.deployment.Cause
-	13, // 36: waypoint.machine.CheckResponse.machines:type_name -> waypoint.machine.Check
-	12, // 37: waypoint.machine.CheckResponse.findings:type_name -> waypoint.machine.Finding
-	1,  // 38: waypoint.machine.DrainRequest.reason:type_name -> waypoint.machine.Drain.Reason
-	5,  // 39: waypoint.machine.DrainResponse.machine:type_name -> waypoint.machine.Machine
-	5,  // 40: waypoint.machine.ResumeResponse.machine:type_name -> waypoint.machine.Machine
-	6,  // 41: waypoint.machine.ReportRequest.facts:type_name -> waypoint.machine.Facts
-	5,  // 42: waypoint.machine.WatchResponse.machine:type_name -> waypoint.machine.Machine
-	8,  // 43: waypoint.machine.WatchResponse.settings:type_name -> waypoint.machine.Settings
-	36, // 44: waypoint.machine.WatchResponse.peers:type_name -> waypoint.machine.Peer
-	47, // 45: waypoint.machine.WatchResponse.volumes:type_name -> waypoint.copies.Volume
-	14, // 46: waypoint.machine.MachineService.GetSettings:input_type -> waypoint.machine.GetSettingsRequest
-	16, // 47: waypoint.machine.MachineService.SetSettings:input_type -> waypoint.machine.SetSettingsRequest
-	18, // 48: waypoint.machine.MachineService.Register:input_type -> waypoint.machine.RegisterRequest
-	20, // 49: waypoint.machine.MachineService.Remove:input_type -> waypoint.machine.RemoveRequest
-	22, // 50: waypoint.machine.MachineService.Label:input_type -> waypoint.machine.LabelRequest
-	24, // 51: waypoint.machine.MachineService.List:input_type -> waypoint.machine.ListRequest
-	26, // 52: waypoint.machine.MachineService.Check:input_type -> waypoint.machine.CheckRequest
-	28, // 53: waypoint.machine.MachineService.Drain:input_type -> waypoint.machine.DrainRequest
-	30, // 54: waypoint.machine.MachineService.Resume:input_type -> waypoint.machine.ResumeRequest
-	32, // 55: waypoint.machine.MachineService.Report:input_type -> waypoint.machine.ReportRequest
-	34, // 56: waypoint.machine.MachineService.Watch:input_type -> waypoint.machine.WatchRequest
-	15, // 57: waypoint.machine.MachineService.GetSettings:output_type -> waypoint.machine.GetSettingsResponse
-	17, // 58: waypoint.machine.MachineService.SetSettings:output_type -> waypoint.machine.SetSettingsResponse
-	19, // 59: waypoint.machine.MachineService.Register:output_type -> waypoint.machine.RegisterResponse
-	21, // 60: waypoint.machine.MachineService.Remove:output_type -> waypoint.machine.RemoveResponse
-	23, // 61: waypoint.machine.MachineService.Label:output_type -> waypoint.machine.LabelResponse
-	25, // 62: waypoint.machine.MachineService.List:output_type -> waypoint.machine.ListResponse
-	27, // 63: waypoint.machine.MachineService.Check:output_type -> waypoint.machine.CheckResponse
-	29, // 64: waypoint.machine.MachineService.Drain:output_type -> waypoint.machine.DrainResponse
-	31, // 65: waypoint.machine.MachineService.Resume:output_type -> waypoint.machine.ResumeResponse
-	33, // 66: waypoint.machine.MachineService.Report:output_type -> waypoint.machine.ReportResponse
-	35, // 67: waypoint.machine.MachineService.Watch:output_type -> waypoint.machine.WatchResponse
-	57, // [57:68] is the sub-list for method output_type
-	46, // [46:57] is the sub-list for method input_type
-	46, // [46:46] is the sub-list for extension type_name
-	46, // [46:46] is the sub-list for extension extendee
-	0,  // [0:46] is the sub-list for field type_name
+	8,  // 0: waypoint.machine.Machine.facts:type_name -> waypoint.machine.Facts
+	45, // 1: waypoint.machine.Machine.reported_at:type_name -> google.protobuf.Timestamp
+	11, // 2: waypoint.machine.Machine.drain:type_name -> waypoint.machine.Drain
+	45, // 3: waypoint.machine.Machine.created_at:type_name -> google.protobuf.Timestamp
+	45, // 4: waypoint.machine.Machine.down_since:type_name -> google.protobuf.Timestamp
+	45, // 5: waypoint.machine.Facts.booted_at:type_name -> google.protobuf.Timestamp
+	46, // 6: waypoint.machine.Facts.build:type_name -> waypoint.version.Build
+	47, // 7: waypoint.machine.Facts.store:type_name -> waypoint.copies.StoreFacts
+	10, // 8: waypoint.machine.Facts.incidents:type_name -> waypoint.machine.Incident
+	9,  // 9: waypoint.machine.Facts.limits:type_name -> waypoint.machine.Limits
+	45, // 10: waypoint.machine.Incident.at:type_name -> google.protobuf.Timestamp
+	1,  // 11: waypoint.machine.Incident.resource:type_name -> waypoint.machine.Incident.Resource
+	2,  // 12: waypoint.machine.Incident.action:type_name -> waypoint.machine.Incident.Action
+	48, // 13: waypoint.machine.Incident.app:type_name -> waypoint.app.Ref
+	3,  // 14: waypoint.machine.Drain.reason:type_name -> waypoint.machine.Drain.Reason
+	4,  // 15: waypoint.machine.Drain.phase:type_name -> waypoint.machine.Drain.Phase
+	45, // 16: waypoint.machine.Drain.started_at:type_name -> google.protobuf.Timestamp
+	45, // 17: waypoint.machine.Drain.phase_at:type_name -> google.protobuf.Timestamp
+	0,  // 18: waypoint.machine.Settings.network:type_name -> waypoint.machine.Network
+	13, // 19: waypoint.machine.Settings.labels:type_name -> waypoint.machine.Labels
+	49, // 20: waypoint.machine.Settings.port_ranges:type_name -> waypoint.port.Range
+	41, // 21: waypoint.machine.Labels.values:type_name -> waypoint.machine.Labels.ValuesEntry
+	7,  // 22: waypoint.machine.Status.machine:type_name -> waypoint.machine.Machine
+	42, // 23: waypoint.machine.Status.releases:type_name -> waypoint.machine.Status.ReleasesEntry
+	15, // 24: waypoint.machine.Status.workloads:type_name -> waypoint.machine.Workload
+	43, // 25: waypoint.machine.Status.labels:type_name -> waypoint.machine.Status.LabelsEntry
+	48, // 26: waypoint.machine.Workload.app:type_name -> waypoint.app.Ref
+	5,  // 27: waypoint.machine.Workload.if_off:type_name -> waypoint.machine.Workload.Outcome
+	6,  // 28: waypoint.machine.Finding.effect:type_name -> waypoint.machine.Finding.Effect
+	48, // 29: waypoint.machine.Finding.app:type_name -> waypoint.app.Ref
+	16, // 30: waypoint.machine.Check.findings:type_name -> waypoint.machine.Finding
+	12, // 31: waypoint.machine.GetSettingsResponse.settings:type_name -> waypoint.machine.Settings
+	0,  // 32: waypoint.machine.SetSettingsRequest.network:type_name -> waypoint.machine.Network
+	12, // 33: waypoint.machine.SetSettingsResponse.settings:type_name -> waypoint.machine.Settings
+	7,  // 34: waypoint.machine.RegisterRequest.machine:type_name -> waypoint.machine.Machine
+	7,  // 35: waypoint.machine.RegisterResponse.machine:type_name -> waypoint.machine.Machine
+	44, // 36: waypoint.machine.LabelRequest.set:type_name -> waypoint.machine.LabelRequest.SetEntry
+	13, // 37: waypoint.machine.LabelResponse.labels:type_name -> waypoint.machine.Labels
+	14, // 38: waypoint.machine.ListResponse.machines:type_name -> waypoint.machine.Status
+	12, // 39: waypoint.machine.ListResponse.settings:type_name -> waypoint.machine.Settings
+	31, // 40: waypoint.machine.ListResponse.check:type_name -> waypoint.machine.CheckResponse
+	50, // 41: waypoint.machine.ListResponse.causes:type_name -> waypoint.deployment.Cause
+	17, // 42: waypoint.machine.CheckResponse.machines:type_name -> waypoint.machine.Check
+	16, // 43: waypoint.machine.CheckResponse.findings:type_name -> waypoint.machine.Finding
+	3,  // 44: waypoint.machine.DrainRequest.reason:type_name -> waypoint.machine.Drain.Reason
+	7,  // 45: waypoint.machine.DrainResponse.machine:type_name -> waypoint.machine.Machine
+	7,  // 46: waypoint.machine.ResumeResponse.machine:type_name -> waypoint.machine.Machine
+	8,  // 47: waypoint.machine.ReportRequest.facts:type_name -> waypoint.machine.Facts
+	7,  // 48: waypoint.machine.WatchResponse.machine:type_name -> waypoint.machine.Machine
+	12, // 49: waypoint.machine.WatchResponse.settings:type_name -> waypoint.machine.Settings
+	40, // 50: waypoint.machine.WatchResponse.peers:type_name -> waypoint.machine.Peer
+	51, // 51: waypoint.machine.WatchResponse.volumes:type_name -> waypoint.copies.Volume
+	18, // 52: waypoint.machine.MachineService.GetSettings:input_type -> waypoint.machine.GetSettingsRequest
+	20, // 53: waypoint.machine.MachineService.SetSettings:input_type -> waypoint.machine.SetSettingsRequest
+	22, // 54: waypoint.machine.MachineService.Register:input_type -> waypoint.machine.RegisterRequest
+	24, // 55: waypoint.machine.MachineService.Remove:input_type -> waypoint.machine.RemoveRequest
+	26, // 56: waypoint.machine.MachineService.Label:input_type -> waypoint.machine.LabelRequest
+	28, // 57: waypoint.machine.MachineService.List:input_type -> waypoint.machine.ListRequest
+	30, // 58: waypoint.machine.MachineService.Check:input_type -> waypoint.machine.CheckRequest
+	32, // 59: waypoint.machine.MachineService.Drain:input_type -> waypoint.machine.DrainRequest
+	34, // 60: waypoint.machine.MachineService.Resume:input_type -> waypoint.machine.ResumeRequest
+	36, // 61: waypoint.machine.MachineService.Report:input_type -> waypoint.machine.ReportRequest
+	38, // 62: waypoint.machine.MachineService.Watch:input_type -> waypoint.machine.WatchRequest
+	19, // 63: waypoint.machine.MachineService.GetSettings:output_type -> waypoint.machine.GetSettingsResponse
+	21, // 64: waypoint.machine.MachineService.SetSettings:output_type -> waypoint.machine.SetSettingsResponse
+	23, // 65: waypoint.machine.MachineService.Register:output_type -> waypoint.machine.RegisterResponse
+	25, // 66: waypoint.machine.MachineService.Remove:output_type -> waypoint.machine.RemoveResponse
+	27, // 67: waypoint.machine.MachineService.Label:output_type -> waypoint.machine.LabelResponse
+	29, // 68: waypoint.machine.MachineService.List:output_type -> waypoint.machine.ListResponse
+	31, // 69: waypoint.machine.MachineService.Check:output_type -> waypoint.machine.CheckResponse
+	33, // 70: waypoint.machine.MachineService.Drain:output_type -> waypoint.machine.DrainResponse
+	35, // 71: waypoint.machine.MachineService.Resume:output_type -> waypoint.machine.ResumeResponse
+	37, // 72: waypoint.machine.MachineService.Report:output_type -> waypoint.machine.ReportResponse
+	39, // 73: waypoint.machine.MachineService.Watch:output_type -> waypoint.machine.WatchResponse
+	63, // [63:74] is the sub-list for method output_type
+	52, // [52:63] is the sub-list for method input_type
+	52, // [52:52] is the sub-list for extension type_name
+	52, // [52:52] is the sub-list for extension extendee
+	0,  // [0:52] is the sub-list for field type_name
 }
 
 func init() { file_api_machinepb_machine_proto_init() }
@@ -2978,14 +3333,14 @@ func file_api_machinepb_machine_proto_init() {
 		return
 	}
 	file_api_machinepb_machine_proto_msgTypes[1].OneofWrappers = []any{}
-	file_api_machinepb_machine_proto_msgTypes[11].OneofWrappers = []any{}
+	file_api_machinepb_machine_proto_msgTypes[13].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_machinepb_machine_proto_rawDesc), len(file_api_machinepb_machine_proto_rawDesc)),
-			NumEnums:      5,
-			NumMessages:   36,
+			NumEnums:      7,
+			NumMessages:   38,
 			NumExtensions: 0,
 			NumServices:   1,
 		},
