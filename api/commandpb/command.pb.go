@@ -9907,10 +9907,12 @@ func (x *MachineLabel) GetRequest() *machinepb.LabelRequest {
 
 // MachineReport records the facts of the machine whose token the command has.
 type MachineReport struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Facts         *machinepb.Facts       `protobuf:"bytes,1,opt,name=facts,proto3" json:"facts,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Facts *machinepb.Facts       `protobuf:"bytes,1,opt,name=facts,proto3" json:"facts,omitempty"`
+	// instance_memory has the bytes that instances on the machine use, by their IDs. Since node version 6.
+	InstanceMemory map[string]uint64 `protobuf:"bytes,2,rep,name=instance_memory,json=instanceMemory,proto3" json:"instance_memory,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *MachineReport) Reset() {
@@ -9946,6 +9948,13 @@ func (*MachineReport) Descriptor() ([]byte, []int) {
 func (x *MachineReport) GetFacts() *machinepb.Facts {
 	if x != nil {
 		return x.Facts
+	}
+	return nil
+}
+
+func (x *MachineReport) GetInstanceMemory() map[string]uint64 {
+	if x != nil {
+		return x.InstanceMemory
 	}
 	return nil
 }
@@ -11493,9 +11502,13 @@ const file_api_commandpb_command_proto_rawDesc = "" +
 	"\rMachineRemove\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\"H\n" +
 	"\fMachineLabel\x128\n" +
-	"\arequest\x18\x01 \x01(\v2\x1e.waypoint.machine.LabelRequestR\arequest\">\n" +
+	"\arequest\x18\x01 \x01(\v2\x1e.waypoint.machine.LabelRequestR\arequest\"\xdf\x01\n" +
 	"\rMachineReport\x12-\n" +
-	"\x05facts\x18\x01 \x01(\v2\x17.waypoint.machine.FactsR\x05facts\"\x80\x01\n" +
+	"\x05facts\x18\x01 \x01(\v2\x17.waypoint.machine.FactsR\x05facts\x12\\\n" +
+	"\x0finstance_memory\x18\x02 \x03(\v23.waypoint.command.MachineReport.InstanceMemoryEntryR\x0einstanceMemory\x1aA\n" +
+	"\x13InstanceMemoryEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"\x80\x01\n" +
 	"\fMachineDrain\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x126\n" +
@@ -11552,7 +11565,7 @@ func file_api_commandpb_command_proto_rawDescGZIP() []byte {
 }
 
 var file_api_commandpb_command_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_api_commandpb_command_proto_msgTypes = make([]protoimpl.MessageInfo, 146)
+var file_api_commandpb_command_proto_msgTypes = make([]protoimpl.MessageInfo, 147)
 var file_api_commandpb_command_proto_goTypes = []any{
 	(AuthorityStep_Step)(0),                 // 0: waypoint.command.AuthorityStep.Step
 	(*Entry)(nil),                           // 1: waypoint.command.Entry
@@ -11701,85 +11714,86 @@ var file_api_commandpb_command_proto_goTypes = []any{
 	nil,                                     // 144: waypoint.command.SSOLogin.GenerationsEntry
 	(*DeploymentsSleep_Deployment)(nil),     // 145: waypoint.command.DeploymentsSleep.Deployment
 	(*RestartGrant_Instance)(nil),           // 146: waypoint.command.RestartGrant.Instance
-	(*errpb.Error)(nil),                     // 147: waypoint.err.Error
-	(*lockpb.TxnResponse)(nil),              // 148: waypoint.lock.TxnResponse
-	(*authpb.Token)(nil),                    // 149: waypoint.auth.Token
-	(*projectpb.Project)(nil),               // 150: waypoint.project.Project
-	(*configpb.Variable)(nil),               // 151: waypoint.config.Variable
-	(*configpb.Policy)(nil),                 // 152: waypoint.config.Policy
-	(*deploymentpb.Build)(nil),              // 153: waypoint.deployment.Build
-	(*deploymentpb.Artifact)(nil),           // 154: waypoint.deployment.Artifact
-	(*deploymentpb.Deployment)(nil),         // 155: waypoint.deployment.Deployment
-	(*deploymentpb.Release)(nil),            // 156: waypoint.deployment.Release
-	(*jobpb.Job)(nil),                       // 157: waypoint.job.Job
-	(*hostnamepb.Hostname)(nil),             // 158: waypoint.hostname.Hostname
-	(*hostnamepb.Settings)(nil),             // 159: waypoint.hostname.Settings
-	(*databasepb.Backups)(nil),              // 160: waypoint.database.Backups
-	(*schedulepb.Run)(nil),                  // 161: waypoint.schedule.Run
-	(*notifypb.Target)(nil),                 // 162: waypoint.notify.Target
-	(*projectpb.Predecessor)(nil),           // 163: waypoint.project.Predecessor
-	(*machinepb.Machine)(nil),               // 164: waypoint.machine.Machine
-	(*machinepb.Settings)(nil),              // 165: waypoint.machine.Settings
-	(*copiespb.Volume)(nil),                 // 166: waypoint.copies.Volume
-	(*deploymentpb.Fence)(nil),              // 167: waypoint.deployment.Fence
-	(*databasepb.Database)(nil),             // 168: waypoint.database.Database
-	(*apppb.Ref)(nil),                       // 169: waypoint.app.Ref
-	(*volumepb.Schedule)(nil),               // 170: waypoint.volume.Schedule
-	(*volumepb.ReportRequest)(nil),          // 171: waypoint.volume.ReportRequest
-	(*volumepb.ForkRequest)(nil),            // 172: waypoint.volume.ForkRequest
-	(*volumepb.DropRequest)(nil),            // 173: waypoint.volume.DropRequest
-	(*volumepb.ObserveRequest)(nil),         // 174: waypoint.volume.ObserveRequest
-	(*clusterpb.Node)(nil),                  // 175: waypoint.cluster.Node
-	(*timestamppb.Timestamp)(nil),           // 176: google.protobuf.Timestamp
-	(*configpb.Change)(nil),                 // 177: waypoint.config.Change
-	(*hostnamepb.Certificate)(nil),          // 178: waypoint.hostname.Certificate
-	(*projectpb.GeneratedSecret)(nil),       // 179: waypoint.project.GeneratedSecret
-	(*projectpb.Variable)(nil),              // 180: waypoint.project.Variable
-	(*gitpb.Source)(nil),                    // 181: waypoint.git.Source
-	(*projectpb.StoredFiles)(nil),           // 182: waypoint.project.StoredFiles
-	(*projectpb.SecretUpdate)(nil),          // 183: waypoint.project.SecretUpdate
-	(*projectpb.ChangeSecretsRequest)(nil),  // 184: waypoint.project.ChangeSecretsRequest
-	(*projectpb.AllowRequest)(nil),          // 185: waypoint.project.AllowRequest
-	(*gitpb.Report)(nil),                    // 186: waypoint.git.Report
-	(*previewpb.Settings)(nil),              // 187: waypoint.preview.Settings
-	(*previewpb.PullRequest)(nil),           // 188: waypoint.preview.PullRequest
-	(*notifypb.Declined)(nil),               // 189: waypoint.notify.Declined
-	(*hostnamepb.Site)(nil),                 // 190: waypoint.hostname.Site
-	(*deploymentpb.Instance)(nil),           // 191: waypoint.deployment.Instance
-	(deploymentpb.InstanceState)(0),         // 192: waypoint.deployment.InstanceState
-	(deploymentpb.Phase)(0),                 // 193: waypoint.deployment.Phase
-	(*execpb.Session)(nil),                  // 194: waypoint.exec.Session
-	(*execpb.Exit)(nil),                     // 195: waypoint.exec.Exit
-	(*runnerpb.Runner)(nil),                 // 196: waypoint.runner.Runner
-	(*jobpb.Spec)(nil),                      // 197: waypoint.job.Spec
-	(*jobpb.Credential)(nil),                // 198: waypoint.job.Credential
-	(*jobpb.Stage)(nil),                     // 199: waypoint.job.Stage
-	(jobpb.State)(0),                        // 200: waypoint.job.State
-	(*jobpb.Report)(nil),                    // 201: waypoint.job.Report
-	(*durationpb.Duration)(nil),             // 202: google.protobuf.Duration
-	(*hostnamepb.Rules)(nil),                // 203: waypoint.hostname.Rules
-	(*portpb.ChangeRangesRequest)(nil),      // 204: waypoint.port.ChangeRangesRequest
-	(schedulepb.State)(0),                   // 205: waypoint.schedule.State
-	(*schedulepb.Output)(nil),               // 206: waypoint.schedule.Output
-	(*hostnamepb.Challenge)(nil),            // 207: waypoint.hostname.Challenge
-	(*notifypb.Event)(nil),                  // 208: waypoint.notify.Event
-	(*notifypb.Alert)(nil),                  // 209: waypoint.notify.Alert
-	(*lockpb.TxnRequest)(nil),               // 210: waypoint.lock.TxnRequest
-	(*lockpb.Lease)(nil),                    // 211: waypoint.lock.Lease
-	(*machinepb.SetSettingsRequest)(nil),    // 212: waypoint.machine.SetSettingsRequest
-	(*machinepb.LabelRequest)(nil),          // 213: waypoint.machine.LabelRequest
-	(*machinepb.Facts)(nil),                 // 214: waypoint.machine.Facts
-	(machinepb.Drain_Reason)(0),             // 215: waypoint.machine.Drain.Reason
-	(machinepb.Drain_Phase)(0),              // 216: waypoint.machine.Drain.Phase
-	(*copiespb.ProvideRequest)(nil),         // 217: waypoint.copies.ProvideRequest
-	(*copiespb.ReportRequest)(nil),          // 218: waypoint.copies.ReportRequest
-	(*copiespb.SetConfirmersRequest)(nil),   // 219: waypoint.copies.SetConfirmersRequest
-	(*copiespb.TakeSnapshotRequest)(nil),    // 220: waypoint.copies.TakeSnapshotRequest
-	(*copiespb.PlacedRequest)(nil),          // 221: waypoint.copies.PlacedRequest
-	(*copiespb.MoveRequest)(nil),            // 222: waypoint.copies.MoveRequest
-	(*copiespb.RestoreRequest)(nil),         // 223: waypoint.copies.RestoreRequest
-	(*copiespb.DeleteSnapshotsRequest)(nil), // 224: waypoint.copies.DeleteSnapshotsRequest
-	(*copiespb.RemoveRequest)(nil),          // 225: waypoint.copies.RemoveRequest
+	nil,                                     // 147: waypoint.command.MachineReport.InstanceMemoryEntry
+	(*errpb.Error)(nil),                     // 148: waypoint.err.Error
+	(*lockpb.TxnResponse)(nil),              // 149: waypoint.lock.TxnResponse
+	(*authpb.Token)(nil),                    // 150: waypoint.auth.Token
+	(*projectpb.Project)(nil),               // 151: waypoint.project.Project
+	(*configpb.Variable)(nil),               // 152: waypoint.config.Variable
+	(*configpb.Policy)(nil),                 // 153: waypoint.config.Policy
+	(*deploymentpb.Build)(nil),              // 154: waypoint.deployment.Build
+	(*deploymentpb.Artifact)(nil),           // 155: waypoint.deployment.Artifact
+	(*deploymentpb.Deployment)(nil),         // 156: waypoint.deployment.Deployment
+	(*deploymentpb.Release)(nil),            // 157: waypoint.deployment.Release
+	(*jobpb.Job)(nil),                       // 158: waypoint.job.Job
+	(*hostnamepb.Hostname)(nil),             // 159: waypoint.hostname.Hostname
+	(*hostnamepb.Settings)(nil),             // 160: waypoint.hostname.Settings
+	(*databasepb.Backups)(nil),              // 161: waypoint.database.Backups
+	(*schedulepb.Run)(nil),                  // 162: waypoint.schedule.Run
+	(*notifypb.Target)(nil),                 // 163: waypoint.notify.Target
+	(*projectpb.Predecessor)(nil),           // 164: waypoint.project.Predecessor
+	(*machinepb.Machine)(nil),               // 165: waypoint.machine.Machine
+	(*machinepb.Settings)(nil),              // 166: waypoint.machine.Settings
+	(*copiespb.Volume)(nil),                 // 167: waypoint.copies.Volume
+	(*deploymentpb.Fence)(nil),              // 168: waypoint.deployment.Fence
+	(*databasepb.Database)(nil),             // 169: waypoint.database.Database
+	(*apppb.Ref)(nil),                       // 170: waypoint.app.Ref
+	(*volumepb.Schedule)(nil),               // 171: waypoint.volume.Schedule
+	(*volumepb.ReportRequest)(nil),          // 172: waypoint.volume.ReportRequest
+	(*volumepb.ForkRequest)(nil),            // 173: waypoint.volume.ForkRequest
+	(*volumepb.DropRequest)(nil),            // 174: waypoint.volume.DropRequest
+	(*volumepb.ObserveRequest)(nil),         // 175: waypoint.volume.ObserveRequest
+	(*clusterpb.Node)(nil),                  // 176: waypoint.cluster.Node
+	(*timestamppb.Timestamp)(nil),           // 177: google.protobuf.Timestamp
+	(*configpb.Change)(nil),                 // 178: waypoint.config.Change
+	(*hostnamepb.Certificate)(nil),          // 179: waypoint.hostname.Certificate
+	(*projectpb.GeneratedSecret)(nil),       // 180: waypoint.project.GeneratedSecret
+	(*projectpb.Variable)(nil),              // 181: waypoint.project.Variable
+	(*gitpb.Source)(nil),                    // 182: waypoint.git.Source
+	(*projectpb.StoredFiles)(nil),           // 183: waypoint.project.StoredFiles
+	(*projectpb.SecretUpdate)(nil),          // 184: waypoint.project.SecretUpdate
+	(*projectpb.ChangeSecretsRequest)(nil),  // 185: waypoint.project.ChangeSecretsRequest
+	(*projectpb.AllowRequest)(nil),          // 186: waypoint.project.AllowRequest
+	(*gitpb.Report)(nil),                    // 187: waypoint.git.Report
+	(*previewpb.Settings)(nil),              // 188: waypoint.preview.Settings
+	(*previewpb.PullRequest)(nil),           // 189: waypoint.preview.PullRequest
+	(*notifypb.Declined)(nil),               // 190: waypoint.notify.Declined
+	(*hostnamepb.Site)(nil),                 // 191: waypoint.hostname.Site
+	(*deploymentpb.Instance)(nil),           // 192: waypoint.deployment.Instance
+	(deploymentpb.InstanceState)(0),         // 193: waypoint.deployment.InstanceState
+	(deploymentpb.Phase)(0),                 // 194: waypoint.deployment.Phase
+	(*execpb.Session)(nil),                  // 195: waypoint.exec.Session
+	(*execpb.Exit)(nil),                     // 196: waypoint.exec.Exit
+	(*runnerpb.Runner)(nil),                 // 197: waypoint.runner.Runner
+	(*jobpb.Spec)(nil),                      // 198: waypoint.job.Spec
+	(*jobpb.Credential)(nil),                // 199: waypoint.job.Credential
+	(*jobpb.Stage)(nil),                     // 200: waypoint.job.Stage
+	(jobpb.State)(0),                        // 201: waypoint.job.State
+	(*jobpb.Report)(nil),                    // 202: waypoint.job.Report
+	(*durationpb.Duration)(nil),             // 203: google.protobuf.Duration
+	(*hostnamepb.Rules)(nil),                // 204: waypoint.hostname.Rules
+	(*portpb.ChangeRangesRequest)(nil),      // 205: waypoint.port.ChangeRangesRequest
+	(schedulepb.State)(0),                   // 206: waypoint.schedule.State
+	(*schedulepb.Output)(nil),               // 207: waypoint.schedule.Output
+	(*hostnamepb.Challenge)(nil),            // 208: waypoint.hostname.Challenge
+	(*notifypb.Event)(nil),                  // 209: waypoint.notify.Event
+	(*notifypb.Alert)(nil),                  // 210: waypoint.notify.Alert
+	(*lockpb.TxnRequest)(nil),               // 211: waypoint.lock.TxnRequest
+	(*lockpb.Lease)(nil),                    // 212: waypoint.lock.Lease
+	(*machinepb.SetSettingsRequest)(nil),    // 213: waypoint.machine.SetSettingsRequest
+	(*machinepb.LabelRequest)(nil),          // 214: waypoint.machine.LabelRequest
+	(*machinepb.Facts)(nil),                 // 215: waypoint.machine.Facts
+	(machinepb.Drain_Reason)(0),             // 216: waypoint.machine.Drain.Reason
+	(machinepb.Drain_Phase)(0),              // 217: waypoint.machine.Drain.Phase
+	(*copiespb.ProvideRequest)(nil),         // 218: waypoint.copies.ProvideRequest
+	(*copiespb.ReportRequest)(nil),          // 219: waypoint.copies.ReportRequest
+	(*copiespb.SetConfirmersRequest)(nil),   // 220: waypoint.copies.SetConfirmersRequest
+	(*copiespb.TakeSnapshotRequest)(nil),    // 221: waypoint.copies.TakeSnapshotRequest
+	(*copiespb.PlacedRequest)(nil),          // 222: waypoint.copies.PlacedRequest
+	(*copiespb.MoveRequest)(nil),            // 223: waypoint.copies.MoveRequest
+	(*copiespb.RestoreRequest)(nil),         // 224: waypoint.copies.RestoreRequest
+	(*copiespb.DeleteSnapshotsRequest)(nil), // 225: waypoint.copies.DeleteSnapshotsRequest
+	(*copiespb.RemoveRequest)(nil),          // 226: waypoint.copies.RemoveRequest
 }
 var file_api_commandpb_command_proto_depIdxs = []int32{
 	2,   // 0: waypoint.command.Entry.commands:type_name -> waypoint.command.Command
@@ -11909,176 +11923,177 @@ var file_api_commandpb_command_proto_depIdxs = []int32{
 	129, // 124: waypoint.command.Command.machine_label:type_name -> waypoint.command.MachineLabel
 	97,  // 125: waypoint.command.Command.port_ranges_change:type_name -> waypoint.command.PortRangesChange
 	98,  // 126: waypoint.command.Command.ports_report:type_name -> waypoint.command.PortsReport
-	147, // 127: waypoint.command.Result.error:type_name -> waypoint.err.Error
+	148, // 127: waypoint.command.Result.error:type_name -> waypoint.err.Error
 	4,   // 128: waypoint.command.Result.rows:type_name -> waypoint.command.Rows
-	148, // 129: waypoint.command.Result.lock:type_name -> waypoint.lock.TxnResponse
-	149, // 130: waypoint.command.Rows.token:type_name -> waypoint.auth.Token
-	150, // 131: waypoint.command.Rows.project:type_name -> waypoint.project.Project
-	151, // 132: waypoint.command.Rows.variables:type_name -> waypoint.config.Variable
-	152, // 133: waypoint.command.Rows.policy:type_name -> waypoint.config.Policy
-	153, // 134: waypoint.command.Rows.build:type_name -> waypoint.deployment.Build
-	154, // 135: waypoint.command.Rows.artifact:type_name -> waypoint.deployment.Artifact
-	155, // 136: waypoint.command.Rows.deployment:type_name -> waypoint.deployment.Deployment
-	156, // 137: waypoint.command.Rows.release:type_name -> waypoint.deployment.Release
-	157, // 138: waypoint.command.Rows.job:type_name -> waypoint.job.Job
-	158, // 139: waypoint.command.Rows.hostname:type_name -> waypoint.hostname.Hostname
-	159, // 140: waypoint.command.Rows.url_settings:type_name -> waypoint.hostname.Settings
-	160, // 141: waypoint.command.Rows.database_backups:type_name -> waypoint.database.Backups
-	161, // 142: waypoint.command.Rows.schedule_run:type_name -> waypoint.schedule.Run
-	162, // 143: waypoint.command.Rows.notify_target:type_name -> waypoint.notify.Target
-	163, // 144: waypoint.command.Rows.predecessor:type_name -> waypoint.project.Predecessor
-	164, // 145: waypoint.command.Rows.machine:type_name -> waypoint.machine.Machine
-	165, // 146: waypoint.command.Rows.machine_settings:type_name -> waypoint.machine.Settings
-	166, // 147: waypoint.command.Rows.copies:type_name -> waypoint.copies.Volume
-	167, // 148: waypoint.command.DatabaseApply.fence:type_name -> waypoint.deployment.Fence
-	168, // 149: waypoint.command.DatabaseApply.database:type_name -> waypoint.database.Database
-	149, // 150: waypoint.command.DatabaseApply.entrypoint_token:type_name -> waypoint.auth.Token
-	149, // 151: waypoint.command.DatabaseApply.lock_token:type_name -> waypoint.auth.Token
-	167, // 152: waypoint.command.DatabaseDelete.fence:type_name -> waypoint.deployment.Fence
-	167, // 153: waypoint.command.DatabaseReplace.fence:type_name -> waypoint.deployment.Fence
-	169, // 154: waypoint.command.VolumeConfigure.app:type_name -> waypoint.app.Ref
-	167, // 155: waypoint.command.VolumeConfigure.fence:type_name -> waypoint.deployment.Fence
+	149, // 129: waypoint.command.Result.lock:type_name -> waypoint.lock.TxnResponse
+	150, // 130: waypoint.command.Rows.token:type_name -> waypoint.auth.Token
+	151, // 131: waypoint.command.Rows.project:type_name -> waypoint.project.Project
+	152, // 132: waypoint.command.Rows.variables:type_name -> waypoint.config.Variable
+	153, // 133: waypoint.command.Rows.policy:type_name -> waypoint.config.Policy
+	154, // 134: waypoint.command.Rows.build:type_name -> waypoint.deployment.Build
+	155, // 135: waypoint.command.Rows.artifact:type_name -> waypoint.deployment.Artifact
+	156, // 136: waypoint.command.Rows.deployment:type_name -> waypoint.deployment.Deployment
+	157, // 137: waypoint.command.Rows.release:type_name -> waypoint.deployment.Release
+	158, // 138: waypoint.command.Rows.job:type_name -> waypoint.job.Job
+	159, // 139: waypoint.command.Rows.hostname:type_name -> waypoint.hostname.Hostname
+	160, // 140: waypoint.command.Rows.url_settings:type_name -> waypoint.hostname.Settings
+	161, // 141: waypoint.command.Rows.database_backups:type_name -> waypoint.database.Backups
+	162, // 142: waypoint.command.Rows.schedule_run:type_name -> waypoint.schedule.Run
+	163, // 143: waypoint.command.Rows.notify_target:type_name -> waypoint.notify.Target
+	164, // 144: waypoint.command.Rows.predecessor:type_name -> waypoint.project.Predecessor
+	165, // 145: waypoint.command.Rows.machine:type_name -> waypoint.machine.Machine
+	166, // 146: waypoint.command.Rows.machine_settings:type_name -> waypoint.machine.Settings
+	167, // 147: waypoint.command.Rows.copies:type_name -> waypoint.copies.Volume
+	168, // 148: waypoint.command.DatabaseApply.fence:type_name -> waypoint.deployment.Fence
+	169, // 149: waypoint.command.DatabaseApply.database:type_name -> waypoint.database.Database
+	150, // 150: waypoint.command.DatabaseApply.entrypoint_token:type_name -> waypoint.auth.Token
+	150, // 151: waypoint.command.DatabaseApply.lock_token:type_name -> waypoint.auth.Token
+	168, // 152: waypoint.command.DatabaseDelete.fence:type_name -> waypoint.deployment.Fence
+	168, // 153: waypoint.command.DatabaseReplace.fence:type_name -> waypoint.deployment.Fence
+	170, // 154: waypoint.command.VolumeConfigure.app:type_name -> waypoint.app.Ref
+	168, // 155: waypoint.command.VolumeConfigure.fence:type_name -> waypoint.deployment.Fence
 	12,  // 156: waypoint.command.VolumeConfigure.schedules:type_name -> waypoint.command.VolumeSchedule
-	170, // 157: waypoint.command.VolumeSchedule.schedule:type_name -> waypoint.volume.Schedule
-	171, // 158: waypoint.command.VolumeReport.report:type_name -> waypoint.volume.ReportRequest
-	172, // 159: waypoint.command.VolumeFork.request:type_name -> waypoint.volume.ForkRequest
-	173, // 160: waypoint.command.VolumesDrop.request:type_name -> waypoint.volume.DropRequest
-	174, // 161: waypoint.command.VolumeObserve.observation:type_name -> waypoint.volume.ObserveRequest
-	175, // 162: waypoint.command.Bootstrap.node:type_name -> waypoint.cluster.Node
+	171, // 157: waypoint.command.VolumeSchedule.schedule:type_name -> waypoint.volume.Schedule
+	172, // 158: waypoint.command.VolumeReport.report:type_name -> waypoint.volume.ReportRequest
+	173, // 159: waypoint.command.VolumeFork.request:type_name -> waypoint.volume.ForkRequest
+	174, // 160: waypoint.command.VolumesDrop.request:type_name -> waypoint.volume.DropRequest
+	175, // 161: waypoint.command.VolumeObserve.observation:type_name -> waypoint.volume.ObserveRequest
+	176, // 162: waypoint.command.Bootstrap.node:type_name -> waypoint.cluster.Node
 	22,  // 163: waypoint.command.Bootstrap.secrets:type_name -> waypoint.command.Secret
-	149, // 164: waypoint.command.Bootstrap.token:type_name -> waypoint.auth.Token
+	150, // 164: waypoint.command.Bootstrap.token:type_name -> waypoint.auth.Token
 	19,  // 165: waypoint.command.Bootstrap.authority:type_name -> waypoint.command.CA
 	19,  // 166: waypoint.command.Authority.current:type_name -> waypoint.command.CA
 	19,  // 167: waypoint.command.Authority.next:type_name -> waypoint.command.CA
 	19,  // 168: waypoint.command.Authority.older:type_name -> waypoint.command.CA
-	176, // 169: waypoint.command.CA.since:type_name -> google.protobuf.Timestamp
+	177, // 169: waypoint.command.CA.since:type_name -> google.protobuf.Timestamp
 	0,   // 170: waypoint.command.AuthorityStep.step:type_name -> waypoint.command.AuthorityStep.Step
 	19,  // 171: waypoint.command.AuthorityStep.next:type_name -> waypoint.command.CA
 	25,  // 172: waypoint.command.Reseal.values:type_name -> waypoint.command.Resealed
-	175, // 173: waypoint.command.Recover.node:type_name -> waypoint.cluster.Node
-	150, // 174: waypoint.command.Restore.projects:type_name -> waypoint.project.Project
-	159, // 175: waypoint.command.Restore.url_settings:type_name -> waypoint.hostname.Settings
-	158, // 176: waypoint.command.Restore.hostnames:type_name -> waypoint.hostname.Hostname
-	177, // 177: waypoint.command.Restore.variables:type_name -> waypoint.config.Change
-	178, // 178: waypoint.command.Restore.certificates:type_name -> waypoint.hostname.Certificate
+	176, // 173: waypoint.command.Recover.node:type_name -> waypoint.cluster.Node
+	151, // 174: waypoint.command.Restore.projects:type_name -> waypoint.project.Project
+	160, // 175: waypoint.command.Restore.url_settings:type_name -> waypoint.hostname.Settings
+	159, // 176: waypoint.command.Restore.hostnames:type_name -> waypoint.hostname.Hostname
+	178, // 177: waypoint.command.Restore.variables:type_name -> waypoint.config.Change
+	179, // 178: waypoint.command.Restore.certificates:type_name -> waypoint.hostname.Certificate
 	123, // 179: waypoint.command.Restore.counters:type_name -> waypoint.command.Counters
-	153, // 180: waypoint.command.Restore.builds:type_name -> waypoint.deployment.Build
-	154, // 181: waypoint.command.Restore.artifacts:type_name -> waypoint.deployment.Artifact
-	179, // 182: waypoint.command.Restore.generated_secrets:type_name -> waypoint.project.GeneratedSecret
-	175, // 183: waypoint.command.NodeUpsert.node:type_name -> waypoint.cluster.Node
-	149, // 184: waypoint.command.TokenCreate.token:type_name -> waypoint.auth.Token
-	149, // 185: waypoint.command.SSOLogin.token:type_name -> waypoint.auth.Token
+	154, // 180: waypoint.command.Restore.builds:type_name -> waypoint.deployment.Build
+	155, // 181: waypoint.command.Restore.artifacts:type_name -> waypoint.deployment.Artifact
+	180, // 182: waypoint.command.Restore.generated_secrets:type_name -> waypoint.project.GeneratedSecret
+	176, // 183: waypoint.command.NodeUpsert.node:type_name -> waypoint.cluster.Node
+	150, // 184: waypoint.command.TokenCreate.token:type_name -> waypoint.auth.Token
+	150, // 185: waypoint.command.SSOLogin.token:type_name -> waypoint.auth.Token
 	144, // 186: waypoint.command.SSOLogin.generations:type_name -> waypoint.command.SSOLogin.GenerationsEntry
-	175, // 187: waypoint.command.JoinTokenUse.node:type_name -> waypoint.cluster.Node
-	180, // 188: waypoint.command.ProjectApply.variables:type_name -> waypoint.project.Variable
-	180, // 189: waypoint.command.ProjectApply.preview_variables:type_name -> waypoint.project.Variable
-	181, // 190: waypoint.command.ProjectApply.source:type_name -> waypoint.git.Source
-	182, // 191: waypoint.command.ProjectApply.files:type_name -> waypoint.project.StoredFiles
-	183, // 192: waypoint.command.SecretsUpdate.updates:type_name -> waypoint.project.SecretUpdate
-	184, // 193: waypoint.command.SecretsChange.request:type_name -> waypoint.project.ChangeSecretsRequest
-	185, // 194: waypoint.command.ProjectAllow.request:type_name -> waypoint.project.AllowRequest
-	186, // 195: waypoint.command.SourceReport.report:type_name -> waypoint.git.Report
-	187, // 196: waypoint.command.PreviewConfigure.settings:type_name -> waypoint.preview.Settings
-	188, // 197: waypoint.command.PreviewOpen.pull_request:type_name -> waypoint.preview.PullRequest
-	188, // 198: waypoint.command.PreviewReport.open:type_name -> waypoint.preview.PullRequest
+	176, // 187: waypoint.command.JoinTokenUse.node:type_name -> waypoint.cluster.Node
+	181, // 188: waypoint.command.ProjectApply.variables:type_name -> waypoint.project.Variable
+	181, // 189: waypoint.command.ProjectApply.preview_variables:type_name -> waypoint.project.Variable
+	182, // 190: waypoint.command.ProjectApply.source:type_name -> waypoint.git.Source
+	183, // 191: waypoint.command.ProjectApply.files:type_name -> waypoint.project.StoredFiles
+	184, // 192: waypoint.command.SecretsUpdate.updates:type_name -> waypoint.project.SecretUpdate
+	185, // 193: waypoint.command.SecretsChange.request:type_name -> waypoint.project.ChangeSecretsRequest
+	186, // 194: waypoint.command.ProjectAllow.request:type_name -> waypoint.project.AllowRequest
+	187, // 195: waypoint.command.SourceReport.report:type_name -> waypoint.git.Report
+	188, // 196: waypoint.command.PreviewConfigure.settings:type_name -> waypoint.preview.Settings
+	189, // 197: waypoint.command.PreviewOpen.pull_request:type_name -> waypoint.preview.PullRequest
+	189, // 198: waypoint.command.PreviewReport.open:type_name -> waypoint.preview.PullRequest
 	54,  // 199: waypoint.command.PreviewReport.declined:type_name -> waypoint.command.DeclinedPullRequests
-	189, // 200: waypoint.command.DeclinedPullRequests.all:type_name -> waypoint.notify.Declined
-	177, // 201: waypoint.command.ConfigSet.changes:type_name -> waypoint.config.Change
-	152, // 202: waypoint.command.ConfigPolicySet.policy:type_name -> waypoint.config.Policy
-	177, // 203: waypoint.command.ForkCopy.variables:type_name -> waypoint.config.Change
-	183, // 204: waypoint.command.ForkCopy.secrets:type_name -> waypoint.project.SecretUpdate
-	190, // 205: waypoint.command.ForkCopy.sites:type_name -> waypoint.hostname.Site
+	190, // 200: waypoint.command.DeclinedPullRequests.all:type_name -> waypoint.notify.Declined
+	178, // 201: waypoint.command.ConfigSet.changes:type_name -> waypoint.config.Change
+	153, // 202: waypoint.command.ConfigPolicySet.policy:type_name -> waypoint.config.Policy
+	178, // 203: waypoint.command.ForkCopy.variables:type_name -> waypoint.config.Change
+	184, // 204: waypoint.command.ForkCopy.secrets:type_name -> waypoint.project.SecretUpdate
+	191, // 205: waypoint.command.ForkCopy.sites:type_name -> waypoint.hostname.Site
 	60,  // 206: waypoint.command.ForkCopy.artifacts:type_name -> waypoint.command.ArtifactCopy
-	153, // 207: waypoint.command.BuildCreate.build:type_name -> waypoint.deployment.Build
-	167, // 208: waypoint.command.BuildFinish.fence:type_name -> waypoint.deployment.Fence
-	154, // 209: waypoint.command.BuildFinish.artifact:type_name -> waypoint.deployment.Artifact
-	155, // 210: waypoint.command.DeploymentCreate.deployment:type_name -> waypoint.deployment.Deployment
-	149, // 211: waypoint.command.DeploymentCreate.token:type_name -> waypoint.auth.Token
-	167, // 212: waypoint.command.DeploymentFinish.fence:type_name -> waypoint.deployment.Fence
-	167, // 213: waypoint.command.DeploymentDestroy.fence:type_name -> waypoint.deployment.Fence
-	167, // 214: waypoint.command.DeploymentScale.fence:type_name -> waypoint.deployment.Fence
-	156, // 215: waypoint.command.ReleaseCreate.release:type_name -> waypoint.deployment.Release
-	167, // 216: waypoint.command.ReleaseFinish.fence:type_name -> waypoint.deployment.Fence
-	191, // 217: waypoint.command.InstanceAttach.instance:type_name -> waypoint.deployment.Instance
-	192, // 218: waypoint.command.InstanceUpdate.state:type_name -> waypoint.deployment.InstanceState
-	193, // 219: waypoint.command.InstanceUpdate.phase:type_name -> waypoint.deployment.Phase
+	154, // 207: waypoint.command.BuildCreate.build:type_name -> waypoint.deployment.Build
+	168, // 208: waypoint.command.BuildFinish.fence:type_name -> waypoint.deployment.Fence
+	155, // 209: waypoint.command.BuildFinish.artifact:type_name -> waypoint.deployment.Artifact
+	156, // 210: waypoint.command.DeploymentCreate.deployment:type_name -> waypoint.deployment.Deployment
+	150, // 211: waypoint.command.DeploymentCreate.token:type_name -> waypoint.auth.Token
+	168, // 212: waypoint.command.DeploymentFinish.fence:type_name -> waypoint.deployment.Fence
+	168, // 213: waypoint.command.DeploymentDestroy.fence:type_name -> waypoint.deployment.Fence
+	168, // 214: waypoint.command.DeploymentScale.fence:type_name -> waypoint.deployment.Fence
+	157, // 215: waypoint.command.ReleaseCreate.release:type_name -> waypoint.deployment.Release
+	168, // 216: waypoint.command.ReleaseFinish.fence:type_name -> waypoint.deployment.Fence
+	192, // 217: waypoint.command.InstanceAttach.instance:type_name -> waypoint.deployment.Instance
+	193, // 218: waypoint.command.InstanceUpdate.state:type_name -> waypoint.deployment.InstanceState
+	194, // 219: waypoint.command.InstanceUpdate.phase:type_name -> waypoint.deployment.Phase
 	145, // 220: waypoint.command.DeploymentsSleep.deployments:type_name -> waypoint.command.DeploymentsSleep.Deployment
 	146, // 221: waypoint.command.RestartGrant.instances:type_name -> waypoint.command.RestartGrant.Instance
-	194, // 222: waypoint.command.ExecStart.session:type_name -> waypoint.exec.Session
-	176, // 223: waypoint.command.ExecEnd.ended_at:type_name -> google.protobuf.Timestamp
-	195, // 224: waypoint.command.ExecEnd.exit:type_name -> waypoint.exec.Exit
-	196, // 225: waypoint.command.RunnerAttach.runner:type_name -> waypoint.runner.Runner
-	167, // 226: waypoint.command.SwarmSet.fence:type_name -> waypoint.deployment.Fence
-	197, // 227: waypoint.command.JobSubmit.spec:type_name -> waypoint.job.Spec
-	198, // 228: waypoint.command.JobAssign.credential:type_name -> waypoint.job.Credential
-	167, // 229: waypoint.command.JobStage.fence:type_name -> waypoint.deployment.Fence
-	199, // 230: waypoint.command.JobStage.stage:type_name -> waypoint.job.Stage
-	167, // 231: waypoint.command.JobFinish.fence:type_name -> waypoint.deployment.Fence
-	200, // 232: waypoint.command.JobFinish.state:type_name -> waypoint.job.State
-	201, // 233: waypoint.command.JobFinish.report:type_name -> waypoint.job.Report
-	167, // 234: waypoint.command.JobExpire.fence:type_name -> waypoint.deployment.Fence
-	202, // 235: waypoint.command.Prune.instance_age:type_name -> google.protobuf.Duration
-	169, // 236: waypoint.command.Prune.apps:type_name -> waypoint.app.Ref
-	158, // 237: waypoint.command.HostnameAdd.hostname:type_name -> waypoint.hostname.Hostname
-	169, // 238: waypoint.command.LabelsReserve.app:type_name -> waypoint.app.Ref
-	167, // 239: waypoint.command.LabelsReserve.fence:type_name -> waypoint.deployment.Fence
-	158, // 240: waypoint.command.HostnameRedirect.hostname:type_name -> waypoint.hostname.Hostname
-	169, // 241: waypoint.command.PathAdd.app:type_name -> waypoint.app.Ref
-	169, // 242: waypoint.command.RulesSet.app:type_name -> waypoint.app.Ref
-	167, // 243: waypoint.command.RulesSet.fence:type_name -> waypoint.deployment.Fence
-	203, // 244: waypoint.command.RulesSet.rules:type_name -> waypoint.hostname.Rules
-	169, // 245: waypoint.command.MaintenanceSet.app:type_name -> waypoint.app.Ref
-	202, // 246: waypoint.command.MaintenanceSet.retry_after:type_name -> google.protobuf.Duration
-	204, // 247: waypoint.command.PortRangesChange.change:type_name -> waypoint.port.ChangeRangesRequest
+	195, // 222: waypoint.command.ExecStart.session:type_name -> waypoint.exec.Session
+	177, // 223: waypoint.command.ExecEnd.ended_at:type_name -> google.protobuf.Timestamp
+	196, // 224: waypoint.command.ExecEnd.exit:type_name -> waypoint.exec.Exit
+	197, // 225: waypoint.command.RunnerAttach.runner:type_name -> waypoint.runner.Runner
+	168, // 226: waypoint.command.SwarmSet.fence:type_name -> waypoint.deployment.Fence
+	198, // 227: waypoint.command.JobSubmit.spec:type_name -> waypoint.job.Spec
+	199, // 228: waypoint.command.JobAssign.credential:type_name -> waypoint.job.Credential
+	168, // 229: waypoint.command.JobStage.fence:type_name -> waypoint.deployment.Fence
+	200, // 230: waypoint.command.JobStage.stage:type_name -> waypoint.job.Stage
+	168, // 231: waypoint.command.JobFinish.fence:type_name -> waypoint.deployment.Fence
+	201, // 232: waypoint.command.JobFinish.state:type_name -> waypoint.job.State
+	202, // 233: waypoint.command.JobFinish.report:type_name -> waypoint.job.Report
+	168, // 234: waypoint.command.JobExpire.fence:type_name -> waypoint.deployment.Fence
+	203, // 235: waypoint.command.Prune.instance_age:type_name -> google.protobuf.Duration
+	170, // 236: waypoint.command.Prune.apps:type_name -> waypoint.app.Ref
+	159, // 237: waypoint.command.HostnameAdd.hostname:type_name -> waypoint.hostname.Hostname
+	170, // 238: waypoint.command.LabelsReserve.app:type_name -> waypoint.app.Ref
+	168, // 239: waypoint.command.LabelsReserve.fence:type_name -> waypoint.deployment.Fence
+	159, // 240: waypoint.command.HostnameRedirect.hostname:type_name -> waypoint.hostname.Hostname
+	170, // 241: waypoint.command.PathAdd.app:type_name -> waypoint.app.Ref
+	170, // 242: waypoint.command.RulesSet.app:type_name -> waypoint.app.Ref
+	168, // 243: waypoint.command.RulesSet.fence:type_name -> waypoint.deployment.Fence
+	204, // 244: waypoint.command.RulesSet.rules:type_name -> waypoint.hostname.Rules
+	170, // 245: waypoint.command.MaintenanceSet.app:type_name -> waypoint.app.Ref
+	203, // 246: waypoint.command.MaintenanceSet.retry_after:type_name -> google.protobuf.Duration
+	205, // 247: waypoint.command.PortRangesChange.change:type_name -> waypoint.port.ChangeRangesRequest
 	99,  // 248: waypoint.command.PortsReport.ports:type_name -> waypoint.command.PortResult
-	169, // 249: waypoint.command.ScheduleDue.app:type_name -> waypoint.app.Ref
-	176, // 250: waypoint.command.ScheduleDue.due_at:type_name -> google.protobuf.Timestamp
-	176, // 251: waypoint.command.ScheduleDue.until:type_name -> google.protobuf.Timestamp
-	169, // 252: waypoint.command.ScheduleStart.app:type_name -> waypoint.app.Ref
-	169, // 253: waypoint.command.ScheduleStop.app:type_name -> waypoint.app.Ref
-	205, // 254: waypoint.command.ScheduleReport.state:type_name -> waypoint.schedule.State
-	206, // 255: waypoint.command.ScheduleReport.output:type_name -> waypoint.schedule.Output
-	159, // 256: waypoint.command.URLSettingsSet.settings:type_name -> waypoint.hostname.Settings
-	178, // 257: waypoint.command.CertificatePut.certificate:type_name -> waypoint.hostname.Certificate
-	207, // 258: waypoint.command.ChallengeSet.challenge:type_name -> waypoint.hostname.Challenge
-	162, // 259: waypoint.command.NotifyAdd.target:type_name -> waypoint.notify.Target
-	208, // 260: waypoint.command.NotifyTest.event:type_name -> waypoint.notify.Event
-	209, // 261: waypoint.command.NotifyAlerts.alerts:type_name -> waypoint.notify.Alert
-	176, // 262: waypoint.command.NotifyAttempt.retry_at:type_name -> google.protobuf.Timestamp
-	176, // 263: waypoint.command.NotifyAttempt.paced_until:type_name -> google.protobuf.Timestamp
-	176, // 264: waypoint.command.NotifyReport.retry_at:type_name -> google.protobuf.Timestamp
-	176, // 265: waypoint.command.PostAttempt.retry_at:type_name -> google.protobuf.Timestamp
-	176, // 266: waypoint.command.PostReport.retry_at:type_name -> google.protobuf.Timestamp
-	176, // 267: waypoint.command.PostReport.post_retry_at:type_name -> google.protobuf.Timestamp
-	210, // 268: waypoint.command.LockTxn.txn:type_name -> waypoint.lock.TxnRequest
-	211, // 269: waypoint.command.LockExpire.leases:type_name -> waypoint.lock.Lease
+	170, // 249: waypoint.command.ScheduleDue.app:type_name -> waypoint.app.Ref
+	177, // 250: waypoint.command.ScheduleDue.due_at:type_name -> google.protobuf.Timestamp
+	177, // 251: waypoint.command.ScheduleDue.until:type_name -> google.protobuf.Timestamp
+	170, // 252: waypoint.command.ScheduleStart.app:type_name -> waypoint.app.Ref
+	170, // 253: waypoint.command.ScheduleStop.app:type_name -> waypoint.app.Ref
+	206, // 254: waypoint.command.ScheduleReport.state:type_name -> waypoint.schedule.State
+	207, // 255: waypoint.command.ScheduleReport.output:type_name -> waypoint.schedule.Output
+	160, // 256: waypoint.command.URLSettingsSet.settings:type_name -> waypoint.hostname.Settings
+	179, // 257: waypoint.command.CertificatePut.certificate:type_name -> waypoint.hostname.Certificate
+	208, // 258: waypoint.command.ChallengeSet.challenge:type_name -> waypoint.hostname.Challenge
+	163, // 259: waypoint.command.NotifyAdd.target:type_name -> waypoint.notify.Target
+	209, // 260: waypoint.command.NotifyTest.event:type_name -> waypoint.notify.Event
+	210, // 261: waypoint.command.NotifyAlerts.alerts:type_name -> waypoint.notify.Alert
+	177, // 262: waypoint.command.NotifyAttempt.retry_at:type_name -> google.protobuf.Timestamp
+	177, // 263: waypoint.command.NotifyAttempt.paced_until:type_name -> google.protobuf.Timestamp
+	177, // 264: waypoint.command.NotifyReport.retry_at:type_name -> google.protobuf.Timestamp
+	177, // 265: waypoint.command.PostAttempt.retry_at:type_name -> google.protobuf.Timestamp
+	177, // 266: waypoint.command.PostReport.retry_at:type_name -> google.protobuf.Timestamp
+	177, // 267: waypoint.command.PostReport.post_retry_at:type_name -> google.protobuf.Timestamp
+	211, // 268: waypoint.command.LockTxn.txn:type_name -> waypoint.lock.TxnRequest
+	212, // 269: waypoint.command.LockExpire.leases:type_name -> waypoint.lock.Lease
 	3,   // 270: waypoint.command.Request.result:type_name -> waypoint.command.Result
-	176, // 271: waypoint.command.Request.at:type_name -> google.protobuf.Timestamp
-	169, // 272: waypoint.command.Counters.app:type_name -> waypoint.app.Ref
-	176, // 273: waypoint.command.Counters.active_at:type_name -> google.protobuf.Timestamp
-	176, // 274: waypoint.command.Counters.created_at:type_name -> google.protobuf.Timestamp
+	177, // 271: waypoint.command.Request.at:type_name -> google.protobuf.Timestamp
+	170, // 272: waypoint.command.Counters.app:type_name -> waypoint.app.Ref
+	177, // 273: waypoint.command.Counters.active_at:type_name -> google.protobuf.Timestamp
+	177, // 274: waypoint.command.Counters.created_at:type_name -> google.protobuf.Timestamp
 	125, // 275: waypoint.command.SnapshotEnd.tables:type_name -> waypoint.command.TableRows
-	212, // 276: waypoint.command.MachineSettingsSet.change:type_name -> waypoint.machine.SetSettingsRequest
-	164, // 277: waypoint.command.MachineRegister.machine:type_name -> waypoint.machine.Machine
-	149, // 278: waypoint.command.MachineRegister.token:type_name -> waypoint.auth.Token
-	213, // 279: waypoint.command.MachineLabel.request:type_name -> waypoint.machine.LabelRequest
-	214, // 280: waypoint.command.MachineReport.facts:type_name -> waypoint.machine.Facts
-	215, // 281: waypoint.command.MachineDrain.reason:type_name -> waypoint.machine.Drain.Reason
-	216, // 282: waypoint.command.MachineProgress.phase:type_name -> waypoint.machine.Drain.Phase
-	217, // 283: waypoint.command.CopiesProvide.request:type_name -> waypoint.copies.ProvideRequest
-	218, // 284: waypoint.command.CopiesReport.request:type_name -> waypoint.copies.ReportRequest
-	219, // 285: waypoint.command.CopiesConfirmers.request:type_name -> waypoint.copies.SetConfirmersRequest
-	220, // 286: waypoint.command.CopiesSnapshot.request:type_name -> waypoint.copies.TakeSnapshotRequest
-	221, // 287: waypoint.command.CopiesPlaced.request:type_name -> waypoint.copies.PlacedRequest
-	222, // 288: waypoint.command.CopiesMove.request:type_name -> waypoint.copies.MoveRequest
-	223, // 289: waypoint.command.CopiesRestore.request:type_name -> waypoint.copies.RestoreRequest
-	224, // 290: waypoint.command.CopiesDeleteSnapshots.request:type_name -> waypoint.copies.DeleteSnapshotsRequest
-	225, // 291: waypoint.command.CopiesRemove.request:type_name -> waypoint.copies.RemoveRequest
-	292, // [292:292] is the sub-list for method output_type
-	292, // [292:292] is the sub-list for method input_type
-	292, // [292:292] is the sub-list for extension type_name
-	292, // [292:292] is the sub-list for extension extendee
-	0,   // [0:292] is the sub-list for field type_name
+	213, // 276: waypoint.command.MachineSettingsSet.change:type_name -> waypoint.machine.SetSettingsRequest
+	165, // 277: waypoint.command.MachineRegister.machine:type_name -> waypoint.machine.Machine
+	150, // 278: waypoint.command.MachineRegister.token:type_name -> waypoint.auth.Token
+	214, // 279: waypoint.command.MachineLabel.request:type_name -> waypoint.machine.LabelRequest
+	215, // 280: waypoint.command.MachineReport.facts:type_name -> waypoint.machine.Facts
+	147, // 281: waypoint.command.MachineReport.instance_memory:type_name -> waypoint.command.MachineReport.InstanceMemoryEntry
+	216, // 282: waypoint.command.MachineDrain.reason:type_name -> waypoint.machine.Drain.Reason
+	217, // 283: waypoint.command.MachineProgress.phase:type_name -> waypoint.machine.Drain.Phase
+	218, // 284: waypoint.command.CopiesProvide.request:type_name -> waypoint.copies.ProvideRequest
+	219, // 285: waypoint.command.CopiesReport.request:type_name -> waypoint.copies.ReportRequest
+	220, // 286: waypoint.command.CopiesConfirmers.request:type_name -> waypoint.copies.SetConfirmersRequest
+	221, // 287: waypoint.command.CopiesSnapshot.request:type_name -> waypoint.copies.TakeSnapshotRequest
+	222, // 288: waypoint.command.CopiesPlaced.request:type_name -> waypoint.copies.PlacedRequest
+	223, // 289: waypoint.command.CopiesMove.request:type_name -> waypoint.copies.MoveRequest
+	224, // 290: waypoint.command.CopiesRestore.request:type_name -> waypoint.copies.RestoreRequest
+	225, // 291: waypoint.command.CopiesDeleteSnapshots.request:type_name -> waypoint.copies.DeleteSnapshotsRequest
+	226, // 292: waypoint.command.CopiesRemove.request:type_name -> waypoint.copies.RemoveRequest
+	293, // [293:293] is the sub-list for method output_type
+	293, // [293:293] is the sub-list for method input_type
+	293, // [293:293] is the sub-list for extension type_name
+	293, // [293:293] is the sub-list for extension extendee
+	0,   // [0:293] is the sub-list for field type_name
 }
 
 func init() { file_api_commandpb_command_proto_init() }
@@ -12228,7 +12243,7 @@ func file_api_commandpb_command_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_commandpb_command_proto_rawDesc), len(file_api_commandpb_command_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   146,
+			NumMessages:   147,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

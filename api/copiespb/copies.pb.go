@@ -235,6 +235,8 @@ type Volume struct {
 	Deposed []string `protobuf:"bytes,18,rep,name=deposed,proto3" json:"deposed,omitempty"`
 	// placed_node is the ID of the swarm's node to which the volume's apps were last sent.
 	PlacedNode string `protobuf:"bytes,19,opt,name=placed_node,json=placedNode,proto3" json:"placed_node,omitempty"`
+	// chosen_writer is the machine to which a user has last moved the volume. Since node version 6.
+	ChosenWriter string `protobuf:"bytes,30,opt,name=chosen_writer,json=chosenWriter,proto3" json:"chosen_writer,omitempty"`
 	// snapshots are the rounds that are kept by name, oldest first.
 	Snapshots []*Snapshot `protobuf:"bytes,20,rep,name=snapshots,proto3" json:"snapshots,omitempty"`
 	// evictions are the last snapshots that were deleted to make room, oldest first. Since node version 6.
@@ -409,6 +411,13 @@ func (x *Volume) GetDeposed() []string {
 func (x *Volume) GetPlacedNode() string {
 	if x != nil {
 		return x.PlacedNode
+	}
+	return ""
+}
+
+func (x *Volume) GetChosenWriter() string {
+	if x != nil {
+		return x.ChosenWriter
 	}
 	return ""
 }
@@ -1948,6 +1957,8 @@ type ProvideRequest struct {
 	EndFill bool `protobuf:"varint,6,opt,name=end_fill,json=endFill,proto3" json:"end_fill,omitempty"`
 	// placement has the rules that the writer of a new volume must match.
 	Placement []string `protobuf:"bytes,7,rep,name=placement,proto3" json:"placement,omitempty"`
+	// memory_bytes is what the app of a new volume reserves on the writer, for all of its instances.
+	MemoryBytes uint64 `protobuf:"varint,20,opt,name=memory_bytes,json=memoryBytes,proto3" json:"memory_bytes,omitempty"`
 	// subpaths are added to those of an existing volume, unless a server or one of its holders is older than release 0.4.
 	Subpaths      []string `protobuf:"bytes,8,rep,name=subpaths,proto3" json:"subpaths,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -2031,6 +2042,13 @@ func (x *ProvideRequest) GetPlacement() []string {
 		return x.Placement
 	}
 	return nil
+}
+
+func (x *ProvideRequest) GetMemoryBytes() uint64 {
+	if x != nil {
+		return x.MemoryBytes
+	}
+	return 0
 }
 
 func (x *ProvideRequest) GetSubpaths() []string {
@@ -2182,7 +2200,9 @@ type MoveRequest struct {
 	To string `protobuf:"bytes,4,opt,name=to,proto3" json:"to,omitempty"`
 	// accept_loss takes the newest copy that answers, although it may lack confirmed writes. It is only for a volume
 	// whose writer is lost or broken.
-	AcceptLoss    bool `protobuf:"varint,5,opt,name=accept_loss,json=acceptLoss,proto3" json:"accept_loss,omitempty"`
+	AcceptLoss bool `protobuf:"varint,5,opt,name=accept_loss,json=acceptLoss,proto3" json:"accept_loss,omitempty"`
+	// spreads is true for a move that PlanSpread has proposed. It is refused if a user has chosen another writer.
+	Spreads       bool `protobuf:"varint,6,opt,name=spreads,proto3" json:"spreads,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2252,6 +2272,93 @@ func (x *MoveRequest) GetAcceptLoss() bool {
 	return false
 }
 
+func (x *MoveRequest) GetSpreads() bool {
+	if x != nil {
+		return x.Spreads
+	}
+	return false
+}
+
+type PlanSpreadRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PlanSpreadRequest) Reset() {
+	*x = PlanSpreadRequest{}
+	mi := &file_api_copiespb_copies_proto_msgTypes[26]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PlanSpreadRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PlanSpreadRequest) ProtoMessage() {}
+
+func (x *PlanSpreadRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_api_copiespb_copies_proto_msgTypes[26]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PlanSpreadRequest.ProtoReflect.Descriptor instead.
+func (*PlanSpreadRequest) Descriptor() ([]byte, []int) {
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{26}
+}
+
+type PlanSpreadResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Moves         []*MoveRequest         `protobuf:"bytes,1,rep,name=moves,proto3" json:"moves,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PlanSpreadResponse) Reset() {
+	*x = PlanSpreadResponse{}
+	mi := &file_api_copiespb_copies_proto_msgTypes[27]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PlanSpreadResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PlanSpreadResponse) ProtoMessage() {}
+
+func (x *PlanSpreadResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_api_copiespb_copies_proto_msgTypes[27]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PlanSpreadResponse.ProtoReflect.Descriptor instead.
+func (*PlanSpreadResponse) Descriptor() ([]byte, []int) {
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{27}
+}
+
+func (x *PlanSpreadResponse) GetMoves() []*MoveRequest {
+	if x != nil {
+		return x.Moves
+	}
+	return nil
+}
+
 type MoveResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Volumes       []*Volume              `protobuf:"bytes,1,rep,name=volumes,proto3" json:"volumes,omitempty"`
@@ -2261,7 +2368,7 @@ type MoveResponse struct {
 
 func (x *MoveResponse) Reset() {
 	*x = MoveResponse{}
-	mi := &file_api_copiespb_copies_proto_msgTypes[26]
+	mi := &file_api_copiespb_copies_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2273,7 +2380,7 @@ func (x *MoveResponse) String() string {
 func (*MoveResponse) ProtoMessage() {}
 
 func (x *MoveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_copiespb_copies_proto_msgTypes[26]
+	mi := &file_api_copiespb_copies_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2286,7 +2393,7 @@ func (x *MoveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveResponse.ProtoReflect.Descriptor instead.
 func (*MoveResponse) Descriptor() ([]byte, []int) {
-	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{26}
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *MoveResponse) GetVolumes() []*Volume {
@@ -2310,7 +2417,7 @@ type RestoreRequest struct {
 
 func (x *RestoreRequest) Reset() {
 	*x = RestoreRequest{}
-	mi := &file_api_copiespb_copies_proto_msgTypes[27]
+	mi := &file_api_copiespb_copies_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2322,7 +2429,7 @@ func (x *RestoreRequest) String() string {
 func (*RestoreRequest) ProtoMessage() {}
 
 func (x *RestoreRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_copiespb_copies_proto_msgTypes[27]
+	mi := &file_api_copiespb_copies_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2335,7 +2442,7 @@ func (x *RestoreRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreRequest.ProtoReflect.Descriptor instead.
 func (*RestoreRequest) Descriptor() ([]byte, []int) {
-	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{27}
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *RestoreRequest) GetProject() string {
@@ -2379,7 +2486,7 @@ type DeleteSnapshotsRequest struct {
 
 func (x *DeleteSnapshotsRequest) Reset() {
 	*x = DeleteSnapshotsRequest{}
-	mi := &file_api_copiespb_copies_proto_msgTypes[28]
+	mi := &file_api_copiespb_copies_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2391,7 +2498,7 @@ func (x *DeleteSnapshotsRequest) String() string {
 func (*DeleteSnapshotsRequest) ProtoMessage() {}
 
 func (x *DeleteSnapshotsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_copiespb_copies_proto_msgTypes[28]
+	mi := &file_api_copiespb_copies_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2404,7 +2511,7 @@ func (x *DeleteSnapshotsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSnapshotsRequest.ProtoReflect.Descriptor instead.
 func (*DeleteSnapshotsRequest) Descriptor() ([]byte, []int) {
-	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{28}
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *DeleteSnapshotsRequest) GetProject() string {
@@ -2446,7 +2553,7 @@ type RemoveRequest struct {
 
 func (x *RemoveRequest) Reset() {
 	*x = RemoveRequest{}
-	mi := &file_api_copiespb_copies_proto_msgTypes[29]
+	mi := &file_api_copiespb_copies_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2458,7 +2565,7 @@ func (x *RemoveRequest) String() string {
 func (*RemoveRequest) ProtoMessage() {}
 
 func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_copiespb_copies_proto_msgTypes[29]
+	mi := &file_api_copiespb_copies_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2471,7 +2578,7 @@ func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveRequest.ProtoReflect.Descriptor instead.
 func (*RemoveRequest) Descriptor() ([]byte, []int) {
-	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{29}
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *RemoveRequest) GetProject() string {
@@ -2501,7 +2608,7 @@ type ListRequest struct {
 
 func (x *ListRequest) Reset() {
 	*x = ListRequest{}
-	mi := &file_api_copiespb_copies_proto_msgTypes[30]
+	mi := &file_api_copiespb_copies_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2513,7 +2620,7 @@ func (x *ListRequest) String() string {
 func (*ListRequest) ProtoMessage() {}
 
 func (x *ListRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_copiespb_copies_proto_msgTypes[30]
+	mi := &file_api_copiespb_copies_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2526,7 +2633,7 @@ func (x *ListRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRequest.ProtoReflect.Descriptor instead.
 func (*ListRequest) Descriptor() ([]byte, []int) {
-	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{30}
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *ListRequest) GetProject() string {
@@ -2568,7 +2675,7 @@ type ListResponse struct {
 
 func (x *ListResponse) Reset() {
 	*x = ListResponse{}
-	mi := &file_api_copiespb_copies_proto_msgTypes[31]
+	mi := &file_api_copiespb_copies_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2580,7 +2687,7 @@ func (x *ListResponse) String() string {
 func (*ListResponse) ProtoMessage() {}
 
 func (x *ListResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_copiespb_copies_proto_msgTypes[31]
+	mi := &file_api_copiespb_copies_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2593,7 +2700,7 @@ func (x *ListResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListResponse.ProtoReflect.Descriptor instead.
 func (*ListResponse) Descriptor() ([]byte, []int) {
-	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{31}
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *ListResponse) GetVolumes() []*Volume {
@@ -2614,7 +2721,7 @@ var File_api_copiespb_copies_proto protoreflect.FileDescriptor
 
 const file_api_copiespb_copies_proto_rawDesc = "" +
 	"\n" +
-	"\x19api/copiespb/copies.proto\x12\x0fwaypoint.copies\x1a!api/deploymentpb/deployment.proto\x1a\x19api/policypb/policy.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xa7\b\n" +
+	"\x19api/copiespb/copies.proto\x12\x0fwaypoint.copies\x1a!api/deploymentpb/deployment.proto\x1a\x19api/policypb/policy.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xcc\b\n" +
 	"\x06Volume\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\aproject\x18\x02 \x01(\tR\aproject\x12\x1c\n" +
@@ -2642,7 +2749,8 @@ const file_api_copiespb_copies_proto_rawDesc = "" +
 	"wholeSince\x12\x18\n" +
 	"\adeposed\x18\x12 \x03(\tR\adeposed\x12\x1f\n" +
 	"\vplaced_node\x18\x13 \x01(\tR\n" +
-	"placedNode\x127\n" +
+	"placedNode\x12#\n" +
+	"\rchosen_writer\x18\x1e \x01(\tR\fchosenWriter\x127\n" +
 	"\tsnapshots\x18\x14 \x03(\v2\x19.waypoint.copies.SnapshotR\tsnapshots\x127\n" +
 	"\tevictions\x18( \x03(\v2\x19.waypoint.copies.EvictionR\tevictions\x12)\n" +
 	"\x04fill\x18\x15 \x01(\v2\x15.waypoint.copies.FillR\x04fill\x12\x18\n" +
@@ -2791,7 +2899,7 @@ const file_api_copiespb_copies_proto_rawDesc = "" +
 	"\x12confirmers_version\x18\x03 \x01(\x04R\x11confirmersVersion\x12$\n" +
 	"\n" +
 	"confirmers\x18\x04 \x03(\tB\x04\x80\xe1\x18\x10R\n" +
-	"confirmers\"\xa5\x02\n" +
+	"confirmers\"\xc8\x02\n" +
 	"\x0eProvideRequest\x120\n" +
 	"\x05fence\x18\x01 \x01(\v2\x1a.waypoint.deployment.FenceR\x05fence\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x122\n" +
@@ -2801,6 +2909,7 @@ const file_api_copiespb_copies_proto_rawDesc = "" +
 	"fillSource\x12\x19\n" +
 	"\bend_fill\x18\x06 \x01(\bR\aendFill\x12\"\n" +
 	"\tplacement\x18\a \x03(\tB\x04\x80\xe1\x18 R\tplacement\x12!\n" +
+	"\fmemory_bytes\x18\x14 \x01(\x04R\vmemoryBytes\x12!\n" +
 	"\bsubpaths\x18\b \x03(\tB\x05\x80\xe1\x18\x80\x01R\bsubpaths\"\x8e\x01\n" +
 	"\x13TakeSnapshotRequest\x120\n" +
 	"\x05fence\x18\x01 \x01(\v2\x1a.waypoint.deployment.FenceR\x05fence\x12\x0e\n" +
@@ -2812,14 +2921,18 @@ const file_api_copiespb_copies_proto_rawDesc = "" +
 	"\n" +
 	"generation\x18\x03 \x01(\x04R\n" +
 	"generation\x12\x12\n" +
-	"\x04node\x18\x04 \x01(\tR\x04node\"\x8a\x01\n" +
+	"\x04node\x18\x04 \x01(\tR\x04node\"\xa4\x01\n" +
 	"\vMoveRequest\x12\x18\n" +
 	"\aproject\x18\x01 \x01(\tR\aproject\x12\x1c\n" +
 	"\tworkspace\x18\x02 \x01(\tR\tworkspace\x12\x12\n" +
 	"\x04name\x18\x03 \x01(\tR\x04name\x12\x0e\n" +
 	"\x02to\x18\x04 \x01(\tR\x02to\x12\x1f\n" +
 	"\vaccept_loss\x18\x05 \x01(\bR\n" +
-	"acceptLoss\"A\n" +
+	"acceptLoss\x12\x18\n" +
+	"\aspreads\x18\x06 \x01(\bR\aspreads\"\x13\n" +
+	"\x11PlanSpreadRequest\"H\n" +
+	"\x12PlanSpreadResponse\x122\n" +
+	"\x05moves\x18\x01 \x03(\v2\x1c.waypoint.copies.MoveRequestR\x05moves\"A\n" +
 	"\fMoveResponse\x121\n" +
 	"\avolumes\x18\x01 \x03(\v2\x17.waypoint.copies.VolumeR\avolumes\"}\n" +
 	"\x0eRestoreRequest\x12\x18\n" +
@@ -2844,7 +2957,7 @@ const file_api_copiespb_copies_proto_rawDesc = "" +
 	"page_token\x18\x04 \x01(\tB\x05\xf8\xe0\x18\x80\bR\tpageToken\"i\n" +
 	"\fListResponse\x121\n" +
 	"\avolumes\x18\x01 \x03(\v2\x17.waypoint.copies.VolumeR\avolumes\x12&\n" +
-	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken2\xd4\b\n" +
+	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken2\xba\t\n" +
 	"\rCopiesService\x12S\n" +
 	"\x03Get\x12\x1b.waypoint.copies.GetRequest\x1a\x1f.waypoint.copies.VolumeResponse\"\x0e\xea\xe0\x18\n" +
 	"\n" +
@@ -2853,7 +2966,10 @@ const file_api_copiespb_copies_proto_rawDesc = "" +
 	"\n" +
 	"\x02\x02\x06\x10\x02\x18\x01(\x01\x12Q\n" +
 	"\x04Move\x12\x1c.waypoint.copies.MoveRequest\x1a\x1d.waypoint.copies.MoveResponse\"\f\xea\xe0\x18\b\n" +
-	"\x02\x02\x06\x10\x02(\x04\x12X\n" +
+	"\x02\x02\x06\x10\x02(\x04\x12d\n" +
+	"\n" +
+	"PlanSpread\x12\".waypoint.copies.PlanSpreadRequest\x1a#.waypoint.copies.PlanSpreadResponse\"\r\xea\xe0\x18\t\n" +
+	"\x01\x02\x10\x02\x18\x01(\x05\x12X\n" +
 	"\aRestore\x12\x1f.waypoint.copies.RestoreRequest\x1a\x1f.waypoint.copies.VolumeResponse\"\v\xea\xe0\x18\a\n" +
 	"\x01\x02\x10\x02(\x04\x12h\n" +
 	"\x0fDeleteSnapshots\x12'.waypoint.copies.DeleteSnapshotsRequest\x1a\x1f.waypoint.copies.VolumeResponse\"\v\xea\xe0\x18\a\n" +
@@ -2886,7 +3002,7 @@ func file_api_copiespb_copies_proto_rawDescGZIP() []byte {
 }
 
 var file_api_copiespb_copies_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_api_copiespb_copies_proto_msgTypes = make([]protoimpl.MessageInfo, 32)
+var file_api_copiespb_copies_proto_msgTypes = make([]protoimpl.MessageInfo, 34)
 var file_api_copiespb_copies_proto_goTypes = []any{
 	(Volume_Phase)(0),              // 0: waypoint.copies.Volume.Phase
 	(Handover_Reason)(0),           // 1: waypoint.copies.Handover.Reason
@@ -2917,20 +3033,22 @@ var file_api_copiespb_copies_proto_goTypes = []any{
 	(*TakeSnapshotRequest)(nil),    // 26: waypoint.copies.TakeSnapshotRequest
 	(*PlacedRequest)(nil),          // 27: waypoint.copies.PlacedRequest
 	(*MoveRequest)(nil),            // 28: waypoint.copies.MoveRequest
-	(*MoveResponse)(nil),           // 29: waypoint.copies.MoveResponse
-	(*RestoreRequest)(nil),         // 30: waypoint.copies.RestoreRequest
-	(*DeleteSnapshotsRequest)(nil), // 31: waypoint.copies.DeleteSnapshotsRequest
-	(*RemoveRequest)(nil),          // 32: waypoint.copies.RemoveRequest
-	(*ListRequest)(nil),            // 33: waypoint.copies.ListRequest
-	(*ListResponse)(nil),           // 34: waypoint.copies.ListResponse
-	(*timestamppb.Timestamp)(nil),  // 35: google.protobuf.Timestamp
-	(*deploymentpb.Fence)(nil),     // 36: waypoint.deployment.Fence
+	(*PlanSpreadRequest)(nil),      // 29: waypoint.copies.PlanSpreadRequest
+	(*PlanSpreadResponse)(nil),     // 30: waypoint.copies.PlanSpreadResponse
+	(*MoveResponse)(nil),           // 31: waypoint.copies.MoveResponse
+	(*RestoreRequest)(nil),         // 32: waypoint.copies.RestoreRequest
+	(*DeleteSnapshotsRequest)(nil), // 33: waypoint.copies.DeleteSnapshotsRequest
+	(*RemoveRequest)(nil),          // 34: waypoint.copies.RemoveRequest
+	(*ListRequest)(nil),            // 35: waypoint.copies.ListRequest
+	(*ListResponse)(nil),           // 36: waypoint.copies.ListResponse
+	(*timestamppb.Timestamp)(nil),  // 37: google.protobuf.Timestamp
+	(*deploymentpb.Fence)(nil),     // 38: waypoint.deployment.Fence
 }
 var file_api_copiespb_copies_proto_depIdxs = []int32{
 	4,  // 0: waypoint.copies.Volume.options:type_name -> waypoint.copies.Options
-	35, // 1: waypoint.copies.Volume.created_at:type_name -> google.protobuf.Timestamp
+	37, // 1: waypoint.copies.Volume.created_at:type_name -> google.protobuf.Timestamp
 	0,  // 2: waypoint.copies.Volume.phase:type_name -> waypoint.copies.Volume.Phase
-	35, // 3: waypoint.copies.Volume.phase_at:type_name -> google.protobuf.Timestamp
+	37, // 3: waypoint.copies.Volume.phase_at:type_name -> google.protobuf.Timestamp
 	5,  // 4: waypoint.copies.Volume.base:type_name -> waypoint.copies.Round
 	6,  // 5: waypoint.copies.Volume.holders:type_name -> waypoint.copies.Holder
 	13, // 6: waypoint.copies.Volume.handover:type_name -> waypoint.copies.Handover
@@ -2948,56 +3066,59 @@ var file_api_copiespb_copies_proto_depIdxs = []int32{
 	8,  // 18: waypoint.copies.Holding.subpaths:type_name -> waypoint.copies.Subpath
 	10, // 19: waypoint.copies.Integrity.damage:type_name -> waypoint.copies.Damage
 	10, // 20: waypoint.copies.Integrity.repaired:type_name -> waypoint.copies.Damage
-	35, // 21: waypoint.copies.Lag.since:type_name -> google.protobuf.Timestamp
-	35, // 22: waypoint.copies.Aside.kept_until:type_name -> google.protobuf.Timestamp
+	37, // 21: waypoint.copies.Lag.since:type_name -> google.protobuf.Timestamp
+	37, // 22: waypoint.copies.Aside.kept_until:type_name -> google.protobuf.Timestamp
 	1,  // 23: waypoint.copies.Handover.reason:type_name -> waypoint.copies.Handover.Reason
-	35, // 24: waypoint.copies.Handover.started_at:type_name -> google.protobuf.Timestamp
+	37, // 24: waypoint.copies.Handover.started_at:type_name -> google.protobuf.Timestamp
 	5,  // 25: waypoint.copies.Handover.round:type_name -> waypoint.copies.Round
 	2,  // 26: waypoint.copies.Snapshot.kind:type_name -> waypoint.copies.Snapshot.Kind
 	5,  // 27: waypoint.copies.Snapshot.round:type_name -> waypoint.copies.Round
-	35, // 28: waypoint.copies.Snapshot.created_at:type_name -> google.protobuf.Timestamp
+	37, // 28: waypoint.copies.Snapshot.created_at:type_name -> google.protobuf.Timestamp
 	14, // 29: waypoint.copies.Eviction.snapshot:type_name -> waypoint.copies.Snapshot
-	35, // 30: waypoint.copies.Eviction.evicted_at:type_name -> google.protobuf.Timestamp
+	37, // 30: waypoint.copies.Eviction.evicted_at:type_name -> google.protobuf.Timestamp
 	18, // 31: waypoint.copies.Fill.origin:type_name -> waypoint.copies.Origin
 	5,  // 32: waypoint.copies.Origin.round:type_name -> waypoint.copies.Round
 	3,  // 33: waypoint.copies.VolumeResponse.volume:type_name -> waypoint.copies.Volume
 	7,  // 34: waypoint.copies.ReportRequest.holding:type_name -> waypoint.copies.Holding
-	36, // 35: waypoint.copies.ProvideRequest.fence:type_name -> waypoint.deployment.Fence
+	38, // 35: waypoint.copies.ProvideRequest.fence:type_name -> waypoint.deployment.Fence
 	4,  // 36: waypoint.copies.ProvideRequest.options:type_name -> waypoint.copies.Options
-	36, // 37: waypoint.copies.TakeSnapshotRequest.fence:type_name -> waypoint.deployment.Fence
+	38, // 37: waypoint.copies.TakeSnapshotRequest.fence:type_name -> waypoint.deployment.Fence
 	14, // 38: waypoint.copies.TakeSnapshotRequest.snapshot:type_name -> waypoint.copies.Snapshot
-	36, // 39: waypoint.copies.PlacedRequest.fence:type_name -> waypoint.deployment.Fence
-	3,  // 40: waypoint.copies.MoveResponse.volumes:type_name -> waypoint.copies.Volume
-	3,  // 41: waypoint.copies.ListResponse.volumes:type_name -> waypoint.copies.Volume
-	20, // 42: waypoint.copies.CopiesService.Get:input_type -> waypoint.copies.GetRequest
-	33, // 43: waypoint.copies.CopiesService.List:input_type -> waypoint.copies.ListRequest
-	28, // 44: waypoint.copies.CopiesService.Move:input_type -> waypoint.copies.MoveRequest
-	30, // 45: waypoint.copies.CopiesService.Restore:input_type -> waypoint.copies.RestoreRequest
-	31, // 46: waypoint.copies.CopiesService.DeleteSnapshots:input_type -> waypoint.copies.DeleteSnapshotsRequest
-	32, // 47: waypoint.copies.CopiesService.Remove:input_type -> waypoint.copies.RemoveRequest
-	25, // 48: waypoint.copies.CopiesService.Provide:input_type -> waypoint.copies.ProvideRequest
-	26, // 49: waypoint.copies.CopiesService.TakeSnapshot:input_type -> waypoint.copies.TakeSnapshotRequest
-	27, // 50: waypoint.copies.CopiesService.Placed:input_type -> waypoint.copies.PlacedRequest
-	20, // 51: waypoint.copies.CopiesService.GetHeld:input_type -> waypoint.copies.GetRequest
-	22, // 52: waypoint.copies.CopiesService.Report:input_type -> waypoint.copies.ReportRequest
-	24, // 53: waypoint.copies.CopiesService.SetConfirmers:input_type -> waypoint.copies.SetConfirmersRequest
-	21, // 54: waypoint.copies.CopiesService.Get:output_type -> waypoint.copies.VolumeResponse
-	34, // 55: waypoint.copies.CopiesService.List:output_type -> waypoint.copies.ListResponse
-	29, // 56: waypoint.copies.CopiesService.Move:output_type -> waypoint.copies.MoveResponse
-	21, // 57: waypoint.copies.CopiesService.Restore:output_type -> waypoint.copies.VolumeResponse
-	21, // 58: waypoint.copies.CopiesService.DeleteSnapshots:output_type -> waypoint.copies.VolumeResponse
-	21, // 59: waypoint.copies.CopiesService.Remove:output_type -> waypoint.copies.VolumeResponse
-	21, // 60: waypoint.copies.CopiesService.Provide:output_type -> waypoint.copies.VolumeResponse
-	21, // 61: waypoint.copies.CopiesService.TakeSnapshot:output_type -> waypoint.copies.VolumeResponse
-	21, // 62: waypoint.copies.CopiesService.Placed:output_type -> waypoint.copies.VolumeResponse
-	21, // 63: waypoint.copies.CopiesService.GetHeld:output_type -> waypoint.copies.VolumeResponse
-	23, // 64: waypoint.copies.CopiesService.Report:output_type -> waypoint.copies.ReportResponse
-	21, // 65: waypoint.copies.CopiesService.SetConfirmers:output_type -> waypoint.copies.VolumeResponse
-	54, // [54:66] is the sub-list for method output_type
-	42, // [42:54] is the sub-list for method input_type
-	42, // [42:42] is the sub-list for extension type_name
-	42, // [42:42] is the sub-list for extension extendee
-	0,  // [0:42] is the sub-list for field type_name
+	38, // 39: waypoint.copies.PlacedRequest.fence:type_name -> waypoint.deployment.Fence
+	28, // 40: waypoint.copies.PlanSpreadResponse.moves:type_name -> waypoint.copies.MoveRequest
+	3,  // 41: waypoint.copies.MoveResponse.volumes:type_name -> waypoint.copies.Volume
+	3,  // 42: waypoint.copies.ListResponse.volumes:type_name -> waypoint.copies.Volume
+	20, // 43: waypoint.copies.CopiesService.Get:input_type -> waypoint.copies.GetRequest
+	35, // 44: waypoint.copies.CopiesService.List:input_type -> waypoint.copies.ListRequest
+	28, // 45: waypoint.copies.CopiesService.Move:input_type -> waypoint.copies.MoveRequest
+	29, // 46: waypoint.copies.CopiesService.PlanSpread:input_type -> waypoint.copies.PlanSpreadRequest
+	32, // 47: waypoint.copies.CopiesService.Restore:input_type -> waypoint.copies.RestoreRequest
+	33, // 48: waypoint.copies.CopiesService.DeleteSnapshots:input_type -> waypoint.copies.DeleteSnapshotsRequest
+	34, // 49: waypoint.copies.CopiesService.Remove:input_type -> waypoint.copies.RemoveRequest
+	25, // 50: waypoint.copies.CopiesService.Provide:input_type -> waypoint.copies.ProvideRequest
+	26, // 51: waypoint.copies.CopiesService.TakeSnapshot:input_type -> waypoint.copies.TakeSnapshotRequest
+	27, // 52: waypoint.copies.CopiesService.Placed:input_type -> waypoint.copies.PlacedRequest
+	20, // 53: waypoint.copies.CopiesService.GetHeld:input_type -> waypoint.copies.GetRequest
+	22, // 54: waypoint.copies.CopiesService.Report:input_type -> waypoint.copies.ReportRequest
+	24, // 55: waypoint.copies.CopiesService.SetConfirmers:input_type -> waypoint.copies.SetConfirmersRequest
+	21, // 56: waypoint.copies.CopiesService.Get:output_type -> waypoint.copies.VolumeResponse
+	36, // 57: waypoint.copies.CopiesService.List:output_type -> waypoint.copies.ListResponse
+	31, // 58: waypoint.copies.CopiesService.Move:output_type -> waypoint.copies.MoveResponse
+	30, // 59: waypoint.copies.CopiesService.PlanSpread:output_type -> waypoint.copies.PlanSpreadResponse
+	21, // 60: waypoint.copies.CopiesService.Restore:output_type -> waypoint.copies.VolumeResponse
+	21, // 61: waypoint.copies.CopiesService.DeleteSnapshots:output_type -> waypoint.copies.VolumeResponse
+	21, // 62: waypoint.copies.CopiesService.Remove:output_type -> waypoint.copies.VolumeResponse
+	21, // 63: waypoint.copies.CopiesService.Provide:output_type -> waypoint.copies.VolumeResponse
+	21, // 64: waypoint.copies.CopiesService.TakeSnapshot:output_type -> waypoint.copies.VolumeResponse
+	21, // 65: waypoint.copies.CopiesService.Placed:output_type -> waypoint.copies.VolumeResponse
+	21, // 66: waypoint.copies.CopiesService.GetHeld:output_type -> waypoint.copies.VolumeResponse
+	23, // 67: waypoint.copies.CopiesService.Report:output_type -> waypoint.copies.ReportResponse
+	21, // 68: waypoint.copies.CopiesService.SetConfirmers:output_type -> waypoint.copies.VolumeResponse
+	56, // [56:69] is the sub-list for method output_type
+	43, // [43:56] is the sub-list for method input_type
+	43, // [43:43] is the sub-list for extension type_name
+	43, // [43:43] is the sub-list for extension extendee
+	0,  // [0:43] is the sub-list for field type_name
 }
 
 func init() { file_api_copiespb_copies_proto_init() }
@@ -3011,7 +3132,7 @@ func file_api_copiespb_copies_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_copiespb_copies_proto_rawDesc), len(file_api_copiespb_copies_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   32,
+			NumMessages:   34,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -28,6 +28,7 @@ const (
 	CopiesService_Get_FullMethodName             = "/waypoint.copies.CopiesService/Get"
 	CopiesService_List_FullMethodName            = "/waypoint.copies.CopiesService/List"
 	CopiesService_Move_FullMethodName            = "/waypoint.copies.CopiesService/Move"
+	CopiesService_PlanSpread_FullMethodName      = "/waypoint.copies.CopiesService/PlanSpread"
 	CopiesService_Restore_FullMethodName         = "/waypoint.copies.CopiesService/Restore"
 	CopiesService_DeleteSnapshots_FullMethodName = "/waypoint.copies.CopiesService/DeleteSnapshots"
 	CopiesService_Remove_FullMethodName          = "/waypoint.copies.CopiesService/Remove"
@@ -46,6 +47,8 @@ type CopiesServiceClient interface {
 	Get(ctx context.Context, in *GetRequest, opts ...grpc.CallOption) (*VolumeResponse, error)
 	List(ctx context.Context, in *ListRequest, opts ...grpc.CallOption) (*ListResponse, error)
 	Move(ctx context.Context, in *MoveRequest, opts ...grpc.CallOption) (*MoveResponse, error)
+	// PlanSpread returns the moves that spread the writers over the machines. It exists since release 0.4.
+	PlanSpread(ctx context.Context, in *PlanSpreadRequest, opts ...grpc.CallOption) (*PlanSpreadResponse, error)
 	Restore(ctx context.Context, in *RestoreRequest, opts ...grpc.CallOption) (*VolumeResponse, error)
 	DeleteSnapshots(ctx context.Context, in *DeleteSnapshotsRequest, opts ...grpc.CallOption) (*VolumeResponse, error)
 	Remove(ctx context.Context, in *RemoveRequest, opts ...grpc.CallOption) (*VolumeResponse, error)
@@ -91,6 +94,16 @@ func (c *copiesServiceClient) Move(ctx context.Context, in *MoveRequest, opts ..
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(MoveResponse)
 	err := c.cc.Invoke(ctx, CopiesService_Move_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *copiesServiceClient) PlanSpread(ctx context.Context, in *PlanSpreadRequest, opts ...grpc.CallOption) (*PlanSpreadResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(PlanSpreadResponse)
+	err := c.cc.Invoke(ctx, CopiesService_PlanSpread_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -194,6 +207,8 @@ type CopiesServiceServer interface {
 	Get(context.Context, *GetRequest) (*VolumeResponse, error)
 	List(context.Context, *ListRequest) (*ListResponse, error)
 	Move(context.Context, *MoveRequest) (*MoveResponse, error)
+	// PlanSpread returns the moves that spread the writers over the machines. It exists since release 0.4.
+	PlanSpread(context.Context, *PlanSpreadRequest) (*PlanSpreadResponse, error)
 	Restore(context.Context, *RestoreRequest) (*VolumeResponse, error)
 	DeleteSnapshots(context.Context, *DeleteSnapshotsRequest) (*VolumeResponse, error)
 	Remove(context.Context, *RemoveRequest) (*VolumeResponse, error)
@@ -223,6 +238,9 @@ func (UnimplementedCopiesServiceServer) List(context.Context, *ListRequest) (*Li
 }
 func (UnimplementedCopiesServiceServer) Move(context.Context, *MoveRequest) (*MoveResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Move not implemented")
+}
+func (UnimplementedCopiesServiceServer) PlanSpread(context.Context, *PlanSpreadRequest) (*PlanSpreadResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method PlanSpread not implemented")
 }
 func (UnimplementedCopiesServiceServer) Restore(context.Context, *RestoreRequest) (*VolumeResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Restore not implemented")
@@ -322,6 +340,24 @@ func _CopiesService_Move_Handler(srv interface{}, ctx context.Context, dec func(
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(CopiesServiceServer).Move(ctx, req.(*MoveRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _CopiesService_PlanSpread_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(PlanSpreadRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(CopiesServiceServer).PlanSpread(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: CopiesService_PlanSpread_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(CopiesServiceServer).PlanSpread(ctx, req.(*PlanSpreadRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -506,6 +542,10 @@ var CopiesService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Move",
 			Handler:    _CopiesService_Move_Handler,
+		},
+		{
+			MethodName: "PlanSpread",
+			Handler:    _CopiesService_PlanSpread_Handler,
 		},
 		{
 			MethodName: "Restore",

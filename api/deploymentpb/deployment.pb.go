@@ -1217,8 +1217,11 @@ type Deployment struct {
 	// only_marked_values says that a token which is limited to workspaces has made it. Of the configuration without a
 	// workspace, it gets only what is marked for previews. Since node version 6.
 	OnlyMarkedValues bool `protobuf:"varint,560,opt,name=only_marked_values,json=onlyMarkedValues,proto3" json:"only_marked_values,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// used_memory_bytes is roughly what one instance has lately used. It is recorded only if the deployment has a
+	// reservation or mounts a volume with copies. Since node version 6.
+	UsedMemoryBytes uint64 `protobuf:"varint,575,opt,name=used_memory_bytes,json=usedMemoryBytes,proto3" json:"used_memory_bytes,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *Deployment) Reset() {
@@ -1494,6 +1497,13 @@ func (x *Deployment) GetOnlyMarkedValues() bool {
 		return x.OnlyMarkedValues
 	}
 	return false
+}
+
+func (x *Deployment) GetUsedMemoryBytes() uint64 {
+	if x != nil {
+		return x.UsedMemoryBytes
+	}
+	return 0
 }
 
 // SleepSpec is what the project file and the platform say about the sleep of a deployment.
@@ -3185,8 +3195,9 @@ func (x *GetArtifactResponse) GetArtifact() *Artifact {
 // Demands are what the instances of a deployment need of their machines.
 type Demands struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Placement     []string               `protobuf:"bytes,1,rep,name=placement,proto3" json:"placement,omitempty"`   // rules that a machine must match, such as "disk == ssd"
-	Allowances    []string               `protobuf:"bytes,2,rep,name=allowances,proto3" json:"allowances,omitempty"` // see waypoint.project.Allowances
+	Placement     []string               `protobuf:"bytes,1,rep,name=placement,proto3" json:"placement,omitempty"`                         // rules that a machine must match, such as "disk == ssd"
+	Allowances    []string               `protobuf:"bytes,2,rep,name=allowances,proto3" json:"allowances,omitempty"`                       // see waypoint.project.Allowances
+	MemoryBytes   uint64                 `protobuf:"varint,3,opt,name=memory_bytes,json=memoryBytes,proto3" json:"memory_bytes,omitempty"` // reserved for each instance
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3233,6 +3244,13 @@ func (x *Demands) GetAllowances() []string {
 		return x.Allowances
 	}
 	return nil
+}
+
+func (x *Demands) GetMemoryBytes() uint64 {
+	if x != nil {
+		return x.MemoryBytes
+	}
+	return 0
 }
 
 type CreateDeploymentRequest struct {
@@ -5674,7 +5692,7 @@ const file_api_deploymentpb_deployment_proto_rawDesc = "" +
 	"\xf8\xe0\x18\x80 \x80\xe1\x18\x80\x02R\acommand\x125\n" +
 	"\binterval\x18\x04 \x01(\v2\x19.google.protobuf.DurationR\binterval\x123\n" +
 	"\atimeout\x18\x05 \x01(\v2\x19.google.protobuf.DurationR\atimeout\x12\x12\n" +
-	"\x04host\x18\x06 \x01(\tR\x04host\"\xe7\v\n" +
+	"\x04host\x18\x06 \x01(\tR\x04host\"\x94\f\n" +
 	"\n" +
 	"Deployment\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12#\n" +
@@ -5718,7 +5736,8 @@ const file_api_deploymentpb_deployment_proto_rawDesc = "" +
 	"\x05sleep\x18\xcd\x03 \x01(\v2\x1a.waypoint.deployment.SleepR\x05sleep\x12A\n" +
 	"\vfile_format\x18\xc6\x05 \x01(\x0e2\x1f.waypoint.deployment.FileFormatR\n" +
 	"fileFormat\x12-\n" +
-	"\x12only_marked_values\x18\xb0\x04 \x01(\bR\x10onlyMarkedValues\"s\n" +
+	"\x12only_marked_values\x18\xb0\x04 \x01(\bR\x10onlyMarkedValues\x12+\n" +
+	"\x11used_memory_bytes\x18\xbf\x04 \x01(\x04R\x0fusedMemoryBytes\"s\n" +
 	"\tSleepSpec\x12-\n" +
 	"\x04idle\x18\x01 \x01(\v2\x19.google.protobuf.DurationR\x04idle\x12\x1b\n" +
 	"\x05after\x18\x02 \x03(\tB\x05\x80\xe1\x18\x80\bR\x05after\x12\x1a\n" +
@@ -5879,12 +5898,13 @@ const file_api_deploymentpb_deployment_proto_rawDesc = "" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12#\n" +
 	"\x03app\x18\x02 \x01(\v2\x11.waypoint.app.RefR\x03app\"P\n" +
 	"\x13GetArtifactResponse\x129\n" +
-	"\bartifact\x18\x01 \x01(\v2\x1d.waypoint.deployment.ArtifactR\bartifact\"S\n" +
+	"\bartifact\x18\x01 \x01(\v2\x1d.waypoint.deployment.ArtifactR\bartifact\"v\n" +
 	"\aDemands\x12\"\n" +
 	"\tplacement\x18\x01 \x03(\tB\x04\x80\xe1\x18 R\tplacement\x12$\n" +
 	"\n" +
 	"allowances\x18\x02 \x03(\tB\x04\x80\xe1\x18\x10R\n" +
-	"allowances\"\x80\a\n" +
+	"allowances\x12!\n" +
+	"\fmemory_bytes\x18\x03 \x01(\x04R\vmemoryBytes\"\x80\a\n" +
 	"\x17CreateDeploymentRequest\x12#\n" +
 	"\x03app\x18\x01 \x01(\v2\x11.waypoint.app.RefR\x03app\x120\n" +
 	"\x05fence\x18\x02 \x01(\v2\x1a.waypoint.deployment.FenceR\x05fence\x12\x1f\n" +

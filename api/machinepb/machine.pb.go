@@ -432,9 +432,12 @@ type Machine struct {
 	// with copies.
 	DownSince *timestamppb.Timestamp `protobuf:"bytes,14,opt,name=down_since,json=downSince,proto3" json:"down_since,omitempty"`
 	// lost is true if the machine has been down for long enough for a takeover.
-	Lost          bool `protobuf:"varint,15,opt,name=lost,proto3" json:"lost,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Lost bool `protobuf:"varint,15,opt,name=lost,proto3" json:"lost,omitempty"`
+	// planned_memory_bytes is how much of the used memory in facts belonged to apps that have a reservation or a volume
+	// with copies. Since node version 6.
+	PlannedMemoryBytes uint64 `protobuf:"varint,20,opt,name=planned_memory_bytes,json=plannedMemoryBytes,proto3" json:"planned_memory_bytes,omitempty"`
+	unknownFields      protoimpl.UnknownFields
+	sizeCache          protoimpl.SizeCache
 }
 
 func (x *Machine) Reset() {
@@ -570,6 +573,13 @@ func (x *Machine) GetLost() bool {
 		return x.Lost
 	}
 	return false
+}
+
+func (x *Machine) GetPlannedMemoryBytes() uint64 {
+	if x != nil {
+		return x.PlannedMemoryBytes
+	}
+	return 0
 }
 
 // Facts are what a machine service reports about its machine.
@@ -2903,7 +2913,7 @@ var File_api_machinepb_machine_proto protoreflect.FileDescriptor
 
 const file_api_machinepb_machine_proto_rawDesc = "" +
 	"\n" +
-	"\x1bapi/machinepb/machine.proto\x12\x10waypoint.machine\x1a\x13api/apppb/app.proto\x1a\x19api/copiespb/copies.proto\x1a!api/deploymentpb/deployment.proto\x1a\x19api/policypb/policy.proto\x1a\x15api/portpb/port.proto\x1a\x1bapi/versionpb/version.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xa4\x04\n" +
+	"\x1bapi/machinepb/machine.proto\x12\x10waypoint.machine\x1a\x13api/apppb/app.proto\x1a\x19api/copiespb/copies.proto\x1a!api/deploymentpb/deployment.proto\x1a\x19api/policypb/policy.proto\x1a\x15api/portpb/port.proto\x1a\x1bapi/versionpb/version.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xd6\x04\n" +
 	"\aMachine\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1b\n" +
 	"\tsystem_id\x18\x02 \x01(\tR\bsystemId\x12\x10\n" +
@@ -2923,7 +2933,8 @@ const file_api_machinepb_machine_proto_rawDesc = "" +
 	"created_at\x18\r \x01(\v2\x1a.google.protobuf.TimestampR\tcreatedAt\x129\n" +
 	"\n" +
 	"down_since\x18\x0e \x01(\v2\x1a.google.protobuf.TimestampR\tdownSince\x12\x12\n" +
-	"\x04lost\x18\x0f \x01(\bR\x04lost\"\xc7\x06\n" +
+	"\x04lost\x18\x0f \x01(\bR\x04lost\x120\n" +
+	"\x14planned_memory_bytes\x18\x14 \x01(\x04R\x12plannedMemoryBytes\"\xc7\x06\n" +
 	"\x05Facts\x12\x17\n" +
 	"\aboot_id\x18\x01 \x01(\tR\x06bootId\x127\n" +
 	"\tbooted_at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\bbootedAt\x12-\n" +

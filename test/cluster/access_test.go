@@ -169,6 +169,7 @@ var admitted = map[string]string{
 
 	"waypoint.copies.CopiesService/Get":           "user job",
 	"waypoint.copies.CopiesService/List":          "user job",
+	"waypoint.copies.CopiesService/PlanSpread":    "user",
 	"waypoint.copies.CopiesService/Move":          "user job",
 	"waypoint.copies.CopiesService/Restore":       "user",
 	"waypoint.copies.CopiesService/Remove":        "user",
