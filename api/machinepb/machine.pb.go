@@ -143,6 +143,7 @@ const (
 	Incident_ACTION_OOM_KILLED  Incident_Action = 2 // The kernel has ended one of its processes.
 	Incident_ACTION_LIMITED     Incident_Action = 3 // It runs on, but has got less than it has asked for.
 	Incident_ACTION_WARNED      Incident_Action = 4 // Nothing was done yet.
+	Incident_ACTION_PAUSED      Incident_Action = 5 // Its containers on the machine are frozen.
 )
 
 // Enum value maps for Incident_Action.
@@ -153,6 +154,7 @@ var (
 		2: "ACTION_OOM_KILLED",
 		3: "ACTION_LIMITED",
 		4: "ACTION_WARNED",
+		5: "ACTION_PAUSED",
 	}
 	Incident_Action_value = map[string]int32{
 		"ACTION_UNSPECIFIED": 0,
@@ -160,6 +162,7 @@ var (
 		"ACTION_OOM_KILLED":  2,
 		"ACTION_LIMITED":     3,
 		"ACTION_WARNED":      4,
+		"ACTION_PAUSED":      5,
 	}
 )
 
@@ -242,7 +245,7 @@ func (x Drain_Reason) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Drain_Reason.Descriptor instead.
 func (Drain_Reason) EnumDescriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{4, 0}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{5, 0}
 }
 
 type Drain_Phase int32
@@ -294,7 +297,7 @@ func (x Drain_Phase) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Drain_Phase.Descriptor instead.
 func (Drain_Phase) EnumDescriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{4, 1}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{5, 1}
 }
 
 type Workload_Outcome int32
@@ -346,7 +349,7 @@ func (x Workload_Outcome) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Workload_Outcome.Descriptor instead.
 func (Workload_Outcome) EnumDescriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{8, 0}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{9, 0}
 }
 
 type Finding_Effect int32
@@ -398,7 +401,7 @@ func (x Finding_Effect) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Finding_Effect.Descriptor instead.
 func (Finding_Effect) EnumDescriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{9, 0}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{10, 0}
 }
 
 // Machine is a computer of the cluster. It has a runner, a Docker engine and a machine service, and may have a server.
@@ -894,7 +897,9 @@ type Incident struct {
 	// limit is the container's own limit. It is 0 if it has none, or if the machine as a whole has run short.
 	Limit uint64 `protobuf:"varint,9,opt,name=limit,proto3" json:"limit,omitempty"`
 	// count is how often it has happened, with less than an hour in between.
-	Count         uint32 `protobuf:"varint,10,opt,name=count,proto3" json:"count,omitempty"`
+	Count uint32 `protobuf:"varint,10,opt,name=count,proto3" json:"count,omitempty"`
+	// growth is set if the files of an app fill Docker's disk. Such an incident is reported for as long as it lasts.
+	Growth        *Growth `protobuf:"bytes,20,opt,name=growth,proto3" json:"growth,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -999,6 +1004,86 @@ func (x *Incident) GetCount() uint32 {
 	return 0
 }
 
+func (x *Incident) GetGrowth() *Growth {
+	if x != nil {
+		return x.Growth
+	}
+	return nil
+}
+
+// Growth describes files that fill the disk of a Docker engine.
+type Growth struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// volume is the name of a plain Docker volume. It is empty for the writable layers of containers.
+	Volume string `protobuf:"bytes,1,opt,name=volume,proto3" json:"volume,omitempty"`
+	// pause_at is when the containers that write the files will be paused at the present rate. It is unset once they are.
+	PauseAt *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=pause_at,json=pauseAt,proto3" json:"pause_at,omitempty"`
+	// resume_free_bytes is how much of the disk must be free for paused containers to continue.
+	ResumeFreeBytes uint64 `protobuf:"varint,3,opt,name=resume_free_bytes,json=resumeFreeBytes,proto3" json:"resume_free_bytes,omitempty"`
+	// path is the directory in which root finds the files on the machine. It may be empty.
+	Path          string `protobuf:"bytes,4,opt,name=path,proto3" json:"path,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Growth) Reset() {
+	*x = Growth{}
+	mi := &file_api_machinepb_machine_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Growth) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Growth) ProtoMessage() {}
+
+func (x *Growth) ProtoReflect() protoreflect.Message {
+	mi := &file_api_machinepb_machine_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Growth.ProtoReflect.Descriptor instead.
+func (*Growth) Descriptor() ([]byte, []int) {
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *Growth) GetVolume() string {
+	if x != nil {
+		return x.Volume
+	}
+	return ""
+}
+
+func (x *Growth) GetPauseAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.PauseAt
+	}
+	return nil
+}
+
+func (x *Growth) GetResumeFreeBytes() uint64 {
+	if x != nil {
+		return x.ResumeFreeBytes
+	}
+	return 0
+}
+
+func (x *Growth) GetPath() string {
+	if x != nil {
+		return x.Path
+	}
+	return ""
+}
+
 // Drain is the moving of all work off a machine, and back. At most one machine has a drain at a time.
 type Drain struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1026,7 +1111,7 @@ type Drain struct {
 
 func (x *Drain) Reset() {
 	*x = Drain{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[4]
+	mi := &file_api_machinepb_machine_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1038,7 +1123,7 @@ func (x *Drain) String() string {
 func (*Drain) ProtoMessage() {}
 
 func (x *Drain) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[4]
+	mi := &file_api_machinepb_machine_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1051,7 +1136,7 @@ func (x *Drain) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Drain.ProtoReflect.Descriptor instead.
 func (*Drain) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{4}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Drain) GetId() string {
@@ -1148,7 +1233,7 @@ type Settings struct {
 
 func (x *Settings) Reset() {
 	*x = Settings{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[5]
+	mi := &file_api_machinepb_machine_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1160,7 +1245,7 @@ func (x *Settings) String() string {
 func (*Settings) ProtoMessage() {}
 
 func (x *Settings) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[5]
+	mi := &file_api_machinepb_machine_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1173,7 +1258,7 @@ func (x *Settings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Settings.ProtoReflect.Descriptor instead.
 func (*Settings) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{5}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Settings) GetRemote() bool {
@@ -1243,7 +1328,7 @@ type Labels struct {
 
 func (x *Labels) Reset() {
 	*x = Labels{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[6]
+	mi := &file_api_machinepb_machine_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1255,7 +1340,7 @@ func (x *Labels) String() string {
 func (*Labels) ProtoMessage() {}
 
 func (x *Labels) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[6]
+	mi := &file_api_machinepb_machine_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1268,7 +1353,7 @@ func (x *Labels) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Labels.ProtoReflect.Descriptor instead.
 func (*Labels) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{6}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Labels) GetMachine() string {
@@ -1308,7 +1393,7 @@ type Status struct {
 
 func (x *Status) Reset() {
 	*x = Status{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[7]
+	mi := &file_api_machinepb_machine_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1320,7 +1405,7 @@ func (x *Status) String() string {
 func (*Status) ProtoMessage() {}
 
 func (x *Status) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[7]
+	mi := &file_api_machinepb_machine_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1333,7 +1418,7 @@ func (x *Status) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Status.ProtoReflect.Descriptor instead.
 func (*Status) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{7}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Status) GetMachine() *Machine {
@@ -1412,7 +1497,7 @@ type Workload struct {
 
 func (x *Workload) Reset() {
 	*x = Workload{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[8]
+	mi := &file_api_machinepb_machine_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1424,7 +1509,7 @@ func (x *Workload) String() string {
 func (*Workload) ProtoMessage() {}
 
 func (x *Workload) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[8]
+	mi := &file_api_machinepb_machine_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1437,7 +1522,7 @@ func (x *Workload) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Workload.ProtoReflect.Descriptor instead.
 func (*Workload) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{8}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Workload) GetKind() string {
@@ -1503,7 +1588,7 @@ type Finding struct {
 
 func (x *Finding) Reset() {
 	*x = Finding{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[9]
+	mi := &file_api_machinepb_machine_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1515,7 +1600,7 @@ func (x *Finding) String() string {
 func (*Finding) ProtoMessage() {}
 
 func (x *Finding) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[9]
+	mi := &file_api_machinepb_machine_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1528,7 +1613,7 @@ func (x *Finding) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Finding.ProtoReflect.Descriptor instead.
 func (*Finding) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{9}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Finding) GetEffect() Finding_Effect {
@@ -1591,7 +1676,7 @@ type Check struct {
 
 func (x *Check) Reset() {
 	*x = Check{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[10]
+	mi := &file_api_machinepb_machine_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1603,7 +1688,7 @@ func (x *Check) String() string {
 func (*Check) ProtoMessage() {}
 
 func (x *Check) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[10]
+	mi := &file_api_machinepb_machine_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1616,7 +1701,7 @@ func (x *Check) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Check.ProtoReflect.Descriptor instead.
 func (*Check) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{10}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Check) GetMachine() string {
@@ -1641,7 +1726,7 @@ type GetSettingsRequest struct {
 
 func (x *GetSettingsRequest) Reset() {
 	*x = GetSettingsRequest{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[11]
+	mi := &file_api_machinepb_machine_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1653,7 +1738,7 @@ func (x *GetSettingsRequest) String() string {
 func (*GetSettingsRequest) ProtoMessage() {}
 
 func (x *GetSettingsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[11]
+	mi := &file_api_machinepb_machine_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1666,7 +1751,7 @@ func (x *GetSettingsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSettingsRequest.ProtoReflect.Descriptor instead.
 func (*GetSettingsRequest) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{11}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{12}
 }
 
 type GetSettingsResponse struct {
@@ -1678,7 +1763,7 @@ type GetSettingsResponse struct {
 
 func (x *GetSettingsResponse) Reset() {
 	*x = GetSettingsResponse{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[12]
+	mi := &file_api_machinepb_machine_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1690,7 +1775,7 @@ func (x *GetSettingsResponse) String() string {
 func (*GetSettingsResponse) ProtoMessage() {}
 
 func (x *GetSettingsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[12]
+	mi := &file_api_machinepb_machine_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1703,7 +1788,7 @@ func (x *GetSettingsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSettingsResponse.ProtoReflect.Descriptor instead.
 func (*GetSettingsResponse) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{12}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *GetSettingsResponse) GetSettings() *Settings {
@@ -1728,7 +1813,7 @@ type SetSettingsRequest struct {
 
 func (x *SetSettingsRequest) Reset() {
 	*x = SetSettingsRequest{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[13]
+	mi := &file_api_machinepb_machine_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1740,7 +1825,7 @@ func (x *SetSettingsRequest) String() string {
 func (*SetSettingsRequest) ProtoMessage() {}
 
 func (x *SetSettingsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[13]
+	mi := &file_api_machinepb_machine_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1753,7 +1838,7 @@ func (x *SetSettingsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetSettingsRequest.ProtoReflect.Descriptor instead.
 func (*SetSettingsRequest) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{13}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *SetSettingsRequest) GetRemote() bool {
@@ -1807,7 +1892,7 @@ type SetSettingsResponse struct {
 
 func (x *SetSettingsResponse) Reset() {
 	*x = SetSettingsResponse{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[14]
+	mi := &file_api_machinepb_machine_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1819,7 +1904,7 @@ func (x *SetSettingsResponse) String() string {
 func (*SetSettingsResponse) ProtoMessage() {}
 
 func (x *SetSettingsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[14]
+	mi := &file_api_machinepb_machine_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1832,7 +1917,7 @@ func (x *SetSettingsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetSettingsResponse.ProtoReflect.Descriptor instead.
 func (*SetSettingsResponse) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{14}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *SetSettingsResponse) GetSettings() *Settings {
@@ -1855,7 +1940,7 @@ type RegisterRequest struct {
 
 func (x *RegisterRequest) Reset() {
 	*x = RegisterRequest{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[15]
+	mi := &file_api_machinepb_machine_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1867,7 +1952,7 @@ func (x *RegisterRequest) String() string {
 func (*RegisterRequest) ProtoMessage() {}
 
 func (x *RegisterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[15]
+	mi := &file_api_machinepb_machine_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1880,7 +1965,7 @@ func (x *RegisterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RegisterRequest.ProtoReflect.Descriptor instead.
 func (*RegisterRequest) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{15}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *RegisterRequest) GetMachine() *Machine {
@@ -1906,7 +1991,7 @@ type RegisterResponse struct {
 
 func (x *RegisterResponse) Reset() {
 	*x = RegisterResponse{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[16]
+	mi := &file_api_machinepb_machine_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1918,7 +2003,7 @@ func (x *RegisterResponse) String() string {
 func (*RegisterResponse) ProtoMessage() {}
 
 func (x *RegisterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[16]
+	mi := &file_api_machinepb_machine_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1931,7 +2016,7 @@ func (x *RegisterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RegisterResponse.ProtoReflect.Descriptor instead.
 func (*RegisterResponse) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{16}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *RegisterResponse) GetMachine() *Machine {
@@ -1950,7 +2035,7 @@ type RemoveRequest struct {
 
 func (x *RemoveRequest) Reset() {
 	*x = RemoveRequest{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[17]
+	mi := &file_api_machinepb_machine_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1962,7 +2047,7 @@ func (x *RemoveRequest) String() string {
 func (*RemoveRequest) ProtoMessage() {}
 
 func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[17]
+	mi := &file_api_machinepb_machine_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1975,7 +2060,7 @@ func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveRequest.ProtoReflect.Descriptor instead.
 func (*RemoveRequest) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{17}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *RemoveRequest) GetName() string {
@@ -1993,7 +2078,7 @@ type RemoveResponse struct {
 
 func (x *RemoveResponse) Reset() {
 	*x = RemoveResponse{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[18]
+	mi := &file_api_machinepb_machine_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2005,7 +2090,7 @@ func (x *RemoveResponse) String() string {
 func (*RemoveResponse) ProtoMessage() {}
 
 func (x *RemoveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[18]
+	mi := &file_api_machinepb_machine_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2018,7 +2103,7 @@ func (x *RemoveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveResponse.ProtoReflect.Descriptor instead.
 func (*RemoveResponse) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{18}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{19}
 }
 
 type LabelRequest struct {
@@ -2034,7 +2119,7 @@ type LabelRequest struct {
 
 func (x *LabelRequest) Reset() {
 	*x = LabelRequest{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[19]
+	mi := &file_api_machinepb_machine_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2046,7 +2131,7 @@ func (x *LabelRequest) String() string {
 func (*LabelRequest) ProtoMessage() {}
 
 func (x *LabelRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[19]
+	mi := &file_api_machinepb_machine_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2059,7 +2144,7 @@ func (x *LabelRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LabelRequest.ProtoReflect.Descriptor instead.
 func (*LabelRequest) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{19}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *LabelRequest) GetName() string {
@@ -2099,7 +2184,7 @@ type LabelResponse struct {
 
 func (x *LabelResponse) Reset() {
 	*x = LabelResponse{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[20]
+	mi := &file_api_machinepb_machine_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2111,7 +2196,7 @@ func (x *LabelResponse) String() string {
 func (*LabelResponse) ProtoMessage() {}
 
 func (x *LabelResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[20]
+	mi := &file_api_machinepb_machine_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2124,7 +2209,7 @@ func (x *LabelResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LabelResponse.ProtoReflect.Descriptor instead.
 func (*LabelResponse) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{20}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *LabelResponse) GetLabels() *Labels {
@@ -2144,7 +2229,7 @@ type ListRequest struct {
 
 func (x *ListRequest) Reset() {
 	*x = ListRequest{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[21]
+	mi := &file_api_machinepb_machine_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2156,7 +2241,7 @@ func (x *ListRequest) String() string {
 func (*ListRequest) ProtoMessage() {}
 
 func (x *ListRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[21]
+	mi := &file_api_machinepb_machine_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2169,7 +2254,7 @@ func (x *ListRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRequest.ProtoReflect.Descriptor instead.
 func (*ListRequest) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{21}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *ListRequest) GetCheck() bool {
@@ -2194,7 +2279,7 @@ type ListResponse struct {
 
 func (x *ListResponse) Reset() {
 	*x = ListResponse{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[22]
+	mi := &file_api_machinepb_machine_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2206,7 +2291,7 @@ func (x *ListResponse) String() string {
 func (*ListResponse) ProtoMessage() {}
 
 func (x *ListResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[22]
+	mi := &file_api_machinepb_machine_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2219,7 +2304,7 @@ func (x *ListResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListResponse.ProtoReflect.Descriptor instead.
 func (*ListResponse) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{22}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *ListResponse) GetMachines() []*Status {
@@ -2258,7 +2343,7 @@ type CheckRequest struct {
 
 func (x *CheckRequest) Reset() {
 	*x = CheckRequest{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[23]
+	mi := &file_api_machinepb_machine_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2270,7 +2355,7 @@ func (x *CheckRequest) String() string {
 func (*CheckRequest) ProtoMessage() {}
 
 func (x *CheckRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[23]
+	mi := &file_api_machinepb_machine_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2283,7 +2368,7 @@ func (x *CheckRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckRequest.ProtoReflect.Descriptor instead.
 func (*CheckRequest) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{23}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{24}
 }
 
 type CheckResponse struct {
@@ -2305,7 +2390,7 @@ type CheckResponse struct {
 
 func (x *CheckResponse) Reset() {
 	*x = CheckResponse{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[24]
+	mi := &file_api_machinepb_machine_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2317,7 +2402,7 @@ func (x *CheckResponse) String() string {
 func (*CheckResponse) ProtoMessage() {}
 
 func (x *CheckResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[24]
+	mi := &file_api_machinepb_machine_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2330,7 +2415,7 @@ func (x *CheckResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckResponse.ProtoReflect.Descriptor instead.
 func (*CheckResponse) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{24}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *CheckResponse) GetMachines() []*Check {
@@ -2382,7 +2467,7 @@ type DrainRequest struct {
 
 func (x *DrainRequest) Reset() {
 	*x = DrainRequest{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[25]
+	mi := &file_api_machinepb_machine_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2394,7 +2479,7 @@ func (x *DrainRequest) String() string {
 func (*DrainRequest) ProtoMessage() {}
 
 func (x *DrainRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[25]
+	mi := &file_api_machinepb_machine_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2407,7 +2492,7 @@ func (x *DrainRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainRequest.ProtoReflect.Descriptor instead.
 func (*DrainRequest) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{25}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *DrainRequest) GetName() string {
@@ -2440,7 +2525,7 @@ type DrainResponse struct {
 
 func (x *DrainResponse) Reset() {
 	*x = DrainResponse{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[26]
+	mi := &file_api_machinepb_machine_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2452,7 +2537,7 @@ func (x *DrainResponse) String() string {
 func (*DrainResponse) ProtoMessage() {}
 
 func (x *DrainResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[26]
+	mi := &file_api_machinepb_machine_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2465,7 +2550,7 @@ func (x *DrainResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainResponse.ProtoReflect.Descriptor instead.
 func (*DrainResponse) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{26}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *DrainResponse) GetMachine() *Machine {
@@ -2484,7 +2569,7 @@ type ResumeRequest struct {
 
 func (x *ResumeRequest) Reset() {
 	*x = ResumeRequest{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[27]
+	mi := &file_api_machinepb_machine_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2496,7 +2581,7 @@ func (x *ResumeRequest) String() string {
 func (*ResumeRequest) ProtoMessage() {}
 
 func (x *ResumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[27]
+	mi := &file_api_machinepb_machine_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2509,7 +2594,7 @@ func (x *ResumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeRequest.ProtoReflect.Descriptor instead.
 func (*ResumeRequest) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{27}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *ResumeRequest) GetName() string {
@@ -2528,7 +2613,7 @@ type ResumeResponse struct {
 
 func (x *ResumeResponse) Reset() {
 	*x = ResumeResponse{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[28]
+	mi := &file_api_machinepb_machine_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2540,7 +2625,7 @@ func (x *ResumeResponse) String() string {
 func (*ResumeResponse) ProtoMessage() {}
 
 func (x *ResumeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[28]
+	mi := &file_api_machinepb_machine_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2553,7 +2638,7 @@ func (x *ResumeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeResponse.ProtoReflect.Descriptor instead.
 func (*ResumeResponse) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{28}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *ResumeResponse) GetMachine() *Machine {
@@ -2572,7 +2657,7 @@ type ReportRequest struct {
 
 func (x *ReportRequest) Reset() {
 	*x = ReportRequest{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[29]
+	mi := &file_api_machinepb_machine_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2584,7 +2669,7 @@ func (x *ReportRequest) String() string {
 func (*ReportRequest) ProtoMessage() {}
 
 func (x *ReportRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[29]
+	mi := &file_api_machinepb_machine_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2597,7 +2682,7 @@ func (x *ReportRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportRequest.ProtoReflect.Descriptor instead.
 func (*ReportRequest) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{29}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *ReportRequest) GetFacts() *Facts {
@@ -2615,7 +2700,7 @@ type ReportResponse struct {
 
 func (x *ReportResponse) Reset() {
 	*x = ReportResponse{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[30]
+	mi := &file_api_machinepb_machine_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2627,7 +2712,7 @@ func (x *ReportResponse) String() string {
 func (*ReportResponse) ProtoMessage() {}
 
 func (x *ReportResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[30]
+	mi := &file_api_machinepb_machine_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2640,7 +2725,7 @@ func (x *ReportResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportResponse.ProtoReflect.Descriptor instead.
 func (*ReportResponse) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{30}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{31}
 }
 
 type WatchRequest struct {
@@ -2651,7 +2736,7 @@ type WatchRequest struct {
 
 func (x *WatchRequest) Reset() {
 	*x = WatchRequest{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[31]
+	mi := &file_api_machinepb_machine_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2663,7 +2748,7 @@ func (x *WatchRequest) String() string {
 func (*WatchRequest) ProtoMessage() {}
 
 func (x *WatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[31]
+	mi := &file_api_machinepb_machine_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2676,7 +2761,7 @@ func (x *WatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRequest.ProtoReflect.Descriptor instead.
 func (*WatchRequest) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{31}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{32}
 }
 
 // WatchResponse is all that a machine service needs to know. It is sent first, and again after each change.
@@ -2707,7 +2792,7 @@ type WatchResponse struct {
 
 func (x *WatchResponse) Reset() {
 	*x = WatchResponse{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[32]
+	mi := &file_api_machinepb_machine_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2719,7 +2804,7 @@ func (x *WatchResponse) String() string {
 func (*WatchResponse) ProtoMessage() {}
 
 func (x *WatchResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[32]
+	mi := &file_api_machinepb_machine_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2732,7 +2817,7 @@ func (x *WatchResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchResponse.ProtoReflect.Descriptor instead.
 func (*WatchResponse) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{32}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *WatchResponse) GetMachine() *Machine {
@@ -2832,7 +2917,7 @@ type Peer struct {
 
 func (x *Peer) Reset() {
 	*x = Peer{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[33]
+	mi := &file_api_machinepb_machine_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2844,7 +2929,7 @@ func (x *Peer) String() string {
 func (*Peer) ProtoMessage() {}
 
 func (x *Peer) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[33]
+	mi := &file_api_machinepb_machine_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2857,7 +2942,7 @@ func (x *Peer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Peer.ProtoReflect.Descriptor instead.
 func (*Peer) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{33}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *Peer) GetName() string {
@@ -2967,7 +3052,7 @@ const file_api_machinepb_machine_proto_rawDesc = "" +
 	"\x06Limits\x12!\n" +
 	"\fmemory_bytes\x18\x01 \x01(\x04R\vmemoryBytes\x12!\n" +
 	"\fneeds_reboot\x18\x02 \x01(\bR\vneedsReboot\x12\x1f\n" +
-	"\aproblem\x18\x03 \x01(\tB\x05\xf8\xe0\x18\x80\bR\aproblem\"\xd2\x04\n" +
+	"\aproblem\x18\x03 \x01(\tB\x05\xf8\xe0\x18\x80\bR\aproblem\"\x98\x05\n" +
 	"\bIncident\x12*\n" +
 	"\x02at\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x02at\x12?\n" +
 	"\bresource\x18\x02 \x01(\x0e2#.waypoint.machine.Incident.ResourceR\bresource\x129\n" +
@@ -2979,19 +3064,26 @@ const file_api_machinepb_machine_proto_rawDesc = "" +
 	"\x04used\x18\b \x01(\x04R\x04used\x12\x14\n" +
 	"\x05limit\x18\t \x01(\x04R\x05limit\x12\x14\n" +
 	"\x05count\x18\n" +
-	" \x01(\rR\x05count\"v\n" +
+	" \x01(\rR\x05count\x120\n" +
+	"\x06growth\x18\x14 \x01(\v2\x18.waypoint.machine.GrowthR\x06growth\"v\n" +
 	"\bResource\x12\x18\n" +
 	"\x14RESOURCE_UNSPECIFIED\x10\x00\x12\x13\n" +
 	"\x0fRESOURCE_MEMORY\x10\x01\x12\x16\n" +
 	"\x12RESOURCE_PROCESSES\x10\x02\x12\x10\n" +
 	"\fRESOURCE_CPU\x10\x03\x12\x11\n" +
-	"\rRESOURCE_DISK\x10\x04\"q\n" +
+	"\rRESOURCE_DISK\x10\x04\"\x84\x01\n" +
 	"\x06Action\x12\x16\n" +
 	"\x12ACTION_UNSPECIFIED\x10\x00\x12\x11\n" +
 	"\rACTION_KILLED\x10\x01\x12\x15\n" +
 	"\x11ACTION_OOM_KILLED\x10\x02\x12\x12\n" +
 	"\x0eACTION_LIMITED\x10\x03\x12\x11\n" +
-	"\rACTION_WARNED\x10\x04\"\xbd\x04\n" +
+	"\rACTION_WARNED\x10\x04\x12\x11\n" +
+	"\rACTION_PAUSED\x10\x05\"\x9e\x01\n" +
+	"\x06Growth\x12\x16\n" +
+	"\x06volume\x18\x01 \x01(\tR\x06volume\x125\n" +
+	"\bpause_at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\apauseAt\x12*\n" +
+	"\x11resume_free_bytes\x18\x03 \x01(\x04R\x0fresumeFreeBytes\x12\x19\n" +
+	"\x04path\x18\x04 \x01(\tB\x05\xf8\xe0\x18\x80 R\x04path\"\xbd\x04\n" +
 	"\x05Drain\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x126\n" +
 	"\x06reason\x18\x02 \x01(\x0e2\x1e.waypoint.machine.Drain.ReasonR\x06reason\x123\n" +
@@ -3201,7 +3293,7 @@ func file_api_machinepb_machine_proto_rawDescGZIP() []byte {
 }
 
 var file_api_machinepb_machine_proto_enumTypes = make([]protoimpl.EnumInfo, 7)
-var file_api_machinepb_machine_proto_msgTypes = make([]protoimpl.MessageInfo, 38)
+var file_api_machinepb_machine_proto_msgTypes = make([]protoimpl.MessageInfo, 39)
 var file_api_machinepb_machine_proto_goTypes = []any{
 	(Network)(0),                  // 0: waypoint.machine.Network
 	(Incident_Resource)(0),        // 1: waypoint.machine.Incident.Resource
@@ -3214,128 +3306,131 @@ var file_api_machinepb_machine_proto_goTypes = []any{
 	(*Facts)(nil),                 // 8: waypoint.machine.Facts
 	(*Limits)(nil),                // 9: waypoint.machine.Limits
 	(*Incident)(nil),              // 10: waypoint.machine.Incident
-	(*Drain)(nil),                 // 11: waypoint.machine.Drain
-	(*Settings)(nil),              // 12: waypoint.machine.Settings
-	(*Labels)(nil),                // 13: waypoint.machine.Labels
-	(*Status)(nil),                // 14: waypoint.machine.Status
-	(*Workload)(nil),              // 15: waypoint.machine.Workload
-	(*Finding)(nil),               // 16: waypoint.machine.Finding
-	(*Check)(nil),                 // 17: waypoint.machine.Check
-	(*GetSettingsRequest)(nil),    // 18: waypoint.machine.GetSettingsRequest
-	(*GetSettingsResponse)(nil),   // 19: waypoint.machine.GetSettingsResponse
-	(*SetSettingsRequest)(nil),    // 20: waypoint.machine.SetSettingsRequest
-	(*SetSettingsResponse)(nil),   // 21: waypoint.machine.SetSettingsResponse
-	(*RegisterRequest)(nil),       // 22: waypoint.machine.RegisterRequest
-	(*RegisterResponse)(nil),      // 23: waypoint.machine.RegisterResponse
-	(*RemoveRequest)(nil),         // 24: waypoint.machine.RemoveRequest
-	(*RemoveResponse)(nil),        // 25: waypoint.machine.RemoveResponse
-	(*LabelRequest)(nil),          // 26: waypoint.machine.LabelRequest
-	(*LabelResponse)(nil),         // 27: waypoint.machine.LabelResponse
-	(*ListRequest)(nil),           // 28: waypoint.machine.ListRequest
-	(*ListResponse)(nil),          // 29: waypoint.machine.ListResponse
-	(*CheckRequest)(nil),          // 30: waypoint.machine.CheckRequest
-	(*CheckResponse)(nil),         // 31: waypoint.machine.CheckResponse
-	(*DrainRequest)(nil),          // 32: waypoint.machine.DrainRequest
-	(*DrainResponse)(nil),         // 33: waypoint.machine.DrainResponse
-	(*ResumeRequest)(nil),         // 34: waypoint.machine.ResumeRequest
-	(*ResumeResponse)(nil),        // 35: waypoint.machine.ResumeResponse
-	(*ReportRequest)(nil),         // 36: waypoint.machine.ReportRequest
-	(*ReportResponse)(nil),        // 37: waypoint.machine.ReportResponse
-	(*WatchRequest)(nil),          // 38: waypoint.machine.WatchRequest
-	(*WatchResponse)(nil),         // 39: waypoint.machine.WatchResponse
-	(*Peer)(nil),                  // 40: waypoint.machine.Peer
-	nil,                           // 41: waypoint.machine.Labels.ValuesEntry
-	nil,                           // 42: waypoint.machine.Status.ReleasesEntry
-	nil,                           // 43: waypoint.machine.Status.LabelsEntry
-	nil,                           // 44: waypoint.machine.LabelRequest.SetEntry
-	(*timestamppb.Timestamp)(nil), // 45: google.protobuf.Timestamp
-	(*versionpb.Build)(nil),       // 46: waypoint.version.Build
-	(*copiespb.StoreFacts)(nil),   // 47: waypoint.copies.StoreFacts
-	(*apppb.Ref)(nil),             // 48: waypoint.app.Ref
-	(*portpb.Range)(nil),          // 49: waypoint.port.Range
-	(*deploymentpb.Cause)(nil),    // 50: waypoint.deployment.Cause
-	(*copiespb.Volume)(nil),       // 51: waypoint.copies.Volume
+	(*Growth)(nil),                // 11: waypoint.machine.Growth
+	(*Drain)(nil),                 // 12: waypoint.machine.Drain
+	(*Settings)(nil),              // 13: waypoint.machine.Settings
+	(*Labels)(nil),                // 14: waypoint.machine.Labels
+	(*Status)(nil),                // 15: waypoint.machine.Status
+	(*Workload)(nil),              // 16: waypoint.machine.Workload
+	(*Finding)(nil),               // 17: waypoint.machine.Finding
+	(*Check)(nil),                 // 18: waypoint.machine.Check
+	(*GetSettingsRequest)(nil),    // 19: waypoint.machine.GetSettingsRequest
+	(*GetSettingsResponse)(nil),   // 20: waypoint.machine.GetSettingsResponse
+	(*SetSettingsRequest)(nil),    // 21: waypoint.machine.SetSettingsRequest
+	(*SetSettingsResponse)(nil),   // 22: waypoint.machine.SetSettingsResponse
+	(*RegisterRequest)(nil),       // 23: waypoint.machine.RegisterRequest
+	(*RegisterResponse)(nil),      // 24: waypoint.machine.RegisterResponse
+	(*RemoveRequest)(nil),         // 25: waypoint.machine.RemoveRequest
+	(*RemoveResponse)(nil),        // 26: waypoint.machine.RemoveResponse
+	(*LabelRequest)(nil),          // 27: waypoint.machine.LabelRequest
+	(*LabelResponse)(nil),         // 28: waypoint.machine.LabelResponse
+	(*ListRequest)(nil),           // 29: waypoint.machine.ListRequest
+	(*ListResponse)(nil),          // 30: waypoint.machine.ListResponse
+	(*CheckRequest)(nil),          // 31: waypoint.machine.CheckRequest
+	(*CheckResponse)(nil),         // 32: waypoint.machine.CheckResponse
+	(*DrainRequest)(nil),          // 33: waypoint.machine.DrainRequest
+	(*DrainResponse)(nil),         // 34: waypoint.machine.DrainResponse
+	(*ResumeRequest)(nil),         // 35: waypoint.machine.ResumeRequest
+	(*ResumeResponse)(nil),        // 36: waypoint.machine.ResumeResponse
+	(*ReportRequest)(nil),         // 37: waypoint.machine.ReportRequest
+	(*ReportResponse)(nil),        // 38: waypoint.machine.ReportResponse
+	(*WatchRequest)(nil),          // 39: waypoint.machine.WatchRequest
+	(*WatchResponse)(nil),         // 40: waypoint.machine.WatchResponse
+	(*Peer)(nil),                  // 41: waypoint.machine.Peer
+	nil,                           // 42: waypoint.machine.Labels.ValuesEntry
+	nil,                           // 43: waypoint.machine.Status.ReleasesEntry
+	nil,                           // 44: waypoint.machine.Status.LabelsEntry
+	nil,                           // 45: waypoint.machine.LabelRequest.SetEntry
+	(*timestamppb.Timestamp)(nil), // 46: google.protobuf.Timestamp
+	(*versionpb.Build)(nil),       // 47: waypoint.version.Build
+	(*copiespb.StoreFacts)(nil),   // 48: waypoint.copies.StoreFacts
+	(*apppb.Ref)(nil),             // 49: waypoint.app.Ref
+	(*portpb.Range)(nil),          // 50: waypoint.port.Range
+	(*deploymentpb.Cause)(nil),    // 51: waypoint.deployment.Cause
+	(*copiespb.Volume)(nil),       // 52: waypoint.copies.Volume
 }
 var file_api_machinepb_machine_proto_depIdxs = []int32{
 	8,  // 0: waypoint.machine.Machine.facts:type_name -> waypoint.machine.Facts
-	45, // 1: waypoint.machine.Machine.reported_at:type_name -> google.protobuf.Timestamp
-	11, // 2: waypoint.machine.Machine.drain:type_name -> waypoint.machine.Drain
-	45, // 3: waypoint.machine.Machine.created_at:type_name -> google.protobuf.Timestamp
-	45, // 4: waypoint.machine.Machine.down_since:type_name -> google.protobuf.Timestamp
-	45, // 5: waypoint.machine.Facts.booted_at:type_name -> google.protobuf.Timestamp
-	46, // 6: waypoint.machine.Facts.build:type_name -> waypoint.version.Build
-	47, // 7: waypoint.machine.Facts.store:type_name -> waypoint.copies.StoreFacts
+	46, // 1: waypoint.machine.Machine.reported_at:type_name -> google.protobuf.Timestamp
+	12, // 2: waypoint.machine.Machine.drain:type_name -> waypoint.machine.Drain
+	46, // 3: waypoint.machine.Machine.created_at:type_name -> google.protobuf.Timestamp
+	46, // 4: waypoint.machine.Machine.down_since:type_name -> google.protobuf.Timestamp
+	46, // 5: waypoint.machine.Facts.booted_at:type_name -> google.protobuf.Timestamp
+	47, // 6: waypoint.machine.Facts.build:type_name -> waypoint.version.Build
+	48, // 7: waypoint.machine.Facts.store:type_name -> waypoint.copies.StoreFacts
 	10, // 8: waypoint.machine.Facts.incidents:type_name -> waypoint.machine.Incident
 	9,  // 9: waypoint.machine.Facts.limits:type_name -> waypoint.machine.Limits
-	45, // 10: waypoint.machine.Incident.at:type_name -> google.protobuf.Timestamp
+	46, // 10: waypoint.machine.Incident.at:type_name -> google.protobuf.Timestamp
 	1,  // 11: waypoint.machine.Incident.resource:type_name -> waypoint.machine.Incident.Resource
 	2,  // 12: waypoint.machine.Incident.action:type_name -> waypoint.machine.Incident.Action
-	48, // 13: waypoint.machine.Incident.app:type_name -> waypoint.app.Ref
-	3,  // 14: waypoint.machine.Drain.reason:type_name -> waypoint.machine.Drain.Reason
-	4,  // 15: waypoint.machine.Drain.phase:type_name -> waypoint.machine.Drain.Phase
-	45, // 16: waypoint.machine.Drain.started_at:type_name -> google.protobuf.Timestamp
-	45, // 17: waypoint.machine.Drain.phase_at:type_name -> google.protobuf.Timestamp
-	0,  // 18: waypoint.machine.Settings.network:type_name -> waypoint.machine.Network
-	13, // 19: waypoint.machine.Settings.labels:type_name -> waypoint.machine.Labels
-	49, // 20: waypoint.machine.Settings.port_ranges:type_name -> waypoint.port.Range
-	41, // 21: waypoint.machine.Labels.values:type_name -> waypoint.machine.Labels.ValuesEntry
-	7,  // 22: waypoint.machine.Status.machine:type_name -> waypoint.machine.Machine
-	42, // 23: waypoint.machine.Status.releases:type_name -> waypoint.machine.Status.ReleasesEntry
-	15, // 24: waypoint.machine.Status.workloads:type_name -> waypoint.machine.Workload
-	43, // 25: waypoint.machine.Status.labels:type_name -> waypoint.machine.Status.LabelsEntry
-	48, // 26: waypoint.machine.Workload.app:type_name -> waypoint.app.Ref
-	5,  // 27: waypoint.machine.Workload.if_off:type_name -> waypoint.machine.Workload.Outcome
-	6,  // 28: waypoint.machine.Finding.effect:type_name -> waypoint.machine.Finding.Effect
-	48, // 29: waypoint.machine.Finding.app:type_name -> waypoint.app.Ref
-	16, // 30: waypoint.machine.Check.findings:type_name -> waypoint.machine.Finding
-	12, // 31: waypoint.machine.GetSettingsResponse.settings:type_name -> waypoint.machine.Settings
-	0,  // 32: waypoint.machine.SetSettingsRequest.network:type_name -> waypoint.machine.Network
-	12, // 33: waypoint.machine.SetSettingsResponse.settings:type_name -> waypoint.machine.Settings
-	7,  // 34: waypoint.machine.RegisterRequest.machine:type_name -> waypoint.machine.Machine
-	7,  // 35: waypoint.machine.RegisterResponse.machine:type_name -> waypoint.machine.Machine
-	44, // 36: waypoint.machine.LabelRequest.set:type_name -> waypoint.machine.LabelRequest.SetEntry
-	13, // 37: waypoint.machine.LabelResponse.labels:type_name -> waypoint.machine.Labels
-	14, // 38: waypoint.machine.ListResponse.machines:type_name -> waypoint.machine.Status
-	12, // 39: waypoint.machine.ListResponse.settings:type_name -> waypoint.machine.Settings
-	31, // 40: waypoint.machine.ListResponse.check:type_name -> waypoint.machine.CheckResponse
-	50, // 41: waypoint.machine.ListResponse.causes:type_name -> waypoint.deployment.Cause
-	17, // 42: waypoint.machine.CheckResponse.machines:type_name -> waypoint.machine.Check
-	16, // 43: waypoint.machine.CheckResponse.findings:type_name -> waypoint.machine.Finding
-	3,  // 44: waypoint.machine.DrainRequest.reason:type_name -> waypoint.machine.Drain.Reason
-	7,  // 45: waypoint.machine.DrainResponse.machine:type_name -> waypoint.machine.Machine
-	7,  // 46: waypoint.machine.ResumeResponse.machine:type_name -> waypoint.machine.Machine
-	8,  // 47: waypoint.machine.ReportRequest.facts:type_name -> waypoint.machine.Facts
-	7,  // 48: waypoint.machine.WatchResponse.machine:type_name -> waypoint.machine.Machine
-	12, // 49: waypoint.machine.WatchResponse.settings:type_name -> waypoint.machine.Settings
-	40, // 50: waypoint.machine.WatchResponse.peers:type_name -> waypoint.machine.Peer
-	51, // 51: waypoint.machine.WatchResponse.volumes:type_name -> waypoint.copies.Volume
-	18, // 52: waypoint.machine.MachineService.GetSettings:input_type -> waypoint.machine.GetSettingsRequest
-	20, // 53: waypoint.machine.MachineService.SetSettings:input_type -> waypoint.machine.SetSettingsRequest
-	22, // 54: waypoint.machine.MachineService.Register:input_type -> waypoint.machine.RegisterRequest
-	24, // 55: waypoint.machine.MachineService.Remove:input_type -> waypoint.machine.RemoveRequest
-	26, // 56: waypoint.machine.MachineService.Label:input_type -> waypoint.machine.LabelRequest
-	28, // 57: waypoint.machine.MachineService.List:input_type -> waypoint.machine.ListRequest
-	30, // 58: waypoint.machine.MachineService.Check:input_type -> waypoint.machine.CheckRequest
-	32, // 59: waypoint.machine.MachineService.Drain:input_type -> waypoint.machine.DrainRequest
-	34, // 60: waypoint.machine.MachineService.Resume:input_type -> waypoint.machine.ResumeRequest
-	36, // 61: waypoint.machine.MachineService.Report:input_type -> waypoint.machine.ReportRequest
-	38, // 62: waypoint.machine.MachineService.Watch:input_type -> waypoint.machine.WatchRequest
-	19, // 63: waypoint.machine.MachineService.GetSettings:output_type -> waypoint.machine.GetSettingsResponse
-	21, // 64: waypoint.machine.MachineService.SetSettings:output_type -> waypoint.machine.SetSettingsResponse
-	23, // 65: waypoint.machine.MachineService.Register:output_type -> waypoint.machine.RegisterResponse
-	25, // 66: waypoint.machine.MachineService.Remove:output_type -> waypoint.machine.RemoveResponse
-	27, // 67: waypoint.machine.MachineService.Label:output_type -> waypoint.machine.LabelResponse
-	29, // 68: waypoint.machine.MachineService.List:output_type -> waypoint.machine.ListResponse
-	31, // 69: waypoint.machine.MachineService.Check:output_type -> waypoint.machine.CheckResponse
-	33, // 70: waypoint.machine.MachineService.Drain:output_type -> waypoint.machine.DrainResponse
-	35, // 71: waypoint.machine.MachineService.Resume:output_type -> waypoint.machine.ResumeResponse
-	37, // 72: waypoint.machine.MachineService.Report:output_type -> waypoint.machine.ReportResponse
-	39, // 73: waypoint.machine.MachineService.Watch:output_type -> waypoint.machine.WatchResponse
-	63, // [63:74] is the sub-list for method output_type
-	52, // [52:63] is the sub-list for method input_type
-	52, // [52:52] is the sub-list for extension type_name
-	52, // [52:52] is the sub-list for extension extendee
-	0,  // [0:52] is the sub-list for field type_name
+	49, // 13: waypoint.machine.Incident.app:type_name -> waypoint.app.Ref
+	11, // 14: waypoint.machine.Incident.growth:type_name -> waypoint.machine.Growth
+	46, // 15: waypoint.machine.Growth.pause_at:type_name -> google.protobuf.Timestamp
+	3,  // 16: waypoint.machine.Drain.reason:type_name -> waypoint.machine.Drain.Reason
+	4,  // 17: waypoint.machine.Drain.phase:type_name -> waypoint.machine.Drain.Phase
+	46, // 18: waypoint.machine.Drain.started_at:type_name -> google.protobuf.Timestamp
+	46, // 19: waypoint.machine.Drain.phase_at:type_name -> google.protobuf.Timestamp
+	0,  // 20: waypoint.machine.Settings.network:type_name -> waypoint.machine.Network
+	14, // 21: waypoint.machine.Settings.labels:type_name -> waypoint.machine.Labels
+	50, // 22: waypoint.machine.Settings.port_ranges:type_name -> waypoint.port.Range
+	42, // 23: waypoint.machine.Labels.values:type_name -> waypoint.machine.Labels.ValuesEntry
+	7,  // 24: waypoint.machine.Status.machine:type_name -> waypoint.machine.Machine
+	43, // 25: waypoint.machine.Status.releases:type_name -> waypoint.machine.Status.ReleasesEntry
+	16, // 26: waypoint.machine.Status.workloads:type_name -> waypoint.machine.Workload
+	44, // 27: waypoint.machine.Status.labels:type_name -> waypoint.machine.Status.LabelsEntry
+	49, // 28: waypoint.machine.Workload.app:type_name -> waypoint.app.Ref
+	5,  // 29: waypoint.machine.Workload.if_off:type_name -> waypoint.machine.Workload.Outcome
+	6,  // 30: waypoint.machine.Finding.effect:type_name -> waypoint.machine.Finding.Effect
+	49, // 31: waypoint.machine.Finding.app:type_name -> waypoint.app.Ref
+	17, // 32: waypoint.machine.Check.findings:type_name -> waypoint.machine.Finding
+	13, // 33: waypoint.machine.GetSettingsResponse.settings:type_name -> waypoint.machine.Settings
+	0,  // 34: waypoint.machine.SetSettingsRequest.network:type_name -> waypoint.machine.Network
+	13, // 35: waypoint.machine.SetSettingsResponse.settings:type_name -> waypoint.machine.Settings
+	7,  // 36: waypoint.machine.RegisterRequest.machine:type_name -> waypoint.machine.Machine
+	7,  // 37: waypoint.machine.RegisterResponse.machine:type_name -> waypoint.machine.Machine
+	45, // 38: waypoint.machine.LabelRequest.set:type_name -> waypoint.machine.LabelRequest.SetEntry
+	14, // 39: waypoint.machine.LabelResponse.labels:type_name -> waypoint.machine.Labels
+	15, // 40: waypoint.machine.ListResponse.machines:type_name -> waypoint.machine.Status
+	13, // 41: waypoint.machine.ListResponse.settings:type_name -> waypoint.machine.Settings
+	32, // 42: waypoint.machine.ListResponse.check:type_name -> waypoint.machine.CheckResponse
+	51, // 43: waypoint.machine.ListResponse.causes:type_name -> waypoint.deployment.Cause
+	18, // 44: waypoint.machine.CheckResponse.machines:type_name -> waypoint.machine.Check
+	17, // 45: waypoint.machine.CheckResponse.findings:type_name -> waypoint.machine.Finding
+	3,  // 46: waypoint.machine.DrainRequest.reason:type_name -> waypoint.machine.Drain.Reason
+	7,  // 47: waypoint.machine.DrainResponse.machine:type_name -> waypoint.machine.Machine
+	7,  // 48: waypoint.machine.ResumeResponse.machine:type_name -> waypoint.machine.Machine
+	8,  // 49: waypoint.machine.ReportRequest.facts:type_name -> waypoint.machine.Facts
+	7,  // 50: waypoint.machine.WatchResponse.machine:type_name -> waypoint.machine.Machine
+	13, // 51: waypoint.machine.WatchResponse.settings:type_name -> waypoint.machine.Settings
+	41, // 52: waypoint.machine.WatchResponse.peers:type_name -> waypoint.machine.Peer
+	52, // 53: waypoint.machine.WatchResponse.volumes:type_name -> waypoint.copies.Volume
+	19, // 54: waypoint.machine.MachineService.GetSettings:input_type -> waypoint.machine.GetSettingsRequest
+	21, // 55: waypoint.machine.MachineService.SetSettings:input_type -> waypoint.machine.SetSettingsRequest
+	23, // 56: waypoint.machine.MachineService.Register:input_type -> waypoint.machine.RegisterRequest
+	25, // 57: waypoint.machine.MachineService.Remove:input_type -> waypoint.machine.RemoveRequest
+	27, // 58: waypoint.machine.MachineService.Label:input_type -> waypoint.machine.LabelRequest
+	29, // 59: waypoint.machine.MachineService.List:input_type -> waypoint.machine.ListRequest
+	31, // 60: waypoint.machine.MachineService.Check:input_type -> waypoint.machine.CheckRequest
+	33, // 61: waypoint.machine.MachineService.Drain:input_type -> waypoint.machine.DrainRequest
+	35, // 62: waypoint.machine.MachineService.Resume:input_type -> waypoint.machine.ResumeRequest
+	37, // 63: waypoint.machine.MachineService.Report:input_type -> waypoint.machine.ReportRequest
+	39, // 64: waypoint.machine.MachineService.Watch:input_type -> waypoint.machine.WatchRequest
+	20, // 65: waypoint.machine.MachineService.GetSettings:output_type -> waypoint.machine.GetSettingsResponse
+	22, // 66: waypoint.machine.MachineService.SetSettings:output_type -> waypoint.machine.SetSettingsResponse
+	24, // 67: waypoint.machine.MachineService.Register:output_type -> waypoint.machine.RegisterResponse
+	26, // 68: waypoint.machine.MachineService.Remove:output_type -> waypoint.machine.RemoveResponse
+	28, // 69: waypoint.machine.MachineService.Label:output_type -> waypoint.machine.LabelResponse
+	30, // 70: waypoint.machine.MachineService.List:output_type -> waypoint.machine.ListResponse
+	32, // 71: waypoint.machine.MachineService.Check:output_type -> waypoint.machine.CheckResponse
+	34, // 72: waypoint.machine.MachineService.Drain:output_type -> waypoint.machine.DrainResponse
+	36, // 73: waypoint.machine.MachineService.Resume:output_type -> waypoint.machine.ResumeResponse
+	38, // 74: waypoint.machine.MachineService.Report:output_type -> waypoint.machine.ReportResponse
+	40, // 75: waypoint.machine.MachineService.Watch:output_type -> waypoint.machine.WatchResponse
+	65, // [65:76] is the sub-list for method output_type
+	54, // [54:65] is the sub-list for method input_type
+	54, // [54:54] is the sub-list for extension type_name
+	54, // [54:54] is the sub-list for extension extendee
+	0,  // [0:54] is the sub-list for field type_name
 }
 
 func init() { file_api_machinepb_machine_proto_init() }
@@ -3344,14 +3439,14 @@ func file_api_machinepb_machine_proto_init() {
 		return
 	}
 	file_api_machinepb_machine_proto_msgTypes[1].OneofWrappers = []any{}
-	file_api_machinepb_machine_proto_msgTypes[13].OneofWrappers = []any{}
+	file_api_machinepb_machine_proto_msgTypes[14].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_machinepb_machine_proto_rawDesc), len(file_api_machinepb_machine_proto_rawDesc)),
 			NumEnums:      7,
-			NumMessages:   38,
+			NumMessages:   39,
 			NumExtensions: 0,
 			NumServices:   1,
 		},
