@@ -823,7 +823,9 @@ type Limits struct {
 	// needs_reboot is true if the limits apply once Docker has restarted.
 	NeedsReboot bool `protobuf:"varint,2,opt,name=needs_reboot,json=needsReboot,proto3" json:"needs_reboot,omitempty"`
 	// problem says why the containers cannot get the limits, and what to do.
-	Problem       string `protobuf:"bytes,3,opt,name=problem,proto3" json:"problem,omitempty"`
+	Problem string `protobuf:"bytes,3,opt,name=problem,proto3" json:"problem,omitempty"`
+	// largest_bytes is the memory that the machine's largest container used before there was a limit.
+	LargestBytes  uint64 `protobuf:"varint,4,opt,name=largest_bytes,json=largestBytes,proto3" json:"largest_bytes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -877,6 +879,13 @@ func (x *Limits) GetProblem() string {
 		return x.Problem
 	}
 	return ""
+}
+
+func (x *Limits) GetLargestBytes() uint64 {
+	if x != nil {
+		return x.LargestBytes
+	}
+	return 0
 }
 
 // Incident says that a container or a build has used too much of a resource of its machine.
@@ -2785,7 +2794,9 @@ type WatchResponse struct {
 	// machine_addrs are all known IP addresses of all machines, sorted. Confined containers must not reach them.
 	MachineAddrs []string `protobuf:"bytes,57,rep,name=machine_addrs,json=machineAddrs,proto3" json:"machine_addrs,omitempty"`
 	// server_ports are the sorted TCP ports of the servers, which confined containers may reach.
-	ServerPorts   []uint32 `protobuf:"varint,58,rep,packed,name=server_ports,json=serverPorts,proto3" json:"server_ports,omitempty"`
+	ServerPorts []uint32 `protobuf:"varint,58,rep,packed,name=server_ports,json=serverPorts,proto3" json:"server_ports,omitempty"`
+	// largest_bytes has the values of all machines' Limits that are not 0. These containers may move to this machine.
+	LargestBytes  []uint64 `protobuf:"varint,69,rep,packed,name=largest_bytes,json=largestBytes,proto3" json:"largest_bytes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2893,6 +2904,13 @@ func (x *WatchResponse) GetMachineAddrs() []string {
 func (x *WatchResponse) GetServerPorts() []uint32 {
 	if x != nil {
 		return x.ServerPorts
+	}
+	return nil
+}
+
+func (x *WatchResponse) GetLargestBytes() []uint64 {
+	if x != nil {
+		return x.LargestBytes
 	}
 	return nil
 }
@@ -3048,11 +3066,12 @@ const file_api_machinepb_machine_proto_rawDesc = "" +
 	"\bconfines\x189 \x01(\bR\bconfines\x12>\n" +
 	"\tincidents\x18: \x03(\v2\x1a.waypoint.machine.IncidentB\x04\x80\xe1\x18 R\tincidents\x120\n" +
 	"\x06limits\x18; \x01(\v2\x18.waypoint.machine.LimitsR\x06limitsB\x0e\n" +
-	"\f_cpu_percent\"o\n" +
+	"\f_cpu_percent\"\x94\x01\n" +
 	"\x06Limits\x12!\n" +
 	"\fmemory_bytes\x18\x01 \x01(\x04R\vmemoryBytes\x12!\n" +
 	"\fneeds_reboot\x18\x02 \x01(\bR\vneedsReboot\x12\x1f\n" +
-	"\aproblem\x18\x03 \x01(\tB\x05\xf8\xe0\x18\x80\bR\aproblem\"\x98\x05\n" +
+	"\aproblem\x18\x03 \x01(\tB\x05\xf8\xe0\x18\x80\bR\aproblem\x12#\n" +
+	"\rlargest_bytes\x18\x04 \x01(\x04R\flargestBytes\"\x98\x05\n" +
 	"\bIncident\x12*\n" +
 	"\x02at\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x02at\x12?\n" +
 	"\bresource\x18\x02 \x01(\x0e2#.waypoint.machine.Incident.ResourceR\bresource\x129\n" +
@@ -3230,7 +3249,7 @@ const file_api_machinepb_machine_proto_rawDesc = "" +
 	"\rReportRequest\x12-\n" +
 	"\x05facts\x18\x01 \x01(\v2\x17.waypoint.machine.FactsR\x05facts\"\x10\n" +
 	"\x0eReportResponse\"\x0e\n" +
-	"\fWatchRequest\"\xd8\x03\n" +
+	"\fWatchRequest\"\xfd\x03\n" +
 	"\rWatchResponse\x123\n" +
 	"\amachine\x18\x01 \x01(\v2\x19.waypoint.machine.MachineR\amachine\x126\n" +
 	"\bsettings\x18\x02 \x01(\v2\x1a.waypoint.machine.SettingsR\bsettings\x12,\n" +
@@ -3242,7 +3261,8 @@ const file_api_machinepb_machine_proto_rawDesc = "" +
 	"\x0eopen_tcp_ports\x187 \x03(\rR\fopenTcpPorts\x12(\n" +
 	"\x10closed_udp_ports\x188 \x03(\rR\x0eclosedUdpPorts\x12#\n" +
 	"\rmachine_addrs\x189 \x03(\tR\fmachineAddrs\x12!\n" +
-	"\fserver_ports\x18: \x03(\rR\vserverPorts\"\xb5\x01\n" +
+	"\fserver_ports\x18: \x03(\rR\vserverPorts\x12#\n" +
+	"\rlargest_bytes\x18E \x03(\x04R\flargestBytes\"\xb5\x01\n" +
 	"\x04Peer\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04addr\x18\x02 \x01(\tR\x04addr\x12\x1b\n" +
