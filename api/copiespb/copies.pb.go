@@ -85,6 +85,59 @@ func (Volume_Phase) EnumDescriptor() ([]byte, []int) {
 	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{0, 0}
 }
 
+// Stage rises while a full volume goes on growing.
+type Shortage_Stage int32
+
+const (
+	Shortage_STAGE_UNSPECIFIED Shortage_Stage = 0 // The volume is not full yet.
+	Shortage_STAGE_SMALL_FILES Shortage_Stage = 1 // Its apps can write only small files, which they may need to start.
+	Shortage_STAGE_NO_WRITES   Shortage_Stage = 2 // Its apps can only read and delete files.
+	Shortage_STAGE_STOPPED     Shortage_Stage = 3 // Its apps cannot run.
+)
+
+// Enum value maps for Shortage_Stage.
+var (
+	Shortage_Stage_name = map[int32]string{
+		0: "STAGE_UNSPECIFIED",
+		1: "STAGE_SMALL_FILES",
+		2: "STAGE_NO_WRITES",
+		3: "STAGE_STOPPED",
+	}
+	Shortage_Stage_value = map[string]int32{
+		"STAGE_UNSPECIFIED": 0,
+		"STAGE_SMALL_FILES": 1,
+		"STAGE_NO_WRITES":   2,
+		"STAGE_STOPPED":     3,
+	}
+)
+
+func (x Shortage_Stage) Enum() *Shortage_Stage {
+	p := new(Shortage_Stage)
+	*p = x
+	return p
+}
+
+func (x Shortage_Stage) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (Shortage_Stage) Descriptor() protoreflect.EnumDescriptor {
+	return file_api_copiespb_copies_proto_enumTypes[1].Descriptor()
+}
+
+func (Shortage_Stage) Type() protoreflect.EnumType {
+	return &file_api_copiespb_copies_proto_enumTypes[1]
+}
+
+func (x Shortage_Stage) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use Shortage_Stage.Descriptor instead.
+func (Shortage_Stage) EnumDescriptor() ([]byte, []int) {
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{5, 0}
+}
+
 type Handover_Reason int32
 
 const (
@@ -127,11 +180,11 @@ func (x Handover_Reason) String() string {
 }
 
 func (Handover_Reason) Descriptor() protoreflect.EnumDescriptor {
-	return file_api_copiespb_copies_proto_enumTypes[1].Descriptor()
+	return file_api_copiespb_copies_proto_enumTypes[2].Descriptor()
 }
 
 func (Handover_Reason) Type() protoreflect.EnumType {
-	return &file_api_copiespb_copies_proto_enumTypes[1]
+	return &file_api_copiespb_copies_proto_enumTypes[2]
 }
 
 func (x Handover_Reason) Number() protoreflect.EnumNumber {
@@ -140,7 +193,7 @@ func (x Handover_Reason) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Handover_Reason.Descriptor instead.
 func (Handover_Reason) EnumDescriptor() ([]byte, []int) {
-	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{10, 0}
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{11, 0}
 }
 
 type Snapshot_Kind int32
@@ -182,11 +235,11 @@ func (x Snapshot_Kind) String() string {
 }
 
 func (Snapshot_Kind) Descriptor() protoreflect.EnumDescriptor {
-	return file_api_copiespb_copies_proto_enumTypes[2].Descriptor()
+	return file_api_copiespb_copies_proto_enumTypes[3].Descriptor()
 }
 
 func (Snapshot_Kind) Type() protoreflect.EnumType {
-	return &file_api_copiespb_copies_proto_enumTypes[2]
+	return &file_api_copiespb_copies_proto_enumTypes[3]
 }
 
 func (x Snapshot_Kind) Number() protoreflect.EnumNumber {
@@ -195,7 +248,7 @@ func (x Snapshot_Kind) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Snapshot_Kind.Descriptor instead.
 func (Snapshot_Kind) EnumDescriptor() ([]byte, []int) {
-	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{11, 0}
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{12, 0}
 }
 
 // Volume is a volume in the stores of machines. Its project's record of it has the same ID.
@@ -465,7 +518,9 @@ type Options struct {
 	// asynchronous is true if answers do not wait for a copy.
 	Asynchronous bool `protobuf:"varint,2,opt,name=asynchronous,proto3" json:"asynchronous,omitempty"`
 	// shared is true if the versions of an app may write side by side.
-	Shared        bool `protobuf:"varint,3,opt,name=shared,proto3" json:"shared,omitempty"`
+	Shared bool `protobuf:"varint,3,opt,name=shared,proto3" json:"shared,omitempty"`
+	// size_bytes is how large the volume's files may become. With 0, only the reserve of the writer's store limits them.
+	SizeBytes     uint64 `protobuf:"varint,4,opt,name=size_bytes,json=sizeBytes,proto3" json:"size_bytes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -519,6 +574,13 @@ func (x *Options) GetShared() bool {
 		return x.Shared
 	}
 	return false
+}
+
+func (x *Options) GetSizeBytes() uint64 {
+	if x != nil {
+		return x.SizeBytes
+	}
+	return 0
 }
 
 // Round names a snapshot that a writer has taken. Rounds are ordered by generation, and then by sequence.
@@ -678,7 +740,9 @@ type Holding struct {
 	// lost_snapshots are the IDs of the snapshots whose rounds had not reached this machine before it took over.
 	LostSnapshots []string `protobuf:"bytes,12,rep,name=lost_snapshots,json=lostSnapshots,proto3" json:"lost_snapshots,omitempty"`
 	// subpaths has an item for each of the volume's subpaths that the writer has heard of.
-	Subpaths      []*Subpath `protobuf:"bytes,23,rep,name=subpaths,proto3" json:"subpaths,omitempty"`
+	Subpaths []*Subpath `protobuf:"bytes,23,rep,name=subpaths,proto3" json:"subpaths,omitempty"`
+	// shortage is unset while the volume has room, and is not about to run out of it.
+	Shortage      *Shortage `protobuf:"bytes,30,opt,name=shortage,proto3" json:"shortage,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -839,6 +903,94 @@ func (x *Holding) GetSubpaths() []*Subpath {
 	return nil
 }
 
+func (x *Holding) GetShortage() *Shortage {
+	if x != nil {
+		return x.Shortage
+	}
+	return nil
+}
+
+// Shortage says that a volume is full, or soon will be.
+type Shortage struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Stage Shortage_Stage         `protobuf:"varint,1,opt,name=stage,proto3,enum=waypoint.copies.Shortage_Stage" json:"stage,omitempty"`
+	// of_store is true if the writer's store sets the limit, and not the volume's size.
+	OfStore bool `protobuf:"varint,2,opt,name=of_store,json=ofStore,proto3" json:"of_store,omitempty"`
+	// full_at is an estimate for a volume that is not full yet.
+	FullAt *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=full_at,json=fullAt,proto3" json:"full_at,omitempty"`
+	// base_bytes is the size of a full volume without what it has taken of the store's reserve.
+	BaseBytes uint64 `protobuf:"varint,4,opt,name=base_bytes,json=baseBytes,proto3" json:"base_bytes,omitempty"`
+	// path is the directory of a full volume's files on the writer.
+	Path          string `protobuf:"bytes,5,opt,name=path,proto3" json:"path,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Shortage) Reset() {
+	*x = Shortage{}
+	mi := &file_api_copiespb_copies_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Shortage) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Shortage) ProtoMessage() {}
+
+func (x *Shortage) ProtoReflect() protoreflect.Message {
+	mi := &file_api_copiespb_copies_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Shortage.ProtoReflect.Descriptor instead.
+func (*Shortage) Descriptor() ([]byte, []int) {
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *Shortage) GetStage() Shortage_Stage {
+	if x != nil {
+		return x.Stage
+	}
+	return Shortage_STAGE_UNSPECIFIED
+}
+
+func (x *Shortage) GetOfStore() bool {
+	if x != nil {
+		return x.OfStore
+	}
+	return false
+}
+
+func (x *Shortage) GetFullAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.FullAt
+	}
+	return nil
+}
+
+func (x *Shortage) GetBaseBytes() uint64 {
+	if x != nil {
+		return x.BaseBytes
+	}
+	return 0
+}
+
+func (x *Shortage) GetPath() string {
+	if x != nil {
+		return x.Path
+	}
+	return ""
+}
+
 // Subpath says whether the writer shows a directory in a volume.
 type Subpath struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -851,7 +1003,7 @@ type Subpath struct {
 
 func (x *Subpath) Reset() {
 	*x = Subpath{}
-	mi := &file_api_copiespb_copies_proto_msgTypes[5]
+	mi := &file_api_copiespb_copies_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -863,7 +1015,7 @@ func (x *Subpath) String() string {
 func (*Subpath) ProtoMessage() {}
 
 func (x *Subpath) ProtoReflect() protoreflect.Message {
-	mi := &file_api_copiespb_copies_proto_msgTypes[5]
+	mi := &file_api_copiespb_copies_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -876,7 +1028,7 @@ func (x *Subpath) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Subpath.ProtoReflect.Descriptor instead.
 func (*Subpath) Descriptor() ([]byte, []int) {
-	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{5}
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Subpath) GetPath() string {
@@ -910,7 +1062,7 @@ type Integrity struct {
 
 func (x *Integrity) Reset() {
 	*x = Integrity{}
-	mi := &file_api_copiespb_copies_proto_msgTypes[6]
+	mi := &file_api_copiespb_copies_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -922,7 +1074,7 @@ func (x *Integrity) String() string {
 func (*Integrity) ProtoMessage() {}
 
 func (x *Integrity) ProtoReflect() protoreflect.Message {
-	mi := &file_api_copiespb_copies_proto_msgTypes[6]
+	mi := &file_api_copiespb_copies_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -935,7 +1087,7 @@ func (x *Integrity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Integrity.ProtoReflect.Descriptor instead.
 func (*Integrity) Descriptor() ([]byte, []int) {
-	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{6}
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Integrity) GetDamage() *Damage {
@@ -983,7 +1135,7 @@ type Damage struct {
 
 func (x *Damage) Reset() {
 	*x = Damage{}
-	mi := &file_api_copiespb_copies_proto_msgTypes[7]
+	mi := &file_api_copiespb_copies_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -995,7 +1147,7 @@ func (x *Damage) String() string {
 func (*Damage) ProtoMessage() {}
 
 func (x *Damage) ProtoReflect() protoreflect.Message {
-	mi := &file_api_copiespb_copies_proto_msgTypes[7]
+	mi := &file_api_copiespb_copies_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1008,7 +1160,7 @@ func (x *Damage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Damage.ProtoReflect.Descriptor instead.
 func (*Damage) Descriptor() ([]byte, []int) {
-	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{7}
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Damage) GetFiles() []string {
@@ -1052,7 +1204,7 @@ type Lag struct {
 
 func (x *Lag) Reset() {
 	*x = Lag{}
-	mi := &file_api_copiespb_copies_proto_msgTypes[8]
+	mi := &file_api_copiespb_copies_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1064,7 +1216,7 @@ func (x *Lag) String() string {
 func (*Lag) ProtoMessage() {}
 
 func (x *Lag) ProtoReflect() protoreflect.Message {
-	mi := &file_api_copiespb_copies_proto_msgTypes[8]
+	mi := &file_api_copiespb_copies_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1077,7 +1229,7 @@ func (x *Lag) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Lag.ProtoReflect.Descriptor instead.
 func (*Lag) Descriptor() ([]byte, []int) {
-	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{8}
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Lag) GetMachine() string {
@@ -1112,7 +1264,7 @@ type Aside struct {
 
 func (x *Aside) Reset() {
 	*x = Aside{}
-	mi := &file_api_copiespb_copies_proto_msgTypes[9]
+	mi := &file_api_copiespb_copies_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1124,7 +1276,7 @@ func (x *Aside) String() string {
 func (*Aside) ProtoMessage() {}
 
 func (x *Aside) ProtoReflect() protoreflect.Message {
-	mi := &file_api_copiespb_copies_proto_msgTypes[9]
+	mi := &file_api_copiespb_copies_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1137,7 +1289,7 @@ func (x *Aside) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Aside.ProtoReflect.Descriptor instead.
 func (*Aside) Descriptor() ([]byte, []int) {
-	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{9}
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Aside) GetPath() string {
@@ -1173,7 +1325,7 @@ type Handover struct {
 
 func (x *Handover) Reset() {
 	*x = Handover{}
-	mi := &file_api_copiespb_copies_proto_msgTypes[10]
+	mi := &file_api_copiespb_copies_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1185,7 +1337,7 @@ func (x *Handover) String() string {
 func (*Handover) ProtoMessage() {}
 
 func (x *Handover) ProtoReflect() protoreflect.Message {
-	mi := &file_api_copiespb_copies_proto_msgTypes[10]
+	mi := &file_api_copiespb_copies_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1198,7 +1350,7 @@ func (x *Handover) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Handover.ProtoReflect.Descriptor instead.
 func (*Handover) Descriptor() ([]byte, []int) {
-	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{10}
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Handover) GetReason() Handover_Reason {
@@ -1269,7 +1421,7 @@ type Snapshot struct {
 
 func (x *Snapshot) Reset() {
 	*x = Snapshot{}
-	mi := &file_api_copiespb_copies_proto_msgTypes[11]
+	mi := &file_api_copiespb_copies_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1281,7 +1433,7 @@ func (x *Snapshot) String() string {
 func (*Snapshot) ProtoMessage() {}
 
 func (x *Snapshot) ProtoReflect() protoreflect.Message {
-	mi := &file_api_copiespb_copies_proto_msgTypes[11]
+	mi := &file_api_copiespb_copies_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1294,7 +1446,7 @@ func (x *Snapshot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Snapshot.ProtoReflect.Descriptor instead.
 func (*Snapshot) Descriptor() ([]byte, []int) {
-	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{11}
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Snapshot) GetId() string {
@@ -1360,7 +1512,7 @@ type SnapshotSize struct {
 
 func (x *SnapshotSize) Reset() {
 	*x = SnapshotSize{}
-	mi := &file_api_copiespb_copies_proto_msgTypes[12]
+	mi := &file_api_copiespb_copies_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1372,7 +1524,7 @@ func (x *SnapshotSize) String() string {
 func (*SnapshotSize) ProtoMessage() {}
 
 func (x *SnapshotSize) ProtoReflect() protoreflect.Message {
-	mi := &file_api_copiespb_copies_proto_msgTypes[12]
+	mi := &file_api_copiespb_copies_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1385,7 +1537,7 @@ func (x *SnapshotSize) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotSize.ProtoReflect.Descriptor instead.
 func (*SnapshotSize) Descriptor() ([]byte, []int) {
-	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{12}
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *SnapshotSize) GetId() string {
@@ -1421,7 +1573,7 @@ type Eviction struct {
 
 func (x *Eviction) Reset() {
 	*x = Eviction{}
-	mi := &file_api_copiespb_copies_proto_msgTypes[13]
+	mi := &file_api_copiespb_copies_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1433,7 +1585,7 @@ func (x *Eviction) String() string {
 func (*Eviction) ProtoMessage() {}
 
 func (x *Eviction) ProtoReflect() protoreflect.Message {
-	mi := &file_api_copiespb_copies_proto_msgTypes[13]
+	mi := &file_api_copiespb_copies_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1446,7 +1598,7 @@ func (x *Eviction) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Eviction.ProtoReflect.Descriptor instead.
 func (*Eviction) Descriptor() ([]byte, []int) {
-	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{13}
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Eviction) GetSnapshot() *Snapshot {
@@ -1485,7 +1637,7 @@ type Fill struct {
 
 func (x *Fill) Reset() {
 	*x = Fill{}
-	mi := &file_api_copiespb_copies_proto_msgTypes[14]
+	mi := &file_api_copiespb_copies_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1497,7 +1649,7 @@ func (x *Fill) String() string {
 func (*Fill) ProtoMessage() {}
 
 func (x *Fill) ProtoReflect() protoreflect.Message {
-	mi := &file_api_copiespb_copies_proto_msgTypes[14]
+	mi := &file_api_copiespb_copies_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1510,7 +1662,7 @@ func (x *Fill) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Fill.ProtoReflect.Descriptor instead.
 func (*Fill) Descriptor() ([]byte, []int) {
-	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{14}
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Fill) GetSource() string {
@@ -1547,7 +1699,7 @@ type Origin struct {
 
 func (x *Origin) Reset() {
 	*x = Origin{}
-	mi := &file_api_copiespb_copies_proto_msgTypes[15]
+	mi := &file_api_copiespb_copies_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1559,7 +1711,7 @@ func (x *Origin) String() string {
 func (*Origin) ProtoMessage() {}
 
 func (x *Origin) ProtoReflect() protoreflect.Message {
-	mi := &file_api_copiespb_copies_proto_msgTypes[15]
+	mi := &file_api_copiespb_copies_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1572,7 +1724,7 @@ func (x *Origin) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Origin.ProtoReflect.Descriptor instead.
 func (*Origin) Descriptor() ([]byte, []int) {
-	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{15}
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Origin) GetId() string {
@@ -1618,7 +1770,7 @@ type StoreFacts struct {
 
 func (x *StoreFacts) Reset() {
 	*x = StoreFacts{}
-	mi := &file_api_copiespb_copies_proto_msgTypes[16]
+	mi := &file_api_copiespb_copies_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1630,7 +1782,7 @@ func (x *StoreFacts) String() string {
 func (*StoreFacts) ProtoMessage() {}
 
 func (x *StoreFacts) ProtoReflect() protoreflect.Message {
-	mi := &file_api_copiespb_copies_proto_msgTypes[16]
+	mi := &file_api_copiespb_copies_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1643,7 +1795,7 @@ func (x *StoreFacts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoreFacts.ProtoReflect.Descriptor instead.
 func (*StoreFacts) Descriptor() ([]byte, []int) {
-	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{16}
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *StoreFacts) GetKey() []byte {
@@ -1704,7 +1856,7 @@ type GetRequest struct {
 
 func (x *GetRequest) Reset() {
 	*x = GetRequest{}
-	mi := &file_api_copiespb_copies_proto_msgTypes[17]
+	mi := &file_api_copiespb_copies_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1716,7 +1868,7 @@ func (x *GetRequest) String() string {
 func (*GetRequest) ProtoMessage() {}
 
 func (x *GetRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_copiespb_copies_proto_msgTypes[17]
+	mi := &file_api_copiespb_copies_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1729,7 +1881,7 @@ func (x *GetRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRequest.ProtoReflect.Descriptor instead.
 func (*GetRequest) Descriptor() ([]byte, []int) {
-	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{17}
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *GetRequest) GetId() string {
@@ -1749,7 +1901,7 @@ type VolumeResponse struct {
 
 func (x *VolumeResponse) Reset() {
 	*x = VolumeResponse{}
-	mi := &file_api_copiespb_copies_proto_msgTypes[18]
+	mi := &file_api_copiespb_copies_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1761,7 +1913,7 @@ func (x *VolumeResponse) String() string {
 func (*VolumeResponse) ProtoMessage() {}
 
 func (x *VolumeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_copiespb_copies_proto_msgTypes[18]
+	mi := &file_api_copiespb_copies_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1774,7 +1926,7 @@ func (x *VolumeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeResponse.ProtoReflect.Descriptor instead.
 func (*VolumeResponse) Descriptor() ([]byte, []int) {
-	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{18}
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *VolumeResponse) GetVolume() *Volume {
@@ -1794,7 +1946,7 @@ type ReportRequest struct {
 
 func (x *ReportRequest) Reset() {
 	*x = ReportRequest{}
-	mi := &file_api_copiespb_copies_proto_msgTypes[19]
+	mi := &file_api_copiespb_copies_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1806,7 +1958,7 @@ func (x *ReportRequest) String() string {
 func (*ReportRequest) ProtoMessage() {}
 
 func (x *ReportRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_copiespb_copies_proto_msgTypes[19]
+	mi := &file_api_copiespb_copies_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1819,7 +1971,7 @@ func (x *ReportRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportRequest.ProtoReflect.Descriptor instead.
 func (*ReportRequest) Descriptor() ([]byte, []int) {
-	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{19}
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *ReportRequest) GetId() string {
@@ -1844,7 +1996,7 @@ type ReportResponse struct {
 
 func (x *ReportResponse) Reset() {
 	*x = ReportResponse{}
-	mi := &file_api_copiespb_copies_proto_msgTypes[20]
+	mi := &file_api_copiespb_copies_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1856,7 +2008,7 @@ func (x *ReportResponse) String() string {
 func (*ReportResponse) ProtoMessage() {}
 
 func (x *ReportResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_copiespb_copies_proto_msgTypes[20]
+	mi := &file_api_copiespb_copies_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1869,7 +2021,7 @@ func (x *ReportResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportResponse.ProtoReflect.Descriptor instead.
 func (*ReportResponse) Descriptor() ([]byte, []int) {
-	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{20}
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{21}
 }
 
 // SetConfirmersRequest is refused unless the caller writes in this generation. It changes nothing, and is no error,
@@ -1886,7 +2038,7 @@ type SetConfirmersRequest struct {
 
 func (x *SetConfirmersRequest) Reset() {
 	*x = SetConfirmersRequest{}
-	mi := &file_api_copiespb_copies_proto_msgTypes[21]
+	mi := &file_api_copiespb_copies_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1898,7 +2050,7 @@ func (x *SetConfirmersRequest) String() string {
 func (*SetConfirmersRequest) ProtoMessage() {}
 
 func (x *SetConfirmersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_copiespb_copies_proto_msgTypes[21]
+	mi := &file_api_copiespb_copies_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1911,7 +2063,7 @@ func (x *SetConfirmersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetConfirmersRequest.ProtoReflect.Descriptor instead.
 func (*SetConfirmersRequest) Descriptor() ([]byte, []int) {
-	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{21}
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *SetConfirmersRequest) GetId() string {
@@ -1967,7 +2119,7 @@ type ProvideRequest struct {
 
 func (x *ProvideRequest) Reset() {
 	*x = ProvideRequest{}
-	mi := &file_api_copiespb_copies_proto_msgTypes[22]
+	mi := &file_api_copiespb_copies_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1979,7 +2131,7 @@ func (x *ProvideRequest) String() string {
 func (*ProvideRequest) ProtoMessage() {}
 
 func (x *ProvideRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_copiespb_copies_proto_msgTypes[22]
+	mi := &file_api_copiespb_copies_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1992,7 +2144,7 @@ func (x *ProvideRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProvideRequest.ProtoReflect.Descriptor instead.
 func (*ProvideRequest) Descriptor() ([]byte, []int) {
-	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{22}
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *ProvideRequest) GetFence() *deploymentpb.Fence {
@@ -2071,7 +2223,7 @@ type TakeSnapshotRequest struct {
 
 func (x *TakeSnapshotRequest) Reset() {
 	*x = TakeSnapshotRequest{}
-	mi := &file_api_copiespb_copies_proto_msgTypes[23]
+	mi := &file_api_copiespb_copies_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2083,7 +2235,7 @@ func (x *TakeSnapshotRequest) String() string {
 func (*TakeSnapshotRequest) ProtoMessage() {}
 
 func (x *TakeSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_copiespb_copies_proto_msgTypes[23]
+	mi := &file_api_copiespb_copies_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2096,7 +2248,7 @@ func (x *TakeSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TakeSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*TakeSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{23}
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *TakeSnapshotRequest) GetFence() *deploymentpb.Fence {
@@ -2133,7 +2285,7 @@ type PlacedRequest struct {
 
 func (x *PlacedRequest) Reset() {
 	*x = PlacedRequest{}
-	mi := &file_api_copiespb_copies_proto_msgTypes[24]
+	mi := &file_api_copiespb_copies_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2145,7 +2297,7 @@ func (x *PlacedRequest) String() string {
 func (*PlacedRequest) ProtoMessage() {}
 
 func (x *PlacedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_copiespb_copies_proto_msgTypes[24]
+	mi := &file_api_copiespb_copies_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2158,7 +2310,7 @@ func (x *PlacedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlacedRequest.ProtoReflect.Descriptor instead.
 func (*PlacedRequest) Descriptor() ([]byte, []int) {
-	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{24}
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *PlacedRequest) GetFence() *deploymentpb.Fence {
@@ -2209,7 +2361,7 @@ type MoveRequest struct {
 
 func (x *MoveRequest) Reset() {
 	*x = MoveRequest{}
-	mi := &file_api_copiespb_copies_proto_msgTypes[25]
+	mi := &file_api_copiespb_copies_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2221,7 +2373,7 @@ func (x *MoveRequest) String() string {
 func (*MoveRequest) ProtoMessage() {}
 
 func (x *MoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_copiespb_copies_proto_msgTypes[25]
+	mi := &file_api_copiespb_copies_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2234,7 +2386,7 @@ func (x *MoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveRequest.ProtoReflect.Descriptor instead.
 func (*MoveRequest) Descriptor() ([]byte, []int) {
-	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{25}
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *MoveRequest) GetProject() string {
@@ -2287,7 +2439,7 @@ type PlanSpreadRequest struct {
 
 func (x *PlanSpreadRequest) Reset() {
 	*x = PlanSpreadRequest{}
-	mi := &file_api_copiespb_copies_proto_msgTypes[26]
+	mi := &file_api_copiespb_copies_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2299,7 +2451,7 @@ func (x *PlanSpreadRequest) String() string {
 func (*PlanSpreadRequest) ProtoMessage() {}
 
 func (x *PlanSpreadRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_copiespb_copies_proto_msgTypes[26]
+	mi := &file_api_copiespb_copies_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2312,7 +2464,7 @@ func (x *PlanSpreadRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlanSpreadRequest.ProtoReflect.Descriptor instead.
 func (*PlanSpreadRequest) Descriptor() ([]byte, []int) {
-	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{26}
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{27}
 }
 
 type PlanSpreadResponse struct {
@@ -2324,7 +2476,7 @@ type PlanSpreadResponse struct {
 
 func (x *PlanSpreadResponse) Reset() {
 	*x = PlanSpreadResponse{}
-	mi := &file_api_copiespb_copies_proto_msgTypes[27]
+	mi := &file_api_copiespb_copies_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2336,7 +2488,7 @@ func (x *PlanSpreadResponse) String() string {
 func (*PlanSpreadResponse) ProtoMessage() {}
 
 func (x *PlanSpreadResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_copiespb_copies_proto_msgTypes[27]
+	mi := &file_api_copiespb_copies_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2349,7 +2501,7 @@ func (x *PlanSpreadResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlanSpreadResponse.ProtoReflect.Descriptor instead.
 func (*PlanSpreadResponse) Descriptor() ([]byte, []int) {
-	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{27}
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *PlanSpreadResponse) GetMoves() []*MoveRequest {
@@ -2368,7 +2520,7 @@ type MoveResponse struct {
 
 func (x *MoveResponse) Reset() {
 	*x = MoveResponse{}
-	mi := &file_api_copiespb_copies_proto_msgTypes[28]
+	mi := &file_api_copiespb_copies_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2380,7 +2532,7 @@ func (x *MoveResponse) String() string {
 func (*MoveResponse) ProtoMessage() {}
 
 func (x *MoveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_copiespb_copies_proto_msgTypes[28]
+	mi := &file_api_copiespb_copies_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2393,7 +2545,7 @@ func (x *MoveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveResponse.ProtoReflect.Descriptor instead.
 func (*MoveResponse) Descriptor() ([]byte, []int) {
-	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{28}
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *MoveResponse) GetVolumes() []*Volume {
@@ -2417,7 +2569,7 @@ type RestoreRequest struct {
 
 func (x *RestoreRequest) Reset() {
 	*x = RestoreRequest{}
-	mi := &file_api_copiespb_copies_proto_msgTypes[29]
+	mi := &file_api_copiespb_copies_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2429,7 +2581,7 @@ func (x *RestoreRequest) String() string {
 func (*RestoreRequest) ProtoMessage() {}
 
 func (x *RestoreRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_copiespb_copies_proto_msgTypes[29]
+	mi := &file_api_copiespb_copies_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2442,7 +2594,7 @@ func (x *RestoreRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreRequest.ProtoReflect.Descriptor instead.
 func (*RestoreRequest) Descriptor() ([]byte, []int) {
-	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{29}
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *RestoreRequest) GetProject() string {
@@ -2486,7 +2638,7 @@ type DeleteSnapshotsRequest struct {
 
 func (x *DeleteSnapshotsRequest) Reset() {
 	*x = DeleteSnapshotsRequest{}
-	mi := &file_api_copiespb_copies_proto_msgTypes[30]
+	mi := &file_api_copiespb_copies_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2498,7 +2650,7 @@ func (x *DeleteSnapshotsRequest) String() string {
 func (*DeleteSnapshotsRequest) ProtoMessage() {}
 
 func (x *DeleteSnapshotsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_copiespb_copies_proto_msgTypes[30]
+	mi := &file_api_copiespb_copies_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2511,7 +2663,7 @@ func (x *DeleteSnapshotsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSnapshotsRequest.ProtoReflect.Descriptor instead.
 func (*DeleteSnapshotsRequest) Descriptor() ([]byte, []int) {
-	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{30}
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *DeleteSnapshotsRequest) GetProject() string {
@@ -2553,7 +2705,7 @@ type RemoveRequest struct {
 
 func (x *RemoveRequest) Reset() {
 	*x = RemoveRequest{}
-	mi := &file_api_copiespb_copies_proto_msgTypes[31]
+	mi := &file_api_copiespb_copies_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2565,7 +2717,7 @@ func (x *RemoveRequest) String() string {
 func (*RemoveRequest) ProtoMessage() {}
 
 func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_copiespb_copies_proto_msgTypes[31]
+	mi := &file_api_copiespb_copies_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2578,7 +2730,7 @@ func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveRequest.ProtoReflect.Descriptor instead.
 func (*RemoveRequest) Descriptor() ([]byte, []int) {
-	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{31}
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *RemoveRequest) GetProject() string {
@@ -2608,7 +2760,7 @@ type ListRequest struct {
 
 func (x *ListRequest) Reset() {
 	*x = ListRequest{}
-	mi := &file_api_copiespb_copies_proto_msgTypes[32]
+	mi := &file_api_copiespb_copies_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2620,7 +2772,7 @@ func (x *ListRequest) String() string {
 func (*ListRequest) ProtoMessage() {}
 
 func (x *ListRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_copiespb_copies_proto_msgTypes[32]
+	mi := &file_api_copiespb_copies_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2633,7 +2785,7 @@ func (x *ListRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRequest.ProtoReflect.Descriptor instead.
 func (*ListRequest) Descriptor() ([]byte, []int) {
-	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{32}
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *ListRequest) GetProject() string {
@@ -2675,7 +2827,7 @@ type ListResponse struct {
 
 func (x *ListResponse) Reset() {
 	*x = ListResponse{}
-	mi := &file_api_copiespb_copies_proto_msgTypes[33]
+	mi := &file_api_copiespb_copies_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2687,7 +2839,7 @@ func (x *ListResponse) String() string {
 func (*ListResponse) ProtoMessage() {}
 
 func (x *ListResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_copiespb_copies_proto_msgTypes[33]
+	mi := &file_api_copiespb_copies_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2700,7 +2852,7 @@ func (x *ListResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListResponse.ProtoReflect.Descriptor instead.
 func (*ListResponse) Descriptor() ([]byte, []int) {
-	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{33}
+	return file_api_copiespb_copies_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *ListResponse) GetVolumes() []*Volume {
@@ -2761,11 +2913,13 @@ const file_api_copiespb_copies_proto_rawDesc = "" +
 	"\x0ePHASE_HANDOVER\x10\x01\x12\x11\n" +
 	"\rPHASE_OPENING\x10\x02\x12\x12\n" +
 	"\x0ePHASE_STARTING\x10\x03\x12\x10\n" +
-	"\fPHASE_ACTIVE\x10\x04\"]\n" +
+	"\fPHASE_ACTIVE\x10\x04\"|\n" +
 	"\aOptions\x12\x16\n" +
 	"\x06copies\x18\x01 \x01(\rR\x06copies\x12\"\n" +
 	"\fasynchronous\x18\x02 \x01(\bR\fasynchronous\x12\x16\n" +
-	"\x06shared\x18\x03 \x01(\bR\x06shared\"C\n" +
+	"\x06shared\x18\x03 \x01(\bR\x06shared\x12\x1d\n" +
+	"\n" +
+	"size_bytes\x18\x04 \x01(\x04R\tsizeBytes\"C\n" +
 	"\x05Round\x12\x1e\n" +
 	"\n" +
 	"generation\x18\x01 \x01(\x04R\n" +
@@ -2774,7 +2928,7 @@ const file_api_copiespb_copies_proto_rawDesc = "" +
 	"\x06Holder\x12\x18\n" +
 	"\amachine\x18\x01 \x01(\tR\amachine\x122\n" +
 	"\aholding\x18\x02 \x01(\v2\x18.waypoint.copies.HoldingR\aholding\x12\x18\n" +
-	"\aleaving\x18\x03 \x01(\bR\aleaving\"\xf2\x05\n" +
+	"\aleaving\x18\x03 \x01(\bR\aleaving\"\xa9\x06\n" +
 	"\aHolding\x12\x1e\n" +
 	"\n" +
 	"generation\x18\x01 \x01(\x04R\n" +
@@ -2797,7 +2951,20 @@ const file_api_copiespb_copies_proto_rawDesc = "" +
 	"\vfilled_pass\x18\v \x01(\rR\n" +
 	"filledPass\x12,\n" +
 	"\x0elost_snapshots\x18\f \x03(\tB\x05\x80\xe1\x18\x80\x02R\rlostSnapshots\x12;\n" +
-	"\bsubpaths\x18\x17 \x03(\v2\x18.waypoint.copies.SubpathB\x05\x80\xe1\x18\x80\x01R\bsubpaths\">\n" +
+	"\bsubpaths\x18\x17 \x03(\v2\x18.waypoint.copies.SubpathB\x05\x80\xe1\x18\x80\x01R\bsubpaths\x125\n" +
+	"\bshortage\x18\x1e \x01(\v2\x19.waypoint.copies.ShortageR\bshortage\"\xaa\x02\n" +
+	"\bShortage\x125\n" +
+	"\x05stage\x18\x01 \x01(\x0e2\x1f.waypoint.copies.Shortage.StageR\x05stage\x12\x19\n" +
+	"\bof_store\x18\x02 \x01(\bR\aofStore\x123\n" +
+	"\afull_at\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\x06fullAt\x12\x1d\n" +
+	"\n" +
+	"base_bytes\x18\x04 \x01(\x04R\tbaseBytes\x12\x19\n" +
+	"\x04path\x18\x05 \x01(\tB\x05\xf8\xe0\x18\x80\bR\x04path\"]\n" +
+	"\x05Stage\x12\x15\n" +
+	"\x11STAGE_UNSPECIFIED\x10\x00\x12\x15\n" +
+	"\x11STAGE_SMALL_FILES\x10\x01\x12\x13\n" +
+	"\x0fSTAGE_NO_WRITES\x10\x02\x12\x11\n" +
+	"\rSTAGE_STOPPED\x10\x03\">\n" +
 	"\aSubpath\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\x1f\n" +
 	"\aproblem\x18\x02 \x01(\tB\x05\xf8\xe0\x18\x80\bR\aproblem\"\xc6\x01\n" +
@@ -3001,124 +3168,129 @@ func file_api_copiespb_copies_proto_rawDescGZIP() []byte {
 	return file_api_copiespb_copies_proto_rawDescData
 }
 
-var file_api_copiespb_copies_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_api_copiespb_copies_proto_msgTypes = make([]protoimpl.MessageInfo, 34)
+var file_api_copiespb_copies_proto_enumTypes = make([]protoimpl.EnumInfo, 4)
+var file_api_copiespb_copies_proto_msgTypes = make([]protoimpl.MessageInfo, 35)
 var file_api_copiespb_copies_proto_goTypes = []any{
 	(Volume_Phase)(0),              // 0: waypoint.copies.Volume.Phase
-	(Handover_Reason)(0),           // 1: waypoint.copies.Handover.Reason
-	(Snapshot_Kind)(0),             // 2: waypoint.copies.Snapshot.Kind
-	(*Volume)(nil),                 // 3: waypoint.copies.Volume
-	(*Options)(nil),                // 4: waypoint.copies.Options
-	(*Round)(nil),                  // 5: waypoint.copies.Round
-	(*Holder)(nil),                 // 6: waypoint.copies.Holder
-	(*Holding)(nil),                // 7: waypoint.copies.Holding
-	(*Subpath)(nil),                // 8: waypoint.copies.Subpath
-	(*Integrity)(nil),              // 9: waypoint.copies.Integrity
-	(*Damage)(nil),                 // 10: waypoint.copies.Damage
-	(*Lag)(nil),                    // 11: waypoint.copies.Lag
-	(*Aside)(nil),                  // 12: waypoint.copies.Aside
-	(*Handover)(nil),               // 13: waypoint.copies.Handover
-	(*Snapshot)(nil),               // 14: waypoint.copies.Snapshot
-	(*SnapshotSize)(nil),           // 15: waypoint.copies.SnapshotSize
-	(*Eviction)(nil),               // 16: waypoint.copies.Eviction
-	(*Fill)(nil),                   // 17: waypoint.copies.Fill
-	(*Origin)(nil),                 // 18: waypoint.copies.Origin
-	(*StoreFacts)(nil),             // 19: waypoint.copies.StoreFacts
-	(*GetRequest)(nil),             // 20: waypoint.copies.GetRequest
-	(*VolumeResponse)(nil),         // 21: waypoint.copies.VolumeResponse
-	(*ReportRequest)(nil),          // 22: waypoint.copies.ReportRequest
-	(*ReportResponse)(nil),         // 23: waypoint.copies.ReportResponse
-	(*SetConfirmersRequest)(nil),   // 24: waypoint.copies.SetConfirmersRequest
-	(*ProvideRequest)(nil),         // 25: waypoint.copies.ProvideRequest
-	(*TakeSnapshotRequest)(nil),    // 26: waypoint.copies.TakeSnapshotRequest
-	(*PlacedRequest)(nil),          // 27: waypoint.copies.PlacedRequest
-	(*MoveRequest)(nil),            // 28: waypoint.copies.MoveRequest
-	(*PlanSpreadRequest)(nil),      // 29: waypoint.copies.PlanSpreadRequest
-	(*PlanSpreadResponse)(nil),     // 30: waypoint.copies.PlanSpreadResponse
-	(*MoveResponse)(nil),           // 31: waypoint.copies.MoveResponse
-	(*RestoreRequest)(nil),         // 32: waypoint.copies.RestoreRequest
-	(*DeleteSnapshotsRequest)(nil), // 33: waypoint.copies.DeleteSnapshotsRequest
-	(*RemoveRequest)(nil),          // 34: waypoint.copies.RemoveRequest
-	(*ListRequest)(nil),            // 35: waypoint.copies.ListRequest
-	(*ListResponse)(nil),           // 36: waypoint.copies.ListResponse
-	(*timestamppb.Timestamp)(nil),  // 37: google.protobuf.Timestamp
-	(*deploymentpb.Fence)(nil),     // 38: waypoint.deployment.Fence
+	(Shortage_Stage)(0),            // 1: waypoint.copies.Shortage.Stage
+	(Handover_Reason)(0),           // 2: waypoint.copies.Handover.Reason
+	(Snapshot_Kind)(0),             // 3: waypoint.copies.Snapshot.Kind
+	(*Volume)(nil),                 // 4: waypoint.copies.Volume
+	(*Options)(nil),                // 5: waypoint.copies.Options
+	(*Round)(nil),                  // 6: waypoint.copies.Round
+	(*Holder)(nil),                 // 7: waypoint.copies.Holder
+	(*Holding)(nil),                // 8: waypoint.copies.Holding
+	(*Shortage)(nil),               // 9: waypoint.copies.Shortage
+	(*Subpath)(nil),                // 10: waypoint.copies.Subpath
+	(*Integrity)(nil),              // 11: waypoint.copies.Integrity
+	(*Damage)(nil),                 // 12: waypoint.copies.Damage
+	(*Lag)(nil),                    // 13: waypoint.copies.Lag
+	(*Aside)(nil),                  // 14: waypoint.copies.Aside
+	(*Handover)(nil),               // 15: waypoint.copies.Handover
+	(*Snapshot)(nil),               // 16: waypoint.copies.Snapshot
+	(*SnapshotSize)(nil),           // 17: waypoint.copies.SnapshotSize
+	(*Eviction)(nil),               // 18: waypoint.copies.Eviction
+	(*Fill)(nil),                   // 19: waypoint.copies.Fill
+	(*Origin)(nil),                 // 20: waypoint.copies.Origin
+	(*StoreFacts)(nil),             // 21: waypoint.copies.StoreFacts
+	(*GetRequest)(nil),             // 22: waypoint.copies.GetRequest
+	(*VolumeResponse)(nil),         // 23: waypoint.copies.VolumeResponse
+	(*ReportRequest)(nil),          // 24: waypoint.copies.ReportRequest
+	(*ReportResponse)(nil),         // 25: waypoint.copies.ReportResponse
+	(*SetConfirmersRequest)(nil),   // 26: waypoint.copies.SetConfirmersRequest
+	(*ProvideRequest)(nil),         // 27: waypoint.copies.ProvideRequest
+	(*TakeSnapshotRequest)(nil),    // 28: waypoint.copies.TakeSnapshotRequest
+	(*PlacedRequest)(nil),          // 29: waypoint.copies.PlacedRequest
+	(*MoveRequest)(nil),            // 30: waypoint.copies.MoveRequest
+	(*PlanSpreadRequest)(nil),      // 31: waypoint.copies.PlanSpreadRequest
+	(*PlanSpreadResponse)(nil),     // 32: waypoint.copies.PlanSpreadResponse
+	(*MoveResponse)(nil),           // 33: waypoint.copies.MoveResponse
+	(*RestoreRequest)(nil),         // 34: waypoint.copies.RestoreRequest
+	(*DeleteSnapshotsRequest)(nil), // 35: waypoint.copies.DeleteSnapshotsRequest
+	(*RemoveRequest)(nil),          // 36: waypoint.copies.RemoveRequest
+	(*ListRequest)(nil),            // 37: waypoint.copies.ListRequest
+	(*ListResponse)(nil),           // 38: waypoint.copies.ListResponse
+	(*timestamppb.Timestamp)(nil),  // 39: google.protobuf.Timestamp
+	(*deploymentpb.Fence)(nil),     // 40: waypoint.deployment.Fence
 }
 var file_api_copiespb_copies_proto_depIdxs = []int32{
-	4,  // 0: waypoint.copies.Volume.options:type_name -> waypoint.copies.Options
-	37, // 1: waypoint.copies.Volume.created_at:type_name -> google.protobuf.Timestamp
+	5,  // 0: waypoint.copies.Volume.options:type_name -> waypoint.copies.Options
+	39, // 1: waypoint.copies.Volume.created_at:type_name -> google.protobuf.Timestamp
 	0,  // 2: waypoint.copies.Volume.phase:type_name -> waypoint.copies.Volume.Phase
-	37, // 3: waypoint.copies.Volume.phase_at:type_name -> google.protobuf.Timestamp
-	5,  // 4: waypoint.copies.Volume.base:type_name -> waypoint.copies.Round
-	6,  // 5: waypoint.copies.Volume.holders:type_name -> waypoint.copies.Holder
-	13, // 6: waypoint.copies.Volume.handover:type_name -> waypoint.copies.Handover
-	14, // 7: waypoint.copies.Volume.snapshots:type_name -> waypoint.copies.Snapshot
-	16, // 8: waypoint.copies.Volume.evictions:type_name -> waypoint.copies.Eviction
-	17, // 9: waypoint.copies.Volume.fill:type_name -> waypoint.copies.Fill
-	7,  // 10: waypoint.copies.Holder.holding:type_name -> waypoint.copies.Holding
-	5,  // 11: waypoint.copies.Holding.round:type_name -> waypoint.copies.Round
-	12, // 12: waypoint.copies.Holding.asides:type_name -> waypoint.copies.Aside
-	9,  // 13: waypoint.copies.Holding.integrity:type_name -> waypoint.copies.Integrity
-	5,  // 14: waypoint.copies.Holding.earlier:type_name -> waypoint.copies.Round
-	11, // 15: waypoint.copies.Holding.lags:type_name -> waypoint.copies.Lag
-	14, // 16: waypoint.copies.Holding.taken:type_name -> waypoint.copies.Snapshot
-	15, // 17: waypoint.copies.Holding.snapshot_sizes:type_name -> waypoint.copies.SnapshotSize
-	8,  // 18: waypoint.copies.Holding.subpaths:type_name -> waypoint.copies.Subpath
-	10, // 19: waypoint.copies.Integrity.damage:type_name -> waypoint.copies.Damage
-	10, // 20: waypoint.copies.Integrity.repaired:type_name -> waypoint.copies.Damage
-	37, // 21: waypoint.copies.Lag.since:type_name -> google.protobuf.Timestamp
-	37, // 22: waypoint.copies.Aside.kept_until:type_name -> google.protobuf.Timestamp
-	1,  // 23: waypoint.copies.Handover.reason:type_name -> waypoint.copies.Handover.Reason
-	37, // 24: waypoint.copies.Handover.started_at:type_name -> google.protobuf.Timestamp
-	5,  // 25: waypoint.copies.Handover.round:type_name -> waypoint.copies.Round
-	2,  // 26: waypoint.copies.Snapshot.kind:type_name -> waypoint.copies.Snapshot.Kind
-	5,  // 27: waypoint.copies.Snapshot.round:type_name -> waypoint.copies.Round
-	37, // 28: waypoint.copies.Snapshot.created_at:type_name -> google.protobuf.Timestamp
-	14, // 29: waypoint.copies.Eviction.snapshot:type_name -> waypoint.copies.Snapshot
-	37, // 30: waypoint.copies.Eviction.evicted_at:type_name -> google.protobuf.Timestamp
-	18, // 31: waypoint.copies.Fill.origin:type_name -> waypoint.copies.Origin
-	5,  // 32: waypoint.copies.Origin.round:type_name -> waypoint.copies.Round
-	3,  // 33: waypoint.copies.VolumeResponse.volume:type_name -> waypoint.copies.Volume
-	7,  // 34: waypoint.copies.ReportRequest.holding:type_name -> waypoint.copies.Holding
-	38, // 35: waypoint.copies.ProvideRequest.fence:type_name -> waypoint.deployment.Fence
-	4,  // 36: waypoint.copies.ProvideRequest.options:type_name -> waypoint.copies.Options
-	38, // 37: waypoint.copies.TakeSnapshotRequest.fence:type_name -> waypoint.deployment.Fence
-	14, // 38: waypoint.copies.TakeSnapshotRequest.snapshot:type_name -> waypoint.copies.Snapshot
-	38, // 39: waypoint.copies.PlacedRequest.fence:type_name -> waypoint.deployment.Fence
-	28, // 40: waypoint.copies.PlanSpreadResponse.moves:type_name -> waypoint.copies.MoveRequest
-	3,  // 41: waypoint.copies.MoveResponse.volumes:type_name -> waypoint.copies.Volume
-	3,  // 42: waypoint.copies.ListResponse.volumes:type_name -> waypoint.copies.Volume
-	20, // 43: waypoint.copies.CopiesService.Get:input_type -> waypoint.copies.GetRequest
-	35, // 44: waypoint.copies.CopiesService.List:input_type -> waypoint.copies.ListRequest
-	28, // 45: waypoint.copies.CopiesService.Move:input_type -> waypoint.copies.MoveRequest
-	29, // 46: waypoint.copies.CopiesService.PlanSpread:input_type -> waypoint.copies.PlanSpreadRequest
-	32, // 47: waypoint.copies.CopiesService.Restore:input_type -> waypoint.copies.RestoreRequest
-	33, // 48: waypoint.copies.CopiesService.DeleteSnapshots:input_type -> waypoint.copies.DeleteSnapshotsRequest
-	34, // 49: waypoint.copies.CopiesService.Remove:input_type -> waypoint.copies.RemoveRequest
-	25, // 50: waypoint.copies.CopiesService.Provide:input_type -> waypoint.copies.ProvideRequest
-	26, // 51: waypoint.copies.CopiesService.TakeSnapshot:input_type -> waypoint.copies.TakeSnapshotRequest
-	27, // 52: waypoint.copies.CopiesService.Placed:input_type -> waypoint.copies.PlacedRequest
-	20, // 53: waypoint.copies.CopiesService.GetHeld:input_type -> waypoint.copies.GetRequest
-	22, // 54: waypoint.copies.CopiesService.Report:input_type -> waypoint.copies.ReportRequest
-	24, // 55: waypoint.copies.CopiesService.SetConfirmers:input_type -> waypoint.copies.SetConfirmersRequest
-	21, // 56: waypoint.copies.CopiesService.Get:output_type -> waypoint.copies.VolumeResponse
-	36, // 57: waypoint.copies.CopiesService.List:output_type -> waypoint.copies.ListResponse
-	31, // 58: waypoint.copies.CopiesService.Move:output_type -> waypoint.copies.MoveResponse
-	30, // 59: waypoint.copies.CopiesService.PlanSpread:output_type -> waypoint.copies.PlanSpreadResponse
-	21, // 60: waypoint.copies.CopiesService.Restore:output_type -> waypoint.copies.VolumeResponse
-	21, // 61: waypoint.copies.CopiesService.DeleteSnapshots:output_type -> waypoint.copies.VolumeResponse
-	21, // 62: waypoint.copies.CopiesService.Remove:output_type -> waypoint.copies.VolumeResponse
-	21, // 63: waypoint.copies.CopiesService.Provide:output_type -> waypoint.copies.VolumeResponse
-	21, // 64: waypoint.copies.CopiesService.TakeSnapshot:output_type -> waypoint.copies.VolumeResponse
-	21, // 65: waypoint.copies.CopiesService.Placed:output_type -> waypoint.copies.VolumeResponse
-	21, // 66: waypoint.copies.CopiesService.GetHeld:output_type -> waypoint.copies.VolumeResponse
-	23, // 67: waypoint.copies.CopiesService.Report:output_type -> waypoint.copies.ReportResponse
-	21, // 68: waypoint.copies.CopiesService.SetConfirmers:output_type -> waypoint.copies.VolumeResponse
-	56, // [56:69] is the sub-list for method output_type
-	43, // [43:56] is the sub-list for method input_type
-	43, // [43:43] is the sub-list for extension type_name
-	43, // [43:43] is the sub-list for extension extendee
-	0,  // [0:43] is the sub-list for field type_name
+	39, // 3: waypoint.copies.Volume.phase_at:type_name -> google.protobuf.Timestamp
+	6,  // 4: waypoint.copies.Volume.base:type_name -> waypoint.copies.Round
+	7,  // 5: waypoint.copies.Volume.holders:type_name -> waypoint.copies.Holder
+	15, // 6: waypoint.copies.Volume.handover:type_name -> waypoint.copies.Handover
+	16, // 7: waypoint.copies.Volume.snapshots:type_name -> waypoint.copies.Snapshot
+	18, // 8: waypoint.copies.Volume.evictions:type_name -> waypoint.copies.Eviction
+	19, // 9: waypoint.copies.Volume.fill:type_name -> waypoint.copies.Fill
+	8,  // 10: waypoint.copies.Holder.holding:type_name -> waypoint.copies.Holding
+	6,  // 11: waypoint.copies.Holding.round:type_name -> waypoint.copies.Round
+	14, // 12: waypoint.copies.Holding.asides:type_name -> waypoint.copies.Aside
+	11, // 13: waypoint.copies.Holding.integrity:type_name -> waypoint.copies.Integrity
+	6,  // 14: waypoint.copies.Holding.earlier:type_name -> waypoint.copies.Round
+	13, // 15: waypoint.copies.Holding.lags:type_name -> waypoint.copies.Lag
+	16, // 16: waypoint.copies.Holding.taken:type_name -> waypoint.copies.Snapshot
+	17, // 17: waypoint.copies.Holding.snapshot_sizes:type_name -> waypoint.copies.SnapshotSize
+	10, // 18: waypoint.copies.Holding.subpaths:type_name -> waypoint.copies.Subpath
+	9,  // 19: waypoint.copies.Holding.shortage:type_name -> waypoint.copies.Shortage
+	1,  // 20: waypoint.copies.Shortage.stage:type_name -> waypoint.copies.Shortage.Stage
+	39, // 21: waypoint.copies.Shortage.full_at:type_name -> google.protobuf.Timestamp
+	12, // 22: waypoint.copies.Integrity.damage:type_name -> waypoint.copies.Damage
+	12, // 23: waypoint.copies.Integrity.repaired:type_name -> waypoint.copies.Damage
+	39, // 24: waypoint.copies.Lag.since:type_name -> google.protobuf.Timestamp
+	39, // 25: waypoint.copies.Aside.kept_until:type_name -> google.protobuf.Timestamp
+	2,  // 26: waypoint.copies.Handover.reason:type_name -> waypoint.copies.Handover.Reason
+	39, // 27: waypoint.copies.Handover.started_at:type_name -> google.protobuf.Timestamp
+	6,  // 28: waypoint.copies.Handover.round:type_name -> waypoint.copies.Round
+	3,  // 29: waypoint.copies.Snapshot.kind:type_name -> waypoint.copies.Snapshot.Kind
+	6,  // 30: waypoint.copies.Snapshot.round:type_name -> waypoint.copies.Round
+	39, // 31: waypoint.copies.Snapshot.created_at:type_name -> google.protobuf.Timestamp
+	16, // 32: waypoint.copies.Eviction.snapshot:type_name -> waypoint.copies.Snapshot
+	39, // 33: waypoint.copies.Eviction.evicted_at:type_name -> google.protobuf.Timestamp
+	20, // 34: waypoint.copies.Fill.origin:type_name -> waypoint.copies.Origin
+	6,  // 35: waypoint.copies.Origin.round:type_name -> waypoint.copies.Round
+	4,  // 36: waypoint.copies.VolumeResponse.volume:type_name -> waypoint.copies.Volume
+	8,  // 37: waypoint.copies.ReportRequest.holding:type_name -> waypoint.copies.Holding
+	40, // 38: waypoint.copies.ProvideRequest.fence:type_name -> waypoint.deployment.Fence
+	5,  // 39: waypoint.copies.ProvideRequest.options:type_name -> waypoint.copies.Options
+	40, // 40: waypoint.copies.TakeSnapshotRequest.fence:type_name -> waypoint.deployment.Fence
+	16, // 41: waypoint.copies.TakeSnapshotRequest.snapshot:type_name -> waypoint.copies.Snapshot
+	40, // 42: waypoint.copies.PlacedRequest.fence:type_name -> waypoint.deployment.Fence
+	30, // 43: waypoint.copies.PlanSpreadResponse.moves:type_name -> waypoint.copies.MoveRequest
+	4,  // 44: waypoint.copies.MoveResponse.volumes:type_name -> waypoint.copies.Volume
+	4,  // 45: waypoint.copies.ListResponse.volumes:type_name -> waypoint.copies.Volume
+	22, // 46: waypoint.copies.CopiesService.Get:input_type -> waypoint.copies.GetRequest
+	37, // 47: waypoint.copies.CopiesService.List:input_type -> waypoint.copies.ListRequest
+	30, // 48: waypoint.copies.CopiesService.Move:input_type -> waypoint.copies.MoveRequest
+	31, // 49: waypoint.copies.CopiesService.PlanSpread:input_type -> waypoint.copies.PlanSpreadRequest
+	34, // 50: waypoint.copies.CopiesService.Restore:input_type -> waypoint.copies.RestoreRequest
+	35, // 51: waypoint.copies.CopiesService.DeleteSnapshots:input_type -> waypoint.copies.DeleteSnapshotsRequest
+	36, // 52: waypoint.copies.CopiesService.Remove:input_type -> waypoint.copies.RemoveRequest
+	27, // 53: waypoint.copies.CopiesService.Provide:input_type -> waypoint.copies.ProvideRequest
+	28, // 54: waypoint.copies.CopiesService.TakeSnapshot:input_type -> waypoint.copies.TakeSnapshotRequest
+	29, // 55: waypoint.copies.CopiesService.Placed:input_type -> waypoint.copies.PlacedRequest
+	22, // 56: waypoint.copies.CopiesService.GetHeld:input_type -> waypoint.copies.GetRequest
+	24, // 57: waypoint.copies.CopiesService.Report:input_type -> waypoint.copies.ReportRequest
+	26, // 58: waypoint.copies.CopiesService.SetConfirmers:input_type -> waypoint.copies.SetConfirmersRequest
+	23, // 59: waypoint.copies.CopiesService.Get:output_type -> waypoint.copies.VolumeResponse
+	38, // 60: waypoint.copies.CopiesService.List:output_type -> waypoint.copies.ListResponse
+	33, // 61: waypoint.copies.CopiesService.Move:output_type -> waypoint.copies.MoveResponse
+	32, // 62: waypoint.copies.CopiesService.PlanSpread:output_type -> waypoint.copies.PlanSpreadResponse
+	23, // 63: waypoint.copies.CopiesService.Restore:output_type -> waypoint.copies.VolumeResponse
+	23, // 64: waypoint.copies.CopiesService.DeleteSnapshots:output_type -> waypoint.copies.VolumeResponse
+	23, // 65: waypoint.copies.CopiesService.Remove:output_type -> waypoint.copies.VolumeResponse
+	23, // 66: waypoint.copies.CopiesService.Provide:output_type -> waypoint.copies.VolumeResponse
+	23, // 67: waypoint.copies.CopiesService.TakeSnapshot:output_type -> waypoint.copies.VolumeResponse
+	23, // 68: waypoint.copies.CopiesService.Placed:output_type -> waypoint.copies.VolumeResponse
+	23, // 69: waypoint.copies.CopiesService.GetHeld:output_type -> waypoint.copies.VolumeResponse
+	25, // 70: waypoint.copies.CopiesService.Report:output_type -> waypoint.copies.ReportResponse
+	23, // 71: waypoint.copies.CopiesService.SetConfirmers:output_type -> waypoint.copies.VolumeResponse
+	59, // [59:72] is the sub-list for method output_type
+	46, // [46:59] is the sub-list for method input_type
+	46, // [46:46] is the sub-list for extension type_name
+	46, // [46:46] is the sub-list for extension extendee
+	0,  // [0:46] is the sub-list for field type_name
 }
 
 func init() { file_api_copiespb_copies_proto_init() }
@@ -3131,8 +3303,8 @@ func file_api_copiespb_copies_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_copiespb_copies_proto_rawDesc), len(file_api_copiespb_copies_proto_rawDesc)),
-			NumEnums:      3,
-			NumMessages:   34,
+			NumEnums:      4,
+			NumMessages:   35,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -20,6 +20,24 @@ func (v *Volume) Lag(machine string) *Lag {
 // Bytes returns the size of the volume's files, as its writer has last reported it.
 func (v *Volume) Bytes() uint64 { return v.Holder(v.GetWriter()).GetHolding().GetBytes() }
 
+// Shortage returns the writer's last report that the volume is full or soon will be, or nil.
+func (v *Volume) Shortage() *Shortage { return v.Holder(v.GetWriter()).GetHolding().GetShortage() }
+
+// IsFull reports whether the volume's apps are kept from writing.
+func (s *Shortage) IsFull() bool { return s.GetStage() != Shortage_STAGE_UNSPECIFIED }
+
+// DescribeSize says how large the volume is: "2 GiB", or "5 GiB of 5 GiB (full)". The function bytes formats sizes.
+func (v *Volume) DescribeSize(bytes func(uint64) string) string {
+	text := bytes(v.Bytes())
+	if size := v.GetOptions().GetSizeBytes(); size != 0 {
+		text += " of " + bytes(size)
+	}
+	if v.Shortage().IsFull() {
+		text += " (full)"
+	}
+	return text
+}
+
 // DescribeWriter says which machine writes, and what keeps its apps from running: "a", or "a (moving to b)".
 func (v *Volume) DescribeWriter() string {
 	restoring := v.GetHandover().GetReason() == Handover_REASON_RESTORE

@@ -68,5 +68,5 @@ func (r *Round) Time() time.Time { return time.UnixMicro(int64(r.GetSequence()))
 
 // Disposable returns the options for a fork or a preview, where a volume has no copy that answers could wait for.
 func (o *Options) Disposable() *Options {
-	return &Options{Copies: 1, Asynchronous: true, Shared: o.GetShared()}
+	return &Options{Copies: 1, Asynchronous: true, Shared: o.GetShared(), SizeBytes: o.GetSizeBytes()}
 }
