@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"os"
 	"runtime"
-	"strconv"
 	"strings"
 	"time"
 
@@ -12,6 +11,7 @@ import (
 
 	"waypoint/api/machinepb"
 	"waypoint/internal/diskspace"
+	"waypoint/machine/cgroup"
 	"waypoint/version"
 )
 
@@ -34,10 +34,10 @@ func readFacts(dockerDir string) *machinepb.Facts {
 		Cpus:                 uint32(runtime.NumCPU()),
 		Addrs:                readAddrs(),
 		SshPorts:             readSSHPorts(),
-		MemoryBytes:          number(memory, "MemTotal:") * kibibyte,
-		MemoryAvailableBytes: number(memory, "MemAvailable:") * kibibyte,
+		MemoryBytes:          cgroup.Number(memory, "MemTotal:") * kibibyte,
+		MemoryAvailableBytes: cgroup.Number(memory, "MemAvailable:") * kibibyte,
 	}
-	if booted := number(readText("/proc/stat"), "btime "); booted > 0 {
+	if booted := cgroup.Number(readText("/proc/stat"), "btime "); booted > 0 {
 		facts.BootedAt = timestamppb.New(time.Unix(int64(booted), 0))
 	}
 	if disks := diskspace.Of(cmp.Or(dockerDir, "/var/lib/docker"), "/var/lib"); len(disks) > 0 {
@@ -66,16 +66,6 @@ func value(text, key string) string {
 		}
 	}
 	return ""
-}
-
-// number returns the number that follows a key, without its unit. It returns 0 if there is none.
-func number(text, key string) uint64 {
-	digits, _, _ := strings.Cut(value(text, key), " ")
-	n, err := strconv.ParseUint(digits, 10, 63)
-	if err != nil {
-		return 0
-	}
-	return n
 }
 
 // systemName returns the name of the distribution in the text of os-release(5).

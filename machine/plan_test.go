@@ -12,6 +12,7 @@ import (
 	"pgregory.net/rapid"
 
 	"waypoint/api/machinepb"
+	"waypoint/machine/cgroup"
 	"waypoint/test/must"
 )
 
@@ -154,7 +155,7 @@ func TestOnlyADrainedRebootOfThisBootReboots(t *testing.T) {
 }
 
 func TestFactsAreReadFromTheirFiles(t *testing.T) {
-	if got := number("MemTotal:   2048 kB\nMemAvailable:  1024 kB\n", "MemAvailable:"); got != 1024 {
+	if got := cgroup.Number("MemTotal:   2048 kB\nMemAvailable:  1024 kB\n", "MemAvailable:"); got != 1024 {
 		t.Errorf("the available memory is %d", got)
 	}
 	if got := systemName("NAME=\"Debian\"\nPRETTY_NAME=\"Debian GNU/Linux 12 (bookworm)\"\n"); got != "Debian GNU/Linux 12 (bookworm)" {

@@ -1,7 +1,7 @@
 // Package machine is the machine service, which runs as root on each machine. It does what a server and a runner must
 // not be able to do: it keeps the mesh, the firewall rules and the volumes with copies as the cluster wants them, and
-// reboots its machine when that is drained for a reboot. It aborts the connections of containers to lost machines, and
-// reports facts about the machine.
+// reboots its machine when that is drained for a reboot. It aborts the connections of containers to lost machines,
+// limits what containers use together, and reports facts about the machine.
 //
 // The service takes no orders but the answers to its own calls. It must not know how the cluster decides what it wants.
 package machine
@@ -27,6 +27,7 @@ import (
 	"waypoint/machine/firewall"
 	"waypoint/machine/guard"
 	"waypoint/machine/incident"
+	"waypoint/machine/limits"
 	"waypoint/machine/mesh"
 )
 
@@ -84,6 +85,7 @@ type Service struct {
 	guard  *guard.Guard
 
 	incidents *incident.Log
+	limits    *limits.Keeper
 
 	// The goroutines of Run tell each other the latest news through these channels.
 	wishes       latest[*machinepb.WatchResponse]
@@ -134,6 +136,7 @@ func New(cfg Config) *Service {
 		reaper:       deadconn.New(reaping),
 		guard:        &guard.Guard{BuildsFile: confined.BuildsFile},
 		incidents:    incidents,
+		limits:       limits.New(cfg.Dir, incidents, cfg.Logger),
 		wishes:       newLatest[*machinepb.WatchResponse](),
 		accepted:     newLatest[*machinepb.WatchResponse](),
 		surveys:      newLatest[survey](),
@@ -152,11 +155,21 @@ func (s *Service) Ready() <-chan struct{} { return s.ready }
 // logged and reported instead. The interface and the rules stay when Run returns.
 func (s *Service) Run(ctx context.Context) error {
 	defer s.keeper.link.Close()
+	if limits.IsOwnMachine() {
+		s.limits.Prepare()
+	}
 	s.restore()
 	s.repair(ctx)
 	close(s.ready)
-	return task.Run(ctx, s.keep, s.follow, s.report, s.watchEngine, s.watchRules, s.openPorts,
+	return task.Run(ctx, s.keep, s.follow, s.report, s.watchEngine, s.watchRules, s.openPorts, s.keepLimits,
 		s.watchContacts, s.syncImages, s.reaper.Run, s.guard.Run, s.cfg.Volumes.Run)
+}
+
+func (s *Service) keepLimits(ctx context.Context) error {
+	if !limits.IsOwnMachine() {
+		return nil
+	}
+	return s.limits.Run(ctx)
 }
 
 // restore reads what the service has kept on disk. If that is lost, the cluster and the engine tell it again.
@@ -183,6 +196,7 @@ func (s *Service) keep(ctx context.Context) error {
 		case wish := <-wishes:
 			k.drain = wish.GetMachine().GetDrain()
 			s.accept(wish)
+			s.limits.Follow(wish)
 			s.tcpPorts.put(validPorts(wish.GetOpenTcpPorts()))
 		case k.portError = <-s.portErrors:
 		case found := <-s.surveys:
@@ -255,6 +269,7 @@ func (s *Service) repair(ctx context.Context) time.Duration {
 	facts.Mesh = status.Kind
 	facts.MeshPeers = status.Reached
 	facts.Store = s.cfg.Volumes.Facts()
+	facts.Limits = s.limits.Facts()
 	facts.Incidents = s.incidents.Recent(time.Now())
 	problems := errors.Join(k.refusal, saveErr, keyErr, rulesErr, meshErr, k.rebootError, k.portError, s.guard.Problem())
 	facts.Problem = s.noteProblem(problems)

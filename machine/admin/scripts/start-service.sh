@@ -3,3 +3,9 @@
 if [ -z "$2" ]; then launch start waypoint-machine.service
 else write 600 root "$1" "$2"; launch restart waypoint-machine.service
 fi
+# The service has given Docker the slice for containers. An engine that has work gets it with the next reboot.
+if cmp -s /run/waypoint-docker-outdated /var/run/docker.pid &&
+	[ "$(timeout 60 docker info --format '{{.ContainersRunning}} {{.Swarm.LocalNodeState}}')" = '0 inactive' ]; then
+	systemctl reset-failed docker.service
+	timeout 150 systemctl restart docker.service
+fi

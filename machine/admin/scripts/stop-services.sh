@@ -1,5 +1,5 @@
-# Stops the services for good. It also removes the machine from the private network, and the links to volumes with
-# copies. Both outlive the machine service.
+# Stops the services for good. It also removes the machine from the private network, the links to volumes with
+# copies, and the limits of containers. All of these outlive the machine service.
 for unit in waypoint-server waypoint-runner waypoint-shutdown waypoint-machine; do
 	if systemctl cat $unit >/dev/null 2>&1; then
 		systemctl disable --quiet --now $unit
@@ -15,3 +15,13 @@ rm -rf /run/waypoint-volumes /var/lib/waypoint-machine /etc/waypoint/machine.env
 # These are mounts of directories in volumes, whose files must stay.
 umount --lazy /run/waypoint-volumes-subpaths/* 2>/dev/null || true
 rmdir /run/waypoint-volumes-subpaths/* /run/waypoint-volumes-subpaths 2>/dev/null || true
+# Docker uses the slice until it restarts, but the slice has no limits without its files.
+units=/usr/local/lib/systemd/system
+rm -f $units/waypoint.slice $units/waypoint-containers.slice $units/waypoint-builds.slice \
+	$units/system.slice.d/10-waypoint.conf /run/waypoint-docker-outdated
+systemctl daemon-reload
+parent='\s*"cgroup-parent":\s*"[^"]*waypoint-containers\.slice"'
+if grep -qs "$parent" /etc/docker/daemon.json; then
+	sed -z -i --follow-symlinks "s|$parent\s*,||; s|,\?$parent||" /etc/docker/daemon.json
+	sync /etc/docker/daemon.json
+fi
