@@ -34,6 +34,9 @@ func (s *Service) List(ctx context.Context, req *machinepb.ListRequest) (*machin
 			machine.TokenId = ""
 			machine.SystemId = ""
 		}
+		if facts := machine.GetFacts(); facts != nil && !scope.All() {
+			facts.Incidents = nil // They name the apps of any project.
+		}
 		if drain := machine.GetDrain(); drain != nil && !scope.All() {
 			// These texts name the apps and databases of any project.
 			drain.Waiting = nil

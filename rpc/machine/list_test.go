@@ -33,7 +33,8 @@ func (s *surveyed) deployOnCopies(project string) {
 func (s *surveyed) loseC() {
 	at := timestamppb.New(time.Now().Add(-3 * time.Minute))
 	putRow(s, &machinepb.Machine{Name: "a"})
-	putRow(s, &machinepb.Machine{Name: "b"})
+	incidents := []*machinepb.Incident{{App: &apppb.Ref{Project: "secret"}}}
+	putRow(s, &machinepb.Machine{Name: "b", Facts: &machinepb.Facts{Incidents: incidents}})
 	putRow(s, &machinepb.Machine{Name: "c", DownSince: at})
 	putRow(s, &runnerpb.Runner{Id: "c", Host: "c", State: runnerpb.State_STATE_LOST, ChangedAt: at})
 	s.members[2].Gossip = "dead"

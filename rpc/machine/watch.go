@@ -110,6 +110,9 @@ func (s *Service) wanted(tx *state.Tx, tokenID string) (*machinepb.WatchResponse
 		}
 	}
 	for _, other := range tx.Machines() {
+		if largest := other.GetFacts().GetLimits().GetLargestBytes(); largest > 0 {
+			response.LargestBytes = append(response.LargestBytes, largest)
+		}
 		if other.GetName() == own.GetName() {
 			continue
 		}

@@ -79,6 +79,7 @@ func faults(c *inventory.Cluster, m *inventory.Machine, found map[string]*Proble
 func (s *scan) checkMachines() {
 	for _, m := range s.cluster.Machines {
 		s.checkStore(m)
+		s.checkReserve(m)
 		key := unhealthyKey(m.Name)
 		if s.absence(m.Name) != "" {
 			s.unknown(key)

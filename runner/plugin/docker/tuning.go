@@ -71,7 +71,7 @@ type Tuning struct {
 	// Ulimits sets limits of the app's processes, as in `nofile = "1024:65536"` for a soft and a hard limit. A single
 	// number sets both. By default, the limits of the Docker engine apply.
 	Ulimits map[string]string `hcl:"ulimits,optional"`
-	// PidsLimit is the largest number of processes in one instance. By default, Waypoint sets no limit.
+	// PidsLimit is the largest number of processes in one instance. By default, only its machine limits them.
 	PidsLimit int64 `hcl:"pids_limit,optional"`
 	// ShmSize is the size of `/dev/shm`, with a unit. The default is `"64MB"`.
 	ShmSize string `hcl:"shm_size,optional"`
