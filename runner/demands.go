@@ -80,10 +80,14 @@ func machineLabels(config Config) plugin.Labels {
 
 // demandsRecord returns what the cluster records of a plan's demands, or nil if there are none.
 func demandsRecord(demands plugin.Demands) *deploymentpb.Demands {
-	if len(demands.Placement)+len(demands.Powers) == 0 {
+	if len(demands.Placement)+len(demands.Powers) == 0 && demands.Memory == 0 {
 		return nil
 	}
-	return &deploymentpb.Demands{Placement: demands.Placement, Allowances: allowance.Missing(demands.Allowances(), nil)}
+	return &deploymentpb.Demands{
+		Placement:   demands.Placement,
+		Allowances:  allowance.Missing(demands.Allowances(), nil),
+		MemoryBytes: demands.Memory,
+	}
 }
 
 // checkAllowed returns an error if the deployment must not start instances, because an admin has taken away an

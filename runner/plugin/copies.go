@@ -12,9 +12,10 @@ type Copies interface {
 	// Find returns the volume with copies that has a name, and gives it the options of the project file. It does not
 	// find a volume whose fill has not ended.
 	Find(ctx context.Context, name string) (v Volume, found bool, err error)
-	// Create makes an empty volume. If writer is empty, the cluster chooses a machine that matches the placement.
+	// Create makes an empty volume. If writer is empty, the cluster chooses a machine that matches the placement,
+	// and prefers one that has so many bytes of memory left.
 	// The error has the kind Unimplemented if the cluster or that machine cannot have volumes with copies.
-	Create(ctx context.Context, name, writer string, placement []string) (Volume, error)
+	Create(ctx context.Context, name, writer string, placement []string, memory uint64) (Volume, error)
 	// Fill makes the files of a new volume equal to those of a plain volume, and waits until that is done. Each further
 	// call copies what has changed. The new volume has the name of the plain volume, whose machine is its writer.
 	Fill(ctx context.Context, plain Volume) (Volume, error)

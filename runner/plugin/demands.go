@@ -6,6 +6,8 @@ import "context"
 type Demands struct {
 	// Placement has the rules that a machine must match. See package placement.
 	Placement []string
+	// Memory is how many bytes each instance reserves.
+	Memory uint64
 	// Powers are the settings that need an allowance from an admin.
 	Powers []Power
 	// Standalone says that the instances can run only on the runner's own machine.

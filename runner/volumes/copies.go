@@ -167,8 +167,16 @@ func (c *Copies) provide(ctx context.Context, req *copiespb.ProvideRequest) (*co
 }
 
 // Create implements plugin.Copies.
-func (c *Copies) Create(ctx context.Context, name, writer string, placement []string) (plugin.Volume, error) {
-	request := &copiespb.ProvideRequest{Name: name, Options: c.options(name, 0), Writer: writer, Placement: placement}
+func (c *Copies) Create(
+	ctx context.Context, name, writer string, placement []string, memory uint64,
+) (plugin.Volume, error) {
+	request := &copiespb.ProvideRequest{
+		Name:        name,
+		Options:     c.options(name, 0),
+		Writer:      writer,
+		Placement:   placement,
+		MemoryBytes: memory,
+	}
 	v, err := c.provide(ctx, request)
 	if err != nil {
 		return plugin.Volume{}, err

@@ -29,7 +29,7 @@ func (j *openJob) checkWriter(v *copiespb.Volume) error {
 func (j *openJob) awaitOwn(ctx context.Context) (*copiespb.Volume, error) {
 	record := j.work.GetVolume()
 	if record.Missing() {
-		created, err := j.Copies.Create(ctx, record.GetName(), j.volume.Host, nil)
+		created, err := j.Copies.Create(ctx, record.GetName(), j.volume.Host, nil, 0)
 		if err != nil {
 			return nil, err
 		}

@@ -49,6 +49,9 @@ type Body struct {
 	// Resources limits each instance. The key `cpu` is a number of cores, and `memory` is a size such as `"256MB"`.
 	// By default, there are no limits.
 	Resources map[string]string `hcl:"resources,optional"`
+	// MemoryReservation is a size such as `"512MB"` that is set aside for each instance when the cluster
+	// [chooses machines for volumes](../operations/resources.md#placement). By default, only the measured use counts.
+	MemoryReservation string `hcl:"memory_reservation,optional" json:",omitempty"`
 	// Restart says when a command that has exited is started again: `"always"`, `"on-failure"` or `"never"`.
 	// The default is `"always"`, but `"on-failure"` for an app with `may_exit` and `"never"` for a task.
 	Restart string `hcl:"restart,optional"`
@@ -139,6 +142,10 @@ func (b *Body) check(app plugin.App) error {
 	}
 	if err := cmp.Or(b.tuning().check(), b.checkAccess(app.Name)); err != nil {
 		return err
+	}
+	if b.MemoryReservation != "" && b.reservedMemory() == 0 {
+		return errs.New(errs.Invalid,
+			`use "docker": memory_reservation must be a size such as "512MB", not %q`, b.MemoryReservation)
 	}
 	if err := placement.Check(b.Placement); err != nil {
 		return errs.New(errs.Invalid, `use "docker": placement: %w`, err)

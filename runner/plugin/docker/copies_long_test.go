@@ -65,7 +65,7 @@ func (s *store) begin(name string) plugin.Volume {
 	return s.filling[name]
 }
 
-func (s *store) Create(ctx context.Context, name, _ string, _ []string) (plugin.Volume, error) {
+func (s *store) Create(ctx context.Context, name, _ string, _ []string, _ uint64) (plugin.Volume, error) {
 	if s.refuses {
 		return plugin.Volume{}, errs.New(errs.Unimplemented, "no btrfs")
 	}

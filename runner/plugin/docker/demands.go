@@ -4,6 +4,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/docker/go-units"
+
 	"waypoint/internal/allowance"
 	"waypoint/runner/plugin"
 	"waypoint/runner/plugin/docker/storage"
@@ -18,7 +20,7 @@ const containedCapabilities = "AUDIT_WRITE CHOWN DAC_OVERRIDE FOWNER FSETID KILL
 // Demands implements plugin.Demander.
 func (b *Body) Demands(app plugin.App) plugin.Demands {
 	a := b.access()
-	d := plugin.Demands{Placement: b.Placement, Standalone: a.isStandalone()}
+	d := plugin.Demands{Placement: b.Placement, Memory: b.reservedMemory(), Standalone: a.isStandalone()}
 	need := func(isSet bool, name, setting string) {
 		if isSet {
 			d.Powers = append(d.Powers, plugin.Power{Allowance: name, Setting: setting})
@@ -43,6 +45,15 @@ func (b *Body) Demands(app plugin.App) plugin.Demands {
 	need(a.HostPID, allowance.Privileged, "the machine's processes")
 	need(a.HostIPC, allowance.Privileged, "the machine's shared memory")
 	return d
+}
+
+// reservedMemory returns the bytes of MemoryReservation, or 0 if that is no size.
+func (b *Body) reservedMemory() uint64 {
+	size, err := units.RAMInBytes(b.MemoryReservation)
+	if err != nil || size < 0 {
+		return 0
+	}
+	return uint64(size)
 }
 
 // reachesMachine reports whether a capability has an effect outside of its container.

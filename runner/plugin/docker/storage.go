@@ -32,6 +32,7 @@ func storageRequest(req *plugin.DeployRequest, body *Body) storage.Request {
 		DeployRequest:  *req,
 		Spec:           body.spec(),
 		Replicas:       *body.Replicas,
+		Memory:         body.reservedMemory() * uint64(*body.Replicas),
 		Name:           containerName(req),
 		InstanceLabels: instanceLabels(req, body),
 		Decode: func(encoded plugin.Body) (storage.Spec, error) {

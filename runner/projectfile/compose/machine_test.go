@@ -5,6 +5,7 @@ import (
 	"slices"
 	"testing"
 
+	"waypoint/runner/plugin"
 	"waypoint/runner/plugin/docker"
 	"waypoint/runner/projectfile"
 )
@@ -72,6 +73,22 @@ services:
 		want := []string{"disk == ssd", "name != b", "role == manager"}
 		if got := deployed(t, project, "browser").Placement; !slices.Equal(got, want) {
 			t.Errorf("the placement is %q, want %q", got, want)
+		}
+	})
+}
+
+func TestReservationsOfMemoryBecomeDemands(t *testing.T) {
+	const text = `
+services:
+  short: { image: x, mem_reservation: 300m }
+  long: { image: x, deploy: { resources: { reservations: { memory: 2G } } } }
+  limited: { image: x, mem_limit: 1g }
+`
+	bothWays(t, files{"compose.yaml": text}, nil, func(t *testing.T, project *projectfile.Project) {
+		for app, want := range map[string]uint64{"short": 300 << 20, "long": 2 << 30, "limited": 0} {
+			if got := deployed(t, project, app).Demands(plugin.App{}).Memory; got != want {
+				t.Errorf("%s reserves %d bytes, want %d", app, got, want)
+			}
 		}
 	})
 }

@@ -134,6 +134,7 @@ func (s *service) writeDeploy(w *writer, port *types.ServicePortConfig, env *env
 	w.set("static_environment", env.expression())
 	w.at = s.at()
 	w.set("resources", object(s.resources()))
+	w.text("memory_reservation", s.reservation())
 	labels := map[string]string{}
 	for name, text := range c.Labels {
 		labels[s.vars.value(name)] = s.vars.expression(text)
@@ -184,6 +185,18 @@ func (s *service) resources() map[string]string {
 		all["memory"] = quote(size(limits.MemoryBytes))
 	}
 	return all
+}
+
+// reservation returns the memory that each instance reserves, or "".
+func (s *service) reservation() string {
+	bytes := s.config.MemReservation
+	if d := s.config.Deploy; d != nil && d.Resources.Reservations != nil {
+		bytes = cmp.Or(d.Resources.Reservations.MemoryBytes, bytes)
+	}
+	if bytes <= 0 {
+		return ""
+	}
+	return size(bytes)
 }
 
 func size(bytes types.UnitBytes) string {

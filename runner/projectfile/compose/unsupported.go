@@ -15,21 +15,21 @@ const (
 	translated = "name profiles image build platform pull_policy command entrypoint environment env_file " +
 		"depends_on links healthcheck ports expose networks container_name hostname extra_hosts " +
 		"volumes volumes_from tmpfs secrets configs restart scale deploy user working_dir read_only labels " +
-		"cpus mem_limit pids_limit shm_size ulimits sysctls cap_add cap_drop security_opt " +
+		"cpus mem_limit mem_reservation pids_limit shm_size ulimits sysctls cap_add cap_drop security_opt " +
 		"stop_signal stop_grace_period init attach " +
 		"network_mode dns dns_search dns_opt group_add privileged devices gpus runtime pid ipc " +
-		"deploy.placement deploy.resources.reservations.devices " +
+		"deploy.placement deploy.resources.reservations.devices deploy.resources.reservations.memory " +
 		"build.context build.dockerfile build.args build.target build.platforms build.network build.no_cache " +
 		"build.cache_from build.cache_to build.extra_hosts build.ssh build.secrets " +
 		"deploy.replicas deploy.resources deploy.restart_policy " +
 		"deploy.resources.limits deploy.resources.reservations deploy.restart_policy.condition"
 	withoutEffect = "annotations label_file logging log_driver log_opt develop tty stdin_open " +
 		"domainname userns_mode pull_refresh_after cpu_count cpu_percent cpu_shares cpuset blkio_config " +
-		"mem_reservation memswap_limit mem_swappiness oom_kill_disable oom_score_adj " +
+		"memswap_limit mem_swappiness oom_kill_disable oom_score_adj " +
 		"build.labels build.tags build.pull build.provenance build.sbom build.no_cache_filter " +
 		"build.shm_size build.ulimits build.isolation " +
 		"deploy.labels deploy.update_config deploy.rollback_config deploy.endpoint_mode " +
-		"deploy.resources.reservations.cpus deploy.resources.reservations.memory " +
+		"deploy.resources.reservations.cpus " +
 		"deploy.restart_policy.delay deploy.restart_policy.max_attempts deploy.restart_policy.window"
 )
 

@@ -188,7 +188,7 @@ func (l *locator) createCopies(ctx context.Context, name, writer string) error {
 		err = errs.New(errs.Unimplemented,
 			"app %s mounts it too, is standalone, and cannot follow a volume to another machine", standalone)
 	default:
-		_, err = l.req.Known.Copies.Create(ctx, name, writer, l.placement)
+		_, err = l.req.Known.Copies.Create(ctx, name, writer, l.placement, l.req.Memory)
 	}
 	if !errs.Is(err, errs.Unimplemented) {
 		return err

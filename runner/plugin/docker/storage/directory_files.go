@@ -54,7 +54,7 @@ func (p *directoryPlanner) createDirectory(ctx context.Context, dir string) (plu
 	if len(entries) == 0 {
 		p.printf("./%s becomes the volume %s, which starts empty: the directory is empty, missing or ignored\n",
 			dir, name)
-		return p.req.Known.Copies.Create(ctx, name, "", p.locator.placement)
+		return p.req.Known.Copies.Create(ctx, name, "", p.locator.placement, p.req.Memory)
 	}
 	p.printf("./%s becomes the volume %s, which gets the directory's files this once\n", dir, name)
 	return p.fillDirectory(ctx, project.FS(), dir, name)

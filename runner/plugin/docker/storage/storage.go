@@ -20,6 +20,7 @@ type Request struct {
 	plugin.DeployRequest
 	Spec           Spec
 	Replicas       int
+	Memory         uint64            // the bytes that all replicas reserve together
 	Name           string            // the beginning of the names of the deployment's containers and services
 	InstanceLabels map[string]string // the labels that the instances get
 	// Decode returns the spec in the body of a sibling. With an error, it returns as much as it could decode.
