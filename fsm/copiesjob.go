@@ -129,12 +129,12 @@ func createCopies(o *op, c *commandpb.CopiesProvide, options *copiespb.Options) 
 		}
 		v.Fill = &copiespb.Fill{Source: source, Pass: 1}
 	}
-	return addCopies(o, c.GetRequest().GetPlacement(), v)
+	return addCopies(o, c.GetRequest(), v)
 }
 
-// addCopies stores a new volume, whose writer must match the rules of placement. Unless the volume has to be filled
-// first, it gets its record in the project at once.
-func addCopies(o *op, placement []string, v *copiespb.Volume) (*commandpb.Result, error) {
+// addCopies stores a new volume, whose writer must suit the request, which may be nil. Unless the volume has to be
+// filled first, it gets its record in the project at once.
+func addCopies(o *op, request *copiespb.ProvideRequest, v *copiespb.Volume) (*commandpb.Result, error) {
 	if v.GetId() == "" || o.Copies(v.GetId()) != nil {
 		return nil, errs.New(errs.AlreadyExists, "volume id %q is empty or already in use", v.GetId())
 	}
@@ -144,7 +144,9 @@ func addCopies(o *op, placement []string, v *copiespb.Volume) (*commandpb.Result
 	isFilling := func(other *copiespb.Volume) bool { return other.GetFill() != nil }
 	others := slices.DeleteFunc(o.CopiesOfWorkspace(v.GetProject(), v.GetWorkspace()), isFilling)
 	w := world(o, v)
-	w.Placement[v.GetId()] = placement
+	w.Placement[v.GetId()] = request.GetPlacement()
+	reserved := handover.Demand{Volumes: []string{v.GetId()}, Bytes: handover.Bounded(request.GetMemoryBytes())}
+	w.Demands = append(w.Demands, reserved)
 	if err := w.Create(v, others); err != nil {
 		return nil, err
 	}

@@ -82,6 +82,10 @@ func copiesMove(o *op, c *commandpb.CopiesMove) (*commandpb.Result, error) {
 	for i, v := range group {
 		group[i] = proto.CloneOf(v)
 	}
+	chosen := handover.ChosenWriter(group)
+	if request.GetSpreads() && chosen != "" && chosen != request.GetTo() {
+		return nil, errs.New(errs.Conflict, "a user has chosen %s for %s", chosen, handover.Names(group))
+	}
 	move := world(o, group[0]).Move
 	if request.GetAcceptLoss() {
 		move = world(o, group[0]).Force
@@ -89,7 +93,21 @@ func copiesMove(o *op, c *commandpb.CopiesMove) (*commandpb.Result, error) {
 	if err := move(group, request.GetTo()); err != nil {
 		return nil, err
 	}
+	noteChoice(o, request, group)
 	return saveCopies(o, group...), nil
+}
+
+// noteChoice records the machine to which a user moves a group. A move off a machine that is lost or being emptied
+// chooses nothing, unless it names the next writer.
+func noteChoice(o *op, request *copiespb.MoveRequest, group []*copiespb.Volume) {
+	isByUser := o.caller.kind() == authpb.TokenKind_TOKEN_KIND_USER && !request.GetSpreads()
+	onlyLeaves := request.GetTo() == "" && (request.GetAcceptLoss() || o.Emptied(group[0].GetWriter()))
+	if !o.active(nodeVersion6) || !isByUser || onlyLeaves {
+		return
+	}
+	for _, v := range group {
+		v.ChosenWriter = handover.Home(v)
+	}
 }
 
 // copiesRestore starts the handover of a volume to one of its snapshots.

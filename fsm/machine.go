@@ -158,6 +158,7 @@ func machineReport(o *op, c *commandpb.MachineReport) (*commandpb.Result, error)
 		return nil, err
 	}
 	noteBoot(o, row)
+	noteMemory(o, row, c.GetInstanceMemory())
 	state.Put(o.WriteTx, row)
 	return done(row.GetName()), nil
 }

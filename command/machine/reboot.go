@@ -23,7 +23,8 @@ const rebootSettleLimit = time.Minute
 
 const rebootHelp = `It drains each machine, reboots it, and waits until it has its work back before it begins with the
 next one. The leader comes last. It refuses to begin if something would stop, and it stops at the first machine that
-does not come back healthy. A machine that was drained before stays drained.
+does not come back healthy. A machine that was drained before stays drained. With -all or several names, it ends by
+spreading the volumes with copies over the machines, with as few moves as it can.
 
 If the command is interrupted, the cluster finishes the current machine, and no other machine is rebooted. The command
 then says how to go on. Without -timeout, it waits up to 10 minutes for a drain, and as long for a machine to return.`
@@ -92,6 +93,14 @@ func (r *reboots) run(ctx context.Context) error {
 	for len(r.pending) > 0 {
 		if err := r.rebootNext(ctx); err != nil {
 			return r.stopped(err)
+		}
+	}
+	// The machine that was rebooted last writes to no volume now.
+	isSeries := len(r.rebooted) > 1 || (r.opts.all && len(r.rebooted) > 0)
+	if isSeries {
+		if err := r.spreadWriters(ctx); err != nil {
+			return fmt.Errorf(`the machines have rebooted, but their volumes are not spread `+
+				`(see "waypoint volume list"): %w`, err)
 		}
 	}
 	return r.showResult(ctx)

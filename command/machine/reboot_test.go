@@ -10,6 +10,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"waypoint/api/copiespb"
 	"waypoint/api/machinepb"
 	"waypoint/command"
 	"waypoint/command/cli"
@@ -17,7 +18,10 @@ import (
 	"waypoint/test/clitest"
 )
 
-const drainAPI = "waypoint.machine.MachineService/"
+const (
+	drainAPI  = "waypoint.machine.MachineService/"
+	spreadAPI = "waypoint.copies.CopiesService/"
+)
 
 // drainingCluster has the machines a (the leader), b and c, of which c has been up the longest. Each call of List
 // moves a drain one phase on.
@@ -40,6 +44,7 @@ func newDrainingCluster(t *testing.T) *drainingCluster {
 	slices.SortFunc(c.machines, func(a, b *machinepb.Status) int { return strings.Compare(a.Machine.Name, b.Machine.Name) })
 	c.machines[0].Roles = []string{"leader"}
 	c.Cluster.Answer(drainAPI+"Check", &machinepb.CheckResponse{})
+	c.Cluster.Answer(spreadAPI+"PlanSpread", &copiespb.PlanSpreadResponse{})
 	c.answer("List", c.list)
 	c.answer("Drain", func(request proto.Message) (proto.Message, error) {
 		req := request.(*machinepb.DrainRequest)
@@ -161,4 +166,34 @@ func TestRebootRefusesBeforeItBegins(t *testing.T) {
 	c.Fails(cli.ExitUsage, "either the names of machines or -all", "machine", "reboot")
 	c.Prints("\nNo machine needs a reboot.\n", "machine", "reboot", "-all", "-required")
 	c.wantDrained()
+}
+
+func TestRebootOfSeveralMachinesSpreadsTheVolumes(t *testing.T) {
+	c := newDrainingCluster(t)
+	c.Cluster.Answer(spreadAPI+"PlanSpread", &copiespb.PlanSpreadResponse{Moves: []*copiespb.MoveRequest{
+		{Project: "wiki", Workspace: "test", Name: "pages", To: "b"},
+		{Project: "shop", Workspace: "default", Name: "data", To: "b"},
+	}})
+	c.Cluster.Answers[spreadAPI+"Move"] = func(_ context.Context, request proto.Message) (proto.Message, error) {
+		if request.(*copiespb.MoveRequest).GetProject() == "wiki" {
+			return nil, errs.New(errs.Conflict, "the copy is behind")
+		}
+		return &copiespb.MoveResponse{Volumes: []*copiespb.Volume{{Phase: copiespb.Volume_PHASE_HANDOVER}}}, nil
+	}
+	c.Cluster.Answer(spreadAPI+"Get", &copiespb.VolumeResponse{Volume: &copiespb.Volume{Phase: copiespb.Volume_PHASE_ACTIVE}})
+	c.Succeeds("machine", "reboot", "a")
+	c.Prints(`
+c: draining
+c: waiting for job 1; for its containers to stop
+c: rebooted, and in service
+b: draining
+b: waiting for job 1; for its containers to stop
+b: rebooted, and in service
+b: does not get volume wiki/pages in test: the copy is behind
+b: getting volume shop/data and its apps
+Rebooted 2 machines.
+`, "machine", "reboot", "b", "c")
+	if looks := c.Cluster.Called(spreadAPI + "Get"); looks != 1 {
+		t.Errorf("the commands have waited for %d moves, want 1", looks)
+	}
 }

@@ -21,6 +21,7 @@ func (tx *Tx) CopiesWorld(project, workspace string, now time.Time) handover.Wor
 		}
 	}
 	world := tx.worldWithoutLoads(project, workspace, now)
+	world.Memory = tx.memoryOfMachines
 	for i := range world.Machines {
 		m := &world.Machines[i]
 		m.Holds = holds[m.Name]
@@ -44,6 +45,7 @@ func (tx *Tx) worldWithoutLoads(project, workspace string, now time.Time) handov
 			Lost:     m.GetLost(),
 			Emptied:  tx.Emptied(name),
 			Working:  !tx.Drained(name) && tx.MachineRunner(name) != nil,
+			Store:    storeSpace(m.GetFacts()),
 			Traits:   tx.PlacementOf(name),
 		})
 	}
@@ -58,6 +60,7 @@ func (tx *Tx) worldWithoutLoads(project, workspace string, now time.Time) handov
 func (tx *Tx) addMounts(world *handover.World, app *apppb.Ref) {
 	deployments := tx.Deployments(app, false, 0)
 	current := tx.currentDeployments(app, deployments)
+	world.Demands = append(world.Demands, demandOf(current))
 	for _, d := range deployments {
 		tie := d.GetStorage().GetTiedBy()
 		rules := d.GetDemands().GetPlacement()

@@ -103,6 +103,26 @@ func (s *Service) Move(ctx context.Context, req *copiespb.MoveRequest) (*copiesp
 	return &copiespb.MoveResponse{Volumes: rows.GetCopies()}, nil
 }
 
+// PlanSpread returns the moves that spread the writers of volumes over the machines.
+func (s *Service) PlanSpread(ctx context.Context, _ *copiespb.PlanSpreadRequest) (*copiespb.PlanSpreadResponse, error) {
+	tx, err := s.cfg.State.Read(ctx)
+	if err != nil {
+		return nil, err
+	}
+	answer := &copiespb.PlanSpreadResponse{}
+	for _, step := range tx.SpreadWriters() {
+		v := step.Group[0]
+		answer.Moves = append(answer.Moves, &copiespb.MoveRequest{
+			Project:   v.GetProject(),
+			Workspace: v.GetWorkspace(),
+			Name:      v.GetName(),
+			To:        step.To,
+			Spreads:   true,
+		})
+	}
+	return answer, nil
+}
+
 // named is a request that names a volume.
 type named interface {
 	GetProject() string

@@ -31,7 +31,7 @@ func (s *Service) Report(ctx context.Context, req *machinepb.ReportRequest) (*ma
 	if n := len(req.GetFacts().GetPublicKey()); n != 0 && n != keySize {
 		return nil, errs.New(errs.Invalid, "the public key has %d bytes, but a WireGuard key has %d", n, keySize)
 	}
-	command := &commandpb.MachineReport{Facts: req.GetFacts()}
+	command := &commandpb.MachineReport{Facts: req.GetFacts(), InstanceMemory: s.plannedMemory(ctx)}
 	if _, err := s.cfg.State.Write(ctx, &commandpb.Command_MachineReport{MachineReport: command}); err != nil {
 		return nil, err
 	}

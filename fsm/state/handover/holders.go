@@ -80,7 +80,7 @@ func (w World) dismissHolders(v *copiespb.Volume, workspace []*copiespb.Volume) 
 
 // byPreference sorts the machines by how well they suit as holders of a volume. The best ones can run the volume's
 // apps. Next come those that keep the other volumes with the same writer, because these can then move together without
-// a full copy.
+// a full copy. Then come those whose stores have room.
 func (w World) byPreference(v *copiespb.Volume, workspace []*copiespb.Volume) []Machine {
 	mates := func(m Machine) (count int) {
 		for _, other := range workspace {
@@ -96,6 +96,7 @@ func (w World) byPreference(v *copiespb.Volume, workspace []*copiespb.Volume) []
 		return cmp.Or(
 			trueFirst(a.Traits.Matches(rules), b.Traits.Matches(rules)),
 			cmp.Compare(mates(b), mates(a)),
+			trueFirst(w.fitsStore(a, v), w.fitsStore(b, v)),
 			trueFirst(!a.Emptied, !b.Emptied),
 			cmp.Compare(a.Holds, b.Holds),
 		)

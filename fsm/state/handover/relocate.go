@@ -155,12 +155,17 @@ func (w World) writers(group []*copiespb.Volume) []Machine {
 		return cost
 	}
 	list := slices.DeleteFunc(slices.Clone(w.Machines), func(m Machine) bool { return !w.mayWrite(group, m.Name) })
+	memory := w.memory()
+	load := w.memoryOf(group)
 	slices.SortStableFunc(list, func(a, b Machine) int {
 		return cmp.Or(
 			trueFirst(!a.Emptied, !b.Emptied),
 			cmp.Compare(w.damage(group, a.Name), w.damage(group, b.Name)),
 			cmp.Compare(lacking(a), lacking(b)),
 			trueFirst(a.Working, b.Working),
+			trueFirst(w.fitsStore(a, group...), w.fitsStore(b, group...)),
+			cmp.Compare(memory[a.Name].shortfall(load), memory[b.Name].shortfall(load)),
+			trueFirst(a.Name == ChosenWriter(group), b.Name == ChosenWriter(group)),
 			cmp.Compare(a.Writes, b.Writes),
 		)
 	})

@@ -51,8 +51,8 @@ func (w World) firstWriter(v *copiespb.Volume, others []*copiespb.Volume) string
 	if len(others) > 0 {
 		return Home(others[max(mounted, 0)])
 	}
-	for _, m := range w.writers(nil) {
-		if m.Working && suits(m) {
+	for _, m := range w.writers([]*copiespb.Volume{v}) {
+		if m.Working {
 			return m.Name
 		}
 	}

@@ -49,6 +49,11 @@ type World struct {
 	TiedBy map[string]string
 	// Placement has by volume ID the rules that the apps of that volume have for their machine.
 	Placement map[string][]string
+	// Demands has an item for each app.
+	Demands []Demand
+	// Memory, unless it is nil, returns the memory of the machines by their names. It is a function because it depends
+	// on all apps of the cluster, and few decisions need it.
+	Memory func() map[string]Space
 }
 
 // Machine is a registered machine.
@@ -61,6 +66,7 @@ type Machine struct {
 	Working  bool // it can take work: it is not drained, and its runner is attached
 	Holds    int  // how many volumes it keeps
 	Writes   int  // how many volumes it writes to
+	Store    Space
 	Traits   placement.Machine
 }
 
