@@ -225,6 +225,11 @@ bench-volume: prepare-hosts setup-faults
 	go test -vet=off -count=1 -v -timeout=0 -tags=faults -run='ARoundFollows|ALargeFile|RoundsStayQuick' ./machine/btrfs \
 		-writing=$(WRITING)
 
+# It needs machines with their own systemd, and no peer.
+.PHONY: bench-neighbors
+bench-neighbors: prepare-hosts
+	go test -vet=off -count=1 -v -timeout=30m -tags=hosts -run='^TestNeighborsCarryOn$$' ./test/hosts
+
 # It needs DNS servers and a browser, and no peer.
 .PHONY: bench-visitor
 bench-visitor: setup-internet build

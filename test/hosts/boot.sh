@@ -10,6 +10,7 @@ withheld=-sys_time,-sys_module,-sys_rawio,-syslog,-audit_control,-audit_read,-ma
 power() {
 	local status=129
 	join "$1/power"
+	! is_capped || keep_meminfo "$1"
 	while ((status == 129)); do
 		end "$1/os"
 		await 60 disk_is_free "$1"
@@ -47,21 +48,24 @@ boot() {
 start_systemd() {
 	mkdir -p "$cgroup/$1/os"
 	echo 0 >"$cgroup/$1/os/cgroup.procs"
+	! is_capped || enter_caps "$1"
 	cd "$LAB/mnt/root" || exit
 	mount -t proc proc proc
 	mount --bind proc/sys proc/sys
 	mount --bind proc/sys/net proc/sys/net
 	mount --bind run/boot_id proc/sys/kernel/random/boot_id
+	! is_capped || show_caps "$1"
 	mount -o remount,bind,ro proc/sys
 	for path in proc/{sysrq-trigger,irq,bus,fs}; do
 		[[ ! -e $path ]] || mount --bind -o ro "$path" "$path"
 	done
 	# shellcheck disable=SC2016 # the inner shell expands it
 	exec unshare --cgroup sh -ec '
-		mount -t cgroup2 cgroup2 sys/fs/cgroup
+		"$1" mount_cgroups
 		pivot_root . .
 		umount --lazy .
 		cd /
 		mount --make-rshared /
-		exec setpriv --bounding-set="$0" env --ignore-environment container=other /lib/systemd/systemd' "$withheld"
+		exec setpriv --bounding-set="$0" env --ignore-environment container=other /lib/systemd/systemd' \
+		"$withheld" "$here/lab"
 }

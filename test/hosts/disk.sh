@@ -4,11 +4,12 @@
 
 # make_disk IMAGE NAME makes a new disk, and gives the laptop the machine's new host key.
 make_disk() {
-	local disk=$LAB/$2.disk address known=$LAB/home/.ssh/known_hosts
+	local disk=$LAB/$2.disk size=20G address known=$LAB/home/.ssh/known_hosts
 	[[ $1 == empty || $1 == ready ]] || fail "the images are empty and ready, not $1"
 	address=$net.$(number "$2")
 	rm -f "$disk" "$LAB/$2".key{,.pub}
-	truncate --size=20G "$disk"
+	! is_capped || size=$(<"$LAB/caps/disk")
+	truncate --size="$size" "$disk"
 	mkfs.ext4 -q -m 0 -E nodiscard,lazy_itable_init=1,lazy_journal_init=1 -J size=32 "$disk"
 	echo "$1" >"$LAB/$2.image"
 	ssh-keygen -q -t ed25519 -N '' -f "$LAB/$2.key"
@@ -39,6 +40,8 @@ fill_disk() {
 	echo "nameserver $net.254" >"$root/etc/resolv.conf"
 	tr --delete - </proc/sys/kernel/random/uuid >"$root/etc/machine-id"
 	cp "$LAB/$1.key" "$root/etc/ssh/ssh_host_ed25519_key"
+	# With cgroup 2, this driver is Docker's default.
+	! is_hybrid || echo 'DOCKER_OPTS=--exec-opt native.cgroupdriver=systemd' >>"$root/etc/default/docker"
 	for home in "$root"/{root,home/ubuntu,home/guest}; do
 		install -D --mode=644 "$LAB/home/.ssh/id_ed25519.pub" "$home/.ssh/authorized_keys"
 		chown --recursive --reference="$home" "$home/.ssh"

@@ -88,6 +88,29 @@ type Lab struct {
 // Start starts a lab with the machines a, b and c, and returns when their sshd runs.
 func Start(t *testing.T, image Image) *Lab {
 	t.Helper()
+	l := startNetwork(t)
+	l.Add(image, "a", "b", "c")
+	return l
+}
+
+// Caps are what each machine of a lab has. Nothing on a machine can take more of the real one.
+type Caps struct {
+	Memory, Disk string // such as "3G"
+	Tasks        int    // processes and threads
+}
+
+// StartCapped is like Start for machines with caps. Only on these do the limits of systemd and Docker work.
+func StartCapped(t *testing.T, image Image, caps Caps) *Lab {
+	t.Helper()
+	l := startNetwork(t)
+	l.do("cap", caps.Memory, fmt.Sprint(caps.Tasks), caps.Disk)
+	l.Add(image, "a", "b", "c")
+	return l
+}
+
+// startNetwork starts a lab without machines.
+func startNetwork(t *testing.T) *Lab {
+	t.Helper()
 	dir, err := os.MkdirTemp("", "waypoint-lab-")
 	must.NoError(t, err)
 	l := &Lab{t: t, dir: dir}
@@ -110,7 +133,6 @@ func Start(t *testing.T, image Image) *Lab {
 	})
 
 	l.do("up", Programs())
-	l.Add(image, "a", "b", "c")
 	return l
 }
 

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -56,12 +57,18 @@ func urlOf(app string) string { return "http://" + app + "." + Domain + "/" }
 // upIn runs "waypoint up" in the folder of a project, after it has written these files there.
 func upIn(l *Lab, project string, files map[string]string, flags ...string) string {
 	l.t.Helper()
+	return l.show(upCommand(l, project, files, flags...))
+}
+
+// upCommand is like upIn, but returns the command instead of running it.
+func upCommand(l *Lab, project string, files map[string]string, flags ...string) *exec.Cmd {
+	l.t.Helper()
 	dir := filepath.Join(l.Home(), project)
 	for name, content := range files {
 		path := filepath.Join(dir, name)
 		must.NoError(l.t, errors.Join(os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, []byte(content), 0o644)))
 	}
-	return l.show(l.Laptop(append([]string{"env", "--chdir=" + dir, "waypoint", "up"}, flags...)...))
+	return l.Laptop(append([]string{"env", "--chdir=" + dir, "waypoint", "up"}, flags...)...)
 }
 
 // filesOf returns the files in a folder by their names.
@@ -184,9 +191,9 @@ func (s *site) wantAll(l *Lab) {
 	l.t.Logf("%s has all of %d confirmed writes; %d requests have failed so far", s.project, confirmed, len(s.failures))
 }
 
-// volumesOf returns the rows of a project's volumes, all of which must have copies.
+// volumesOf returns the rows of a project's volumes, or of all projects' for "". They must all have copies.
 func volumesOf(l *Lab, project string) (rows []*copiespb.Volume, err error) {
-	printed, err := Output(l.Laptop("waypoint", "volume", "list", "-json", "-project="+project))
+	printed, err := Output(l.Laptop("env", "--chdir=/", "waypoint", "volume", "list", "-json", "-project="+project))
 	if err != nil {
 		return nil, err
 	}

@@ -195,13 +195,41 @@ func directoryOfAComposeFile(l *Lab) {
 func rebootsMoveTheWriter(l *Lab) {
 	app := deployNotes(l, "rebooted", "", "")
 	before := awaitVolumes(l, app.project, isWhole)
+	deployNotes(l, "spare", "", "")
+	chosen := deployNotes(l, "chosen", "", "")
+	home := awaitVolumes(l, chosen.project, isWhole).GetConfirmers()[0]
+	moveTo(l, chosen.project, home)
 	verify := visitAll(l, app)
 	l.Waypoint("machine", "reboot", "-all")
+	wantSpreadWriters(l)
+	if writer := awaitVolumes(l, chosen.project, isWhole).GetWriter(); writer != home {
+		l.t.Errorf("the volume that a user has moved to %s is on %s", home, writer)
+	}
 	verify()
 	l.t.Logf("the longest pause of writes was %s", app.longestPause())
 	after := awaitVolumes(l, app.project, isWhole)
 	if after.GetGeneration() == before.GetGeneration() || after.GetWholeSince() != before.GetWholeSince() {
 		l.t.Errorf("the volume must have moved, without a takeover: %v", after)
+	}
+	// The next choice of a writer needs to know what the apps use.
+	l.Until(recovery, func() error { return l.wantOutput(`"planned_memory_bytes": *"?[1-9]`, "machine", "list", "-json") })
+}
+
+// wantSpreadWriters fails the test if a volume whose machine no user has chosen could move to even out the writers.
+func wantSpreadWriters(l *Lab) {
+	l.t.Helper()
+	volumes, err := volumesOf(l, "")
+	must.NoError(l.t, err)
+	writes := map[string]int{}
+	for _, v := range volumes {
+		writes[v.GetWriter()]++
+	}
+	l.t.Logf("the machines write to %v volumes", writes)
+	fewest := min(writes["a"], writes["b"], writes["c"])
+	for _, v := range volumes {
+		if v.GetChosenWriter() == "" && writes[v.GetWriter()] > fewest+1 {
+			l.t.Errorf("the volume of %s has stayed on %s", v.GetProject(), v.GetWriter())
+		}
 	}
 }
 
