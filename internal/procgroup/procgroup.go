@@ -42,6 +42,15 @@ func (g *Group) Stop(sig syscall.Signal) {
 	}
 }
 
+// PIDs returns the command and the other processes of its group. It returns none on a system without /proc.
+func (g *Group) PIDs() []int {
+	var pids []int
+	for _, p := range g.members() {
+		pids = append(pids, p.pid)
+	}
+	return pids
+}
+
 // programsOfShells returns the programs that shells wait for, not those that are known to run in the background.
 func (g *Group) programsOfShells() []process {
 	members := g.members()

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"waypoint/errs"
+	"waypoint/internal/procgroup"
 )
 
 // grace is the time between SIGTERM and SIGKILL.
@@ -29,6 +30,9 @@ type Command struct {
 	Env    map[string]string // added to Environ
 	Output io.Writer         // stdout and stderr
 	Errors io.Writer         // if set, it gets stderr instead of Output
+
+	// Started, if set, is called once the command runs.
+	Started func(pid int, group *procgroup.Group)
 }
 
 // Run runs the command and waits for it. When ctx ends, the command gets SIGTERM, followed by the processes that it
@@ -61,6 +65,9 @@ func Run(ctx context.Context, c Command) error {
 	cmd.WaitDelay = grace
 	if err := cmd.Start(); err != nil {
 		return errs.New(errs.Invalid, "start %s: %w", c.Args[0], err)
+	}
+	if c.Started != nil {
+		c.Started(cmd.Process.Pid, group.of(cmd.Process))
 	}
 	err = cmd.Wait()
 	stopping.Wait()

@@ -60,6 +60,17 @@ func TestBuildFails(t *testing.T) {
 	}
 }
 
+func TestAKilledStepSaysWhy(t *testing.T) {
+	b := newFixture(t)
+	for step, isKilled := range map[string]bool{`sh -c 'kill -9 $$'; exit $?`: true, "echo exit code: 137; false": false} {
+		must.NoError(t, os.WriteFile(filepath.Join(b.app.Dir, "Dockerfile"), []byte("FROM busybox\nRUN "+step), 0o600))
+		_, err := dockerfile.Builder{}.Build(t.Context(), &plugin.BuildRequest{App: b.app, Body: body[dockerfile.Body](nil), Output: &b.output})
+		if !errs.Is(err, errs.Invalid) || strings.Contains(err.Error(), "lack of memory") != isKilled {
+			t.Errorf("%s: the error is %v, output:\n%s", step, err, b.output.String())
+		}
+	}
+}
+
 func TestOldImagesArePruned(t *testing.T) {
 	b := newFixture(t)
 	recipe := func(n string) string { return forever + "LABEL n=" + n }

@@ -19,6 +19,7 @@ import (
 	"waypoint/internal/allowance"
 	"waypoint/internal/subprocess"
 	dockerengine "waypoint/runner/engine"
+	"waypoint/runner/plugin/sandbox"
 )
 
 // These are paths in the container of the creator, the program of the lifecycle that runs a whole build.
@@ -39,7 +40,7 @@ func (b *build) create(ctx context.Context) (string, error) {
 		return "", err
 	}
 	owner := b.builder.user
-	created, err := b.engine.ContainerCreate(ctx, client.ContainerCreateOptions{
+	options := client.ContainerCreateOptions{
 		Config: &container.Config{
 			Image:        b.builder.ID,
 			Entrypoint:   b.command(),
@@ -56,7 +57,11 @@ func (b *build) create(ctx context.Context) (string, error) {
 			SecurityOpt: []string{"no-new-privileges"},
 			LogConfig:   container.LogConfig{Type: "none"},
 		},
-	})
+	}
+	if err := sandbox.Limit(ctx, b.engine.Client, options.Config.Labels, options.HostConfig); err != nil {
+		return "", err
+	}
+	created, err := b.engine.ContainerCreate(ctx, options)
 	if err != nil {
 		return "", errs.New(errs.Invalid, "create a container of builder %s: %w", b.builder.name, err)
 	}
@@ -196,6 +201,7 @@ func (b *build) runCreator(ctx context.Context, id string) error {
 	defer attached.Close()
 	stop := context.AfterFunc(ctx, attached.Close) // Closing the connection interrupts the copying below.
 	defer stop()
+	startedAt := time.Now()
 	if _, err := b.engine.ContainerStart(ctx, id, client.ContainerStartOptions{}); err != nil {
 		return errs.New(errs.Invalid, "start builder %s: %w", b.builder.name, err)
 	}
@@ -207,6 +213,9 @@ func (b *build) runCreator(ctx context.Context, id string) error {
 	case err := <-exit.Error:
 		return errs.New(errs.Unavailable, "wait for the builder: %w", err)
 	case result := <-exit.Result:
+		if result.StatusCode == sandbox.KilledCode {
+			return sandbox.Killed(fmt.Errorf("builder %s exited with code %d", b.builder.name, result.StatusCode), startedAt)
+		}
 		return b.explain(result.StatusCode)
 	}
 }
@@ -227,8 +236,6 @@ func (b *build) explain(code int64) error {
 			"requirements.txt or go.mod, or another builder"
 	case code == 21, code == 51:
 		why = "a buildpack failed; see its output"
-	case code == 137:
-		why = "it was killed, perhaps for lack of memory"
 	}
 	return errs.New(errs.Invalid, "builder %s exited with code %d: %s", b.builder.name, code, why)
 }

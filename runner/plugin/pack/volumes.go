@@ -56,6 +56,8 @@ func (b *build) mounts(ctx context.Context) ([]mount.Mount, error) {
 		if m.Source == "" {
 			continue
 		}
+		// If the machine service prunes the volume before the container exists, the engine creates it again.
+		all[i].VolumeOptions.Labels = b.engine.labels()
 		options := client.VolumeCreateOptions{Name: m.Source, Labels: b.engine.labels()}
 		if _, err := b.engine.VolumeCreate(ctx, options); err != nil {
 			return nil, errs.New(errs.Unavailable, "create volume %s: %w", m.Source, err)

@@ -12,6 +12,7 @@ import (
 	"github.com/moby/moby/client"
 
 	"waypoint/errs"
+	"waypoint/internal/confined"
 	"waypoint/runner/engine"
 )
 
@@ -45,8 +46,7 @@ func start(ctx context.Context, e *engine.Engine, labels map[string]string, moun
 		return nil, err
 	}
 	labels[labelSandbox] = "true"
-	// The engine would create the container for a canceled call too, and nobody would learn its ID.
-	created, err := e.ContainerCreate(context.WithoutCancel(ctx), client.ContainerCreateOptions{
+	options := client.ContainerCreateOptions{
 		Config: &container.Config{
 			Image:       image,
 			Entrypoint:  []string{shell, "-c", mainScript},
@@ -66,7 +66,15 @@ func start(ctx context.Context, e *engine.Engine, labels map[string]string, moun
 			Init:        new(bool), // The engine could not put its init program into the read-only /sbin.
 			LogConfig:   container.LogConfig{Type: "none"},
 		},
-	})
+	}
+	// The container that stands for a confined build must outlive that build's steps.
+	if labels[confined.Label] != confined.Build {
+		if err := Limit(ctx, e.Client, labels, options.HostConfig); err != nil {
+			return nil, err
+		}
+	}
+	// The engine would create the container for a canceled call too, and nobody would learn its ID.
+	created, err := e.ContainerCreate(context.WithoutCancel(ctx), options)
 	if err != nil {
 		return nil, fmt.Errorf("create the container: %w", err)
 	}

@@ -13,6 +13,7 @@ import (
 	"waypoint/internal/backoff"
 	"waypoint/internal/confined"
 	"waypoint/internal/subprocess"
+	"waypoint/internal/task"
 	"waypoint/runner/engine"
 	"waypoint/runner/plugin"
 )
@@ -23,15 +24,18 @@ const guardTimeout = time.Minute
 // IsGuarded reports whether a machine service looks after the confined containers of an engine.
 func IsGuarded(e *engine.Engine) bool {
 	_, err := os.Stat(confined.BuildsFile)
-	isMachines := e.Endpoint.Host == "unix:///var/run/docker.sock" || e.Endpoint.Host == "unix:///run/docker.sock"
-	return err == nil && isMachines
+	return err == nil && isMachineEngine(e.Endpoint.Host)
+}
+
+func isMachineEngine(host string) bool {
+	return host == "unix:///var/run/docker.sock" || host == "unix:///run/docker.sock"
 }
 
 // Build is subprocess.Run for "docker build". If the app's job must stay away from the machines, a container with the
 // label confined.Build runs meanwhile.
 func Build(ctx context.Context, e *engine.Engine, app plugin.App, c subprocess.Command) error {
 	if !IsGuarded(e) {
-		return subprocess.Run(ctx, c)
+		return buildUnguarded(ctx, e, c)
 	}
 	if !app.Forbids(allowance.MachineAddresses) {
 		return buildUnconfined(ctx, e, c)
@@ -50,6 +54,16 @@ func Build(ctx context.Context, e *engine.Engine, app plugin.App, c subprocess.C
 		return err
 	}
 	return b.remove(ctx)
+}
+
+// buildUnguarded runs a build on a machine without the machine service.
+func buildUnguarded(ctx context.Context, e *engine.Engine, c subprocess.Command) error {
+	building, stop := context.WithCancel(ctx)
+	var ranking task.WaitGroup
+	defer ranking.Wait()
+	defer stop()
+	ranking.Go(func() { rankSteps(building, e) })
+	return subprocess.Run(ctx, c)
 }
 
 func buildLabels() map[string]string { return map[string]string{confined.Label: confined.Build} }

@@ -1,5 +1,6 @@
 // Package sandbox runs the commands of confined jobs in containers. Such a container has the job's files and, read-only,
 // the machine's programs. It has no capabilities, and nothing else of the machine or of the runner's user.
+// The package also gives the commands and builds of all jobs a lower priority than apps.
 //
 // The package must not know why a job is confined, nor what a command is for.
 package sandbox
@@ -11,11 +12,14 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"os/exec"
 	"runtime"
 	"slices"
 	"strings"
+	"syscall"
 	"time"
 
+	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/client"
 
@@ -42,20 +46,39 @@ var ErrStillRunning = errors.New("its processes may still be running")
 // runs in a container. None of its processes is left when Run returns nil.
 func Run(ctx context.Context, app plugin.App, c subprocess.Command) error {
 	if !app.Forbids(allowance.RunnerUser) {
-		return subprocess.Run(ctx, c)
+		return runAsRunner(ctx, c)
 	}
 	name := cmp.Or(c.Name, strings.Join(c.Args, " "))
+	startedAt := time.Now()
 	code, err := runInContainer(ctx, app, c)
 	switch {
 	case ctx.Err() != nil:
 		return errs.New(errs.Canceled, "%s: stopped: %w", name, context.Cause(ctx))
 	case err != nil:
 		return fmt.Errorf("%s: %w", name, err)
+	case code == KilledCode:
+		return Killed(fmt.Errorf("%s: exit status %d", name, code), startedAt)
 	case code != 0:
 		fmt.Fprintf(c.Output, "The command ran in a container, because %v\n", refusal(app))
 		return errs.New(errs.Invalid, "%s: exit status %d", name, code)
 	}
 	return nil
+}
+
+// runAsRunner runs a command as a child of this process.
+func runAsRunner(ctx context.Context, c subprocess.Command) error {
+	startedAt := time.Now()
+	c.Started = rankCommand
+	err := subprocess.Run(ctx, c)
+	var exit *exec.ExitError
+	if !errors.As(err, &exit) {
+		return err
+	}
+	status, _ := exit.Sys().(syscall.WaitStatus)
+	if status.Signal() == syscall.SIGKILL || exit.ExitCode() == KilledCode {
+		return Killed(err, startedAt)
+	}
+	return err
 }
 
 func refusal(app plugin.App) error {
@@ -142,7 +165,11 @@ func (b *box) exec(ctx context.Context, user string, c subprocess.Command) (int,
 	if stderr == nil {
 		stderr = c.Output
 	}
-	return b.engine.Exec(running, b.id, options, c.Output, stderr)
+	code, err := b.engine.Exec(running, b.id, options, c.Output, stderr)
+	if errdefs.IsNotFound(err) { // The engine removes a container that was killed, and forgets its commands.
+		return KilledCode, nil
+	}
+	return code, err
 }
 
 // outsideVariables name directories of the runner's user. Without them, programs use the container's home and /tmp.

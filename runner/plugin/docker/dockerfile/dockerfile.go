@@ -11,8 +11,10 @@ import (
 	"io"
 	"maps"
 	"os/exec"
+	"regexp"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/moby/moby/client"
 
@@ -29,6 +31,11 @@ import (
 
 // keptOutput is how many bytes of a build's output are searched for the cause of a failure.
 const keptOutput = 8 << 10
+
+// killedStep matches BuildKit's error for a step that has got SIGKILL. Newer releases name the lack of memory instead
+// if the kernel has counted an OOM kill.
+var killedStep = regexp.MustCompile(
+	`(?m)(executor failed running .*|did not complete successfully): (exit code: 137|cannot allocate memory)$`)
 
 // Builder is the builder "docker": it builds a Dockerfile with the BuildKit of the Docker CLI.
 type Builder struct{}
@@ -159,9 +166,10 @@ func (b *Body) Run(ctx context.Context, req *plugin.BuildRequest, e *engine.Engi
 	}
 	defer logOut()
 
+	startedAt := time.Now()
 	printed := headtail.New(keptOutput)
 	err = sandbox.Build(ctx, e, req.App, subprocess.Command{
-		Args:   slices.Concat(command, naming, args),
+		Args:   slices.Concat(command, naming, sandbox.BuildArguments(e), args),
 		Name:   "docker build",
 		Dir:    req.App.Dir,
 		Env:    env,
@@ -174,6 +182,9 @@ func (b *Body) Run(ctx context.Context, req *plugin.BuildRequest, e *engine.Engi
 		return errs.New(errs.Invalid, "%s has no BuildKit: %s", program, plugin.Remedy(ctx, buildxRemedy))
 	}
 	failure, _ := printed.Bytes(keptOutput)
+	if killedStep.Match(failure) {
+		return sandbox.Killed(err, startedAt)
+	}
 	return fmt.Errorf("%w%s", err, plugin.LoginsHint(ctx, string(failure)))
 }
 
