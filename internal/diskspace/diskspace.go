@@ -11,6 +11,9 @@ type Usage struct {
 	Free uint64 // without the space that is reserved for root
 }
 
+// Reserve returns how much of a machine's disk is kept for the system: a tenth, but between 1 and 10 GiB.
+func (u Usage) Reserve() uint64 { return min(max(u.Size/10, 1<<30), 10<<30) }
+
 // Measure returns the usage of the file system that has a path.
 func Measure(path string) (Usage, error) {
 	var fs syscall.Statfs_t
