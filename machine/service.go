@@ -86,6 +86,7 @@ type Service struct {
 
 	incidents *incident.Log
 	limits    *limits.Keeper
+	engine    *engineLimits
 
 	// The goroutines of Run tell each other the latest news through these channels.
 	wishes       latest[*machinepb.WatchResponse]
@@ -137,6 +138,7 @@ func New(cfg Config) *Service {
 		guard:        &guard.Guard{BuildsFile: confined.BuildsFile},
 		incidents:    incidents,
 		limits:       limits.New(cfg.Dir, incidents, cfg.Logger),
+		engine:       newEngineLimits(cfg, incidents),
 		wishes:       newLatest[*machinepb.WatchResponse](),
 		accepted:     newLatest[*machinepb.WatchResponse](),
 		surveys:      newLatest[survey](),
@@ -162,7 +164,7 @@ func (s *Service) Run(ctx context.Context) error {
 	s.repair(ctx)
 	close(s.ready)
 	return task.Run(ctx, s.keep, s.follow, s.report, s.watchEngine, s.watchRules, s.openPorts, s.keepLimits,
-		s.watchContacts, s.syncImages, s.reaper.Run, s.guard.Run, s.cfg.Volumes.Run)
+		s.watchContacts, s.syncImages, s.reaper.Run, s.guard.Run, s.engine.run, s.cfg.Volumes.Run)
 }
 
 func (s *Service) keepLimits(ctx context.Context) error {
@@ -204,6 +206,7 @@ func (s *Service) keep(ctx context.Context) error {
 			k.swarm.note(found, time.Now())
 			if found.dataDir != "" {
 				k.dataDir = found.dataDir
+				s.engine.dataDir.Store(found.dataDir)
 			}
 		case <-s.rulesChanged:
 			if err := task.Sleep(ctx, settleTime); err != nil {
@@ -270,7 +273,7 @@ func (s *Service) repair(ctx context.Context) time.Duration {
 	facts.MeshPeers = status.Reached
 	facts.Store = s.cfg.Volumes.Facts()
 	facts.Limits = s.limits.Facts()
-	facts.Incidents = s.incidents.Recent(time.Now())
+	facts.Incidents = s.reportedIncidents()
 	problems := errors.Join(k.refusal, saveErr, keyErr, rulesErr, meshErr, k.rebootError, k.portError, s.guard.Problem())
 	facts.Problem = s.noteProblem(problems)
 	s.facts.put(facts)

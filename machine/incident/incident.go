@@ -17,9 +17,9 @@ import (
 
 const (
 	retention = time.Hour
-	// maxIncidents and maxName are the limits of the API, which refuses a whole report that exceeds one.
-	maxIncidents = 32
-	maxName      = 63
+	// MaxReported and maxName are the limits of the API, which refuses a whole report that exceeds one.
+	MaxReported = 32
+	maxName     = 63
 )
 
 // Log has the incidents of one machine. It is safe for concurrent use.
@@ -55,7 +55,7 @@ func (l *Log) Record(now time.Time, incident *machinepb.Incident) {
 		incident.Count += l.recent[earlier].GetCount()
 		l.recent = slices.Delete(l.recent, earlier, earlier+1)
 	}
-	if len(l.recent) == maxIncidents {
+	if len(l.recent) == MaxReported {
 		l.recent = slices.Delete(l.recent, 0, 1)
 	}
 	l.recent = append(l.recent, incident)

@@ -18,7 +18,7 @@ func TestTheLogCountsRepetitionsAndFitsAReport(t *testing.T) {
 		log.Record(now, &machinepb.Incident{Container: strconv.Itoa(i) + strings.Repeat("x", 300)})
 		log.Record(now.Add(time.Minute), &machinepb.Incident{Build: true})
 	}
-	if all := log.Recent(now); len(all) != maxIncidents || len(all[0].GetContainer()) != maxName {
+	if all := log.Recent(now); len(all) != MaxReported || len(all[0].GetContainer()) != maxName {
 		t.Errorf("the log has %v", all)
 	}
 	if left := log.Recent(now.Add(retention + time.Second)); len(left) != 1 || left[0].GetCount() != 50 {

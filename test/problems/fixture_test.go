@@ -164,6 +164,12 @@ func (w *world) fillStore(name string) {
 	w.machine(name, func(m *machinepb.Machine) { m.Facts.Store.UsedBytes, m.Facts.Store.LimitBytes = 99<<30, 100<<30 })
 }
 
+// grow reports that the files of the app web fill the disk of b.
+func (w *world) grow(action machinepb.Incident_Action, growth *machinepb.Growth) {
+	incident := &machinepb.Incident{Resource: machinepb.Incident_RESOURCE_DISK, Action: action, App: shop("web"), Growth: growth}
+	w.machine("b", func(m *machinepb.Machine) { m.Facts.Incidents = append(m.Facts.Incidents, incident) })
+}
+
 // lag records that a copy of a volume is behind.
 func (w *world) lag(volume, name, why string) {
 	w.volume(volume, func(v *copiespb.Volume) {

@@ -80,6 +80,12 @@ func machineExamples() map[problems.Kind]example {
 		problems.ArchivesLate: {"backup/archives/id-b/", "archives of server b are late", func(w *world) {
 			w.vitals["id-b"].Archives = &clusterpb.ArchiveStatus{Every: durationpb.New(time.Hour), Error: "no space"}
 		}},
+		problems.FilesGrowing: {"disk/files/b/files-growing/shop/web/default//", "paused in about 3h", func(w *world) {
+			w.grow(machinepb.Incident_ACTION_WARNED, &machinepb.Growth{PauseAt: in(3*time.Hour + 30*time.Minute)})
+		}},
+		problems.PausedForDisk: {"disk/files/b/paused-for-disk/shop/web/default/logs/", "volume logs has", func(w *world) {
+			w.grow(machinepb.Incident_ACTION_PAUSED, &machinepb.Growth{Volume: "logs"})
+		}},
 		problems.DiskFull: {"disk/server/id-b//data//", "/data is 98% full", func(w *world) {
 			w.vitals["id-b"].Vitals.Disks = []*runnerpb.Disk{{Path: "/data", Used: 98, Free: 2}}
 		}},
