@@ -54,5 +54,8 @@ func write(path string, lines []string) error {
 		return err
 	}
 	_, err = f.WriteString(text.String() + strings.Repeat("\n", max(0, len(old)-text.Len())))
-	return errors.Join(err, f.Truncate(int64(text.Len())), f.Close())
+	if err == nil {
+		err = f.Truncate(int64(text.Len()))
+	}
+	return errors.Join(err, f.Close())
 }
