@@ -131,7 +131,7 @@ func (d *database) age(t *testing.T) {
 		from, to := i*len(all.times)/10, (i+1)*len(all.times)/10
 		tenths = append(tenths, rounds{all.times[from:to], all.bytes[from:to]})
 	}
-	size, err := d.writer.Size(t.Context(), d.last)
+	size, err := btrfs.Size(t.Context(), d.writer.SnapshotPath(d.last))
 	must.NoError(t, err)
 	t.Logf("%d rounds in %v; the median of each tenth: %v; the worst: %v",
 		len(all.times), *writing, tenths, slices.Max(all.times).Round(time.Millisecond))

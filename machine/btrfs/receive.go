@@ -18,9 +18,9 @@ import (
 )
 
 const (
-	// A large stream is refused when the store has less than receiveReserve left, which is checked after each
-	// receiveCheck bytes. So a copy does not take the last room from the apps of this machine, and a small round, which
-	// may delete files, always gets its chance.
+	// A large stream is refused when the store has less left than a third of its reserve, or than receiveReserve. That
+	// is checked after each receiveCheck bytes. So a copy does not take the last room from the apps of this machine, and
+	// a small round, which may delete files, always gets its chance.
 	receiveReserve = 32 * mib
 	receiveCheck   = 8 * mib
 	// maxComplaint bounds what is kept of the output of "btrfs receive".
@@ -229,12 +229,24 @@ func (in *reception) write(c command) error {
 	in.unchecked += uint64(len(c.get(attrData))) + 256 // a guess at the metadata
 	if in.unchecked >= receiveCheck {
 		in.unchecked = 0
-		usage := in.volume.store.Usage()
-		if usage.Limit < usage.Used+receiveReserve {
-			return errs.New(errs.Exhausted, "the store in %s is full: make room on its disk", in.volume.store.cfg.Dir)
+		if err := in.checkRoom(); err != nil {
+			return err
 		}
 	}
 	return in.out.write(in.reopening(c))
+}
+
+func (in *reception) checkRoom() error {
+	store := in.volume.store
+	hasRoom := func() bool {
+		room := store.Room()
+		return room.Free >= max(room.Reserve/3, receiveReserve)
+	}
+	// What waits in the page cache may take much less room once it is compressed.
+	if hasRoom() || (syncAll(store.top) == nil && hasRoom()) {
+		return nil
+	}
+	return errs.New(errs.Exhausted, "the store in %s is full, apart from its reserve: make room on its disk", store.cfg.Dir)
 }
 
 // reopening returns a command for which the program opens the right file. The program keeps the file of the last write

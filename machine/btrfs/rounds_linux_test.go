@@ -40,7 +40,7 @@ func TestEveryKindOfFileArrives(t *testing.T) {
 	must.NoError(t, unix.Setxattr(p.path("clone"), "security.capability", bindService, 0))
 	p.round()
 
-	size, err := p.copy.Size(t.Context(), p.last)
+	size, err := btrfs.Size(t.Context(), p.copy.SnapshotPath(p.last))
 	if want := uint64(3*300*kib + len("small"+"text\nmore\n"+"more\n")); err != nil || size != want {
 		t.Errorf("Size returned %d, %v, want %d", size, err, want)
 	}

@@ -3,6 +3,7 @@ package btrfs_test
 import (
 	"bytes"
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -178,6 +179,20 @@ func fill(p *pair) error {
 	return os.WriteFile(p.path("last"), noise(4*mib), 0o644)
 }
 
+func TestTheRoomExcludesWhatIsNotOnTheDiskYet(t *testing.T) {
+	t.Parallel()
+	store := open(t, btrfstest.New(t))
+	volume := store.Volume("v")
+	must.NoError(t, volume.MakeLive(1, ""))
+	before := store.Room()
+	noise := make([]byte, 20*mib)
+	_, _ = rand.Read(noise)
+	must.NoError(t, os.WriteFile(filepath.Join(volume.LivePath(1), "unsynced"), noise, 0o600))
+	if after := store.Room(); before.IsShort() || after.Free > before.Free-15*mib {
+		t.Errorf("20 MiB have changed the room from %+v to %+v", before, after)
+	}
+}
+
 func TestAFullStoreRefusesWritesAndRecovers(t *testing.T) {
 	t.Parallel()
 	full := open(t, btrfstest.New(t))
@@ -262,7 +277,7 @@ func TestNestedSubvolumesAreRefusedAndRemoved(t *testing.T) {
 	neighbor.write("file", noise(mib))
 	p.shell(fmt.Sprintf(`ln -s %s absolute; ln -s ../../neighbor relative; mkfifo fifo`, neighbor.path("")))
 	p.snapshot()
-	if size, err := p.writer.Size(t.Context(), p.last); size != 0 || err != nil {
+	if size, err := btrfs.Size(t.Context(), p.writer.SnapshotPath(p.last)); size != 0 || err != nil {
 		t.Errorf("Size returned %d, %v", size, err)
 	}
 	p.shell(`mkdir dir; btrfs subvolume create dir/a; btrfs subvolume create dir/a/b; btrfs property set dir/a ro true`)

@@ -143,7 +143,7 @@ func inRoot(root *os.Root, name string, use func(*os.File) error) error {
 	return use(file)
 }
 
-// eachEntry visits the entries of a directory, without following symbolic links.
+// eachEntry visits the entries of a directory, without following symbolic links. It skips those that vanish.
 func eachEntry(parent *os.Root, name string, depth int, visit func(*os.Root, fs.FileInfo) error) error {
 	if depth > maxDepth {
 		return fmt.Errorf("directories are nested more than %d deep", maxDepth)
@@ -167,7 +167,7 @@ func eachEntry(parent *os.Root, name string, depth int, visit func(*os.Root, fs.
 				if err == nil {
 					err = visit(root, info)
 				}
-				if err != nil {
+				if err != nil && !errors.Is(err, fs.ErrNotExist) {
 					return err
 				}
 			}
@@ -175,8 +175,9 @@ func eachEntry(parent *os.Root, name string, depth int, visit func(*os.Root, fs.
 	})
 }
 
-// sizeOf adds up the regular files in a directory, without their holes. A file with several names counts once.
-func sizeOf(ctx context.Context, path string) (uint64, error) {
+// Size adds up the regular files in a directory, without their holes and before compression. It visits each file, and
+// one with several names counts once. Apps may write meanwhile. With an error, it returns what it has counted so far.
+func Size(ctx context.Context, path string) (uint64, error) {
 	top, err := os.OpenRoot(path)
 	if err != nil {
 		return 0, err

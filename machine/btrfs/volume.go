@@ -2,7 +2,6 @@ package btrfs
 
 import (
 	"cmp"
-	"context"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -264,14 +263,6 @@ func (v *Volume) DeleteAside(generation uint64) error {
 		}
 	}
 	return err
-}
-
-// Size returns the bytes of a snapshot's files, without holes and before compression. It visits each file.
-func (v *Volume) Size(ctx context.Context, name string) (uint64, error) {
-	if err := v.check(name); err != nil {
-		return 0, err
-	}
-	return sizeOf(ctx, v.SnapshotPath(name))
 }
 
 // Remove removes all of the volume. If it is interrupted, the subvolumes that remain are whole.

@@ -18,9 +18,8 @@ import (
 const (
 	// lagLimit is how long a copy may be behind before the cluster hears of it.
 	lagLimit = 10 * time.Second
-	// The size is measured at most every measureInterval, and in at most one part in measureShare of the time.
-	measureInterval = time.Minute
-	measureShare    = 200
+	// refreshInterval is the longest time between two looks for changes.
+	refreshInterval = time.Minute
 )
 
 // publish keeps the paths of snapshots, and the writer's report, up to date.
@@ -148,7 +147,7 @@ func (w *writer) fill(ctx context.Context) error {
 		}
 		var err error
 		if v.GetFill().GetOrigin() == nil { // A fork has had its files since it was opened.
-			err = w.service.cfg.Engine.Fill(ctx, v, w.files.LivePath(w.generation))
+			err = fillUntilFull(ctx, w, v)
 		}
 		if err == nil {
 			err = w.confirm(ctx)
@@ -165,27 +164,51 @@ func (w *writer) fill(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// measure reports the size of the volume's files when they have changed.
-func (w *writer) measure(ctx context.Context) error {
-	var measured round
-	pause := lateLimit // The apps start first.
-	for task.Sleep(ctx, pause) == nil {
-		began := time.Now()
-		_, r, release, err := w.look()
-		if err != nil {
-			continue
-		}
-		if r != measured {
-			size, err := w.files.Size(ctx, r.name())
-			w.warn(ctx, "failed to measure the volume", err)
-			if err == nil {
-				measured = r
-				w.report(func(h *copiespb.Holding) { h.Bytes = size })
-			}
-		}
-		release()
-		w.warn(ctx, "failed to delete old rounds", w.history.prune())
-		pause = max(measureInterval, measureShare*time.Since(began))
+// fillUntilFull makes one pass of a fill. It gives up when the volume is full, since no limit of an app holds for it.
+func fillUntilFull(ctx context.Context, w *writer, v *copiespb.Volume) error {
+	isFull := func(h **copiespb.Holding) bool { return (*h).GetShortage().IsFull() }
+	if w.holding.get().GetShortage().IsFull() {
+		return errFillIsTooLarge
 	}
-	return ctx.Err()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	var isTooLarge bool
+	var watcher task.WaitGroup
+	watcher.Go(func() {
+		isTooLarge = w.holding.await(ctx, isFull)
+		cancel()
+	})
+	err := w.service.cfg.Engine.Fill(ctx, v, w.files.LivePath(w.generation))
+	cancel()
+	watcher.Wait()
+	if isTooLarge {
+		return errFillIsTooLarge
+	}
+	return err
+}
+
+var errFillIsTooLarge = errors.New(`the files do not fit: raise the volume's "size", or make room on the writer's disk`)
+
+// refresh takes a round now and then, and when the volume has shrunk. Without a copy nothing else may take one, and
+// the last round keeps the files that were deleted since.
+func (w *writer) refresh(ctx context.Context) error {
+	for pause := lateLimit; ; pause = refreshInterval {
+		awaitShrinking(ctx, w, pause)
+		if ctx.Err() != nil {
+			return ctx.Err()
+		}
+		if _, _, release, err := w.look(); err == nil {
+			release()
+		}
+		w.warn(ctx, "failed to delete old rounds", w.history.prune())
+	}
+}
+
+// awaitShrinking waits until a writer reports that its volume has become smaller, but at most for some time.
+func awaitShrinking(ctx context.Context, w *writer, limit time.Duration) {
+	var largest uint64
+	w.holding.awaitFor(ctx, limit, func(h **copiespb.Holding) bool {
+		largest = max(largest, (*h).GetBytes())
+		return (*h).GetBytes()+slack < largest
+	})
 }

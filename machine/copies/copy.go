@@ -24,6 +24,8 @@ type receiver struct {
 	// busy is held while the stored rounds are read or changed. A role ends only when nobody holds it, so the report of
 	// the next role counts every round that this one has confirmed.
 	busy sync.Mutex
+	// taken is what the volume has taken of the store's reserve. It is guarded by busy.
+	taken growth
 	// interrupt ends the newest call. A sender makes one call at a time, so it has given up the earlier ones.
 	interrupt shared[context.CancelFunc]
 }
@@ -132,7 +134,13 @@ func (r *receiver) receive(ctx context.Context, first *linkpb.Piece, stream link
 	if stored.has(arriving) {
 		return nil
 	}
-	return r.store(ctx, first, stream, func(in io.Reader) error { return r.files.Receive(ctx, arriving.name(), in) })
+	return r.store(ctx, first, stream, func(in io.Reader) error {
+		// The store itself refuses only large rounds, and many small ones would fill it too.
+		if !r.role.isHandover && refusesRounds(&r.taken, r.volume().Bytes(), r.service.room.get().Room) {
+			return errs.New(errs.Exhausted, "the store is full, apart from its reserve: make room on its disk")
+		}
+		return r.files.Receive(ctx, arriving.name(), in)
+	})
 }
 
 // store passes the data of a stream to save, and reports how that ends.

@@ -31,6 +31,14 @@ func (p paths) add(id, snapshotID, target string) error {
 	return nil
 }
 
+// hide removes a volume's own link, so that no app can start. The links of its subpaths follow by themselves.
+func (p paths) hide(id string) error {
+	if err := os.Remove(filepath.Join(string(p), id)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("hide the volume: %w", err)
+	}
+	return nil
+}
+
 // removeExcept removes the links of a volume, apart from those of some snapshots. The ID "" is the volume's own link,
 // with which its subpaths stay or go.
 func (p paths) removeExcept(id string, snapshotIDs ...string) error {

@@ -50,6 +50,7 @@ func (h *holder) resetReport(first *copiespb.Holding) {
 		// A pass must not be repeated once it is reported, since the job may then delete the plain volume.
 		if recorded := h.recorded(); recorded.GetGeneration() == first.GetGeneration() {
 			first.FilledPass = recorded.GetFilledPass()
+			first.Shortage = recorded.GetShortage()
 		}
 	}
 	h.holding.update(func(holding **copiespb.Holding) {
@@ -109,7 +110,7 @@ func (h *holder) sendReports(ctx context.Context) error {
 func agrees(a, b *copiespb.Holding) bool {
 	return a.GetGeneration() == b.GetGeneration() && a.GetRound().Compare(b.GetRound()) == 0 &&
 		a.GetHung() == b.GetHung() && proto.Equal(a.GetIntegrity(), b.GetIntegrity()) &&
-		equalSubpaths(a.GetSubpaths(), b.GetSubpaths()) &&
+		equalSubpaths(a.GetSubpaths(), b.GetSubpaths()) && a.GetShortage().GetStage() == b.GetShortage().GetStage() &&
 		a.GetWriting() == b.GetWriting() && a.GetBroken() == b.GetBroken() && a.GetDeleted() == b.GetDeleted()
 }
 

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"waypoint/errs"
 	"waypoint/internal/backoff"
 	"waypoint/internal/task"
 )
@@ -15,6 +16,9 @@ const (
 	recheckInterval = time.Minute
 	// maxRetryPause is the longest pause between two attempts to reach a copy.
 	maxRetryPause = 2 * time.Second
+	// A copy that had no room is left alone for refusedPauses times as long as the attempt took, up to maxRefusedPause.
+	refusedPauses   = 2
+	maxRefusedPause = 30 * time.Second
 )
 
 // runSenders runs one sender for each copy that the volume has at the time.
@@ -96,6 +100,10 @@ func (s *sender) run(ctx context.Context) {
 			s.answeredAt = time.Time{}
 			s.writer.note(func(l *ledger) { l.copies[machine].problem = describe(err) })
 			s.writer.warn(ctx, "failed to update the copy on "+machine, err)
+			if errs.Is(err, errs.Exhausted) {
+				// Each attempt takes room from the volumes of that machine for a while.
+				awaitShrinking(ctx, s.writer, min(refusedPauses*time.Since(began), maxRefusedPause))
+			}
 			_ = pause.Wait(ctx)
 			continue
 		}

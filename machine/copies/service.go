@@ -54,6 +54,8 @@ type Engine interface {
 	// StopUsers stops the containers that mount a volume, each within its own grace period but at most grace. It
 	// returns when none of them runs.
 	StopUsers(ctx context.Context, v *copiespb.Volume, grace time.Duration) error
+	// LimitFiles makes writes beyond an offset of a file fail, in the running containers that can write to a volume.
+	LimitFiles(ctx context.Context, v *copiespb.Volume, bytes uint64) error
 	// Fill makes a directory equal to the plain volume that the volume's fill names.
 	Fill(ctx context.Context, v *copiespb.Volume, dir string) error
 }
@@ -72,6 +74,7 @@ type Service struct {
 	opening sync.Mutex // held while the store is opened
 	own     shared[own]
 	isHung  shared[bool]
+	room    shared[roomReading]
 
 	measuring sync.Mutex                   // held while the store is measured
 	facts     shared[*copiespb.StoreFacts] // the last measurement; a value is never changed
@@ -105,7 +108,7 @@ func (s *Service) Follow(wish *machinepb.WatchResponse) {
 // Run keeps the volumes until ctx ends. No failure ends it. Apps keep their files when it returns.
 func (s *Service) Run(ctx context.Context) error {
 	defer s.pool.Close()
-	err := task.Run(ctx, s.serve, s.runHolders, s.runStore, s.checkStore)
+	err := task.Run(ctx, s.serve, s.runHolders, s.runStore, s.watchRoom, s.checkStore)
 	if store := s.own.get().store; store != nil {
 		err = errors.Join(err, store.Close())
 	}

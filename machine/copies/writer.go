@@ -75,8 +75,9 @@ func (h *holder) write(ctx context.Context, files *btrfs.Volume, v *copiespb.Vol
 	h.service.setWriter(h.id, w)
 	defer h.service.setWriter(h.id, nil)
 	h.logger.Info("this machine writes to the volume", "generation", w.generation)
-	return task.Run(ctx, w.watch, w.runSenders, w.keepConfirmers, w.confirmAlone,
-		w.publish, w.takeSnapshots, w.fill, w.measure, w.subpaths.run, comparer{w}.run, h.tendAsides(files))
+	sizes := &sizeKeeper{writer: w}
+	return task.Run(ctx, w.watch, w.runSenders, w.keepConfirmers, w.confirmAlone, sizes.run,
+		w.publish, w.takeSnapshots, w.fill, w.refresh, w.subpaths.run, comparer{w}.run, h.tendAsides(files))
 }
 
 // errLacking means that a machine is the writer, but does not have the files that it should continue with.

@@ -97,10 +97,15 @@ func (e Engine) StopUsers(ctx context.Context, v *copiespb.Volume, grace time.Du
 	return nil
 }
 
-// stopRunning stops the containers that run with a volume now, and returns their number. Source is the name of its
-// Docker volume, with which the names of the Docker volumes for its subdirectories begin.
+// isOfSource reports whether a mount is of a volume with copies. Source is the name of its Docker volume, with which
+// the names of the Docker volumes for its subdirectories begin.
+func isOfSource(m container.MountPoint, source string) bool {
+	return m.Name == source || strings.HasPrefix(m.Name, source+".")
+}
+
+// stopRunning stops the containers that run with a volume now, and returns their number.
 func stopRunning(ctx context.Context, engine *client.Client, source string, grace time.Duration) (int, error) {
-	isOwn := func(m container.MountPoint) bool { return m.Name == source || strings.HasPrefix(m.Name, source+".") }
+	isOwn := func(m container.MountPoint) bool { return isOfSource(m, source) }
 	listed, err := engine.ContainerList(ctx, client.ContainerListOptions{All: true})
 	if err != nil {
 		return 0, err

@@ -56,7 +56,8 @@ type machine struct {
 	name    string
 	config  copies.Config
 
-	received atomic.Int64 // bytes, at its port
+	received  atomic.Int64 // bytes, at its port
+	isLimited atomic.Bool  // whether the files of its apps have a limit
 
 	addr    string
 	key     []byte

@@ -1,0 +1,7 @@
+//go:build !linux
+
+package docker
+
+import "errors"
+
+func limitFileSize(int, uint64) error { return errors.ErrUnsupported }
