@@ -50,6 +50,15 @@ func copiesOfJob(o *op, fence *deploymentpb.Fence, id string) (*copiespb.Volume,
 	return proto.CloneOf(v), nil
 }
 
+// disposableOptions returns the options of a volume in a fork or a preview. Older nodes drop the size there.
+func disposableOptions(o *op, options *copiespb.Options) *copiespb.Options {
+	options = options.Disposable()
+	if !o.active(nodeVersion6) {
+		options.SizeBytes = 0
+	}
+	return options
+}
+
 // copiesProvide makes a volume in the calling job's workspace, or changes its options or its fill.
 func copiesProvide(o *op, c *commandpb.CopiesProvide) (*commandpb.Result, error) {
 	request := c.GetRequest()
@@ -63,7 +72,7 @@ func copiesProvide(o *op, c *commandpb.CopiesProvide) (*commandpb.Result, error)
 		return nil, errs.New(errs.Invalid, "a volume needs a name, and from 1 to %d copies", maxCopies)
 	}
 	if o.IsDisposable(spec.GetProject(), spec.GetWorkspace()) {
-		options = options.Disposable()
+		options = disposableOptions(o, options)
 	}
 	source := request.GetFillSource()
 	writer := cmp.Or(request.GetWriter(), v.GetWriter())

@@ -121,7 +121,7 @@ func forkCopies(o *op, spec *jobpb.Spec, source *copiespb.Volume, c *commandpb.V
 		Workspace:         spec.GetWorkspace(),
 		Name:              name,
 		ProjectGeneration: source.GetProjectGeneration(),
-		Options:           source.GetOptions().Disposable(),
+		Options:           disposableOptions(o, source.GetOptions()),
 		Writer:            source.GetWriter(),
 		Fill:              &copiespb.Fill{Pass: 1, Origin: origin},
 	})

@@ -43,6 +43,8 @@ type VolumeWish struct {
 	Asked bool
 	// Shared says that the versions of an app may write to the volume side by side.
 	Shared bool
+	// HasSize says that the volume's block limits its size, which a plain volume cannot do.
+	HasSize bool
 }
 
 // HasCopies reports whether the volume is a volume with copies. Host is then its writer.

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/docker/go-units"
 	"github.com/hashicorp/hcl/v2"
 	"github.com/hashicorp/hcl/v2/gohcl"
 
@@ -13,6 +14,12 @@ import (
 
 // maxCopies is the largest number of machines that can keep a volume.
 const maxCopies = 5
+
+// The range of a volume's size, in bytes. A smaller number has probably lost its unit.
+const (
+	minVolumeSize = 1 << 20
+	maxVolumeSize = 1 << 50
+)
 
 // volumeHeader is the part of a volume's block that is decoded first, before any expression is evaluated.
 type volumeHeader struct {
@@ -36,6 +43,11 @@ type volumeBlock struct {
 	// set it for the files of a database. The default is false, except for an app with several replicas and a volume
 	// with copies.
 	Shared bool `hcl:"shared,optional"`
+	// Size is how large the volume's files may become, such as `"10GB"`. Beyond it, the writes of its apps
+	// [fail](../guides/copies.md#sizes). It does not limit a plain volume. By default, a volume may grow until it
+	// reaches the reserve of its machine's store.
+	Size      *string   `hcl:"size,optional"`
+	SizeRange hcl.Range `hcl:"size,attr_value_range"`
 }
 
 // Volume is an evaluated volume block.
@@ -44,6 +56,7 @@ type Volume struct {
 	Copies       int // 0 for the default
 	Asynchronous bool
 	Shared       bool
+	Size         uint64           // in bytes; 0 for no limit
 	Position     hclfile.Position // the position of the name
 }
 
@@ -69,6 +82,14 @@ func (l *loader) addVolume(header volumeHeader, scope *hcl.EvalContext) hcl.Diag
 			return hcl.Diagnostics{hclfile.Invalid(block.CopiesRange, "Invalid number",
 				"A volume is kept on 1 to "+strconv.Itoa(maxCopies)+" machines.")}
 		}
+	}
+	if block.Size != nil {
+		size, err := units.RAMInBytes(*block.Size)
+		if err != nil || size < minVolumeSize || size > maxVolumeSize {
+			return hcl.Diagnostics{hclfile.Invalid(block.SizeRange, "Invalid size",
+				`Write a size from "1MB" to "1PB", such as "10GB".`)}
+		}
+		v.Size = uint64(size)
 	}
 	l.project.Volumes = append(l.project.Volumes, v)
 	return nil

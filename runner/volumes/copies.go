@@ -66,7 +66,9 @@ func (c *Copies) block(name string) projectfile.Volume {
 func (c *Copies) Wish(name string) plugin.VolumeWish {
 	block := c.block(name)
 	asked := block.Copies > 1 && !c.Disposable
-	return plugin.VolumeWish{Copies: cmp.Or(block.Copies, c.Default) > 1, Asked: asked, Shared: block.Shared}
+	return plugin.VolumeWish{
+		Copies: cmp.Or(block.Copies, c.Default) > 1, Asked: asked, Shared: block.Shared, HasSize: block.Size != 0,
+	}
 }
 
 // options returns the options that a volume is to have. It has present copies now, or 0 if it is new. Only its block
@@ -74,13 +76,15 @@ func (c *Copies) Wish(name string) plugin.VolumeWish {
 func (c *Copies) options(name string, present uint32) *copiespb.Options {
 	block := c.block(name)
 	if c.Disposable {
-		return (&copiespb.Options{Shared: block.Shared}).Disposable()
+		return (&copiespb.Options{Shared: block.Shared, SizeBytes: block.Size}).Disposable()
 	}
 	count := uint32(block.Copies)
 	if count == 0 && c.Default > 1 {
 		count = uint32(c.Default)
 	}
-	return &copiespb.Options{Copies: cmp.Or(count, present, 1), Asynchronous: block.Asynchronous, Shared: block.Shared}
+	return &copiespb.Options{
+		Copies: cmp.Or(count, present, 1), Asynchronous: block.Asynchronous, Shared: block.Shared, SizeBytes: block.Size,
+	}
 }
 
 func describe(v *copiespb.Volume) plugin.Volume {

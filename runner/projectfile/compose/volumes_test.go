@@ -17,7 +17,7 @@ const withSettings = `services:
     volumes: ["scratch:/scratch"]
 volumes:
   cache:
-    x-waypoint: { copies: "${COPIES:-2}", synchronous: false }
+    x-waypoint: { copies: "${COPIES:-2}", synchronous: false, size: 1.5GB }
   scratch:
     x-waypoint: { copies: 1 }
 x-waypoint:
@@ -29,16 +29,19 @@ func TestTheExtensionBecomesVolumeBlocks(t *testing.T) {
 	bothWays(t, files{"compose.yaml": withSettings}, nil, func(t *testing.T, p *projectfile.Project) {
 		var got []projectfile.Volume
 		for _, v := range p.Volumes {
-			got = append(got, projectfile.Volume{Name: v.Name, Copies: v.Copies, Asynchronous: v.Asynchronous, Shared: v.Shared})
+			got = append(got, projectfile.Volume{Name: v.Name, Copies: v.Copies, Asynchronous: v.Asynchronous, Shared: v.Shared, Size: v.Size})
 		}
 		equal(t, "volumes", got, []projectfile.Volume{
-			{Name: "cache", Copies: 2, Asynchronous: true}, {Name: "dir-uploads", Shared: true},
+			{Name: "cache", Copies: 2, Asynchronous: true, Size: 3 << 29}, {Name: "dir-uploads", Shared: true},
 		})
 	})
 }
 
 func TestWrongSettingsOfAVolumeAreReportedAtTheirLine(t *testing.T) {
-	for wrong, want := range map[string]string{"sharde: true": "has no setting sharde", "copies: 0": "kept on 1 to"} {
+	for wrong, want := range map[string]string{
+		"sharde: true": "has no setting sharde", "copies: 0": "kept on 1 to",
+		"size: 10": "Write a size", "size: large": "Write a size", "size: -1GB": "Write a size",
+	} {
 		dir := folder(t, files{"compose.yaml": strings.Replace(withSettings, "shared: true", wrong, 1)})
 		_, err := projectfile.LoadProject(dir, projectfile.Options{})
 		if err == nil || !strings.Contains(err.Error(), want) || !strings.Contains(err.Error(), "compose.yaml:16") {

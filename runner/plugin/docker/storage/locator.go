@@ -111,6 +111,9 @@ func (l *locator) locate(ctx context.Context, plan *Plan) ([]plugin.Volume, erro
 		if v.isNew && v.Source != v.Name {
 			fmt.Fprintf(l.req.Output, "volume %s is new: %s\n", v.Name, v.Source)
 		}
+		if !v.HasCopies() && wishOf(l.req.Known, v.Name).HasSize {
+			fmt.Fprintf(l.req.Output, "warning: volume %s is a plain one, so its size has no effect: give it copies\n", v.Name)
+		}
 		if v.written {
 			written = append(written, l.onNode(v, found.node))
 		}
