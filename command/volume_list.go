@@ -150,7 +150,7 @@ func showVolumes(w io.Writer, env *cli.Env, volumes []*volumepb.Volume) error {
 		if row := v.GetCopies(); row != nil {
 			host = row.DescribeWriter()
 			copies = cmp.Or(row.DescribeCopies(env.Now(), amount.Span), "none")
-			size = amount.Bytes(row.Bytes())
+			size = row.DescribeSize(amount.Bytes)
 		}
 		if v.GetVolume().Missing() {
 			host += " (missing)"

@@ -19,6 +19,8 @@ const (
 	TroubleDamaged = "damaged" // a holder cannot read files, or has other ones than the writer
 	TroubleRebuilt = "rebuilt" // a copy was damaged, and a user should look into that
 	TroubleStore   = "store"   // the store of a holder fails or is nearly full
+	TroubleFull    = "full"    // the volume may not grow
+	TroubleFilling = "filling" // the volume will soon be full
 	TroubleAside   = "aside"   // a former writer keeps files that the volume lacks
 )
 
@@ -59,7 +61,7 @@ func (tx *Tx) CopiesTroubles(v *copiespb.Volume, now time.Time) (troubles []Trou
 	} else {
 		troubles = lagging(v, world)
 	}
-	troubles = slices.Concat(troubles, damagedHolders(v), rebuiltCopies(v))
+	troubles = slices.Concat(troubles, tx.shortOfRoom(v, now), damagedHolders(v), rebuiltCopies(v))
 	for _, h := range v.GetHolders() {
 		name := h.GetMachine()
 		if problem := StoreProblem(tx.Machine(name).GetFacts().GetStore()); problem != "" {

@@ -192,6 +192,17 @@ func dataExamples() map[problems.Kind]example {
 		problems.VolumeRebuilt: {"volume/rebuilt/data/", "had a bad copy", func(w *world) {
 			w.volume("data", func(v *copiespb.Volume) { v.Holder("b").Holding.Integrity = &copiespb.Integrity{Repaired: damage} })
 		}},
+		problems.VolumeFull: {"volume/full/data/", "has reached its size of 1 GiB, so the writes of app web fail", func(w *world) {
+			w.volume("data", func(v *copiespb.Volume) {
+				v.Options.SizeBytes = 1 << 30
+				v.Holder("a").Holding.Shortage = &copiespb.Shortage{Stage: copiespb.Shortage_STAGE_SMALL_FILES}
+			})
+		}},
+		problems.VolumeFilling: {"volume/filling/data/", "in about 5h reaches the reserve", func(w *world) {
+			w.volume("data", func(v *copiespb.Volume) {
+				v.Holder("a").Holding.Shortage = &copiespb.Shortage{OfStore: true, FullAt: in(5 * time.Hour)}
+			})
+		}},
 		problems.VolumeAside: {"volume/aside/data/", "b keeps its former files in /old", func(w *world) {
 			w.volume("data", func(v *copiespb.Volume) {
 				v.Handover = &copiespb.Handover{Reason: copiespb.Handover_REASON_FORCED}

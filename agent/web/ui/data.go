@@ -85,7 +85,7 @@ func newVolumeRow(v *volumepb.Volume, now time.Time) volumeRow {
 	if copies := v.GetCopies(); copies != nil {
 		row.Host = copies.DescribeWriter()
 		row.CopiesOn = cmp.Or(copies.DescribeCopies(now, amount.Span), row.CopiesOn)
-		row.Size = amount.Bytes(copies.Bytes())
+		row.Size = copies.DescribeSize(amount.Bytes)
 	}
 	row.State = usual("OK")
 	if v.GetProblem() != "" {

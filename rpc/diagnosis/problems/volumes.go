@@ -24,6 +24,8 @@ const (
 	VolumeBehind    Kind = "volume-behind"
 	VolumeDamaged   Kind = "volume-damaged"
 	VolumeRebuilt   Kind = "volume-rebuilt"
+	VolumeFull      Kind = "volume-full"
+	VolumeFilling   Kind = "volume-filling"
 	VolumeAside     Kind = "volume-aside"
 	VolumeTakenOver Kind = "volume-taken-over"
 )
@@ -123,6 +125,10 @@ func copiesKinds() []copiesKind {
 	return []copiesKind{
 		{state.TroubleStopped, VolumeStopped, outage, Grace, " has no writer", " has a writer again",
 			"Its apps are down."},
+		{state.TroubleFull, VolumeFull, outage, 0, " is full", " has room again",
+			"Its apps cannot save data."},
+		{state.TroubleFilling, VolumeFilling, warning, Grace, " is filling up", " is no longer filling up",
+			"Its apps run, but cannot save data once it is full."},
 		{state.TroubleAlone, VolumeAlone, warning, Grace, " is on one machine only", " has a current copy again",
 			"Its apps run, but would not survive the loss of that machine."},
 		{state.TroubleBehind, VolumeBehind, warning, SlowGrace, " has a copy that is behind", " has all its copies again",
@@ -172,6 +178,8 @@ func (s *scan) checkCopies(v *copiespb.Volume, ref *apppb.Ref, all []state.Troub
 			s.add(p)
 		case len(all) > 0 && all[0].Kind == state.TroubleStopped:
 			s.unknown(key) // Only a writer knows how its copies are.
+		case c.kind == VolumeFilling && v.Shortage().IsFull():
+			s.unknown(key) // Its end would sound like good news.
 		default:
 			s.ended(key, volumeName(ref)+c.endTitle, "")
 		}
@@ -225,7 +233,7 @@ func (s *scan) checkTakeover(v *copiespb.Volume, ref *apppb.Ref) {
 func (s *scan) lostVolume(d *deploymentpb.Deployment) string {
 	var keys []string
 	for _, id := range d.GetStorage().GetMountedCopies() {
-		keys = append(keys, copiesKey(state.TroubleStopped, id))
+		keys = append(keys, copiesKey(state.TroubleStopped, id), copiesKey(state.TroubleFull, id))
 	}
 	for _, v := range d.GetStorage().GetVolumes() {
 		ref := workspaceOf(d.GetApp())
