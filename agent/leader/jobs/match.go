@@ -55,14 +55,14 @@ func slots(runner *runnerpb.Runner) int { return int(max(runner.GetSlots(), 1)) 
 // assign selects runners for queued jobs: the oldest job first, each to the runner
 // with the most free slots. It stops when there is no free slot left. Jobs that
 // exclude each other run in the order in which they were queued, except that no job
-// waits for an older job that has no free runner.
+// waits for an older job that has no free runner. The jobs of previews go last.
 func assign(
 	queued iter.Seq[*jobpb.Job], c capacity, ops operations, assigning map[string]assignment,
 ) (selected []assignment) {
 	if c.total == 0 {
 		return nil
 	}
-	for job := range queued {
+	for job := range previewsLast(c.tx, queued) {
 		if assigning[job.GetId()].job != nil || !job.GetSpec().NeedsSlot() {
 			continue
 		}
@@ -116,9 +116,12 @@ func isCutOff(tx *state.Tx, runner *runnerpb.Runner) bool {
 func (c capacity) best(job *jobpb.Job) (best string) {
 	for _, runner := range c.candidates(job) {
 		id := runner.GetId()
+		if c.free[id] <= reservedSlots(c.tx, runner, job) {
+			continue
+		}
 		better := c.free[id] > c.free[best]
 		if best != "" && c.silent[id] != c.silent[best] {
-			better = c.free[id] > 0 && !c.silent[id]
+			better = !c.silent[id]
 		}
 		allowed := mayTake(runner, job) || c.tx.RestoresHere(runner, job)
 		if better && allowed && c.confines(runner, job) && !heldByDrain(c.tx, runner, job, c.runners) {

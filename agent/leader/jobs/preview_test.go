@@ -8,8 +8,10 @@ import (
 	"waypoint/agent/leader/jobs"
 	"waypoint/api/commandpb"
 	"waypoint/api/jobpb"
+	"waypoint/api/previewpb"
 	"waypoint/api/projectpb"
 	"waypoint/api/runnerpb"
+	"waypoint/api/versionpb"
 	"waypoint/internal/allowance"
 )
 
@@ -57,4 +59,45 @@ func TestConfinedJobsWaitForARunnerThatConfinesThem(t *testing.T) {
 	if got := b.running(forAny).GetRunnerId(); got != newer {
 		t.Errorf("the job runs on %s", got)
 	}
+}
+
+// submitPreview makes a preview, and queues a job in it.
+func (b *bench) submitPreview(number uint64) string {
+	b.EmptyPreview("shop", number)
+	spec := operation("web", nil)
+	spec.Workspace = previewpb.Workspace(number)
+	return b.submitSpec(spec)
+}
+
+func (b *bench) attachWithSlots(slots uint32) {
+	b.attach("a", func(r *runnerpb.Runner) {
+		r.Slots = slots
+		r.Build = &versionpb.Build{Release: "0.4.0"}
+	})
+}
+
+func TestPreviewsLeaveTheLastSlotFree(t *testing.T) {
+	b := newShop(t)
+	first, second, third := b.submitPreview(1), b.submitPreview(2), b.submitPreview(3)
+	b.attachWithSlots(3)
+	b.term(new(atomic.Int64))
+	b.running(first)
+	b.running(second)
+	b.finish(b.running(b.submitSpec(operation("web", nil))))
+	b.mustBeQueued(third)
+	if why := jobs.Waiting(b.Store.Read(), b.job(third)); !strings.Contains(why, "last slot") {
+		t.Errorf("the job waits with %q", why)
+	}
+	b.finish(b.job(first))
+	b.running(third)
+}
+
+func TestARunnerWithOneSlotRunsPreviewsLast(t *testing.T) {
+	b := newShop(t)
+	preview := b.submitPreview(1)
+	production := b.submitSpec(operation("web", nil))
+	b.attachWithSlots(1)
+	b.term(new(atomic.Int64))
+	b.finish(b.running(production))
+	b.running(preview)
 }

@@ -104,15 +104,26 @@ func waitingForRunner(tx *state.Tx, job *jobpb.Job) string {
 		return fmt.Sprintf(`waiting for machine %s, which is drained: see "waypoint machine list"`,
 			capable[0].GetHost())
 	}
-	for _, r := range attached {
-		if !isBusy(tx, r) {
+	return waitingForSlot(tx, attached, job)
+}
+
+// waitingForSlot says why none of the runners has a slot for a job. It returns "" if one has.
+func waitingForSlot(tx *state.Tx, runners []*runnerpb.Runner, job *jobpb.Job) string {
+	hasReserved := false
+	for _, r := range runners {
+		free := slots(r) - len(tx.JobsWorkedOn(r.GetId()))
+		if free > reservedSlots(tx, r, job) {
 			return ""
 		}
+		hasReserved = hasReserved || free > 0
 	}
-	if len(attached) == 1 {
-		return fmt.Sprintf("waiting for runner %s, which is busy", attached[0].GetName())
+	switch {
+	case hasReserved:
+		return "waiting for a free runner: a preview does not take a runner's last slot"
+	case len(runners) == 1:
+		return fmt.Sprintf("waiting for runner %s, which is busy", runners[0].GetName())
 	}
-	return fmt.Sprintf("waiting for a free runner: all %d are busy", len(attached))
+	return fmt.Sprintf("waiting for a free runner: all %d are busy", len(runners))
 }
 
 func waitingForNamedRunner(tx *state.Tx, id string, job *jobpb.Job) string {
@@ -122,19 +133,13 @@ func waitingForNamedRunner(tx *state.Tx, id string, job *jobpb.Job) string {
 		return fmt.Sprintf("waiting for runner %s to connect", id)
 	case !tx.Enforces(runner, job):
 		return waitingForUpgrade(runner)
-	case isBusy(tx, runner):
-		return fmt.Sprintf("waiting for runner %s, which is busy", runner.GetName())
 	}
-	return ""
+	return waitingForSlot(tx, []*runnerpb.Runner{runner}, job)
 }
 
 func waitingForUpgrade(runner *runnerpb.Runner) string {
 	return "waiting for a runner of release 0.4 or newer, which confines the jobs of previews and limited tokens: " +
 		"upgrade runner " + runner.GetName()
-}
-
-func isBusy(tx *state.Tx, runner *runnerpb.Runner) bool {
-	return len(tx.JobsWorkedOn(runner.GetId())) >= slots(runner)
 }
 
 func labelText(labels map[string]string) string {
