@@ -59,6 +59,7 @@ const (
 	EnvRelay         = ownPrefix + "RELAY"          // directory with sockets that lead to the servers
 	EnvSockets       = ownPrefix + "SOCKETS"        // directory with the sockets of this machine's servers
 	EnvServersFile   = ownPrefix + "SERVERS_FILE"   // a file with more servers, which may change
+	EnvOOMScoreAdj   = ownPrefix + "OOM_SCORE_ADJ"  // the least oom_score_adj of the instance
 	ownPrefix        = "WAYPOINT_ENTRYPOINT_"       // prefix of every option, including future ones
 	maxTokenFile     = 64 << 10                     // bytes
 	maxMachine       = 253                          // bytes, as a hostname

@@ -59,6 +59,7 @@ func main() {
 		fmt.Fprintln(os.Stderr, "waypoint-entrypoint:", err)
 		os.Exit(2)
 	}
+	cfg.RaiseOOMScore(os.Environ())
 	cfg.Token = strings.Clone(cfg.Token) // the original is overwritten next
 	environ.Hide(entrypoint.EnvToken)
 	os.Exit(entrypoint.Run(context.Background(), cfg))
