@@ -52,6 +52,9 @@ func deploymentCreate(o *op, c *commandpb.DeploymentCreate) (*commandpb.Result, 
 	if o.active(nodeVersion5) {
 		row.Ports = deployment.GetPorts()
 	}
+	if o.active(nodeVersion6) {
+		row.FileFormat = deployment.GetFileFormat()
+	}
 	if o.active(nodeVersion6) && o.caller.isLimited() {
 		row.OnlyMarkedValues = o.WithholdsShared(row.GetApp().GetProject(), row.GetApp().GetWorkspace())
 	}

@@ -163,6 +163,7 @@ func (s *deployStage) deployArtifact(
 		RestartWith: s.app.RestartWith,
 		Uses:        s.project.Uses(s.app),
 		SleepSpec:   sleepRecord(s.app, plan),
+		FileFormat:  s.project.Format(),
 	}
 	if plan.HostBound {
 		create.Host = s.config.Host

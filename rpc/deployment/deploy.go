@@ -100,6 +100,7 @@ func newDeployment(ctx context.Context, req *deploymentpb.CreateDeploymentReques
 		Ports:      req.GetPorts(),
 		Uses:       req.GetUses(),
 		SleepSpec:  req.GetSleepSpec(),
+		FileFormat: req.GetFileFormat(),
 	}
 	if err := addLifecycle(deployment, req); err != nil {
 		return nil, err

@@ -164,6 +164,14 @@ func (p *Project) App(name string) *App {
 	return nil
 }
 
+// Format returns the kind of file that describes the project's apps.
+func (p *Project) Format() deploymentpb.FileFormat {
+	if p.Translation != nil {
+		return deploymentpb.FileFormat_FILE_FORMAT_COMPOSE
+	}
+	return deploymentpb.FileFormat_FILE_FORMAT_HCL
+}
+
 // Names returns the names of all apps in the file's order.
 func (p *Project) Names() []string {
 	names := make([]string, 0, len(p.Apps))
