@@ -18,6 +18,7 @@ import (
 	"waypoint/api/deploymentpb"
 	"waypoint/api/hostnamepb"
 	"waypoint/api/jobpb"
+	"waypoint/api/previewpb"
 	"waypoint/api/projectpb"
 	"waypoint/fsm/state"
 	"waypoint/internal/allowance"
@@ -55,6 +56,7 @@ func (s spy) Push(_ context.Context, req *plugin.PushRequest) (*plugin.Artifact,
 
 func (s spy) Plan(_ context.Context, req *plugin.DeployRequest) (*plugin.Plan, error) {
 	fmt.Fprintln(req.Output, "listens on", req.Port)
+	fmt.Fprintln(req.Output, "is limited to", req.App.PreviewLimits)
 	return &plugin.Plan{HonorsLifetime: true}, s.print(req.Body, req.Output)
 }
 
@@ -107,6 +109,9 @@ func newConfineFixture(t *testing.T) *fixture {
 		Project: "shop", Allow: allowance.All(),
 	}}})
 	b.EmptyPreview("shop", 7)
+	b.Do(&commandpb.Command_PreviewConfigure{PreviewConfigure: &commandpb.PreviewConfigure{
+		Project: "shop", Settings: &previewpb.Settings{Limit: 5, CpuMillicores: 250, PidsLimit: 80},
+	}})
 	b.repository(false) // With a followed branch, the files of other jobs do not turn previews off.
 	return b
 }
@@ -205,6 +210,19 @@ func TestAPreviewLeavesOutPortsAndBackups(t *testing.T) {
 	}
 	if len(b.deployments()[0].GetPorts())+len(b.Store.Read().Project("shop").GetBackups()) > 0 {
 		t.Error("the preview has ports or backups")
+	}
+}
+
+func TestAPullRequestCannotRaiseItsLimits(t *testing.T) {
+	b := newConfineFixture(t)
+	writePullRequest(t, b.dir, "", hclFiles("preview {\nmemory = \"9GB\"\ncpu = 8\n}\n", deploys("docker", "")))
+	for workspace, want := range map[string]string{"pr-7": "&{0 250000000 80}", "staging": "<nil>"} {
+		if failure, seen := b.observe(workspace, nil); failure != "" || !strings.Contains(seen, "is limited to "+want) {
+			t.Fatal(seen)
+		}
+	}
+	if got := b.deployments()[0].GetFileFormat(); got != deploymentpb.FileFormat_FILE_FORMAT_HCL {
+		t.Errorf("the deployment has the format %s", got)
 	}
 }
 

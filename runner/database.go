@@ -32,6 +32,7 @@ func (s databaseStage) job() *databases.Job {
 		Output:         s.attempt,
 		SkipStoreCheck: s.spec.GetSkipStoreCheck(),
 		Disposable:     s.attempt.isDisposable(),
+		PreviewLimits:  previewLimits(s.attempt.registration),
 	}
 }
 

@@ -369,6 +369,7 @@ func (p appPipeline) pluginApp() plugin.App {
 	app := p.appOf(p.ref())
 	app.Dir = p.app.Dir
 	app.Preview = p.previews[p.app.Name]
+	app.PreviewLimits = previewLimits(p.attempt.registration)
 	app.Sandbox = p.sandbox
 	if app.Forbids(allowance.RunnerUser) {
 		app.CheckPath = p.project.CheckPath

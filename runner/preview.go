@@ -1,6 +1,7 @@
 package runner
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strconv"
@@ -10,7 +11,9 @@ import (
 
 	"waypoint/api/jobpb"
 	"waypoint/api/previewpb"
+	"waypoint/api/runnerpb"
 	"waypoint/errs"
+	"waypoint/runner/plugin"
 	"waypoint/runner/projectfile"
 )
 
@@ -131,4 +134,18 @@ func (s previewStage) prepare(ctx context.Context, app string) error {
 		}
 		return "the preview's URLs are served from now on", nil
 	})
+}
+
+// previewLimits returns plugin.App.PreviewLimits for a job. The limits come from the servers, and never from the job's
+// project file, with which a pull request could raise its own.
+func previewLimits(known *runnerpb.Registration) *plugin.Limits {
+	if known.GetPreview() == nil {
+		return nil
+	}
+	settings := cmp.Or(known.GetPreviews(), known.GetPreview().GetSettings())
+	return &plugin.Limits{
+		MemoryBytes: settings.GetMemoryBytes(),
+		NanoCPUs:    int64(settings.GetCpuMillicores()) * 1e6,
+		Pids:        int64(settings.GetPidsLimit()),
+	}
 }

@@ -25,6 +25,8 @@ func checkSettings(s *previewpb.Settings) error {
 		return errs.New(errs.Invalid, "the limit of previews must be from 1 to %d", previewpb.MaxLimit)
 	case s.GetIdle() != nil && s.GetIdle().AsDuration() <= 0:
 		return errs.New(errs.Invalid, "the idle time of previews must be above 0, or unset")
+	case s.GetMemoryBytes() < 0:
+		return errs.New(errs.Invalid, "the memory of previews must be above 0, or unset")
 	case len(s.GetPrepare()) > 0 && s.GetPrepareApp() == "":
 		return errs.New(errs.Invalid, `"prepare" needs the app in which it runs`)
 	}

@@ -257,6 +257,9 @@ func (t *target) describe(m *databasepb.Member) *containers.Member {
 	if extensions := spec.GetExtensions(); len(extensions) > 0 {
 		member.Settings += fmt.Sprint(" extensions ", extensions)
 	}
+	if t.PreviewLimits.IsCustom() {
+		member.Settings += fmt.Sprint(" limits ", *t.PreviewLimits)
+	}
 	if revision := t.recorded.GetMemberRevision(); revision > 0 {
 		member.Settings += fmt.Sprint(" revision ", revision)
 	}

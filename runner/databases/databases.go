@@ -33,6 +33,7 @@ type Job struct {
 	Servers            []string                // the servers' addresses for entrypoints
 	Hide               func(secrets ...string) // keeps secrets out of Output and out of errors
 	Forbidden          []string                // as in plugin.App
+	PreviewLimits      *plugin.Limits          // as in plugin.App
 	Programs           containers.Programs
 	Output             io.Writer
 	SkipStoreCheck     bool // keep a new key or new settings of a bucket without trying them
@@ -186,7 +187,13 @@ func (t *target) isHere() bool {
 // containers returns the parts of the database in the Docker engine.
 func (t *target) containers() *containers.Database {
 	return &containers.Database{
-		App:       plugin.App{Project: t.Project, Name: t.db.Name(), Workspace: t.Workspace, Forbidden: t.Forbidden},
+		App: plugin.App{
+			Project:       t.Project,
+			Name:          t.db.Name(),
+			Workspace:     t.Workspace,
+			Forbidden:     t.Forbidden,
+			PreviewLimits: t.PreviewLimits,
+		},
 		FirstName: t.db.FirstName(),
 		ID:        t.db.GetId(),
 		Swarm:     t.pool.Swarm != "",

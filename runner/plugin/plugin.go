@@ -80,6 +80,8 @@ type App struct {
 	Secrets map[string]string
 	// Preview is nil unless the job has a project file and its workspace is a preview.
 	Preview *Preview
+	// PreviewLimits is nil unless the app or the database is deployed in a preview.
+	PreviewLimits *Limits
 	// Forbidden has the allowances that the job must do without. It is empty unless the servers confine the job.
 	Forbidden []string
 	// CheckPath is like that of Preview. It is nil unless the job has a project file, and lacks the runner's user.

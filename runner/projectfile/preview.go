@@ -1,10 +1,12 @@
 package projectfile
 
 import (
+	"math"
 	"slices"
 	"strconv"
 	"strings"
 
+	"github.com/docker/go-units"
 	"github.com/hashicorp/hcl/v2"
 
 	"waypoint/api/previewpb"
@@ -38,7 +40,16 @@ type previewBlock struct {
 	// stay awake.
 	Idle      string    `hcl:"idle,optional"`
 	IdleRange hcl.Range `hcl:"idle,attr_value_range"`
-	Range     hcl.Range `hcl:",def_range"`
+	// Memory [limits](../operations/resources.md#previews) each container of a preview. The default is `"1GB"`.
+	Memory      string    `hcl:"memory,optional"`
+	MemoryRange hcl.Range `hcl:"memory,attr_value_range"`
+	// CPU is the number of cores that each container of a preview may use, such as 0.5. The default is 1.
+	CPU      *float64  `hcl:"cpu,optional"`
+	CPURange hcl.Range `hcl:"cpu,attr_value_range"`
+	// PidsLimit is the most processes and threads in each container of a preview. The default is 1024.
+	PidsLimit      *int      `hcl:"pids_limit,optional"`
+	PidsLimitRange hcl.Range `hcl:"pids_limit,attr_value_range"`
+	Range          hcl.Range `hcl:",def_range"`
 }
 
 // LoadPreviews returns the preview block of the project at path, or nil if it has none. It evaluates nothing else.
@@ -81,6 +92,32 @@ func (l *loader) addPreviews(root *rootBlock) hcl.Diagnostics {
 		s.Idle = idle
 	}
 	l.project.Previews = s
+	return append(diags, block.addLimits(s)...)
+}
+
+// addLimits checks the limits of containers against the ranges of Docker and Linux, and adds them to the settings.
+func (b *previewBlock) addLimits(s *previewpb.Settings) (diags hcl.Diagnostics) {
+	if b.Memory != "" {
+		size, err := units.RAMInBytes(b.Memory)
+		if err != nil || size < 6*units.MiB {
+			diags = append(diags, hclfile.Invalid(b.MemoryRange, "Invalid memory",
+				`Use a size of at least 6MB, such as "2GB".`))
+		}
+		s.MemoryBytes = size
+	}
+	if b.CPU != nil {
+		if *b.CPU < 0.01 || *b.CPU > 4096 {
+			diags = append(diags, hclfile.Invalid(b.CPURange, "Invalid cpu", "Use a number of cores from 0.01 to 4096."))
+		}
+		s.CpuMillicores = uint32(math.Round(*b.CPU * 1000))
+	}
+	if b.PidsLimit != nil {
+		if *b.PidsLimit < 1 || *b.PidsLimit > 4194304 {
+			diags = append(diags, hclfile.Invalid(b.PidsLimitRange, "Invalid pids_limit",
+				"Use a number of processes from 1 to 4194304."))
+		}
+		s.PidsLimit = uint32(*b.PidsLimit)
+	}
 	return diags
 }
 

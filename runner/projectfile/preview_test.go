@@ -14,6 +14,7 @@ import (
 
 func TestBothKindsOfFilesKnowPreviews(t *testing.T) {
 	want := &previewpb.Settings{From: "staging", Prepare: []string{"sh", "-c", "wipe $DB"}, PrepareApp: "web", Public: true, Label: "show me", Limit: 3, Idle: durationpb.New(30 * time.Minute)}
+	want.MemoryBytes, want.CpuMillicores, want.PidsLimit = 3<<30, 1500, 300
 	for name, text := range map[string]string{
 		FileName: `project = "p"
 preview {
@@ -23,6 +24,9 @@ preview {
   limit   = 3
   public  = true
   idle    = "30m"
+  memory  = "3GB"
+  cpu     = 1.5
+  pids_limit = 300
 }
 variable "number" {
   env     = ["WAYPOINT_PREVIEW"]
@@ -33,7 +37,8 @@ app "web" {
 }`,
 		"compose.yaml": `name: p
 x-waypoint:
-  preview: {from: staging, prepare: [sh, -c, "wipe $$DB"], app: web, label: show me, limit: 3, public: true, idle: 30m}
+  preview: {from: staging, prepare: [sh, -c, "wipe $$DB"], app: web, label: show me, limit: 3, public: true, idle: 30m,
+    memory: 3g, cpu: 1.5, pids_limit: 300}
 services:
   cache: {image: busybox}
   web:
@@ -62,6 +67,9 @@ services:
 func TestMistakesInThePreviewBlock(t *testing.T) {
 	for body, want := range map[string]string{
 		`limit = 0`:                        "1 to 100 previews",
+		`memory = "512"`:                   "at least 6MB",
+		`cpu = 0`:                          "number of cores",
+		`pids_limit = -1`:                  "number of processes",
 		`idle = "soon"`:                    "duration",
 		`from = "a b"`:                     "must begin with a letter",
 		`from = var.x`:                     "Variables",

@@ -18,6 +18,7 @@ import (
 	"github.com/moby/moby/client"
 
 	"waypoint/errs"
+	"waypoint/internal/rank"
 	"waypoint/runner/engine"
 	"waypoint/runner/plugin"
 )
@@ -109,6 +110,7 @@ func (d *Database) Start(ctx context.Context, m *Member) error {
 	if err != nil {
 		return err
 	}
+	engine.LimitPreview(d.App, settings, &limits, d.Output)
 	net := network.NetworkHost
 	if m.HostNetwork {
 		err = e.CheckHostNetwork(ctx, d.Output)
@@ -123,6 +125,8 @@ func (d *Database) Start(ctx context.Context, m *Member) error {
 		return err
 	}
 	labels[engine.LabelSettings] = digest(m)
+	class := d.App.Class(true)
+	labels[rank.Label] = string(class)
 	timeout := engine.StopSeconds
 	config := &container.Config{
 		Image:       m.Image,
@@ -130,7 +134,7 @@ func (d *Database) Start(ctx context.Context, m *Member) error {
 		Hostname:    m.Name,
 		Labels:      engine.WithConfinement(d.App, labels),
 		StopTimeout: &timeout,
-		Env:         []string{"MEMBER=" + m.Name},
+		Env:         []string{"MEMBER=" + m.Name, plugin.OOMScoreVariable(class)},
 	}
 	for _, name := range slices.Sorted(maps.Keys(m.Env)) {
 		config.Env = append(config.Env, name+"="+m.Env[name])
@@ -195,7 +199,7 @@ func (d *Database) startService(
 	})
 	spec.Mode.Replicated = &swarm.ReplicatedService{Replicas: &one}
 	spec.TaskTemplate.Placement = &swarm.Placement{Constraints: engine.PinnedTo(m.Machine)}
-	limits := &swarm.Limit{NanoCPUs: host.NanoCPUs, MemoryBytes: host.Memory}
+	limits := engine.TaskLimits(host.Resources)
 	spec.TaskTemplate.Resources = &swarm.ResourceRequirements{Limits: limits}
 	if _, err := e.Managers.ServiceCreate(ctx, client.ServiceCreateOptions{Spec: *spec}); err != nil {
 		return errs.New(errs.Invalid, "create service %s: %w", spec.Name, err)

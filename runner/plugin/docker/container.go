@@ -14,6 +14,7 @@ import (
 	"github.com/moby/moby/client"
 
 	"waypoint/errs"
+	"waypoint/internal/rank"
 	"waypoint/runner/engine"
 	"waypoint/runner/plugin"
 )
@@ -56,6 +57,7 @@ func newTemplate(req *plugin.DeployRequest, body *Body, l *launch, image string)
 			Mounts:         mounts,
 			Resources:      limits,
 			RestartPolicy:  l.restartPolicy(),
+			OomScoreAdj:    rank.Of(l.labels).OOMScoreAdj(),
 			ReadonlyRootfs: body.ReadOnly,
 			NetworkMode:    network.NetworkHost,
 		},

@@ -93,6 +93,7 @@ func deployContainers(
 		return nil, err
 	}
 	t.host.LogConfig = engine.LogLimits(settings)
+	engine.LimitPreview(req.App, settings, &t.host.Resources, req.Output)
 	if hasEntrypoint {
 		t.mountServers(ctx, e, body)
 	}

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"waypoint/errs"
+	"waypoint/internal/rank"
 	"waypoint/runner/engine"
 	"waypoint/runner/plugin"
 	"waypoint/runner/plugin/docker/storage"
@@ -82,6 +83,9 @@ func newLaunch(req *plugin.DeployRequest, body *Body, image imageSettings, portT
 		}
 	}
 	l.env = environment(req, body, port, variables)
+	if err := l.setClass(req, body); err != nil {
+		return nil, err
+	}
 
 	switch {
 	case body.networkOwner != "":
@@ -94,6 +98,23 @@ func newLaunch(req *plugin.DeployRequest, body *Body, image imageSettings, portT
 	exclusive, err := l.exclusive(req.App, body, port)
 	l.labels[labelExclusive] = strings.Join(append(exclusive, udpClaims(req.Ports)...), ",")
 	return l, err
+}
+
+// setClass says how soon the instances are killed when their machine runs out of memory. The body has no say in that.
+func (l *launch) setClass(req *plugin.DeployRequest, body *Body) error {
+	mounts, err := body.spec().Mounts(req.App)
+	if err != nil {
+		return err
+	}
+	keepsData := len(storage.Written(mounts)) > 0
+	class := req.App.Class(keepsData)
+	l.labels[rank.Label] = string(class)
+	if req.Entrypoint.Binary != nil {
+		isScore := func(entry string) bool { return strings.HasPrefix(entry, plugin.EnvOOMScoreAdj+"=") }
+		l.env = slices.DeleteFunc(l.env, isScore)
+		l.env = append(l.env, plugin.OOMScoreVariable(class))
+	}
+	return nil
 }
 
 // chooseNetwork decides how the entrypoint reaches the servers.

@@ -11,6 +11,7 @@ import (
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/swarm"
 
+	"waypoint/internal/rank"
 	"waypoint/runner/engine"
 	"waypoint/runner/plugin"
 )
@@ -60,7 +61,11 @@ func newServiceSpec(
 		attachment := swarm.NetworkAttachmentConfig{Target: name, Aliases: aliases}
 		spec.TaskTemplate.Networks = append(spec.TaskTemplate.Networks, attachment)
 	}
-	return spec, body.tuning().applyToTask(&spec.TaskTemplate, e.ClientVersion())
+	if err := body.tuning().applyToTask(&spec.TaskTemplate, e.ClientVersion()); err != nil {
+		return nil, err
+	}
+	engine.LimitPreviewTask(req.App, settings, spec.TaskTemplate.Resources, req.Output)
+	return spec, nil
 }
 
 // newContainerSpec returns the container of each task of a new deployment.
@@ -81,6 +86,7 @@ func newContainerSpec(req *plugin.DeployRequest, body *Body, l *launch, image st
 		Hostname:        hostname(req.App.Name, "{{.Task.Slot}}"),
 		Mounts:          mounts,
 		StopGracePeriod: &grace,
+		OomScoreAdj:     int64(rank.Of(l.labels).OOMScoreAdj()),
 	}
 	if req.Entrypoint.Binary != nil {
 		spec.Env = append(spec.Env, engine.MachineVariable)

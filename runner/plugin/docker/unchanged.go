@@ -82,7 +82,11 @@ func settingsDigest(ctx context.Context, e *engine.Engine, req *plugin.DeployReq
 	}
 	planned := *body
 	planned.Volumes, planned.Binds = spec.Volumes, spec.Binds
-	text, err := json.Marshal([]any{id, image, &planned, mounts, req.Settings, req.Entrypoint.Binary != nil})
+	settings := []any{id, image, &planned, mounts, req.Settings, req.Entrypoint.Binary != nil}
+	if req.App.PreviewLimits.IsCustom() {
+		settings = append(settings, req.App.PreviewLimits)
+	}
+	text, err := json.Marshal(settings)
 	if err != nil {
 		return ""
 	}

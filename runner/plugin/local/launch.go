@@ -10,20 +10,22 @@ import (
 	"strconv"
 	"strings"
 
+	"waypoint/internal/rank"
 	"waypoint/runner/plugin"
 )
 
 // launch is how to start an instance of a deployment, now and after a reboot. It contains
 // the entrypoint's token.
 type launch struct {
-	Entrypoint string   `json:"entrypoint"` // path of the program
-	Command    []string `json:"command"`
-	Dir        string   `json:"dir"`
-	Env        []string `json:"env"`
-	Servers    []string `json:"servers"` // host:port
-	Restart    string   `json:"restart"`
-	Log        string   `json:"log"`
-	StopSignal string   `json:"stop_signal,omitempty"` // empty for TERM
+	Entrypoint string     `json:"entrypoint"` // path of the program
+	Command    []string   `json:"command"`
+	Dir        string     `json:"dir"`
+	Env        []string   `json:"env"`
+	Servers    []string   `json:"servers"` // host:port
+	Restart    string     `json:"restart"`
+	Log        string     `json:"log"`
+	StopSignal string     `json:"stop_signal,omitempty"` // empty for TERM
+	Class      rank.Class `json:"class,omitempty"`       // empty before release 0.4
 }
 
 const (
@@ -54,6 +56,7 @@ func newLaunch(req *plugin.DeployRequest, body *Body) (*launch, error) {
 		Restart:    restart,
 		Log:        body.Log,
 		StopSignal: body.StopSignal,
+		Class:      req.App.Class(false),
 	}
 	l.Restart = cmp.Or(l.Restart, always)
 	l.Env = append(l.Env,
@@ -104,6 +107,8 @@ func (l *launch) environ() []string {
 			env[i] = "WAYPOINT_ENTRYPOINT_VARIABLE_" + strconv.Itoa(i) + "=" + entry
 		}
 	}
+	// Without a score of its own, the instance would inherit the protection of the runner.
+	env = append(env, plugin.OOMScoreVariable(cmp.Or(l.Class, rank.App)))
 	return append(env, "WAYPOINT_SERVER_ADDR="+strings.Join(l.Servers, ","))
 }
 

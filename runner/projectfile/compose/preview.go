@@ -26,7 +26,8 @@ func (t *translator) writePreview(w *writer) {
 		for _, key := range slices.Sorted(maps.Keys(values)) {
 			w.at = t.files.find(extension, "preview", key)
 			if !hclsyntax.ValidIdentifier(key) {
-				t.refuseAt("", w.at, "preview has no setting "+key+": use from, prepare, app, public, label, limit or idle")
+				t.refuseAt("", w.at, "preview has no setting "+key+
+					": use from, prepare, app, public, label, limit, idle, memory, cpu or pids_limit")
 				continue
 			}
 			switch value := values[key].(type) {
