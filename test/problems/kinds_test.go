@@ -48,6 +48,7 @@ type example struct {
 func examples() map[problems.Kind]example {
 	all := machineExamples()
 	maps.Copy(all, expiryExamples())
+	maps.Copy(all, incidentExamples())
 	maps.Copy(all, projectExamples())
 	maps.Copy(all, dataExamples())
 	return all

@@ -24,6 +24,8 @@ const (
 	noticeTime = 2 * time.Minute
 	// rebootTime is how long a machine may be off for a reboot or an upgrade before that counts as a failure.
 	rebootTime = 10 * time.Minute
+	// stallTime is how long after it was seen a shortage of memory may explain why a machine does not answer.
+	stallTime = 30 * time.Minute
 )
 
 // absence is a machine that is off or drained.
@@ -148,12 +150,29 @@ func describeOff(m *inventory.Machine, now time.Time) *deploymentpb.Cause {
 	case m.Drained() && now.Sub(since) < rebootTime:
 		cause.Planned = true
 		cause.Remedy = "Wait if it is restarting, and otherwise switch it on. It gets its work back by itself."
+	case wasShortOfMemory(m.Row, now):
+		cause.Title = "Machine " + m.Name + " was short of memory, and does not answer."
+		cause.Remedy = "Wait a few minutes, and otherwise restart it. Then limit the memory of its largest app."
 	case m.Row == nil:
 		cause.Remedy = switchOn + "see docs/operations/troubleshooting.md."
 	default:
 		cause.Remedy = switchOn + fmt.Sprintf(`run "waypoint machine replace %s USER@HOST".`, m.Name)
 	}
 	return cause
+}
+
+// wasShortOfMemory reports whether a machine as a whole has recently run out of memory, or nearly so.
+func wasShortOfMemory(m *machinepb.Machine, now time.Time) bool {
+	available := m.GetFacts().GetMemoryAvailableBytes()
+	wasNearlyFull := available > 0 && available < m.GetFacts().GetMemoryBytes()/20
+	if wasNearlyFull && now.Sub(m.GetReportedAt().AsTime()) < stallTime {
+		return true
+	}
+	isShortage := func(i *machinepb.Incident) bool {
+		isRecent := now.Sub(i.GetAt().AsTime()) < stallTime
+		return isRecent && i.GetResource() == machinepb.Incident_RESOURCE_MEMORY && i.GetLimit() == 0
+	}
+	return slices.ContainsFunc(m.GetFacts().GetIncidents(), isShortage)
 }
 
 func describeDrain(m *inventory.Machine, now time.Time) *deploymentpb.Cause {

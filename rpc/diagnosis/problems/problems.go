@@ -115,6 +115,7 @@ func Find(in Input) *Report {
 	s.checkDatabases()
 	s.checkVolumes()
 	s.checkApps()
+	s.checkIncidents()
 	s.checkSites()
 	s.checkSchedules()
 	s.checkURLs()
