@@ -43,3 +43,7 @@ func (s *Store) AwaitWrite(ctx context.Context) error { return s.awaitWrite(ctx)
 func (s *Store) Supervise(ctx context.Context, work func() error) error {
 	return s.supervise(ctx, work)
 }
+
+// Grow and Shrink do at once what Run does in time.
+func (s *Store) Grow()                            { s.grow() }
+func (s *Store) Shrink(ctx context.Context) error { return s.shrink(ctx) }

@@ -82,7 +82,7 @@ type image struct {
 	file *os.File
 	loop *os.File
 
-	growing sync.Mutex
+	growing sync.Mutex // held while the size changes
 }
 
 // openImage makes the image if there is none, and mounts it if it is not mounted.
@@ -261,6 +261,14 @@ func (m *image) rescue(top *os.File) error {
 
 // resize lets the file system use all of the file.
 func (m *image) resize(top *os.File) error {
+	if err := m.resizeLoop(); err != nil {
+		return err
+	}
+	return fillDevice(top)
+}
+
+// resizeLoop gives the loop device the size of the file.
+func (m *image) resizeLoop() error {
 	// After a power cut, the file must not be smaller than its file system.
 	if err := m.file.Sync(); err != nil {
 		return err
@@ -268,7 +276,7 @@ func (m *image) resize(top *os.File) error {
 	if err := unix.IoctlSetInt(int(m.loop.Fd()), unix.LOOP_SET_CAPACITY, 0); err != nil {
 		return fmt.Errorf("resize %s: %w", m.loop.Name(), err)
 	}
-	return fillDevice(top)
+	return nil
 }
 
 func (m *image) close() error {

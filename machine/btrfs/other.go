@@ -44,3 +44,6 @@ func sendPipe() (r, w *os.File, err error)                 { return nil, nil, Su
 func sendSnapshot(*os.File, uint64, bool, *os.File) error  { return Supported() }
 func nextData(_ *os.File, _, _ uint64) (uint64, error)     { return 0, Supported() }
 func inodeOf(fs.FileInfo) inode                            { return inode{} }
+
+func (*Store) shrink(context.Context) error                  { return Supported() }
+func eachExtent(context.Context, string, func(extent)) error { return Supported() }

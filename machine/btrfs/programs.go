@@ -39,3 +39,12 @@ func isAtLeast(text string, major, minor int) bool {
 	}
 	return hasMajor > major || hasMajor == major && hasMinor >= minor
 }
+
+// runProgram runs the program btrfs. Unlike a call to the kernel, that can be ended in the middle of long work.
+func (s *Store) runProgram(ctx context.Context, args ...string) error {
+	output, err := exec.CommandContext(ctx, s.receiver, args...).CombinedOutput()
+	if err != nil {
+		return fmt.Errorf("btrfs %s: %w: %s", strings.Join(args, " "), err, strings.TrimSpace(string(output)))
+	}
+	return nil
+}

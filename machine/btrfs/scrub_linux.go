@@ -29,8 +29,7 @@ type statsArgs struct {
 	_             [121]uint64
 }
 
-// searchArgs has the header of the first item that was found, after the key of the search.
-type searchArgs struct {
+type searchKey struct {
 	tree                 uint64
 	minObject, maxObject uint64
 	minOffset, maxOffset uint64
@@ -38,7 +37,11 @@ type searchArgs struct {
 	minType, maxType     uint32
 	count                uint32
 	_                    [9]uint32
+}
 
+// searchArgs has the header of the first item that was found, after the key of the search.
+type searchArgs struct {
+	searchKey
 	_, object, offset uint64
 	_                 [496]uint64
 }
@@ -72,11 +75,11 @@ func countErrors(file *os.File) (sum uint64, err error) {
 // findChunk returns where the first chunk begins, from a position on. The device tree has one item for each chunk on
 // each device, and its other items have the object ID 0.
 func findChunk(file *os.File, from Position) (chunk Position, exists bool, err error) {
-	args := searchArgs{
+	args := searchArgs{searchKey: searchKey{
 		tree: deviceTree, count: 1, maxTransaction: math.MaxUint64,
 		minObject: max(from.Device, 1), minType: deviceExtentKey, minOffset: from.Offset,
 		maxObject: math.MaxUint32, maxType: deviceExtentKey, maxOffset: math.MaxUint64,
-	}
+	}}
 	err = ioctl(file, "list the chunks of", iocTreeSearch, &args)
 	return Position{Device: args.object, Offset: args.offset}, args.count > 0, err
 }

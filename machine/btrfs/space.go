@@ -24,6 +24,8 @@ const (
 	maxRescue  = 4 * rescueStep
 	// warnPercent is the use from which a store is reported as filling up.
 	warnPercent = 80
+	// ampleRoom is the free room with which a store of any size keeps its snapshots.
+	ampleRoom = 50 * gib
 )
 
 // Usage says how full a store is.
@@ -36,6 +38,12 @@ type Usage struct {
 
 // IsTight reports whether the store is filling up.
 func (u Usage) IsTight() bool { return u.Used >= u.Limit/100*warnPercent }
+
+// Excess returns how many bytes the store should free by giving up automatic snapshots.
+func (u Usage) Excess() uint64 {
+	wantedFree := min(u.Limit/100*(100-warnPercent), ampleRoom)
+	return u.Used - min(u.Used, u.Limit-wantedFree)
+}
 
 // Usage measures the store. It is cheap.
 func (s *Store) Usage() Usage {

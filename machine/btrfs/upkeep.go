@@ -25,13 +25,13 @@ func UntilNextLook() time.Duration {
 	return time.Second - time.Duration(clock.Now().Nanosecond())
 }
 
-// Run grows the image ahead of need, has the kernel free deleted snapshots, and notices when the store hangs. It returns
-// when ctx ends, and the store stays mounted.
+// Run grows the image ahead of need and shrinks it again, has the kernel free deleted snapshots, and notices when the
+// store hangs. It returns when ctx ends, and the store stays mounted.
 func (s *Store) Run(ctx context.Context) error {
 	if s.image == nil {
 		return task.Run(ctx, s.keepCleaning, s.keepProbing)
 	}
-	return task.Run(ctx, s.keepGrowing, s.keepCleaning, s.keepProbing)
+	return task.Run(ctx, s.keepGrowing, s.keepShrinking, s.keepCleaning, s.keepProbing)
 }
 
 // keepGrowing looks at the store's room often while something writes to it, and seldom otherwise.
@@ -116,6 +116,18 @@ func (s *Store) keepCleaning(ctx context.Context) error {
 			}
 		}
 	}
+}
+
+// AwaitCleaner returns when Usage no longer counts the snapshots that were deleted before the call.
+func (s *Store) AwaitCleaner(ctx context.Context) error {
+	s.noteDeletion()
+	if err := wakeCleaner(s.top); err != nil {
+		return err
+	}
+	if err := s.runProgram(ctx, "subvolume", "sync", s.cfg.Dir); err != nil {
+		return err
+	}
+	return s.commit()
 }
 
 // noteDeletion does not block.
