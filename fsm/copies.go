@@ -79,9 +79,11 @@ func copiesReport(o *op, c *commandpb.CopiesReport) (*commandpb.Result, error) {
 	if c.GetRequest().GetHolding() == nil {
 		return nil, errs.New(errs.Invalid, "the report does not say what the machine holds")
 	}
-	if err := world(o, v).Report(v, machine, c.GetRequest().GetHolding()); err != nil {
+	w := world(o, v)
+	if err := w.Report(v, machine, c.GetRequest().GetHolding()); err != nil {
 		return nil, err
 	}
+	w.Evict(v, machine, jobNeeding(o, v))
 	return saveCopies(o, v), nil
 }
 
@@ -193,6 +195,9 @@ func copiesRows(tx *state.Tx, kind commandpb.Kind) *commandpb.Rows {
 		v = tx.Copies(kind.CopiesRemove.GetRequest().GetId())
 	case *commandpb.Command_CopiesRestore:
 		request := kind.CopiesRestore.GetRequest()
+		v = tx.CopiesNamed(request.GetProject(), request.GetWorkspace(), request.GetName())
+	case *commandpb.Command_CopiesDeleteSnapshots:
+		request := kind.CopiesDeleteSnapshots.GetRequest()
 		v = tx.CopiesNamed(request.GetProject(), request.GetWorkspace(), request.GetName())
 	case *commandpb.Command_CopiesMove:
 		request := kind.CopiesMove.GetRequest()

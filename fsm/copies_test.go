@@ -393,7 +393,7 @@ func (d drawer) copies() proto.Message {
 	v := d.m.copies(id)
 	fence := fenceOf("up", 1)
 	machines := pick(d, "machines", nil, []string{"m0"}, []string{"m1"})
-	switch pick(d, "copies", "provide", "provide", "report", "report", "confirmers", "advance", "snapshot", "placed", "move", "restore", "remove") {
+	switch pick(d, "copies", "provide", "provide", "report", "report", "confirmers", "advance", "snapshot", "placed", "move", "restore", "delete", "remove") {
 	case "provide":
 		return &commandpb.CopiesProvide{Id: id, Request: &copiespb.ProvideRequest{
 			Fence: fence, Name: id, Options: &copiespb.Options{Copies: pick[uint32](d, "copies", 1, 2)},
@@ -404,6 +404,7 @@ func (d drawer) copies() proto.Message {
 			Generation: v.GetGeneration(), Writing: true, FilledPass: 1, Deleted: v.GetRemoved(), Broken: pick(d, "broken", false, false, true),
 			Round: &copiespb.Round{Generation: pick[uint64](d, "generation", 1, 1, 3), Sequence: pick[uint64](d, "sequence", 1, 2)},
 			Taken: []*copiespb.Snapshot{{Id: "s0", Round: &copiespb.Round{Generation: 1}}},
+			Evict: pick(d, "evict", nil, []string{"s0"}),
 		}}}
 	case "confirmers":
 		return &commandpb.CopiesConfirmers{Request: &copiespb.SetConfirmersRequest{
@@ -420,6 +421,8 @@ func (d drawer) copies() proto.Message {
 		return &commandpb.CopiesMove{Request: &copiespb.MoveRequest{
 			Project: "shop", Workspace: "default", Name: id, To: pick(d, "to", "", "m0", "m1"), AcceptLoss: pick(d, "loss", false, true),
 		}}
+	case "delete":
+		return deletionOf(id, "s0")
 	case "restore":
 		request := &copiespb.RestoreRequest{Project: "shop", Workspace: "default", Name: id, SnapshotId: "s0"}
 		return &commandpb.CopiesRestore{Request: request, SnapshotId: d.id("present")}

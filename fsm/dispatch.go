@@ -188,6 +188,7 @@ func addCopiesKinds(k kinds) {
 	add(k, nodeVersion5, copiesRestore, aboutRestoredCopies)
 	add(k, nodeVersion5, copiesRemove, aboutRemovedCopies)
 	add(k, nodeVersion5, copiesAdvance, aboutCluster)
+	add(k, nodeVersion6, copiesDeleteSnapshots, aboutDeletedSnapshots)
 }
 
 // add registers the functions for the kind of command whose message is of type M.

@@ -148,6 +148,26 @@ func (s *Service) Restore(ctx context.Context, req *copiespb.RestoreRequest) (*c
 	return s.write(ctx, &commandpb.Command_CopiesRestore{CopiesRestore: command})
 }
 
+// DeleteSnapshots deletes snapshots of a volume.
+func (s *Service) DeleteSnapshots(
+	ctx context.Context, req *copiespb.DeleteSnapshotsRequest,
+) (*copiespb.VolumeResponse, error) {
+	req.Workspace = cmp.Or(req.GetWorkspace(), names.DefaultWorkspace)
+	if err := checkNames(req); err != nil {
+		return nil, err
+	}
+	if len(req.GetSnapshotIds()) == 0 {
+		return nil, errs.New(errs.Invalid, "the request names no snapshot")
+	}
+	for _, id := range req.GetSnapshotIds() {
+		if err := checkSnapshotID(id); err != nil {
+			return nil, err
+		}
+	}
+	command := &commandpb.CopiesDeleteSnapshots{Request: req}
+	return s.write(ctx, &commandpb.Command_CopiesDeleteSnapshots{CopiesDeleteSnapshots: command})
+}
+
 // checkSnapshotID admits only a ULID, because the ID becomes a part of a path on the writer.
 func checkSnapshotID(id string) error {
 	if _, err := ids.Time(id); err != nil {

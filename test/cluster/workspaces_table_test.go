@@ -52,6 +52,7 @@ var confinements = []struct {
 	{"CopiesService/List", hides, ``},
 	{"CopiesService/Move", refuses, `project:"shop" name:"pictures"`},
 	{"CopiesService/TakeSnapshot", refuses, `$FENCE id:"$COPIES" snapshot{id:"$NEW" kind:KIND_BACKUP}`},
+	{"CopiesService/DeleteSnapshots", forbidden, `project:"shop" name:"pictures" snapshot_ids:"$NEW"`},
 	{"CopiesService/Restore", forbidden, `project:"shop" name:"pictures" snapshot_id:"$NEW"`},
 	{"CopiesService/Placed", refuses, `$FENCE id:"$COPIES" node:"a"`},
 	{"CopiesService/Provide", refuses, `$FENCE name:"uploads" options{copies:1} writer:"elsewhere" fill_source:"shop_uploads"`},

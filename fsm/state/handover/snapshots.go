@@ -7,6 +7,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"waypoint/api/copiespb"
+	"waypoint/errs"
 	"waypoint/internal/ids"
 )
 
@@ -19,6 +20,8 @@ const (
 	keptSnapshots = 48
 	// takeoverSnapshots is how many rounds from before takeovers a volume keeps beside those.
 	takeoverSnapshots = 2 * copiespb.EarlierRounds
+	// keptEvictions is how many evictions a volume remembers.
+	keptEvictions = 10
 )
 
 // FindSnapshot returns the snapshot of a volume that has the ID, or nil.
@@ -62,6 +65,48 @@ func pruneSnapshots(v *copiespb.Volume) {
 	}
 	slices.Reverse(kept)
 	v.Snapshots = kept
+}
+
+// JobNeeding returns the ID of a job that needs a snapshot and has not ended, or "".
+type JobNeeding func(*copiespb.Snapshot) string
+
+// DeleteSnapshots deletes the snapshots with some IDs, or none if one of them is unknown or in use. It changes v.
+func DeleteSnapshots(v *copiespb.Volume, snapshotIDs []string, jobNeeding JobNeeding) error {
+	for _, id := range snapshotIDs {
+		s := FindSnapshot(v, id)
+		if s.GetRound() == nil || s.GetKind() == copiespb.Snapshot_KIND_BACKUP {
+			return errs.New(errs.NotFound, `volume %s has no snapshot %s: see "waypoint volume snapshots %[1]s"`,
+				v.GetName(), id)
+		}
+		if job := jobNeeding(s); job != "" {
+			return errs.New(errs.Conflict, "job %s needs the snapshot %s: wait for it, or cancel it", job, id)
+		}
+	}
+	if v.GetPhase() != starting && v.GetPhase() != active {
+		return errs.New(errs.Conflict, "volume %s is being moved or restored: wait for that", v.GetName())
+	}
+	v.Snapshots = slices.DeleteFunc(v.Snapshots, func(s *copiespb.Snapshot) bool {
+		return slices.Contains(snapshotIDs, s.GetId())
+	})
+	return nil
+}
+
+// Evict deletes the automatic snapshots that a machine's last report names, unless they are in use. It changes v.
+func (w World) Evict(v *copiespb.Volume, machine string, jobNeeding JobNeeding) {
+	if w.BeforeVersion6 {
+		return
+	}
+	for _, id := range Current(v, machine).GetEvict() {
+		s := FindSnapshot(v, id)
+		if !s.IsEvictable() {
+			continue
+		}
+		if err := DeleteSnapshots(v, []string{id}, jobNeeding); err != nil {
+			continue // The machine sees that the snapshot stays, and names another one.
+		}
+		v.Evictions = append(v.Evictions, &copiespb.Eviction{Snapshot: s, Machine: machine, EvictedAt: w.now()})
+	}
+	v.Evictions = v.Evictions[max(0, len(v.Evictions)-keptEvictions):]
 }
 
 // keepEarlierRounds makes snapshots of the rounds before that of a takeover. No app has stopped for the takeover's
