@@ -42,6 +42,7 @@ func (u Usage) IsTight() bool { return u.Used >= u.Limit/100*warnPercent }
 // Excess returns how many bytes the store should free by giving up automatic snapshots.
 func (u Usage) Excess() uint64 {
 	wantedFree := min(u.Limit/100*(100-warnPercent), ampleRoom)
+	wantedFree = max(wantedFree, reserveOf(u.Limit)*5/4) // Snapshots go before a volume is refused writes.
 	return u.Used - min(u.Used, u.Limit-wantedFree)
 }
 

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"sync"
+	"time"
 
 	"waypoint/api/copiespb"
 	"waypoint/api/linkpb"
@@ -28,6 +29,8 @@ type receiver struct {
 	taken growth
 	// interrupt ends the newest call. A sender makes one call at a time, so it has given up the earlier ones.
 	interrupt shared[context.CancelFunc]
+	// overflowAt is when the last round began to arrive, if the store had no room for it. Otherwise it is zero.
+	overflowAt shared[time.Time]
 }
 
 // copy takes the rounds of the role's sender until ctx ends. The source of a handover sends instead.
@@ -125,12 +128,7 @@ func (r *receiver) receive(ctx context.Context, first *linkpb.Piece, stream link
 	}
 	// Old rounds go first, or a full store would never get room again.
 	keep := roundsOf(header.GetKeep()).with(stored.newest(), parent, arriving)
-	if !r.service.own.get().store.Usage().IsTight() {
-		keep = keep.with(stored.before(stored.with(arriving).newest())...)
-	}
-	if surplus := stored.without(keep); len(surplus) > 0 && !r.role.isHandover {
-		r.warn(ctx, "failed to delete old rounds", r.files.Delete(surplus.names()...))
-	}
+	r.prune(ctx, stored.without(keep), stored.before(stored.with(arriving).newest()))
 	if stored.has(arriving) {
 		return nil
 	}
@@ -143,6 +141,40 @@ func (r *receiver) receive(ctx context.Context, first *linkpb.Piece, stream link
 	})
 }
 
+// trim deletes the rounds that no holder needs any more, while no new round arrives.
+func (r *receiver) trim(ctx context.Context, ref *linkpb.Ref) error {
+	keep := roundsOf(ref.GetKeep())
+	if len(keep) == 0 {
+		return nil
+	}
+	stored, err := storedRounds(r.files)
+	if err != nil {
+		return errs.New(errs.Unavailable, "%w", err)
+	}
+	newest := stored.newest()
+	if !keep.has(newest) {
+		return nil // The sender does not know what this copy has, or a later call has overtaken this one.
+	}
+	var earlier rounds
+	if roundOf(ref.GetSettled()) != newest {
+		earlier = stored.before(newest)
+	}
+	r.prune(ctx, stored.without(keep), earlier)
+	return nil
+}
+
+// prune deletes surplus rounds. As long as the store has room, it spares the earlier rounds that a takeover would keep.
+func (r *receiver) prune(ctx context.Context, surplus, earlier rounds) {
+	usage := r.service.own.get().store.Usage()
+	hasRoom := !usage.IsTight() && usage.Excess() == 0 && r.overflowAt.get().IsZero()
+	if hasRoom {
+		surplus = surplus.without(earlier)
+	}
+	if len(surplus) > 0 && !r.role.isHandover {
+		r.warn(ctx, "failed to delete old rounds", r.files.Delete(surplus.names()...))
+	}
+}
+
 // store passes the data of a stream to save, and reports how that ends.
 func (r *receiver) store(
 	ctx context.Context, first *linkpb.Piece, stream linkpb.LinkService_ReceiveServer, save func(io.Reader) error,
@@ -153,7 +185,13 @@ func (r *receiver) store(
 	// The goroutine ends with the call, since only that ends its wait for a piece.
 	fail := func(err error) { _ = out.CloseWithError(err) }
 	task.Start(func() { fail(copyPieces(out, first, stream)) }, fail)
+	began := time.Now()
 	err := save(in)
+	if errs.Is(err, errs.Exhausted) {
+		r.overflowAt.set(began)
+	} else {
+		r.overflowAt.set(time.Time{})
+	}
 	if ctx.Err() == nil {
 		r.report(func(h *copiespb.Holding) { h.Problem = describe(err) })
 	}

@@ -130,6 +130,14 @@ func (h *history) plan(machine string, r round) (t transfer, release func()) {
 	return transfer{round: r, parent: parent, keep: h.needed()}, release
 }
 
+// surplus reports whether a copy has rounds that no holder needs, and returns those that it must keep.
+func (h *history) surplus(machine string) (keep rounds, exists bool) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	keep = h.needed()
+	return keep, len(h.copies[machine].without(keep)) > 0
+}
+
 // needed returns the rounds that all holders keep. The caller holds mu.
 func (h *history) needed() rounds {
 	v := h.volume()

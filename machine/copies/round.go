@@ -145,10 +145,8 @@ func parents(holders ...rounds) rounds {
 // namedRounds returns the rounds of those of a volume's snapshots that all holders keep.
 func namedRounds(v *copiespb.Volume) rounds {
 	var named []round
-	for _, s := range v.GetSnapshots() {
-		if s.GetKind() != copiespb.Snapshot_KIND_BACKUP {
-			named = append(named, roundOf(s.GetRound()))
-		}
+	for _, s := range keptSnapshots(v) {
+		named = append(named, roundOf(s.GetRound()))
 	}
 	return newRounds(named...)
 }

@@ -14,6 +14,10 @@ import (
 const (
 	// recheckInterval is how often an idle copy is asked whether it still has its rounds.
 	recheckInterval = time.Minute
+	// A copy deletes old rounds when it gets a new one. If none comes, it is told to after trimDelay. It is told again
+	// after settledAfter, when no app can be in the middle of saving a file any longer.
+	trimDelay    = 3 * time.Second
+	settledAfter = 30 * time.Second
 	// maxRetryPause is the longest pause between two attempts to reach a copy.
 	maxRetryPause = 2 * time.Second
 	// A copy that had no room is left alone for refusedPauses times as long as the attempt took, up to maxRefusedPause.
@@ -86,6 +90,11 @@ type sender struct {
 	refusals        refusals
 	rebuildAt       time.Time // the earliest time for the next rebuild
 	rebuildRefusals refusals
+
+	current   round     // the round of the last update
+	currentAt time.Time // when the copy was first found to have it
+	trimmed   rounds    // what the copy was last told to keep; nil if it must be told again
+	isSettled bool      // the round has been current for settledAfter
 }
 
 func (s *sender) run(ctx context.Context) {
@@ -120,6 +129,11 @@ func (s *sender) run(ctx context.Context) {
 func (s *sender) awaitWork(ctx context.Context, since moment) {
 	machine := s.copy.machine
 	limit := recheckInterval - time.Since(s.answeredAt)
+	if age := time.Since(s.currentAt); s.trimmed == nil {
+		limit = min(limit, trimDelay-age)
+	} else if !s.isSettled {
+		limit = min(limit, settledAfter-age)
+	}
 	if since.volume.NeedsRebuild(machine) {
 		limit = min(limit, time.Until(s.rebuildAt))
 	}
@@ -136,6 +150,7 @@ func (s *sender) awaitWork(ctx context.Context, since moment) {
 func (s *sender) update(ctx context.Context) error {
 	machine := s.copy.machine
 	if time.Since(s.answeredAt) > recheckInterval {
+		s.trimmed = nil // A power cut can bring deleted rounds back.
 		if err := s.ask(ctx); err != nil {
 			return err
 		}
@@ -167,6 +182,37 @@ func (s *sender) update(ctx context.Context) error {
 		s.writer.note(func(l *ledger) { l.ask(machine, time.Now()) })
 		return s.send(ctx, named)
 	}
+	return s.trimIfDue(ctx, r)
+}
+
+// trimIfDue frees what an idle copy no longer needs. The copy has the round r, which has the writer's present files.
+func (s *sender) trimIfDue(ctx context.Context, r round) error {
+	if r != s.current {
+		s.current = r
+		s.currentAt = time.Now()
+		s.trimmed = nil
+		s.isSettled = false
+	}
+	age := time.Since(s.currentAt)
+	if age < trimDelay {
+		return nil
+	}
+	isSettled := age >= settledAfter
+	var settled round
+	if isSettled {
+		settled = r
+	}
+	keep, hasSurplus := s.writer.history.surplus(s.copy.machine)
+	isNews := !slices.Equal(keep, s.trimmed) || isSettled != s.isSettled
+	if hasSurplus && isNews {
+		has, err := s.copy.trim(ctx, keep, settled)
+		if err != nil {
+			return err
+		}
+		s.learn(has)
+	}
+	s.trimmed = keep
+	s.isSettled = isSettled
 	return nil
 }
 

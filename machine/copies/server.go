@@ -57,7 +57,7 @@ func (s server) Rounds(ctx context.Context, ref *linkpb.Ref) (*linkpb.RoundsResp
 	if err != nil {
 		return nil, err
 	}
-	return r.serve(ctx, func(context.Context) error { return nil })
+	return r.serve(ctx, func(ctx context.Context) error { return r.trim(ctx, ref) })
 }
 
 // Receive implements linkpb.LinkServiceServer.

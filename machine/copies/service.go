@@ -108,7 +108,7 @@ func (s *Service) Follow(wish *machinepb.WatchResponse) {
 // Run keeps the volumes until ctx ends. No failure ends it. Apps keep their files when it returns.
 func (s *Service) Run(ctx context.Context) error {
 	defer s.pool.Close()
-	err := task.Run(ctx, s.serve, s.runHolders, s.runStore, s.watchRoom, s.checkStore)
+	err := task.Run(ctx, s.serve, s.runHolders, s.runStore, s.watchRoom, s.checkStore, s.evictSnapshots)
 	if store := s.own.get().store; store != nil {
 		err = errors.Join(err, store.Close())
 	}

@@ -61,14 +61,19 @@ type remote struct {
 }
 
 // rounds asks the copy what it has.
-func (r remote) rounds(ctx context.Context) (rounds, error) {
+func (r remote) rounds(ctx context.Context) (rounds, error) { return r.trim(ctx, nil, round{}) }
+
+// trim lets the copy delete old rounds, and returns what it has afterward. See linkpb.Ref for the arguments.
+func (r remote) trim(ctx context.Context, keep rounds, settled round) (rounds, error) {
 	client, err := r.service.dial(r.machine)
 	if err != nil {
 		return nil, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	answer, err := client.Rounds(ctx, r.ref)
+	answer, err := client.Rounds(ctx, &linkpb.Ref{
+		Id: r.ref.GetId(), Generation: r.ref.GetGeneration(), Keep: keep.proto(), Settled: settled.proto(),
+	})
 	return roundsOf(answer.GetRounds()), errs.FromStatus(err)
 }
 

@@ -76,7 +76,7 @@ func (h *holder) write(ctx context.Context, files *btrfs.Volume, v *copiespb.Vol
 	defer h.service.setWriter(h.id, nil)
 	h.logger.Info("this machine writes to the volume", "generation", w.generation)
 	sizes := &sizeKeeper{writer: w}
-	return task.Run(ctx, w.watch, w.runSenders, w.keepConfirmers, w.confirmAlone, sizes.run,
+	return task.Run(ctx, w.watch, w.runSenders, w.keepConfirmers, w.confirmAlone, sizes.run, snapshotKeeper{w}.run,
 		w.publish, w.takeSnapshots, w.fill, w.refresh, w.subpaths.run, comparer{w}.run, h.tendAsides(files))
 }
 

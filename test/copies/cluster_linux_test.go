@@ -218,7 +218,9 @@ func (m *machine) Report(
 	_ context.Context, req *copiespb.ReportRequest, _ ...grpc.CallOption,
 ) (*copiespb.ReportResponse, error) {
 	_, err := m.call(func(w handover.World, v *copiespb.Volume) error {
-		return w.Report(v, m.name, proto.CloneOf(req.GetHolding()))
+		err := w.Report(v, m.name, proto.CloneOf(req.GetHolding()))
+		w.Evict(v, m.name, (*copiespb.Snapshot).GetJobId) // No job ends here.
+		return err
 	})
 	return &copiespb.ReportResponse{}, err
 }
