@@ -146,6 +146,7 @@ func appCommands() cli.Table {
 		{Name: "volume list", New: volumeListCommand},
 		{Name: "volume move", New: volumeMoveCommand},
 		{Name: "volume snapshots", New: volumeSnapshotsCommand},
+		{Name: "volume delete-snapshot", New: volumeDeleteSnapshotCommand},
 		{Name: "volume backup", New: volumeBackupCommand},
 		{Name: "volume restore", New: volumeRestoreCommand},
 		{Name: "volume password", New: volumePasswordCommand},

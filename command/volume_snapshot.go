@@ -18,6 +18,7 @@ import (
 	"waypoint/command/cli"
 	"waypoint/command/output"
 	"waypoint/errs"
+	"waypoint/internal/amount"
 )
 
 // These are the values of -before for the files from before the last restore, and from before the last takeover.
@@ -36,7 +37,11 @@ func volumeSnapshotsCommand() *cli.Command {
 		Help: `A volume with copies gets a snapshot before each deployment that mounts it, and before each restore.
 When a copy takes over from a lost machine, its last states before the newest one become snapshots too.
 The last few are kept, and the list begins with the newest. "waypoint volume restore -before" takes a value of the
-column BEFORE, or an ID.`,
+column BEFORE, or an ID.
+
+HOLDS is the room of the snapshot's data that the present files no longer have. FREES is the part of it that no other
+snapshot has, which "waypoint volume delete-snapshot" frees. Both appear once the writer has measured them, and can be
+some minutes old. Below the list are the last snapshots that were deleted because a store was filling up.`,
 		Examples: `waypoint volume snapshots uploads`,
 		Flags:    f,
 		Complete: f.FromCluster(copiesNames),
@@ -55,16 +60,41 @@ column BEFORE, or an ID.`,
 					return err
 				}
 				return conn.Show(env, &copiespb.VolumeResponse{Volume: v}, func(w io.Writer) error {
-					table := output.NewTable("BEFORE", "TAKEN", "AGE", "ID")
-					for _, s := range prepare.Restorable(v) {
-						taken := prepare.LocalTime(s.GetCreatedAt().AsTime(), env.Now())
-						table.Row(snapshotName(s), taken, output.Ago(env.Now(), s.GetCreatedAt()), s.GetId())
-					}
-					return output.TableOrHint(table, "No snapshots. The next deployment takes one.")(w)
+					return printSnapshots(w, v, env.Now())
 				})
 			})
 		},
 	}
+}
+
+func printSnapshots(w io.Writer, v *copiespb.Volume, now time.Time) error {
+	snapshots := prepare.Restorable(v)
+	columns := []string{"BEFORE", "TAKEN", "AGE", "ID"}
+	if slices.ContainsFunc(snapshots, func(s *copiespb.Snapshot) bool { return v.SnapshotSize(s.GetId()) != nil }) {
+		columns = append(columns, "HOLDS", "FREES")
+	}
+	table := output.NewTable(columns...)
+	for _, s := range snapshots {
+		holds, frees := "-", "-"
+		if size := v.SnapshotSize(s.GetId()); size != nil {
+			holds = amount.Bytes(size.GetHeldBytes())
+			frees = amount.Bytes(size.GetExclusiveBytes())
+		}
+		taken := prepare.LocalTime(s.GetCreatedAt().AsTime(), now)
+		cells := []string{snapshotName(s), taken, output.Ago(now, s.GetCreatedAt()), s.GetId(), holds, frees}
+		table.Row(cells[:len(columns)]...)
+	}
+	if err := output.TableOrHint(table, "No snapshots. The next deployment takes one.")(w); err != nil {
+		return err
+	}
+	for _, e := range slices.Backward(v.GetEvictions()) {
+		line := output.Linef("The snapshot from before %s was deleted %s, because the store on %s was filling up.",
+			snapshotEvent(e.GetSnapshot()), output.Ago(now, e.GetEvictedAt()), e.GetMachine())
+		if err := line(w); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // snapshotName returns the value of -before for a snapshot: "web/v12", "restore" or "takeover".
@@ -90,12 +120,17 @@ func snapshotNames(ctx context.Context, cc cli.Conn, ref *apppb.Ref) (names []st
 	return slices.Compact(names)
 }
 
-// findSnapshot returns the newest snapshot that a value of -before names.
-func findSnapshot(v *copiespb.Volume, before string) (*copiespb.Snapshot, error) {
-	matches := slices.DeleteFunc(prepare.Restorable(v), func(s *copiespb.Snapshot) bool {
+// snapshotsNamed returns the snapshots that a value of -before names, newest first.
+func snapshotsNamed(v *copiespb.Volume, before string) []*copiespb.Snapshot {
+	return slices.DeleteFunc(prepare.Restorable(v), func(s *copiespb.Snapshot) bool {
 		name := snapshotName(s)
 		return before != name && before != s.GetId() && !strings.HasSuffix(name, "/"+before)
 	})
+}
+
+// findSnapshot returns the newest snapshot that a value of -before names.
+func findSnapshot(v *copiespb.Volume, before string) (*copiespb.Snapshot, error) {
+	matches := snapshotsNamed(v, before)
 	if len(matches) == 0 {
 		return nil, errs.New(errs.NotFound,
 			`volume %s has no snapshot from before %q: see "waypoint volume snapshots %[1]s"`, v.GetName(), before)
@@ -188,13 +223,18 @@ func (h *handovers) restore(ctx context.Context, names []string, before string, 
 	return h.conn.Show(h.env, &copiespb.MoveResponse{Volumes: restored}, done)
 }
 
-func describeRestore(v *copiespb.Volume, s *copiespb.Snapshot, now time.Time) string {
-	event := snapshotName(s)
-	if event == beforeRestore || event == beforeTakeover {
-		event = "a " + event
+// snapshotEvent says before what a snapshot was taken: "web/v12", "a restore" or "a takeover".
+func snapshotEvent(s *copiespb.Snapshot) string {
+	name := snapshotName(s)
+	if name == beforeRestore || name == beforeTakeover {
+		return "a " + name
 	}
-	return fmt.Sprintf("Volume %s goes back to its files of %s (%s), from before %s. ",
-		v.GetName(), prepare.LocalTime(s.GetCreatedAt().AsTime(), now), output.Ago(now, s.GetCreatedAt()), event)
+	return name
+}
+
+func describeRestore(v *copiespb.Volume, s *copiespb.Snapshot, now time.Time) string {
+	return fmt.Sprintf("Volume %s goes back to its files of %s (%s), from before %s. ", v.GetName(),
+		prepare.LocalTime(s.GetCreatedAt().AsTime(), now), output.Ago(now, s.GetCreatedAt()), snapshotEvent(s))
 }
 
 func describeRestarts(apps []*deploymentpb.AppStatus) string {

@@ -85,6 +85,9 @@ func DescribeHandover(v *copiespb.Volume) string {
 	return "asking the copies what they have"
 }
 
+// evictionNoteTime is how long a volume has a note about its last eviction.
+const evictionNoteTime = 7 * 24 * time.Hour
+
 // VolumeNotes returns a line for each fact about a volume with copies that has no column.
 func VolumeNotes(v *volumepb.Volume, now time.Time) string {
 	var notes []string
@@ -95,6 +98,13 @@ func VolumeNotes(v *volumepb.Volume, now time.Time) string {
 		for _, aside := range holder.GetHolding().GetAsides() {
 			notes = append(notes, fmt.Sprintf("Files from before a takeover are kept on %s until %s, in %s",
 				holder.GetMachine(), LocalTime(aside.GetKeptUntil().AsTime(), now), aside.GetPath()))
+		}
+	}
+	if evictions := v.GetCopies().GetEvictions(); len(evictions) > 0 {
+		last := evictions[len(evictions)-1]
+		if at := last.GetEvictedAt().AsTime(); now.Sub(at) < evictionNoteTime {
+			notes = append(notes, fmt.Sprintf("Old snapshots were deleted at %s, because the store on %s was filling up.",
+				LocalTime(at, now), last.GetMachine()))
 		}
 	}
 	if plain := v.GetVolume().GetPlainSource(); plain != "" {

@@ -114,11 +114,14 @@ func TestGoingBackToASnapshotNeedsTheName(t *testing.T) {
 	})
 	must.NoError(t, err)
 	snapshot.Round = &copiespb.Round{Generation: 1, Sequence: 1}
-	rpctest.Hold(n.Fixture, id, "a", &copiespb.Holding{Generation: 1, Writing: true, Taken: []*copiespb.Snapshot{snapshot}})
+	rpctest.Hold(n.Fixture, id, "a", &copiespb.Holding{
+		Generation: 1, Writing: true, Taken: []*copiespb.Snapshot{snapshot},
+		SnapshotSizes: []*copiespb.SnapshotSize{{Id: snapshot.GetId(), HeldBytes: 3 << 20, ExclusiveBytes: 1 << 20}},
+	})
 
 	b := n.open(n.User)
 	path := dataVolume + "/snapshots/" + snapshot.GetId()
-	b.has(b.get(dataVolume, http.StatusOK), true, "Snapshot before web v2", path)
+	b.has(b.get(dataVolume, http.StatusOK), true, "Snapshot before web v2", path, "holds 3 MiB, and deleting it frees 1 MiB")
 	b.post(path, b.dialog(path, "date"), http.StatusBadRequest)
 	equal(t, n.Store.Read().Copies(id).DescribeWriter(), "a")
 	b.post(path, b.dialog(path, "data"), http.StatusSeeOther)

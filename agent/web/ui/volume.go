@@ -99,9 +99,25 @@ func (p *storagePage) addCopies(copies *copiespb.Volume, now time.Time) {
 		p.addPast(backupEvent{
 			At:      s.GetCreatedAt(),
 			State:   usual("Snapshot before " + snapshotOccasion(s)),
+			Detail:  describeSnapshotSize(copies.SnapshotSize(s.GetId())),
 			Restore: p.Path("snapshots", s.GetId()),
 		})
 	}
+	for _, e := range copies.GetEvictions() {
+		p.addPast(backupEvent{
+			At:     e.GetEvictedAt(),
+			State:  inactive("Deleted the snapshot before " + snapshotOccasion(e.GetSnapshot())),
+			Detail: "The store on " + e.GetMachine() + " was filling up.",
+		})
+	}
+}
+
+func describeSnapshotSize(size *copiespb.SnapshotSize) string {
+	if size == nil {
+		return ""
+	}
+	return fmt.Sprintf("It holds %s, and deleting it frees %s.",
+		amount.Bytes(size.GetHeldBytes()), amount.Bytes(size.GetExclusiveBytes()))
 }
 
 func snapshotOccasion(s *copiespb.Snapshot) string {
