@@ -81,7 +81,7 @@ func (s *Store) Usage() Usage {
 }
 
 // hostReserve is the part of the host's disk that an image leaves to everything else.
-func hostReserve(host diskspace.Usage) uint64 { return min(max(host.Size/10, gib), 10*gib) }
+func hostReserve(host diskspace.Usage) uint64 { return host.Reserve() }
 
 // largestSize returns the size that an image may reach. A limit of 0 is none.
 func largestSize(size, limit uint64, host diskspace.Usage) uint64 {
