@@ -77,6 +77,10 @@ func (g Group) MemoryLimit() (limit uint64, isSupported bool) {
 	return Number(text, ""), text != ""
 }
 
+// OOMKills counts the processes that the kernel has killed for lack of memory, also in groups below that have vanished.
+// Version 1 has no such count.
+func (g Group) OOMKills() uint64 { return Number(g.read("", "memory.events"), "oom_kill ") }
+
 // Tasks describes the processes and threads of a group.
 type Tasks struct {
 	Count uint64

@@ -69,10 +69,11 @@ func New(dir string, incidents *incident.Log, logger hclog.Logger) *Keeper {
 			"/system.slice/*:docker:*",
 			"/system.slice/docker.service/*:docker:*",
 		},
-		Proc:      "/proc",
-		Limit:     func() uint64 { return k.Facts().GetMemoryBytes() },
-		Incidents: incidents,
-		Logger:    logger,
+		BuildKills: cgroup.Group(slice.BuildsPath).OOMKills,
+		Proc:       "/proc",
+		Limit:      func() uint64 { return k.Facts().GetMemoryBytes() },
+		Incidents:  incidents,
+		Logger:     logger,
 	})
 	if text, err := os.ReadFile(k.file); err == nil {
 		if err := json.Unmarshal(text, &k.state); err != nil {

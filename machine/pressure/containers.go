@@ -56,6 +56,12 @@ func (c container) incident(
 	return incident
 }
 
+func (c container) oomKill() *machinepb.Incident {
+	incident := c.incident(machinepb.Incident_RESOURCE_MEMORY, machinepb.Incident_ACTION_OOM_KILLED, 0)
+	incident.Limit = c.memoryLimit
+	return incident
+}
+
 // followEngine keeps the list of containers, and records the kernel's kills in them.
 func (m *Monitor) followEngine(ctx context.Context) error {
 	for {
@@ -98,9 +104,7 @@ func (m *Monitor) followEvents(ctx context.Context) error {
 				return err
 			}
 			if event.Action == events.ActionOOM && c.name != "" {
-				incident := c.incident(machinepb.Incident_RESOURCE_MEMORY, machinepb.Incident_ACTION_OOM_KILLED, 0)
-				incident.Limit = c.memoryLimit
-				m.cfg.Incidents.Record(time.Now(), incident)
+				m.cfg.Incidents.Record(time.Now(), c.oomKill())
 			}
 		case err := <-stream.Err:
 			return err

@@ -35,6 +35,8 @@ type Config struct {
 	Engine docker.Engine
 	// Builds has patterns for the control groups of builds that are not containers.
 	Builds []string
+	// BuildKills counts the processes of builds that the kernel has killed. The engine has no events for those.
+	BuildKills func() uint64
 	// Proc is the directory with the kernel's figures for the machine, usually /proc.
 	Proc string
 	// Limit returns the bytes that all containers and builds may use together. While it returns 0, they have no default
@@ -81,7 +83,12 @@ func (m *Monitor) Usage() *Usage { return m.usage.Load() }
 func (m *Monitor) Run(ctx context.Context) error { return task.Run(ctx, m.followEngine, m.watch) }
 
 func (m *Monitor) watch(ctx context.Context) error {
+	buildKills := m.cfg.BuildKills()
 	for {
+		if kills := m.cfg.BuildKills(); kills > buildKills {
+			buildKills = kills
+			m.cfg.Incidents.Record(time.Now(), container{class: rank.Build}.oomKill())
+		}
 		interval := maxInterval
 		if containers := m.containers.Load(); containers != nil {
 			now := time.Now()

@@ -4,6 +4,7 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -69,6 +70,8 @@ func TestOffendersAreStoppedAndALargerNeighborRunsOn(t *testing.T) {
 	m := newMonitor(t)
 	startApp(t, "neighbor", "128m", "true")
 	dockerd.Docker(t, "exec", "neighbor", "dd", "if=/dev/zero", "of=/dev/shm/held", "bs=1M", "count=85")
+	var buildKills atomic.Uint64
+	m.cfg.BuildKills = buildKills.Load
 	var running task.WaitGroup
 	running.Go(func() { _ = m.Run(t.Context()) })
 	t.Cleanup(running.Wait)
@@ -77,6 +80,7 @@ func TestOffendersAreStoppedAndALargerNeighborRunsOn(t *testing.T) {
 		t.Errorf("the usage is %+v", usage)
 	}
 
+	buildKills.Add(1)
 	startApp(t, "leak", "128m", "dd if=/dev/zero bs=70M count=1 | sleep 600")
 	killed := awaitIncident(t, m, "leak", machinepb.Incident_RESOURCE_MEMORY)
 	if code := dockerd.Docker(t, "wait", "leak"); code != "137" || killed.GetAction() != machinepb.Incident_ACTION_KILLED {
@@ -94,6 +98,9 @@ func TestOffendersAreStoppedAndALargerNeighborRunsOn(t *testing.T) {
 		(for i in $(seq 50); do sleep 600 & done)`)
 	if limited := awaitIncident(t, m, "flood", machinepb.Incident_RESOURCE_PROCESSES); limited.GetLimit() != 30 {
 		t.Errorf("the flood: %v", limited)
+	}
+	if build := awaitIncident(t, m, "", machinepb.Incident_RESOURCE_MEMORY); !build.GetBuild() || build.GetCount() != 1 {
+		t.Errorf("the build: %v", build)
 	}
 	dockerd.Docker(t, "exec", "neighbor", "true")
 }
