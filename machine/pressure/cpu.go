@@ -15,7 +15,7 @@ type cpuWindow struct {
 	idle  time.Duration // of all cores together, from the boot to the start
 }
 
-// checkCPU records a container that has had more than half of the cores for a minute in which they were hardly idle.
+// checkCPU records a container that has had over a third of the cores for a minute in which they were hardly idle.
 // The kernel's weights already give the others their share. Builds are meant to use what is left.
 func (m *Monitor) checkCPU(now time.Time) {
 	before := m.cpu
@@ -37,7 +37,7 @@ func (m *Monitor) checkCPU(now time.Time) {
 	for _, w := range m.workloads {
 		used := w.group.CPUTime() - w.cpuTime
 		w.cpuTime += used
-		if isSaturated && used > capacity/2 && w.class != rank.Build {
+		if isSaturated && used > capacity/3 && w.class != rank.Build {
 			millicores := uint64(1000 * used / elapsed)
 			incident := w.incident(machinepb.Incident_RESOURCE_CPU, machinepb.Incident_ACTION_LIMITED, millicores)
 			m.cfg.Incidents.Record(now, incident)
