@@ -19,7 +19,7 @@ import (
 const measureTimeout = time.Second
 
 func (s *Service) errHung() error {
-	return fmt.Errorf(`the store in %s hangs: look for the cause with "journalctl -s", and then reboot the machine`,
+	return fmt.Errorf(`the store in %s hangs: look for the cause with "journalctl -k", and then reboot the machine`,
 		s.cfg.Store.Dir)
 }
 

@@ -244,6 +244,6 @@ func (s *Service) countersProblem() string {
 	if s.health.get().Errors.Devices == 0 {
 		return ""
 	}
-	return fmt.Sprintf(`btrfs has counted errors: look at "journalctl -s" and check the disk, `+
+	return fmt.Sprintf(`btrfs has counted errors: look at "journalctl -k" and check the disk, `+
 		`then run "btrfs device stats --reset %s"`, s.cfg.Store.Dir)
 }
