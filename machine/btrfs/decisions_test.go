@@ -19,7 +19,7 @@ func TestAnImageLeavesRoomOnItsHost(t *testing.T) {
 		host.Free = random.Uint64N(host.Size)
 		size, limit := random.Uint64N(50*gib), random.Uint64N(2)*random.Uint64N(50*gib)
 		largest := largestSize(size, limit, host)
-		takesReserve := largest > size && host.Free-(largest-size) < hostReserve(host)
+		takesReserve := largest > size && host.Free-(largest-size) < host.Reserve()
 		passesLimit := limit != 0 && largest > max(size, limit)
 		if largest < size || largest-size > host.Free || takesReserve || passesLimit {
 			t.Fatalf("%d bytes may become %d, with the limit %d on %+v", size, largest, limit, host)

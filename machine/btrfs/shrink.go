@@ -104,5 +104,5 @@ func (s *Store) occupancy() (occupancy, error) {
 		return occupancy{}, err
 	}
 	host, err := diskspace.Measure(filepath.Dir(s.cfg.File))
-	return occupancy{size: inner.Size, used: inner.Used, hostIsShort: host.Free < 2*hostReserve(host)}, err
+	return occupancy{size: inner.Size, used: inner.Used, hostIsShort: host.Free < 2*host.Reserve()}, err
 }

@@ -80,12 +80,9 @@ func (s *Store) Usage() Usage {
 	return usage
 }
 
-// hostReserve is the part of the host's disk that an image leaves to everything else.
-func hostReserve(host diskspace.Usage) uint64 { return host.Reserve() }
-
 // largestSize returns the size that an image may reach. A limit of 0 is none.
 func largestSize(size, limit uint64, host diskspace.Usage) uint64 {
-	room := host.Free - min(host.Free, hostReserve(host))
+	room := host.Free - min(host.Free, host.Reserve())
 	largest := size + room/growStep*growStep
 	if limit != 0 {
 		largest = min(largest, limit)
@@ -96,7 +93,7 @@ func largestSize(size, limit uint64, host diskspace.Usage) uint64 {
 // mayRescue reports whether an image may grow by rescueStep. That can take up to half of the host's reserve.
 func mayRescue(size, limit uint64, host diskspace.Usage) bool {
 	withinLimit := limit == 0 || size+rescueStep <= limit+maxRescue
-	return withinLimit && host.Free >= hostReserve(host)/2+rescueStep
+	return withinLimit && host.Free >= host.Reserve()/2+rescueStep
 }
 
 // withRoom makes a change that needs only metadata. If files have taken all room, the image grows a little for it.
@@ -136,5 +133,5 @@ func wantedSize(size, assigned uint64) uint64 {
 // errHostIsFull explains why an image does not get the size that it should have.
 func errHostIsFull(file string, host diskspace.Usage) error {
 	return fmt.Errorf("it leaves the last %s of the disk of %s to the system: make room there",
-		amount.Bytes(hostReserve(host)), filepath.Dir(file))
+		amount.Bytes(host.Reserve()), filepath.Dir(file))
 }
