@@ -109,7 +109,10 @@ func expiryExamples() map[problems.Kind]example {
 		problems.TokenExpiring: {"expiry/token/ci/", "The token of user ci expires", (*world).expiringToken},
 		problems.TargetExpiring: {"expiry/target/team/", "Notifications to shop/team end", func(w *world) {
 			w.expiringToken()
-			put(w, &notifypb.Target{Id: "team", Name: "team", Project: "shop", Restricted: true, Outbox: &notifypb.Outbox{}, Actor: &actorpb.Actor{TokenId: "ci"}})
+			put(w, &notifypb.Target{
+				Id: "team", Name: "team", Project: "shop", Restricted: true,
+				Outbox: &notifypb.Outbox{}, Status: &notifypb.Status{}, Actor: &actorpb.Actor{TokenId: "ci"},
+			})
 		}},
 	}
 }
