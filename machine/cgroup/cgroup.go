@@ -77,6 +77,14 @@ func (g Group) MemoryLimit() (limit uint64, isSupported bool) {
 	return Number(text, ""), text != ""
 }
 
+// LimitMemory sets the group's limit in bytes.
+func (g Group) LimitMemory(limit uint64) error {
+	if IsUnified() {
+		return g.write("", "memory.max", strconv.FormatUint(limit, 10))
+	}
+	return g.write("memory", "memory.limit_in_bytes", strconv.FormatUint(limit, 10))
+}
+
 // OOMKills counts the processes that the kernel has killed for lack of memory, also in groups below that have vanished.
 // Version 1 has no such count.
 func (g Group) OOMKills() uint64 { return Number(g.read("", "memory.events"), "oom_kill ") }

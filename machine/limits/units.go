@@ -12,6 +12,7 @@ import (
 	"waypoint/internal/atomicfile"
 	"waypoint/internal/slice"
 	"waypoint/internal/subprocess"
+	"waypoint/machine/cgroup"
 )
 
 // unitDir lasts across boots, so the limits hold before the first container starts. Files in /etc override it.
@@ -65,10 +66,23 @@ func applyUnits(ctx context.Context, total, limit uint64) error {
 			return fmt.Errorf("write the unit %s: %w", name, err)
 		}
 	}
-	if err := systemctl(ctx, "daemon-reload"); err != nil {
+	if _, err := systemctl(ctx, "daemon-reload"); err != nil {
 		return err
 	}
-	return systemctl(ctx, "start", slice.Containers, slice.Builds)
+	if _, err := systemctl(ctx, "start", slice.Containers, slice.Builds); err != nil {
+		return err
+	}
+	// A reload does not always pass a new limit on to a running slice. What systemd shows includes an admin's override.
+	shown, err := systemctl(ctx, "show", "--property=MemoryMax", slice.Parent)
+	if err != nil {
+		return err
+	}
+	wanted := cgroup.Number(shown, "MemoryMax=")
+	parent := cgroup.Group(slice.ParentPath)
+	if current, _ := parent.MemoryLimit(); current > 0 && current < wanted {
+		return parent.LimitMemory(wanted)
+	}
+	return nil
 }
 
 // writeFile gives a file a text unless it has it. It keeps the file's mode, and a link to it.
@@ -89,13 +103,14 @@ func writeFile(path, text string) error {
 	return atomicfile.Write(path, []byte(text), mode)
 }
 
-func systemctl(ctx context.Context, args ...string) error {
+func systemctl(ctx context.Context, args ...string) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, "systemctl", args...)
 	cmd.Env = subprocess.Environ(nil)
-	if output, err := cmd.CombinedOutput(); err != nil {
-		return fmt.Errorf("systemctl %s: %w: %s", args[0], err, strings.TrimSpace(string(output)))
+	output, err := cmd.CombinedOutput()
+	if err != nil {
+		return "", fmt.Errorf("systemctl %s: %w: %s", args[0], err, strings.TrimSpace(string(output)))
 	}
-	return nil
+	return string(output), nil
 }

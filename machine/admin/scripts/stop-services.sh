@@ -15,11 +15,16 @@ rm -rf /run/waypoint-volumes /var/lib/waypoint-machine /etc/waypoint/machine.env
 # These are mounts of directories in volumes, whose files must stay.
 umount --lazy /run/waypoint-volumes-subpaths/* 2>/dev/null || true
 rmdir /run/waypoint-volumes-subpaths/* /run/waypoint-volumes-subpaths 2>/dev/null || true
-# Docker uses the slice until it restarts, but the slice has no limits without its files.
+# Docker uses the slice until it restarts, and a reload does not always lift the limits of a running slice.
 units=/usr/local/lib/systemd/system
 rm -f $units/waypoint.slice $units/waypoint-containers.slice $units/waypoint-builds.slice \
 	$units/system.slice.d/10-waypoint.conf /run/waypoint-docker-outdated
 systemctl daemon-reload
+lift() { [ ! -w "/sys/fs/cgroup/$1" ] || echo "$2" >"/sys/fs/cgroup/$1"; }
+lift waypoint.slice/memory.max max
+lift waypoint.slice/pids.max max
+lift memory/waypoint.slice/memory.limit_in_bytes -1
+lift pids/waypoint.slice/pids.max max
 parent='\s*"cgroup-parent":\s*"[^"]*waypoint-containers\.slice"'
 if grep -qs "$parent" /etc/docker/daemon.json; then
 	sed -z -i --follow-symlinks "s|$parent\s*,||; s|,\?$parent||" /etc/docker/daemon.json
