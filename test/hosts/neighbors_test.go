@@ -79,7 +79,7 @@ func testNeighbors(l *Lab) {
 		{"a leak", "leaker", "memory", `memory`, `resources`},
 		{"a flood of processes", "forker", "processes", `processes`, `pids_limit`},
 		{"a busy loop", "spinner", "cpu", `CPU`, `resources`},
-		{"a greedy build", "compiler", "build", `was killed.*memory`, `-host`},
+		{"a greedy build", "compiler", "build", `was killed.*memory`, `fewer jobs`},
 		{"a volume that fills", "hoarder", "disk", `volume \S+ is full`, `size`},
 	} {
 		subtest(l, o.title, func(l *Lab) { n.endure(l, o) })

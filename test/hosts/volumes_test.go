@@ -212,7 +212,7 @@ func rebootsMoveTheWriter(l *Lab) {
 		l.t.Errorf("the volume must have moved, without a takeover: %v", after)
 	}
 	// The next choice of a writer needs to know what the apps use.
-	l.Until(recovery, func() error { return l.wantOutput(`"planned_memory_bytes": *"?[1-9]`, "machine", "list", "-json") })
+	l.Until(recovery, func() error { return l.wantOutput(`"plannedMemoryBytes": *"?[1-9]`, "machine", "list", "-json") })
 }
 
 // wantSpreadWriters fails the test if a volume whose machine no user has chosen could move to even out the writers.
