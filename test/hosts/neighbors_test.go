@@ -178,7 +178,7 @@ func (o offender) isNamedIn(text string) bool {
 // rolesNow says which machines lead and write. The term and the generations also show a role that has left and returned.
 func rolesNow(l *Lab) map[string]string {
 	var raft clusterpb.RaftPeersResponse
-	readJSON(l, &raft, "operator", "raft", "peers")
+	readJSON(l, &raft, "operator", "raft", "list-peers")
 	roles := map[string]string{"term": fmt.Sprint(raft.GetTerm()), "primary": onlyMachineWith(l, "db", "primary")}
 	for _, peer := range raft.GetPeers() {
 		if peer.GetLeader() {
