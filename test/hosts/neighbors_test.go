@@ -59,7 +59,7 @@ type neighborhood struct {
 
 // TestNeighborsCarryOn measures the figures of docs/reference/performance.md, and fails if one misses its target.
 func TestNeighborsCarryOn(t *testing.T) {
-	l := StartCapped(t, Ready, Caps{Memory: "3G", Tasks: 8000, Disk: "5G"})
+	l := StartCapped(t, Ready, Caps{Memory: "3G", Tasks: 8000, Disk: "4G"})
 	l.Init()
 	l.Deploy()
 	deployNotes(l, "near", "", "")
@@ -80,7 +80,7 @@ func testNeighbors(l *Lab) {
 		{"a flood of processes", "forker", "processes", `processes`, `pids_limit`},
 		{"a busy loop", "spinner", "cpu", `CPU`, `resources`},
 		{"a greedy build", "compiler", "build", `was killed.*memory`, `fewer jobs`},
-		{"a volume that fills", "hoarder", "disk", `volume \S+ is full`, `size`},
+		{"a volume that fills", "hoarder", "disk", `Volume data of hoarder is full`, `size`},
 	} {
 		subtest(l, o.title, func(l *Lab) { n.endure(l, o) })
 	}
@@ -91,6 +91,8 @@ func testNeighbors(l *Lab) {
 // endure visits the neighbors while an offender runs, and adds a row to the table.
 func (n neighborhood) endure(l *Lab, o offender) {
 	near, far := notesAt(l, "near", urlOf("near")), notesAt(l, "far", urlOf("far"))
+	// Each write costs a round on three machines. More of them would leave the offender little of the shared CPUs.
+	near.pause, far.pause = time.Second, time.Second
 	before := rolesNow(l)
 	verify := visitAll(l, near, far)
 	stop := l.Visit()
