@@ -157,7 +157,9 @@ func bootstrap(db *databasepb.Database) object {
 		o["method"] = "restore"
 		o["restore"] = object{"command": script("restore"), "no_params": true, "keep_existing_recovery_conf": true}
 	default:
-		o["initdb"] = []any{"data-checksums", object{"encoding": "UTF8"}}
+		// At each archive_timeout, commits wait until the replica has got the unused rest of a segment.
+		smallSegments := object{"wal-segsize": "4"}
+		o["initdb"] = []any{"data-checksums", object{"encoding": "UTF8"}, smallSegments}
 	}
 	return o
 }
