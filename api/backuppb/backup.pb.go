@@ -25,7 +25,7 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// Store is where backups are kept. The state has its last three fields only in sealed form.
+// Store is where backups are kept. The state has its key and its password only in sealed form.
 type Store struct {
 	state           protoimpl.MessageState `protogen:"open.v1"`
 	Bucket          string                 `protobuf:"bytes,1,opt,name=bucket,proto3" json:"bucket,omitempty"`     // of an S3-compatible store; empty: the cluster's other machines
@@ -36,8 +36,11 @@ type Store struct {
 	AccessKeyId     string                 `protobuf:"bytes,6,opt,name=access_key_id,json=accessKeyId,proto3" json:"access_key_id,omitempty"`
 	SecretAccessKey string                 `protobuf:"bytes,7,opt,name=secret_access_key,json=secretAccessKey,proto3" json:"secret_access_key,omitempty"`
 	Password        string                 `protobuf:"bytes,8,opt,name=password,proto3" json:"password,omitempty"` // that backups are encrypted with; empty: the cluster makes one
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// gateway is true for a path in the cluster's own bucket. Only servers have its key, so a server fills in the endpoint
+	// of a gateway, and a key for this path, whenever it hands the store out. Since node version 6.
+	Gateway       bool `protobuf:"varint,9,opt,name=gateway,proto3" json:"gateway,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Store) Reset() {
@@ -124,6 +127,13 @@ func (x *Store) GetPassword() string {
 		return x.Password
 	}
 	return ""
+}
+
+func (x *Store) GetGateway() bool {
+	if x != nil {
+		return x.Gateway
+	}
+	return false
 }
 
 // Status says how the backups of a volume or a database are going.
@@ -260,7 +270,7 @@ var File_api_backuppb_backup_proto protoreflect.FileDescriptor
 
 const file_api_backuppb_backup_proto_rawDesc = "" +
 	"\n" +
-	"\x19api/backuppb/backup.proto\x12\x0fwaypoint.backup\x1a\x19api/policypb/policy.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x80\x02\n" +
+	"\x19api/backuppb/backup.proto\x12\x0fwaypoint.backup\x1a\x19api/policypb/policy.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x9a\x02\n" +
 	"\x05Store\x12\x16\n" +
 	"\x06bucket\x18\x01 \x01(\tR\x06bucket\x12\x19\n" +
 	"\x04path\x18\x02 \x01(\tB\x05\xf8\xe0\x18\x80\bR\x04path\x12!\n" +
@@ -269,7 +279,8 @@ const file_api_backuppb_backup_proto_rawDesc = "" +
 	"\x02ca\x18\x05 \x01(\tB\x06\xf8\xe0\x18\x80\x80\x01R\x02ca\x12\"\n" +
 	"\raccess_key_id\x18\x06 \x01(\tR\vaccessKeyId\x12*\n" +
 	"\x11secret_access_key\x18\a \x01(\tR\x0fsecretAccessKey\x12!\n" +
-	"\bpassword\x18\b \x01(\tB\x05\xf8\xe0\x18\x80\bR\bpassword\"\xaf\x02\n" +
+	"\bpassword\x18\b \x01(\tB\x05\xf8\xe0\x18\x80\bR\bpassword\x12\x18\n" +
+	"\agateway\x18\t \x01(\bR\agateway\"\xaf\x02\n" +
 	"\x06Status\x120\n" +
 	"\x05since\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x05since\x12<\n" +
 	"\fbacked_up_at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\n" +

@@ -54,6 +54,8 @@ const (
 	Operation_OPERATION_WORKSPACE_FORK    Operation = 300 // give a new workspace copies of the data and configuration of another one; needs no project file
 	Operation_OPERATION_WORKSPACE_DESTROY Operation = 301 // remove all that a workspace has, data too; needs no project file
 	Operation_OPERATION_WORKSPACE_PART    Operation = 430 // on one machine, fork the volume named, or else remove what the workspace has left; made by those two jobs
+	Operation_OPERATION_WORKSPACE_BACKUP  Operation = 610 // take a checkpoint of a workspace, and save it in the cluster's bucket; since node version 6
+	Operation_OPERATION_WORKSPACE_RESTORE Operation = 630 // bring back the data and the apps of a saved checkpoint; needs no project file; since node version 6
 )
 
 // Enum value maps for Operation.
@@ -83,6 +85,8 @@ var (
 		300: "OPERATION_WORKSPACE_FORK",
 		301: "OPERATION_WORKSPACE_DESTROY",
 		430: "OPERATION_WORKSPACE_PART",
+		610: "OPERATION_WORKSPACE_BACKUP",
+		630: "OPERATION_WORKSPACE_RESTORE",
 	}
 	Operation_value = map[string]int32{
 		"OPERATION_UNSPECIFIED":       0,
@@ -109,6 +113,8 @@ var (
 		"OPERATION_WORKSPACE_FORK":    300,
 		"OPERATION_WORKSPACE_DESTROY": 301,
 		"OPERATION_WORKSPACE_PART":    430,
+		"OPERATION_WORKSPACE_BACKUP":  610,
+		"OPERATION_WORKSPACE_RESTORE": 630,
 	}
 )
 
@@ -304,7 +310,7 @@ func (x MachineWork_Action) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use MachineWork_Action.Descriptor instead.
 func (MachineWork_Action) EnumDescriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{3, 0}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{4, 0}
 }
 
 // Target selects the runners that may run a job. Unset fields match all.
@@ -409,6 +415,7 @@ type Spec struct {
 	Machine         *MachineWork           `protobuf:"bytes,260,opt,name=machine,proto3" json:"machine,omitempty"`
 	FilesVersion    uint64                 `protobuf:"varint,290,opt,name=files_version,json=filesVersion,proto3" json:"files_version,omitempty"` // use the project's stored files instead of folder; the job fails unless they have this version
 	Fork            *ForkWork              `protobuf:"bytes,300,opt,name=fork,proto3" json:"fork,omitempty"`
+	Checkpoint      *CheckpointWork        `protobuf:"bytes,600,opt,name=checkpoint,proto3" json:"checkpoint,omitempty"`
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
 }
@@ -681,6 +688,77 @@ func (x *Spec) GetFork() *ForkWork {
 	return nil
 }
 
+func (x *Spec) GetCheckpoint() *CheckpointWork {
+	if x != nil {
+		return x.Checkpoint
+	}
+	return nil
+}
+
+// CheckpointWork names the checkpoint that a job restores, or that a part of a job works on.
+type CheckpointWork struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// id may name a checkpoint of another workspace of the project. The job's workspace then becomes a fork.
+	Id string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	// newest restores each database to the end of its archive, although the workspace has files too.
+	Newest bool `protobuf:"varint,2,opt,name=newest,proto3" json:"newest,omitempty"`
+	// isolated keeps the apps of the fork from reaching anything outside.
+	Isolated      bool `protobuf:"varint,3,opt,name=isolated,proto3" json:"isolated,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CheckpointWork) Reset() {
+	*x = CheckpointWork{}
+	mi := &file_api_jobpb_job_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CheckpointWork) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CheckpointWork) ProtoMessage() {}
+
+func (x *CheckpointWork) ProtoReflect() protoreflect.Message {
+	mi := &file_api_jobpb_job_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CheckpointWork.ProtoReflect.Descriptor instead.
+func (*CheckpointWork) Descriptor() ([]byte, []int) {
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *CheckpointWork) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *CheckpointWork) GetNewest() bool {
+	if x != nil {
+		return x.Newest
+	}
+	return false
+}
+
+func (x *CheckpointWork) GetIsolated() bool {
+	if x != nil {
+		return x.Isolated
+	}
+	return false
+}
+
 // ForkWork says what a job copies into its workspace.
 type ForkWork struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -692,7 +770,7 @@ type ForkWork struct {
 
 func (x *ForkWork) Reset() {
 	*x = ForkWork{}
-	mi := &file_api_jobpb_job_proto_msgTypes[2]
+	mi := &file_api_jobpb_job_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -704,7 +782,7 @@ func (x *ForkWork) String() string {
 func (*ForkWork) ProtoMessage() {}
 
 func (x *ForkWork) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[2]
+	mi := &file_api_jobpb_job_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -717,7 +795,7 @@ func (x *ForkWork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForkWork.ProtoReflect.Descriptor instead.
 func (*ForkWork) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{2}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *ForkWork) GetFrom() string {
@@ -749,7 +827,7 @@ type MachineWork struct {
 
 func (x *MachineWork) Reset() {
 	*x = MachineWork{}
-	mi := &file_api_jobpb_job_proto_msgTypes[3]
+	mi := &file_api_jobpb_job_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -761,7 +839,7 @@ func (x *MachineWork) String() string {
 func (*MachineWork) ProtoMessage() {}
 
 func (x *MachineWork) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[3]
+	mi := &file_api_jobpb_job_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -774,7 +852,7 @@ func (x *MachineWork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineWork.ProtoReflect.Descriptor instead.
 func (*MachineWork) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{3}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *MachineWork) GetHost() string {
@@ -821,7 +899,7 @@ type DatabaseWork struct {
 
 func (x *DatabaseWork) Reset() {
 	*x = DatabaseWork{}
-	mi := &file_api_jobpb_job_proto_msgTypes[4]
+	mi := &file_api_jobpb_job_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -833,7 +911,7 @@ func (x *DatabaseWork) String() string {
 func (*DatabaseWork) ProtoMessage() {}
 
 func (x *DatabaseWork) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[4]
+	mi := &file_api_jobpb_job_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -846,7 +924,7 @@ func (x *DatabaseWork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DatabaseWork.ProtoReflect.Descriptor instead.
 func (*DatabaseWork) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{4}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *DatabaseWork) GetName() string {
@@ -911,7 +989,7 @@ type Lost struct {
 
 func (x *Lost) Reset() {
 	*x = Lost{}
-	mi := &file_api_jobpb_job_proto_msgTypes[5]
+	mi := &file_api_jobpb_job_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -923,7 +1001,7 @@ func (x *Lost) String() string {
 func (*Lost) ProtoMessage() {}
 
 func (x *Lost) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[5]
+	mi := &file_api_jobpb_job_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -936,7 +1014,7 @@ func (x *Lost) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Lost.ProtoReflect.Descriptor instead.
 func (*Lost) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{5}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Lost) GetJobId() string {
@@ -976,7 +1054,7 @@ type Stage struct {
 
 func (x *Stage) Reset() {
 	*x = Stage{}
-	mi := &file_api_jobpb_job_proto_msgTypes[6]
+	mi := &file_api_jobpb_job_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -988,7 +1066,7 @@ func (x *Stage) String() string {
 func (*Stage) ProtoMessage() {}
 
 func (x *Stage) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[6]
+	mi := &file_api_jobpb_job_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1001,7 +1079,7 @@ func (x *Stage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Stage.ProtoReflect.Descriptor instead.
 func (*Stage) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{6}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Stage) GetName() string {
@@ -1084,7 +1162,7 @@ type Job struct {
 
 func (x *Job) Reset() {
 	*x = Job{}
-	mi := &file_api_jobpb_job_proto_msgTypes[7]
+	mi := &file_api_jobpb_job_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1096,7 +1174,7 @@ func (x *Job) String() string {
 func (*Job) ProtoMessage() {}
 
 func (x *Job) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[7]
+	mi := &file_api_jobpb_job_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1109,7 +1187,7 @@ func (x *Job) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Job.ProtoReflect.Descriptor instead.
 func (*Job) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{7}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Job) GetId() string {
@@ -1291,7 +1369,7 @@ type Report struct {
 
 func (x *Report) Reset() {
 	*x = Report{}
-	mi := &file_api_jobpb_job_proto_msgTypes[8]
+	mi := &file_api_jobpb_job_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1303,7 +1381,7 @@ func (x *Report) String() string {
 func (*Report) ProtoMessage() {}
 
 func (x *Report) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[8]
+	mi := &file_api_jobpb_job_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1316,7 +1394,7 @@ func (x *Report) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Report.ProtoReflect.Descriptor instead.
 func (*Report) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{8}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Report) GetFiles() []string {
@@ -1397,7 +1475,7 @@ type Input struct {
 
 func (x *Input) Reset() {
 	*x = Input{}
-	mi := &file_api_jobpb_job_proto_msgTypes[9]
+	mi := &file_api_jobpb_job_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1409,7 +1487,7 @@ func (x *Input) String() string {
 func (*Input) ProtoMessage() {}
 
 func (x *Input) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[9]
+	mi := &file_api_jobpb_job_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1422,7 +1500,7 @@ func (x *Input) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Input.ProtoReflect.Descriptor instead.
 func (*Input) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{9}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Input) GetName() string {
@@ -1479,7 +1557,7 @@ type Credential struct {
 
 func (x *Credential) Reset() {
 	*x = Credential{}
-	mi := &file_api_jobpb_job_proto_msgTypes[10]
+	mi := &file_api_jobpb_job_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1491,7 +1569,7 @@ func (x *Credential) String() string {
 func (*Credential) ProtoMessage() {}
 
 func (x *Credential) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[10]
+	mi := &file_api_jobpb_job_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1504,7 +1582,7 @@ func (x *Credential) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Credential.ProtoReflect.Descriptor instead.
 func (*Credential) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{10}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Credential) GetSecretHash() []byte {
@@ -1534,7 +1612,7 @@ type Output struct {
 
 func (x *Output) Reset() {
 	*x = Output{}
-	mi := &file_api_jobpb_job_proto_msgTypes[11]
+	mi := &file_api_jobpb_job_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1546,7 +1624,7 @@ func (x *Output) String() string {
 func (*Output) ProtoMessage() {}
 
 func (x *Output) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[11]
+	mi := &file_api_jobpb_job_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1559,7 +1637,7 @@ func (x *Output) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Output.ProtoReflect.Descriptor instead.
 func (*Output) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{11}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Output) GetJobId() string {
@@ -1601,7 +1679,7 @@ type SubmitRequest struct {
 
 func (x *SubmitRequest) Reset() {
 	*x = SubmitRequest{}
-	mi := &file_api_jobpb_job_proto_msgTypes[12]
+	mi := &file_api_jobpb_job_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1613,7 +1691,7 @@ func (x *SubmitRequest) String() string {
 func (*SubmitRequest) ProtoMessage() {}
 
 func (x *SubmitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[12]
+	mi := &file_api_jobpb_job_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1626,7 +1704,7 @@ func (x *SubmitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubmitRequest.ProtoReflect.Descriptor instead.
 func (*SubmitRequest) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{12}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *SubmitRequest) GetSpec() *Spec {
@@ -1659,7 +1737,7 @@ type SubmitResponse struct {
 
 func (x *SubmitResponse) Reset() {
 	*x = SubmitResponse{}
-	mi := &file_api_jobpb_job_proto_msgTypes[13]
+	mi := &file_api_jobpb_job_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1671,7 +1749,7 @@ func (x *SubmitResponse) String() string {
 func (*SubmitResponse) ProtoMessage() {}
 
 func (x *SubmitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[13]
+	mi := &file_api_jobpb_job_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1684,7 +1762,7 @@ func (x *SubmitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubmitResponse.ProtoReflect.Descriptor instead.
 func (*SubmitResponse) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{13}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *SubmitResponse) GetJob() *Job {
@@ -1703,7 +1781,7 @@ type GetRequest struct {
 
 func (x *GetRequest) Reset() {
 	*x = GetRequest{}
-	mi := &file_api_jobpb_job_proto_msgTypes[14]
+	mi := &file_api_jobpb_job_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1715,7 +1793,7 @@ func (x *GetRequest) String() string {
 func (*GetRequest) ProtoMessage() {}
 
 func (x *GetRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[14]
+	mi := &file_api_jobpb_job_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1728,7 +1806,7 @@ func (x *GetRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRequest.ProtoReflect.Descriptor instead.
 func (*GetRequest) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{14}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *GetRequest) GetId() string {
@@ -1747,7 +1825,7 @@ type GetResponse struct {
 
 func (x *GetResponse) Reset() {
 	*x = GetResponse{}
-	mi := &file_api_jobpb_job_proto_msgTypes[15]
+	mi := &file_api_jobpb_job_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1759,7 +1837,7 @@ func (x *GetResponse) String() string {
 func (*GetResponse) ProtoMessage() {}
 
 func (x *GetResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[15]
+	mi := &file_api_jobpb_job_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1772,7 +1850,7 @@ func (x *GetResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetResponse.ProtoReflect.Descriptor instead.
 func (*GetResponse) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{15}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *GetResponse) GetJob() *Job {
@@ -1796,7 +1874,7 @@ type ListRequest struct {
 
 func (x *ListRequest) Reset() {
 	*x = ListRequest{}
-	mi := &file_api_jobpb_job_proto_msgTypes[16]
+	mi := &file_api_jobpb_job_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1808,7 +1886,7 @@ func (x *ListRequest) String() string {
 func (*ListRequest) ProtoMessage() {}
 
 func (x *ListRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[16]
+	mi := &file_api_jobpb_job_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1821,7 +1899,7 @@ func (x *ListRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRequest.ProtoReflect.Descriptor instead.
 func (*ListRequest) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{16}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *ListRequest) GetProject() string {
@@ -1876,7 +1954,7 @@ type ListResponse struct {
 
 func (x *ListResponse) Reset() {
 	*x = ListResponse{}
-	mi := &file_api_jobpb_job_proto_msgTypes[17]
+	mi := &file_api_jobpb_job_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1888,7 +1966,7 @@ func (x *ListResponse) String() string {
 func (*ListResponse) ProtoMessage() {}
 
 func (x *ListResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[17]
+	mi := &file_api_jobpb_job_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1901,7 +1979,7 @@ func (x *ListResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListResponse.ProtoReflect.Descriptor instead.
 func (*ListResponse) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{17}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *ListResponse) GetJobs() []*Job {
@@ -1929,7 +2007,7 @@ type WatchRequest struct {
 
 func (x *WatchRequest) Reset() {
 	*x = WatchRequest{}
-	mi := &file_api_jobpb_job_proto_msgTypes[18]
+	mi := &file_api_jobpb_job_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1941,7 +2019,7 @@ func (x *WatchRequest) String() string {
 func (*WatchRequest) ProtoMessage() {}
 
 func (x *WatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[18]
+	mi := &file_api_jobpb_job_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1954,7 +2032,7 @@ func (x *WatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRequest.ProtoReflect.Descriptor instead.
 func (*WatchRequest) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{18}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *WatchRequest) GetId() string {
@@ -1993,7 +2071,7 @@ type WatchResponse struct {
 
 func (x *WatchResponse) Reset() {
 	*x = WatchResponse{}
-	mi := &file_api_jobpb_job_proto_msgTypes[19]
+	mi := &file_api_jobpb_job_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2005,7 +2083,7 @@ func (x *WatchResponse) String() string {
 func (*WatchResponse) ProtoMessage() {}
 
 func (x *WatchResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[19]
+	mi := &file_api_jobpb_job_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2018,7 +2096,7 @@ func (x *WatchResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchResponse.ProtoReflect.Descriptor instead.
 func (*WatchResponse) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{19}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *WatchResponse) GetJob() *Job {
@@ -2065,7 +2143,7 @@ type CancelRequest struct {
 
 func (x *CancelRequest) Reset() {
 	*x = CancelRequest{}
-	mi := &file_api_jobpb_job_proto_msgTypes[20]
+	mi := &file_api_jobpb_job_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2077,7 +2155,7 @@ func (x *CancelRequest) String() string {
 func (*CancelRequest) ProtoMessage() {}
 
 func (x *CancelRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[20]
+	mi := &file_api_jobpb_job_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2090,7 +2168,7 @@ func (x *CancelRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelRequest.ProtoReflect.Descriptor instead.
 func (*CancelRequest) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{20}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *CancelRequest) GetId() string {
@@ -2109,7 +2187,7 @@ type CancelResponse struct {
 
 func (x *CancelResponse) Reset() {
 	*x = CancelResponse{}
-	mi := &file_api_jobpb_job_proto_msgTypes[21]
+	mi := &file_api_jobpb_job_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2121,7 +2199,7 @@ func (x *CancelResponse) String() string {
 func (*CancelResponse) ProtoMessage() {}
 
 func (x *CancelResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_jobpb_job_proto_msgTypes[21]
+	mi := &file_api_jobpb_job_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2134,7 +2212,7 @@ func (x *CancelResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelResponse.ProtoReflect.Descriptor instead.
 func (*CancelResponse) Descriptor() ([]byte, []int) {
-	return file_api_jobpb_job_proto_rawDescGZIP(), []int{21}
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *CancelResponse) GetJob() *Job {
@@ -2155,7 +2233,7 @@ const file_api_jobpb_job_proto_rawDesc = "" +
 	"\x06labels\x18\x03 \x03(\v2 .waypoint.job.Target.LabelsEntryB\x04\x80\xe1\x18@R\x06labels\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xf1\v\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xb0\f\n" +
 	"\x04Spec\x125\n" +
 	"\toperation\x18\x01 \x01(\x0e2\x17.waypoint.job.OperationR\toperation\x12\x18\n" +
 	"\aproject\x18\x02 \x01(\tR\aproject\x12\x10\n" +
@@ -2195,13 +2273,20 @@ const file_api_jobpb_job_proto_rawDesc = "" +
 	"skip_build\x18\xa4\x03 \x01(\bR\tskipBuild\x124\n" +
 	"\amachine\x18\x84\x02 \x01(\v2\x19.waypoint.job.MachineWorkR\amachine\x12$\n" +
 	"\rfiles_version\x18\xa2\x02 \x01(\x04R\ffilesVersion\x12+\n" +
-	"\x04fork\x18\xac\x02 \x01(\v2\x16.waypoint.job.ForkWorkR\x04fork\x1a<\n" +
+	"\x04fork\x18\xac\x02 \x01(\v2\x16.waypoint.job.ForkWorkR\x04fork\x12=\n" +
+	"\n" +
+	"checkpoint\x18\xd8\x04 \x01(\v2\x1c.waypoint.job.CheckpointWorkR\n" +
+	"checkpoint\x1a<\n" +
 	"\x0eVariablesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1aB\n" +
 	"\x14SealedVariablesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\fR\x05value:\x028\x01\"J\n" +
+	"\x05value\x18\x02 \x01(\fR\x05value:\x028\x01\"T\n" +
+	"\x0eCheckpointWork\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
+	"\x06newest\x18\x02 \x01(\bR\x06newest\x12\x1a\n" +
+	"\bisolated\x18\x03 \x01(\bR\bisolated\"J\n" +
 	"\bForkWork\x12\x12\n" +
 	"\x04from\x18\x01 \x01(\tR\x04from\x12*\n" +
 	"\x02at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x02at\"\xfa\x01\n" +
@@ -2336,7 +2421,7 @@ const file_api_jobpb_job_proto_rawDesc = "" +
 	"\rCancelRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\"5\n" +
 	"\x0eCancelResponse\x12#\n" +
-	"\x03job\x18\x01 \x01(\v2\x11.waypoint.job.JobR\x03job*\xff\x04\n" +
+	"\x03job\x18\x01 \x01(\v2\x11.waypoint.job.JobR\x03job*\xc2\x05\n" +
 	"\tOperation\x12\x19\n" +
 	"\x15OPERATION_UNSPECIFIED\x10\x00\x12\x12\n" +
 	"\x0eOPERATION_NOOP\x10\x01\x12\x13\n" +
@@ -2362,7 +2447,9 @@ const file_api_jobpb_job_proto_rawDesc = "" +
 	"\x0eOPERATION_INIT\x10\xa2\x02\x12\x1d\n" +
 	"\x18OPERATION_WORKSPACE_FORK\x10\xac\x02\x12 \n" +
 	"\x1bOPERATION_WORKSPACE_DESTROY\x10\xad\x02\x12\x1d\n" +
-	"\x18OPERATION_WORKSPACE_PART\x10\xae\x03*~\n" +
+	"\x18OPERATION_WORKSPACE_PART\x10\xae\x03\x12\x1f\n" +
+	"\x1aOPERATION_WORKSPACE_BACKUP\x10\xe2\x04\x12 \n" +
+	"\x1bOPERATION_WORKSPACE_RESTORE\x10\xf6\x04*~\n" +
 	"\x05State\x12\x15\n" +
 	"\x11STATE_UNSPECIFIED\x10\x00\x12\x10\n" +
 	"\fSTATE_QUEUED\x10\x01\x12\x11\n" +
@@ -2404,7 +2491,7 @@ func file_api_jobpb_job_proto_rawDescGZIP() []byte {
 }
 
 var file_api_jobpb_job_proto_enumTypes = make([]protoimpl.EnumInfo, 4)
-var file_api_jobpb_job_proto_msgTypes = make([]protoimpl.MessageInfo, 25)
+var file_api_jobpb_job_proto_msgTypes = make([]protoimpl.MessageInfo, 26)
 var file_api_jobpb_job_proto_goTypes = []any{
 	(Operation)(0),                // 0: waypoint.job.Operation
 	(State)(0),                    // 1: waypoint.job.State
@@ -2412,86 +2499,88 @@ var file_api_jobpb_job_proto_goTypes = []any{
 	(MachineWork_Action)(0),       // 3: waypoint.job.MachineWork.Action
 	(*Target)(nil),                // 4: waypoint.job.Target
 	(*Spec)(nil),                  // 5: waypoint.job.Spec
-	(*ForkWork)(nil),              // 6: waypoint.job.ForkWork
-	(*MachineWork)(nil),           // 7: waypoint.job.MachineWork
-	(*DatabaseWork)(nil),          // 8: waypoint.job.DatabaseWork
-	(*Lost)(nil),                  // 9: waypoint.job.Lost
-	(*Stage)(nil),                 // 10: waypoint.job.Stage
-	(*Job)(nil),                   // 11: waypoint.job.Job
-	(*Report)(nil),                // 12: waypoint.job.Report
-	(*Input)(nil),                 // 13: waypoint.job.Input
-	(*Credential)(nil),            // 14: waypoint.job.Credential
-	(*Output)(nil),                // 15: waypoint.job.Output
-	(*SubmitRequest)(nil),         // 16: waypoint.job.SubmitRequest
-	(*SubmitResponse)(nil),        // 17: waypoint.job.SubmitResponse
-	(*GetRequest)(nil),            // 18: waypoint.job.GetRequest
-	(*GetResponse)(nil),           // 19: waypoint.job.GetResponse
-	(*ListRequest)(nil),           // 20: waypoint.job.ListRequest
-	(*ListResponse)(nil),          // 21: waypoint.job.ListResponse
-	(*WatchRequest)(nil),          // 22: waypoint.job.WatchRequest
-	(*WatchResponse)(nil),         // 23: waypoint.job.WatchResponse
-	(*CancelRequest)(nil),         // 24: waypoint.job.CancelRequest
-	(*CancelResponse)(nil),        // 25: waypoint.job.CancelResponse
-	nil,                           // 26: waypoint.job.Target.LabelsEntry
-	nil,                           // 27: waypoint.job.Spec.VariablesEntry
-	nil,                           // 28: waypoint.job.Spec.SealedVariablesEntry
-	(*deploymentpb.Source)(nil),   // 29: waypoint.deployment.Source
-	(*timestamppb.Timestamp)(nil), // 30: google.protobuf.Timestamp
-	(*deploymentpb.Fence)(nil),    // 31: waypoint.deployment.Fence
-	(*actorpb.Actor)(nil),         // 32: waypoint.actor.Actor
+	(*CheckpointWork)(nil),        // 6: waypoint.job.CheckpointWork
+	(*ForkWork)(nil),              // 7: waypoint.job.ForkWork
+	(*MachineWork)(nil),           // 8: waypoint.job.MachineWork
+	(*DatabaseWork)(nil),          // 9: waypoint.job.DatabaseWork
+	(*Lost)(nil),                  // 10: waypoint.job.Lost
+	(*Stage)(nil),                 // 11: waypoint.job.Stage
+	(*Job)(nil),                   // 12: waypoint.job.Job
+	(*Report)(nil),                // 13: waypoint.job.Report
+	(*Input)(nil),                 // 14: waypoint.job.Input
+	(*Credential)(nil),            // 15: waypoint.job.Credential
+	(*Output)(nil),                // 16: waypoint.job.Output
+	(*SubmitRequest)(nil),         // 17: waypoint.job.SubmitRequest
+	(*SubmitResponse)(nil),        // 18: waypoint.job.SubmitResponse
+	(*GetRequest)(nil),            // 19: waypoint.job.GetRequest
+	(*GetResponse)(nil),           // 20: waypoint.job.GetResponse
+	(*ListRequest)(nil),           // 21: waypoint.job.ListRequest
+	(*ListResponse)(nil),          // 22: waypoint.job.ListResponse
+	(*WatchRequest)(nil),          // 23: waypoint.job.WatchRequest
+	(*WatchResponse)(nil),         // 24: waypoint.job.WatchResponse
+	(*CancelRequest)(nil),         // 25: waypoint.job.CancelRequest
+	(*CancelResponse)(nil),        // 26: waypoint.job.CancelResponse
+	nil,                           // 27: waypoint.job.Target.LabelsEntry
+	nil,                           // 28: waypoint.job.Spec.VariablesEntry
+	nil,                           // 29: waypoint.job.Spec.SealedVariablesEntry
+	(*deploymentpb.Source)(nil),   // 30: waypoint.deployment.Source
+	(*timestamppb.Timestamp)(nil), // 31: google.protobuf.Timestamp
+	(*deploymentpb.Fence)(nil),    // 32: waypoint.deployment.Fence
+	(*actorpb.Actor)(nil),         // 33: waypoint.actor.Actor
 }
 var file_api_jobpb_job_proto_depIdxs = []int32{
-	26, // 0: waypoint.job.Target.labels:type_name -> waypoint.job.Target.LabelsEntry
+	27, // 0: waypoint.job.Target.labels:type_name -> waypoint.job.Target.LabelsEntry
 	0,  // 1: waypoint.job.Spec.operation:type_name -> waypoint.job.Operation
 	4,  // 2: waypoint.job.Spec.target:type_name -> waypoint.job.Target
-	27, // 3: waypoint.job.Spec.variables:type_name -> waypoint.job.Spec.VariablesEntry
-	29, // 4: waypoint.job.Spec.source:type_name -> waypoint.deployment.Source
-	28, // 5: waypoint.job.Spec.sealed_variables:type_name -> waypoint.job.Spec.SealedVariablesEntry
-	9,  // 6: waypoint.job.Spec.lost:type_name -> waypoint.job.Lost
-	30, // 7: waypoint.job.Spec.backup_at:type_name -> google.protobuf.Timestamp
-	8,  // 8: waypoint.job.Spec.database:type_name -> waypoint.job.DatabaseWork
-	31, // 9: waypoint.job.Spec.part_of:type_name -> waypoint.deployment.Fence
-	7,  // 10: waypoint.job.Spec.machine:type_name -> waypoint.job.MachineWork
-	6,  // 11: waypoint.job.Spec.fork:type_name -> waypoint.job.ForkWork
-	30, // 12: waypoint.job.ForkWork.at:type_name -> google.protobuf.Timestamp
-	3,  // 13: waypoint.job.MachineWork.action:type_name -> waypoint.job.MachineWork.Action
-	30, // 14: waypoint.job.DatabaseWork.at:type_name -> google.protobuf.Timestamp
-	2,  // 15: waypoint.job.Stage.state:type_name -> waypoint.job.StageState
-	30, // 16: waypoint.job.Stage.started_at:type_name -> google.protobuf.Timestamp
-	30, // 17: waypoint.job.Stage.ended_at:type_name -> google.protobuf.Timestamp
-	5,  // 18: waypoint.job.Job.spec:type_name -> waypoint.job.Spec
-	1,  // 19: waypoint.job.Job.state:type_name -> waypoint.job.State
-	10, // 20: waypoint.job.Job.stages:type_name -> waypoint.job.Stage
-	30, // 21: waypoint.job.Job.created_at:type_name -> google.protobuf.Timestamp
-	30, // 22: waypoint.job.Job.assigned_at:type_name -> google.protobuf.Timestamp
-	30, // 23: waypoint.job.Job.ended_at:type_name -> google.protobuf.Timestamp
-	14, // 24: waypoint.job.Job.credential:type_name -> waypoint.job.Credential
-	32, // 25: waypoint.job.Job.actor:type_name -> waypoint.actor.Actor
-	12, // 26: waypoint.job.Job.report:type_name -> waypoint.job.Report
-	13, // 27: waypoint.job.Report.inputs:type_name -> waypoint.job.Input
-	30, // 28: waypoint.job.Output.ended_at:type_name -> google.protobuf.Timestamp
-	5,  // 29: waypoint.job.SubmitRequest.spec:type_name -> waypoint.job.Spec
-	11, // 30: waypoint.job.SubmitResponse.job:type_name -> waypoint.job.Job
-	11, // 31: waypoint.job.GetResponse.job:type_name -> waypoint.job.Job
-	1,  // 32: waypoint.job.ListRequest.states:type_name -> waypoint.job.State
-	11, // 33: waypoint.job.ListResponse.jobs:type_name -> waypoint.job.Job
-	11, // 34: waypoint.job.WatchResponse.job:type_name -> waypoint.job.Job
-	11, // 35: waypoint.job.CancelResponse.job:type_name -> waypoint.job.Job
-	16, // 36: waypoint.job.JobService.Submit:input_type -> waypoint.job.SubmitRequest
-	18, // 37: waypoint.job.JobService.Get:input_type -> waypoint.job.GetRequest
-	20, // 38: waypoint.job.JobService.List:input_type -> waypoint.job.ListRequest
-	22, // 39: waypoint.job.JobService.Watch:input_type -> waypoint.job.WatchRequest
-	24, // 40: waypoint.job.JobService.Cancel:input_type -> waypoint.job.CancelRequest
-	17, // 41: waypoint.job.JobService.Submit:output_type -> waypoint.job.SubmitResponse
-	19, // 42: waypoint.job.JobService.Get:output_type -> waypoint.job.GetResponse
-	21, // 43: waypoint.job.JobService.List:output_type -> waypoint.job.ListResponse
-	23, // 44: waypoint.job.JobService.Watch:output_type -> waypoint.job.WatchResponse
-	25, // 45: waypoint.job.JobService.Cancel:output_type -> waypoint.job.CancelResponse
-	41, // [41:46] is the sub-list for method output_type
-	36, // [36:41] is the sub-list for method input_type
-	36, // [36:36] is the sub-list for extension type_name
-	36, // [36:36] is the sub-list for extension extendee
-	0,  // [0:36] is the sub-list for field type_name
+	28, // 3: waypoint.job.Spec.variables:type_name -> waypoint.job.Spec.VariablesEntry
+	30, // 4: waypoint.job.Spec.source:type_name -> waypoint.deployment.Source
+	29, // 5: waypoint.job.Spec.sealed_variables:type_name -> waypoint.job.Spec.SealedVariablesEntry
+	10, // 6: waypoint.job.Spec.lost:type_name -> waypoint.job.Lost
+	31, // 7: waypoint.job.Spec.backup_at:type_name -> google.protobuf.Timestamp
+	9,  // 8: waypoint.job.Spec.database:type_name -> waypoint.job.DatabaseWork
+	32, // 9: waypoint.job.Spec.part_of:type_name -> waypoint.deployment.Fence
+	8,  // 10: waypoint.job.Spec.machine:type_name -> waypoint.job.MachineWork
+	7,  // 11: waypoint.job.Spec.fork:type_name -> waypoint.job.ForkWork
+	6,  // 12: waypoint.job.Spec.checkpoint:type_name -> waypoint.job.CheckpointWork
+	31, // 13: waypoint.job.ForkWork.at:type_name -> google.protobuf.Timestamp
+	3,  // 14: waypoint.job.MachineWork.action:type_name -> waypoint.job.MachineWork.Action
+	31, // 15: waypoint.job.DatabaseWork.at:type_name -> google.protobuf.Timestamp
+	2,  // 16: waypoint.job.Stage.state:type_name -> waypoint.job.StageState
+	31, // 17: waypoint.job.Stage.started_at:type_name -> google.protobuf.Timestamp
+	31, // 18: waypoint.job.Stage.ended_at:type_name -> google.protobuf.Timestamp
+	5,  // 19: waypoint.job.Job.spec:type_name -> waypoint.job.Spec
+	1,  // 20: waypoint.job.Job.state:type_name -> waypoint.job.State
+	11, // 21: waypoint.job.Job.stages:type_name -> waypoint.job.Stage
+	31, // 22: waypoint.job.Job.created_at:type_name -> google.protobuf.Timestamp
+	31, // 23: waypoint.job.Job.assigned_at:type_name -> google.protobuf.Timestamp
+	31, // 24: waypoint.job.Job.ended_at:type_name -> google.protobuf.Timestamp
+	15, // 25: waypoint.job.Job.credential:type_name -> waypoint.job.Credential
+	33, // 26: waypoint.job.Job.actor:type_name -> waypoint.actor.Actor
+	13, // 27: waypoint.job.Job.report:type_name -> waypoint.job.Report
+	14, // 28: waypoint.job.Report.inputs:type_name -> waypoint.job.Input
+	31, // 29: waypoint.job.Output.ended_at:type_name -> google.protobuf.Timestamp
+	5,  // 30: waypoint.job.SubmitRequest.spec:type_name -> waypoint.job.Spec
+	12, // 31: waypoint.job.SubmitResponse.job:type_name -> waypoint.job.Job
+	12, // 32: waypoint.job.GetResponse.job:type_name -> waypoint.job.Job
+	1,  // 33: waypoint.job.ListRequest.states:type_name -> waypoint.job.State
+	12, // 34: waypoint.job.ListResponse.jobs:type_name -> waypoint.job.Job
+	12, // 35: waypoint.job.WatchResponse.job:type_name -> waypoint.job.Job
+	12, // 36: waypoint.job.CancelResponse.job:type_name -> waypoint.job.Job
+	17, // 37: waypoint.job.JobService.Submit:input_type -> waypoint.job.SubmitRequest
+	19, // 38: waypoint.job.JobService.Get:input_type -> waypoint.job.GetRequest
+	21, // 39: waypoint.job.JobService.List:input_type -> waypoint.job.ListRequest
+	23, // 40: waypoint.job.JobService.Watch:input_type -> waypoint.job.WatchRequest
+	25, // 41: waypoint.job.JobService.Cancel:input_type -> waypoint.job.CancelRequest
+	18, // 42: waypoint.job.JobService.Submit:output_type -> waypoint.job.SubmitResponse
+	20, // 43: waypoint.job.JobService.Get:output_type -> waypoint.job.GetResponse
+	22, // 44: waypoint.job.JobService.List:output_type -> waypoint.job.ListResponse
+	24, // 45: waypoint.job.JobService.Watch:output_type -> waypoint.job.WatchResponse
+	26, // 46: waypoint.job.JobService.Cancel:output_type -> waypoint.job.CancelResponse
+	42, // [42:47] is the sub-list for method output_type
+	37, // [37:42] is the sub-list for method input_type
+	37, // [37:37] is the sub-list for extension type_name
+	37, // [37:37] is the sub-list for extension extendee
+	0,  // [0:37] is the sub-list for field type_name
 }
 
 func init() { file_api_jobpb_job_proto_init() }
@@ -2505,7 +2594,7 @@ func file_api_jobpb_job_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_jobpb_job_proto_rawDesc), len(file_api_jobpb_job_proto_rawDesc)),
 			NumEnums:      4,
-			NumMessages:   25,
+			NumMessages:   26,
 			NumExtensions: 0,
 			NumServices:   1,
 		},
