@@ -194,7 +194,12 @@ type Restore struct {
 	// ended_at is unset while the cluster neither polls, runs schedules, prunes nor makes backups.
 	EndedAt *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=ended_at,json=endedAt,proto3" json:"ended_at,omitempty"`
 	// trial is true if the cluster only ever reads the bucket, and its apps reach nothing outside.
-	Trial         bool `protobuf:"varint,3,opt,name=trial,proto3" json:"trial,omitempty"`
+	Trial bool `protobuf:"varint,3,opt,name=trial,proto3" json:"trial,omitempty"`
+	// manifest_id names the manifest, and state_at is the time of the state in it.
+	ManifestId string                 `protobuf:"bytes,640,opt,name=manifest_id,json=manifestId,proto3" json:"manifest_id,omitempty"`
+	StateAt    *timestamppb.Timestamp `protobuf:"bytes,641,opt,name=state_at,json=stateAt,proto3" json:"state_at,omitempty"`
+	// sites are sorted by project and workspace. Only admins get them in answers.
+	Sites         []*Site `protobuf:"bytes,642,rep,name=sites,proto3" json:"sites,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -250,6 +255,131 @@ func (x *Restore) GetTrial() bool {
 	return false
 }
 
+func (x *Restore) GetManifestId() string {
+	if x != nil {
+		return x.ManifestId
+	}
+	return ""
+}
+
+func (x *Restore) GetStateAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.StateAt
+	}
+	return nil
+}
+
+func (x *Restore) GetSites() []*Site {
+	if x != nil {
+		return x.Sites
+	}
+	return nil
+}
+
+// Site is a workspace that had apps or data when its cluster was lost.
+type Site struct {
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Project   string                 `protobuf:"bytes,1,opt,name=project,proto3" json:"project,omitempty"`
+	Workspace string                 `protobuf:"bytes,2,opt,name=workspace,proto3" json:"workspace,omitempty"`
+	// checkpoint_id names its newest saved checkpoint, which was taken at taken_at. Both are unset if it has none.
+	CheckpointId string                 `protobuf:"bytes,3,opt,name=checkpoint_id,json=checkpointId,proto3" json:"checkpoint_id,omitempty"`
+	TakenAt      *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=taken_at,json=takenAt,proto3" json:"taken_at,omitempty"`
+	// problem says why the workspace is not restored with the cluster.
+	Problem string `protobuf:"bytes,5,opt,name=problem,proto3" json:"problem,omitempty"`
+	// left_out says for display what the checkpoint does not bring back.
+	LeftOut       []string `protobuf:"bytes,6,rep,name=left_out,json=leftOut,proto3" json:"left_out,omitempty"`
+	HasVolumes    bool     `protobuf:"varint,7,opt,name=has_volumes,json=hasVolumes,proto3" json:"has_volumes,omitempty"`
+	HasDatabases  bool     `protobuf:"varint,8,opt,name=has_databases,json=hasDatabases,proto3" json:"has_databases,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Site) Reset() {
+	*x = Site{}
+	mi := &file_api_bucketpb_bucket_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Site) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Site) ProtoMessage() {}
+
+func (x *Site) ProtoReflect() protoreflect.Message {
+	mi := &file_api_bucketpb_bucket_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Site.ProtoReflect.Descriptor instead.
+func (*Site) Descriptor() ([]byte, []int) {
+	return file_api_bucketpb_bucket_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *Site) GetProject() string {
+	if x != nil {
+		return x.Project
+	}
+	return ""
+}
+
+func (x *Site) GetWorkspace() string {
+	if x != nil {
+		return x.Workspace
+	}
+	return ""
+}
+
+func (x *Site) GetCheckpointId() string {
+	if x != nil {
+		return x.CheckpointId
+	}
+	return ""
+}
+
+func (x *Site) GetTakenAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.TakenAt
+	}
+	return nil
+}
+
+func (x *Site) GetProblem() string {
+	if x != nil {
+		return x.Problem
+	}
+	return ""
+}
+
+func (x *Site) GetLeftOut() []string {
+	if x != nil {
+		return x.LeftOut
+	}
+	return nil
+}
+
+func (x *Site) GetHasVolumes() bool {
+	if x != nil {
+		return x.HasVolumes
+	}
+	return false
+}
+
+func (x *Site) GetHasDatabases() bool {
+	if x != nil {
+		return x.HasDatabases
+	}
+	return false
+}
+
 var File_api_bucketpb_bucket_proto protoreflect.FileDescriptor
 
 const file_api_bucketpb_bucket_proto_rawDesc = "" +
@@ -267,12 +397,27 @@ const file_api_bucketpb_bucket_proto_rawDesc = "" +
 	"\aSecrets\x12\"\n" +
 	"\raccess_key_id\x18\x01 \x01(\tR\vaccessKeyId\x12*\n" +
 	"\x11secret_access_key\x18\x02 \x01(\tR\x0fsecretAccessKey\x12\x1a\n" +
-	"\bidentity\x18\x03 \x01(\tR\bidentity\"\x91\x01\n" +
+	"\bidentity\x18\x03 \x01(\tR\bidentity\"\xa1\x02\n" +
 	"\aRestore\x129\n" +
 	"\n" +
 	"started_at\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\tstartedAt\x125\n" +
 	"\bended_at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\aendedAt\x12\x14\n" +
-	"\x05trial\x18\x03 \x01(\bR\x05trialB\x1c\xf0\xe0\x18\x80\x02Z\x15waypoint/api/bucketpbb\x06proto3"
+	"\x05trial\x18\x03 \x01(\bR\x05trial\x12 \n" +
+	"\vmanifest_id\x18\x80\x05 \x01(\tR\n" +
+	"manifestId\x126\n" +
+	"\bstate_at\x18\x81\x05 \x01(\v2\x1a.google.protobuf.TimestampR\astateAt\x124\n" +
+	"\x05sites\x18\x82\x05 \x03(\v2\x15.waypoint.bucket.SiteB\x06\x80\xe1\x18\x80\x80\x04R\x05sites\"\xa8\x02\n" +
+	"\x04Site\x12\x18\n" +
+	"\aproject\x18\x01 \x01(\tR\aproject\x12\x1c\n" +
+	"\tworkspace\x18\x02 \x01(\tR\tworkspace\x12#\n" +
+	"\rcheckpoint_id\x18\x03 \x01(\tR\fcheckpointId\x125\n" +
+	"\btaken_at\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\atakenAt\x12\x1f\n" +
+	"\aproblem\x18\x05 \x01(\tB\x05\xf8\xe0\x18\x80 R\aproblem\x12%\n" +
+	"\bleft_out\x18\x06 \x03(\tB\n" +
+	"\xf8\xe0\x18\x80\b\x80\xe1\x18\x80 R\aleftOut\x12\x1f\n" +
+	"\vhas_volumes\x18\a \x01(\bR\n" +
+	"hasVolumes\x12#\n" +
+	"\rhas_databases\x18\b \x01(\bR\fhasDatabasesB\x1c\xf0\xe0\x18\x80\x02Z\x15waypoint/api/bucketpbb\x06proto3"
 
 var (
 	file_api_bucketpb_bucket_proto_rawDescOnce sync.Once
@@ -286,27 +431,31 @@ func file_api_bucketpb_bucket_proto_rawDescGZIP() []byte {
 	return file_api_bucketpb_bucket_proto_rawDescData
 }
 
-var file_api_bucketpb_bucket_proto_msgTypes = make([]protoimpl.MessageInfo, 3)
+var file_api_bucketpb_bucket_proto_msgTypes = make([]protoimpl.MessageInfo, 4)
 var file_api_bucketpb_bucket_proto_goTypes = []any{
 	(*Settings)(nil),              // 0: waypoint.bucket.Settings
 	(*Secrets)(nil),               // 1: waypoint.bucket.Secrets
 	(*Restore)(nil),               // 2: waypoint.bucket.Restore
-	(*backuppb.Store)(nil),        // 3: waypoint.backup.Store
-	(*timestamppb.Timestamp)(nil), // 4: google.protobuf.Timestamp
-	(*backuppb.Status)(nil),       // 5: waypoint.backup.Status
+	(*Site)(nil),                  // 3: waypoint.bucket.Site
+	(*backuppb.Store)(nil),        // 4: waypoint.backup.Store
+	(*timestamppb.Timestamp)(nil), // 5: google.protobuf.Timestamp
+	(*backuppb.Status)(nil),       // 6: waypoint.backup.Status
 }
 var file_api_bucketpb_bucket_proto_depIdxs = []int32{
-	3, // 0: waypoint.bucket.Settings.store:type_name -> waypoint.backup.Store
-	4, // 1: waypoint.bucket.Settings.created_at:type_name -> google.protobuf.Timestamp
+	4, // 0: waypoint.bucket.Settings.store:type_name -> waypoint.backup.Store
+	5, // 1: waypoint.bucket.Settings.created_at:type_name -> google.protobuf.Timestamp
 	2, // 2: waypoint.bucket.Settings.restore:type_name -> waypoint.bucket.Restore
-	5, // 3: waypoint.bucket.Settings.manifests:type_name -> waypoint.backup.Status
-	4, // 4: waypoint.bucket.Restore.started_at:type_name -> google.protobuf.Timestamp
-	4, // 5: waypoint.bucket.Restore.ended_at:type_name -> google.protobuf.Timestamp
-	6, // [6:6] is the sub-list for method output_type
-	6, // [6:6] is the sub-list for method input_type
-	6, // [6:6] is the sub-list for extension type_name
-	6, // [6:6] is the sub-list for extension extendee
-	0, // [0:6] is the sub-list for field type_name
+	6, // 3: waypoint.bucket.Settings.manifests:type_name -> waypoint.backup.Status
+	5, // 4: waypoint.bucket.Restore.started_at:type_name -> google.protobuf.Timestamp
+	5, // 5: waypoint.bucket.Restore.ended_at:type_name -> google.protobuf.Timestamp
+	5, // 6: waypoint.bucket.Restore.state_at:type_name -> google.protobuf.Timestamp
+	3, // 7: waypoint.bucket.Restore.sites:type_name -> waypoint.bucket.Site
+	5, // 8: waypoint.bucket.Site.taken_at:type_name -> google.protobuf.Timestamp
+	9, // [9:9] is the sub-list for method output_type
+	9, // [9:9] is the sub-list for method input_type
+	9, // [9:9] is the sub-list for extension type_name
+	9, // [9:9] is the sub-list for extension extendee
+	0, // [0:9] is the sub-list for field type_name
 }
 
 func init() { file_api_bucketpb_bucket_proto_init() }
@@ -320,7 +469,7 @@ func file_api_bucketpb_bucket_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_bucketpb_bucket_proto_rawDesc), len(file_api_bucketpb_bucket_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   3,
+			NumMessages:   4,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

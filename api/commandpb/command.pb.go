@@ -268,6 +268,8 @@ type Command struct {
 	//	*Command_PostAttempt
 	//	*Command_PostReport
 	//	*Command_MachineSettingsSet
+	//	*Command_ManifestReport
+	//	*Command_RestoreEnd
 	//	*Command_MachineRegister
 	//	*Command_MachineRemove
 	//	*Command_MachineReport
@@ -1305,6 +1307,24 @@ func (x *Command) GetMachineSettingsSet() *MachineSettingsSet {
 	return nil
 }
 
+func (x *Command) GetManifestReport() *ManifestReport {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_ManifestReport); ok {
+			return x.ManifestReport
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetRestoreEnd() *RestoreEnd {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_RestoreEnd); ok {
+			return x.RestoreEnd
+		}
+	}
+	return nil
+}
+
 func (x *Command) GetMachineRegister() *MachineRegister {
 	if x != nil {
 		if x, ok := x.Kind.(*Command_MachineRegister); ok {
@@ -1913,6 +1933,14 @@ type Command_MachineSettingsSet struct {
 	MachineSettingsSet *MachineSettingsSet `protobuf:"bytes,260,opt,name=machine_settings_set,json=machineSettingsSet,proto3,oneof"` // 5
 }
 
+type Command_ManifestReport struct {
+	ManifestReport *ManifestReport `protobuf:"bytes,640,opt,name=manifest_report,json=manifestReport,proto3,oneof"` // 6
+}
+
+type Command_RestoreEnd struct {
+	RestoreEnd *RestoreEnd `protobuf:"bytes,641,opt,name=restore_end,json=restoreEnd,proto3,oneof"` // 6
+}
+
 type Command_MachineRegister struct {
 	MachineRegister *MachineRegister `protobuf:"bytes,261,opt,name=machine_register,json=machineRegister,proto3,oneof"` // 5
 }
@@ -2204,6 +2232,10 @@ func (*Command_PostAttempt) isCommand_Kind() {}
 func (*Command_PostReport) isCommand_Kind() {}
 
 func (*Command_MachineSettingsSet) isCommand_Kind() {}
+
+func (*Command_ManifestReport) isCommand_Kind() {}
+
+func (*Command_RestoreEnd) isCommand_Kind() {}
 
 func (*Command_MachineRegister) isCommand_Kind() {}
 
@@ -3902,6 +3934,112 @@ func (x *Recover) GetNode() *clusterpb.Node {
 	return nil
 }
 
+// ManifestReport records that the leader has written a manifest to the cluster's bucket, or has failed to.
+type ManifestReport struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Folder        string                 `protobuf:"bytes,1,opt,name=folder,proto3" json:"folder,omitempty"` // A report about another folder than the cluster's changes nothing.
+	TakenAt       *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=taken_at,json=takenAt,proto3" json:"taken_at,omitempty"`
+	CheckpointIds []string               `protobuf:"bytes,3,rep,name=checkpoint_ids,json=checkpointIds,proto3" json:"checkpoint_ids,omitempty"`
+	Error         string                 `protobuf:"bytes,4,opt,name=error,proto3" json:"error,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ManifestReport) Reset() {
+	*x = ManifestReport{}
+	mi := &file_api_commandpb_command_proto_msgTypes[27]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ManifestReport) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ManifestReport) ProtoMessage() {}
+
+func (x *ManifestReport) ProtoReflect() protoreflect.Message {
+	mi := &file_api_commandpb_command_proto_msgTypes[27]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ManifestReport.ProtoReflect.Descriptor instead.
+func (*ManifestReport) Descriptor() ([]byte, []int) {
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{27}
+}
+
+func (x *ManifestReport) GetFolder() string {
+	if x != nil {
+		return x.Folder
+	}
+	return ""
+}
+
+func (x *ManifestReport) GetTakenAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.TakenAt
+	}
+	return nil
+}
+
+func (x *ManifestReport) GetCheckpointIds() []string {
+	if x != nil {
+		return x.CheckpointIds
+	}
+	return nil
+}
+
+func (x *ManifestReport) GetError() string {
+	if x != nil {
+		return x.Error
+	}
+	return ""
+}
+
+// RestoreEnd lets a cluster that was restored from its bucket begin its regular work. It is for the leader.
+type RestoreEnd struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RestoreEnd) Reset() {
+	*x = RestoreEnd{}
+	mi := &file_api_commandpb_command_proto_msgTypes[28]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RestoreEnd) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RestoreEnd) ProtoMessage() {}
+
+func (x *RestoreEnd) ProtoReflect() protoreflect.Message {
+	mi := &file_api_commandpb_command_proto_msgTypes[28]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RestoreEnd.ProtoReflect.Descriptor instead.
+func (*RestoreEnd) Descriptor() ([]byte, []int) {
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{28}
+}
+
 // Restore sets objects back to what they were in a snapshot of this cluster, and brings back
 // deleted ones. It is for users. Fields apply in their order.
 type Restore struct {
@@ -3923,7 +4061,7 @@ type Restore struct {
 
 func (x *Restore) Reset() {
 	*x = Restore{}
-	mi := &file_api_commandpb_command_proto_msgTypes[27]
+	mi := &file_api_commandpb_command_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3935,7 +4073,7 @@ func (x *Restore) String() string {
 func (*Restore) ProtoMessage() {}
 
 func (x *Restore) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[27]
+	mi := &file_api_commandpb_command_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3948,7 +4086,7 @@ func (x *Restore) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Restore.ProtoReflect.Descriptor instead.
 func (*Restore) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{27}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *Restore) GetProjects() []*projectpb.Project {
@@ -4029,7 +4167,7 @@ type Noop struct {
 
 func (x *Noop) Reset() {
 	*x = Noop{}
-	mi := &file_api_commandpb_command_proto_msgTypes[28]
+	mi := &file_api_commandpb_command_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4041,7 +4179,7 @@ func (x *Noop) String() string {
 func (*Noop) ProtoMessage() {}
 
 func (x *Noop) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[28]
+	mi := &file_api_commandpb_command_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4054,7 +4192,7 @@ func (x *Noop) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Noop.ProtoReflect.Descriptor instead.
 func (*Noop) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{28}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{30}
 }
 
 type NodeUpsert struct {
@@ -4066,7 +4204,7 @@ type NodeUpsert struct {
 
 func (x *NodeUpsert) Reset() {
 	*x = NodeUpsert{}
-	mi := &file_api_commandpb_command_proto_msgTypes[29]
+	mi := &file_api_commandpb_command_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4078,7 +4216,7 @@ func (x *NodeUpsert) String() string {
 func (*NodeUpsert) ProtoMessage() {}
 
 func (x *NodeUpsert) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[29]
+	mi := &file_api_commandpb_command_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4091,7 +4229,7 @@ func (x *NodeUpsert) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeUpsert.ProtoReflect.Descriptor instead.
 func (*NodeUpsert) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{29}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *NodeUpsert) GetNode() *clusterpb.Node {
@@ -4111,7 +4249,7 @@ type NodeRemove struct {
 
 func (x *NodeRemove) Reset() {
 	*x = NodeRemove{}
-	mi := &file_api_commandpb_command_proto_msgTypes[30]
+	mi := &file_api_commandpb_command_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4123,7 +4261,7 @@ func (x *NodeRemove) String() string {
 func (*NodeRemove) ProtoMessage() {}
 
 func (x *NodeRemove) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[30]
+	mi := &file_api_commandpb_command_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4136,7 +4274,7 @@ func (x *NodeRemove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeRemove.ProtoReflect.Descriptor instead.
 func (*NodeRemove) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{30}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *NodeRemove) GetId() string {
@@ -4162,7 +4300,7 @@ type NodeVersionRaise struct {
 
 func (x *NodeVersionRaise) Reset() {
 	*x = NodeVersionRaise{}
-	mi := &file_api_commandpb_command_proto_msgTypes[31]
+	mi := &file_api_commandpb_command_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4174,7 +4312,7 @@ func (x *NodeVersionRaise) String() string {
 func (*NodeVersionRaise) ProtoMessage() {}
 
 func (x *NodeVersionRaise) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[31]
+	mi := &file_api_commandpb_command_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4187,7 +4325,7 @@ func (x *NodeVersionRaise) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeVersionRaise.ProtoReflect.Descriptor instead.
 func (*NodeVersionRaise) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{31}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *NodeVersionRaise) GetVersion() uint32 {
@@ -4211,7 +4349,7 @@ type NodeLost struct {
 
 func (x *NodeLost) Reset() {
 	*x = NodeLost{}
-	mi := &file_api_commandpb_command_proto_msgTypes[32]
+	mi := &file_api_commandpb_command_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4223,7 +4361,7 @@ func (x *NodeLost) String() string {
 func (*NodeLost) ProtoMessage() {}
 
 func (x *NodeLost) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[32]
+	mi := &file_api_commandpb_command_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4236,7 +4374,7 @@ func (x *NodeLost) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeLost.ProtoReflect.Descriptor instead.
 func (*NodeLost) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{32}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *NodeLost) GetNodeId() string {
@@ -4271,7 +4409,7 @@ type NodeDrain struct {
 
 func (x *NodeDrain) Reset() {
 	*x = NodeDrain{}
-	mi := &file_api_commandpb_command_proto_msgTypes[33]
+	mi := &file_api_commandpb_command_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4283,7 +4421,7 @@ func (x *NodeDrain) String() string {
 func (*NodeDrain) ProtoMessage() {}
 
 func (x *NodeDrain) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[33]
+	mi := &file_api_commandpb_command_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4296,7 +4434,7 @@ func (x *NodeDrain) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeDrain.ProtoReflect.Descriptor instead.
 func (*NodeDrain) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{33}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *NodeDrain) GetId() string {
@@ -4325,7 +4463,7 @@ type NodeURLReport struct {
 
 func (x *NodeURLReport) Reset() {
 	*x = NodeURLReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[34]
+	mi := &file_api_commandpb_command_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4337,7 +4475,7 @@ func (x *NodeURLReport) String() string {
 func (*NodeURLReport) ProtoMessage() {}
 
 func (x *NodeURLReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[34]
+	mi := &file_api_commandpb_command_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4350,7 +4488,7 @@ func (x *NodeURLReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeURLReport.ProtoReflect.Descriptor instead.
 func (*NodeURLReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{34}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *NodeURLReport) GetId() string {
@@ -4383,7 +4521,7 @@ type TokenCreate struct {
 
 func (x *TokenCreate) Reset() {
 	*x = TokenCreate{}
-	mi := &file_api_commandpb_command_proto_msgTypes[35]
+	mi := &file_api_commandpb_command_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4395,7 +4533,7 @@ func (x *TokenCreate) String() string {
 func (*TokenCreate) ProtoMessage() {}
 
 func (x *TokenCreate) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[35]
+	mi := &file_api_commandpb_command_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4408,7 +4546,7 @@ func (x *TokenCreate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TokenCreate.ProtoReflect.Descriptor instead.
 func (*TokenCreate) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{35}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *TokenCreate) GetToken() *authpb.Token {
@@ -4427,7 +4565,7 @@ type TokenRevoke struct {
 
 func (x *TokenRevoke) Reset() {
 	*x = TokenRevoke{}
-	mi := &file_api_commandpb_command_proto_msgTypes[36]
+	mi := &file_api_commandpb_command_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4439,7 +4577,7 @@ func (x *TokenRevoke) String() string {
 func (*TokenRevoke) ProtoMessage() {}
 
 func (x *TokenRevoke) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[36]
+	mi := &file_api_commandpb_command_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4452,7 +4590,7 @@ func (x *TokenRevoke) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TokenRevoke.ProtoReflect.Descriptor instead.
 func (*TokenRevoke) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{36}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *TokenRevoke) GetId() string {
@@ -4472,7 +4610,7 @@ type SSOSet struct {
 
 func (x *SSOSet) Reset() {
 	*x = SSOSet{}
-	mi := &file_api_commandpb_command_proto_msgTypes[37]
+	mi := &file_api_commandpb_command_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4484,7 +4622,7 @@ func (x *SSOSet) String() string {
 func (*SSOSet) ProtoMessage() {}
 
 func (x *SSOSet) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[37]
+	mi := &file_api_commandpb_command_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4497,7 +4635,7 @@ func (x *SSOSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SSOSet.ProtoReflect.Descriptor instead.
 func (*SSOSet) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{37}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *SSOSet) GetSealed() []byte {
@@ -4519,7 +4657,7 @@ type SSOLogin struct {
 
 func (x *SSOLogin) Reset() {
 	*x = SSOLogin{}
-	mi := &file_api_commandpb_command_proto_msgTypes[38]
+	mi := &file_api_commandpb_command_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4531,7 +4669,7 @@ func (x *SSOLogin) String() string {
 func (*SSOLogin) ProtoMessage() {}
 
 func (x *SSOLogin) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[38]
+	mi := &file_api_commandpb_command_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4544,7 +4682,7 @@ func (x *SSOLogin) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SSOLogin.ProtoReflect.Descriptor instead.
 func (*SSOLogin) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{38}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *SSOLogin) GetToken() *authpb.Token {
@@ -4582,7 +4720,7 @@ type JoinTokenUse struct {
 
 func (x *JoinTokenUse) Reset() {
 	*x = JoinTokenUse{}
-	mi := &file_api_commandpb_command_proto_msgTypes[39]
+	mi := &file_api_commandpb_command_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4594,7 +4732,7 @@ func (x *JoinTokenUse) String() string {
 func (*JoinTokenUse) ProtoMessage() {}
 
 func (x *JoinTokenUse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[39]
+	mi := &file_api_commandpb_command_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4607,7 +4745,7 @@ func (x *JoinTokenUse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinTokenUse.ProtoReflect.Descriptor instead.
 func (*JoinTokenUse) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{39}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *JoinTokenUse) GetTokenId() string {
@@ -4666,7 +4804,7 @@ type ProjectApply struct {
 
 func (x *ProjectApply) Reset() {
 	*x = ProjectApply{}
-	mi := &file_api_commandpb_command_proto_msgTypes[40]
+	mi := &file_api_commandpb_command_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4678,7 +4816,7 @@ func (x *ProjectApply) String() string {
 func (*ProjectApply) ProtoMessage() {}
 
 func (x *ProjectApply) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[40]
+	mi := &file_api_commandpb_command_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4691,7 +4829,7 @@ func (x *ProjectApply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProjectApply.ProtoReflect.Descriptor instead.
 func (*ProjectApply) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{40}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *ProjectApply) GetName() string {
@@ -4797,7 +4935,7 @@ type SecretsUpdate struct {
 
 func (x *SecretsUpdate) Reset() {
 	*x = SecretsUpdate{}
-	mi := &file_api_commandpb_command_proto_msgTypes[41]
+	mi := &file_api_commandpb_command_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4809,7 +4947,7 @@ func (x *SecretsUpdate) String() string {
 func (*SecretsUpdate) ProtoMessage() {}
 
 func (x *SecretsUpdate) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[41]
+	mi := &file_api_commandpb_command_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4822,7 +4960,7 @@ func (x *SecretsUpdate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SecretsUpdate.ProtoReflect.Descriptor instead.
 func (*SecretsUpdate) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{41}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *SecretsUpdate) GetProject() string {
@@ -4856,7 +4994,7 @@ type SecretsChange struct {
 
 func (x *SecretsChange) Reset() {
 	*x = SecretsChange{}
-	mi := &file_api_commandpb_command_proto_msgTypes[42]
+	mi := &file_api_commandpb_command_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4868,7 +5006,7 @@ func (x *SecretsChange) String() string {
 func (*SecretsChange) ProtoMessage() {}
 
 func (x *SecretsChange) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[42]
+	mi := &file_api_commandpb_command_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4881,7 +5019,7 @@ func (x *SecretsChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SecretsChange.ProtoReflect.Descriptor instead.
 func (*SecretsChange) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{42}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *SecretsChange) GetRequest() *projectpb.ChangeSecretsRequest {
@@ -4901,7 +5039,7 @@ type ProjectAllow struct {
 
 func (x *ProjectAllow) Reset() {
 	*x = ProjectAllow{}
-	mi := &file_api_commandpb_command_proto_msgTypes[43]
+	mi := &file_api_commandpb_command_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4913,7 +5051,7 @@ func (x *ProjectAllow) String() string {
 func (*ProjectAllow) ProtoMessage() {}
 
 func (x *ProjectAllow) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[43]
+	mi := &file_api_commandpb_command_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4926,7 +5064,7 @@ func (x *ProjectAllow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProjectAllow.ProtoReflect.Descriptor instead.
 func (*ProjectAllow) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{43}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *ProjectAllow) GetRequest() *projectpb.AllowRequest {
@@ -4945,7 +5083,7 @@ type ProjectDestroy struct {
 
 func (x *ProjectDestroy) Reset() {
 	*x = ProjectDestroy{}
-	mi := &file_api_commandpb_command_proto_msgTypes[44]
+	mi := &file_api_commandpb_command_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4957,7 +5095,7 @@ func (x *ProjectDestroy) String() string {
 func (*ProjectDestroy) ProtoMessage() {}
 
 func (x *ProjectDestroy) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[44]
+	mi := &file_api_commandpb_command_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4970,7 +5108,7 @@ func (x *ProjectDestroy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProjectDestroy.ProtoReflect.Descriptor instead.
 func (*ProjectDestroy) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{44}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *ProjectDestroy) GetName() string {
@@ -4991,7 +5129,7 @@ type AppDestroy struct {
 
 func (x *AppDestroy) Reset() {
 	*x = AppDestroy{}
-	mi := &file_api_commandpb_command_proto_msgTypes[45]
+	mi := &file_api_commandpb_command_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5003,7 +5141,7 @@ func (x *AppDestroy) String() string {
 func (*AppDestroy) ProtoMessage() {}
 
 func (x *AppDestroy) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[45]
+	mi := &file_api_commandpb_command_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5016,7 +5154,7 @@ func (x *AppDestroy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AppDestroy.ProtoReflect.Descriptor instead.
 func (*AppDestroy) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{45}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *AppDestroy) GetProject() string {
@@ -5044,7 +5182,7 @@ type SourceReport struct {
 
 func (x *SourceReport) Reset() {
 	*x = SourceReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[46]
+	mi := &file_api_commandpb_command_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5056,7 +5194,7 @@ func (x *SourceReport) String() string {
 func (*SourceReport) ProtoMessage() {}
 
 func (x *SourceReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[46]
+	mi := &file_api_commandpb_command_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5069,7 +5207,7 @@ func (x *SourceReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SourceReport.ProtoReflect.Descriptor instead.
 func (*SourceReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{46}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *SourceReport) GetReport() *gitpb.Report {
@@ -5089,7 +5227,7 @@ type SourceAsk struct {
 
 func (x *SourceAsk) Reset() {
 	*x = SourceAsk{}
-	mi := &file_api_commandpb_command_proto_msgTypes[47]
+	mi := &file_api_commandpb_command_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5101,7 +5239,7 @@ func (x *SourceAsk) String() string {
 func (*SourceAsk) ProtoMessage() {}
 
 func (x *SourceAsk) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[47]
+	mi := &file_api_commandpb_command_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5114,7 +5252,7 @@ func (x *SourceAsk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SourceAsk.ProtoReflect.Descriptor instead.
 func (*SourceAsk) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{47}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *SourceAsk) GetProject() string {
@@ -5135,7 +5273,7 @@ type PreviewConfigure struct {
 
 func (x *PreviewConfigure) Reset() {
 	*x = PreviewConfigure{}
-	mi := &file_api_commandpb_command_proto_msgTypes[48]
+	mi := &file_api_commandpb_command_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5147,7 +5285,7 @@ func (x *PreviewConfigure) String() string {
 func (*PreviewConfigure) ProtoMessage() {}
 
 func (x *PreviewConfigure) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[48]
+	mi := &file_api_commandpb_command_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5160,7 +5298,7 @@ func (x *PreviewConfigure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PreviewConfigure.ProtoReflect.Descriptor instead.
 func (*PreviewConfigure) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{48}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *PreviewConfigure) GetProject() string {
@@ -5189,7 +5327,7 @@ type PreviewOpen struct {
 
 func (x *PreviewOpen) Reset() {
 	*x = PreviewOpen{}
-	mi := &file_api_commandpb_command_proto_msgTypes[49]
+	mi := &file_api_commandpb_command_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5201,7 +5339,7 @@ func (x *PreviewOpen) String() string {
 func (*PreviewOpen) ProtoMessage() {}
 
 func (x *PreviewOpen) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[49]
+	mi := &file_api_commandpb_command_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5214,7 +5352,7 @@ func (x *PreviewOpen) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PreviewOpen.ProtoReflect.Descriptor instead.
 func (*PreviewOpen) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{49}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *PreviewOpen) GetProject() string {
@@ -5250,7 +5388,7 @@ type PreviewDestroy struct {
 
 func (x *PreviewDestroy) Reset() {
 	*x = PreviewDestroy{}
-	mi := &file_api_commandpb_command_proto_msgTypes[50]
+	mi := &file_api_commandpb_command_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5262,7 +5400,7 @@ func (x *PreviewDestroy) String() string {
 func (*PreviewDestroy) ProtoMessage() {}
 
 func (x *PreviewDestroy) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[50]
+	mi := &file_api_commandpb_command_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5275,7 +5413,7 @@ func (x *PreviewDestroy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PreviewDestroy.ProtoReflect.Descriptor instead.
 func (*PreviewDestroy) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{50}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *PreviewDestroy) GetProject() string {
@@ -5308,7 +5446,7 @@ type PreviewPrepared struct {
 
 func (x *PreviewPrepared) Reset() {
 	*x = PreviewPrepared{}
-	mi := &file_api_commandpb_command_proto_msgTypes[51]
+	mi := &file_api_commandpb_command_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5320,7 +5458,7 @@ func (x *PreviewPrepared) String() string {
 func (*PreviewPrepared) ProtoMessage() {}
 
 func (x *PreviewPrepared) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[51]
+	mi := &file_api_commandpb_command_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5333,7 +5471,7 @@ func (x *PreviewPrepared) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PreviewPrepared.ProtoReflect.Descriptor instead.
 func (*PreviewPrepared) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{51}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{53}
 }
 
 // PreviewReport records one finding of the comparison with the Git host. For leader tasks only.
@@ -5355,7 +5493,7 @@ type PreviewReport struct {
 
 func (x *PreviewReport) Reset() {
 	*x = PreviewReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[52]
+	mi := &file_api_commandpb_command_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5367,7 +5505,7 @@ func (x *PreviewReport) String() string {
 func (*PreviewReport) ProtoMessage() {}
 
 func (x *PreviewReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[52]
+	mi := &file_api_commandpb_command_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5380,7 +5518,7 @@ func (x *PreviewReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PreviewReport.ProtoReflect.Descriptor instead.
 func (*PreviewReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{52}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *PreviewReport) GetProject() string {
@@ -5485,7 +5623,7 @@ type DeclinedPullRequests struct {
 
 func (x *DeclinedPullRequests) Reset() {
 	*x = DeclinedPullRequests{}
-	mi := &file_api_commandpb_command_proto_msgTypes[53]
+	mi := &file_api_commandpb_command_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5497,7 +5635,7 @@ func (x *DeclinedPullRequests) String() string {
 func (*DeclinedPullRequests) ProtoMessage() {}
 
 func (x *DeclinedPullRequests) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[53]
+	mi := &file_api_commandpb_command_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5510,7 +5648,7 @@ func (x *DeclinedPullRequests) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeclinedPullRequests.ProtoReflect.Descriptor instead.
 func (*DeclinedPullRequests) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{53}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *DeclinedPullRequests) GetAll() []*notifypb.Declined {
@@ -5532,7 +5670,7 @@ type PreviewAdvance struct {
 
 func (x *PreviewAdvance) Reset() {
 	*x = PreviewAdvance{}
-	mi := &file_api_commandpb_command_proto_msgTypes[54]
+	mi := &file_api_commandpb_command_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5544,7 +5682,7 @@ func (x *PreviewAdvance) String() string {
 func (*PreviewAdvance) ProtoMessage() {}
 
 func (x *PreviewAdvance) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[54]
+	mi := &file_api_commandpb_command_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5557,7 +5695,7 @@ func (x *PreviewAdvance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PreviewAdvance.ProtoReflect.Descriptor instead.
 func (*PreviewAdvance) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{54}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *PreviewAdvance) GetProject() string {
@@ -5590,7 +5728,7 @@ type ConfigSet struct {
 
 func (x *ConfigSet) Reset() {
 	*x = ConfigSet{}
-	mi := &file_api_commandpb_command_proto_msgTypes[55]
+	mi := &file_api_commandpb_command_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5602,7 +5740,7 @@ func (x *ConfigSet) String() string {
 func (*ConfigSet) ProtoMessage() {}
 
 func (x *ConfigSet) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[55]
+	mi := &file_api_commandpb_command_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5615,7 +5753,7 @@ func (x *ConfigSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigSet.ProtoReflect.Descriptor instead.
 func (*ConfigSet) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{55}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *ConfigSet) GetChanges() []*configpb.Change {
@@ -5637,7 +5775,7 @@ type ConfigPolicySet struct {
 
 func (x *ConfigPolicySet) Reset() {
 	*x = ConfigPolicySet{}
-	mi := &file_api_commandpb_command_proto_msgTypes[56]
+	mi := &file_api_commandpb_command_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5649,7 +5787,7 @@ func (x *ConfigPolicySet) String() string {
 func (*ConfigPolicySet) ProtoMessage() {}
 
 func (x *ConfigPolicySet) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[56]
+	mi := &file_api_commandpb_command_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5662,7 +5800,7 @@ func (x *ConfigPolicySet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigPolicySet.ProtoReflect.Descriptor instead.
 func (*ConfigPolicySet) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{56}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *ConfigPolicySet) GetProject() string {
@@ -5695,7 +5833,7 @@ type ForkBegin struct {
 
 func (x *ForkBegin) Reset() {
 	*x = ForkBegin{}
-	mi := &file_api_commandpb_command_proto_msgTypes[57]
+	mi := &file_api_commandpb_command_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5707,7 +5845,7 @@ func (x *ForkBegin) String() string {
 func (*ForkBegin) ProtoMessage() {}
 
 func (x *ForkBegin) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[57]
+	mi := &file_api_commandpb_command_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5720,7 +5858,7 @@ func (x *ForkBegin) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForkBegin.ProtoReflect.Descriptor instead.
 func (*ForkBegin) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{57}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{59}
 }
 
 // ForkCopy gives that fork those of these rows that it lacks.
@@ -5737,7 +5875,7 @@ type ForkCopy struct {
 
 func (x *ForkCopy) Reset() {
 	*x = ForkCopy{}
-	mi := &file_api_commandpb_command_proto_msgTypes[58]
+	mi := &file_api_commandpb_command_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5749,7 +5887,7 @@ func (x *ForkCopy) String() string {
 func (*ForkCopy) ProtoMessage() {}
 
 func (x *ForkCopy) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[58]
+	mi := &file_api_commandpb_command_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5762,7 +5900,7 @@ func (x *ForkCopy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForkCopy.ProtoReflect.Descriptor instead.
 func (*ForkCopy) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{58}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *ForkCopy) GetVariables() []*configpb.Change {
@@ -5812,7 +5950,7 @@ type ArtifactCopy struct {
 
 func (x *ArtifactCopy) Reset() {
 	*x = ArtifactCopy{}
-	mi := &file_api_commandpb_command_proto_msgTypes[59]
+	mi := &file_api_commandpb_command_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5824,7 +5962,7 @@ func (x *ArtifactCopy) String() string {
 func (*ArtifactCopy) ProtoMessage() {}
 
 func (x *ArtifactCopy) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[59]
+	mi := &file_api_commandpb_command_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5837,7 +5975,7 @@ func (x *ArtifactCopy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ArtifactCopy.ProtoReflect.Descriptor instead.
 func (*ArtifactCopy) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{59}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *ArtifactCopy) GetFromId() string {
@@ -5870,7 +6008,7 @@ type ForkFinish struct {
 
 func (x *ForkFinish) Reset() {
 	*x = ForkFinish{}
-	mi := &file_api_commandpb_command_proto_msgTypes[60]
+	mi := &file_api_commandpb_command_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5882,7 +6020,7 @@ func (x *ForkFinish) String() string {
 func (*ForkFinish) ProtoMessage() {}
 
 func (x *ForkFinish) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[60]
+	mi := &file_api_commandpb_command_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5895,7 +6033,7 @@ func (x *ForkFinish) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForkFinish.ProtoReflect.Descriptor instead.
 func (*ForkFinish) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{60}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{62}
 }
 
 // WorkspaceForget deletes the rows of the workspace that the calling job destroys.
@@ -5907,7 +6045,7 @@ type WorkspaceForget struct {
 
 func (x *WorkspaceForget) Reset() {
 	*x = WorkspaceForget{}
-	mi := &file_api_commandpb_command_proto_msgTypes[61]
+	mi := &file_api_commandpb_command_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5919,7 +6057,7 @@ func (x *WorkspaceForget) String() string {
 func (*WorkspaceForget) ProtoMessage() {}
 
 func (x *WorkspaceForget) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[61]
+	mi := &file_api_commandpb_command_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5932,7 +6070,7 @@ func (x *WorkspaceForget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkspaceForget.ProtoReflect.Descriptor instead.
 func (*WorkspaceForget) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{61}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{63}
 }
 
 type BuildCreate struct {
@@ -5944,7 +6082,7 @@ type BuildCreate struct {
 
 func (x *BuildCreate) Reset() {
 	*x = BuildCreate{}
-	mi := &file_api_commandpb_command_proto_msgTypes[62]
+	mi := &file_api_commandpb_command_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5956,7 +6094,7 @@ func (x *BuildCreate) String() string {
 func (*BuildCreate) ProtoMessage() {}
 
 func (x *BuildCreate) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[62]
+	mi := &file_api_commandpb_command_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5969,7 +6107,7 @@ func (x *BuildCreate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BuildCreate.ProtoReflect.Descriptor instead.
 func (*BuildCreate) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{62}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *BuildCreate) GetBuild() *deploymentpb.Build {
@@ -5991,7 +6129,7 @@ type BuildFinish struct {
 
 func (x *BuildFinish) Reset() {
 	*x = BuildFinish{}
-	mi := &file_api_commandpb_command_proto_msgTypes[63]
+	mi := &file_api_commandpb_command_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6003,7 +6141,7 @@ func (x *BuildFinish) String() string {
 func (*BuildFinish) ProtoMessage() {}
 
 func (x *BuildFinish) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[63]
+	mi := &file_api_commandpb_command_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6016,7 +6154,7 @@ func (x *BuildFinish) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BuildFinish.ProtoReflect.Descriptor instead.
 func (*BuildFinish) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{63}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *BuildFinish) GetId() string {
@@ -6057,7 +6195,7 @@ type DeploymentCreate struct {
 
 func (x *DeploymentCreate) Reset() {
 	*x = DeploymentCreate{}
-	mi := &file_api_commandpb_command_proto_msgTypes[64]
+	mi := &file_api_commandpb_command_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6069,7 +6207,7 @@ func (x *DeploymentCreate) String() string {
 func (*DeploymentCreate) ProtoMessage() {}
 
 func (x *DeploymentCreate) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[64]
+	mi := &file_api_commandpb_command_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6082,7 +6220,7 @@ func (x *DeploymentCreate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeploymentCreate.ProtoReflect.Descriptor instead.
 func (*DeploymentCreate) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{64}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *DeploymentCreate) GetDeployment() *deploymentpb.Deployment {
@@ -6111,7 +6249,7 @@ type DeploymentFinish struct {
 
 func (x *DeploymentFinish) Reset() {
 	*x = DeploymentFinish{}
-	mi := &file_api_commandpb_command_proto_msgTypes[65]
+	mi := &file_api_commandpb_command_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6123,7 +6261,7 @@ func (x *DeploymentFinish) String() string {
 func (*DeploymentFinish) ProtoMessage() {}
 
 func (x *DeploymentFinish) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[65]
+	mi := &file_api_commandpb_command_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6136,7 +6274,7 @@ func (x *DeploymentFinish) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeploymentFinish.ProtoReflect.Descriptor instead.
 func (*DeploymentFinish) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{65}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *DeploymentFinish) GetId() string {
@@ -6177,7 +6315,7 @@ type DeploymentDestroy struct {
 
 func (x *DeploymentDestroy) Reset() {
 	*x = DeploymentDestroy{}
-	mi := &file_api_commandpb_command_proto_msgTypes[66]
+	mi := &file_api_commandpb_command_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6189,7 +6327,7 @@ func (x *DeploymentDestroy) String() string {
 func (*DeploymentDestroy) ProtoMessage() {}
 
 func (x *DeploymentDestroy) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[66]
+	mi := &file_api_commandpb_command_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6202,7 +6340,7 @@ func (x *DeploymentDestroy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeploymentDestroy.ProtoReflect.Descriptor instead.
 func (*DeploymentDestroy) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{66}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *DeploymentDestroy) GetId() string {
@@ -6229,7 +6367,7 @@ type DeploymentRestart struct {
 
 func (x *DeploymentRestart) Reset() {
 	*x = DeploymentRestart{}
-	mi := &file_api_commandpb_command_proto_msgTypes[67]
+	mi := &file_api_commandpb_command_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6241,7 +6379,7 @@ func (x *DeploymentRestart) String() string {
 func (*DeploymentRestart) ProtoMessage() {}
 
 func (x *DeploymentRestart) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[67]
+	mi := &file_api_commandpb_command_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6254,7 +6392,7 @@ func (x *DeploymentRestart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeploymentRestart.ProtoReflect.Descriptor instead.
 func (*DeploymentRestart) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{67}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *DeploymentRestart) GetId() string {
@@ -6276,7 +6414,7 @@ type DeploymentScale struct {
 
 func (x *DeploymentScale) Reset() {
 	*x = DeploymentScale{}
-	mi := &file_api_commandpb_command_proto_msgTypes[68]
+	mi := &file_api_commandpb_command_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6288,7 +6426,7 @@ func (x *DeploymentScale) String() string {
 func (*DeploymentScale) ProtoMessage() {}
 
 func (x *DeploymentScale) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[68]
+	mi := &file_api_commandpb_command_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6301,7 +6439,7 @@ func (x *DeploymentScale) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeploymentScale.ProtoReflect.Descriptor instead.
 func (*DeploymentScale) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{68}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *DeploymentScale) GetId() string {
@@ -6334,7 +6472,7 @@ type ReleaseCreate struct {
 
 func (x *ReleaseCreate) Reset() {
 	*x = ReleaseCreate{}
-	mi := &file_api_commandpb_command_proto_msgTypes[69]
+	mi := &file_api_commandpb_command_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6346,7 +6484,7 @@ func (x *ReleaseCreate) String() string {
 func (*ReleaseCreate) ProtoMessage() {}
 
 func (x *ReleaseCreate) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[69]
+	mi := &file_api_commandpb_command_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6359,7 +6497,7 @@ func (x *ReleaseCreate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseCreate.ProtoReflect.Descriptor instead.
 func (*ReleaseCreate) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{69}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *ReleaseCreate) GetRelease() *deploymentpb.Release {
@@ -6382,7 +6520,7 @@ type ReleaseFinish struct {
 
 func (x *ReleaseFinish) Reset() {
 	*x = ReleaseFinish{}
-	mi := &file_api_commandpb_command_proto_msgTypes[70]
+	mi := &file_api_commandpb_command_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6394,7 +6532,7 @@ func (x *ReleaseFinish) String() string {
 func (*ReleaseFinish) ProtoMessage() {}
 
 func (x *ReleaseFinish) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[70]
+	mi := &file_api_commandpb_command_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6407,7 +6545,7 @@ func (x *ReleaseFinish) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseFinish.ProtoReflect.Descriptor instead.
 func (*ReleaseFinish) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{70}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *ReleaseFinish) GetId() string {
@@ -6456,7 +6594,7 @@ type InstanceAttach struct {
 
 func (x *InstanceAttach) Reset() {
 	*x = InstanceAttach{}
-	mi := &file_api_commandpb_command_proto_msgTypes[71]
+	mi := &file_api_commandpb_command_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6468,7 +6606,7 @@ func (x *InstanceAttach) String() string {
 func (*InstanceAttach) ProtoMessage() {}
 
 func (x *InstanceAttach) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[71]
+	mi := &file_api_commandpb_command_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6481,7 +6619,7 @@ func (x *InstanceAttach) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InstanceAttach.ProtoReflect.Descriptor instead.
 func (*InstanceAttach) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{71}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *InstanceAttach) GetInstance() *deploymentpb.Instance {
@@ -6517,7 +6655,7 @@ type InstanceUpdate struct {
 
 func (x *InstanceUpdate) Reset() {
 	*x = InstanceUpdate{}
-	mi := &file_api_commandpb_command_proto_msgTypes[72]
+	mi := &file_api_commandpb_command_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6529,7 +6667,7 @@ func (x *InstanceUpdate) String() string {
 func (*InstanceUpdate) ProtoMessage() {}
 
 func (x *InstanceUpdate) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[72]
+	mi := &file_api_commandpb_command_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6542,7 +6680,7 @@ func (x *InstanceUpdate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InstanceUpdate.ProtoReflect.Descriptor instead.
 func (*InstanceUpdate) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{72}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *InstanceUpdate) GetId() string {
@@ -6675,7 +6813,7 @@ type DeploymentsSleep struct {
 
 func (x *DeploymentsSleep) Reset() {
 	*x = DeploymentsSleep{}
-	mi := &file_api_commandpb_command_proto_msgTypes[73]
+	mi := &file_api_commandpb_command_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6687,7 +6825,7 @@ func (x *DeploymentsSleep) String() string {
 func (*DeploymentsSleep) ProtoMessage() {}
 
 func (x *DeploymentsSleep) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[73]
+	mi := &file_api_commandpb_command_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6700,7 +6838,7 @@ func (x *DeploymentsSleep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeploymentsSleep.ProtoReflect.Descriptor instead.
 func (*DeploymentsSleep) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{73}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *DeploymentsSleep) GetDeployments() []*DeploymentsSleep_Deployment {
@@ -6720,7 +6858,7 @@ type DeploymentsWake struct {
 
 func (x *DeploymentsWake) Reset() {
 	*x = DeploymentsWake{}
-	mi := &file_api_commandpb_command_proto_msgTypes[74]
+	mi := &file_api_commandpb_command_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6732,7 +6870,7 @@ func (x *DeploymentsWake) String() string {
 func (*DeploymentsWake) ProtoMessage() {}
 
 func (x *DeploymentsWake) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[74]
+	mi := &file_api_commandpb_command_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6745,7 +6883,7 @@ func (x *DeploymentsWake) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeploymentsWake.ProtoReflect.Descriptor instead.
 func (*DeploymentsWake) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{74}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *DeploymentsWake) GetIds() []string {
@@ -6767,7 +6905,7 @@ type RestartGrant struct {
 
 func (x *RestartGrant) Reset() {
 	*x = RestartGrant{}
-	mi := &file_api_commandpb_command_proto_msgTypes[75]
+	mi := &file_api_commandpb_command_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6779,7 +6917,7 @@ func (x *RestartGrant) String() string {
 func (*RestartGrant) ProtoMessage() {}
 
 func (x *RestartGrant) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[75]
+	mi := &file_api_commandpb_command_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6792,7 +6930,7 @@ func (x *RestartGrant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestartGrant.ProtoReflect.Descriptor instead.
 func (*RestartGrant) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{75}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *RestartGrant) GetDeploymentId() string {
@@ -6822,7 +6960,7 @@ type ExecStart struct {
 
 func (x *ExecStart) Reset() {
 	*x = ExecStart{}
-	mi := &file_api_commandpb_command_proto_msgTypes[76]
+	mi := &file_api_commandpb_command_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6834,7 +6972,7 @@ func (x *ExecStart) String() string {
 func (*ExecStart) ProtoMessage() {}
 
 func (x *ExecStart) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[76]
+	mi := &file_api_commandpb_command_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6847,7 +6985,7 @@ func (x *ExecStart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecStart.ProtoReflect.Descriptor instead.
 func (*ExecStart) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{76}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *ExecStart) GetSession() *execpb.Session {
@@ -6878,7 +7016,7 @@ type ExecEnd struct {
 
 func (x *ExecEnd) Reset() {
 	*x = ExecEnd{}
-	mi := &file_api_commandpb_command_proto_msgTypes[77]
+	mi := &file_api_commandpb_command_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6890,7 +7028,7 @@ func (x *ExecEnd) String() string {
 func (*ExecEnd) ProtoMessage() {}
 
 func (x *ExecEnd) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[77]
+	mi := &file_api_commandpb_command_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6903,7 +7041,7 @@ func (x *ExecEnd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecEnd.ProtoReflect.Descriptor instead.
 func (*ExecEnd) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{77}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *ExecEnd) GetId() string {
@@ -6943,7 +7081,7 @@ type RunnerAttach struct {
 
 func (x *RunnerAttach) Reset() {
 	*x = RunnerAttach{}
-	mi := &file_api_commandpb_command_proto_msgTypes[78]
+	mi := &file_api_commandpb_command_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6955,7 +7093,7 @@ func (x *RunnerAttach) String() string {
 func (*RunnerAttach) ProtoMessage() {}
 
 func (x *RunnerAttach) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[78]
+	mi := &file_api_commandpb_command_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6968,7 +7106,7 @@ func (x *RunnerAttach) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunnerAttach.ProtoReflect.Descriptor instead.
 func (*RunnerAttach) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{78}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *RunnerAttach) GetRunner() *runnerpb.Runner {
@@ -6991,7 +7129,7 @@ type RunnerDetach struct {
 
 func (x *RunnerDetach) Reset() {
 	*x = RunnerDetach{}
-	mi := &file_api_commandpb_command_proto_msgTypes[79]
+	mi := &file_api_commandpb_command_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7003,7 +7141,7 @@ func (x *RunnerDetach) String() string {
 func (*RunnerDetach) ProtoMessage() {}
 
 func (x *RunnerDetach) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[79]
+	mi := &file_api_commandpb_command_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7016,7 +7154,7 @@ func (x *RunnerDetach) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunnerDetach.ProtoReflect.Descriptor instead.
 func (*RunnerDetach) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{79}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *RunnerDetach) GetId() string {
@@ -7066,7 +7204,7 @@ type SwarmSet struct {
 
 func (x *SwarmSet) Reset() {
 	*x = SwarmSet{}
-	mi := &file_api_commandpb_command_proto_msgTypes[80]
+	mi := &file_api_commandpb_command_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7078,7 +7216,7 @@ func (x *SwarmSet) String() string {
 func (*SwarmSet) ProtoMessage() {}
 
 func (x *SwarmSet) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[80]
+	mi := &file_api_commandpb_command_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7091,7 +7229,7 @@ func (x *SwarmSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SwarmSet.ProtoReflect.Descriptor instead.
 func (*SwarmSet) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{80}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *SwarmSet) GetFence() *deploymentpb.Fence {
@@ -7119,7 +7257,7 @@ type JobSubmit struct {
 
 func (x *JobSubmit) Reset() {
 	*x = JobSubmit{}
-	mi := &file_api_commandpb_command_proto_msgTypes[81]
+	mi := &file_api_commandpb_command_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7131,7 +7269,7 @@ func (x *JobSubmit) String() string {
 func (*JobSubmit) ProtoMessage() {}
 
 func (x *JobSubmit) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[81]
+	mi := &file_api_commandpb_command_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7144,7 +7282,7 @@ func (x *JobSubmit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobSubmit.ProtoReflect.Descriptor instead.
 func (*JobSubmit) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{81}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *JobSubmit) GetId() string {
@@ -7181,7 +7319,7 @@ type JobAssign struct {
 
 func (x *JobAssign) Reset() {
 	*x = JobAssign{}
-	mi := &file_api_commandpb_command_proto_msgTypes[82]
+	mi := &file_api_commandpb_command_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7193,7 +7331,7 @@ func (x *JobAssign) String() string {
 func (*JobAssign) ProtoMessage() {}
 
 func (x *JobAssign) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[82]
+	mi := &file_api_commandpb_command_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7206,7 +7344,7 @@ func (x *JobAssign) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobAssign.ProtoReflect.Descriptor instead.
 func (*JobAssign) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{82}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *JobAssign) GetId() string {
@@ -7240,7 +7378,7 @@ type JobStage struct {
 
 func (x *JobStage) Reset() {
 	*x = JobStage{}
-	mi := &file_api_commandpb_command_proto_msgTypes[83]
+	mi := &file_api_commandpb_command_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7252,7 +7390,7 @@ func (x *JobStage) String() string {
 func (*JobStage) ProtoMessage() {}
 
 func (x *JobStage) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[83]
+	mi := &file_api_commandpb_command_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7265,7 +7403,7 @@ func (x *JobStage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobStage.ProtoReflect.Descriptor instead.
 func (*JobStage) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{83}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *JobStage) GetFence() *deploymentpb.Fence {
@@ -7299,7 +7437,7 @@ type JobFinish struct {
 
 func (x *JobFinish) Reset() {
 	*x = JobFinish{}
-	mi := &file_api_commandpb_command_proto_msgTypes[84]
+	mi := &file_api_commandpb_command_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7311,7 +7449,7 @@ func (x *JobFinish) String() string {
 func (*JobFinish) ProtoMessage() {}
 
 func (x *JobFinish) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[84]
+	mi := &file_api_commandpb_command_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7324,7 +7462,7 @@ func (x *JobFinish) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobFinish.ProtoReflect.Descriptor instead.
 func (*JobFinish) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{84}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *JobFinish) GetFence() *deploymentpb.Fence {
@@ -7400,7 +7538,7 @@ type JobCancel struct {
 
 func (x *JobCancel) Reset() {
 	*x = JobCancel{}
-	mi := &file_api_commandpb_command_proto_msgTypes[85]
+	mi := &file_api_commandpb_command_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7412,7 +7550,7 @@ func (x *JobCancel) String() string {
 func (*JobCancel) ProtoMessage() {}
 
 func (x *JobCancel) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[85]
+	mi := &file_api_commandpb_command_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7425,7 +7563,7 @@ func (x *JobCancel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobCancel.ProtoReflect.Descriptor instead.
 func (*JobCancel) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{85}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *JobCancel) GetId() string {
@@ -7449,7 +7587,7 @@ type JobExpire struct {
 
 func (x *JobExpire) Reset() {
 	*x = JobExpire{}
-	mi := &file_api_commandpb_command_proto_msgTypes[86]
+	mi := &file_api_commandpb_command_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7461,7 +7599,7 @@ func (x *JobExpire) String() string {
 func (*JobExpire) ProtoMessage() {}
 
 func (x *JobExpire) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[86]
+	mi := &file_api_commandpb_command_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7474,7 +7612,7 @@ func (x *JobExpire) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobExpire.ProtoReflect.Descriptor instead.
 func (*JobExpire) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{86}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *JobExpire) GetFence() *deploymentpb.Fence {
@@ -7522,7 +7660,7 @@ type Prune struct {
 
 func (x *Prune) Reset() {
 	*x = Prune{}
-	mi := &file_api_commandpb_command_proto_msgTypes[87]
+	mi := &file_api_commandpb_command_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7534,7 +7672,7 @@ func (x *Prune) String() string {
 func (*Prune) ProtoMessage() {}
 
 func (x *Prune) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[87]
+	mi := &file_api_commandpb_command_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7547,7 +7685,7 @@ func (x *Prune) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Prune.ProtoReflect.Descriptor instead.
 func (*Prune) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{87}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *Prune) GetMax() uint32 {
@@ -7603,7 +7741,7 @@ type HostnameAdd struct {
 
 func (x *HostnameAdd) Reset() {
 	*x = HostnameAdd{}
-	mi := &file_api_commandpb_command_proto_msgTypes[88]
+	mi := &file_api_commandpb_command_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7615,7 +7753,7 @@ func (x *HostnameAdd) String() string {
 func (*HostnameAdd) ProtoMessage() {}
 
 func (x *HostnameAdd) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[88]
+	mi := &file_api_commandpb_command_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7628,7 +7766,7 @@ func (x *HostnameAdd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HostnameAdd.ProtoReflect.Descriptor instead.
 func (*HostnameAdd) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{88}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *HostnameAdd) GetHostname() *hostnamepb.Hostname {
@@ -7647,7 +7785,7 @@ type HostnameDelete struct {
 
 func (x *HostnameDelete) Reset() {
 	*x = HostnameDelete{}
-	mi := &file_api_commandpb_command_proto_msgTypes[89]
+	mi := &file_api_commandpb_command_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7659,7 +7797,7 @@ func (x *HostnameDelete) String() string {
 func (*HostnameDelete) ProtoMessage() {}
 
 func (x *HostnameDelete) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[89]
+	mi := &file_api_commandpb_command_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7672,7 +7810,7 @@ func (x *HostnameDelete) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HostnameDelete.ProtoReflect.Descriptor instead.
 func (*HostnameDelete) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{89}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *HostnameDelete) GetName() string {
@@ -7694,7 +7832,7 @@ type LabelsReserve struct {
 
 func (x *LabelsReserve) Reset() {
 	*x = LabelsReserve{}
-	mi := &file_api_commandpb_command_proto_msgTypes[90]
+	mi := &file_api_commandpb_command_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7706,7 +7844,7 @@ func (x *LabelsReserve) String() string {
 func (*LabelsReserve) ProtoMessage() {}
 
 func (x *LabelsReserve) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[90]
+	mi := &file_api_commandpb_command_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7719,7 +7857,7 @@ func (x *LabelsReserve) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LabelsReserve.ProtoReflect.Descriptor instead.
 func (*LabelsReserve) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{90}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *LabelsReserve) GetApp() *apppb.Ref {
@@ -7753,7 +7891,7 @@ type HostnameRedirect struct {
 
 func (x *HostnameRedirect) Reset() {
 	*x = HostnameRedirect{}
-	mi := &file_api_commandpb_command_proto_msgTypes[91]
+	mi := &file_api_commandpb_command_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7765,7 +7903,7 @@ func (x *HostnameRedirect) String() string {
 func (*HostnameRedirect) ProtoMessage() {}
 
 func (x *HostnameRedirect) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[91]
+	mi := &file_api_commandpb_command_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7778,7 +7916,7 @@ func (x *HostnameRedirect) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HostnameRedirect.ProtoReflect.Descriptor instead.
 func (*HostnameRedirect) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{91}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *HostnameRedirect) GetHostname() *hostnamepb.Hostname {
@@ -7800,7 +7938,7 @@ type PathAdd struct {
 
 func (x *PathAdd) Reset() {
 	*x = PathAdd{}
-	mi := &file_api_commandpb_command_proto_msgTypes[92]
+	mi := &file_api_commandpb_command_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7812,7 +7950,7 @@ func (x *PathAdd) String() string {
 func (*PathAdd) ProtoMessage() {}
 
 func (x *PathAdd) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[92]
+	mi := &file_api_commandpb_command_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7825,7 +7963,7 @@ func (x *PathAdd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PathAdd.ProtoReflect.Descriptor instead.
 func (*PathAdd) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{92}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *PathAdd) GetHost() string {
@@ -7859,7 +7997,7 @@ type PathDelete struct {
 
 func (x *PathDelete) Reset() {
 	*x = PathDelete{}
-	mi := &file_api_commandpb_command_proto_msgTypes[93]
+	mi := &file_api_commandpb_command_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7871,7 +8009,7 @@ func (x *PathDelete) String() string {
 func (*PathDelete) ProtoMessage() {}
 
 func (x *PathDelete) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[93]
+	mi := &file_api_commandpb_command_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7884,7 +8022,7 @@ func (x *PathDelete) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PathDelete.ProtoReflect.Descriptor instead.
 func (*PathDelete) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{93}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *PathDelete) GetHost() string {
@@ -7914,7 +8052,7 @@ type RulesSet struct {
 
 func (x *RulesSet) Reset() {
 	*x = RulesSet{}
-	mi := &file_api_commandpb_command_proto_msgTypes[94]
+	mi := &file_api_commandpb_command_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7926,7 +8064,7 @@ func (x *RulesSet) String() string {
 func (*RulesSet) ProtoMessage() {}
 
 func (x *RulesSet) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[94]
+	mi := &file_api_commandpb_command_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7939,7 +8077,7 @@ func (x *RulesSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RulesSet.ProtoReflect.Descriptor instead.
 func (*RulesSet) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{94}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *RulesSet) GetApp() *apppb.Ref {
@@ -7981,7 +8119,7 @@ type MaintenanceSet struct {
 
 func (x *MaintenanceSet) Reset() {
 	*x = MaintenanceSet{}
-	mi := &file_api_commandpb_command_proto_msgTypes[95]
+	mi := &file_api_commandpb_command_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7993,7 +8131,7 @@ func (x *MaintenanceSet) String() string {
 func (*MaintenanceSet) ProtoMessage() {}
 
 func (x *MaintenanceSet) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[95]
+	mi := &file_api_commandpb_command_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8006,7 +8144,7 @@ func (x *MaintenanceSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MaintenanceSet.ProtoReflect.Descriptor instead.
 func (*MaintenanceSet) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{95}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *MaintenanceSet) GetApp() *apppb.Ref {
@@ -8033,7 +8171,7 @@ type PortRangesChange struct {
 
 func (x *PortRangesChange) Reset() {
 	*x = PortRangesChange{}
-	mi := &file_api_commandpb_command_proto_msgTypes[96]
+	mi := &file_api_commandpb_command_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8045,7 +8183,7 @@ func (x *PortRangesChange) String() string {
 func (*PortRangesChange) ProtoMessage() {}
 
 func (x *PortRangesChange) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[96]
+	mi := &file_api_commandpb_command_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8058,7 +8196,7 @@ func (x *PortRangesChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PortRangesChange.ProtoReflect.Descriptor instead.
 func (*PortRangesChange) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{96}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *PortRangesChange) GetChange() *portpb.ChangeRangesRequest {
@@ -8079,7 +8217,7 @@ type PortsReport struct {
 
 func (x *PortsReport) Reset() {
 	*x = PortsReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[97]
+	mi := &file_api_commandpb_command_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8091,7 +8229,7 @@ func (x *PortsReport) String() string {
 func (*PortsReport) ProtoMessage() {}
 
 func (x *PortsReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[97]
+	mi := &file_api_commandpb_command_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8104,7 +8242,7 @@ func (x *PortsReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PortsReport.ProtoReflect.Descriptor instead.
 func (*PortsReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{97}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *PortsReport) GetNodeId() string {
@@ -8131,7 +8269,7 @@ type PortResult struct {
 
 func (x *PortResult) Reset() {
 	*x = PortResult{}
-	mi := &file_api_commandpb_command_proto_msgTypes[98]
+	mi := &file_api_commandpb_command_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8143,7 +8281,7 @@ func (x *PortResult) String() string {
 func (*PortResult) ProtoMessage() {}
 
 func (x *PortResult) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[98]
+	mi := &file_api_commandpb_command_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8156,7 +8294,7 @@ func (x *PortResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PortResult.ProtoReflect.Descriptor instead.
 func (*PortResult) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{98}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *PortResult) GetNumber() uint32 {
@@ -8188,7 +8326,7 @@ type ScheduleDue struct {
 
 func (x *ScheduleDue) Reset() {
 	*x = ScheduleDue{}
-	mi := &file_api_commandpb_command_proto_msgTypes[99]
+	mi := &file_api_commandpb_command_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8200,7 +8338,7 @@ func (x *ScheduleDue) String() string {
 func (*ScheduleDue) ProtoMessage() {}
 
 func (x *ScheduleDue) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[99]
+	mi := &file_api_commandpb_command_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8213,7 +8351,7 @@ func (x *ScheduleDue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleDue.ProtoReflect.Descriptor instead.
 func (*ScheduleDue) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{99}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *ScheduleDue) GetApp() *apppb.Ref {
@@ -8270,7 +8408,7 @@ type ScheduleStart struct {
 
 func (x *ScheduleStart) Reset() {
 	*x = ScheduleStart{}
-	mi := &file_api_commandpb_command_proto_msgTypes[100]
+	mi := &file_api_commandpb_command_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8282,7 +8420,7 @@ func (x *ScheduleStart) String() string {
 func (*ScheduleStart) ProtoMessage() {}
 
 func (x *ScheduleStart) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[100]
+	mi := &file_api_commandpb_command_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8295,7 +8433,7 @@ func (x *ScheduleStart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleStart.ProtoReflect.Descriptor instead.
 func (*ScheduleStart) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{100}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *ScheduleStart) GetApp() *apppb.Ref {
@@ -8330,7 +8468,7 @@ type ScheduleStop struct {
 
 func (x *ScheduleStop) Reset() {
 	*x = ScheduleStop{}
-	mi := &file_api_commandpb_command_proto_msgTypes[101]
+	mi := &file_api_commandpb_command_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8342,7 +8480,7 @@ func (x *ScheduleStop) String() string {
 func (*ScheduleStop) ProtoMessage() {}
 
 func (x *ScheduleStop) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[101]
+	mi := &file_api_commandpb_command_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8355,7 +8493,7 @@ func (x *ScheduleStop) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleStop.ProtoReflect.Descriptor instead.
 func (*ScheduleStop) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{101}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *ScheduleStop) GetApp() *apppb.Ref {
@@ -8384,7 +8522,7 @@ type ScheduleClaim struct {
 
 func (x *ScheduleClaim) Reset() {
 	*x = ScheduleClaim{}
-	mi := &file_api_commandpb_command_proto_msgTypes[102]
+	mi := &file_api_commandpb_command_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8396,7 +8534,7 @@ func (x *ScheduleClaim) String() string {
 func (*ScheduleClaim) ProtoMessage() {}
 
 func (x *ScheduleClaim) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[102]
+	mi := &file_api_commandpb_command_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8409,7 +8547,7 @@ func (x *ScheduleClaim) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleClaim.ProtoReflect.Descriptor instead.
 func (*ScheduleClaim) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{102}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *ScheduleClaim) GetId() string {
@@ -8449,7 +8587,7 @@ type ScheduleReport struct {
 
 func (x *ScheduleReport) Reset() {
 	*x = ScheduleReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[103]
+	mi := &file_api_commandpb_command_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8461,7 +8599,7 @@ func (x *ScheduleReport) String() string {
 func (*ScheduleReport) ProtoMessage() {}
 
 func (x *ScheduleReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[103]
+	mi := &file_api_commandpb_command_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8474,7 +8612,7 @@ func (x *ScheduleReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleReport.ProtoReflect.Descriptor instead.
 func (*ScheduleReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{103}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *ScheduleReport) GetId() string {
@@ -8528,7 +8666,7 @@ type URLSettingsSet struct {
 
 func (x *URLSettingsSet) Reset() {
 	*x = URLSettingsSet{}
-	mi := &file_api_commandpb_command_proto_msgTypes[104]
+	mi := &file_api_commandpb_command_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8540,7 +8678,7 @@ func (x *URLSettingsSet) String() string {
 func (*URLSettingsSet) ProtoMessage() {}
 
 func (x *URLSettingsSet) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[104]
+	mi := &file_api_commandpb_command_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8553,7 +8691,7 @@ func (x *URLSettingsSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use URLSettingsSet.ProtoReflect.Descriptor instead.
 func (*URLSettingsSet) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{104}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *URLSettingsSet) GetSettings() *hostnamepb.Settings {
@@ -8572,7 +8710,7 @@ type CertificatePut struct {
 
 func (x *CertificatePut) Reset() {
 	*x = CertificatePut{}
-	mi := &file_api_commandpb_command_proto_msgTypes[105]
+	mi := &file_api_commandpb_command_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8584,7 +8722,7 @@ func (x *CertificatePut) String() string {
 func (*CertificatePut) ProtoMessage() {}
 
 func (x *CertificatePut) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[105]
+	mi := &file_api_commandpb_command_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8597,7 +8735,7 @@ func (x *CertificatePut) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificatePut.ProtoReflect.Descriptor instead.
 func (*CertificatePut) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{105}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *CertificatePut) GetCertificate() *hostnamepb.Certificate {
@@ -8616,7 +8754,7 @@ type CertificateDelete struct {
 
 func (x *CertificateDelete) Reset() {
 	*x = CertificateDelete{}
-	mi := &file_api_commandpb_command_proto_msgTypes[106]
+	mi := &file_api_commandpb_command_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8628,7 +8766,7 @@ func (x *CertificateDelete) String() string {
 func (*CertificateDelete) ProtoMessage() {}
 
 func (x *CertificateDelete) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[106]
+	mi := &file_api_commandpb_command_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8641,7 +8779,7 @@ func (x *CertificateDelete) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificateDelete.ProtoReflect.Descriptor instead.
 func (*CertificateDelete) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{106}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *CertificateDelete) GetName() string {
@@ -8661,7 +8799,7 @@ type ChallengeSet struct {
 
 func (x *ChallengeSet) Reset() {
 	*x = ChallengeSet{}
-	mi := &file_api_commandpb_command_proto_msgTypes[107]
+	mi := &file_api_commandpb_command_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8673,7 +8811,7 @@ func (x *ChallengeSet) String() string {
 func (*ChallengeSet) ProtoMessage() {}
 
 func (x *ChallengeSet) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[107]
+	mi := &file_api_commandpb_command_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8686,7 +8824,7 @@ func (x *ChallengeSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChallengeSet.ProtoReflect.Descriptor instead.
 func (*ChallengeSet) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{107}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *ChallengeSet) GetChallenge() *hostnamepb.Challenge {
@@ -8706,7 +8844,7 @@ type NotifyAdd struct {
 
 func (x *NotifyAdd) Reset() {
 	*x = NotifyAdd{}
-	mi := &file_api_commandpb_command_proto_msgTypes[108]
+	mi := &file_api_commandpb_command_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8718,7 +8856,7 @@ func (x *NotifyAdd) String() string {
 func (*NotifyAdd) ProtoMessage() {}
 
 func (x *NotifyAdd) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[108]
+	mi := &file_api_commandpb_command_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8731,7 +8869,7 @@ func (x *NotifyAdd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotifyAdd.ProtoReflect.Descriptor instead.
 func (*NotifyAdd) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{108}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *NotifyAdd) GetTarget() *notifypb.Target {
@@ -8750,7 +8888,7 @@ type NotifyRemove struct {
 
 func (x *NotifyRemove) Reset() {
 	*x = NotifyRemove{}
-	mi := &file_api_commandpb_command_proto_msgTypes[109]
+	mi := &file_api_commandpb_command_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8762,7 +8900,7 @@ func (x *NotifyRemove) String() string {
 func (*NotifyRemove) ProtoMessage() {}
 
 func (x *NotifyRemove) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[109]
+	mi := &file_api_commandpb_command_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8775,7 +8913,7 @@ func (x *NotifyRemove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotifyRemove.ProtoReflect.Descriptor instead.
 func (*NotifyRemove) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{109}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *NotifyRemove) GetId() string {
@@ -8796,7 +8934,7 @@ type NotifyTest struct {
 
 func (x *NotifyTest) Reset() {
 	*x = NotifyTest{}
-	mi := &file_api_commandpb_command_proto_msgTypes[110]
+	mi := &file_api_commandpb_command_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8808,7 +8946,7 @@ func (x *NotifyTest) String() string {
 func (*NotifyTest) ProtoMessage() {}
 
 func (x *NotifyTest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[110]
+	mi := &file_api_commandpb_command_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8821,7 +8959,7 @@ func (x *NotifyTest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotifyTest.ProtoReflect.Descriptor instead.
 func (*NotifyTest) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{110}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *NotifyTest) GetId() string {
@@ -8849,7 +8987,7 @@ type NotifyAlerts struct {
 
 func (x *NotifyAlerts) Reset() {
 	*x = NotifyAlerts{}
-	mi := &file_api_commandpb_command_proto_msgTypes[111]
+	mi := &file_api_commandpb_command_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8861,7 +8999,7 @@ func (x *NotifyAlerts) String() string {
 func (*NotifyAlerts) ProtoMessage() {}
 
 func (x *NotifyAlerts) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[111]
+	mi := &file_api_commandpb_command_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8874,7 +9012,7 @@ func (x *NotifyAlerts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotifyAlerts.ProtoReflect.Descriptor instead.
 func (*NotifyAlerts) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{111}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *NotifyAlerts) GetAlerts() []*notifypb.Alert {
@@ -8905,7 +9043,7 @@ type NotifyAttempt struct {
 
 func (x *NotifyAttempt) Reset() {
 	*x = NotifyAttempt{}
-	mi := &file_api_commandpb_command_proto_msgTypes[112]
+	mi := &file_api_commandpb_command_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8917,7 +9055,7 @@ func (x *NotifyAttempt) String() string {
 func (*NotifyAttempt) ProtoMessage() {}
 
 func (x *NotifyAttempt) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[112]
+	mi := &file_api_commandpb_command_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8930,7 +9068,7 @@ func (x *NotifyAttempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotifyAttempt.ProtoReflect.Descriptor instead.
 func (*NotifyAttempt) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{112}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *NotifyAttempt) GetId() string {
@@ -8975,7 +9113,7 @@ type NotifyReport struct {
 
 func (x *NotifyReport) Reset() {
 	*x = NotifyReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[113]
+	mi := &file_api_commandpb_command_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8987,7 +9125,7 @@ func (x *NotifyReport) String() string {
 func (*NotifyReport) ProtoMessage() {}
 
 func (x *NotifyReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[113]
+	mi := &file_api_commandpb_command_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9000,7 +9138,7 @@ func (x *NotifyReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotifyReport.ProtoReflect.Descriptor instead.
 func (*NotifyReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{113}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *NotifyReport) GetId() string {
@@ -9049,7 +9187,7 @@ type PostAttempt struct {
 
 func (x *PostAttempt) Reset() {
 	*x = PostAttempt{}
-	mi := &file_api_commandpb_command_proto_msgTypes[114]
+	mi := &file_api_commandpb_command_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9061,7 +9199,7 @@ func (x *PostAttempt) String() string {
 func (*PostAttempt) ProtoMessage() {}
 
 func (x *PostAttempt) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[114]
+	mi := &file_api_commandpb_command_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9074,7 +9212,7 @@ func (x *PostAttempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PostAttempt.ProtoReflect.Descriptor instead.
 func (*PostAttempt) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{114}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *PostAttempt) GetProject() string {
@@ -9107,7 +9245,7 @@ type PostReport struct {
 
 func (x *PostReport) Reset() {
 	*x = PostReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[115]
+	mi := &file_api_commandpb_command_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9119,7 +9257,7 @@ func (x *PostReport) String() string {
 func (*PostReport) ProtoMessage() {}
 
 func (x *PostReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[115]
+	mi := &file_api_commandpb_command_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9132,7 +9270,7 @@ func (x *PostReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PostReport.ProtoReflect.Descriptor instead.
 func (*PostReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{115}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *PostReport) GetProject() string {
@@ -9194,7 +9332,7 @@ type LockTxn struct {
 
 func (x *LockTxn) Reset() {
 	*x = LockTxn{}
-	mi := &file_api_commandpb_command_proto_msgTypes[116]
+	mi := &file_api_commandpb_command_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9206,7 +9344,7 @@ func (x *LockTxn) String() string {
 func (*LockTxn) ProtoMessage() {}
 
 func (x *LockTxn) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[116]
+	mi := &file_api_commandpb_command_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9219,7 +9357,7 @@ func (x *LockTxn) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockTxn.ProtoReflect.Descriptor instead.
 func (*LockTxn) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{116}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *LockTxn) GetTxn() *lockpb.TxnRequest {
@@ -9240,7 +9378,7 @@ type LockGrant struct {
 
 func (x *LockGrant) Reset() {
 	*x = LockGrant{}
-	mi := &file_api_commandpb_command_proto_msgTypes[117]
+	mi := &file_api_commandpb_command_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9252,7 +9390,7 @@ func (x *LockGrant) String() string {
 func (*LockGrant) ProtoMessage() {}
 
 func (x *LockGrant) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[117]
+	mi := &file_api_commandpb_command_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9265,7 +9403,7 @@ func (x *LockGrant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockGrant.ProtoReflect.Descriptor instead.
 func (*LockGrant) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{117}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{119}
 }
 
 func (x *LockGrant) GetId() int64 {
@@ -9292,7 +9430,7 @@ type LockRevoke struct {
 
 func (x *LockRevoke) Reset() {
 	*x = LockRevoke{}
-	mi := &file_api_commandpb_command_proto_msgTypes[118]
+	mi := &file_api_commandpb_command_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9304,7 +9442,7 @@ func (x *LockRevoke) String() string {
 func (*LockRevoke) ProtoMessage() {}
 
 func (x *LockRevoke) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[118]
+	mi := &file_api_commandpb_command_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9317,7 +9455,7 @@ func (x *LockRevoke) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockRevoke.ProtoReflect.Descriptor instead.
 func (*LockRevoke) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{118}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *LockRevoke) GetId() int64 {
@@ -9337,7 +9475,7 @@ type LockExpire struct {
 
 func (x *LockExpire) Reset() {
 	*x = LockExpire{}
-	mi := &file_api_commandpb_command_proto_msgTypes[119]
+	mi := &file_api_commandpb_command_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9349,7 +9487,7 @@ func (x *LockExpire) String() string {
 func (*LockExpire) ProtoMessage() {}
 
 func (x *LockExpire) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[119]
+	mi := &file_api_commandpb_command_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9362,7 +9500,7 @@ func (x *LockExpire) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockExpire.ProtoReflect.Descriptor instead.
 func (*LockExpire) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{119}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *LockExpire) GetLeases() []*lockpb.Lease {
@@ -9386,7 +9524,7 @@ type Request struct {
 
 func (x *Request) Reset() {
 	*x = Request{}
-	mi := &file_api_commandpb_command_proto_msgTypes[120]
+	mi := &file_api_commandpb_command_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9398,7 +9536,7 @@ func (x *Request) String() string {
 func (*Request) ProtoMessage() {}
 
 func (x *Request) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[120]
+	mi := &file_api_commandpb_command_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9411,7 +9549,7 @@ func (x *Request) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Request.ProtoReflect.Descriptor instead.
 func (*Request) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{120}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{122}
 }
 
 func (x *Request) GetTokenId() string {
@@ -9464,7 +9602,7 @@ type Meta struct {
 
 func (x *Meta) Reset() {
 	*x = Meta{}
-	mi := &file_api_commandpb_command_proto_msgTypes[121]
+	mi := &file_api_commandpb_command_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9476,7 +9614,7 @@ func (x *Meta) String() string {
 func (*Meta) ProtoMessage() {}
 
 func (x *Meta) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[121]
+	mi := &file_api_commandpb_command_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9489,7 +9627,7 @@ func (x *Meta) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Meta.ProtoReflect.Descriptor instead.
 func (*Meta) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{121}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{123}
 }
 
 func (x *Meta) GetClusterId() string {
@@ -9549,7 +9687,7 @@ type Counters struct {
 
 func (x *Counters) Reset() {
 	*x = Counters{}
-	mi := &file_api_commandpb_command_proto_msgTypes[122]
+	mi := &file_api_commandpb_command_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9561,7 +9699,7 @@ func (x *Counters) String() string {
 func (*Counters) ProtoMessage() {}
 
 func (x *Counters) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[122]
+	mi := &file_api_commandpb_command_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9574,7 +9712,7 @@ func (x *Counters) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Counters.ProtoReflect.Descriptor instead.
 func (*Counters) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{122}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{124}
 }
 
 func (x *Counters) GetApp() *apppb.Ref {
@@ -9629,7 +9767,7 @@ type SnapshotEnd struct {
 
 func (x *SnapshotEnd) Reset() {
 	*x = SnapshotEnd{}
-	mi := &file_api_commandpb_command_proto_msgTypes[123]
+	mi := &file_api_commandpb_command_proto_msgTypes[125]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9641,7 +9779,7 @@ func (x *SnapshotEnd) String() string {
 func (*SnapshotEnd) ProtoMessage() {}
 
 func (x *SnapshotEnd) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[123]
+	mi := &file_api_commandpb_command_proto_msgTypes[125]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9654,7 +9792,7 @@ func (x *SnapshotEnd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotEnd.ProtoReflect.Descriptor instead.
 func (*SnapshotEnd) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{123}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{125}
 }
 
 func (x *SnapshotEnd) GetTables() []*TableRows {
@@ -9674,7 +9812,7 @@ type TableRows struct {
 
 func (x *TableRows) Reset() {
 	*x = TableRows{}
-	mi := &file_api_commandpb_command_proto_msgTypes[124]
+	mi := &file_api_commandpb_command_proto_msgTypes[126]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9686,7 +9824,7 @@ func (x *TableRows) String() string {
 func (*TableRows) ProtoMessage() {}
 
 func (x *TableRows) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[124]
+	mi := &file_api_commandpb_command_proto_msgTypes[126]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9699,7 +9837,7 @@ func (x *TableRows) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TableRows.ProtoReflect.Descriptor instead.
 func (*TableRows) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{124}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{126}
 }
 
 func (x *TableRows) GetTable() string {
@@ -9726,7 +9864,7 @@ type MachineSettingsSet struct {
 
 func (x *MachineSettingsSet) Reset() {
 	*x = MachineSettingsSet{}
-	mi := &file_api_commandpb_command_proto_msgTypes[125]
+	mi := &file_api_commandpb_command_proto_msgTypes[127]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9738,7 +9876,7 @@ func (x *MachineSettingsSet) String() string {
 func (*MachineSettingsSet) ProtoMessage() {}
 
 func (x *MachineSettingsSet) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[125]
+	mi := &file_api_commandpb_command_proto_msgTypes[127]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9751,7 +9889,7 @@ func (x *MachineSettingsSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineSettingsSet.ProtoReflect.Descriptor instead.
 func (*MachineSettingsSet) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{125}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{127}
 }
 
 func (x *MachineSettingsSet) GetChange() *machinepb.SetSettingsRequest {
@@ -9773,7 +9911,7 @@ type MachineRegister struct {
 
 func (x *MachineRegister) Reset() {
 	*x = MachineRegister{}
-	mi := &file_api_commandpb_command_proto_msgTypes[126]
+	mi := &file_api_commandpb_command_proto_msgTypes[128]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9785,7 +9923,7 @@ func (x *MachineRegister) String() string {
 func (*MachineRegister) ProtoMessage() {}
 
 func (x *MachineRegister) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[126]
+	mi := &file_api_commandpb_command_proto_msgTypes[128]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9798,7 +9936,7 @@ func (x *MachineRegister) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineRegister.ProtoReflect.Descriptor instead.
 func (*MachineRegister) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{126}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{128}
 }
 
 func (x *MachineRegister) GetMachine() *machinepb.Machine {
@@ -9825,7 +9963,7 @@ type MachineRemove struct {
 
 func (x *MachineRemove) Reset() {
 	*x = MachineRemove{}
-	mi := &file_api_commandpb_command_proto_msgTypes[127]
+	mi := &file_api_commandpb_command_proto_msgTypes[129]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9837,7 +9975,7 @@ func (x *MachineRemove) String() string {
 func (*MachineRemove) ProtoMessage() {}
 
 func (x *MachineRemove) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[127]
+	mi := &file_api_commandpb_command_proto_msgTypes[129]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9850,7 +9988,7 @@ func (x *MachineRemove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineRemove.ProtoReflect.Descriptor instead.
 func (*MachineRemove) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{127}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{129}
 }
 
 func (x *MachineRemove) GetName() string {
@@ -9870,7 +10008,7 @@ type MachineLabel struct {
 
 func (x *MachineLabel) Reset() {
 	*x = MachineLabel{}
-	mi := &file_api_commandpb_command_proto_msgTypes[128]
+	mi := &file_api_commandpb_command_proto_msgTypes[130]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9882,7 +10020,7 @@ func (x *MachineLabel) String() string {
 func (*MachineLabel) ProtoMessage() {}
 
 func (x *MachineLabel) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[128]
+	mi := &file_api_commandpb_command_proto_msgTypes[130]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9895,7 +10033,7 @@ func (x *MachineLabel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineLabel.ProtoReflect.Descriptor instead.
 func (*MachineLabel) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{128}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{130}
 }
 
 func (x *MachineLabel) GetRequest() *machinepb.LabelRequest {
@@ -9917,7 +10055,7 @@ type MachineReport struct {
 
 func (x *MachineReport) Reset() {
 	*x = MachineReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[129]
+	mi := &file_api_commandpb_command_proto_msgTypes[131]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9929,7 +10067,7 @@ func (x *MachineReport) String() string {
 func (*MachineReport) ProtoMessage() {}
 
 func (x *MachineReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[129]
+	mi := &file_api_commandpb_command_proto_msgTypes[131]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9942,7 +10080,7 @@ func (x *MachineReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineReport.ProtoReflect.Descriptor instead.
 func (*MachineReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{129}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{131}
 }
 
 func (x *MachineReport) GetFacts() *machinepb.Facts {
@@ -9973,7 +10111,7 @@ type MachineDrain struct {
 
 func (x *MachineDrain) Reset() {
 	*x = MachineDrain{}
-	mi := &file_api_commandpb_command_proto_msgTypes[130]
+	mi := &file_api_commandpb_command_proto_msgTypes[132]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9985,7 +10123,7 @@ func (x *MachineDrain) String() string {
 func (*MachineDrain) ProtoMessage() {}
 
 func (x *MachineDrain) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[130]
+	mi := &file_api_commandpb_command_proto_msgTypes[132]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9998,7 +10136,7 @@ func (x *MachineDrain) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineDrain.ProtoReflect.Descriptor instead.
 func (*MachineDrain) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{130}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{132}
 }
 
 func (x *MachineDrain) GetName() string {
@@ -10039,7 +10177,7 @@ type MachineResume struct {
 
 func (x *MachineResume) Reset() {
 	*x = MachineResume{}
-	mi := &file_api_commandpb_command_proto_msgTypes[131]
+	mi := &file_api_commandpb_command_proto_msgTypes[133]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10051,7 +10189,7 @@ func (x *MachineResume) String() string {
 func (*MachineResume) ProtoMessage() {}
 
 func (x *MachineResume) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[131]
+	mi := &file_api_commandpb_command_proto_msgTypes[133]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10064,7 +10202,7 @@ func (x *MachineResume) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineResume.ProtoReflect.Descriptor instead.
 func (*MachineResume) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{131}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{133}
 }
 
 func (x *MachineResume) GetName() string {
@@ -10094,7 +10232,7 @@ type MachineProgress struct {
 
 func (x *MachineProgress) Reset() {
 	*x = MachineProgress{}
-	mi := &file_api_commandpb_command_proto_msgTypes[132]
+	mi := &file_api_commandpb_command_proto_msgTypes[134]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10106,7 +10244,7 @@ func (x *MachineProgress) String() string {
 func (*MachineProgress) ProtoMessage() {}
 
 func (x *MachineProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[132]
+	mi := &file_api_commandpb_command_proto_msgTypes[134]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10119,7 +10257,7 @@ func (x *MachineProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineProgress.ProtoReflect.Descriptor instead.
 func (*MachineProgress) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{132}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{134}
 }
 
 func (x *MachineProgress) GetName() string {
@@ -10183,7 +10321,7 @@ type CopiesProvide struct {
 
 func (x *CopiesProvide) Reset() {
 	*x = CopiesProvide{}
-	mi := &file_api_commandpb_command_proto_msgTypes[133]
+	mi := &file_api_commandpb_command_proto_msgTypes[135]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10195,7 +10333,7 @@ func (x *CopiesProvide) String() string {
 func (*CopiesProvide) ProtoMessage() {}
 
 func (x *CopiesProvide) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[133]
+	mi := &file_api_commandpb_command_proto_msgTypes[135]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10208,7 +10346,7 @@ func (x *CopiesProvide) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesProvide.ProtoReflect.Descriptor instead.
 func (*CopiesProvide) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{133}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{135}
 }
 
 func (x *CopiesProvide) GetRequest() *copiespb.ProvideRequest {
@@ -10235,7 +10373,7 @@ type CopiesReport struct {
 
 func (x *CopiesReport) Reset() {
 	*x = CopiesReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[134]
+	mi := &file_api_commandpb_command_proto_msgTypes[136]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10247,7 +10385,7 @@ func (x *CopiesReport) String() string {
 func (*CopiesReport) ProtoMessage() {}
 
 func (x *CopiesReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[134]
+	mi := &file_api_commandpb_command_proto_msgTypes[136]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10260,7 +10398,7 @@ func (x *CopiesReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesReport.ProtoReflect.Descriptor instead.
 func (*CopiesReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{134}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{136}
 }
 
 func (x *CopiesReport) GetRequest() *copiespb.ReportRequest {
@@ -10280,7 +10418,7 @@ type CopiesConfirmers struct {
 
 func (x *CopiesConfirmers) Reset() {
 	*x = CopiesConfirmers{}
-	mi := &file_api_commandpb_command_proto_msgTypes[135]
+	mi := &file_api_commandpb_command_proto_msgTypes[137]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10292,7 +10430,7 @@ func (x *CopiesConfirmers) String() string {
 func (*CopiesConfirmers) ProtoMessage() {}
 
 func (x *CopiesConfirmers) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[135]
+	mi := &file_api_commandpb_command_proto_msgTypes[137]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10305,7 +10443,7 @@ func (x *CopiesConfirmers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesConfirmers.ProtoReflect.Descriptor instead.
 func (*CopiesConfirmers) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{135}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{137}
 }
 
 func (x *CopiesConfirmers) GetRequest() *copiespb.SetConfirmersRequest {
@@ -10325,7 +10463,7 @@ type CopiesSnapshot struct {
 
 func (x *CopiesSnapshot) Reset() {
 	*x = CopiesSnapshot{}
-	mi := &file_api_commandpb_command_proto_msgTypes[136]
+	mi := &file_api_commandpb_command_proto_msgTypes[138]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10337,7 +10475,7 @@ func (x *CopiesSnapshot) String() string {
 func (*CopiesSnapshot) ProtoMessage() {}
 
 func (x *CopiesSnapshot) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[136]
+	mi := &file_api_commandpb_command_proto_msgTypes[138]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10350,7 +10488,7 @@ func (x *CopiesSnapshot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesSnapshot.ProtoReflect.Descriptor instead.
 func (*CopiesSnapshot) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{136}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{138}
 }
 
 func (x *CopiesSnapshot) GetRequest() *copiespb.TakeSnapshotRequest {
@@ -10370,7 +10508,7 @@ type CopiesPlaced struct {
 
 func (x *CopiesPlaced) Reset() {
 	*x = CopiesPlaced{}
-	mi := &file_api_commandpb_command_proto_msgTypes[137]
+	mi := &file_api_commandpb_command_proto_msgTypes[139]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10382,7 +10520,7 @@ func (x *CopiesPlaced) String() string {
 func (*CopiesPlaced) ProtoMessage() {}
 
 func (x *CopiesPlaced) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[137]
+	mi := &file_api_commandpb_command_proto_msgTypes[139]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10395,7 +10533,7 @@ func (x *CopiesPlaced) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesPlaced.ProtoReflect.Descriptor instead.
 func (*CopiesPlaced) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{137}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{139}
 }
 
 func (x *CopiesPlaced) GetRequest() *copiespb.PlacedRequest {
@@ -10415,7 +10553,7 @@ type CopiesMove struct {
 
 func (x *CopiesMove) Reset() {
 	*x = CopiesMove{}
-	mi := &file_api_commandpb_command_proto_msgTypes[138]
+	mi := &file_api_commandpb_command_proto_msgTypes[140]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10427,7 +10565,7 @@ func (x *CopiesMove) String() string {
 func (*CopiesMove) ProtoMessage() {}
 
 func (x *CopiesMove) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[138]
+	mi := &file_api_commandpb_command_proto_msgTypes[140]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10440,7 +10578,7 @@ func (x *CopiesMove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesMove.ProtoReflect.Descriptor instead.
 func (*CopiesMove) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{138}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{140}
 }
 
 func (x *CopiesMove) GetRequest() *copiespb.MoveRequest {
@@ -10462,7 +10600,7 @@ type CopiesRestore struct {
 
 func (x *CopiesRestore) Reset() {
 	*x = CopiesRestore{}
-	mi := &file_api_commandpb_command_proto_msgTypes[139]
+	mi := &file_api_commandpb_command_proto_msgTypes[141]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10474,7 +10612,7 @@ func (x *CopiesRestore) String() string {
 func (*CopiesRestore) ProtoMessage() {}
 
 func (x *CopiesRestore) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[139]
+	mi := &file_api_commandpb_command_proto_msgTypes[141]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10487,7 +10625,7 @@ func (x *CopiesRestore) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesRestore.ProtoReflect.Descriptor instead.
 func (*CopiesRestore) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{139}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{141}
 }
 
 func (x *CopiesRestore) GetRequest() *copiespb.RestoreRequest {
@@ -10514,7 +10652,7 @@ type CopiesDeleteSnapshots struct {
 
 func (x *CopiesDeleteSnapshots) Reset() {
 	*x = CopiesDeleteSnapshots{}
-	mi := &file_api_commandpb_command_proto_msgTypes[140]
+	mi := &file_api_commandpb_command_proto_msgTypes[142]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10526,7 +10664,7 @@ func (x *CopiesDeleteSnapshots) String() string {
 func (*CopiesDeleteSnapshots) ProtoMessage() {}
 
 func (x *CopiesDeleteSnapshots) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[140]
+	mi := &file_api_commandpb_command_proto_msgTypes[142]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10539,7 +10677,7 @@ func (x *CopiesDeleteSnapshots) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesDeleteSnapshots.ProtoReflect.Descriptor instead.
 func (*CopiesDeleteSnapshots) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{140}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{142}
 }
 
 func (x *CopiesDeleteSnapshots) GetRequest() *copiespb.DeleteSnapshotsRequest {
@@ -10559,7 +10697,7 @@ type CopiesRemove struct {
 
 func (x *CopiesRemove) Reset() {
 	*x = CopiesRemove{}
-	mi := &file_api_commandpb_command_proto_msgTypes[141]
+	mi := &file_api_commandpb_command_proto_msgTypes[143]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10571,7 +10709,7 @@ func (x *CopiesRemove) String() string {
 func (*CopiesRemove) ProtoMessage() {}
 
 func (x *CopiesRemove) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[141]
+	mi := &file_api_commandpb_command_proto_msgTypes[143]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10584,7 +10722,7 @@ func (x *CopiesRemove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesRemove.ProtoReflect.Descriptor instead.
 func (*CopiesRemove) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{141}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{143}
 }
 
 func (x *CopiesRemove) GetRequest() *copiespb.RemoveRequest {
@@ -10610,7 +10748,7 @@ type CopiesAdvance struct {
 
 func (x *CopiesAdvance) Reset() {
 	*x = CopiesAdvance{}
-	mi := &file_api_commandpb_command_proto_msgTypes[142]
+	mi := &file_api_commandpb_command_proto_msgTypes[144]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10622,7 +10760,7 @@ func (x *CopiesAdvance) String() string {
 func (*CopiesAdvance) ProtoMessage() {}
 
 func (x *CopiesAdvance) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[142]
+	mi := &file_api_commandpb_command_proto_msgTypes[144]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10635,7 +10773,7 @@ func (x *CopiesAdvance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesAdvance.ProtoReflect.Descriptor instead.
 func (*CopiesAdvance) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{142}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{144}
 }
 
 func (x *CopiesAdvance) GetProject() string {
@@ -10676,7 +10814,7 @@ type DeploymentsSleep_Deployment struct {
 
 func (x *DeploymentsSleep_Deployment) Reset() {
 	*x = DeploymentsSleep_Deployment{}
-	mi := &file_api_commandpb_command_proto_msgTypes[144]
+	mi := &file_api_commandpb_command_proto_msgTypes[146]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10688,7 +10826,7 @@ func (x *DeploymentsSleep_Deployment) String() string {
 func (*DeploymentsSleep_Deployment) ProtoMessage() {}
 
 func (x *DeploymentsSleep_Deployment) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[144]
+	mi := &file_api_commandpb_command_proto_msgTypes[146]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10701,7 +10839,7 @@ func (x *DeploymentsSleep_Deployment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeploymentsSleep_Deployment.ProtoReflect.Descriptor instead.
 func (*DeploymentsSleep_Deployment) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{73, 0}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{75, 0}
 }
 
 func (x *DeploymentsSleep_Deployment) GetId() string {
@@ -10729,7 +10867,7 @@ type RestartGrant_Instance struct {
 
 func (x *RestartGrant_Instance) Reset() {
 	*x = RestartGrant_Instance{}
-	mi := &file_api_commandpb_command_proto_msgTypes[145]
+	mi := &file_api_commandpb_command_proto_msgTypes[147]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10741,7 +10879,7 @@ func (x *RestartGrant_Instance) String() string {
 func (*RestartGrant_Instance) ProtoMessage() {}
 
 func (x *RestartGrant_Instance) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[145]
+	mi := &file_api_commandpb_command_proto_msgTypes[147]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10754,7 +10892,7 @@ func (x *RestartGrant_Instance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestartGrant_Instance.ProtoReflect.Descriptor instead.
 func (*RestartGrant_Instance) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{75, 0}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{77, 0}
 }
 
 func (x *RestartGrant_Instance) GetInstanceId() string {
@@ -10785,7 +10923,7 @@ const file_api_commandpb_command_proto_rawDesc = "" +
 	"\x1bapi/commandpb/command.proto\x12\x10waypoint.command\x1a\x13api/apppb/app.proto\x1a\x15api/authpb/auth.proto\x1a\x1bapi/clusterpb/cluster.proto\x1a\x19api/configpb/config.proto\x1a\x19api/copiespb/copies.proto\x1a\x1dapi/databasepb/database.proto\x1a!api/deploymentpb/deployment.proto\x1a\x13api/errpb/err.proto\x1a\x15api/execpb/exec.proto\x1a\x13api/gitpb/git.proto\x1a\x1dapi/hostnamepb/hostname.proto\x1a\x19api/hostnamepb/site.proto\x1a\x13api/jobpb/job.proto\x1a\x15api/lockpb/lock.proto\x1a\x1bapi/machinepb/machine.proto\x1a\x19api/notifypb/notify.proto\x1a\x15api/portpb/port.proto\x1a\x1bapi/previewpb/preview.proto\x1a\x1bapi/projectpb/project.proto\x1a\x19api/runnerpb/runner.proto\x1a\x1dapi/schedulepb/schedule.proto\x1a\x19api/volumepb/volume.proto\x1a\x1capi/volumepb/workspace.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"R\n" +
 	"\x05Entry\x12\x12\n" +
 	"\x04time\x18\x01 \x01(\x03R\x04time\x125\n" +
-	"\bcommands\x18\x02 \x03(\v2\x19.waypoint.command.CommandR\bcommands\"\x94G\n" +
+	"\bcommands\x18\x02 \x03(\v2\x19.waypoint.command.CommandR\bcommands\"\xa4H\n" +
 	"\aCommand\x12\x1d\n" +
 	"\n" +
 	"request_id\x18\x01 \x01(\tR\trequestId\x12\x19\n" +
@@ -10919,7 +11057,10 @@ const file_api_commandpb_command_proto_rawDesc = "" +
 	"\fpost_attempt\x18\x9a\x03 \x01(\v2\x1d.waypoint.command.PostAttemptH\x00R\vpostAttempt\x12@\n" +
 	"\vpost_report\x18\x9b\x03 \x01(\v2\x1c.waypoint.command.PostReportH\x00R\n" +
 	"postReport\x12Y\n" +
-	"\x14machine_settings_set\x18\x84\x02 \x01(\v2$.waypoint.command.MachineSettingsSetH\x00R\x12machineSettingsSet\x12O\n" +
+	"\x14machine_settings_set\x18\x84\x02 \x01(\v2$.waypoint.command.MachineSettingsSetH\x00R\x12machineSettingsSet\x12L\n" +
+	"\x0fmanifest_report\x18\x80\x05 \x01(\v2 .waypoint.command.ManifestReportH\x00R\x0emanifestReport\x12@\n" +
+	"\vrestore_end\x18\x81\x05 \x01(\v2\x1c.waypoint.command.RestoreEndH\x00R\n" +
+	"restoreEnd\x12O\n" +
 	"\x10machine_register\x18\x85\x02 \x01(\v2!.waypoint.command.MachineRegisterH\x00R\x0fmachineRegister\x12I\n" +
 	"\x0emachine_remove\x18\x86\x02 \x01(\v2\x1f.waypoint.command.MachineRemoveH\x00R\rmachineRemove\x12I\n" +
 	"\x0emachine_report\x18\x87\x02 \x01(\v2\x1f.waypoint.command.MachineReportH\x00R\rmachineReport\x12F\n" +
@@ -11073,7 +11214,14 @@ const file_api_commandpb_command_proto_rawDesc = "" +
 	"\x06sealed\x18\x02 \x01(\fR\x06sealed\"K\n" +
 	"\aRecover\x12\x14\n" +
 	"\x05epoch\x18\x01 \x01(\tR\x05epoch\x12*\n" +
-	"\x04node\x18\x02 \x01(\v2\x16.waypoint.cluster.NodeR\x04node\"\xdb\x04\n" +
+	"\x04node\x18\x02 \x01(\v2\x16.waypoint.cluster.NodeR\x04node\"\x9c\x01\n" +
+	"\x0eManifestReport\x12\x16\n" +
+	"\x06folder\x18\x01 \x01(\tR\x06folder\x125\n" +
+	"\btaken_at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\atakenAt\x12%\n" +
+	"\x0echeckpoint_ids\x18\x03 \x03(\tR\rcheckpointIds\x12\x14\n" +
+	"\x05error\x18\x04 \x01(\tR\x05error\"\f\n" +
+	"\n" +
+	"RestoreEnd\"\xdb\x04\n" +
 	"\aRestore\x125\n" +
 	"\bprojects\x18\x01 \x03(\v2\x19.waypoint.project.ProjectR\bprojects\x12)\n" +
 	"\x10delete_hostnames\x18\x02 \x03(\tR\x0fdeleteHostnames\x12>\n" +
@@ -11565,7 +11713,7 @@ func file_api_commandpb_command_proto_rawDescGZIP() []byte {
 }
 
 var file_api_commandpb_command_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_api_commandpb_command_proto_msgTypes = make([]protoimpl.MessageInfo, 147)
+var file_api_commandpb_command_proto_msgTypes = make([]protoimpl.MessageInfo, 149)
 var file_api_commandpb_command_proto_goTypes = []any{
 	(AuthorityStep_Step)(0),                 // 0: waypoint.command.AuthorityStep.Step
 	(*Entry)(nil),                           // 1: waypoint.command.Entry
@@ -11595,505 +11743,510 @@ var file_api_commandpb_command_proto_goTypes = []any{
 	(*Resealed)(nil),                        // 25: waypoint.command.Resealed
 	(*SecretReplace)(nil),                   // 26: waypoint.command.SecretReplace
 	(*Recover)(nil),                         // 27: waypoint.command.Recover
-	(*Restore)(nil),                         // 28: waypoint.command.Restore
-	(*Noop)(nil),                            // 29: waypoint.command.Noop
-	(*NodeUpsert)(nil),                      // 30: waypoint.command.NodeUpsert
-	(*NodeRemove)(nil),                      // 31: waypoint.command.NodeRemove
-	(*NodeVersionRaise)(nil),                // 32: waypoint.command.NodeVersionRaise
-	(*NodeLost)(nil),                        // 33: waypoint.command.NodeLost
-	(*NodeDrain)(nil),                       // 34: waypoint.command.NodeDrain
-	(*NodeURLReport)(nil),                   // 35: waypoint.command.NodeURLReport
-	(*TokenCreate)(nil),                     // 36: waypoint.command.TokenCreate
-	(*TokenRevoke)(nil),                     // 37: waypoint.command.TokenRevoke
-	(*SSOSet)(nil),                          // 38: waypoint.command.SSOSet
-	(*SSOLogin)(nil),                        // 39: waypoint.command.SSOLogin
-	(*JoinTokenUse)(nil),                    // 40: waypoint.command.JoinTokenUse
-	(*ProjectApply)(nil),                    // 41: waypoint.command.ProjectApply
-	(*SecretsUpdate)(nil),                   // 42: waypoint.command.SecretsUpdate
-	(*SecretsChange)(nil),                   // 43: waypoint.command.SecretsChange
-	(*ProjectAllow)(nil),                    // 44: waypoint.command.ProjectAllow
-	(*ProjectDestroy)(nil),                  // 45: waypoint.command.ProjectDestroy
-	(*AppDestroy)(nil),                      // 46: waypoint.command.AppDestroy
-	(*SourceReport)(nil),                    // 47: waypoint.command.SourceReport
-	(*SourceAsk)(nil),                       // 48: waypoint.command.SourceAsk
-	(*PreviewConfigure)(nil),                // 49: waypoint.command.PreviewConfigure
-	(*PreviewOpen)(nil),                     // 50: waypoint.command.PreviewOpen
-	(*PreviewDestroy)(nil),                  // 51: waypoint.command.PreviewDestroy
-	(*PreviewPrepared)(nil),                 // 52: waypoint.command.PreviewPrepared
-	(*PreviewReport)(nil),                   // 53: waypoint.command.PreviewReport
-	(*DeclinedPullRequests)(nil),            // 54: waypoint.command.DeclinedPullRequests
-	(*PreviewAdvance)(nil),                  // 55: waypoint.command.PreviewAdvance
-	(*ConfigSet)(nil),                       // 56: waypoint.command.ConfigSet
-	(*ConfigPolicySet)(nil),                 // 57: waypoint.command.ConfigPolicySet
-	(*ForkBegin)(nil),                       // 58: waypoint.command.ForkBegin
-	(*ForkCopy)(nil),                        // 59: waypoint.command.ForkCopy
-	(*ArtifactCopy)(nil),                    // 60: waypoint.command.ArtifactCopy
-	(*ForkFinish)(nil),                      // 61: waypoint.command.ForkFinish
-	(*WorkspaceForget)(nil),                 // 62: waypoint.command.WorkspaceForget
-	(*BuildCreate)(nil),                     // 63: waypoint.command.BuildCreate
-	(*BuildFinish)(nil),                     // 64: waypoint.command.BuildFinish
-	(*DeploymentCreate)(nil),                // 65: waypoint.command.DeploymentCreate
-	(*DeploymentFinish)(nil),                // 66: waypoint.command.DeploymentFinish
-	(*DeploymentDestroy)(nil),               // 67: waypoint.command.DeploymentDestroy
-	(*DeploymentRestart)(nil),               // 68: waypoint.command.DeploymentRestart
-	(*DeploymentScale)(nil),                 // 69: waypoint.command.DeploymentScale
-	(*ReleaseCreate)(nil),                   // 70: waypoint.command.ReleaseCreate
-	(*ReleaseFinish)(nil),                   // 71: waypoint.command.ReleaseFinish
-	(*InstanceAttach)(nil),                  // 72: waypoint.command.InstanceAttach
-	(*InstanceUpdate)(nil),                  // 73: waypoint.command.InstanceUpdate
-	(*DeploymentsSleep)(nil),                // 74: waypoint.command.DeploymentsSleep
-	(*DeploymentsWake)(nil),                 // 75: waypoint.command.DeploymentsWake
-	(*RestartGrant)(nil),                    // 76: waypoint.command.RestartGrant
-	(*ExecStart)(nil),                       // 77: waypoint.command.ExecStart
-	(*ExecEnd)(nil),                         // 78: waypoint.command.ExecEnd
-	(*RunnerAttach)(nil),                    // 79: waypoint.command.RunnerAttach
-	(*RunnerDetach)(nil),                    // 80: waypoint.command.RunnerDetach
-	(*SwarmSet)(nil),                        // 81: waypoint.command.SwarmSet
-	(*JobSubmit)(nil),                       // 82: waypoint.command.JobSubmit
-	(*JobAssign)(nil),                       // 83: waypoint.command.JobAssign
-	(*JobStage)(nil),                        // 84: waypoint.command.JobStage
-	(*JobFinish)(nil),                       // 85: waypoint.command.JobFinish
-	(*JobCancel)(nil),                       // 86: waypoint.command.JobCancel
-	(*JobExpire)(nil),                       // 87: waypoint.command.JobExpire
-	(*Prune)(nil),                           // 88: waypoint.command.Prune
-	(*HostnameAdd)(nil),                     // 89: waypoint.command.HostnameAdd
-	(*HostnameDelete)(nil),                  // 90: waypoint.command.HostnameDelete
-	(*LabelsReserve)(nil),                   // 91: waypoint.command.LabelsReserve
-	(*HostnameRedirect)(nil),                // 92: waypoint.command.HostnameRedirect
-	(*PathAdd)(nil),                         // 93: waypoint.command.PathAdd
-	(*PathDelete)(nil),                      // 94: waypoint.command.PathDelete
-	(*RulesSet)(nil),                        // 95: waypoint.command.RulesSet
-	(*MaintenanceSet)(nil),                  // 96: waypoint.command.MaintenanceSet
-	(*PortRangesChange)(nil),                // 97: waypoint.command.PortRangesChange
-	(*PortsReport)(nil),                     // 98: waypoint.command.PortsReport
-	(*PortResult)(nil),                      // 99: waypoint.command.PortResult
-	(*ScheduleDue)(nil),                     // 100: waypoint.command.ScheduleDue
-	(*ScheduleStart)(nil),                   // 101: waypoint.command.ScheduleStart
-	(*ScheduleStop)(nil),                    // 102: waypoint.command.ScheduleStop
-	(*ScheduleClaim)(nil),                   // 103: waypoint.command.ScheduleClaim
-	(*ScheduleReport)(nil),                  // 104: waypoint.command.ScheduleReport
-	(*URLSettingsSet)(nil),                  // 105: waypoint.command.URLSettingsSet
-	(*CertificatePut)(nil),                  // 106: waypoint.command.CertificatePut
-	(*CertificateDelete)(nil),               // 107: waypoint.command.CertificateDelete
-	(*ChallengeSet)(nil),                    // 108: waypoint.command.ChallengeSet
-	(*NotifyAdd)(nil),                       // 109: waypoint.command.NotifyAdd
-	(*NotifyRemove)(nil),                    // 110: waypoint.command.NotifyRemove
-	(*NotifyTest)(nil),                      // 111: waypoint.command.NotifyTest
-	(*NotifyAlerts)(nil),                    // 112: waypoint.command.NotifyAlerts
-	(*NotifyAttempt)(nil),                   // 113: waypoint.command.NotifyAttempt
-	(*NotifyReport)(nil),                    // 114: waypoint.command.NotifyReport
-	(*PostAttempt)(nil),                     // 115: waypoint.command.PostAttempt
-	(*PostReport)(nil),                      // 116: waypoint.command.PostReport
-	(*LockTxn)(nil),                         // 117: waypoint.command.LockTxn
-	(*LockGrant)(nil),                       // 118: waypoint.command.LockGrant
-	(*LockRevoke)(nil),                      // 119: waypoint.command.LockRevoke
-	(*LockExpire)(nil),                      // 120: waypoint.command.LockExpire
-	(*Request)(nil),                         // 121: waypoint.command.Request
-	(*Meta)(nil),                            // 122: waypoint.command.Meta
-	(*Counters)(nil),                        // 123: waypoint.command.Counters
-	(*SnapshotEnd)(nil),                     // 124: waypoint.command.SnapshotEnd
-	(*TableRows)(nil),                       // 125: waypoint.command.TableRows
-	(*MachineSettingsSet)(nil),              // 126: waypoint.command.MachineSettingsSet
-	(*MachineRegister)(nil),                 // 127: waypoint.command.MachineRegister
-	(*MachineRemove)(nil),                   // 128: waypoint.command.MachineRemove
-	(*MachineLabel)(nil),                    // 129: waypoint.command.MachineLabel
-	(*MachineReport)(nil),                   // 130: waypoint.command.MachineReport
-	(*MachineDrain)(nil),                    // 131: waypoint.command.MachineDrain
-	(*MachineResume)(nil),                   // 132: waypoint.command.MachineResume
-	(*MachineProgress)(nil),                 // 133: waypoint.command.MachineProgress
-	(*CopiesProvide)(nil),                   // 134: waypoint.command.CopiesProvide
-	(*CopiesReport)(nil),                    // 135: waypoint.command.CopiesReport
-	(*CopiesConfirmers)(nil),                // 136: waypoint.command.CopiesConfirmers
-	(*CopiesSnapshot)(nil),                  // 137: waypoint.command.CopiesSnapshot
-	(*CopiesPlaced)(nil),                    // 138: waypoint.command.CopiesPlaced
-	(*CopiesMove)(nil),                      // 139: waypoint.command.CopiesMove
-	(*CopiesRestore)(nil),                   // 140: waypoint.command.CopiesRestore
-	(*CopiesDeleteSnapshots)(nil),           // 141: waypoint.command.CopiesDeleteSnapshots
-	(*CopiesRemove)(nil),                    // 142: waypoint.command.CopiesRemove
-	(*CopiesAdvance)(nil),                   // 143: waypoint.command.CopiesAdvance
-	nil,                                     // 144: waypoint.command.SSOLogin.GenerationsEntry
-	(*DeploymentsSleep_Deployment)(nil),     // 145: waypoint.command.DeploymentsSleep.Deployment
-	(*RestartGrant_Instance)(nil),           // 146: waypoint.command.RestartGrant.Instance
-	nil,                                     // 147: waypoint.command.MachineReport.InstanceMemoryEntry
-	(*errpb.Error)(nil),                     // 148: waypoint.err.Error
-	(*lockpb.TxnResponse)(nil),              // 149: waypoint.lock.TxnResponse
-	(*authpb.Token)(nil),                    // 150: waypoint.auth.Token
-	(*projectpb.Project)(nil),               // 151: waypoint.project.Project
-	(*configpb.Variable)(nil),               // 152: waypoint.config.Variable
-	(*configpb.Policy)(nil),                 // 153: waypoint.config.Policy
-	(*deploymentpb.Build)(nil),              // 154: waypoint.deployment.Build
-	(*deploymentpb.Artifact)(nil),           // 155: waypoint.deployment.Artifact
-	(*deploymentpb.Deployment)(nil),         // 156: waypoint.deployment.Deployment
-	(*deploymentpb.Release)(nil),            // 157: waypoint.deployment.Release
-	(*jobpb.Job)(nil),                       // 158: waypoint.job.Job
-	(*hostnamepb.Hostname)(nil),             // 159: waypoint.hostname.Hostname
-	(*hostnamepb.Settings)(nil),             // 160: waypoint.hostname.Settings
-	(*databasepb.Backups)(nil),              // 161: waypoint.database.Backups
-	(*schedulepb.Run)(nil),                  // 162: waypoint.schedule.Run
-	(*notifypb.Target)(nil),                 // 163: waypoint.notify.Target
-	(*projectpb.Predecessor)(nil),           // 164: waypoint.project.Predecessor
-	(*machinepb.Machine)(nil),               // 165: waypoint.machine.Machine
-	(*machinepb.Settings)(nil),              // 166: waypoint.machine.Settings
-	(*copiespb.Volume)(nil),                 // 167: waypoint.copies.Volume
-	(*deploymentpb.Fence)(nil),              // 168: waypoint.deployment.Fence
-	(*databasepb.Database)(nil),             // 169: waypoint.database.Database
-	(*apppb.Ref)(nil),                       // 170: waypoint.app.Ref
-	(*volumepb.Schedule)(nil),               // 171: waypoint.volume.Schedule
-	(*volumepb.ReportRequest)(nil),          // 172: waypoint.volume.ReportRequest
-	(*volumepb.ForkRequest)(nil),            // 173: waypoint.volume.ForkRequest
-	(*volumepb.DropRequest)(nil),            // 174: waypoint.volume.DropRequest
-	(*volumepb.ObserveRequest)(nil),         // 175: waypoint.volume.ObserveRequest
-	(*clusterpb.Node)(nil),                  // 176: waypoint.cluster.Node
-	(*timestamppb.Timestamp)(nil),           // 177: google.protobuf.Timestamp
-	(*configpb.Change)(nil),                 // 178: waypoint.config.Change
-	(*hostnamepb.Certificate)(nil),          // 179: waypoint.hostname.Certificate
-	(*projectpb.GeneratedSecret)(nil),       // 180: waypoint.project.GeneratedSecret
-	(*projectpb.Variable)(nil),              // 181: waypoint.project.Variable
-	(*gitpb.Source)(nil),                    // 182: waypoint.git.Source
-	(*projectpb.StoredFiles)(nil),           // 183: waypoint.project.StoredFiles
-	(*projectpb.SecretUpdate)(nil),          // 184: waypoint.project.SecretUpdate
-	(*projectpb.ChangeSecretsRequest)(nil),  // 185: waypoint.project.ChangeSecretsRequest
-	(*projectpb.AllowRequest)(nil),          // 186: waypoint.project.AllowRequest
-	(*gitpb.Report)(nil),                    // 187: waypoint.git.Report
-	(*previewpb.Settings)(nil),              // 188: waypoint.preview.Settings
-	(*previewpb.PullRequest)(nil),           // 189: waypoint.preview.PullRequest
-	(*notifypb.Declined)(nil),               // 190: waypoint.notify.Declined
-	(*hostnamepb.Site)(nil),                 // 191: waypoint.hostname.Site
-	(*deploymentpb.Instance)(nil),           // 192: waypoint.deployment.Instance
-	(deploymentpb.InstanceState)(0),         // 193: waypoint.deployment.InstanceState
-	(deploymentpb.Phase)(0),                 // 194: waypoint.deployment.Phase
-	(*execpb.Session)(nil),                  // 195: waypoint.exec.Session
-	(*execpb.Exit)(nil),                     // 196: waypoint.exec.Exit
-	(*runnerpb.Runner)(nil),                 // 197: waypoint.runner.Runner
-	(*jobpb.Spec)(nil),                      // 198: waypoint.job.Spec
-	(*jobpb.Credential)(nil),                // 199: waypoint.job.Credential
-	(*jobpb.Stage)(nil),                     // 200: waypoint.job.Stage
-	(jobpb.State)(0),                        // 201: waypoint.job.State
-	(*jobpb.Report)(nil),                    // 202: waypoint.job.Report
-	(*durationpb.Duration)(nil),             // 203: google.protobuf.Duration
-	(*hostnamepb.Rules)(nil),                // 204: waypoint.hostname.Rules
-	(*portpb.ChangeRangesRequest)(nil),      // 205: waypoint.port.ChangeRangesRequest
-	(schedulepb.State)(0),                   // 206: waypoint.schedule.State
-	(*schedulepb.Output)(nil),               // 207: waypoint.schedule.Output
-	(*hostnamepb.Challenge)(nil),            // 208: waypoint.hostname.Challenge
-	(*notifypb.Event)(nil),                  // 209: waypoint.notify.Event
-	(*notifypb.Alert)(nil),                  // 210: waypoint.notify.Alert
-	(*lockpb.TxnRequest)(nil),               // 211: waypoint.lock.TxnRequest
-	(*lockpb.Lease)(nil),                    // 212: waypoint.lock.Lease
-	(*machinepb.SetSettingsRequest)(nil),    // 213: waypoint.machine.SetSettingsRequest
-	(*machinepb.LabelRequest)(nil),          // 214: waypoint.machine.LabelRequest
-	(*machinepb.Facts)(nil),                 // 215: waypoint.machine.Facts
-	(machinepb.Drain_Reason)(0),             // 216: waypoint.machine.Drain.Reason
-	(machinepb.Drain_Phase)(0),              // 217: waypoint.machine.Drain.Phase
-	(*copiespb.ProvideRequest)(nil),         // 218: waypoint.copies.ProvideRequest
-	(*copiespb.ReportRequest)(nil),          // 219: waypoint.copies.ReportRequest
-	(*copiespb.SetConfirmersRequest)(nil),   // 220: waypoint.copies.SetConfirmersRequest
-	(*copiespb.TakeSnapshotRequest)(nil),    // 221: waypoint.copies.TakeSnapshotRequest
-	(*copiespb.PlacedRequest)(nil),          // 222: waypoint.copies.PlacedRequest
-	(*copiespb.MoveRequest)(nil),            // 223: waypoint.copies.MoveRequest
-	(*copiespb.RestoreRequest)(nil),         // 224: waypoint.copies.RestoreRequest
-	(*copiespb.DeleteSnapshotsRequest)(nil), // 225: waypoint.copies.DeleteSnapshotsRequest
-	(*copiespb.RemoveRequest)(nil),          // 226: waypoint.copies.RemoveRequest
+	(*ManifestReport)(nil),                  // 28: waypoint.command.ManifestReport
+	(*RestoreEnd)(nil),                      // 29: waypoint.command.RestoreEnd
+	(*Restore)(nil),                         // 30: waypoint.command.Restore
+	(*Noop)(nil),                            // 31: waypoint.command.Noop
+	(*NodeUpsert)(nil),                      // 32: waypoint.command.NodeUpsert
+	(*NodeRemove)(nil),                      // 33: waypoint.command.NodeRemove
+	(*NodeVersionRaise)(nil),                // 34: waypoint.command.NodeVersionRaise
+	(*NodeLost)(nil),                        // 35: waypoint.command.NodeLost
+	(*NodeDrain)(nil),                       // 36: waypoint.command.NodeDrain
+	(*NodeURLReport)(nil),                   // 37: waypoint.command.NodeURLReport
+	(*TokenCreate)(nil),                     // 38: waypoint.command.TokenCreate
+	(*TokenRevoke)(nil),                     // 39: waypoint.command.TokenRevoke
+	(*SSOSet)(nil),                          // 40: waypoint.command.SSOSet
+	(*SSOLogin)(nil),                        // 41: waypoint.command.SSOLogin
+	(*JoinTokenUse)(nil),                    // 42: waypoint.command.JoinTokenUse
+	(*ProjectApply)(nil),                    // 43: waypoint.command.ProjectApply
+	(*SecretsUpdate)(nil),                   // 44: waypoint.command.SecretsUpdate
+	(*SecretsChange)(nil),                   // 45: waypoint.command.SecretsChange
+	(*ProjectAllow)(nil),                    // 46: waypoint.command.ProjectAllow
+	(*ProjectDestroy)(nil),                  // 47: waypoint.command.ProjectDestroy
+	(*AppDestroy)(nil),                      // 48: waypoint.command.AppDestroy
+	(*SourceReport)(nil),                    // 49: waypoint.command.SourceReport
+	(*SourceAsk)(nil),                       // 50: waypoint.command.SourceAsk
+	(*PreviewConfigure)(nil),                // 51: waypoint.command.PreviewConfigure
+	(*PreviewOpen)(nil),                     // 52: waypoint.command.PreviewOpen
+	(*PreviewDestroy)(nil),                  // 53: waypoint.command.PreviewDestroy
+	(*PreviewPrepared)(nil),                 // 54: waypoint.command.PreviewPrepared
+	(*PreviewReport)(nil),                   // 55: waypoint.command.PreviewReport
+	(*DeclinedPullRequests)(nil),            // 56: waypoint.command.DeclinedPullRequests
+	(*PreviewAdvance)(nil),                  // 57: waypoint.command.PreviewAdvance
+	(*ConfigSet)(nil),                       // 58: waypoint.command.ConfigSet
+	(*ConfigPolicySet)(nil),                 // 59: waypoint.command.ConfigPolicySet
+	(*ForkBegin)(nil),                       // 60: waypoint.command.ForkBegin
+	(*ForkCopy)(nil),                        // 61: waypoint.command.ForkCopy
+	(*ArtifactCopy)(nil),                    // 62: waypoint.command.ArtifactCopy
+	(*ForkFinish)(nil),                      // 63: waypoint.command.ForkFinish
+	(*WorkspaceForget)(nil),                 // 64: waypoint.command.WorkspaceForget
+	(*BuildCreate)(nil),                     // 65: waypoint.command.BuildCreate
+	(*BuildFinish)(nil),                     // 66: waypoint.command.BuildFinish
+	(*DeploymentCreate)(nil),                // 67: waypoint.command.DeploymentCreate
+	(*DeploymentFinish)(nil),                // 68: waypoint.command.DeploymentFinish
+	(*DeploymentDestroy)(nil),               // 69: waypoint.command.DeploymentDestroy
+	(*DeploymentRestart)(nil),               // 70: waypoint.command.DeploymentRestart
+	(*DeploymentScale)(nil),                 // 71: waypoint.command.DeploymentScale
+	(*ReleaseCreate)(nil),                   // 72: waypoint.command.ReleaseCreate
+	(*ReleaseFinish)(nil),                   // 73: waypoint.command.ReleaseFinish
+	(*InstanceAttach)(nil),                  // 74: waypoint.command.InstanceAttach
+	(*InstanceUpdate)(nil),                  // 75: waypoint.command.InstanceUpdate
+	(*DeploymentsSleep)(nil),                // 76: waypoint.command.DeploymentsSleep
+	(*DeploymentsWake)(nil),                 // 77: waypoint.command.DeploymentsWake
+	(*RestartGrant)(nil),                    // 78: waypoint.command.RestartGrant
+	(*ExecStart)(nil),                       // 79: waypoint.command.ExecStart
+	(*ExecEnd)(nil),                         // 80: waypoint.command.ExecEnd
+	(*RunnerAttach)(nil),                    // 81: waypoint.command.RunnerAttach
+	(*RunnerDetach)(nil),                    // 82: waypoint.command.RunnerDetach
+	(*SwarmSet)(nil),                        // 83: waypoint.command.SwarmSet
+	(*JobSubmit)(nil),                       // 84: waypoint.command.JobSubmit
+	(*JobAssign)(nil),                       // 85: waypoint.command.JobAssign
+	(*JobStage)(nil),                        // 86: waypoint.command.JobStage
+	(*JobFinish)(nil),                       // 87: waypoint.command.JobFinish
+	(*JobCancel)(nil),                       // 88: waypoint.command.JobCancel
+	(*JobExpire)(nil),                       // 89: waypoint.command.JobExpire
+	(*Prune)(nil),                           // 90: waypoint.command.Prune
+	(*HostnameAdd)(nil),                     // 91: waypoint.command.HostnameAdd
+	(*HostnameDelete)(nil),                  // 92: waypoint.command.HostnameDelete
+	(*LabelsReserve)(nil),                   // 93: waypoint.command.LabelsReserve
+	(*HostnameRedirect)(nil),                // 94: waypoint.command.HostnameRedirect
+	(*PathAdd)(nil),                         // 95: waypoint.command.PathAdd
+	(*PathDelete)(nil),                      // 96: waypoint.command.PathDelete
+	(*RulesSet)(nil),                        // 97: waypoint.command.RulesSet
+	(*MaintenanceSet)(nil),                  // 98: waypoint.command.MaintenanceSet
+	(*PortRangesChange)(nil),                // 99: waypoint.command.PortRangesChange
+	(*PortsReport)(nil),                     // 100: waypoint.command.PortsReport
+	(*PortResult)(nil),                      // 101: waypoint.command.PortResult
+	(*ScheduleDue)(nil),                     // 102: waypoint.command.ScheduleDue
+	(*ScheduleStart)(nil),                   // 103: waypoint.command.ScheduleStart
+	(*ScheduleStop)(nil),                    // 104: waypoint.command.ScheduleStop
+	(*ScheduleClaim)(nil),                   // 105: waypoint.command.ScheduleClaim
+	(*ScheduleReport)(nil),                  // 106: waypoint.command.ScheduleReport
+	(*URLSettingsSet)(nil),                  // 107: waypoint.command.URLSettingsSet
+	(*CertificatePut)(nil),                  // 108: waypoint.command.CertificatePut
+	(*CertificateDelete)(nil),               // 109: waypoint.command.CertificateDelete
+	(*ChallengeSet)(nil),                    // 110: waypoint.command.ChallengeSet
+	(*NotifyAdd)(nil),                       // 111: waypoint.command.NotifyAdd
+	(*NotifyRemove)(nil),                    // 112: waypoint.command.NotifyRemove
+	(*NotifyTest)(nil),                      // 113: waypoint.command.NotifyTest
+	(*NotifyAlerts)(nil),                    // 114: waypoint.command.NotifyAlerts
+	(*NotifyAttempt)(nil),                   // 115: waypoint.command.NotifyAttempt
+	(*NotifyReport)(nil),                    // 116: waypoint.command.NotifyReport
+	(*PostAttempt)(nil),                     // 117: waypoint.command.PostAttempt
+	(*PostReport)(nil),                      // 118: waypoint.command.PostReport
+	(*LockTxn)(nil),                         // 119: waypoint.command.LockTxn
+	(*LockGrant)(nil),                       // 120: waypoint.command.LockGrant
+	(*LockRevoke)(nil),                      // 121: waypoint.command.LockRevoke
+	(*LockExpire)(nil),                      // 122: waypoint.command.LockExpire
+	(*Request)(nil),                         // 123: waypoint.command.Request
+	(*Meta)(nil),                            // 124: waypoint.command.Meta
+	(*Counters)(nil),                        // 125: waypoint.command.Counters
+	(*SnapshotEnd)(nil),                     // 126: waypoint.command.SnapshotEnd
+	(*TableRows)(nil),                       // 127: waypoint.command.TableRows
+	(*MachineSettingsSet)(nil),              // 128: waypoint.command.MachineSettingsSet
+	(*MachineRegister)(nil),                 // 129: waypoint.command.MachineRegister
+	(*MachineRemove)(nil),                   // 130: waypoint.command.MachineRemove
+	(*MachineLabel)(nil),                    // 131: waypoint.command.MachineLabel
+	(*MachineReport)(nil),                   // 132: waypoint.command.MachineReport
+	(*MachineDrain)(nil),                    // 133: waypoint.command.MachineDrain
+	(*MachineResume)(nil),                   // 134: waypoint.command.MachineResume
+	(*MachineProgress)(nil),                 // 135: waypoint.command.MachineProgress
+	(*CopiesProvide)(nil),                   // 136: waypoint.command.CopiesProvide
+	(*CopiesReport)(nil),                    // 137: waypoint.command.CopiesReport
+	(*CopiesConfirmers)(nil),                // 138: waypoint.command.CopiesConfirmers
+	(*CopiesSnapshot)(nil),                  // 139: waypoint.command.CopiesSnapshot
+	(*CopiesPlaced)(nil),                    // 140: waypoint.command.CopiesPlaced
+	(*CopiesMove)(nil),                      // 141: waypoint.command.CopiesMove
+	(*CopiesRestore)(nil),                   // 142: waypoint.command.CopiesRestore
+	(*CopiesDeleteSnapshots)(nil),           // 143: waypoint.command.CopiesDeleteSnapshots
+	(*CopiesRemove)(nil),                    // 144: waypoint.command.CopiesRemove
+	(*CopiesAdvance)(nil),                   // 145: waypoint.command.CopiesAdvance
+	nil,                                     // 146: waypoint.command.SSOLogin.GenerationsEntry
+	(*DeploymentsSleep_Deployment)(nil),     // 147: waypoint.command.DeploymentsSleep.Deployment
+	(*RestartGrant_Instance)(nil),           // 148: waypoint.command.RestartGrant.Instance
+	nil,                                     // 149: waypoint.command.MachineReport.InstanceMemoryEntry
+	(*errpb.Error)(nil),                     // 150: waypoint.err.Error
+	(*lockpb.TxnResponse)(nil),              // 151: waypoint.lock.TxnResponse
+	(*authpb.Token)(nil),                    // 152: waypoint.auth.Token
+	(*projectpb.Project)(nil),               // 153: waypoint.project.Project
+	(*configpb.Variable)(nil),               // 154: waypoint.config.Variable
+	(*configpb.Policy)(nil),                 // 155: waypoint.config.Policy
+	(*deploymentpb.Build)(nil),              // 156: waypoint.deployment.Build
+	(*deploymentpb.Artifact)(nil),           // 157: waypoint.deployment.Artifact
+	(*deploymentpb.Deployment)(nil),         // 158: waypoint.deployment.Deployment
+	(*deploymentpb.Release)(nil),            // 159: waypoint.deployment.Release
+	(*jobpb.Job)(nil),                       // 160: waypoint.job.Job
+	(*hostnamepb.Hostname)(nil),             // 161: waypoint.hostname.Hostname
+	(*hostnamepb.Settings)(nil),             // 162: waypoint.hostname.Settings
+	(*databasepb.Backups)(nil),              // 163: waypoint.database.Backups
+	(*schedulepb.Run)(nil),                  // 164: waypoint.schedule.Run
+	(*notifypb.Target)(nil),                 // 165: waypoint.notify.Target
+	(*projectpb.Predecessor)(nil),           // 166: waypoint.project.Predecessor
+	(*machinepb.Machine)(nil),               // 167: waypoint.machine.Machine
+	(*machinepb.Settings)(nil),              // 168: waypoint.machine.Settings
+	(*copiespb.Volume)(nil),                 // 169: waypoint.copies.Volume
+	(*deploymentpb.Fence)(nil),              // 170: waypoint.deployment.Fence
+	(*databasepb.Database)(nil),             // 171: waypoint.database.Database
+	(*apppb.Ref)(nil),                       // 172: waypoint.app.Ref
+	(*volumepb.Schedule)(nil),               // 173: waypoint.volume.Schedule
+	(*volumepb.ReportRequest)(nil),          // 174: waypoint.volume.ReportRequest
+	(*volumepb.ForkRequest)(nil),            // 175: waypoint.volume.ForkRequest
+	(*volumepb.DropRequest)(nil),            // 176: waypoint.volume.DropRequest
+	(*volumepb.ObserveRequest)(nil),         // 177: waypoint.volume.ObserveRequest
+	(*clusterpb.Node)(nil),                  // 178: waypoint.cluster.Node
+	(*timestamppb.Timestamp)(nil),           // 179: google.protobuf.Timestamp
+	(*configpb.Change)(nil),                 // 180: waypoint.config.Change
+	(*hostnamepb.Certificate)(nil),          // 181: waypoint.hostname.Certificate
+	(*projectpb.GeneratedSecret)(nil),       // 182: waypoint.project.GeneratedSecret
+	(*projectpb.Variable)(nil),              // 183: waypoint.project.Variable
+	(*gitpb.Source)(nil),                    // 184: waypoint.git.Source
+	(*projectpb.StoredFiles)(nil),           // 185: waypoint.project.StoredFiles
+	(*projectpb.SecretUpdate)(nil),          // 186: waypoint.project.SecretUpdate
+	(*projectpb.ChangeSecretsRequest)(nil),  // 187: waypoint.project.ChangeSecretsRequest
+	(*projectpb.AllowRequest)(nil),          // 188: waypoint.project.AllowRequest
+	(*gitpb.Report)(nil),                    // 189: waypoint.git.Report
+	(*previewpb.Settings)(nil),              // 190: waypoint.preview.Settings
+	(*previewpb.PullRequest)(nil),           // 191: waypoint.preview.PullRequest
+	(*notifypb.Declined)(nil),               // 192: waypoint.notify.Declined
+	(*hostnamepb.Site)(nil),                 // 193: waypoint.hostname.Site
+	(*deploymentpb.Instance)(nil),           // 194: waypoint.deployment.Instance
+	(deploymentpb.InstanceState)(0),         // 195: waypoint.deployment.InstanceState
+	(deploymentpb.Phase)(0),                 // 196: waypoint.deployment.Phase
+	(*execpb.Session)(nil),                  // 197: waypoint.exec.Session
+	(*execpb.Exit)(nil),                     // 198: waypoint.exec.Exit
+	(*runnerpb.Runner)(nil),                 // 199: waypoint.runner.Runner
+	(*jobpb.Spec)(nil),                      // 200: waypoint.job.Spec
+	(*jobpb.Credential)(nil),                // 201: waypoint.job.Credential
+	(*jobpb.Stage)(nil),                     // 202: waypoint.job.Stage
+	(jobpb.State)(0),                        // 203: waypoint.job.State
+	(*jobpb.Report)(nil),                    // 204: waypoint.job.Report
+	(*durationpb.Duration)(nil),             // 205: google.protobuf.Duration
+	(*hostnamepb.Rules)(nil),                // 206: waypoint.hostname.Rules
+	(*portpb.ChangeRangesRequest)(nil),      // 207: waypoint.port.ChangeRangesRequest
+	(schedulepb.State)(0),                   // 208: waypoint.schedule.State
+	(*schedulepb.Output)(nil),               // 209: waypoint.schedule.Output
+	(*hostnamepb.Challenge)(nil),            // 210: waypoint.hostname.Challenge
+	(*notifypb.Event)(nil),                  // 211: waypoint.notify.Event
+	(*notifypb.Alert)(nil),                  // 212: waypoint.notify.Alert
+	(*lockpb.TxnRequest)(nil),               // 213: waypoint.lock.TxnRequest
+	(*lockpb.Lease)(nil),                    // 214: waypoint.lock.Lease
+	(*machinepb.SetSettingsRequest)(nil),    // 215: waypoint.machine.SetSettingsRequest
+	(*machinepb.LabelRequest)(nil),          // 216: waypoint.machine.LabelRequest
+	(*machinepb.Facts)(nil),                 // 217: waypoint.machine.Facts
+	(machinepb.Drain_Reason)(0),             // 218: waypoint.machine.Drain.Reason
+	(machinepb.Drain_Phase)(0),              // 219: waypoint.machine.Drain.Phase
+	(*copiespb.ProvideRequest)(nil),         // 220: waypoint.copies.ProvideRequest
+	(*copiespb.ReportRequest)(nil),          // 221: waypoint.copies.ReportRequest
+	(*copiespb.SetConfirmersRequest)(nil),   // 222: waypoint.copies.SetConfirmersRequest
+	(*copiespb.TakeSnapshotRequest)(nil),    // 223: waypoint.copies.TakeSnapshotRequest
+	(*copiespb.PlacedRequest)(nil),          // 224: waypoint.copies.PlacedRequest
+	(*copiespb.MoveRequest)(nil),            // 225: waypoint.copies.MoveRequest
+	(*copiespb.RestoreRequest)(nil),         // 226: waypoint.copies.RestoreRequest
+	(*copiespb.DeleteSnapshotsRequest)(nil), // 227: waypoint.copies.DeleteSnapshotsRequest
+	(*copiespb.RemoveRequest)(nil),          // 228: waypoint.copies.RemoveRequest
 }
 var file_api_commandpb_command_proto_depIdxs = []int32{
 	2,   // 0: waypoint.command.Entry.commands:type_name -> waypoint.command.Command
 	17,  // 1: waypoint.command.Command.bootstrap:type_name -> waypoint.command.Bootstrap
-	29,  // 2: waypoint.command.Command.noop:type_name -> waypoint.command.Noop
-	30,  // 3: waypoint.command.Command.node_upsert:type_name -> waypoint.command.NodeUpsert
-	31,  // 4: waypoint.command.Command.node_remove:type_name -> waypoint.command.NodeRemove
-	32,  // 5: waypoint.command.Command.node_version_raise:type_name -> waypoint.command.NodeVersionRaise
-	33,  // 6: waypoint.command.Command.node_lost:type_name -> waypoint.command.NodeLost
-	34,  // 7: waypoint.command.Command.node_drain:type_name -> waypoint.command.NodeDrain
-	35,  // 8: waypoint.command.Command.node_url_report:type_name -> waypoint.command.NodeURLReport
+	31,  // 2: waypoint.command.Command.noop:type_name -> waypoint.command.Noop
+	32,  // 3: waypoint.command.Command.node_upsert:type_name -> waypoint.command.NodeUpsert
+	33,  // 4: waypoint.command.Command.node_remove:type_name -> waypoint.command.NodeRemove
+	34,  // 5: waypoint.command.Command.node_version_raise:type_name -> waypoint.command.NodeVersionRaise
+	35,  // 6: waypoint.command.Command.node_lost:type_name -> waypoint.command.NodeLost
+	36,  // 7: waypoint.command.Command.node_drain:type_name -> waypoint.command.NodeDrain
+	37,  // 8: waypoint.command.Command.node_url_report:type_name -> waypoint.command.NodeURLReport
 	27,  // 9: waypoint.command.Command.recover:type_name -> waypoint.command.Recover
-	28,  // 10: waypoint.command.Command.restore:type_name -> waypoint.command.Restore
+	30,  // 10: waypoint.command.Command.restore:type_name -> waypoint.command.Restore
 	26,  // 11: waypoint.command.Command.secret_replace:type_name -> waypoint.command.SecretReplace
 	23,  // 12: waypoint.command.Command.root_key_replace:type_name -> waypoint.command.RootKeyReplace
 	24,  // 13: waypoint.command.Command.reseal:type_name -> waypoint.command.Reseal
 	20,  // 14: waypoint.command.Command.authority_replace:type_name -> waypoint.command.AuthorityReplace
 	21,  // 15: waypoint.command.Command.authority_step:type_name -> waypoint.command.AuthorityStep
-	36,  // 16: waypoint.command.Command.token_create:type_name -> waypoint.command.TokenCreate
-	37,  // 17: waypoint.command.Command.token_revoke:type_name -> waypoint.command.TokenRevoke
-	40,  // 18: waypoint.command.Command.join_token_use:type_name -> waypoint.command.JoinTokenUse
-	38,  // 19: waypoint.command.Command.sso_set:type_name -> waypoint.command.SSOSet
-	39,  // 20: waypoint.command.Command.sso_login:type_name -> waypoint.command.SSOLogin
-	41,  // 21: waypoint.command.Command.project_apply:type_name -> waypoint.command.ProjectApply
-	45,  // 22: waypoint.command.Command.project_destroy:type_name -> waypoint.command.ProjectDestroy
-	46,  // 23: waypoint.command.Command.app_destroy:type_name -> waypoint.command.AppDestroy
-	42,  // 24: waypoint.command.Command.secrets_update:type_name -> waypoint.command.SecretsUpdate
-	43,  // 25: waypoint.command.Command.secrets_change:type_name -> waypoint.command.SecretsChange
-	58,  // 26: waypoint.command.Command.fork_begin:type_name -> waypoint.command.ForkBegin
-	59,  // 27: waypoint.command.Command.fork_copy:type_name -> waypoint.command.ForkCopy
-	61,  // 28: waypoint.command.Command.fork_finish:type_name -> waypoint.command.ForkFinish
-	62,  // 29: waypoint.command.Command.workspace_forget:type_name -> waypoint.command.WorkspaceForget
-	47,  // 30: waypoint.command.Command.source_report:type_name -> waypoint.command.SourceReport
-	48,  // 31: waypoint.command.Command.source_ask:type_name -> waypoint.command.SourceAsk
-	49,  // 32: waypoint.command.Command.preview_configure:type_name -> waypoint.command.PreviewConfigure
-	50,  // 33: waypoint.command.Command.preview_open:type_name -> waypoint.command.PreviewOpen
-	51,  // 34: waypoint.command.Command.preview_destroy:type_name -> waypoint.command.PreviewDestroy
-	52,  // 35: waypoint.command.Command.preview_prepared:type_name -> waypoint.command.PreviewPrepared
-	53,  // 36: waypoint.command.Command.preview_report:type_name -> waypoint.command.PreviewReport
-	55,  // 37: waypoint.command.Command.preview_advance:type_name -> waypoint.command.PreviewAdvance
-	56,  // 38: waypoint.command.Command.config_set:type_name -> waypoint.command.ConfigSet
-	57,  // 39: waypoint.command.Command.config_policy_set:type_name -> waypoint.command.ConfigPolicySet
-	63,  // 40: waypoint.command.Command.build_create:type_name -> waypoint.command.BuildCreate
-	64,  // 41: waypoint.command.Command.build_finish:type_name -> waypoint.command.BuildFinish
-	65,  // 42: waypoint.command.Command.deployment_create:type_name -> waypoint.command.DeploymentCreate
-	66,  // 43: waypoint.command.Command.deployment_finish:type_name -> waypoint.command.DeploymentFinish
-	67,  // 44: waypoint.command.Command.deployment_destroy:type_name -> waypoint.command.DeploymentDestroy
-	70,  // 45: waypoint.command.Command.release_create:type_name -> waypoint.command.ReleaseCreate
-	71,  // 46: waypoint.command.Command.release_finish:type_name -> waypoint.command.ReleaseFinish
-	68,  // 47: waypoint.command.Command.deployment_restart:type_name -> waypoint.command.DeploymentRestart
-	69,  // 48: waypoint.command.Command.deployment_scale:type_name -> waypoint.command.DeploymentScale
-	74,  // 49: waypoint.command.Command.deployments_sleep:type_name -> waypoint.command.DeploymentsSleep
-	75,  // 50: waypoint.command.Command.deployments_wake:type_name -> waypoint.command.DeploymentsWake
-	72,  // 51: waypoint.command.Command.instance_attach:type_name -> waypoint.command.InstanceAttach
-	73,  // 52: waypoint.command.Command.instance_update:type_name -> waypoint.command.InstanceUpdate
-	76,  // 53: waypoint.command.Command.restart_grant:type_name -> waypoint.command.RestartGrant
-	77,  // 54: waypoint.command.Command.exec_start:type_name -> waypoint.command.ExecStart
-	78,  // 55: waypoint.command.Command.exec_end:type_name -> waypoint.command.ExecEnd
-	79,  // 56: waypoint.command.Command.runner_attach:type_name -> waypoint.command.RunnerAttach
-	80,  // 57: waypoint.command.Command.runner_detach:type_name -> waypoint.command.RunnerDetach
-	81,  // 58: waypoint.command.Command.swarm_set:type_name -> waypoint.command.SwarmSet
-	82,  // 59: waypoint.command.Command.job_submit:type_name -> waypoint.command.JobSubmit
-	83,  // 60: waypoint.command.Command.job_assign:type_name -> waypoint.command.JobAssign
-	84,  // 61: waypoint.command.Command.job_stage:type_name -> waypoint.command.JobStage
-	85,  // 62: waypoint.command.Command.job_finish:type_name -> waypoint.command.JobFinish
-	86,  // 63: waypoint.command.Command.job_cancel:type_name -> waypoint.command.JobCancel
-	87,  // 64: waypoint.command.Command.job_expire:type_name -> waypoint.command.JobExpire
-	88,  // 65: waypoint.command.Command.prune:type_name -> waypoint.command.Prune
-	89,  // 66: waypoint.command.Command.hostname_add:type_name -> waypoint.command.HostnameAdd
-	90,  // 67: waypoint.command.Command.hostname_delete:type_name -> waypoint.command.HostnameDelete
-	105, // 68: waypoint.command.Command.url_settings_set:type_name -> waypoint.command.URLSettingsSet
-	106, // 69: waypoint.command.Command.certificate_put:type_name -> waypoint.command.CertificatePut
-	107, // 70: waypoint.command.Command.certificate_delete:type_name -> waypoint.command.CertificateDelete
-	108, // 71: waypoint.command.Command.challenge_set:type_name -> waypoint.command.ChallengeSet
+	38,  // 16: waypoint.command.Command.token_create:type_name -> waypoint.command.TokenCreate
+	39,  // 17: waypoint.command.Command.token_revoke:type_name -> waypoint.command.TokenRevoke
+	42,  // 18: waypoint.command.Command.join_token_use:type_name -> waypoint.command.JoinTokenUse
+	40,  // 19: waypoint.command.Command.sso_set:type_name -> waypoint.command.SSOSet
+	41,  // 20: waypoint.command.Command.sso_login:type_name -> waypoint.command.SSOLogin
+	43,  // 21: waypoint.command.Command.project_apply:type_name -> waypoint.command.ProjectApply
+	47,  // 22: waypoint.command.Command.project_destroy:type_name -> waypoint.command.ProjectDestroy
+	48,  // 23: waypoint.command.Command.app_destroy:type_name -> waypoint.command.AppDestroy
+	44,  // 24: waypoint.command.Command.secrets_update:type_name -> waypoint.command.SecretsUpdate
+	45,  // 25: waypoint.command.Command.secrets_change:type_name -> waypoint.command.SecretsChange
+	60,  // 26: waypoint.command.Command.fork_begin:type_name -> waypoint.command.ForkBegin
+	61,  // 27: waypoint.command.Command.fork_copy:type_name -> waypoint.command.ForkCopy
+	63,  // 28: waypoint.command.Command.fork_finish:type_name -> waypoint.command.ForkFinish
+	64,  // 29: waypoint.command.Command.workspace_forget:type_name -> waypoint.command.WorkspaceForget
+	49,  // 30: waypoint.command.Command.source_report:type_name -> waypoint.command.SourceReport
+	50,  // 31: waypoint.command.Command.source_ask:type_name -> waypoint.command.SourceAsk
+	51,  // 32: waypoint.command.Command.preview_configure:type_name -> waypoint.command.PreviewConfigure
+	52,  // 33: waypoint.command.Command.preview_open:type_name -> waypoint.command.PreviewOpen
+	53,  // 34: waypoint.command.Command.preview_destroy:type_name -> waypoint.command.PreviewDestroy
+	54,  // 35: waypoint.command.Command.preview_prepared:type_name -> waypoint.command.PreviewPrepared
+	55,  // 36: waypoint.command.Command.preview_report:type_name -> waypoint.command.PreviewReport
+	57,  // 37: waypoint.command.Command.preview_advance:type_name -> waypoint.command.PreviewAdvance
+	58,  // 38: waypoint.command.Command.config_set:type_name -> waypoint.command.ConfigSet
+	59,  // 39: waypoint.command.Command.config_policy_set:type_name -> waypoint.command.ConfigPolicySet
+	65,  // 40: waypoint.command.Command.build_create:type_name -> waypoint.command.BuildCreate
+	66,  // 41: waypoint.command.Command.build_finish:type_name -> waypoint.command.BuildFinish
+	67,  // 42: waypoint.command.Command.deployment_create:type_name -> waypoint.command.DeploymentCreate
+	68,  // 43: waypoint.command.Command.deployment_finish:type_name -> waypoint.command.DeploymentFinish
+	69,  // 44: waypoint.command.Command.deployment_destroy:type_name -> waypoint.command.DeploymentDestroy
+	72,  // 45: waypoint.command.Command.release_create:type_name -> waypoint.command.ReleaseCreate
+	73,  // 46: waypoint.command.Command.release_finish:type_name -> waypoint.command.ReleaseFinish
+	70,  // 47: waypoint.command.Command.deployment_restart:type_name -> waypoint.command.DeploymentRestart
+	71,  // 48: waypoint.command.Command.deployment_scale:type_name -> waypoint.command.DeploymentScale
+	76,  // 49: waypoint.command.Command.deployments_sleep:type_name -> waypoint.command.DeploymentsSleep
+	77,  // 50: waypoint.command.Command.deployments_wake:type_name -> waypoint.command.DeploymentsWake
+	74,  // 51: waypoint.command.Command.instance_attach:type_name -> waypoint.command.InstanceAttach
+	75,  // 52: waypoint.command.Command.instance_update:type_name -> waypoint.command.InstanceUpdate
+	78,  // 53: waypoint.command.Command.restart_grant:type_name -> waypoint.command.RestartGrant
+	79,  // 54: waypoint.command.Command.exec_start:type_name -> waypoint.command.ExecStart
+	80,  // 55: waypoint.command.Command.exec_end:type_name -> waypoint.command.ExecEnd
+	81,  // 56: waypoint.command.Command.runner_attach:type_name -> waypoint.command.RunnerAttach
+	82,  // 57: waypoint.command.Command.runner_detach:type_name -> waypoint.command.RunnerDetach
+	83,  // 58: waypoint.command.Command.swarm_set:type_name -> waypoint.command.SwarmSet
+	84,  // 59: waypoint.command.Command.job_submit:type_name -> waypoint.command.JobSubmit
+	85,  // 60: waypoint.command.Command.job_assign:type_name -> waypoint.command.JobAssign
+	86,  // 61: waypoint.command.Command.job_stage:type_name -> waypoint.command.JobStage
+	87,  // 62: waypoint.command.Command.job_finish:type_name -> waypoint.command.JobFinish
+	88,  // 63: waypoint.command.Command.job_cancel:type_name -> waypoint.command.JobCancel
+	89,  // 64: waypoint.command.Command.job_expire:type_name -> waypoint.command.JobExpire
+	90,  // 65: waypoint.command.Command.prune:type_name -> waypoint.command.Prune
+	91,  // 66: waypoint.command.Command.hostname_add:type_name -> waypoint.command.HostnameAdd
+	92,  // 67: waypoint.command.Command.hostname_delete:type_name -> waypoint.command.HostnameDelete
+	107, // 68: waypoint.command.Command.url_settings_set:type_name -> waypoint.command.URLSettingsSet
+	108, // 69: waypoint.command.Command.certificate_put:type_name -> waypoint.command.CertificatePut
+	109, // 70: waypoint.command.Command.certificate_delete:type_name -> waypoint.command.CertificateDelete
+	110, // 71: waypoint.command.Command.challenge_set:type_name -> waypoint.command.ChallengeSet
 	11,  // 72: waypoint.command.Command.volume_configure:type_name -> waypoint.command.VolumeConfigure
 	13,  // 73: waypoint.command.Command.volume_report:type_name -> waypoint.command.VolumeReport
 	16,  // 74: waypoint.command.Command.volume_observe:type_name -> waypoint.command.VolumeObserve
 	14,  // 75: waypoint.command.Command.volume_fork:type_name -> waypoint.command.VolumeFork
 	15,  // 76: waypoint.command.Command.volumes_drop:type_name -> waypoint.command.VolumesDrop
-	117, // 77: waypoint.command.Command.lock_txn:type_name -> waypoint.command.LockTxn
-	118, // 78: waypoint.command.Command.lock_grant:type_name -> waypoint.command.LockGrant
-	119, // 79: waypoint.command.Command.lock_revoke:type_name -> waypoint.command.LockRevoke
-	120, // 80: waypoint.command.Command.lock_expire:type_name -> waypoint.command.LockExpire
+	119, // 77: waypoint.command.Command.lock_txn:type_name -> waypoint.command.LockTxn
+	120, // 78: waypoint.command.Command.lock_grant:type_name -> waypoint.command.LockGrant
+	121, // 79: waypoint.command.Command.lock_revoke:type_name -> waypoint.command.LockRevoke
+	122, // 80: waypoint.command.Command.lock_expire:type_name -> waypoint.command.LockExpire
 	5,   // 81: waypoint.command.Command.database_apply:type_name -> waypoint.command.DatabaseApply
 	6,   // 82: waypoint.command.Command.database_delete:type_name -> waypoint.command.DatabaseDelete
 	8,   // 83: waypoint.command.Command.database_request:type_name -> waypoint.command.DatabaseRequest
 	9,   // 84: waypoint.command.Command.database_report:type_name -> waypoint.command.DatabaseReport
 	10,  // 85: waypoint.command.Command.database_release:type_name -> waypoint.command.DatabaseRelease
 	7,   // 86: waypoint.command.Command.database_replace:type_name -> waypoint.command.DatabaseReplace
-	92,  // 87: waypoint.command.Command.hostname_redirect:type_name -> waypoint.command.HostnameRedirect
-	93,  // 88: waypoint.command.Command.path_add:type_name -> waypoint.command.PathAdd
-	94,  // 89: waypoint.command.Command.path_delete:type_name -> waypoint.command.PathDelete
-	95,  // 90: waypoint.command.Command.rules_set:type_name -> waypoint.command.RulesSet
-	96,  // 91: waypoint.command.Command.maintenance_set:type_name -> waypoint.command.MaintenanceSet
-	91,  // 92: waypoint.command.Command.labels_reserve:type_name -> waypoint.command.LabelsReserve
-	100, // 93: waypoint.command.Command.schedule_due:type_name -> waypoint.command.ScheduleDue
-	101, // 94: waypoint.command.Command.schedule_start:type_name -> waypoint.command.ScheduleStart
-	102, // 95: waypoint.command.Command.schedule_stop:type_name -> waypoint.command.ScheduleStop
-	103, // 96: waypoint.command.Command.schedule_claim:type_name -> waypoint.command.ScheduleClaim
-	104, // 97: waypoint.command.Command.schedule_report:type_name -> waypoint.command.ScheduleReport
-	109, // 98: waypoint.command.Command.notify_add:type_name -> waypoint.command.NotifyAdd
-	110, // 99: waypoint.command.Command.notify_remove:type_name -> waypoint.command.NotifyRemove
-	111, // 100: waypoint.command.Command.notify_test:type_name -> waypoint.command.NotifyTest
-	112, // 101: waypoint.command.Command.notify_alerts:type_name -> waypoint.command.NotifyAlerts
-	113, // 102: waypoint.command.Command.notify_attempt:type_name -> waypoint.command.NotifyAttempt
-	114, // 103: waypoint.command.Command.notify_report:type_name -> waypoint.command.NotifyReport
-	115, // 104: waypoint.command.Command.post_attempt:type_name -> waypoint.command.PostAttempt
-	116, // 105: waypoint.command.Command.post_report:type_name -> waypoint.command.PostReport
-	126, // 106: waypoint.command.Command.machine_settings_set:type_name -> waypoint.command.MachineSettingsSet
-	127, // 107: waypoint.command.Command.machine_register:type_name -> waypoint.command.MachineRegister
-	128, // 108: waypoint.command.Command.machine_remove:type_name -> waypoint.command.MachineRemove
-	130, // 109: waypoint.command.Command.machine_report:type_name -> waypoint.command.MachineReport
-	131, // 110: waypoint.command.Command.machine_drain:type_name -> waypoint.command.MachineDrain
-	132, // 111: waypoint.command.Command.machine_resume:type_name -> waypoint.command.MachineResume
-	133, // 112: waypoint.command.Command.machine_progress:type_name -> waypoint.command.MachineProgress
-	134, // 113: waypoint.command.Command.copies_provide:type_name -> waypoint.command.CopiesProvide
-	135, // 114: waypoint.command.Command.copies_report:type_name -> waypoint.command.CopiesReport
-	136, // 115: waypoint.command.Command.copies_confirmers:type_name -> waypoint.command.CopiesConfirmers
-	137, // 116: waypoint.command.Command.copies_snapshot:type_name -> waypoint.command.CopiesSnapshot
-	138, // 117: waypoint.command.Command.copies_placed:type_name -> waypoint.command.CopiesPlaced
-	139, // 118: waypoint.command.Command.copies_move:type_name -> waypoint.command.CopiesMove
-	140, // 119: waypoint.command.Command.copies_restore:type_name -> waypoint.command.CopiesRestore
-	142, // 120: waypoint.command.Command.copies_remove:type_name -> waypoint.command.CopiesRemove
-	143, // 121: waypoint.command.Command.copies_advance:type_name -> waypoint.command.CopiesAdvance
-	141, // 122: waypoint.command.Command.copies_delete_snapshots:type_name -> waypoint.command.CopiesDeleteSnapshots
-	44,  // 123: waypoint.command.Command.project_allow:type_name -> waypoint.command.ProjectAllow
-	129, // 124: waypoint.command.Command.machine_label:type_name -> waypoint.command.MachineLabel
-	97,  // 125: waypoint.command.Command.port_ranges_change:type_name -> waypoint.command.PortRangesChange
-	98,  // 126: waypoint.command.Command.ports_report:type_name -> waypoint.command.PortsReport
-	148, // 127: waypoint.command.Result.error:type_name -> waypoint.err.Error
-	4,   // 128: waypoint.command.Result.rows:type_name -> waypoint.command.Rows
-	149, // 129: waypoint.command.Result.lock:type_name -> waypoint.lock.TxnResponse
-	150, // 130: waypoint.command.Rows.token:type_name -> waypoint.auth.Token
-	151, // 131: waypoint.command.Rows.project:type_name -> waypoint.project.Project
-	152, // 132: waypoint.command.Rows.variables:type_name -> waypoint.config.Variable
-	153, // 133: waypoint.command.Rows.policy:type_name -> waypoint.config.Policy
-	154, // 134: waypoint.command.Rows.build:type_name -> waypoint.deployment.Build
-	155, // 135: waypoint.command.Rows.artifact:type_name -> waypoint.deployment.Artifact
-	156, // 136: waypoint.command.Rows.deployment:type_name -> waypoint.deployment.Deployment
-	157, // 137: waypoint.command.Rows.release:type_name -> waypoint.deployment.Release
-	158, // 138: waypoint.command.Rows.job:type_name -> waypoint.job.Job
-	159, // 139: waypoint.command.Rows.hostname:type_name -> waypoint.hostname.Hostname
-	160, // 140: waypoint.command.Rows.url_settings:type_name -> waypoint.hostname.Settings
-	161, // 141: waypoint.command.Rows.database_backups:type_name -> waypoint.database.Backups
-	162, // 142: waypoint.command.Rows.schedule_run:type_name -> waypoint.schedule.Run
-	163, // 143: waypoint.command.Rows.notify_target:type_name -> waypoint.notify.Target
-	164, // 144: waypoint.command.Rows.predecessor:type_name -> waypoint.project.Predecessor
-	165, // 145: waypoint.command.Rows.machine:type_name -> waypoint.machine.Machine
-	166, // 146: waypoint.command.Rows.machine_settings:type_name -> waypoint.machine.Settings
-	167, // 147: waypoint.command.Rows.copies:type_name -> waypoint.copies.Volume
-	168, // 148: waypoint.command.DatabaseApply.fence:type_name -> waypoint.deployment.Fence
-	169, // 149: waypoint.command.DatabaseApply.database:type_name -> waypoint.database.Database
-	150, // 150: waypoint.command.DatabaseApply.entrypoint_token:type_name -> waypoint.auth.Token
-	150, // 151: waypoint.command.DatabaseApply.lock_token:type_name -> waypoint.auth.Token
-	168, // 152: waypoint.command.DatabaseDelete.fence:type_name -> waypoint.deployment.Fence
-	168, // 153: waypoint.command.DatabaseReplace.fence:type_name -> waypoint.deployment.Fence
-	170, // 154: waypoint.command.VolumeConfigure.app:type_name -> waypoint.app.Ref
-	168, // 155: waypoint.command.VolumeConfigure.fence:type_name -> waypoint.deployment.Fence
-	12,  // 156: waypoint.command.VolumeConfigure.schedules:type_name -> waypoint.command.VolumeSchedule
-	171, // 157: waypoint.command.VolumeSchedule.schedule:type_name -> waypoint.volume.Schedule
-	172, // 158: waypoint.command.VolumeReport.report:type_name -> waypoint.volume.ReportRequest
-	173, // 159: waypoint.command.VolumeFork.request:type_name -> waypoint.volume.ForkRequest
-	174, // 160: waypoint.command.VolumesDrop.request:type_name -> waypoint.volume.DropRequest
-	175, // 161: waypoint.command.VolumeObserve.observation:type_name -> waypoint.volume.ObserveRequest
-	176, // 162: waypoint.command.Bootstrap.node:type_name -> waypoint.cluster.Node
-	22,  // 163: waypoint.command.Bootstrap.secrets:type_name -> waypoint.command.Secret
-	150, // 164: waypoint.command.Bootstrap.token:type_name -> waypoint.auth.Token
-	19,  // 165: waypoint.command.Bootstrap.authority:type_name -> waypoint.command.CA
-	19,  // 166: waypoint.command.Authority.current:type_name -> waypoint.command.CA
-	19,  // 167: waypoint.command.Authority.next:type_name -> waypoint.command.CA
-	19,  // 168: waypoint.command.Authority.older:type_name -> waypoint.command.CA
-	177, // 169: waypoint.command.CA.since:type_name -> google.protobuf.Timestamp
-	0,   // 170: waypoint.command.AuthorityStep.step:type_name -> waypoint.command.AuthorityStep.Step
-	19,  // 171: waypoint.command.AuthorityStep.next:type_name -> waypoint.command.CA
-	25,  // 172: waypoint.command.Reseal.values:type_name -> waypoint.command.Resealed
-	176, // 173: waypoint.command.Recover.node:type_name -> waypoint.cluster.Node
-	151, // 174: waypoint.command.Restore.projects:type_name -> waypoint.project.Project
-	160, // 175: waypoint.command.Restore.url_settings:type_name -> waypoint.hostname.Settings
-	159, // 176: waypoint.command.Restore.hostnames:type_name -> waypoint.hostname.Hostname
-	178, // 177: waypoint.command.Restore.variables:type_name -> waypoint.config.Change
-	179, // 178: waypoint.command.Restore.certificates:type_name -> waypoint.hostname.Certificate
-	123, // 179: waypoint.command.Restore.counters:type_name -> waypoint.command.Counters
-	154, // 180: waypoint.command.Restore.builds:type_name -> waypoint.deployment.Build
-	155, // 181: waypoint.command.Restore.artifacts:type_name -> waypoint.deployment.Artifact
-	180, // 182: waypoint.command.Restore.generated_secrets:type_name -> waypoint.project.GeneratedSecret
-	176, // 183: waypoint.command.NodeUpsert.node:type_name -> waypoint.cluster.Node
-	150, // 184: waypoint.command.TokenCreate.token:type_name -> waypoint.auth.Token
-	150, // 185: waypoint.command.SSOLogin.token:type_name -> waypoint.auth.Token
-	144, // 186: waypoint.command.SSOLogin.generations:type_name -> waypoint.command.SSOLogin.GenerationsEntry
-	176, // 187: waypoint.command.JoinTokenUse.node:type_name -> waypoint.cluster.Node
-	181, // 188: waypoint.command.ProjectApply.variables:type_name -> waypoint.project.Variable
-	181, // 189: waypoint.command.ProjectApply.preview_variables:type_name -> waypoint.project.Variable
-	182, // 190: waypoint.command.ProjectApply.source:type_name -> waypoint.git.Source
-	183, // 191: waypoint.command.ProjectApply.files:type_name -> waypoint.project.StoredFiles
-	184, // 192: waypoint.command.SecretsUpdate.updates:type_name -> waypoint.project.SecretUpdate
-	185, // 193: waypoint.command.SecretsChange.request:type_name -> waypoint.project.ChangeSecretsRequest
-	186, // 194: waypoint.command.ProjectAllow.request:type_name -> waypoint.project.AllowRequest
-	187, // 195: waypoint.command.SourceReport.report:type_name -> waypoint.git.Report
-	188, // 196: waypoint.command.PreviewConfigure.settings:type_name -> waypoint.preview.Settings
-	189, // 197: waypoint.command.PreviewOpen.pull_request:type_name -> waypoint.preview.PullRequest
-	189, // 198: waypoint.command.PreviewReport.open:type_name -> waypoint.preview.PullRequest
-	54,  // 199: waypoint.command.PreviewReport.declined:type_name -> waypoint.command.DeclinedPullRequests
-	190, // 200: waypoint.command.DeclinedPullRequests.all:type_name -> waypoint.notify.Declined
-	178, // 201: waypoint.command.ConfigSet.changes:type_name -> waypoint.config.Change
-	153, // 202: waypoint.command.ConfigPolicySet.policy:type_name -> waypoint.config.Policy
-	178, // 203: waypoint.command.ForkCopy.variables:type_name -> waypoint.config.Change
-	184, // 204: waypoint.command.ForkCopy.secrets:type_name -> waypoint.project.SecretUpdate
-	191, // 205: waypoint.command.ForkCopy.sites:type_name -> waypoint.hostname.Site
-	60,  // 206: waypoint.command.ForkCopy.artifacts:type_name -> waypoint.command.ArtifactCopy
-	154, // 207: waypoint.command.BuildCreate.build:type_name -> waypoint.deployment.Build
-	168, // 208: waypoint.command.BuildFinish.fence:type_name -> waypoint.deployment.Fence
-	155, // 209: waypoint.command.BuildFinish.artifact:type_name -> waypoint.deployment.Artifact
-	156, // 210: waypoint.command.DeploymentCreate.deployment:type_name -> waypoint.deployment.Deployment
-	150, // 211: waypoint.command.DeploymentCreate.token:type_name -> waypoint.auth.Token
-	168, // 212: waypoint.command.DeploymentFinish.fence:type_name -> waypoint.deployment.Fence
-	168, // 213: waypoint.command.DeploymentDestroy.fence:type_name -> waypoint.deployment.Fence
-	168, // 214: waypoint.command.DeploymentScale.fence:type_name -> waypoint.deployment.Fence
-	157, // 215: waypoint.command.ReleaseCreate.release:type_name -> waypoint.deployment.Release
-	168, // 216: waypoint.command.ReleaseFinish.fence:type_name -> waypoint.deployment.Fence
-	192, // 217: waypoint.command.InstanceAttach.instance:type_name -> waypoint.deployment.Instance
-	193, // 218: waypoint.command.InstanceUpdate.state:type_name -> waypoint.deployment.InstanceState
-	194, // 219: waypoint.command.InstanceUpdate.phase:type_name -> waypoint.deployment.Phase
-	145, // 220: waypoint.command.DeploymentsSleep.deployments:type_name -> waypoint.command.DeploymentsSleep.Deployment
-	146, // 221: waypoint.command.RestartGrant.instances:type_name -> waypoint.command.RestartGrant.Instance
-	195, // 222: waypoint.command.ExecStart.session:type_name -> waypoint.exec.Session
-	177, // 223: waypoint.command.ExecEnd.ended_at:type_name -> google.protobuf.Timestamp
-	196, // 224: waypoint.command.ExecEnd.exit:type_name -> waypoint.exec.Exit
-	197, // 225: waypoint.command.RunnerAttach.runner:type_name -> waypoint.runner.Runner
-	168, // 226: waypoint.command.SwarmSet.fence:type_name -> waypoint.deployment.Fence
-	198, // 227: waypoint.command.JobSubmit.spec:type_name -> waypoint.job.Spec
-	199, // 228: waypoint.command.JobAssign.credential:type_name -> waypoint.job.Credential
-	168, // 229: waypoint.command.JobStage.fence:type_name -> waypoint.deployment.Fence
-	200, // 230: waypoint.command.JobStage.stage:type_name -> waypoint.job.Stage
-	168, // 231: waypoint.command.JobFinish.fence:type_name -> waypoint.deployment.Fence
-	201, // 232: waypoint.command.JobFinish.state:type_name -> waypoint.job.State
-	202, // 233: waypoint.command.JobFinish.report:type_name -> waypoint.job.Report
-	168, // 234: waypoint.command.JobExpire.fence:type_name -> waypoint.deployment.Fence
-	203, // 235: waypoint.command.Prune.instance_age:type_name -> google.protobuf.Duration
-	170, // 236: waypoint.command.Prune.apps:type_name -> waypoint.app.Ref
-	159, // 237: waypoint.command.HostnameAdd.hostname:type_name -> waypoint.hostname.Hostname
-	170, // 238: waypoint.command.LabelsReserve.app:type_name -> waypoint.app.Ref
-	168, // 239: waypoint.command.LabelsReserve.fence:type_name -> waypoint.deployment.Fence
-	159, // 240: waypoint.command.HostnameRedirect.hostname:type_name -> waypoint.hostname.Hostname
-	170, // 241: waypoint.command.PathAdd.app:type_name -> waypoint.app.Ref
-	170, // 242: waypoint.command.RulesSet.app:type_name -> waypoint.app.Ref
-	168, // 243: waypoint.command.RulesSet.fence:type_name -> waypoint.deployment.Fence
-	204, // 244: waypoint.command.RulesSet.rules:type_name -> waypoint.hostname.Rules
-	170, // 245: waypoint.command.MaintenanceSet.app:type_name -> waypoint.app.Ref
-	203, // 246: waypoint.command.MaintenanceSet.retry_after:type_name -> google.protobuf.Duration
-	205, // 247: waypoint.command.PortRangesChange.change:type_name -> waypoint.port.ChangeRangesRequest
-	99,  // 248: waypoint.command.PortsReport.ports:type_name -> waypoint.command.PortResult
-	170, // 249: waypoint.command.ScheduleDue.app:type_name -> waypoint.app.Ref
-	177, // 250: waypoint.command.ScheduleDue.due_at:type_name -> google.protobuf.Timestamp
-	177, // 251: waypoint.command.ScheduleDue.until:type_name -> google.protobuf.Timestamp
-	170, // 252: waypoint.command.ScheduleStart.app:type_name -> waypoint.app.Ref
-	170, // 253: waypoint.command.ScheduleStop.app:type_name -> waypoint.app.Ref
-	206, // 254: waypoint.command.ScheduleReport.state:type_name -> waypoint.schedule.State
-	207, // 255: waypoint.command.ScheduleReport.output:type_name -> waypoint.schedule.Output
-	160, // 256: waypoint.command.URLSettingsSet.settings:type_name -> waypoint.hostname.Settings
-	179, // 257: waypoint.command.CertificatePut.certificate:type_name -> waypoint.hostname.Certificate
-	208, // 258: waypoint.command.ChallengeSet.challenge:type_name -> waypoint.hostname.Challenge
-	163, // 259: waypoint.command.NotifyAdd.target:type_name -> waypoint.notify.Target
-	209, // 260: waypoint.command.NotifyTest.event:type_name -> waypoint.notify.Event
-	210, // 261: waypoint.command.NotifyAlerts.alerts:type_name -> waypoint.notify.Alert
-	177, // 262: waypoint.command.NotifyAttempt.retry_at:type_name -> google.protobuf.Timestamp
-	177, // 263: waypoint.command.NotifyAttempt.paced_until:type_name -> google.protobuf.Timestamp
-	177, // 264: waypoint.command.NotifyReport.retry_at:type_name -> google.protobuf.Timestamp
-	177, // 265: waypoint.command.PostAttempt.retry_at:type_name -> google.protobuf.Timestamp
-	177, // 266: waypoint.command.PostReport.retry_at:type_name -> google.protobuf.Timestamp
-	177, // 267: waypoint.command.PostReport.post_retry_at:type_name -> google.protobuf.Timestamp
-	211, // 268: waypoint.command.LockTxn.txn:type_name -> waypoint.lock.TxnRequest
-	212, // 269: waypoint.command.LockExpire.leases:type_name -> waypoint.lock.Lease
-	3,   // 270: waypoint.command.Request.result:type_name -> waypoint.command.Result
-	177, // 271: waypoint.command.Request.at:type_name -> google.protobuf.Timestamp
-	170, // 272: waypoint.command.Counters.app:type_name -> waypoint.app.Ref
-	177, // 273: waypoint.command.Counters.active_at:type_name -> google.protobuf.Timestamp
-	177, // 274: waypoint.command.Counters.created_at:type_name -> google.protobuf.Timestamp
-	125, // 275: waypoint.command.SnapshotEnd.tables:type_name -> waypoint.command.TableRows
-	213, // 276: waypoint.command.MachineSettingsSet.change:type_name -> waypoint.machine.SetSettingsRequest
-	165, // 277: waypoint.command.MachineRegister.machine:type_name -> waypoint.machine.Machine
-	150, // 278: waypoint.command.MachineRegister.token:type_name -> waypoint.auth.Token
-	214, // 279: waypoint.command.MachineLabel.request:type_name -> waypoint.machine.LabelRequest
-	215, // 280: waypoint.command.MachineReport.facts:type_name -> waypoint.machine.Facts
-	147, // 281: waypoint.command.MachineReport.instance_memory:type_name -> waypoint.command.MachineReport.InstanceMemoryEntry
-	216, // 282: waypoint.command.MachineDrain.reason:type_name -> waypoint.machine.Drain.Reason
-	217, // 283: waypoint.command.MachineProgress.phase:type_name -> waypoint.machine.Drain.Phase
-	218, // 284: waypoint.command.CopiesProvide.request:type_name -> waypoint.copies.ProvideRequest
-	219, // 285: waypoint.command.CopiesReport.request:type_name -> waypoint.copies.ReportRequest
-	220, // 286: waypoint.command.CopiesConfirmers.request:type_name -> waypoint.copies.SetConfirmersRequest
-	221, // 287: waypoint.command.CopiesSnapshot.request:type_name -> waypoint.copies.TakeSnapshotRequest
-	222, // 288: waypoint.command.CopiesPlaced.request:type_name -> waypoint.copies.PlacedRequest
-	223, // 289: waypoint.command.CopiesMove.request:type_name -> waypoint.copies.MoveRequest
-	224, // 290: waypoint.command.CopiesRestore.request:type_name -> waypoint.copies.RestoreRequest
-	225, // 291: waypoint.command.CopiesDeleteSnapshots.request:type_name -> waypoint.copies.DeleteSnapshotsRequest
-	226, // 292: waypoint.command.CopiesRemove.request:type_name -> waypoint.copies.RemoveRequest
-	293, // [293:293] is the sub-list for method output_type
-	293, // [293:293] is the sub-list for method input_type
-	293, // [293:293] is the sub-list for extension type_name
-	293, // [293:293] is the sub-list for extension extendee
-	0,   // [0:293] is the sub-list for field type_name
+	94,  // 87: waypoint.command.Command.hostname_redirect:type_name -> waypoint.command.HostnameRedirect
+	95,  // 88: waypoint.command.Command.path_add:type_name -> waypoint.command.PathAdd
+	96,  // 89: waypoint.command.Command.path_delete:type_name -> waypoint.command.PathDelete
+	97,  // 90: waypoint.command.Command.rules_set:type_name -> waypoint.command.RulesSet
+	98,  // 91: waypoint.command.Command.maintenance_set:type_name -> waypoint.command.MaintenanceSet
+	93,  // 92: waypoint.command.Command.labels_reserve:type_name -> waypoint.command.LabelsReserve
+	102, // 93: waypoint.command.Command.schedule_due:type_name -> waypoint.command.ScheduleDue
+	103, // 94: waypoint.command.Command.schedule_start:type_name -> waypoint.command.ScheduleStart
+	104, // 95: waypoint.command.Command.schedule_stop:type_name -> waypoint.command.ScheduleStop
+	105, // 96: waypoint.command.Command.schedule_claim:type_name -> waypoint.command.ScheduleClaim
+	106, // 97: waypoint.command.Command.schedule_report:type_name -> waypoint.command.ScheduleReport
+	111, // 98: waypoint.command.Command.notify_add:type_name -> waypoint.command.NotifyAdd
+	112, // 99: waypoint.command.Command.notify_remove:type_name -> waypoint.command.NotifyRemove
+	113, // 100: waypoint.command.Command.notify_test:type_name -> waypoint.command.NotifyTest
+	114, // 101: waypoint.command.Command.notify_alerts:type_name -> waypoint.command.NotifyAlerts
+	115, // 102: waypoint.command.Command.notify_attempt:type_name -> waypoint.command.NotifyAttempt
+	116, // 103: waypoint.command.Command.notify_report:type_name -> waypoint.command.NotifyReport
+	117, // 104: waypoint.command.Command.post_attempt:type_name -> waypoint.command.PostAttempt
+	118, // 105: waypoint.command.Command.post_report:type_name -> waypoint.command.PostReport
+	128, // 106: waypoint.command.Command.machine_settings_set:type_name -> waypoint.command.MachineSettingsSet
+	28,  // 107: waypoint.command.Command.manifest_report:type_name -> waypoint.command.ManifestReport
+	29,  // 108: waypoint.command.Command.restore_end:type_name -> waypoint.command.RestoreEnd
+	129, // 109: waypoint.command.Command.machine_register:type_name -> waypoint.command.MachineRegister
+	130, // 110: waypoint.command.Command.machine_remove:type_name -> waypoint.command.MachineRemove
+	132, // 111: waypoint.command.Command.machine_report:type_name -> waypoint.command.MachineReport
+	133, // 112: waypoint.command.Command.machine_drain:type_name -> waypoint.command.MachineDrain
+	134, // 113: waypoint.command.Command.machine_resume:type_name -> waypoint.command.MachineResume
+	135, // 114: waypoint.command.Command.machine_progress:type_name -> waypoint.command.MachineProgress
+	136, // 115: waypoint.command.Command.copies_provide:type_name -> waypoint.command.CopiesProvide
+	137, // 116: waypoint.command.Command.copies_report:type_name -> waypoint.command.CopiesReport
+	138, // 117: waypoint.command.Command.copies_confirmers:type_name -> waypoint.command.CopiesConfirmers
+	139, // 118: waypoint.command.Command.copies_snapshot:type_name -> waypoint.command.CopiesSnapshot
+	140, // 119: waypoint.command.Command.copies_placed:type_name -> waypoint.command.CopiesPlaced
+	141, // 120: waypoint.command.Command.copies_move:type_name -> waypoint.command.CopiesMove
+	142, // 121: waypoint.command.Command.copies_restore:type_name -> waypoint.command.CopiesRestore
+	144, // 122: waypoint.command.Command.copies_remove:type_name -> waypoint.command.CopiesRemove
+	145, // 123: waypoint.command.Command.copies_advance:type_name -> waypoint.command.CopiesAdvance
+	143, // 124: waypoint.command.Command.copies_delete_snapshots:type_name -> waypoint.command.CopiesDeleteSnapshots
+	46,  // 125: waypoint.command.Command.project_allow:type_name -> waypoint.command.ProjectAllow
+	131, // 126: waypoint.command.Command.machine_label:type_name -> waypoint.command.MachineLabel
+	99,  // 127: waypoint.command.Command.port_ranges_change:type_name -> waypoint.command.PortRangesChange
+	100, // 128: waypoint.command.Command.ports_report:type_name -> waypoint.command.PortsReport
+	150, // 129: waypoint.command.Result.error:type_name -> waypoint.err.Error
+	4,   // 130: waypoint.command.Result.rows:type_name -> waypoint.command.Rows
+	151, // 131: waypoint.command.Result.lock:type_name -> waypoint.lock.TxnResponse
+	152, // 132: waypoint.command.Rows.token:type_name -> waypoint.auth.Token
+	153, // 133: waypoint.command.Rows.project:type_name -> waypoint.project.Project
+	154, // 134: waypoint.command.Rows.variables:type_name -> waypoint.config.Variable
+	155, // 135: waypoint.command.Rows.policy:type_name -> waypoint.config.Policy
+	156, // 136: waypoint.command.Rows.build:type_name -> waypoint.deployment.Build
+	157, // 137: waypoint.command.Rows.artifact:type_name -> waypoint.deployment.Artifact
+	158, // 138: waypoint.command.Rows.deployment:type_name -> waypoint.deployment.Deployment
+	159, // 139: waypoint.command.Rows.release:type_name -> waypoint.deployment.Release
+	160, // 140: waypoint.command.Rows.job:type_name -> waypoint.job.Job
+	161, // 141: waypoint.command.Rows.hostname:type_name -> waypoint.hostname.Hostname
+	162, // 142: waypoint.command.Rows.url_settings:type_name -> waypoint.hostname.Settings
+	163, // 143: waypoint.command.Rows.database_backups:type_name -> waypoint.database.Backups
+	164, // 144: waypoint.command.Rows.schedule_run:type_name -> waypoint.schedule.Run
+	165, // 145: waypoint.command.Rows.notify_target:type_name -> waypoint.notify.Target
+	166, // 146: waypoint.command.Rows.predecessor:type_name -> waypoint.project.Predecessor
+	167, // 147: waypoint.command.Rows.machine:type_name -> waypoint.machine.Machine
+	168, // 148: waypoint.command.Rows.machine_settings:type_name -> waypoint.machine.Settings
+	169, // 149: waypoint.command.Rows.copies:type_name -> waypoint.copies.Volume
+	170, // 150: waypoint.command.DatabaseApply.fence:type_name -> waypoint.deployment.Fence
+	171, // 151: waypoint.command.DatabaseApply.database:type_name -> waypoint.database.Database
+	152, // 152: waypoint.command.DatabaseApply.entrypoint_token:type_name -> waypoint.auth.Token
+	152, // 153: waypoint.command.DatabaseApply.lock_token:type_name -> waypoint.auth.Token
+	170, // 154: waypoint.command.DatabaseDelete.fence:type_name -> waypoint.deployment.Fence
+	170, // 155: waypoint.command.DatabaseReplace.fence:type_name -> waypoint.deployment.Fence
+	172, // 156: waypoint.command.VolumeConfigure.app:type_name -> waypoint.app.Ref
+	170, // 157: waypoint.command.VolumeConfigure.fence:type_name -> waypoint.deployment.Fence
+	12,  // 158: waypoint.command.VolumeConfigure.schedules:type_name -> waypoint.command.VolumeSchedule
+	173, // 159: waypoint.command.VolumeSchedule.schedule:type_name -> waypoint.volume.Schedule
+	174, // 160: waypoint.command.VolumeReport.report:type_name -> waypoint.volume.ReportRequest
+	175, // 161: waypoint.command.VolumeFork.request:type_name -> waypoint.volume.ForkRequest
+	176, // 162: waypoint.command.VolumesDrop.request:type_name -> waypoint.volume.DropRequest
+	177, // 163: waypoint.command.VolumeObserve.observation:type_name -> waypoint.volume.ObserveRequest
+	178, // 164: waypoint.command.Bootstrap.node:type_name -> waypoint.cluster.Node
+	22,  // 165: waypoint.command.Bootstrap.secrets:type_name -> waypoint.command.Secret
+	152, // 166: waypoint.command.Bootstrap.token:type_name -> waypoint.auth.Token
+	19,  // 167: waypoint.command.Bootstrap.authority:type_name -> waypoint.command.CA
+	19,  // 168: waypoint.command.Authority.current:type_name -> waypoint.command.CA
+	19,  // 169: waypoint.command.Authority.next:type_name -> waypoint.command.CA
+	19,  // 170: waypoint.command.Authority.older:type_name -> waypoint.command.CA
+	179, // 171: waypoint.command.CA.since:type_name -> google.protobuf.Timestamp
+	0,   // 172: waypoint.command.AuthorityStep.step:type_name -> waypoint.command.AuthorityStep.Step
+	19,  // 173: waypoint.command.AuthorityStep.next:type_name -> waypoint.command.CA
+	25,  // 174: waypoint.command.Reseal.values:type_name -> waypoint.command.Resealed
+	178, // 175: waypoint.command.Recover.node:type_name -> waypoint.cluster.Node
+	179, // 176: waypoint.command.ManifestReport.taken_at:type_name -> google.protobuf.Timestamp
+	153, // 177: waypoint.command.Restore.projects:type_name -> waypoint.project.Project
+	162, // 178: waypoint.command.Restore.url_settings:type_name -> waypoint.hostname.Settings
+	161, // 179: waypoint.command.Restore.hostnames:type_name -> waypoint.hostname.Hostname
+	180, // 180: waypoint.command.Restore.variables:type_name -> waypoint.config.Change
+	181, // 181: waypoint.command.Restore.certificates:type_name -> waypoint.hostname.Certificate
+	125, // 182: waypoint.command.Restore.counters:type_name -> waypoint.command.Counters
+	156, // 183: waypoint.command.Restore.builds:type_name -> waypoint.deployment.Build
+	157, // 184: waypoint.command.Restore.artifacts:type_name -> waypoint.deployment.Artifact
+	182, // 185: waypoint.command.Restore.generated_secrets:type_name -> waypoint.project.GeneratedSecret
+	178, // 186: waypoint.command.NodeUpsert.node:type_name -> waypoint.cluster.Node
+	152, // 187: waypoint.command.TokenCreate.token:type_name -> waypoint.auth.Token
+	152, // 188: waypoint.command.SSOLogin.token:type_name -> waypoint.auth.Token
+	146, // 189: waypoint.command.SSOLogin.generations:type_name -> waypoint.command.SSOLogin.GenerationsEntry
+	178, // 190: waypoint.command.JoinTokenUse.node:type_name -> waypoint.cluster.Node
+	183, // 191: waypoint.command.ProjectApply.variables:type_name -> waypoint.project.Variable
+	183, // 192: waypoint.command.ProjectApply.preview_variables:type_name -> waypoint.project.Variable
+	184, // 193: waypoint.command.ProjectApply.source:type_name -> waypoint.git.Source
+	185, // 194: waypoint.command.ProjectApply.files:type_name -> waypoint.project.StoredFiles
+	186, // 195: waypoint.command.SecretsUpdate.updates:type_name -> waypoint.project.SecretUpdate
+	187, // 196: waypoint.command.SecretsChange.request:type_name -> waypoint.project.ChangeSecretsRequest
+	188, // 197: waypoint.command.ProjectAllow.request:type_name -> waypoint.project.AllowRequest
+	189, // 198: waypoint.command.SourceReport.report:type_name -> waypoint.git.Report
+	190, // 199: waypoint.command.PreviewConfigure.settings:type_name -> waypoint.preview.Settings
+	191, // 200: waypoint.command.PreviewOpen.pull_request:type_name -> waypoint.preview.PullRequest
+	191, // 201: waypoint.command.PreviewReport.open:type_name -> waypoint.preview.PullRequest
+	56,  // 202: waypoint.command.PreviewReport.declined:type_name -> waypoint.command.DeclinedPullRequests
+	192, // 203: waypoint.command.DeclinedPullRequests.all:type_name -> waypoint.notify.Declined
+	180, // 204: waypoint.command.ConfigSet.changes:type_name -> waypoint.config.Change
+	155, // 205: waypoint.command.ConfigPolicySet.policy:type_name -> waypoint.config.Policy
+	180, // 206: waypoint.command.ForkCopy.variables:type_name -> waypoint.config.Change
+	186, // 207: waypoint.command.ForkCopy.secrets:type_name -> waypoint.project.SecretUpdate
+	193, // 208: waypoint.command.ForkCopy.sites:type_name -> waypoint.hostname.Site
+	62,  // 209: waypoint.command.ForkCopy.artifacts:type_name -> waypoint.command.ArtifactCopy
+	156, // 210: waypoint.command.BuildCreate.build:type_name -> waypoint.deployment.Build
+	170, // 211: waypoint.command.BuildFinish.fence:type_name -> waypoint.deployment.Fence
+	157, // 212: waypoint.command.BuildFinish.artifact:type_name -> waypoint.deployment.Artifact
+	158, // 213: waypoint.command.DeploymentCreate.deployment:type_name -> waypoint.deployment.Deployment
+	152, // 214: waypoint.command.DeploymentCreate.token:type_name -> waypoint.auth.Token
+	170, // 215: waypoint.command.DeploymentFinish.fence:type_name -> waypoint.deployment.Fence
+	170, // 216: waypoint.command.DeploymentDestroy.fence:type_name -> waypoint.deployment.Fence
+	170, // 217: waypoint.command.DeploymentScale.fence:type_name -> waypoint.deployment.Fence
+	159, // 218: waypoint.command.ReleaseCreate.release:type_name -> waypoint.deployment.Release
+	170, // 219: waypoint.command.ReleaseFinish.fence:type_name -> waypoint.deployment.Fence
+	194, // 220: waypoint.command.InstanceAttach.instance:type_name -> waypoint.deployment.Instance
+	195, // 221: waypoint.command.InstanceUpdate.state:type_name -> waypoint.deployment.InstanceState
+	196, // 222: waypoint.command.InstanceUpdate.phase:type_name -> waypoint.deployment.Phase
+	147, // 223: waypoint.command.DeploymentsSleep.deployments:type_name -> waypoint.command.DeploymentsSleep.Deployment
+	148, // 224: waypoint.command.RestartGrant.instances:type_name -> waypoint.command.RestartGrant.Instance
+	197, // 225: waypoint.command.ExecStart.session:type_name -> waypoint.exec.Session
+	179, // 226: waypoint.command.ExecEnd.ended_at:type_name -> google.protobuf.Timestamp
+	198, // 227: waypoint.command.ExecEnd.exit:type_name -> waypoint.exec.Exit
+	199, // 228: waypoint.command.RunnerAttach.runner:type_name -> waypoint.runner.Runner
+	170, // 229: waypoint.command.SwarmSet.fence:type_name -> waypoint.deployment.Fence
+	200, // 230: waypoint.command.JobSubmit.spec:type_name -> waypoint.job.Spec
+	201, // 231: waypoint.command.JobAssign.credential:type_name -> waypoint.job.Credential
+	170, // 232: waypoint.command.JobStage.fence:type_name -> waypoint.deployment.Fence
+	202, // 233: waypoint.command.JobStage.stage:type_name -> waypoint.job.Stage
+	170, // 234: waypoint.command.JobFinish.fence:type_name -> waypoint.deployment.Fence
+	203, // 235: waypoint.command.JobFinish.state:type_name -> waypoint.job.State
+	204, // 236: waypoint.command.JobFinish.report:type_name -> waypoint.job.Report
+	170, // 237: waypoint.command.JobExpire.fence:type_name -> waypoint.deployment.Fence
+	205, // 238: waypoint.command.Prune.instance_age:type_name -> google.protobuf.Duration
+	172, // 239: waypoint.command.Prune.apps:type_name -> waypoint.app.Ref
+	161, // 240: waypoint.command.HostnameAdd.hostname:type_name -> waypoint.hostname.Hostname
+	172, // 241: waypoint.command.LabelsReserve.app:type_name -> waypoint.app.Ref
+	170, // 242: waypoint.command.LabelsReserve.fence:type_name -> waypoint.deployment.Fence
+	161, // 243: waypoint.command.HostnameRedirect.hostname:type_name -> waypoint.hostname.Hostname
+	172, // 244: waypoint.command.PathAdd.app:type_name -> waypoint.app.Ref
+	172, // 245: waypoint.command.RulesSet.app:type_name -> waypoint.app.Ref
+	170, // 246: waypoint.command.RulesSet.fence:type_name -> waypoint.deployment.Fence
+	206, // 247: waypoint.command.RulesSet.rules:type_name -> waypoint.hostname.Rules
+	172, // 248: waypoint.command.MaintenanceSet.app:type_name -> waypoint.app.Ref
+	205, // 249: waypoint.command.MaintenanceSet.retry_after:type_name -> google.protobuf.Duration
+	207, // 250: waypoint.command.PortRangesChange.change:type_name -> waypoint.port.ChangeRangesRequest
+	101, // 251: waypoint.command.PortsReport.ports:type_name -> waypoint.command.PortResult
+	172, // 252: waypoint.command.ScheduleDue.app:type_name -> waypoint.app.Ref
+	179, // 253: waypoint.command.ScheduleDue.due_at:type_name -> google.protobuf.Timestamp
+	179, // 254: waypoint.command.ScheduleDue.until:type_name -> google.protobuf.Timestamp
+	172, // 255: waypoint.command.ScheduleStart.app:type_name -> waypoint.app.Ref
+	172, // 256: waypoint.command.ScheduleStop.app:type_name -> waypoint.app.Ref
+	208, // 257: waypoint.command.ScheduleReport.state:type_name -> waypoint.schedule.State
+	209, // 258: waypoint.command.ScheduleReport.output:type_name -> waypoint.schedule.Output
+	162, // 259: waypoint.command.URLSettingsSet.settings:type_name -> waypoint.hostname.Settings
+	181, // 260: waypoint.command.CertificatePut.certificate:type_name -> waypoint.hostname.Certificate
+	210, // 261: waypoint.command.ChallengeSet.challenge:type_name -> waypoint.hostname.Challenge
+	165, // 262: waypoint.command.NotifyAdd.target:type_name -> waypoint.notify.Target
+	211, // 263: waypoint.command.NotifyTest.event:type_name -> waypoint.notify.Event
+	212, // 264: waypoint.command.NotifyAlerts.alerts:type_name -> waypoint.notify.Alert
+	179, // 265: waypoint.command.NotifyAttempt.retry_at:type_name -> google.protobuf.Timestamp
+	179, // 266: waypoint.command.NotifyAttempt.paced_until:type_name -> google.protobuf.Timestamp
+	179, // 267: waypoint.command.NotifyReport.retry_at:type_name -> google.protobuf.Timestamp
+	179, // 268: waypoint.command.PostAttempt.retry_at:type_name -> google.protobuf.Timestamp
+	179, // 269: waypoint.command.PostReport.retry_at:type_name -> google.protobuf.Timestamp
+	179, // 270: waypoint.command.PostReport.post_retry_at:type_name -> google.protobuf.Timestamp
+	213, // 271: waypoint.command.LockTxn.txn:type_name -> waypoint.lock.TxnRequest
+	214, // 272: waypoint.command.LockExpire.leases:type_name -> waypoint.lock.Lease
+	3,   // 273: waypoint.command.Request.result:type_name -> waypoint.command.Result
+	179, // 274: waypoint.command.Request.at:type_name -> google.protobuf.Timestamp
+	172, // 275: waypoint.command.Counters.app:type_name -> waypoint.app.Ref
+	179, // 276: waypoint.command.Counters.active_at:type_name -> google.protobuf.Timestamp
+	179, // 277: waypoint.command.Counters.created_at:type_name -> google.protobuf.Timestamp
+	127, // 278: waypoint.command.SnapshotEnd.tables:type_name -> waypoint.command.TableRows
+	215, // 279: waypoint.command.MachineSettingsSet.change:type_name -> waypoint.machine.SetSettingsRequest
+	167, // 280: waypoint.command.MachineRegister.machine:type_name -> waypoint.machine.Machine
+	152, // 281: waypoint.command.MachineRegister.token:type_name -> waypoint.auth.Token
+	216, // 282: waypoint.command.MachineLabel.request:type_name -> waypoint.machine.LabelRequest
+	217, // 283: waypoint.command.MachineReport.facts:type_name -> waypoint.machine.Facts
+	149, // 284: waypoint.command.MachineReport.instance_memory:type_name -> waypoint.command.MachineReport.InstanceMemoryEntry
+	218, // 285: waypoint.command.MachineDrain.reason:type_name -> waypoint.machine.Drain.Reason
+	219, // 286: waypoint.command.MachineProgress.phase:type_name -> waypoint.machine.Drain.Phase
+	220, // 287: waypoint.command.CopiesProvide.request:type_name -> waypoint.copies.ProvideRequest
+	221, // 288: waypoint.command.CopiesReport.request:type_name -> waypoint.copies.ReportRequest
+	222, // 289: waypoint.command.CopiesConfirmers.request:type_name -> waypoint.copies.SetConfirmersRequest
+	223, // 290: waypoint.command.CopiesSnapshot.request:type_name -> waypoint.copies.TakeSnapshotRequest
+	224, // 291: waypoint.command.CopiesPlaced.request:type_name -> waypoint.copies.PlacedRequest
+	225, // 292: waypoint.command.CopiesMove.request:type_name -> waypoint.copies.MoveRequest
+	226, // 293: waypoint.command.CopiesRestore.request:type_name -> waypoint.copies.RestoreRequest
+	227, // 294: waypoint.command.CopiesDeleteSnapshots.request:type_name -> waypoint.copies.DeleteSnapshotsRequest
+	228, // 295: waypoint.command.CopiesRemove.request:type_name -> waypoint.copies.RemoveRequest
+	296, // [296:296] is the sub-list for method output_type
+	296, // [296:296] is the sub-list for method input_type
+	296, // [296:296] is the sub-list for extension type_name
+	296, // [296:296] is the sub-list for extension extendee
+	0,   // [0:296] is the sub-list for field type_name
 }
 
 func init() { file_api_commandpb_command_proto_init() }
@@ -12208,6 +12361,8 @@ func file_api_commandpb_command_proto_init() {
 		(*Command_PostAttempt)(nil),
 		(*Command_PostReport)(nil),
 		(*Command_MachineSettingsSet)(nil),
+		(*Command_ManifestReport)(nil),
+		(*Command_RestoreEnd)(nil),
 		(*Command_MachineRegister)(nil),
 		(*Command_MachineRemove)(nil),
 		(*Command_MachineReport)(nil),
@@ -12229,21 +12384,21 @@ func file_api_commandpb_command_proto_init() {
 		(*Command_PortRangesChange)(nil),
 		(*Command_PortsReport)(nil),
 	}
-	file_api_commandpb_command_proto_msgTypes[40].OneofWrappers = []any{}
-	file_api_commandpb_command_proto_msgTypes[52].OneofWrappers = []any{
+	file_api_commandpb_command_proto_msgTypes[42].OneofWrappers = []any{}
+	file_api_commandpb_command_proto_msgTypes[54].OneofWrappers = []any{
 		(*PreviewReport_Open)(nil),
 		(*PreviewReport_Gone)(nil),
 		(*PreviewReport_Problem)(nil),
 		(*PreviewReport_Declined)(nil),
 	}
-	file_api_commandpb_command_proto_msgTypes[103].OneofWrappers = []any{}
+	file_api_commandpb_command_proto_msgTypes[105].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_commandpb_command_proto_rawDesc), len(file_api_commandpb_command_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   147,
+			NumMessages:   149,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
