@@ -39,6 +39,9 @@ func databaseApply(o *op, c *commandpb.DatabaseApply) (*commandpb.Result, error)
 	if err := checkDisposable(o, given); err != nil {
 		return nil, err
 	}
+	if err := checkOrigin(o, given); err != nil {
+		return nil, err
+	}
 	old := o.Database(given.GetId())
 	if old == nil {
 		return databaseCreate(o, c)
@@ -58,6 +61,7 @@ func databaseApply(o *op, c *commandpb.DatabaseApply) (*commandpb.Result, error)
 	}
 	row := proto.CloneOf(old)
 	row.Spec = given.GetSpec()
+	row.Spec = withDefaultStore(o, row)
 	row.State = max(old.GetState(), given.GetState())
 	if row.GetRename().GetPending() {
 		row.Rename.Pending = given.GetRename().GetPending()
@@ -68,9 +72,7 @@ func databaseApply(o *op, c *commandpb.DatabaseApply) (*commandpb.Result, error)
 	endpointChanged := row.GetSpec().GetStore().GetEndpoint() != old.GetSpec().GetStore().GetEndpoint()
 	locationChanged := row.GetSpec().Location() != old.GetSpec().Location()
 	if locationChanged || endpointChanged && o.active(nodeVersion5) {
-		// The new store has none of the backups.
-		row.Backups.Status = &backuppb.Status{Since: o.now}
-		row.Backups.FullAt = nil
+		restartBackups(o, row, old)
 	}
 	if proto.Equal(row, old) {
 		return unchanged(row.GetId()), nil
@@ -115,7 +117,7 @@ func databaseCreate(o *op, c *commandpb.DatabaseApply) (*commandpb.Result, error
 		return nil, err
 	}
 	state.Put(o.WriteTx, deployment)
-	state.Put(o.WriteTx, &databasepb.Database{
+	row := &databasepb.Database{
 		Id:          given.GetId(),
 		App:         ref,
 		Spec:        given.GetSpec(),
@@ -124,7 +126,9 @@ func databaseCreate(o *op, c *commandpb.DatabaseApply) (*commandpb.Result, error
 		LockTokenId: lockToken.GetId(),
 		Backups:     &databasepb.Backups{Status: &backuppb.Status{Since: o.now}},
 		CreatedAt:   o.now,
-	})
+	}
+	row.Spec = withDefaultStore(o, row)
+	state.Put(o.WriteTx, row)
 	return done(given.GetId()), nil
 }
 
@@ -224,6 +228,9 @@ func databaseReport(o *op, c *commandpb.DatabaseReport) (*commandpb.Result, erro
 		b.Timeline = c.GetTimeline()
 		if c.GetFull() {
 			b.FullAt = o.now
+		}
+		if o.active(nodeVersion6) && row.GetSpec().GetStore().GetGateway() {
+			b.FirstAt = cmp.Or(b.GetFirstAt(), o.now)
 		}
 	}
 	if c.GetTest() {

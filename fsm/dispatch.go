@@ -176,6 +176,7 @@ func addMachineKinds(k kinds) {
 	add(k, nodeVersion5, machineResume, aboutCluster)
 	add(k, nodeVersion5, machineProgress, aboutCluster)
 	add(k, nodeVersion5, machineLabel, aboutCluster)
+	add(k, nodeVersion6, bucketSet, aboutCluster)
 }
 
 func addCopiesKinds(k kinds) {

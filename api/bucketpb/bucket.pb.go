@@ -41,9 +41,13 @@ type Settings struct {
 	// restore is set if the cluster was restored from the bucket.
 	Restore *Restore `protobuf:"bytes,6,opt,name=restore,proto3" json:"restore,omitempty"`
 	// manifests says when the last manifest was written, and why an attempt has failed.
-	Manifests     *backuppb.Status `protobuf:"bytes,7,opt,name=manifests,proto3" json:"manifests,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Manifests *backuppb.Status `protobuf:"bytes,7,opt,name=manifests,proto3" json:"manifests,omitempty"`
+	// recipient is the public key of the identity.
+	Recipient string `protobuf:"bytes,590,opt,name=recipient,proto3" json:"recipient,omitempty"`
+	// manifest_checkpoints has the IDs of the checkpoints that the newest manifest restores.
+	ManifestCheckpoints []string `protobuf:"bytes,640,rep,name=manifest_checkpoints,json=manifestCheckpoints,proto3" json:"manifest_checkpoints,omitempty"`
+	unknownFields       protoimpl.UnknownFields
+	sizeCache           protoimpl.SizeCache
 }
 
 func (x *Settings) Reset() {
@@ -121,6 +125,20 @@ func (x *Settings) GetRestore() *Restore {
 func (x *Settings) GetManifests() *backuppb.Status {
 	if x != nil {
 		return x.Manifests
+	}
+	return nil
+}
+
+func (x *Settings) GetRecipient() string {
+	if x != nil {
+		return x.Recipient
+	}
+	return ""
+}
+
+func (x *Settings) GetManifestCheckpoints() []string {
+	if x != nil {
+		return x.ManifestCheckpoints
 	}
 	return nil
 }
@@ -384,7 +402,7 @@ var File_api_bucketpb_bucket_proto protoreflect.FileDescriptor
 
 const file_api_bucketpb_bucket_proto_rawDesc = "" +
 	"\n" +
-	"\x19api/bucketpb/bucket.proto\x12\x0fwaypoint.bucket\x1a\x19api/backuppb/backup.proto\x1a\x19api/policypb/policy.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xc6\x02\n" +
+	"\x19api/bucketpb/bucket.proto\x12\x0fwaypoint.bucket\x1a\x19api/backuppb/backup.proto\x1a\x19api/policypb/policy.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xa1\x03\n" +
 	"\bSettings\x12,\n" +
 	"\x05store\x18\x01 \x01(\v2\x16.waypoint.backup.StoreR\x05store\x12%\n" +
 	"\x0esealed_secrets\x18\x02 \x01(\fR\rsealedSecrets\x12\x16\n" +
@@ -393,7 +411,9 @@ const file_api_bucketpb_bucket_proto_rawDesc = "" +
 	"\n" +
 	"created_at\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\tcreatedAt\x122\n" +
 	"\arestore\x18\x06 \x01(\v2\x18.waypoint.bucket.RestoreR\arestore\x125\n" +
-	"\tmanifests\x18\a \x01(\v2\x17.waypoint.backup.StatusR\tmanifests\"u\n" +
+	"\tmanifests\x18\a \x01(\v2\x17.waypoint.backup.StatusR\tmanifests\x12\x1d\n" +
+	"\trecipient\x18\xce\x04 \x01(\tR\trecipient\x12:\n" +
+	"\x14manifest_checkpoints\x18\x80\x05 \x03(\tB\x06\x80\xe1\x18\x80\x80\x04R\x13manifestCheckpoints\"u\n" +
 	"\aSecrets\x12\"\n" +
 	"\raccess_key_id\x18\x01 \x01(\tR\vaccessKeyId\x12*\n" +
 	"\x11secret_access_key\x18\x02 \x01(\tR\x0fsecretAccessKey\x12\x1a\n" +

@@ -20,6 +20,7 @@ import (
 	unsafe "unsafe"
 	apppb "waypoint/api/apppb"
 	authpb "waypoint/api/authpb"
+	bucketpb "waypoint/api/bucketpb"
 	clusterpb "waypoint/api/clusterpb"
 	configpb "waypoint/api/configpb"
 	copiespb "waypoint/api/copiespb"
@@ -97,7 +98,7 @@ func (x AuthorityStep_Step) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use AuthorityStep_Step.Descriptor instead.
 func (AuthorityStep_Step) EnumDescriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{20, 0}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{21, 0}
 }
 
 // Entry is the content of a Raft log entry: commands with a common time, each
@@ -286,6 +287,7 @@ type Command struct {
 	//	*Command_CopiesRemove
 	//	*Command_CopiesAdvance
 	//	*Command_CopiesDeleteSnapshots
+	//	*Command_BucketSet
 	//	*Command_ProjectAllow
 	//	*Command_MachineLabel
 	//	*Command_PortRangesChange
@@ -1469,6 +1471,15 @@ func (x *Command) GetCopiesDeleteSnapshots() *CopiesDeleteSnapshots {
 	return nil
 }
 
+func (x *Command) GetBucketSet() *BucketSet {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_BucketSet); ok {
+			return x.BucketSet
+		}
+	}
+	return nil
+}
+
 func (x *Command) GetProjectAllow() *ProjectAllow {
 	if x != nil {
 		if x, ok := x.Kind.(*Command_ProjectAllow); ok {
@@ -2005,6 +2016,10 @@ type Command_CopiesDeleteSnapshots struct {
 	CopiesDeleteSnapshots *CopiesDeleteSnapshots `protobuf:"bytes,279,opt,name=copies_delete_snapshots,json=copiesDeleteSnapshots,proto3,oneof"` // 6
 }
 
+type Command_BucketSet struct {
+	BucketSet *BucketSet `protobuf:"bytes,590,opt,name=bucket_set,json=bucketSet,proto3,oneof"` // 6
+}
+
 type Command_ProjectAllow struct {
 	ProjectAllow *ProjectAllow `protobuf:"bytes,320,opt,name=project_allow,json=projectAllow,proto3,oneof"` // 5
 }
@@ -2269,6 +2284,8 @@ func (*Command_CopiesAdvance) isCommand_Kind() {}
 
 func (*Command_CopiesDeleteSnapshots) isCommand_Kind() {}
 
+func (*Command_BucketSet) isCommand_Kind() {}
+
 func (*Command_ProjectAllow) isCommand_Kind() {}
 
 func (*Command_MachineLabel) isCommand_Kind() {}
@@ -2276,6 +2293,52 @@ func (*Command_MachineLabel) isCommand_Kind() {}
 func (*Command_PortRangesChange) isCommand_Kind() {}
 
 func (*Command_PortsReport) isCommand_Kind() {}
+
+// BucketSet sets the cluster's bucket.
+type BucketSet struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// settings has only the store, the sealed secrets, the recipient and the folder.
+	Settings      *bucketpb.Settings `protobuf:"bytes,1,opt,name=settings,proto3" json:"settings,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *BucketSet) Reset() {
+	*x = BucketSet{}
+	mi := &file_api_commandpb_command_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *BucketSet) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*BucketSet) ProtoMessage() {}
+
+func (x *BucketSet) ProtoReflect() protoreflect.Message {
+	mi := &file_api_commandpb_command_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use BucketSet.ProtoReflect.Descriptor instead.
+func (*BucketSet) Descriptor() ([]byte, []int) {
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *BucketSet) GetSettings() *bucketpb.Settings {
+	if x != nil {
+		return x.Settings
+	}
+	return nil
+}
 
 // Result is the outcome of a command. The state remembers it for retries,
 // without index and rows: it holds ids and numbers, never secrets.
@@ -2296,7 +2359,7 @@ type Result struct {
 
 func (x *Result) Reset() {
 	*x = Result{}
-	mi := &file_api_commandpb_command_proto_msgTypes[2]
+	mi := &file_api_commandpb_command_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2308,7 +2371,7 @@ func (x *Result) String() string {
 func (*Result) ProtoMessage() {}
 
 func (x *Result) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[2]
+	mi := &file_api_commandpb_command_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2321,7 +2384,7 @@ func (x *Result) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Result.ProtoReflect.Descriptor instead.
 func (*Result) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{2}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *Result) GetError() *errpb.Error {
@@ -2416,7 +2479,7 @@ type Rows struct {
 
 func (x *Rows) Reset() {
 	*x = Rows{}
-	mi := &file_api_commandpb_command_proto_msgTypes[3]
+	mi := &file_api_commandpb_command_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2428,7 +2491,7 @@ func (x *Rows) String() string {
 func (*Rows) ProtoMessage() {}
 
 func (x *Rows) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[3]
+	mi := &file_api_commandpb_command_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2441,7 +2504,7 @@ func (x *Rows) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rows.ProtoReflect.Descriptor instead.
 func (*Rows) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{3}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *Rows) GetToken() *authpb.Token {
@@ -2590,7 +2653,7 @@ type DatabaseApply struct {
 
 func (x *DatabaseApply) Reset() {
 	*x = DatabaseApply{}
-	mi := &file_api_commandpb_command_proto_msgTypes[4]
+	mi := &file_api_commandpb_command_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2602,7 +2665,7 @@ func (x *DatabaseApply) String() string {
 func (*DatabaseApply) ProtoMessage() {}
 
 func (x *DatabaseApply) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[4]
+	mi := &file_api_commandpb_command_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2615,7 +2678,7 @@ func (x *DatabaseApply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DatabaseApply.ProtoReflect.Descriptor instead.
 func (*DatabaseApply) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{4}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *DatabaseApply) GetFence() *deploymentpb.Fence {
@@ -2657,7 +2720,7 @@ type DatabaseDelete struct {
 
 func (x *DatabaseDelete) Reset() {
 	*x = DatabaseDelete{}
-	mi := &file_api_commandpb_command_proto_msgTypes[5]
+	mi := &file_api_commandpb_command_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2669,7 +2732,7 @@ func (x *DatabaseDelete) String() string {
 func (*DatabaseDelete) ProtoMessage() {}
 
 func (x *DatabaseDelete) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[5]
+	mi := &file_api_commandpb_command_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2682,7 +2745,7 @@ func (x *DatabaseDelete) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DatabaseDelete.ProtoReflect.Descriptor instead.
 func (*DatabaseDelete) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{5}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *DatabaseDelete) GetFence() *deploymentpb.Fence {
@@ -2714,7 +2777,7 @@ type DatabaseReplace struct {
 
 func (x *DatabaseReplace) Reset() {
 	*x = DatabaseReplace{}
-	mi := &file_api_commandpb_command_proto_msgTypes[6]
+	mi := &file_api_commandpb_command_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2726,7 +2789,7 @@ func (x *DatabaseReplace) String() string {
 func (*DatabaseReplace) ProtoMessage() {}
 
 func (x *DatabaseReplace) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[6]
+	mi := &file_api_commandpb_command_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2739,7 +2802,7 @@ func (x *DatabaseReplace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DatabaseReplace.ProtoReflect.Descriptor instead.
 func (*DatabaseReplace) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{6}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *DatabaseReplace) GetFence() *deploymentpb.Fence {
@@ -2795,7 +2858,7 @@ type DatabaseRequest struct {
 
 func (x *DatabaseRequest) Reset() {
 	*x = DatabaseRequest{}
-	mi := &file_api_commandpb_command_proto_msgTypes[7]
+	mi := &file_api_commandpb_command_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2807,7 +2870,7 @@ func (x *DatabaseRequest) String() string {
 func (*DatabaseRequest) ProtoMessage() {}
 
 func (x *DatabaseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[7]
+	mi := &file_api_commandpb_command_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2820,7 +2883,7 @@ func (x *DatabaseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DatabaseRequest.ProtoReflect.Descriptor instead.
 func (*DatabaseRequest) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{7}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *DatabaseRequest) GetId() string {
@@ -2853,7 +2916,7 @@ type DatabaseReport struct {
 
 func (x *DatabaseReport) Reset() {
 	*x = DatabaseReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[8]
+	mi := &file_api_commandpb_command_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2865,7 +2928,7 @@ func (x *DatabaseReport) String() string {
 func (*DatabaseReport) ProtoMessage() {}
 
 func (x *DatabaseReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[8]
+	mi := &file_api_commandpb_command_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2878,7 +2941,7 @@ func (x *DatabaseReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DatabaseReport.ProtoReflect.Descriptor instead.
 func (*DatabaseReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{8}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *DatabaseReport) GetId() string {
@@ -2941,7 +3004,7 @@ type DatabaseRelease struct {
 
 func (x *DatabaseRelease) Reset() {
 	*x = DatabaseRelease{}
-	mi := &file_api_commandpb_command_proto_msgTypes[9]
+	mi := &file_api_commandpb_command_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2953,7 +3016,7 @@ func (x *DatabaseRelease) String() string {
 func (*DatabaseRelease) ProtoMessage() {}
 
 func (x *DatabaseRelease) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[9]
+	mi := &file_api_commandpb_command_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2966,7 +3029,7 @@ func (x *DatabaseRelease) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DatabaseRelease.ProtoReflect.Descriptor instead.
 func (*DatabaseRelease) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{9}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *DatabaseRelease) GetId() string {
@@ -2995,7 +3058,7 @@ type VolumeConfigure struct {
 
 func (x *VolumeConfigure) Reset() {
 	*x = VolumeConfigure{}
-	mi := &file_api_commandpb_command_proto_msgTypes[10]
+	mi := &file_api_commandpb_command_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3007,7 +3070,7 @@ func (x *VolumeConfigure) String() string {
 func (*VolumeConfigure) ProtoMessage() {}
 
 func (x *VolumeConfigure) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[10]
+	mi := &file_api_commandpb_command_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3020,7 +3083,7 @@ func (x *VolumeConfigure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeConfigure.ProtoReflect.Descriptor instead.
 func (*VolumeConfigure) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{10}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *VolumeConfigure) GetApp() *apppb.Ref {
@@ -3057,7 +3120,7 @@ type VolumeSchedule struct {
 
 func (x *VolumeSchedule) Reset() {
 	*x = VolumeSchedule{}
-	mi := &file_api_commandpb_command_proto_msgTypes[11]
+	mi := &file_api_commandpb_command_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3069,7 +3132,7 @@ func (x *VolumeSchedule) String() string {
 func (*VolumeSchedule) ProtoMessage() {}
 
 func (x *VolumeSchedule) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[11]
+	mi := &file_api_commandpb_command_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3082,7 +3145,7 @@ func (x *VolumeSchedule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeSchedule.ProtoReflect.Descriptor instead.
 func (*VolumeSchedule) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{11}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *VolumeSchedule) GetId() string {
@@ -3130,7 +3193,7 @@ type VolumeReport struct {
 
 func (x *VolumeReport) Reset() {
 	*x = VolumeReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[12]
+	mi := &file_api_commandpb_command_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3142,7 +3205,7 @@ func (x *VolumeReport) String() string {
 func (*VolumeReport) ProtoMessage() {}
 
 func (x *VolumeReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[12]
+	mi := &file_api_commandpb_command_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3155,7 +3218,7 @@ func (x *VolumeReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeReport.ProtoReflect.Descriptor instead.
 func (*VolumeReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{12}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *VolumeReport) GetReport() *volumepb.ReportRequest {
@@ -3176,7 +3239,7 @@ type VolumeFork struct {
 
 func (x *VolumeFork) Reset() {
 	*x = VolumeFork{}
-	mi := &file_api_commandpb_command_proto_msgTypes[13]
+	mi := &file_api_commandpb_command_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3188,7 +3251,7 @@ func (x *VolumeFork) String() string {
 func (*VolumeFork) ProtoMessage() {}
 
 func (x *VolumeFork) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[13]
+	mi := &file_api_commandpb_command_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3201,7 +3264,7 @@ func (x *VolumeFork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeFork.ProtoReflect.Descriptor instead.
 func (*VolumeFork) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{13}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *VolumeFork) GetRequest() *volumepb.ForkRequest {
@@ -3228,7 +3291,7 @@ type VolumesDrop struct {
 
 func (x *VolumesDrop) Reset() {
 	*x = VolumesDrop{}
-	mi := &file_api_commandpb_command_proto_msgTypes[14]
+	mi := &file_api_commandpb_command_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3240,7 +3303,7 @@ func (x *VolumesDrop) String() string {
 func (*VolumesDrop) ProtoMessage() {}
 
 func (x *VolumesDrop) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[14]
+	mi := &file_api_commandpb_command_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3253,7 +3316,7 @@ func (x *VolumesDrop) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumesDrop.ProtoReflect.Descriptor instead.
 func (*VolumesDrop) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{14}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *VolumesDrop) GetRequest() *volumepb.DropRequest {
@@ -3273,7 +3336,7 @@ type VolumeObserve struct {
 
 func (x *VolumeObserve) Reset() {
 	*x = VolumeObserve{}
-	mi := &file_api_commandpb_command_proto_msgTypes[15]
+	mi := &file_api_commandpb_command_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3285,7 +3348,7 @@ func (x *VolumeObserve) String() string {
 func (*VolumeObserve) ProtoMessage() {}
 
 func (x *VolumeObserve) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[15]
+	mi := &file_api_commandpb_command_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3298,7 +3361,7 @@ func (x *VolumeObserve) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeObserve.ProtoReflect.Descriptor instead.
 func (*VolumeObserve) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{15}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *VolumeObserve) GetObservation() *volumepb.ObserveRequest {
@@ -3325,7 +3388,7 @@ type Bootstrap struct {
 
 func (x *Bootstrap) Reset() {
 	*x = Bootstrap{}
-	mi := &file_api_commandpb_command_proto_msgTypes[16]
+	mi := &file_api_commandpb_command_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3337,7 +3400,7 @@ func (x *Bootstrap) String() string {
 func (*Bootstrap) ProtoMessage() {}
 
 func (x *Bootstrap) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[16]
+	mi := &file_api_commandpb_command_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3350,7 +3413,7 @@ func (x *Bootstrap) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Bootstrap.ProtoReflect.Descriptor instead.
 func (*Bootstrap) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{16}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Bootstrap) GetClusterId() string {
@@ -3416,7 +3479,7 @@ type Authority struct {
 
 func (x *Authority) Reset() {
 	*x = Authority{}
-	mi := &file_api_commandpb_command_proto_msgTypes[17]
+	mi := &file_api_commandpb_command_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3428,7 +3491,7 @@ func (x *Authority) String() string {
 func (*Authority) ProtoMessage() {}
 
 func (x *Authority) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[17]
+	mi := &file_api_commandpb_command_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3441,7 +3504,7 @@ func (x *Authority) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Authority.ProtoReflect.Descriptor instead.
 func (*Authority) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{17}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Authority) GetCurrent() *CA {
@@ -3484,7 +3547,7 @@ type CA struct {
 
 func (x *CA) Reset() {
 	*x = CA{}
-	mi := &file_api_commandpb_command_proto_msgTypes[18]
+	mi := &file_api_commandpb_command_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3496,7 +3559,7 @@ func (x *CA) String() string {
 func (*CA) ProtoMessage() {}
 
 func (x *CA) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[18]
+	mi := &file_api_commandpb_command_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3509,7 +3572,7 @@ func (x *CA) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CA.ProtoReflect.Descriptor instead.
 func (*CA) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{18}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *CA) GetCertificate() []byte {
@@ -3549,7 +3612,7 @@ type AuthorityReplace struct {
 
 func (x *AuthorityReplace) Reset() {
 	*x = AuthorityReplace{}
-	mi := &file_api_commandpb_command_proto_msgTypes[19]
+	mi := &file_api_commandpb_command_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3561,7 +3624,7 @@ func (x *AuthorityReplace) String() string {
 func (*AuthorityReplace) ProtoMessage() {}
 
 func (x *AuthorityReplace) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[19]
+	mi := &file_api_commandpb_command_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3574,7 +3637,7 @@ func (x *AuthorityReplace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuthorityReplace.ProtoReflect.Descriptor instead.
 func (*AuthorityReplace) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{19}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{20}
 }
 
 // AuthorityStep makes the next step of a replacement. Only the leader proposes it.
@@ -3588,7 +3651,7 @@ type AuthorityStep struct {
 
 func (x *AuthorityStep) Reset() {
 	*x = AuthorityStep{}
-	mi := &file_api_commandpb_command_proto_msgTypes[20]
+	mi := &file_api_commandpb_command_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3600,7 +3663,7 @@ func (x *AuthorityStep) String() string {
 func (*AuthorityStep) ProtoMessage() {}
 
 func (x *AuthorityStep) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[20]
+	mi := &file_api_commandpb_command_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3613,7 +3676,7 @@ func (x *AuthorityStep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuthorityStep.ProtoReflect.Descriptor instead.
 func (*AuthorityStep) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{20}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *AuthorityStep) GetStep() AuthorityStep_Step {
@@ -3642,7 +3705,7 @@ type Secret struct {
 
 func (x *Secret) Reset() {
 	*x = Secret{}
-	mi := &file_api_commandpb_command_proto_msgTypes[21]
+	mi := &file_api_commandpb_command_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3654,7 +3717,7 @@ func (x *Secret) String() string {
 func (*Secret) ProtoMessage() {}
 
 func (x *Secret) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[21]
+	mi := &file_api_commandpb_command_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3667,7 +3730,7 @@ func (x *Secret) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Secret.ProtoReflect.Descriptor instead.
 func (*Secret) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{21}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Secret) GetName() string {
@@ -3700,7 +3763,7 @@ type RootKeyReplace struct {
 
 func (x *RootKeyReplace) Reset() {
 	*x = RootKeyReplace{}
-	mi := &file_api_commandpb_command_proto_msgTypes[22]
+	mi := &file_api_commandpb_command_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3712,7 +3775,7 @@ func (x *RootKeyReplace) String() string {
 func (*RootKeyReplace) ProtoMessage() {}
 
 func (x *RootKeyReplace) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[22]
+	mi := &file_api_commandpb_command_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3725,7 +3788,7 @@ func (x *RootKeyReplace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RootKeyReplace.ProtoReflect.Descriptor instead.
 func (*RootKeyReplace) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{22}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{23}
 }
 
 // Reseal replaces sealed values by the same ones, sealed with another root key. Only the leader
@@ -3739,7 +3802,7 @@ type Reseal struct {
 
 func (x *Reseal) Reset() {
 	*x = Reseal{}
-	mi := &file_api_commandpb_command_proto_msgTypes[23]
+	mi := &file_api_commandpb_command_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3751,7 +3814,7 @@ func (x *Reseal) String() string {
 func (*Reseal) ProtoMessage() {}
 
 func (x *Reseal) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[23]
+	mi := &file_api_commandpb_command_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3764,7 +3827,7 @@ func (x *Reseal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Reseal.ProtoReflect.Descriptor instead.
 func (*Reseal) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{23}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Reseal) GetValues() []*Resealed {
@@ -3784,7 +3847,7 @@ type Resealed struct {
 
 func (x *Resealed) Reset() {
 	*x = Resealed{}
-	mi := &file_api_commandpb_command_proto_msgTypes[24]
+	mi := &file_api_commandpb_command_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3796,7 +3859,7 @@ func (x *Resealed) String() string {
 func (*Resealed) ProtoMessage() {}
 
 func (x *Resealed) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[24]
+	mi := &file_api_commandpb_command_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3809,7 +3872,7 @@ func (x *Resealed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Resealed.ProtoReflect.Descriptor instead.
 func (*Resealed) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{24}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Resealed) GetBefore() []byte {
@@ -3837,7 +3900,7 @@ type SecretReplace struct {
 
 func (x *SecretReplace) Reset() {
 	*x = SecretReplace{}
-	mi := &file_api_commandpb_command_proto_msgTypes[25]
+	mi := &file_api_commandpb_command_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3849,7 +3912,7 @@ func (x *SecretReplace) String() string {
 func (*SecretReplace) ProtoMessage() {}
 
 func (x *SecretReplace) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[25]
+	mi := &file_api_commandpb_command_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3862,7 +3925,7 @@ func (x *SecretReplace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SecretReplace.ProtoReflect.Descriptor instead.
 func (*SecretReplace) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{25}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *SecretReplace) GetName() string {
@@ -3892,7 +3955,7 @@ type Recover struct {
 
 func (x *Recover) Reset() {
 	*x = Recover{}
-	mi := &file_api_commandpb_command_proto_msgTypes[26]
+	mi := &file_api_commandpb_command_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3904,7 +3967,7 @@ func (x *Recover) String() string {
 func (*Recover) ProtoMessage() {}
 
 func (x *Recover) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[26]
+	mi := &file_api_commandpb_command_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3917,7 +3980,7 @@ func (x *Recover) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Recover.ProtoReflect.Descriptor instead.
 func (*Recover) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{26}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Recover) GetEpoch() string {
@@ -3947,7 +4010,7 @@ type ManifestReport struct {
 
 func (x *ManifestReport) Reset() {
 	*x = ManifestReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[27]
+	mi := &file_api_commandpb_command_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3959,7 +4022,7 @@ func (x *ManifestReport) String() string {
 func (*ManifestReport) ProtoMessage() {}
 
 func (x *ManifestReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[27]
+	mi := &file_api_commandpb_command_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3972,7 +4035,7 @@ func (x *ManifestReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ManifestReport.ProtoReflect.Descriptor instead.
 func (*ManifestReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{27}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *ManifestReport) GetFolder() string {
@@ -4012,7 +4075,7 @@ type RestoreEnd struct {
 
 func (x *RestoreEnd) Reset() {
 	*x = RestoreEnd{}
-	mi := &file_api_commandpb_command_proto_msgTypes[28]
+	mi := &file_api_commandpb_command_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4024,7 +4087,7 @@ func (x *RestoreEnd) String() string {
 func (*RestoreEnd) ProtoMessage() {}
 
 func (x *RestoreEnd) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[28]
+	mi := &file_api_commandpb_command_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4037,7 +4100,7 @@ func (x *RestoreEnd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreEnd.ProtoReflect.Descriptor instead.
 func (*RestoreEnd) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{28}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{29}
 }
 
 // Restore sets objects back to what they were in a snapshot of this cluster, and brings back
@@ -4061,7 +4124,7 @@ type Restore struct {
 
 func (x *Restore) Reset() {
 	*x = Restore{}
-	mi := &file_api_commandpb_command_proto_msgTypes[29]
+	mi := &file_api_commandpb_command_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4073,7 +4136,7 @@ func (x *Restore) String() string {
 func (*Restore) ProtoMessage() {}
 
 func (x *Restore) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[29]
+	mi := &file_api_commandpb_command_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4086,7 +4149,7 @@ func (x *Restore) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Restore.ProtoReflect.Descriptor instead.
 func (*Restore) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{29}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Restore) GetProjects() []*projectpb.Project {
@@ -4167,7 +4230,7 @@ type Noop struct {
 
 func (x *Noop) Reset() {
 	*x = Noop{}
-	mi := &file_api_commandpb_command_proto_msgTypes[30]
+	mi := &file_api_commandpb_command_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4179,7 +4242,7 @@ func (x *Noop) String() string {
 func (*Noop) ProtoMessage() {}
 
 func (x *Noop) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[30]
+	mi := &file_api_commandpb_command_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4192,7 +4255,7 @@ func (x *Noop) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Noop.ProtoReflect.Descriptor instead.
 func (*Noop) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{30}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{31}
 }
 
 type NodeUpsert struct {
@@ -4204,7 +4267,7 @@ type NodeUpsert struct {
 
 func (x *NodeUpsert) Reset() {
 	*x = NodeUpsert{}
-	mi := &file_api_commandpb_command_proto_msgTypes[31]
+	mi := &file_api_commandpb_command_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4216,7 +4279,7 @@ func (x *NodeUpsert) String() string {
 func (*NodeUpsert) ProtoMessage() {}
 
 func (x *NodeUpsert) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[31]
+	mi := &file_api_commandpb_command_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4229,7 +4292,7 @@ func (x *NodeUpsert) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeUpsert.ProtoReflect.Descriptor instead.
 func (*NodeUpsert) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{31}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *NodeUpsert) GetNode() *clusterpb.Node {
@@ -4249,7 +4312,7 @@ type NodeRemove struct {
 
 func (x *NodeRemove) Reset() {
 	*x = NodeRemove{}
-	mi := &file_api_commandpb_command_proto_msgTypes[32]
+	mi := &file_api_commandpb_command_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4261,7 +4324,7 @@ func (x *NodeRemove) String() string {
 func (*NodeRemove) ProtoMessage() {}
 
 func (x *NodeRemove) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[32]
+	mi := &file_api_commandpb_command_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4274,7 +4337,7 @@ func (x *NodeRemove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeRemove.ProtoReflect.Descriptor instead.
 func (*NodeRemove) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{32}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *NodeRemove) GetId() string {
@@ -4300,7 +4363,7 @@ type NodeVersionRaise struct {
 
 func (x *NodeVersionRaise) Reset() {
 	*x = NodeVersionRaise{}
-	mi := &file_api_commandpb_command_proto_msgTypes[33]
+	mi := &file_api_commandpb_command_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4312,7 +4375,7 @@ func (x *NodeVersionRaise) String() string {
 func (*NodeVersionRaise) ProtoMessage() {}
 
 func (x *NodeVersionRaise) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[33]
+	mi := &file_api_commandpb_command_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4325,7 +4388,7 @@ func (x *NodeVersionRaise) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeVersionRaise.ProtoReflect.Descriptor instead.
 func (*NodeVersionRaise) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{33}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *NodeVersionRaise) GetVersion() uint32 {
@@ -4349,7 +4412,7 @@ type NodeLost struct {
 
 func (x *NodeLost) Reset() {
 	*x = NodeLost{}
-	mi := &file_api_commandpb_command_proto_msgTypes[34]
+	mi := &file_api_commandpb_command_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4361,7 +4424,7 @@ func (x *NodeLost) String() string {
 func (*NodeLost) ProtoMessage() {}
 
 func (x *NodeLost) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[34]
+	mi := &file_api_commandpb_command_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4374,7 +4437,7 @@ func (x *NodeLost) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeLost.ProtoReflect.Descriptor instead.
 func (*NodeLost) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{34}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *NodeLost) GetNodeId() string {
@@ -4409,7 +4472,7 @@ type NodeDrain struct {
 
 func (x *NodeDrain) Reset() {
 	*x = NodeDrain{}
-	mi := &file_api_commandpb_command_proto_msgTypes[35]
+	mi := &file_api_commandpb_command_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4421,7 +4484,7 @@ func (x *NodeDrain) String() string {
 func (*NodeDrain) ProtoMessage() {}
 
 func (x *NodeDrain) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[35]
+	mi := &file_api_commandpb_command_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4434,7 +4497,7 @@ func (x *NodeDrain) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeDrain.ProtoReflect.Descriptor instead.
 func (*NodeDrain) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{35}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *NodeDrain) GetId() string {
@@ -4463,7 +4526,7 @@ type NodeURLReport struct {
 
 func (x *NodeURLReport) Reset() {
 	*x = NodeURLReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[36]
+	mi := &file_api_commandpb_command_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4475,7 +4538,7 @@ func (x *NodeURLReport) String() string {
 func (*NodeURLReport) ProtoMessage() {}
 
 func (x *NodeURLReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[36]
+	mi := &file_api_commandpb_command_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4488,7 +4551,7 @@ func (x *NodeURLReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeURLReport.ProtoReflect.Descriptor instead.
 func (*NodeURLReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{36}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *NodeURLReport) GetId() string {
@@ -4521,7 +4584,7 @@ type TokenCreate struct {
 
 func (x *TokenCreate) Reset() {
 	*x = TokenCreate{}
-	mi := &file_api_commandpb_command_proto_msgTypes[37]
+	mi := &file_api_commandpb_command_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4533,7 +4596,7 @@ func (x *TokenCreate) String() string {
 func (*TokenCreate) ProtoMessage() {}
 
 func (x *TokenCreate) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[37]
+	mi := &file_api_commandpb_command_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4546,7 +4609,7 @@ func (x *TokenCreate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TokenCreate.ProtoReflect.Descriptor instead.
 func (*TokenCreate) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{37}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *TokenCreate) GetToken() *authpb.Token {
@@ -4565,7 +4628,7 @@ type TokenRevoke struct {
 
 func (x *TokenRevoke) Reset() {
 	*x = TokenRevoke{}
-	mi := &file_api_commandpb_command_proto_msgTypes[38]
+	mi := &file_api_commandpb_command_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4577,7 +4640,7 @@ func (x *TokenRevoke) String() string {
 func (*TokenRevoke) ProtoMessage() {}
 
 func (x *TokenRevoke) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[38]
+	mi := &file_api_commandpb_command_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4590,7 +4653,7 @@ func (x *TokenRevoke) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TokenRevoke.ProtoReflect.Descriptor instead.
 func (*TokenRevoke) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{38}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *TokenRevoke) GetId() string {
@@ -4610,7 +4673,7 @@ type SSOSet struct {
 
 func (x *SSOSet) Reset() {
 	*x = SSOSet{}
-	mi := &file_api_commandpb_command_proto_msgTypes[39]
+	mi := &file_api_commandpb_command_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4622,7 +4685,7 @@ func (x *SSOSet) String() string {
 func (*SSOSet) ProtoMessage() {}
 
 func (x *SSOSet) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[39]
+	mi := &file_api_commandpb_command_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4635,7 +4698,7 @@ func (x *SSOSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SSOSet.ProtoReflect.Descriptor instead.
 func (*SSOSet) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{39}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *SSOSet) GetSealed() []byte {
@@ -4657,7 +4720,7 @@ type SSOLogin struct {
 
 func (x *SSOLogin) Reset() {
 	*x = SSOLogin{}
-	mi := &file_api_commandpb_command_proto_msgTypes[40]
+	mi := &file_api_commandpb_command_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4669,7 +4732,7 @@ func (x *SSOLogin) String() string {
 func (*SSOLogin) ProtoMessage() {}
 
 func (x *SSOLogin) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[40]
+	mi := &file_api_commandpb_command_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4682,7 +4745,7 @@ func (x *SSOLogin) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SSOLogin.ProtoReflect.Descriptor instead.
 func (*SSOLogin) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{40}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *SSOLogin) GetToken() *authpb.Token {
@@ -4720,7 +4783,7 @@ type JoinTokenUse struct {
 
 func (x *JoinTokenUse) Reset() {
 	*x = JoinTokenUse{}
-	mi := &file_api_commandpb_command_proto_msgTypes[41]
+	mi := &file_api_commandpb_command_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4732,7 +4795,7 @@ func (x *JoinTokenUse) String() string {
 func (*JoinTokenUse) ProtoMessage() {}
 
 func (x *JoinTokenUse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[41]
+	mi := &file_api_commandpb_command_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4745,7 +4808,7 @@ func (x *JoinTokenUse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinTokenUse.ProtoReflect.Descriptor instead.
 func (*JoinTokenUse) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{41}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *JoinTokenUse) GetTokenId() string {
@@ -4804,7 +4867,7 @@ type ProjectApply struct {
 
 func (x *ProjectApply) Reset() {
 	*x = ProjectApply{}
-	mi := &file_api_commandpb_command_proto_msgTypes[42]
+	mi := &file_api_commandpb_command_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4816,7 +4879,7 @@ func (x *ProjectApply) String() string {
 func (*ProjectApply) ProtoMessage() {}
 
 func (x *ProjectApply) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[42]
+	mi := &file_api_commandpb_command_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4829,7 +4892,7 @@ func (x *ProjectApply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProjectApply.ProtoReflect.Descriptor instead.
 func (*ProjectApply) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{42}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *ProjectApply) GetName() string {
@@ -4935,7 +4998,7 @@ type SecretsUpdate struct {
 
 func (x *SecretsUpdate) Reset() {
 	*x = SecretsUpdate{}
-	mi := &file_api_commandpb_command_proto_msgTypes[43]
+	mi := &file_api_commandpb_command_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4947,7 +5010,7 @@ func (x *SecretsUpdate) String() string {
 func (*SecretsUpdate) ProtoMessage() {}
 
 func (x *SecretsUpdate) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[43]
+	mi := &file_api_commandpb_command_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4960,7 +5023,7 @@ func (x *SecretsUpdate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SecretsUpdate.ProtoReflect.Descriptor instead.
 func (*SecretsUpdate) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{43}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *SecretsUpdate) GetProject() string {
@@ -4994,7 +5057,7 @@ type SecretsChange struct {
 
 func (x *SecretsChange) Reset() {
 	*x = SecretsChange{}
-	mi := &file_api_commandpb_command_proto_msgTypes[44]
+	mi := &file_api_commandpb_command_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5006,7 +5069,7 @@ func (x *SecretsChange) String() string {
 func (*SecretsChange) ProtoMessage() {}
 
 func (x *SecretsChange) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[44]
+	mi := &file_api_commandpb_command_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5019,7 +5082,7 @@ func (x *SecretsChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SecretsChange.ProtoReflect.Descriptor instead.
 func (*SecretsChange) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{44}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *SecretsChange) GetRequest() *projectpb.ChangeSecretsRequest {
@@ -5039,7 +5102,7 @@ type ProjectAllow struct {
 
 func (x *ProjectAllow) Reset() {
 	*x = ProjectAllow{}
-	mi := &file_api_commandpb_command_proto_msgTypes[45]
+	mi := &file_api_commandpb_command_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5051,7 +5114,7 @@ func (x *ProjectAllow) String() string {
 func (*ProjectAllow) ProtoMessage() {}
 
 func (x *ProjectAllow) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[45]
+	mi := &file_api_commandpb_command_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5064,7 +5127,7 @@ func (x *ProjectAllow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProjectAllow.ProtoReflect.Descriptor instead.
 func (*ProjectAllow) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{45}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *ProjectAllow) GetRequest() *projectpb.AllowRequest {
@@ -5083,7 +5146,7 @@ type ProjectDestroy struct {
 
 func (x *ProjectDestroy) Reset() {
 	*x = ProjectDestroy{}
-	mi := &file_api_commandpb_command_proto_msgTypes[46]
+	mi := &file_api_commandpb_command_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5095,7 +5158,7 @@ func (x *ProjectDestroy) String() string {
 func (*ProjectDestroy) ProtoMessage() {}
 
 func (x *ProjectDestroy) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[46]
+	mi := &file_api_commandpb_command_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5108,7 +5171,7 @@ func (x *ProjectDestroy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProjectDestroy.ProtoReflect.Descriptor instead.
 func (*ProjectDestroy) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{46}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *ProjectDestroy) GetName() string {
@@ -5129,7 +5192,7 @@ type AppDestroy struct {
 
 func (x *AppDestroy) Reset() {
 	*x = AppDestroy{}
-	mi := &file_api_commandpb_command_proto_msgTypes[47]
+	mi := &file_api_commandpb_command_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5141,7 +5204,7 @@ func (x *AppDestroy) String() string {
 func (*AppDestroy) ProtoMessage() {}
 
 func (x *AppDestroy) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[47]
+	mi := &file_api_commandpb_command_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5154,7 +5217,7 @@ func (x *AppDestroy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AppDestroy.ProtoReflect.Descriptor instead.
 func (*AppDestroy) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{47}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *AppDestroy) GetProject() string {
@@ -5182,7 +5245,7 @@ type SourceReport struct {
 
 func (x *SourceReport) Reset() {
 	*x = SourceReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[48]
+	mi := &file_api_commandpb_command_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5194,7 +5257,7 @@ func (x *SourceReport) String() string {
 func (*SourceReport) ProtoMessage() {}
 
 func (x *SourceReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[48]
+	mi := &file_api_commandpb_command_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5207,7 +5270,7 @@ func (x *SourceReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SourceReport.ProtoReflect.Descriptor instead.
 func (*SourceReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{48}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *SourceReport) GetReport() *gitpb.Report {
@@ -5227,7 +5290,7 @@ type SourceAsk struct {
 
 func (x *SourceAsk) Reset() {
 	*x = SourceAsk{}
-	mi := &file_api_commandpb_command_proto_msgTypes[49]
+	mi := &file_api_commandpb_command_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5239,7 +5302,7 @@ func (x *SourceAsk) String() string {
 func (*SourceAsk) ProtoMessage() {}
 
 func (x *SourceAsk) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[49]
+	mi := &file_api_commandpb_command_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5252,7 +5315,7 @@ func (x *SourceAsk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SourceAsk.ProtoReflect.Descriptor instead.
 func (*SourceAsk) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{49}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *SourceAsk) GetProject() string {
@@ -5273,7 +5336,7 @@ type PreviewConfigure struct {
 
 func (x *PreviewConfigure) Reset() {
 	*x = PreviewConfigure{}
-	mi := &file_api_commandpb_command_proto_msgTypes[50]
+	mi := &file_api_commandpb_command_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5285,7 +5348,7 @@ func (x *PreviewConfigure) String() string {
 func (*PreviewConfigure) ProtoMessage() {}
 
 func (x *PreviewConfigure) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[50]
+	mi := &file_api_commandpb_command_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5298,7 +5361,7 @@ func (x *PreviewConfigure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PreviewConfigure.ProtoReflect.Descriptor instead.
 func (*PreviewConfigure) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{50}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *PreviewConfigure) GetProject() string {
@@ -5327,7 +5390,7 @@ type PreviewOpen struct {
 
 func (x *PreviewOpen) Reset() {
 	*x = PreviewOpen{}
-	mi := &file_api_commandpb_command_proto_msgTypes[51]
+	mi := &file_api_commandpb_command_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5339,7 +5402,7 @@ func (x *PreviewOpen) String() string {
 func (*PreviewOpen) ProtoMessage() {}
 
 func (x *PreviewOpen) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[51]
+	mi := &file_api_commandpb_command_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5352,7 +5415,7 @@ func (x *PreviewOpen) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PreviewOpen.ProtoReflect.Descriptor instead.
 func (*PreviewOpen) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{51}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *PreviewOpen) GetProject() string {
@@ -5388,7 +5451,7 @@ type PreviewDestroy struct {
 
 func (x *PreviewDestroy) Reset() {
 	*x = PreviewDestroy{}
-	mi := &file_api_commandpb_command_proto_msgTypes[52]
+	mi := &file_api_commandpb_command_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5400,7 +5463,7 @@ func (x *PreviewDestroy) String() string {
 func (*PreviewDestroy) ProtoMessage() {}
 
 func (x *PreviewDestroy) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[52]
+	mi := &file_api_commandpb_command_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5413,7 +5476,7 @@ func (x *PreviewDestroy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PreviewDestroy.ProtoReflect.Descriptor instead.
 func (*PreviewDestroy) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{52}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *PreviewDestroy) GetProject() string {
@@ -5446,7 +5509,7 @@ type PreviewPrepared struct {
 
 func (x *PreviewPrepared) Reset() {
 	*x = PreviewPrepared{}
-	mi := &file_api_commandpb_command_proto_msgTypes[53]
+	mi := &file_api_commandpb_command_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5458,7 +5521,7 @@ func (x *PreviewPrepared) String() string {
 func (*PreviewPrepared) ProtoMessage() {}
 
 func (x *PreviewPrepared) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[53]
+	mi := &file_api_commandpb_command_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5471,7 +5534,7 @@ func (x *PreviewPrepared) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PreviewPrepared.ProtoReflect.Descriptor instead.
 func (*PreviewPrepared) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{53}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{54}
 }
 
 // PreviewReport records one finding of the comparison with the Git host. For leader tasks only.
@@ -5493,7 +5556,7 @@ type PreviewReport struct {
 
 func (x *PreviewReport) Reset() {
 	*x = PreviewReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[54]
+	mi := &file_api_commandpb_command_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5505,7 +5568,7 @@ func (x *PreviewReport) String() string {
 func (*PreviewReport) ProtoMessage() {}
 
 func (x *PreviewReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[54]
+	mi := &file_api_commandpb_command_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5518,7 +5581,7 @@ func (x *PreviewReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PreviewReport.ProtoReflect.Descriptor instead.
 func (*PreviewReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{54}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *PreviewReport) GetProject() string {
@@ -5623,7 +5686,7 @@ type DeclinedPullRequests struct {
 
 func (x *DeclinedPullRequests) Reset() {
 	*x = DeclinedPullRequests{}
-	mi := &file_api_commandpb_command_proto_msgTypes[55]
+	mi := &file_api_commandpb_command_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5635,7 +5698,7 @@ func (x *DeclinedPullRequests) String() string {
 func (*DeclinedPullRequests) ProtoMessage() {}
 
 func (x *DeclinedPullRequests) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[55]
+	mi := &file_api_commandpb_command_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5648,7 +5711,7 @@ func (x *DeclinedPullRequests) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeclinedPullRequests.ProtoReflect.Descriptor instead.
 func (*DeclinedPullRequests) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{55}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *DeclinedPullRequests) GetAll() []*notifypb.Declined {
@@ -5670,7 +5733,7 @@ type PreviewAdvance struct {
 
 func (x *PreviewAdvance) Reset() {
 	*x = PreviewAdvance{}
-	mi := &file_api_commandpb_command_proto_msgTypes[56]
+	mi := &file_api_commandpb_command_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5682,7 +5745,7 @@ func (x *PreviewAdvance) String() string {
 func (*PreviewAdvance) ProtoMessage() {}
 
 func (x *PreviewAdvance) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[56]
+	mi := &file_api_commandpb_command_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5695,7 +5758,7 @@ func (x *PreviewAdvance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PreviewAdvance.ProtoReflect.Descriptor instead.
 func (*PreviewAdvance) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{56}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *PreviewAdvance) GetProject() string {
@@ -5728,7 +5791,7 @@ type ConfigSet struct {
 
 func (x *ConfigSet) Reset() {
 	*x = ConfigSet{}
-	mi := &file_api_commandpb_command_proto_msgTypes[57]
+	mi := &file_api_commandpb_command_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5740,7 +5803,7 @@ func (x *ConfigSet) String() string {
 func (*ConfigSet) ProtoMessage() {}
 
 func (x *ConfigSet) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[57]
+	mi := &file_api_commandpb_command_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5753,7 +5816,7 @@ func (x *ConfigSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigSet.ProtoReflect.Descriptor instead.
 func (*ConfigSet) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{57}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *ConfigSet) GetChanges() []*configpb.Change {
@@ -5775,7 +5838,7 @@ type ConfigPolicySet struct {
 
 func (x *ConfigPolicySet) Reset() {
 	*x = ConfigPolicySet{}
-	mi := &file_api_commandpb_command_proto_msgTypes[58]
+	mi := &file_api_commandpb_command_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5787,7 +5850,7 @@ func (x *ConfigPolicySet) String() string {
 func (*ConfigPolicySet) ProtoMessage() {}
 
 func (x *ConfigPolicySet) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[58]
+	mi := &file_api_commandpb_command_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5800,7 +5863,7 @@ func (x *ConfigPolicySet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigPolicySet.ProtoReflect.Descriptor instead.
 func (*ConfigPolicySet) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{58}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *ConfigPolicySet) GetProject() string {
@@ -5833,7 +5896,7 @@ type ForkBegin struct {
 
 func (x *ForkBegin) Reset() {
 	*x = ForkBegin{}
-	mi := &file_api_commandpb_command_proto_msgTypes[59]
+	mi := &file_api_commandpb_command_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5845,7 +5908,7 @@ func (x *ForkBegin) String() string {
 func (*ForkBegin) ProtoMessage() {}
 
 func (x *ForkBegin) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[59]
+	mi := &file_api_commandpb_command_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5858,7 +5921,7 @@ func (x *ForkBegin) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForkBegin.ProtoReflect.Descriptor instead.
 func (*ForkBegin) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{59}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{60}
 }
 
 // ForkCopy gives that fork those of these rows that it lacks.
@@ -5875,7 +5938,7 @@ type ForkCopy struct {
 
 func (x *ForkCopy) Reset() {
 	*x = ForkCopy{}
-	mi := &file_api_commandpb_command_proto_msgTypes[60]
+	mi := &file_api_commandpb_command_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5887,7 +5950,7 @@ func (x *ForkCopy) String() string {
 func (*ForkCopy) ProtoMessage() {}
 
 func (x *ForkCopy) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[60]
+	mi := &file_api_commandpb_command_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5900,7 +5963,7 @@ func (x *ForkCopy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForkCopy.ProtoReflect.Descriptor instead.
 func (*ForkCopy) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{60}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *ForkCopy) GetVariables() []*configpb.Change {
@@ -5950,7 +6013,7 @@ type ArtifactCopy struct {
 
 func (x *ArtifactCopy) Reset() {
 	*x = ArtifactCopy{}
-	mi := &file_api_commandpb_command_proto_msgTypes[61]
+	mi := &file_api_commandpb_command_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5962,7 +6025,7 @@ func (x *ArtifactCopy) String() string {
 func (*ArtifactCopy) ProtoMessage() {}
 
 func (x *ArtifactCopy) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[61]
+	mi := &file_api_commandpb_command_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5975,7 +6038,7 @@ func (x *ArtifactCopy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ArtifactCopy.ProtoReflect.Descriptor instead.
 func (*ArtifactCopy) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{61}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *ArtifactCopy) GetFromId() string {
@@ -6008,7 +6071,7 @@ type ForkFinish struct {
 
 func (x *ForkFinish) Reset() {
 	*x = ForkFinish{}
-	mi := &file_api_commandpb_command_proto_msgTypes[62]
+	mi := &file_api_commandpb_command_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6020,7 +6083,7 @@ func (x *ForkFinish) String() string {
 func (*ForkFinish) ProtoMessage() {}
 
 func (x *ForkFinish) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[62]
+	mi := &file_api_commandpb_command_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6033,7 +6096,7 @@ func (x *ForkFinish) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForkFinish.ProtoReflect.Descriptor instead.
 func (*ForkFinish) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{62}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{63}
 }
 
 // WorkspaceForget deletes the rows of the workspace that the calling job destroys.
@@ -6045,7 +6108,7 @@ type WorkspaceForget struct {
 
 func (x *WorkspaceForget) Reset() {
 	*x = WorkspaceForget{}
-	mi := &file_api_commandpb_command_proto_msgTypes[63]
+	mi := &file_api_commandpb_command_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6057,7 +6120,7 @@ func (x *WorkspaceForget) String() string {
 func (*WorkspaceForget) ProtoMessage() {}
 
 func (x *WorkspaceForget) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[63]
+	mi := &file_api_commandpb_command_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6070,7 +6133,7 @@ func (x *WorkspaceForget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkspaceForget.ProtoReflect.Descriptor instead.
 func (*WorkspaceForget) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{63}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{64}
 }
 
 type BuildCreate struct {
@@ -6082,7 +6145,7 @@ type BuildCreate struct {
 
 func (x *BuildCreate) Reset() {
 	*x = BuildCreate{}
-	mi := &file_api_commandpb_command_proto_msgTypes[64]
+	mi := &file_api_commandpb_command_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6094,7 +6157,7 @@ func (x *BuildCreate) String() string {
 func (*BuildCreate) ProtoMessage() {}
 
 func (x *BuildCreate) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[64]
+	mi := &file_api_commandpb_command_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6107,7 +6170,7 @@ func (x *BuildCreate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BuildCreate.ProtoReflect.Descriptor instead.
 func (*BuildCreate) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{64}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *BuildCreate) GetBuild() *deploymentpb.Build {
@@ -6129,7 +6192,7 @@ type BuildFinish struct {
 
 func (x *BuildFinish) Reset() {
 	*x = BuildFinish{}
-	mi := &file_api_commandpb_command_proto_msgTypes[65]
+	mi := &file_api_commandpb_command_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6141,7 +6204,7 @@ func (x *BuildFinish) String() string {
 func (*BuildFinish) ProtoMessage() {}
 
 func (x *BuildFinish) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[65]
+	mi := &file_api_commandpb_command_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6154,7 +6217,7 @@ func (x *BuildFinish) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BuildFinish.ProtoReflect.Descriptor instead.
 func (*BuildFinish) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{65}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *BuildFinish) GetId() string {
@@ -6195,7 +6258,7 @@ type DeploymentCreate struct {
 
 func (x *DeploymentCreate) Reset() {
 	*x = DeploymentCreate{}
-	mi := &file_api_commandpb_command_proto_msgTypes[66]
+	mi := &file_api_commandpb_command_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6207,7 +6270,7 @@ func (x *DeploymentCreate) String() string {
 func (*DeploymentCreate) ProtoMessage() {}
 
 func (x *DeploymentCreate) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[66]
+	mi := &file_api_commandpb_command_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6220,7 +6283,7 @@ func (x *DeploymentCreate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeploymentCreate.ProtoReflect.Descriptor instead.
 func (*DeploymentCreate) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{66}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *DeploymentCreate) GetDeployment() *deploymentpb.Deployment {
@@ -6249,7 +6312,7 @@ type DeploymentFinish struct {
 
 func (x *DeploymentFinish) Reset() {
 	*x = DeploymentFinish{}
-	mi := &file_api_commandpb_command_proto_msgTypes[67]
+	mi := &file_api_commandpb_command_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6261,7 +6324,7 @@ func (x *DeploymentFinish) String() string {
 func (*DeploymentFinish) ProtoMessage() {}
 
 func (x *DeploymentFinish) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[67]
+	mi := &file_api_commandpb_command_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6274,7 +6337,7 @@ func (x *DeploymentFinish) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeploymentFinish.ProtoReflect.Descriptor instead.
 func (*DeploymentFinish) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{67}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *DeploymentFinish) GetId() string {
@@ -6315,7 +6378,7 @@ type DeploymentDestroy struct {
 
 func (x *DeploymentDestroy) Reset() {
 	*x = DeploymentDestroy{}
-	mi := &file_api_commandpb_command_proto_msgTypes[68]
+	mi := &file_api_commandpb_command_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6327,7 +6390,7 @@ func (x *DeploymentDestroy) String() string {
 func (*DeploymentDestroy) ProtoMessage() {}
 
 func (x *DeploymentDestroy) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[68]
+	mi := &file_api_commandpb_command_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6340,7 +6403,7 @@ func (x *DeploymentDestroy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeploymentDestroy.ProtoReflect.Descriptor instead.
 func (*DeploymentDestroy) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{68}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *DeploymentDestroy) GetId() string {
@@ -6367,7 +6430,7 @@ type DeploymentRestart struct {
 
 func (x *DeploymentRestart) Reset() {
 	*x = DeploymentRestart{}
-	mi := &file_api_commandpb_command_proto_msgTypes[69]
+	mi := &file_api_commandpb_command_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6379,7 +6442,7 @@ func (x *DeploymentRestart) String() string {
 func (*DeploymentRestart) ProtoMessage() {}
 
 func (x *DeploymentRestart) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[69]
+	mi := &file_api_commandpb_command_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6392,7 +6455,7 @@ func (x *DeploymentRestart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeploymentRestart.ProtoReflect.Descriptor instead.
 func (*DeploymentRestart) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{69}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *DeploymentRestart) GetId() string {
@@ -6414,7 +6477,7 @@ type DeploymentScale struct {
 
 func (x *DeploymentScale) Reset() {
 	*x = DeploymentScale{}
-	mi := &file_api_commandpb_command_proto_msgTypes[70]
+	mi := &file_api_commandpb_command_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6426,7 +6489,7 @@ func (x *DeploymentScale) String() string {
 func (*DeploymentScale) ProtoMessage() {}
 
 func (x *DeploymentScale) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[70]
+	mi := &file_api_commandpb_command_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6439,7 +6502,7 @@ func (x *DeploymentScale) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeploymentScale.ProtoReflect.Descriptor instead.
 func (*DeploymentScale) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{70}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *DeploymentScale) GetId() string {
@@ -6472,7 +6535,7 @@ type ReleaseCreate struct {
 
 func (x *ReleaseCreate) Reset() {
 	*x = ReleaseCreate{}
-	mi := &file_api_commandpb_command_proto_msgTypes[71]
+	mi := &file_api_commandpb_command_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6484,7 +6547,7 @@ func (x *ReleaseCreate) String() string {
 func (*ReleaseCreate) ProtoMessage() {}
 
 func (x *ReleaseCreate) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[71]
+	mi := &file_api_commandpb_command_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6497,7 +6560,7 @@ func (x *ReleaseCreate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseCreate.ProtoReflect.Descriptor instead.
 func (*ReleaseCreate) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{71}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *ReleaseCreate) GetRelease() *deploymentpb.Release {
@@ -6520,7 +6583,7 @@ type ReleaseFinish struct {
 
 func (x *ReleaseFinish) Reset() {
 	*x = ReleaseFinish{}
-	mi := &file_api_commandpb_command_proto_msgTypes[72]
+	mi := &file_api_commandpb_command_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6532,7 +6595,7 @@ func (x *ReleaseFinish) String() string {
 func (*ReleaseFinish) ProtoMessage() {}
 
 func (x *ReleaseFinish) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[72]
+	mi := &file_api_commandpb_command_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6545,7 +6608,7 @@ func (x *ReleaseFinish) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseFinish.ProtoReflect.Descriptor instead.
 func (*ReleaseFinish) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{72}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *ReleaseFinish) GetId() string {
@@ -6594,7 +6657,7 @@ type InstanceAttach struct {
 
 func (x *InstanceAttach) Reset() {
 	*x = InstanceAttach{}
-	mi := &file_api_commandpb_command_proto_msgTypes[73]
+	mi := &file_api_commandpb_command_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6606,7 +6669,7 @@ func (x *InstanceAttach) String() string {
 func (*InstanceAttach) ProtoMessage() {}
 
 func (x *InstanceAttach) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[73]
+	mi := &file_api_commandpb_command_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6619,7 +6682,7 @@ func (x *InstanceAttach) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InstanceAttach.ProtoReflect.Descriptor instead.
 func (*InstanceAttach) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{73}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *InstanceAttach) GetInstance() *deploymentpb.Instance {
@@ -6655,7 +6718,7 @@ type InstanceUpdate struct {
 
 func (x *InstanceUpdate) Reset() {
 	*x = InstanceUpdate{}
-	mi := &file_api_commandpb_command_proto_msgTypes[74]
+	mi := &file_api_commandpb_command_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6667,7 +6730,7 @@ func (x *InstanceUpdate) String() string {
 func (*InstanceUpdate) ProtoMessage() {}
 
 func (x *InstanceUpdate) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[74]
+	mi := &file_api_commandpb_command_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6680,7 +6743,7 @@ func (x *InstanceUpdate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InstanceUpdate.ProtoReflect.Descriptor instead.
 func (*InstanceUpdate) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{74}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *InstanceUpdate) GetId() string {
@@ -6813,7 +6876,7 @@ type DeploymentsSleep struct {
 
 func (x *DeploymentsSleep) Reset() {
 	*x = DeploymentsSleep{}
-	mi := &file_api_commandpb_command_proto_msgTypes[75]
+	mi := &file_api_commandpb_command_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6825,7 +6888,7 @@ func (x *DeploymentsSleep) String() string {
 func (*DeploymentsSleep) ProtoMessage() {}
 
 func (x *DeploymentsSleep) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[75]
+	mi := &file_api_commandpb_command_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6838,7 +6901,7 @@ func (x *DeploymentsSleep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeploymentsSleep.ProtoReflect.Descriptor instead.
 func (*DeploymentsSleep) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{75}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *DeploymentsSleep) GetDeployments() []*DeploymentsSleep_Deployment {
@@ -6858,7 +6921,7 @@ type DeploymentsWake struct {
 
 func (x *DeploymentsWake) Reset() {
 	*x = DeploymentsWake{}
-	mi := &file_api_commandpb_command_proto_msgTypes[76]
+	mi := &file_api_commandpb_command_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6870,7 +6933,7 @@ func (x *DeploymentsWake) String() string {
 func (*DeploymentsWake) ProtoMessage() {}
 
 func (x *DeploymentsWake) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[76]
+	mi := &file_api_commandpb_command_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6883,7 +6946,7 @@ func (x *DeploymentsWake) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeploymentsWake.ProtoReflect.Descriptor instead.
 func (*DeploymentsWake) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{76}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *DeploymentsWake) GetIds() []string {
@@ -6905,7 +6968,7 @@ type RestartGrant struct {
 
 func (x *RestartGrant) Reset() {
 	*x = RestartGrant{}
-	mi := &file_api_commandpb_command_proto_msgTypes[77]
+	mi := &file_api_commandpb_command_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6917,7 +6980,7 @@ func (x *RestartGrant) String() string {
 func (*RestartGrant) ProtoMessage() {}
 
 func (x *RestartGrant) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[77]
+	mi := &file_api_commandpb_command_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6930,7 +6993,7 @@ func (x *RestartGrant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestartGrant.ProtoReflect.Descriptor instead.
 func (*RestartGrant) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{77}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *RestartGrant) GetDeploymentId() string {
@@ -6960,7 +7023,7 @@ type ExecStart struct {
 
 func (x *ExecStart) Reset() {
 	*x = ExecStart{}
-	mi := &file_api_commandpb_command_proto_msgTypes[78]
+	mi := &file_api_commandpb_command_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6972,7 +7035,7 @@ func (x *ExecStart) String() string {
 func (*ExecStart) ProtoMessage() {}
 
 func (x *ExecStart) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[78]
+	mi := &file_api_commandpb_command_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6985,7 +7048,7 @@ func (x *ExecStart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecStart.ProtoReflect.Descriptor instead.
 func (*ExecStart) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{78}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *ExecStart) GetSession() *execpb.Session {
@@ -7016,7 +7079,7 @@ type ExecEnd struct {
 
 func (x *ExecEnd) Reset() {
 	*x = ExecEnd{}
-	mi := &file_api_commandpb_command_proto_msgTypes[79]
+	mi := &file_api_commandpb_command_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7028,7 +7091,7 @@ func (x *ExecEnd) String() string {
 func (*ExecEnd) ProtoMessage() {}
 
 func (x *ExecEnd) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[79]
+	mi := &file_api_commandpb_command_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7041,7 +7104,7 @@ func (x *ExecEnd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecEnd.ProtoReflect.Descriptor instead.
 func (*ExecEnd) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{79}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *ExecEnd) GetId() string {
@@ -7081,7 +7144,7 @@ type RunnerAttach struct {
 
 func (x *RunnerAttach) Reset() {
 	*x = RunnerAttach{}
-	mi := &file_api_commandpb_command_proto_msgTypes[80]
+	mi := &file_api_commandpb_command_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7093,7 +7156,7 @@ func (x *RunnerAttach) String() string {
 func (*RunnerAttach) ProtoMessage() {}
 
 func (x *RunnerAttach) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[80]
+	mi := &file_api_commandpb_command_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7106,7 +7169,7 @@ func (x *RunnerAttach) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunnerAttach.ProtoReflect.Descriptor instead.
 func (*RunnerAttach) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{80}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *RunnerAttach) GetRunner() *runnerpb.Runner {
@@ -7129,7 +7192,7 @@ type RunnerDetach struct {
 
 func (x *RunnerDetach) Reset() {
 	*x = RunnerDetach{}
-	mi := &file_api_commandpb_command_proto_msgTypes[81]
+	mi := &file_api_commandpb_command_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7141,7 +7204,7 @@ func (x *RunnerDetach) String() string {
 func (*RunnerDetach) ProtoMessage() {}
 
 func (x *RunnerDetach) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[81]
+	mi := &file_api_commandpb_command_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7154,7 +7217,7 @@ func (x *RunnerDetach) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunnerDetach.ProtoReflect.Descriptor instead.
 func (*RunnerDetach) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{81}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *RunnerDetach) GetId() string {
@@ -7204,7 +7267,7 @@ type SwarmSet struct {
 
 func (x *SwarmSet) Reset() {
 	*x = SwarmSet{}
-	mi := &file_api_commandpb_command_proto_msgTypes[82]
+	mi := &file_api_commandpb_command_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7216,7 +7279,7 @@ func (x *SwarmSet) String() string {
 func (*SwarmSet) ProtoMessage() {}
 
 func (x *SwarmSet) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[82]
+	mi := &file_api_commandpb_command_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7229,7 +7292,7 @@ func (x *SwarmSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SwarmSet.ProtoReflect.Descriptor instead.
 func (*SwarmSet) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{82}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *SwarmSet) GetFence() *deploymentpb.Fence {
@@ -7257,7 +7320,7 @@ type JobSubmit struct {
 
 func (x *JobSubmit) Reset() {
 	*x = JobSubmit{}
-	mi := &file_api_commandpb_command_proto_msgTypes[83]
+	mi := &file_api_commandpb_command_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7269,7 +7332,7 @@ func (x *JobSubmit) String() string {
 func (*JobSubmit) ProtoMessage() {}
 
 func (x *JobSubmit) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[83]
+	mi := &file_api_commandpb_command_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7282,7 +7345,7 @@ func (x *JobSubmit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobSubmit.ProtoReflect.Descriptor instead.
 func (*JobSubmit) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{83}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *JobSubmit) GetId() string {
@@ -7319,7 +7382,7 @@ type JobAssign struct {
 
 func (x *JobAssign) Reset() {
 	*x = JobAssign{}
-	mi := &file_api_commandpb_command_proto_msgTypes[84]
+	mi := &file_api_commandpb_command_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7331,7 +7394,7 @@ func (x *JobAssign) String() string {
 func (*JobAssign) ProtoMessage() {}
 
 func (x *JobAssign) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[84]
+	mi := &file_api_commandpb_command_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7344,7 +7407,7 @@ func (x *JobAssign) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobAssign.ProtoReflect.Descriptor instead.
 func (*JobAssign) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{84}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *JobAssign) GetId() string {
@@ -7378,7 +7441,7 @@ type JobStage struct {
 
 func (x *JobStage) Reset() {
 	*x = JobStage{}
-	mi := &file_api_commandpb_command_proto_msgTypes[85]
+	mi := &file_api_commandpb_command_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7390,7 +7453,7 @@ func (x *JobStage) String() string {
 func (*JobStage) ProtoMessage() {}
 
 func (x *JobStage) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[85]
+	mi := &file_api_commandpb_command_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7403,7 +7466,7 @@ func (x *JobStage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobStage.ProtoReflect.Descriptor instead.
 func (*JobStage) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{85}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *JobStage) GetFence() *deploymentpb.Fence {
@@ -7437,7 +7500,7 @@ type JobFinish struct {
 
 func (x *JobFinish) Reset() {
 	*x = JobFinish{}
-	mi := &file_api_commandpb_command_proto_msgTypes[86]
+	mi := &file_api_commandpb_command_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7449,7 +7512,7 @@ func (x *JobFinish) String() string {
 func (*JobFinish) ProtoMessage() {}
 
 func (x *JobFinish) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[86]
+	mi := &file_api_commandpb_command_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7462,7 +7525,7 @@ func (x *JobFinish) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobFinish.ProtoReflect.Descriptor instead.
 func (*JobFinish) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{86}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *JobFinish) GetFence() *deploymentpb.Fence {
@@ -7538,7 +7601,7 @@ type JobCancel struct {
 
 func (x *JobCancel) Reset() {
 	*x = JobCancel{}
-	mi := &file_api_commandpb_command_proto_msgTypes[87]
+	mi := &file_api_commandpb_command_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7550,7 +7613,7 @@ func (x *JobCancel) String() string {
 func (*JobCancel) ProtoMessage() {}
 
 func (x *JobCancel) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[87]
+	mi := &file_api_commandpb_command_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7563,7 +7626,7 @@ func (x *JobCancel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobCancel.ProtoReflect.Descriptor instead.
 func (*JobCancel) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{87}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *JobCancel) GetId() string {
@@ -7587,7 +7650,7 @@ type JobExpire struct {
 
 func (x *JobExpire) Reset() {
 	*x = JobExpire{}
-	mi := &file_api_commandpb_command_proto_msgTypes[88]
+	mi := &file_api_commandpb_command_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7599,7 +7662,7 @@ func (x *JobExpire) String() string {
 func (*JobExpire) ProtoMessage() {}
 
 func (x *JobExpire) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[88]
+	mi := &file_api_commandpb_command_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7612,7 +7675,7 @@ func (x *JobExpire) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobExpire.ProtoReflect.Descriptor instead.
 func (*JobExpire) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{88}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *JobExpire) GetFence() *deploymentpb.Fence {
@@ -7660,7 +7723,7 @@ type Prune struct {
 
 func (x *Prune) Reset() {
 	*x = Prune{}
-	mi := &file_api_commandpb_command_proto_msgTypes[89]
+	mi := &file_api_commandpb_command_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7672,7 +7735,7 @@ func (x *Prune) String() string {
 func (*Prune) ProtoMessage() {}
 
 func (x *Prune) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[89]
+	mi := &file_api_commandpb_command_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7685,7 +7748,7 @@ func (x *Prune) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Prune.ProtoReflect.Descriptor instead.
 func (*Prune) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{89}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *Prune) GetMax() uint32 {
@@ -7741,7 +7804,7 @@ type HostnameAdd struct {
 
 func (x *HostnameAdd) Reset() {
 	*x = HostnameAdd{}
-	mi := &file_api_commandpb_command_proto_msgTypes[90]
+	mi := &file_api_commandpb_command_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7753,7 +7816,7 @@ func (x *HostnameAdd) String() string {
 func (*HostnameAdd) ProtoMessage() {}
 
 func (x *HostnameAdd) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[90]
+	mi := &file_api_commandpb_command_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7766,7 +7829,7 @@ func (x *HostnameAdd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HostnameAdd.ProtoReflect.Descriptor instead.
 func (*HostnameAdd) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{90}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *HostnameAdd) GetHostname() *hostnamepb.Hostname {
@@ -7785,7 +7848,7 @@ type HostnameDelete struct {
 
 func (x *HostnameDelete) Reset() {
 	*x = HostnameDelete{}
-	mi := &file_api_commandpb_command_proto_msgTypes[91]
+	mi := &file_api_commandpb_command_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7797,7 +7860,7 @@ func (x *HostnameDelete) String() string {
 func (*HostnameDelete) ProtoMessage() {}
 
 func (x *HostnameDelete) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[91]
+	mi := &file_api_commandpb_command_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7810,7 +7873,7 @@ func (x *HostnameDelete) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HostnameDelete.ProtoReflect.Descriptor instead.
 func (*HostnameDelete) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{91}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *HostnameDelete) GetName() string {
@@ -7832,7 +7895,7 @@ type LabelsReserve struct {
 
 func (x *LabelsReserve) Reset() {
 	*x = LabelsReserve{}
-	mi := &file_api_commandpb_command_proto_msgTypes[92]
+	mi := &file_api_commandpb_command_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7844,7 +7907,7 @@ func (x *LabelsReserve) String() string {
 func (*LabelsReserve) ProtoMessage() {}
 
 func (x *LabelsReserve) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[92]
+	mi := &file_api_commandpb_command_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7857,7 +7920,7 @@ func (x *LabelsReserve) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LabelsReserve.ProtoReflect.Descriptor instead.
 func (*LabelsReserve) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{92}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *LabelsReserve) GetApp() *apppb.Ref {
@@ -7891,7 +7954,7 @@ type HostnameRedirect struct {
 
 func (x *HostnameRedirect) Reset() {
 	*x = HostnameRedirect{}
-	mi := &file_api_commandpb_command_proto_msgTypes[93]
+	mi := &file_api_commandpb_command_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7903,7 +7966,7 @@ func (x *HostnameRedirect) String() string {
 func (*HostnameRedirect) ProtoMessage() {}
 
 func (x *HostnameRedirect) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[93]
+	mi := &file_api_commandpb_command_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7916,7 +7979,7 @@ func (x *HostnameRedirect) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HostnameRedirect.ProtoReflect.Descriptor instead.
 func (*HostnameRedirect) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{93}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *HostnameRedirect) GetHostname() *hostnamepb.Hostname {
@@ -7938,7 +8001,7 @@ type PathAdd struct {
 
 func (x *PathAdd) Reset() {
 	*x = PathAdd{}
-	mi := &file_api_commandpb_command_proto_msgTypes[94]
+	mi := &file_api_commandpb_command_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7950,7 +8013,7 @@ func (x *PathAdd) String() string {
 func (*PathAdd) ProtoMessage() {}
 
 func (x *PathAdd) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[94]
+	mi := &file_api_commandpb_command_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7963,7 +8026,7 @@ func (x *PathAdd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PathAdd.ProtoReflect.Descriptor instead.
 func (*PathAdd) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{94}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *PathAdd) GetHost() string {
@@ -7997,7 +8060,7 @@ type PathDelete struct {
 
 func (x *PathDelete) Reset() {
 	*x = PathDelete{}
-	mi := &file_api_commandpb_command_proto_msgTypes[95]
+	mi := &file_api_commandpb_command_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8009,7 +8072,7 @@ func (x *PathDelete) String() string {
 func (*PathDelete) ProtoMessage() {}
 
 func (x *PathDelete) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[95]
+	mi := &file_api_commandpb_command_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8022,7 +8085,7 @@ func (x *PathDelete) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PathDelete.ProtoReflect.Descriptor instead.
 func (*PathDelete) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{95}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *PathDelete) GetHost() string {
@@ -8052,7 +8115,7 @@ type RulesSet struct {
 
 func (x *RulesSet) Reset() {
 	*x = RulesSet{}
-	mi := &file_api_commandpb_command_proto_msgTypes[96]
+	mi := &file_api_commandpb_command_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8064,7 +8127,7 @@ func (x *RulesSet) String() string {
 func (*RulesSet) ProtoMessage() {}
 
 func (x *RulesSet) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[96]
+	mi := &file_api_commandpb_command_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8077,7 +8140,7 @@ func (x *RulesSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RulesSet.ProtoReflect.Descriptor instead.
 func (*RulesSet) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{96}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *RulesSet) GetApp() *apppb.Ref {
@@ -8119,7 +8182,7 @@ type MaintenanceSet struct {
 
 func (x *MaintenanceSet) Reset() {
 	*x = MaintenanceSet{}
-	mi := &file_api_commandpb_command_proto_msgTypes[97]
+	mi := &file_api_commandpb_command_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8131,7 +8194,7 @@ func (x *MaintenanceSet) String() string {
 func (*MaintenanceSet) ProtoMessage() {}
 
 func (x *MaintenanceSet) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[97]
+	mi := &file_api_commandpb_command_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8144,7 +8207,7 @@ func (x *MaintenanceSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MaintenanceSet.ProtoReflect.Descriptor instead.
 func (*MaintenanceSet) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{97}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *MaintenanceSet) GetApp() *apppb.Ref {
@@ -8171,7 +8234,7 @@ type PortRangesChange struct {
 
 func (x *PortRangesChange) Reset() {
 	*x = PortRangesChange{}
-	mi := &file_api_commandpb_command_proto_msgTypes[98]
+	mi := &file_api_commandpb_command_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8183,7 +8246,7 @@ func (x *PortRangesChange) String() string {
 func (*PortRangesChange) ProtoMessage() {}
 
 func (x *PortRangesChange) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[98]
+	mi := &file_api_commandpb_command_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8196,7 +8259,7 @@ func (x *PortRangesChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PortRangesChange.ProtoReflect.Descriptor instead.
 func (*PortRangesChange) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{98}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *PortRangesChange) GetChange() *portpb.ChangeRangesRequest {
@@ -8217,7 +8280,7 @@ type PortsReport struct {
 
 func (x *PortsReport) Reset() {
 	*x = PortsReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[99]
+	mi := &file_api_commandpb_command_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8229,7 +8292,7 @@ func (x *PortsReport) String() string {
 func (*PortsReport) ProtoMessage() {}
 
 func (x *PortsReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[99]
+	mi := &file_api_commandpb_command_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8242,7 +8305,7 @@ func (x *PortsReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PortsReport.ProtoReflect.Descriptor instead.
 func (*PortsReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{99}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *PortsReport) GetNodeId() string {
@@ -8269,7 +8332,7 @@ type PortResult struct {
 
 func (x *PortResult) Reset() {
 	*x = PortResult{}
-	mi := &file_api_commandpb_command_proto_msgTypes[100]
+	mi := &file_api_commandpb_command_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8281,7 +8344,7 @@ func (x *PortResult) String() string {
 func (*PortResult) ProtoMessage() {}
 
 func (x *PortResult) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[100]
+	mi := &file_api_commandpb_command_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8294,7 +8357,7 @@ func (x *PortResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PortResult.ProtoReflect.Descriptor instead.
 func (*PortResult) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{100}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *PortResult) GetNumber() uint32 {
@@ -8326,7 +8389,7 @@ type ScheduleDue struct {
 
 func (x *ScheduleDue) Reset() {
 	*x = ScheduleDue{}
-	mi := &file_api_commandpb_command_proto_msgTypes[101]
+	mi := &file_api_commandpb_command_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8338,7 +8401,7 @@ func (x *ScheduleDue) String() string {
 func (*ScheduleDue) ProtoMessage() {}
 
 func (x *ScheduleDue) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[101]
+	mi := &file_api_commandpb_command_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8351,7 +8414,7 @@ func (x *ScheduleDue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleDue.ProtoReflect.Descriptor instead.
 func (*ScheduleDue) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{101}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *ScheduleDue) GetApp() *apppb.Ref {
@@ -8408,7 +8471,7 @@ type ScheduleStart struct {
 
 func (x *ScheduleStart) Reset() {
 	*x = ScheduleStart{}
-	mi := &file_api_commandpb_command_proto_msgTypes[102]
+	mi := &file_api_commandpb_command_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8420,7 +8483,7 @@ func (x *ScheduleStart) String() string {
 func (*ScheduleStart) ProtoMessage() {}
 
 func (x *ScheduleStart) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[102]
+	mi := &file_api_commandpb_command_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8433,7 +8496,7 @@ func (x *ScheduleStart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleStart.ProtoReflect.Descriptor instead.
 func (*ScheduleStart) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{102}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *ScheduleStart) GetApp() *apppb.Ref {
@@ -8468,7 +8531,7 @@ type ScheduleStop struct {
 
 func (x *ScheduleStop) Reset() {
 	*x = ScheduleStop{}
-	mi := &file_api_commandpb_command_proto_msgTypes[103]
+	mi := &file_api_commandpb_command_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8480,7 +8543,7 @@ func (x *ScheduleStop) String() string {
 func (*ScheduleStop) ProtoMessage() {}
 
 func (x *ScheduleStop) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[103]
+	mi := &file_api_commandpb_command_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8493,7 +8556,7 @@ func (x *ScheduleStop) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleStop.ProtoReflect.Descriptor instead.
 func (*ScheduleStop) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{103}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *ScheduleStop) GetApp() *apppb.Ref {
@@ -8522,7 +8585,7 @@ type ScheduleClaim struct {
 
 func (x *ScheduleClaim) Reset() {
 	*x = ScheduleClaim{}
-	mi := &file_api_commandpb_command_proto_msgTypes[104]
+	mi := &file_api_commandpb_command_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8534,7 +8597,7 @@ func (x *ScheduleClaim) String() string {
 func (*ScheduleClaim) ProtoMessage() {}
 
 func (x *ScheduleClaim) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[104]
+	mi := &file_api_commandpb_command_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8547,7 +8610,7 @@ func (x *ScheduleClaim) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleClaim.ProtoReflect.Descriptor instead.
 func (*ScheduleClaim) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{104}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *ScheduleClaim) GetId() string {
@@ -8587,7 +8650,7 @@ type ScheduleReport struct {
 
 func (x *ScheduleReport) Reset() {
 	*x = ScheduleReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[105]
+	mi := &file_api_commandpb_command_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8599,7 +8662,7 @@ func (x *ScheduleReport) String() string {
 func (*ScheduleReport) ProtoMessage() {}
 
 func (x *ScheduleReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[105]
+	mi := &file_api_commandpb_command_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8612,7 +8675,7 @@ func (x *ScheduleReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleReport.ProtoReflect.Descriptor instead.
 func (*ScheduleReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{105}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *ScheduleReport) GetId() string {
@@ -8666,7 +8729,7 @@ type URLSettingsSet struct {
 
 func (x *URLSettingsSet) Reset() {
 	*x = URLSettingsSet{}
-	mi := &file_api_commandpb_command_proto_msgTypes[106]
+	mi := &file_api_commandpb_command_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8678,7 +8741,7 @@ func (x *URLSettingsSet) String() string {
 func (*URLSettingsSet) ProtoMessage() {}
 
 func (x *URLSettingsSet) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[106]
+	mi := &file_api_commandpb_command_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8691,7 +8754,7 @@ func (x *URLSettingsSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use URLSettingsSet.ProtoReflect.Descriptor instead.
 func (*URLSettingsSet) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{106}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *URLSettingsSet) GetSettings() *hostnamepb.Settings {
@@ -8710,7 +8773,7 @@ type CertificatePut struct {
 
 func (x *CertificatePut) Reset() {
 	*x = CertificatePut{}
-	mi := &file_api_commandpb_command_proto_msgTypes[107]
+	mi := &file_api_commandpb_command_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8722,7 +8785,7 @@ func (x *CertificatePut) String() string {
 func (*CertificatePut) ProtoMessage() {}
 
 func (x *CertificatePut) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[107]
+	mi := &file_api_commandpb_command_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8735,7 +8798,7 @@ func (x *CertificatePut) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificatePut.ProtoReflect.Descriptor instead.
 func (*CertificatePut) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{107}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *CertificatePut) GetCertificate() *hostnamepb.Certificate {
@@ -8754,7 +8817,7 @@ type CertificateDelete struct {
 
 func (x *CertificateDelete) Reset() {
 	*x = CertificateDelete{}
-	mi := &file_api_commandpb_command_proto_msgTypes[108]
+	mi := &file_api_commandpb_command_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8766,7 +8829,7 @@ func (x *CertificateDelete) String() string {
 func (*CertificateDelete) ProtoMessage() {}
 
 func (x *CertificateDelete) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[108]
+	mi := &file_api_commandpb_command_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8779,7 +8842,7 @@ func (x *CertificateDelete) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificateDelete.ProtoReflect.Descriptor instead.
 func (*CertificateDelete) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{108}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *CertificateDelete) GetName() string {
@@ -8799,7 +8862,7 @@ type ChallengeSet struct {
 
 func (x *ChallengeSet) Reset() {
 	*x = ChallengeSet{}
-	mi := &file_api_commandpb_command_proto_msgTypes[109]
+	mi := &file_api_commandpb_command_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8811,7 +8874,7 @@ func (x *ChallengeSet) String() string {
 func (*ChallengeSet) ProtoMessage() {}
 
 func (x *ChallengeSet) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[109]
+	mi := &file_api_commandpb_command_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8824,7 +8887,7 @@ func (x *ChallengeSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChallengeSet.ProtoReflect.Descriptor instead.
 func (*ChallengeSet) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{109}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *ChallengeSet) GetChallenge() *hostnamepb.Challenge {
@@ -8844,7 +8907,7 @@ type NotifyAdd struct {
 
 func (x *NotifyAdd) Reset() {
 	*x = NotifyAdd{}
-	mi := &file_api_commandpb_command_proto_msgTypes[110]
+	mi := &file_api_commandpb_command_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8856,7 +8919,7 @@ func (x *NotifyAdd) String() string {
 func (*NotifyAdd) ProtoMessage() {}
 
 func (x *NotifyAdd) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[110]
+	mi := &file_api_commandpb_command_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8869,7 +8932,7 @@ func (x *NotifyAdd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotifyAdd.ProtoReflect.Descriptor instead.
 func (*NotifyAdd) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{110}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *NotifyAdd) GetTarget() *notifypb.Target {
@@ -8888,7 +8951,7 @@ type NotifyRemove struct {
 
 func (x *NotifyRemove) Reset() {
 	*x = NotifyRemove{}
-	mi := &file_api_commandpb_command_proto_msgTypes[111]
+	mi := &file_api_commandpb_command_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8900,7 +8963,7 @@ func (x *NotifyRemove) String() string {
 func (*NotifyRemove) ProtoMessage() {}
 
 func (x *NotifyRemove) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[111]
+	mi := &file_api_commandpb_command_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8913,7 +8976,7 @@ func (x *NotifyRemove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotifyRemove.ProtoReflect.Descriptor instead.
 func (*NotifyRemove) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{111}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *NotifyRemove) GetId() string {
@@ -8934,7 +8997,7 @@ type NotifyTest struct {
 
 func (x *NotifyTest) Reset() {
 	*x = NotifyTest{}
-	mi := &file_api_commandpb_command_proto_msgTypes[112]
+	mi := &file_api_commandpb_command_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8946,7 +9009,7 @@ func (x *NotifyTest) String() string {
 func (*NotifyTest) ProtoMessage() {}
 
 func (x *NotifyTest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[112]
+	mi := &file_api_commandpb_command_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8959,7 +9022,7 @@ func (x *NotifyTest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotifyTest.ProtoReflect.Descriptor instead.
 func (*NotifyTest) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{112}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *NotifyTest) GetId() string {
@@ -8987,7 +9050,7 @@ type NotifyAlerts struct {
 
 func (x *NotifyAlerts) Reset() {
 	*x = NotifyAlerts{}
-	mi := &file_api_commandpb_command_proto_msgTypes[113]
+	mi := &file_api_commandpb_command_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8999,7 +9062,7 @@ func (x *NotifyAlerts) String() string {
 func (*NotifyAlerts) ProtoMessage() {}
 
 func (x *NotifyAlerts) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[113]
+	mi := &file_api_commandpb_command_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9012,7 +9075,7 @@ func (x *NotifyAlerts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotifyAlerts.ProtoReflect.Descriptor instead.
 func (*NotifyAlerts) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{113}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *NotifyAlerts) GetAlerts() []*notifypb.Alert {
@@ -9043,7 +9106,7 @@ type NotifyAttempt struct {
 
 func (x *NotifyAttempt) Reset() {
 	*x = NotifyAttempt{}
-	mi := &file_api_commandpb_command_proto_msgTypes[114]
+	mi := &file_api_commandpb_command_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9055,7 +9118,7 @@ func (x *NotifyAttempt) String() string {
 func (*NotifyAttempt) ProtoMessage() {}
 
 func (x *NotifyAttempt) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[114]
+	mi := &file_api_commandpb_command_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9068,7 +9131,7 @@ func (x *NotifyAttempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotifyAttempt.ProtoReflect.Descriptor instead.
 func (*NotifyAttempt) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{114}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *NotifyAttempt) GetId() string {
@@ -9113,7 +9176,7 @@ type NotifyReport struct {
 
 func (x *NotifyReport) Reset() {
 	*x = NotifyReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[115]
+	mi := &file_api_commandpb_command_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9125,7 +9188,7 @@ func (x *NotifyReport) String() string {
 func (*NotifyReport) ProtoMessage() {}
 
 func (x *NotifyReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[115]
+	mi := &file_api_commandpb_command_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9138,7 +9201,7 @@ func (x *NotifyReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotifyReport.ProtoReflect.Descriptor instead.
 func (*NotifyReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{115}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *NotifyReport) GetId() string {
@@ -9187,7 +9250,7 @@ type PostAttempt struct {
 
 func (x *PostAttempt) Reset() {
 	*x = PostAttempt{}
-	mi := &file_api_commandpb_command_proto_msgTypes[116]
+	mi := &file_api_commandpb_command_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9199,7 +9262,7 @@ func (x *PostAttempt) String() string {
 func (*PostAttempt) ProtoMessage() {}
 
 func (x *PostAttempt) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[116]
+	mi := &file_api_commandpb_command_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9212,7 +9275,7 @@ func (x *PostAttempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PostAttempt.ProtoReflect.Descriptor instead.
 func (*PostAttempt) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{116}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *PostAttempt) GetProject() string {
@@ -9245,7 +9308,7 @@ type PostReport struct {
 
 func (x *PostReport) Reset() {
 	*x = PostReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[117]
+	mi := &file_api_commandpb_command_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9257,7 +9320,7 @@ func (x *PostReport) String() string {
 func (*PostReport) ProtoMessage() {}
 
 func (x *PostReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[117]
+	mi := &file_api_commandpb_command_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9270,7 +9333,7 @@ func (x *PostReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PostReport.ProtoReflect.Descriptor instead.
 func (*PostReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{117}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *PostReport) GetProject() string {
@@ -9332,7 +9395,7 @@ type LockTxn struct {
 
 func (x *LockTxn) Reset() {
 	*x = LockTxn{}
-	mi := &file_api_commandpb_command_proto_msgTypes[118]
+	mi := &file_api_commandpb_command_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9344,7 +9407,7 @@ func (x *LockTxn) String() string {
 func (*LockTxn) ProtoMessage() {}
 
 func (x *LockTxn) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[118]
+	mi := &file_api_commandpb_command_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9357,7 +9420,7 @@ func (x *LockTxn) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockTxn.ProtoReflect.Descriptor instead.
 func (*LockTxn) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{118}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{119}
 }
 
 func (x *LockTxn) GetTxn() *lockpb.TxnRequest {
@@ -9378,7 +9441,7 @@ type LockGrant struct {
 
 func (x *LockGrant) Reset() {
 	*x = LockGrant{}
-	mi := &file_api_commandpb_command_proto_msgTypes[119]
+	mi := &file_api_commandpb_command_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9390,7 +9453,7 @@ func (x *LockGrant) String() string {
 func (*LockGrant) ProtoMessage() {}
 
 func (x *LockGrant) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[119]
+	mi := &file_api_commandpb_command_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9403,7 +9466,7 @@ func (x *LockGrant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockGrant.ProtoReflect.Descriptor instead.
 func (*LockGrant) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{119}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *LockGrant) GetId() int64 {
@@ -9430,7 +9493,7 @@ type LockRevoke struct {
 
 func (x *LockRevoke) Reset() {
 	*x = LockRevoke{}
-	mi := &file_api_commandpb_command_proto_msgTypes[120]
+	mi := &file_api_commandpb_command_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9442,7 +9505,7 @@ func (x *LockRevoke) String() string {
 func (*LockRevoke) ProtoMessage() {}
 
 func (x *LockRevoke) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[120]
+	mi := &file_api_commandpb_command_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9455,7 +9518,7 @@ func (x *LockRevoke) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockRevoke.ProtoReflect.Descriptor instead.
 func (*LockRevoke) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{120}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *LockRevoke) GetId() int64 {
@@ -9475,7 +9538,7 @@ type LockExpire struct {
 
 func (x *LockExpire) Reset() {
 	*x = LockExpire{}
-	mi := &file_api_commandpb_command_proto_msgTypes[121]
+	mi := &file_api_commandpb_command_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9487,7 +9550,7 @@ func (x *LockExpire) String() string {
 func (*LockExpire) ProtoMessage() {}
 
 func (x *LockExpire) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[121]
+	mi := &file_api_commandpb_command_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9500,7 +9563,7 @@ func (x *LockExpire) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockExpire.ProtoReflect.Descriptor instead.
 func (*LockExpire) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{121}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{122}
 }
 
 func (x *LockExpire) GetLeases() []*lockpb.Lease {
@@ -9524,7 +9587,7 @@ type Request struct {
 
 func (x *Request) Reset() {
 	*x = Request{}
-	mi := &file_api_commandpb_command_proto_msgTypes[122]
+	mi := &file_api_commandpb_command_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9536,7 +9599,7 @@ func (x *Request) String() string {
 func (*Request) ProtoMessage() {}
 
 func (x *Request) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[122]
+	mi := &file_api_commandpb_command_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9549,7 +9612,7 @@ func (x *Request) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Request.ProtoReflect.Descriptor instead.
 func (*Request) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{122}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{123}
 }
 
 func (x *Request) GetTokenId() string {
@@ -9602,7 +9665,7 @@ type Meta struct {
 
 func (x *Meta) Reset() {
 	*x = Meta{}
-	mi := &file_api_commandpb_command_proto_msgTypes[123]
+	mi := &file_api_commandpb_command_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9614,7 +9677,7 @@ func (x *Meta) String() string {
 func (*Meta) ProtoMessage() {}
 
 func (x *Meta) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[123]
+	mi := &file_api_commandpb_command_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9627,7 +9690,7 @@ func (x *Meta) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Meta.ProtoReflect.Descriptor instead.
 func (*Meta) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{123}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{124}
 }
 
 func (x *Meta) GetClusterId() string {
@@ -9687,7 +9750,7 @@ type Counters struct {
 
 func (x *Counters) Reset() {
 	*x = Counters{}
-	mi := &file_api_commandpb_command_proto_msgTypes[124]
+	mi := &file_api_commandpb_command_proto_msgTypes[125]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9699,7 +9762,7 @@ func (x *Counters) String() string {
 func (*Counters) ProtoMessage() {}
 
 func (x *Counters) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[124]
+	mi := &file_api_commandpb_command_proto_msgTypes[125]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9712,7 +9775,7 @@ func (x *Counters) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Counters.ProtoReflect.Descriptor instead.
 func (*Counters) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{124}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{125}
 }
 
 func (x *Counters) GetApp() *apppb.Ref {
@@ -9767,7 +9830,7 @@ type SnapshotEnd struct {
 
 func (x *SnapshotEnd) Reset() {
 	*x = SnapshotEnd{}
-	mi := &file_api_commandpb_command_proto_msgTypes[125]
+	mi := &file_api_commandpb_command_proto_msgTypes[126]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9779,7 +9842,7 @@ func (x *SnapshotEnd) String() string {
 func (*SnapshotEnd) ProtoMessage() {}
 
 func (x *SnapshotEnd) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[125]
+	mi := &file_api_commandpb_command_proto_msgTypes[126]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9792,7 +9855,7 @@ func (x *SnapshotEnd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotEnd.ProtoReflect.Descriptor instead.
 func (*SnapshotEnd) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{125}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{126}
 }
 
 func (x *SnapshotEnd) GetTables() []*TableRows {
@@ -9812,7 +9875,7 @@ type TableRows struct {
 
 func (x *TableRows) Reset() {
 	*x = TableRows{}
-	mi := &file_api_commandpb_command_proto_msgTypes[126]
+	mi := &file_api_commandpb_command_proto_msgTypes[127]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9824,7 +9887,7 @@ func (x *TableRows) String() string {
 func (*TableRows) ProtoMessage() {}
 
 func (x *TableRows) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[126]
+	mi := &file_api_commandpb_command_proto_msgTypes[127]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9837,7 +9900,7 @@ func (x *TableRows) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TableRows.ProtoReflect.Descriptor instead.
 func (*TableRows) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{126}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{127}
 }
 
 func (x *TableRows) GetTable() string {
@@ -9864,7 +9927,7 @@ type MachineSettingsSet struct {
 
 func (x *MachineSettingsSet) Reset() {
 	*x = MachineSettingsSet{}
-	mi := &file_api_commandpb_command_proto_msgTypes[127]
+	mi := &file_api_commandpb_command_proto_msgTypes[128]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9876,7 +9939,7 @@ func (x *MachineSettingsSet) String() string {
 func (*MachineSettingsSet) ProtoMessage() {}
 
 func (x *MachineSettingsSet) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[127]
+	mi := &file_api_commandpb_command_proto_msgTypes[128]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9889,7 +9952,7 @@ func (x *MachineSettingsSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineSettingsSet.ProtoReflect.Descriptor instead.
 func (*MachineSettingsSet) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{127}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{128}
 }
 
 func (x *MachineSettingsSet) GetChange() *machinepb.SetSettingsRequest {
@@ -9911,7 +9974,7 @@ type MachineRegister struct {
 
 func (x *MachineRegister) Reset() {
 	*x = MachineRegister{}
-	mi := &file_api_commandpb_command_proto_msgTypes[128]
+	mi := &file_api_commandpb_command_proto_msgTypes[129]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9923,7 +9986,7 @@ func (x *MachineRegister) String() string {
 func (*MachineRegister) ProtoMessage() {}
 
 func (x *MachineRegister) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[128]
+	mi := &file_api_commandpb_command_proto_msgTypes[129]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9936,7 +9999,7 @@ func (x *MachineRegister) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineRegister.ProtoReflect.Descriptor instead.
 func (*MachineRegister) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{128}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{129}
 }
 
 func (x *MachineRegister) GetMachine() *machinepb.Machine {
@@ -9963,7 +10026,7 @@ type MachineRemove struct {
 
 func (x *MachineRemove) Reset() {
 	*x = MachineRemove{}
-	mi := &file_api_commandpb_command_proto_msgTypes[129]
+	mi := &file_api_commandpb_command_proto_msgTypes[130]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9975,7 +10038,7 @@ func (x *MachineRemove) String() string {
 func (*MachineRemove) ProtoMessage() {}
 
 func (x *MachineRemove) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[129]
+	mi := &file_api_commandpb_command_proto_msgTypes[130]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9988,7 +10051,7 @@ func (x *MachineRemove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineRemove.ProtoReflect.Descriptor instead.
 func (*MachineRemove) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{129}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{130}
 }
 
 func (x *MachineRemove) GetName() string {
@@ -10008,7 +10071,7 @@ type MachineLabel struct {
 
 func (x *MachineLabel) Reset() {
 	*x = MachineLabel{}
-	mi := &file_api_commandpb_command_proto_msgTypes[130]
+	mi := &file_api_commandpb_command_proto_msgTypes[131]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10020,7 +10083,7 @@ func (x *MachineLabel) String() string {
 func (*MachineLabel) ProtoMessage() {}
 
 func (x *MachineLabel) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[130]
+	mi := &file_api_commandpb_command_proto_msgTypes[131]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10033,7 +10096,7 @@ func (x *MachineLabel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineLabel.ProtoReflect.Descriptor instead.
 func (*MachineLabel) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{130}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{131}
 }
 
 func (x *MachineLabel) GetRequest() *machinepb.LabelRequest {
@@ -10055,7 +10118,7 @@ type MachineReport struct {
 
 func (x *MachineReport) Reset() {
 	*x = MachineReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[131]
+	mi := &file_api_commandpb_command_proto_msgTypes[132]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10067,7 +10130,7 @@ func (x *MachineReport) String() string {
 func (*MachineReport) ProtoMessage() {}
 
 func (x *MachineReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[131]
+	mi := &file_api_commandpb_command_proto_msgTypes[132]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10080,7 +10143,7 @@ func (x *MachineReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineReport.ProtoReflect.Descriptor instead.
 func (*MachineReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{131}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{132}
 }
 
 func (x *MachineReport) GetFacts() *machinepb.Facts {
@@ -10111,7 +10174,7 @@ type MachineDrain struct {
 
 func (x *MachineDrain) Reset() {
 	*x = MachineDrain{}
-	mi := &file_api_commandpb_command_proto_msgTypes[132]
+	mi := &file_api_commandpb_command_proto_msgTypes[133]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10123,7 +10186,7 @@ func (x *MachineDrain) String() string {
 func (*MachineDrain) ProtoMessage() {}
 
 func (x *MachineDrain) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[132]
+	mi := &file_api_commandpb_command_proto_msgTypes[133]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10136,7 +10199,7 @@ func (x *MachineDrain) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineDrain.ProtoReflect.Descriptor instead.
 func (*MachineDrain) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{132}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{133}
 }
 
 func (x *MachineDrain) GetName() string {
@@ -10177,7 +10240,7 @@ type MachineResume struct {
 
 func (x *MachineResume) Reset() {
 	*x = MachineResume{}
-	mi := &file_api_commandpb_command_proto_msgTypes[133]
+	mi := &file_api_commandpb_command_proto_msgTypes[134]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10189,7 +10252,7 @@ func (x *MachineResume) String() string {
 func (*MachineResume) ProtoMessage() {}
 
 func (x *MachineResume) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[133]
+	mi := &file_api_commandpb_command_proto_msgTypes[134]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10202,7 +10265,7 @@ func (x *MachineResume) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineResume.ProtoReflect.Descriptor instead.
 func (*MachineResume) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{133}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{134}
 }
 
 func (x *MachineResume) GetName() string {
@@ -10232,7 +10295,7 @@ type MachineProgress struct {
 
 func (x *MachineProgress) Reset() {
 	*x = MachineProgress{}
-	mi := &file_api_commandpb_command_proto_msgTypes[134]
+	mi := &file_api_commandpb_command_proto_msgTypes[135]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10244,7 +10307,7 @@ func (x *MachineProgress) String() string {
 func (*MachineProgress) ProtoMessage() {}
 
 func (x *MachineProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[134]
+	mi := &file_api_commandpb_command_proto_msgTypes[135]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10257,7 +10320,7 @@ func (x *MachineProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineProgress.ProtoReflect.Descriptor instead.
 func (*MachineProgress) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{134}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{135}
 }
 
 func (x *MachineProgress) GetName() string {
@@ -10321,7 +10384,7 @@ type CopiesProvide struct {
 
 func (x *CopiesProvide) Reset() {
 	*x = CopiesProvide{}
-	mi := &file_api_commandpb_command_proto_msgTypes[135]
+	mi := &file_api_commandpb_command_proto_msgTypes[136]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10333,7 +10396,7 @@ func (x *CopiesProvide) String() string {
 func (*CopiesProvide) ProtoMessage() {}
 
 func (x *CopiesProvide) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[135]
+	mi := &file_api_commandpb_command_proto_msgTypes[136]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10346,7 +10409,7 @@ func (x *CopiesProvide) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesProvide.ProtoReflect.Descriptor instead.
 func (*CopiesProvide) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{135}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{136}
 }
 
 func (x *CopiesProvide) GetRequest() *copiespb.ProvideRequest {
@@ -10373,7 +10436,7 @@ type CopiesReport struct {
 
 func (x *CopiesReport) Reset() {
 	*x = CopiesReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[136]
+	mi := &file_api_commandpb_command_proto_msgTypes[137]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10385,7 +10448,7 @@ func (x *CopiesReport) String() string {
 func (*CopiesReport) ProtoMessage() {}
 
 func (x *CopiesReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[136]
+	mi := &file_api_commandpb_command_proto_msgTypes[137]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10398,7 +10461,7 @@ func (x *CopiesReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesReport.ProtoReflect.Descriptor instead.
 func (*CopiesReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{136}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{137}
 }
 
 func (x *CopiesReport) GetRequest() *copiespb.ReportRequest {
@@ -10418,7 +10481,7 @@ type CopiesConfirmers struct {
 
 func (x *CopiesConfirmers) Reset() {
 	*x = CopiesConfirmers{}
-	mi := &file_api_commandpb_command_proto_msgTypes[137]
+	mi := &file_api_commandpb_command_proto_msgTypes[138]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10430,7 +10493,7 @@ func (x *CopiesConfirmers) String() string {
 func (*CopiesConfirmers) ProtoMessage() {}
 
 func (x *CopiesConfirmers) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[137]
+	mi := &file_api_commandpb_command_proto_msgTypes[138]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10443,7 +10506,7 @@ func (x *CopiesConfirmers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesConfirmers.ProtoReflect.Descriptor instead.
 func (*CopiesConfirmers) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{137}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{138}
 }
 
 func (x *CopiesConfirmers) GetRequest() *copiespb.SetConfirmersRequest {
@@ -10463,7 +10526,7 @@ type CopiesSnapshot struct {
 
 func (x *CopiesSnapshot) Reset() {
 	*x = CopiesSnapshot{}
-	mi := &file_api_commandpb_command_proto_msgTypes[138]
+	mi := &file_api_commandpb_command_proto_msgTypes[139]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10475,7 +10538,7 @@ func (x *CopiesSnapshot) String() string {
 func (*CopiesSnapshot) ProtoMessage() {}
 
 func (x *CopiesSnapshot) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[138]
+	mi := &file_api_commandpb_command_proto_msgTypes[139]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10488,7 +10551,7 @@ func (x *CopiesSnapshot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesSnapshot.ProtoReflect.Descriptor instead.
 func (*CopiesSnapshot) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{138}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{139}
 }
 
 func (x *CopiesSnapshot) GetRequest() *copiespb.TakeSnapshotRequest {
@@ -10508,7 +10571,7 @@ type CopiesPlaced struct {
 
 func (x *CopiesPlaced) Reset() {
 	*x = CopiesPlaced{}
-	mi := &file_api_commandpb_command_proto_msgTypes[139]
+	mi := &file_api_commandpb_command_proto_msgTypes[140]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10520,7 +10583,7 @@ func (x *CopiesPlaced) String() string {
 func (*CopiesPlaced) ProtoMessage() {}
 
 func (x *CopiesPlaced) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[139]
+	mi := &file_api_commandpb_command_proto_msgTypes[140]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10533,7 +10596,7 @@ func (x *CopiesPlaced) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesPlaced.ProtoReflect.Descriptor instead.
 func (*CopiesPlaced) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{139}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{140}
 }
 
 func (x *CopiesPlaced) GetRequest() *copiespb.PlacedRequest {
@@ -10553,7 +10616,7 @@ type CopiesMove struct {
 
 func (x *CopiesMove) Reset() {
 	*x = CopiesMove{}
-	mi := &file_api_commandpb_command_proto_msgTypes[140]
+	mi := &file_api_commandpb_command_proto_msgTypes[141]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10565,7 +10628,7 @@ func (x *CopiesMove) String() string {
 func (*CopiesMove) ProtoMessage() {}
 
 func (x *CopiesMove) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[140]
+	mi := &file_api_commandpb_command_proto_msgTypes[141]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10578,7 +10641,7 @@ func (x *CopiesMove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesMove.ProtoReflect.Descriptor instead.
 func (*CopiesMove) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{140}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{141}
 }
 
 func (x *CopiesMove) GetRequest() *copiespb.MoveRequest {
@@ -10600,7 +10663,7 @@ type CopiesRestore struct {
 
 func (x *CopiesRestore) Reset() {
 	*x = CopiesRestore{}
-	mi := &file_api_commandpb_command_proto_msgTypes[141]
+	mi := &file_api_commandpb_command_proto_msgTypes[142]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10612,7 +10675,7 @@ func (x *CopiesRestore) String() string {
 func (*CopiesRestore) ProtoMessage() {}
 
 func (x *CopiesRestore) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[141]
+	mi := &file_api_commandpb_command_proto_msgTypes[142]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10625,7 +10688,7 @@ func (x *CopiesRestore) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesRestore.ProtoReflect.Descriptor instead.
 func (*CopiesRestore) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{141}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{142}
 }
 
 func (x *CopiesRestore) GetRequest() *copiespb.RestoreRequest {
@@ -10652,7 +10715,7 @@ type CopiesDeleteSnapshots struct {
 
 func (x *CopiesDeleteSnapshots) Reset() {
 	*x = CopiesDeleteSnapshots{}
-	mi := &file_api_commandpb_command_proto_msgTypes[142]
+	mi := &file_api_commandpb_command_proto_msgTypes[143]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10664,7 +10727,7 @@ func (x *CopiesDeleteSnapshots) String() string {
 func (*CopiesDeleteSnapshots) ProtoMessage() {}
 
 func (x *CopiesDeleteSnapshots) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[142]
+	mi := &file_api_commandpb_command_proto_msgTypes[143]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10677,7 +10740,7 @@ func (x *CopiesDeleteSnapshots) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesDeleteSnapshots.ProtoReflect.Descriptor instead.
 func (*CopiesDeleteSnapshots) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{142}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{143}
 }
 
 func (x *CopiesDeleteSnapshots) GetRequest() *copiespb.DeleteSnapshotsRequest {
@@ -10697,7 +10760,7 @@ type CopiesRemove struct {
 
 func (x *CopiesRemove) Reset() {
 	*x = CopiesRemove{}
-	mi := &file_api_commandpb_command_proto_msgTypes[143]
+	mi := &file_api_commandpb_command_proto_msgTypes[144]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10709,7 +10772,7 @@ func (x *CopiesRemove) String() string {
 func (*CopiesRemove) ProtoMessage() {}
 
 func (x *CopiesRemove) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[143]
+	mi := &file_api_commandpb_command_proto_msgTypes[144]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10722,7 +10785,7 @@ func (x *CopiesRemove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesRemove.ProtoReflect.Descriptor instead.
 func (*CopiesRemove) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{143}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{144}
 }
 
 func (x *CopiesRemove) GetRequest() *copiespb.RemoveRequest {
@@ -10748,7 +10811,7 @@ type CopiesAdvance struct {
 
 func (x *CopiesAdvance) Reset() {
 	*x = CopiesAdvance{}
-	mi := &file_api_commandpb_command_proto_msgTypes[144]
+	mi := &file_api_commandpb_command_proto_msgTypes[145]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10760,7 +10823,7 @@ func (x *CopiesAdvance) String() string {
 func (*CopiesAdvance) ProtoMessage() {}
 
 func (x *CopiesAdvance) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[144]
+	mi := &file_api_commandpb_command_proto_msgTypes[145]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10773,7 +10836,7 @@ func (x *CopiesAdvance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesAdvance.ProtoReflect.Descriptor instead.
 func (*CopiesAdvance) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{144}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{145}
 }
 
 func (x *CopiesAdvance) GetProject() string {
@@ -10814,7 +10877,7 @@ type DeploymentsSleep_Deployment struct {
 
 func (x *DeploymentsSleep_Deployment) Reset() {
 	*x = DeploymentsSleep_Deployment{}
-	mi := &file_api_commandpb_command_proto_msgTypes[146]
+	mi := &file_api_commandpb_command_proto_msgTypes[147]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10826,7 +10889,7 @@ func (x *DeploymentsSleep_Deployment) String() string {
 func (*DeploymentsSleep_Deployment) ProtoMessage() {}
 
 func (x *DeploymentsSleep_Deployment) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[146]
+	mi := &file_api_commandpb_command_proto_msgTypes[147]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10839,7 +10902,7 @@ func (x *DeploymentsSleep_Deployment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeploymentsSleep_Deployment.ProtoReflect.Descriptor instead.
 func (*DeploymentsSleep_Deployment) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{75, 0}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{76, 0}
 }
 
 func (x *DeploymentsSleep_Deployment) GetId() string {
@@ -10867,7 +10930,7 @@ type RestartGrant_Instance struct {
 
 func (x *RestartGrant_Instance) Reset() {
 	*x = RestartGrant_Instance{}
-	mi := &file_api_commandpb_command_proto_msgTypes[147]
+	mi := &file_api_commandpb_command_proto_msgTypes[148]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10879,7 +10942,7 @@ func (x *RestartGrant_Instance) String() string {
 func (*RestartGrant_Instance) ProtoMessage() {}
 
 func (x *RestartGrant_Instance) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[147]
+	mi := &file_api_commandpb_command_proto_msgTypes[148]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10892,7 +10955,7 @@ func (x *RestartGrant_Instance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestartGrant_Instance.ProtoReflect.Descriptor instead.
 func (*RestartGrant_Instance) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{77, 0}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{78, 0}
 }
 
 func (x *RestartGrant_Instance) GetInstanceId() string {
@@ -10920,10 +10983,10 @@ var File_api_commandpb_command_proto protoreflect.FileDescriptor
 
 const file_api_commandpb_command_proto_rawDesc = "" +
 	"\n" +
-	"\x1bapi/commandpb/command.proto\x12\x10waypoint.command\x1a\x13api/apppb/app.proto\x1a\x15api/authpb/auth.proto\x1a\x1bapi/clusterpb/cluster.proto\x1a\x19api/configpb/config.proto\x1a\x19api/copiespb/copies.proto\x1a\x1dapi/databasepb/database.proto\x1a!api/deploymentpb/deployment.proto\x1a\x13api/errpb/err.proto\x1a\x15api/execpb/exec.proto\x1a\x13api/gitpb/git.proto\x1a\x1dapi/hostnamepb/hostname.proto\x1a\x19api/hostnamepb/site.proto\x1a\x13api/jobpb/job.proto\x1a\x15api/lockpb/lock.proto\x1a\x1bapi/machinepb/machine.proto\x1a\x19api/notifypb/notify.proto\x1a\x15api/portpb/port.proto\x1a\x1bapi/previewpb/preview.proto\x1a\x1bapi/projectpb/project.proto\x1a\x19api/runnerpb/runner.proto\x1a\x1dapi/schedulepb/schedule.proto\x1a\x19api/volumepb/volume.proto\x1a\x1capi/volumepb/workspace.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"R\n" +
+	"\x1bapi/commandpb/command.proto\x12\x10waypoint.command\x1a\x13api/apppb/app.proto\x1a\x15api/authpb/auth.proto\x1a\x19api/bucketpb/bucket.proto\x1a\x1bapi/clusterpb/cluster.proto\x1a\x19api/configpb/config.proto\x1a\x19api/copiespb/copies.proto\x1a\x1dapi/databasepb/database.proto\x1a!api/deploymentpb/deployment.proto\x1a\x13api/errpb/err.proto\x1a\x15api/execpb/exec.proto\x1a\x13api/gitpb/git.proto\x1a\x1dapi/hostnamepb/hostname.proto\x1a\x19api/hostnamepb/site.proto\x1a\x13api/jobpb/job.proto\x1a\x15api/lockpb/lock.proto\x1a\x1bapi/machinepb/machine.proto\x1a\x19api/notifypb/notify.proto\x1a\x15api/portpb/port.proto\x1a\x1bapi/previewpb/preview.proto\x1a\x1bapi/projectpb/project.proto\x1a\x19api/runnerpb/runner.proto\x1a\x1dapi/schedulepb/schedule.proto\x1a\x19api/volumepb/volume.proto\x1a\x1capi/volumepb/workspace.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"R\n" +
 	"\x05Entry\x12\x12\n" +
 	"\x04time\x18\x01 \x01(\x03R\x04time\x125\n" +
-	"\bcommands\x18\x02 \x03(\v2\x19.waypoint.command.CommandR\bcommands\"\xa4H\n" +
+	"\bcommands\x18\x02 \x03(\v2\x19.waypoint.command.CommandR\bcommands\"\xe3H\n" +
 	"\aCommand\x12\x1d\n" +
 	"\n" +
 	"request_id\x18\x01 \x01(\tR\trequestId\x12\x19\n" +
@@ -11077,12 +11140,16 @@ const file_api_commandpb_command_proto_rawDesc = "" +
 	"\x0ecopies_restore\x18\x94\x02 \x01(\v2\x1f.waypoint.command.CopiesRestoreH\x00R\rcopiesRestore\x12F\n" +
 	"\rcopies_remove\x18\x95\x02 \x01(\v2\x1e.waypoint.command.CopiesRemoveH\x00R\fcopiesRemove\x12I\n" +
 	"\x0ecopies_advance\x18\x96\x02 \x01(\v2\x1f.waypoint.command.CopiesAdvanceH\x00R\rcopiesAdvance\x12b\n" +
-	"\x17copies_delete_snapshots\x18\x97\x02 \x01(\v2'.waypoint.command.CopiesDeleteSnapshotsH\x00R\x15copiesDeleteSnapshots\x12F\n" +
+	"\x17copies_delete_snapshots\x18\x97\x02 \x01(\v2'.waypoint.command.CopiesDeleteSnapshotsH\x00R\x15copiesDeleteSnapshots\x12=\n" +
+	"\n" +
+	"bucket_set\x18\xce\x04 \x01(\v2\x1b.waypoint.command.BucketSetH\x00R\tbucketSet\x12F\n" +
 	"\rproject_allow\x18\xc0\x02 \x01(\v2\x1e.waypoint.command.ProjectAllowH\x00R\fprojectAllow\x12F\n" +
 	"\rmachine_label\x18\xc1\x02 \x01(\v2\x1e.waypoint.command.MachineLabelH\x00R\fmachineLabel\x12S\n" +
 	"\x12port_ranges_change\x18\xde\x02 \x01(\v2\".waypoint.command.PortRangesChangeH\x00R\x10portRangesChange\x12C\n" +
 	"\fports_report\x18\xdf\x02 \x01(\v2\x1d.waypoint.command.PortsReportH\x00R\vportsReportB\x06\n" +
-	"\x04kind\"\x9f\x02\n" +
+	"\x04kind\"B\n" +
+	"\tBucketSet\x125\n" +
+	"\bsettings\x18\x01 \x01(\v2\x19.waypoint.bucket.SettingsR\bsettings\"\x9f\x02\n" +
 	"\x06Result\x12)\n" +
 	"\x05error\x18\x01 \x01(\v2\x13.waypoint.err.ErrorR\x05error\x12\x10\n" +
 	"\x03ids\x18\x02 \x03(\tR\x03ids\x12\x1a\n" +
@@ -11713,540 +11780,544 @@ func file_api_commandpb_command_proto_rawDescGZIP() []byte {
 }
 
 var file_api_commandpb_command_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_api_commandpb_command_proto_msgTypes = make([]protoimpl.MessageInfo, 149)
+var file_api_commandpb_command_proto_msgTypes = make([]protoimpl.MessageInfo, 150)
 var file_api_commandpb_command_proto_goTypes = []any{
 	(AuthorityStep_Step)(0),                 // 0: waypoint.command.AuthorityStep.Step
 	(*Entry)(nil),                           // 1: waypoint.command.Entry
 	(*Command)(nil),                         // 2: waypoint.command.Command
-	(*Result)(nil),                          // 3: waypoint.command.Result
-	(*Rows)(nil),                            // 4: waypoint.command.Rows
-	(*DatabaseApply)(nil),                   // 5: waypoint.command.DatabaseApply
-	(*DatabaseDelete)(nil),                  // 6: waypoint.command.DatabaseDelete
-	(*DatabaseReplace)(nil),                 // 7: waypoint.command.DatabaseReplace
-	(*DatabaseRequest)(nil),                 // 8: waypoint.command.DatabaseRequest
-	(*DatabaseReport)(nil),                  // 9: waypoint.command.DatabaseReport
-	(*DatabaseRelease)(nil),                 // 10: waypoint.command.DatabaseRelease
-	(*VolumeConfigure)(nil),                 // 11: waypoint.command.VolumeConfigure
-	(*VolumeSchedule)(nil),                  // 12: waypoint.command.VolumeSchedule
-	(*VolumeReport)(nil),                    // 13: waypoint.command.VolumeReport
-	(*VolumeFork)(nil),                      // 14: waypoint.command.VolumeFork
-	(*VolumesDrop)(nil),                     // 15: waypoint.command.VolumesDrop
-	(*VolumeObserve)(nil),                   // 16: waypoint.command.VolumeObserve
-	(*Bootstrap)(nil),                       // 17: waypoint.command.Bootstrap
-	(*Authority)(nil),                       // 18: waypoint.command.Authority
-	(*CA)(nil),                              // 19: waypoint.command.CA
-	(*AuthorityReplace)(nil),                // 20: waypoint.command.AuthorityReplace
-	(*AuthorityStep)(nil),                   // 21: waypoint.command.AuthorityStep
-	(*Secret)(nil),                          // 22: waypoint.command.Secret
-	(*RootKeyReplace)(nil),                  // 23: waypoint.command.RootKeyReplace
-	(*Reseal)(nil),                          // 24: waypoint.command.Reseal
-	(*Resealed)(nil),                        // 25: waypoint.command.Resealed
-	(*SecretReplace)(nil),                   // 26: waypoint.command.SecretReplace
-	(*Recover)(nil),                         // 27: waypoint.command.Recover
-	(*ManifestReport)(nil),                  // 28: waypoint.command.ManifestReport
-	(*RestoreEnd)(nil),                      // 29: waypoint.command.RestoreEnd
-	(*Restore)(nil),                         // 30: waypoint.command.Restore
-	(*Noop)(nil),                            // 31: waypoint.command.Noop
-	(*NodeUpsert)(nil),                      // 32: waypoint.command.NodeUpsert
-	(*NodeRemove)(nil),                      // 33: waypoint.command.NodeRemove
-	(*NodeVersionRaise)(nil),                // 34: waypoint.command.NodeVersionRaise
-	(*NodeLost)(nil),                        // 35: waypoint.command.NodeLost
-	(*NodeDrain)(nil),                       // 36: waypoint.command.NodeDrain
-	(*NodeURLReport)(nil),                   // 37: waypoint.command.NodeURLReport
-	(*TokenCreate)(nil),                     // 38: waypoint.command.TokenCreate
-	(*TokenRevoke)(nil),                     // 39: waypoint.command.TokenRevoke
-	(*SSOSet)(nil),                          // 40: waypoint.command.SSOSet
-	(*SSOLogin)(nil),                        // 41: waypoint.command.SSOLogin
-	(*JoinTokenUse)(nil),                    // 42: waypoint.command.JoinTokenUse
-	(*ProjectApply)(nil),                    // 43: waypoint.command.ProjectApply
-	(*SecretsUpdate)(nil),                   // 44: waypoint.command.SecretsUpdate
-	(*SecretsChange)(nil),                   // 45: waypoint.command.SecretsChange
-	(*ProjectAllow)(nil),                    // 46: waypoint.command.ProjectAllow
-	(*ProjectDestroy)(nil),                  // 47: waypoint.command.ProjectDestroy
-	(*AppDestroy)(nil),                      // 48: waypoint.command.AppDestroy
-	(*SourceReport)(nil),                    // 49: waypoint.command.SourceReport
-	(*SourceAsk)(nil),                       // 50: waypoint.command.SourceAsk
-	(*PreviewConfigure)(nil),                // 51: waypoint.command.PreviewConfigure
-	(*PreviewOpen)(nil),                     // 52: waypoint.command.PreviewOpen
-	(*PreviewDestroy)(nil),                  // 53: waypoint.command.PreviewDestroy
-	(*PreviewPrepared)(nil),                 // 54: waypoint.command.PreviewPrepared
-	(*PreviewReport)(nil),                   // 55: waypoint.command.PreviewReport
-	(*DeclinedPullRequests)(nil),            // 56: waypoint.command.DeclinedPullRequests
-	(*PreviewAdvance)(nil),                  // 57: waypoint.command.PreviewAdvance
-	(*ConfigSet)(nil),                       // 58: waypoint.command.ConfigSet
-	(*ConfigPolicySet)(nil),                 // 59: waypoint.command.ConfigPolicySet
-	(*ForkBegin)(nil),                       // 60: waypoint.command.ForkBegin
-	(*ForkCopy)(nil),                        // 61: waypoint.command.ForkCopy
-	(*ArtifactCopy)(nil),                    // 62: waypoint.command.ArtifactCopy
-	(*ForkFinish)(nil),                      // 63: waypoint.command.ForkFinish
-	(*WorkspaceForget)(nil),                 // 64: waypoint.command.WorkspaceForget
-	(*BuildCreate)(nil),                     // 65: waypoint.command.BuildCreate
-	(*BuildFinish)(nil),                     // 66: waypoint.command.BuildFinish
-	(*DeploymentCreate)(nil),                // 67: waypoint.command.DeploymentCreate
-	(*DeploymentFinish)(nil),                // 68: waypoint.command.DeploymentFinish
-	(*DeploymentDestroy)(nil),               // 69: waypoint.command.DeploymentDestroy
-	(*DeploymentRestart)(nil),               // 70: waypoint.command.DeploymentRestart
-	(*DeploymentScale)(nil),                 // 71: waypoint.command.DeploymentScale
-	(*ReleaseCreate)(nil),                   // 72: waypoint.command.ReleaseCreate
-	(*ReleaseFinish)(nil),                   // 73: waypoint.command.ReleaseFinish
-	(*InstanceAttach)(nil),                  // 74: waypoint.command.InstanceAttach
-	(*InstanceUpdate)(nil),                  // 75: waypoint.command.InstanceUpdate
-	(*DeploymentsSleep)(nil),                // 76: waypoint.command.DeploymentsSleep
-	(*DeploymentsWake)(nil),                 // 77: waypoint.command.DeploymentsWake
-	(*RestartGrant)(nil),                    // 78: waypoint.command.RestartGrant
-	(*ExecStart)(nil),                       // 79: waypoint.command.ExecStart
-	(*ExecEnd)(nil),                         // 80: waypoint.command.ExecEnd
-	(*RunnerAttach)(nil),                    // 81: waypoint.command.RunnerAttach
-	(*RunnerDetach)(nil),                    // 82: waypoint.command.RunnerDetach
-	(*SwarmSet)(nil),                        // 83: waypoint.command.SwarmSet
-	(*JobSubmit)(nil),                       // 84: waypoint.command.JobSubmit
-	(*JobAssign)(nil),                       // 85: waypoint.command.JobAssign
-	(*JobStage)(nil),                        // 86: waypoint.command.JobStage
-	(*JobFinish)(nil),                       // 87: waypoint.command.JobFinish
-	(*JobCancel)(nil),                       // 88: waypoint.command.JobCancel
-	(*JobExpire)(nil),                       // 89: waypoint.command.JobExpire
-	(*Prune)(nil),                           // 90: waypoint.command.Prune
-	(*HostnameAdd)(nil),                     // 91: waypoint.command.HostnameAdd
-	(*HostnameDelete)(nil),                  // 92: waypoint.command.HostnameDelete
-	(*LabelsReserve)(nil),                   // 93: waypoint.command.LabelsReserve
-	(*HostnameRedirect)(nil),                // 94: waypoint.command.HostnameRedirect
-	(*PathAdd)(nil),                         // 95: waypoint.command.PathAdd
-	(*PathDelete)(nil),                      // 96: waypoint.command.PathDelete
-	(*RulesSet)(nil),                        // 97: waypoint.command.RulesSet
-	(*MaintenanceSet)(nil),                  // 98: waypoint.command.MaintenanceSet
-	(*PortRangesChange)(nil),                // 99: waypoint.command.PortRangesChange
-	(*PortsReport)(nil),                     // 100: waypoint.command.PortsReport
-	(*PortResult)(nil),                      // 101: waypoint.command.PortResult
-	(*ScheduleDue)(nil),                     // 102: waypoint.command.ScheduleDue
-	(*ScheduleStart)(nil),                   // 103: waypoint.command.ScheduleStart
-	(*ScheduleStop)(nil),                    // 104: waypoint.command.ScheduleStop
-	(*ScheduleClaim)(nil),                   // 105: waypoint.command.ScheduleClaim
-	(*ScheduleReport)(nil),                  // 106: waypoint.command.ScheduleReport
-	(*URLSettingsSet)(nil),                  // 107: waypoint.command.URLSettingsSet
-	(*CertificatePut)(nil),                  // 108: waypoint.command.CertificatePut
-	(*CertificateDelete)(nil),               // 109: waypoint.command.CertificateDelete
-	(*ChallengeSet)(nil),                    // 110: waypoint.command.ChallengeSet
-	(*NotifyAdd)(nil),                       // 111: waypoint.command.NotifyAdd
-	(*NotifyRemove)(nil),                    // 112: waypoint.command.NotifyRemove
-	(*NotifyTest)(nil),                      // 113: waypoint.command.NotifyTest
-	(*NotifyAlerts)(nil),                    // 114: waypoint.command.NotifyAlerts
-	(*NotifyAttempt)(nil),                   // 115: waypoint.command.NotifyAttempt
-	(*NotifyReport)(nil),                    // 116: waypoint.command.NotifyReport
-	(*PostAttempt)(nil),                     // 117: waypoint.command.PostAttempt
-	(*PostReport)(nil),                      // 118: waypoint.command.PostReport
-	(*LockTxn)(nil),                         // 119: waypoint.command.LockTxn
-	(*LockGrant)(nil),                       // 120: waypoint.command.LockGrant
-	(*LockRevoke)(nil),                      // 121: waypoint.command.LockRevoke
-	(*LockExpire)(nil),                      // 122: waypoint.command.LockExpire
-	(*Request)(nil),                         // 123: waypoint.command.Request
-	(*Meta)(nil),                            // 124: waypoint.command.Meta
-	(*Counters)(nil),                        // 125: waypoint.command.Counters
-	(*SnapshotEnd)(nil),                     // 126: waypoint.command.SnapshotEnd
-	(*TableRows)(nil),                       // 127: waypoint.command.TableRows
-	(*MachineSettingsSet)(nil),              // 128: waypoint.command.MachineSettingsSet
-	(*MachineRegister)(nil),                 // 129: waypoint.command.MachineRegister
-	(*MachineRemove)(nil),                   // 130: waypoint.command.MachineRemove
-	(*MachineLabel)(nil),                    // 131: waypoint.command.MachineLabel
-	(*MachineReport)(nil),                   // 132: waypoint.command.MachineReport
-	(*MachineDrain)(nil),                    // 133: waypoint.command.MachineDrain
-	(*MachineResume)(nil),                   // 134: waypoint.command.MachineResume
-	(*MachineProgress)(nil),                 // 135: waypoint.command.MachineProgress
-	(*CopiesProvide)(nil),                   // 136: waypoint.command.CopiesProvide
-	(*CopiesReport)(nil),                    // 137: waypoint.command.CopiesReport
-	(*CopiesConfirmers)(nil),                // 138: waypoint.command.CopiesConfirmers
-	(*CopiesSnapshot)(nil),                  // 139: waypoint.command.CopiesSnapshot
-	(*CopiesPlaced)(nil),                    // 140: waypoint.command.CopiesPlaced
-	(*CopiesMove)(nil),                      // 141: waypoint.command.CopiesMove
-	(*CopiesRestore)(nil),                   // 142: waypoint.command.CopiesRestore
-	(*CopiesDeleteSnapshots)(nil),           // 143: waypoint.command.CopiesDeleteSnapshots
-	(*CopiesRemove)(nil),                    // 144: waypoint.command.CopiesRemove
-	(*CopiesAdvance)(nil),                   // 145: waypoint.command.CopiesAdvance
-	nil,                                     // 146: waypoint.command.SSOLogin.GenerationsEntry
-	(*DeploymentsSleep_Deployment)(nil),     // 147: waypoint.command.DeploymentsSleep.Deployment
-	(*RestartGrant_Instance)(nil),           // 148: waypoint.command.RestartGrant.Instance
-	nil,                                     // 149: waypoint.command.MachineReport.InstanceMemoryEntry
-	(*errpb.Error)(nil),                     // 150: waypoint.err.Error
-	(*lockpb.TxnResponse)(nil),              // 151: waypoint.lock.TxnResponse
-	(*authpb.Token)(nil),                    // 152: waypoint.auth.Token
-	(*projectpb.Project)(nil),               // 153: waypoint.project.Project
-	(*configpb.Variable)(nil),               // 154: waypoint.config.Variable
-	(*configpb.Policy)(nil),                 // 155: waypoint.config.Policy
-	(*deploymentpb.Build)(nil),              // 156: waypoint.deployment.Build
-	(*deploymentpb.Artifact)(nil),           // 157: waypoint.deployment.Artifact
-	(*deploymentpb.Deployment)(nil),         // 158: waypoint.deployment.Deployment
-	(*deploymentpb.Release)(nil),            // 159: waypoint.deployment.Release
-	(*jobpb.Job)(nil),                       // 160: waypoint.job.Job
-	(*hostnamepb.Hostname)(nil),             // 161: waypoint.hostname.Hostname
-	(*hostnamepb.Settings)(nil),             // 162: waypoint.hostname.Settings
-	(*databasepb.Backups)(nil),              // 163: waypoint.database.Backups
-	(*schedulepb.Run)(nil),                  // 164: waypoint.schedule.Run
-	(*notifypb.Target)(nil),                 // 165: waypoint.notify.Target
-	(*projectpb.Predecessor)(nil),           // 166: waypoint.project.Predecessor
-	(*machinepb.Machine)(nil),               // 167: waypoint.machine.Machine
-	(*machinepb.Settings)(nil),              // 168: waypoint.machine.Settings
-	(*copiespb.Volume)(nil),                 // 169: waypoint.copies.Volume
-	(*deploymentpb.Fence)(nil),              // 170: waypoint.deployment.Fence
-	(*databasepb.Database)(nil),             // 171: waypoint.database.Database
-	(*apppb.Ref)(nil),                       // 172: waypoint.app.Ref
-	(*volumepb.Schedule)(nil),               // 173: waypoint.volume.Schedule
-	(*volumepb.ReportRequest)(nil),          // 174: waypoint.volume.ReportRequest
-	(*volumepb.ForkRequest)(nil),            // 175: waypoint.volume.ForkRequest
-	(*volumepb.DropRequest)(nil),            // 176: waypoint.volume.DropRequest
-	(*volumepb.ObserveRequest)(nil),         // 177: waypoint.volume.ObserveRequest
-	(*clusterpb.Node)(nil),                  // 178: waypoint.cluster.Node
-	(*timestamppb.Timestamp)(nil),           // 179: google.protobuf.Timestamp
-	(*configpb.Change)(nil),                 // 180: waypoint.config.Change
-	(*hostnamepb.Certificate)(nil),          // 181: waypoint.hostname.Certificate
-	(*projectpb.GeneratedSecret)(nil),       // 182: waypoint.project.GeneratedSecret
-	(*projectpb.Variable)(nil),              // 183: waypoint.project.Variable
-	(*gitpb.Source)(nil),                    // 184: waypoint.git.Source
-	(*projectpb.StoredFiles)(nil),           // 185: waypoint.project.StoredFiles
-	(*projectpb.SecretUpdate)(nil),          // 186: waypoint.project.SecretUpdate
-	(*projectpb.ChangeSecretsRequest)(nil),  // 187: waypoint.project.ChangeSecretsRequest
-	(*projectpb.AllowRequest)(nil),          // 188: waypoint.project.AllowRequest
-	(*gitpb.Report)(nil),                    // 189: waypoint.git.Report
-	(*previewpb.Settings)(nil),              // 190: waypoint.preview.Settings
-	(*previewpb.PullRequest)(nil),           // 191: waypoint.preview.PullRequest
-	(*notifypb.Declined)(nil),               // 192: waypoint.notify.Declined
-	(*hostnamepb.Site)(nil),                 // 193: waypoint.hostname.Site
-	(*deploymentpb.Instance)(nil),           // 194: waypoint.deployment.Instance
-	(deploymentpb.InstanceState)(0),         // 195: waypoint.deployment.InstanceState
-	(deploymentpb.Phase)(0),                 // 196: waypoint.deployment.Phase
-	(*execpb.Session)(nil),                  // 197: waypoint.exec.Session
-	(*execpb.Exit)(nil),                     // 198: waypoint.exec.Exit
-	(*runnerpb.Runner)(nil),                 // 199: waypoint.runner.Runner
-	(*jobpb.Spec)(nil),                      // 200: waypoint.job.Spec
-	(*jobpb.Credential)(nil),                // 201: waypoint.job.Credential
-	(*jobpb.Stage)(nil),                     // 202: waypoint.job.Stage
-	(jobpb.State)(0),                        // 203: waypoint.job.State
-	(*jobpb.Report)(nil),                    // 204: waypoint.job.Report
-	(*durationpb.Duration)(nil),             // 205: google.protobuf.Duration
-	(*hostnamepb.Rules)(nil),                // 206: waypoint.hostname.Rules
-	(*portpb.ChangeRangesRequest)(nil),      // 207: waypoint.port.ChangeRangesRequest
-	(schedulepb.State)(0),                   // 208: waypoint.schedule.State
-	(*schedulepb.Output)(nil),               // 209: waypoint.schedule.Output
-	(*hostnamepb.Challenge)(nil),            // 210: waypoint.hostname.Challenge
-	(*notifypb.Event)(nil),                  // 211: waypoint.notify.Event
-	(*notifypb.Alert)(nil),                  // 212: waypoint.notify.Alert
-	(*lockpb.TxnRequest)(nil),               // 213: waypoint.lock.TxnRequest
-	(*lockpb.Lease)(nil),                    // 214: waypoint.lock.Lease
-	(*machinepb.SetSettingsRequest)(nil),    // 215: waypoint.machine.SetSettingsRequest
-	(*machinepb.LabelRequest)(nil),          // 216: waypoint.machine.LabelRequest
-	(*machinepb.Facts)(nil),                 // 217: waypoint.machine.Facts
-	(machinepb.Drain_Reason)(0),             // 218: waypoint.machine.Drain.Reason
-	(machinepb.Drain_Phase)(0),              // 219: waypoint.machine.Drain.Phase
-	(*copiespb.ProvideRequest)(nil),         // 220: waypoint.copies.ProvideRequest
-	(*copiespb.ReportRequest)(nil),          // 221: waypoint.copies.ReportRequest
-	(*copiespb.SetConfirmersRequest)(nil),   // 222: waypoint.copies.SetConfirmersRequest
-	(*copiespb.TakeSnapshotRequest)(nil),    // 223: waypoint.copies.TakeSnapshotRequest
-	(*copiespb.PlacedRequest)(nil),          // 224: waypoint.copies.PlacedRequest
-	(*copiespb.MoveRequest)(nil),            // 225: waypoint.copies.MoveRequest
-	(*copiespb.RestoreRequest)(nil),         // 226: waypoint.copies.RestoreRequest
-	(*copiespb.DeleteSnapshotsRequest)(nil), // 227: waypoint.copies.DeleteSnapshotsRequest
-	(*copiespb.RemoveRequest)(nil),          // 228: waypoint.copies.RemoveRequest
+	(*BucketSet)(nil),                       // 3: waypoint.command.BucketSet
+	(*Result)(nil),                          // 4: waypoint.command.Result
+	(*Rows)(nil),                            // 5: waypoint.command.Rows
+	(*DatabaseApply)(nil),                   // 6: waypoint.command.DatabaseApply
+	(*DatabaseDelete)(nil),                  // 7: waypoint.command.DatabaseDelete
+	(*DatabaseReplace)(nil),                 // 8: waypoint.command.DatabaseReplace
+	(*DatabaseRequest)(nil),                 // 9: waypoint.command.DatabaseRequest
+	(*DatabaseReport)(nil),                  // 10: waypoint.command.DatabaseReport
+	(*DatabaseRelease)(nil),                 // 11: waypoint.command.DatabaseRelease
+	(*VolumeConfigure)(nil),                 // 12: waypoint.command.VolumeConfigure
+	(*VolumeSchedule)(nil),                  // 13: waypoint.command.VolumeSchedule
+	(*VolumeReport)(nil),                    // 14: waypoint.command.VolumeReport
+	(*VolumeFork)(nil),                      // 15: waypoint.command.VolumeFork
+	(*VolumesDrop)(nil),                     // 16: waypoint.command.VolumesDrop
+	(*VolumeObserve)(nil),                   // 17: waypoint.command.VolumeObserve
+	(*Bootstrap)(nil),                       // 18: waypoint.command.Bootstrap
+	(*Authority)(nil),                       // 19: waypoint.command.Authority
+	(*CA)(nil),                              // 20: waypoint.command.CA
+	(*AuthorityReplace)(nil),                // 21: waypoint.command.AuthorityReplace
+	(*AuthorityStep)(nil),                   // 22: waypoint.command.AuthorityStep
+	(*Secret)(nil),                          // 23: waypoint.command.Secret
+	(*RootKeyReplace)(nil),                  // 24: waypoint.command.RootKeyReplace
+	(*Reseal)(nil),                          // 25: waypoint.command.Reseal
+	(*Resealed)(nil),                        // 26: waypoint.command.Resealed
+	(*SecretReplace)(nil),                   // 27: waypoint.command.SecretReplace
+	(*Recover)(nil),                         // 28: waypoint.command.Recover
+	(*ManifestReport)(nil),                  // 29: waypoint.command.ManifestReport
+	(*RestoreEnd)(nil),                      // 30: waypoint.command.RestoreEnd
+	(*Restore)(nil),                         // 31: waypoint.command.Restore
+	(*Noop)(nil),                            // 32: waypoint.command.Noop
+	(*NodeUpsert)(nil),                      // 33: waypoint.command.NodeUpsert
+	(*NodeRemove)(nil),                      // 34: waypoint.command.NodeRemove
+	(*NodeVersionRaise)(nil),                // 35: waypoint.command.NodeVersionRaise
+	(*NodeLost)(nil),                        // 36: waypoint.command.NodeLost
+	(*NodeDrain)(nil),                       // 37: waypoint.command.NodeDrain
+	(*NodeURLReport)(nil),                   // 38: waypoint.command.NodeURLReport
+	(*TokenCreate)(nil),                     // 39: waypoint.command.TokenCreate
+	(*TokenRevoke)(nil),                     // 40: waypoint.command.TokenRevoke
+	(*SSOSet)(nil),                          // 41: waypoint.command.SSOSet
+	(*SSOLogin)(nil),                        // 42: waypoint.command.SSOLogin
+	(*JoinTokenUse)(nil),                    // 43: waypoint.command.JoinTokenUse
+	(*ProjectApply)(nil),                    // 44: waypoint.command.ProjectApply
+	(*SecretsUpdate)(nil),                   // 45: waypoint.command.SecretsUpdate
+	(*SecretsChange)(nil),                   // 46: waypoint.command.SecretsChange
+	(*ProjectAllow)(nil),                    // 47: waypoint.command.ProjectAllow
+	(*ProjectDestroy)(nil),                  // 48: waypoint.command.ProjectDestroy
+	(*AppDestroy)(nil),                      // 49: waypoint.command.AppDestroy
+	(*SourceReport)(nil),                    // 50: waypoint.command.SourceReport
+	(*SourceAsk)(nil),                       // 51: waypoint.command.SourceAsk
+	(*PreviewConfigure)(nil),                // 52: waypoint.command.PreviewConfigure
+	(*PreviewOpen)(nil),                     // 53: waypoint.command.PreviewOpen
+	(*PreviewDestroy)(nil),                  // 54: waypoint.command.PreviewDestroy
+	(*PreviewPrepared)(nil),                 // 55: waypoint.command.PreviewPrepared
+	(*PreviewReport)(nil),                   // 56: waypoint.command.PreviewReport
+	(*DeclinedPullRequests)(nil),            // 57: waypoint.command.DeclinedPullRequests
+	(*PreviewAdvance)(nil),                  // 58: waypoint.command.PreviewAdvance
+	(*ConfigSet)(nil),                       // 59: waypoint.command.ConfigSet
+	(*ConfigPolicySet)(nil),                 // 60: waypoint.command.ConfigPolicySet
+	(*ForkBegin)(nil),                       // 61: waypoint.command.ForkBegin
+	(*ForkCopy)(nil),                        // 62: waypoint.command.ForkCopy
+	(*ArtifactCopy)(nil),                    // 63: waypoint.command.ArtifactCopy
+	(*ForkFinish)(nil),                      // 64: waypoint.command.ForkFinish
+	(*WorkspaceForget)(nil),                 // 65: waypoint.command.WorkspaceForget
+	(*BuildCreate)(nil),                     // 66: waypoint.command.BuildCreate
+	(*BuildFinish)(nil),                     // 67: waypoint.command.BuildFinish
+	(*DeploymentCreate)(nil),                // 68: waypoint.command.DeploymentCreate
+	(*DeploymentFinish)(nil),                // 69: waypoint.command.DeploymentFinish
+	(*DeploymentDestroy)(nil),               // 70: waypoint.command.DeploymentDestroy
+	(*DeploymentRestart)(nil),               // 71: waypoint.command.DeploymentRestart
+	(*DeploymentScale)(nil),                 // 72: waypoint.command.DeploymentScale
+	(*ReleaseCreate)(nil),                   // 73: waypoint.command.ReleaseCreate
+	(*ReleaseFinish)(nil),                   // 74: waypoint.command.ReleaseFinish
+	(*InstanceAttach)(nil),                  // 75: waypoint.command.InstanceAttach
+	(*InstanceUpdate)(nil),                  // 76: waypoint.command.InstanceUpdate
+	(*DeploymentsSleep)(nil),                // 77: waypoint.command.DeploymentsSleep
+	(*DeploymentsWake)(nil),                 // 78: waypoint.command.DeploymentsWake
+	(*RestartGrant)(nil),                    // 79: waypoint.command.RestartGrant
+	(*ExecStart)(nil),                       // 80: waypoint.command.ExecStart
+	(*ExecEnd)(nil),                         // 81: waypoint.command.ExecEnd
+	(*RunnerAttach)(nil),                    // 82: waypoint.command.RunnerAttach
+	(*RunnerDetach)(nil),                    // 83: waypoint.command.RunnerDetach
+	(*SwarmSet)(nil),                        // 84: waypoint.command.SwarmSet
+	(*JobSubmit)(nil),                       // 85: waypoint.command.JobSubmit
+	(*JobAssign)(nil),                       // 86: waypoint.command.JobAssign
+	(*JobStage)(nil),                        // 87: waypoint.command.JobStage
+	(*JobFinish)(nil),                       // 88: waypoint.command.JobFinish
+	(*JobCancel)(nil),                       // 89: waypoint.command.JobCancel
+	(*JobExpire)(nil),                       // 90: waypoint.command.JobExpire
+	(*Prune)(nil),                           // 91: waypoint.command.Prune
+	(*HostnameAdd)(nil),                     // 92: waypoint.command.HostnameAdd
+	(*HostnameDelete)(nil),                  // 93: waypoint.command.HostnameDelete
+	(*LabelsReserve)(nil),                   // 94: waypoint.command.LabelsReserve
+	(*HostnameRedirect)(nil),                // 95: waypoint.command.HostnameRedirect
+	(*PathAdd)(nil),                         // 96: waypoint.command.PathAdd
+	(*PathDelete)(nil),                      // 97: waypoint.command.PathDelete
+	(*RulesSet)(nil),                        // 98: waypoint.command.RulesSet
+	(*MaintenanceSet)(nil),                  // 99: waypoint.command.MaintenanceSet
+	(*PortRangesChange)(nil),                // 100: waypoint.command.PortRangesChange
+	(*PortsReport)(nil),                     // 101: waypoint.command.PortsReport
+	(*PortResult)(nil),                      // 102: waypoint.command.PortResult
+	(*ScheduleDue)(nil),                     // 103: waypoint.command.ScheduleDue
+	(*ScheduleStart)(nil),                   // 104: waypoint.command.ScheduleStart
+	(*ScheduleStop)(nil),                    // 105: waypoint.command.ScheduleStop
+	(*ScheduleClaim)(nil),                   // 106: waypoint.command.ScheduleClaim
+	(*ScheduleReport)(nil),                  // 107: waypoint.command.ScheduleReport
+	(*URLSettingsSet)(nil),                  // 108: waypoint.command.URLSettingsSet
+	(*CertificatePut)(nil),                  // 109: waypoint.command.CertificatePut
+	(*CertificateDelete)(nil),               // 110: waypoint.command.CertificateDelete
+	(*ChallengeSet)(nil),                    // 111: waypoint.command.ChallengeSet
+	(*NotifyAdd)(nil),                       // 112: waypoint.command.NotifyAdd
+	(*NotifyRemove)(nil),                    // 113: waypoint.command.NotifyRemove
+	(*NotifyTest)(nil),                      // 114: waypoint.command.NotifyTest
+	(*NotifyAlerts)(nil),                    // 115: waypoint.command.NotifyAlerts
+	(*NotifyAttempt)(nil),                   // 116: waypoint.command.NotifyAttempt
+	(*NotifyReport)(nil),                    // 117: waypoint.command.NotifyReport
+	(*PostAttempt)(nil),                     // 118: waypoint.command.PostAttempt
+	(*PostReport)(nil),                      // 119: waypoint.command.PostReport
+	(*LockTxn)(nil),                         // 120: waypoint.command.LockTxn
+	(*LockGrant)(nil),                       // 121: waypoint.command.LockGrant
+	(*LockRevoke)(nil),                      // 122: waypoint.command.LockRevoke
+	(*LockExpire)(nil),                      // 123: waypoint.command.LockExpire
+	(*Request)(nil),                         // 124: waypoint.command.Request
+	(*Meta)(nil),                            // 125: waypoint.command.Meta
+	(*Counters)(nil),                        // 126: waypoint.command.Counters
+	(*SnapshotEnd)(nil),                     // 127: waypoint.command.SnapshotEnd
+	(*TableRows)(nil),                       // 128: waypoint.command.TableRows
+	(*MachineSettingsSet)(nil),              // 129: waypoint.command.MachineSettingsSet
+	(*MachineRegister)(nil),                 // 130: waypoint.command.MachineRegister
+	(*MachineRemove)(nil),                   // 131: waypoint.command.MachineRemove
+	(*MachineLabel)(nil),                    // 132: waypoint.command.MachineLabel
+	(*MachineReport)(nil),                   // 133: waypoint.command.MachineReport
+	(*MachineDrain)(nil),                    // 134: waypoint.command.MachineDrain
+	(*MachineResume)(nil),                   // 135: waypoint.command.MachineResume
+	(*MachineProgress)(nil),                 // 136: waypoint.command.MachineProgress
+	(*CopiesProvide)(nil),                   // 137: waypoint.command.CopiesProvide
+	(*CopiesReport)(nil),                    // 138: waypoint.command.CopiesReport
+	(*CopiesConfirmers)(nil),                // 139: waypoint.command.CopiesConfirmers
+	(*CopiesSnapshot)(nil),                  // 140: waypoint.command.CopiesSnapshot
+	(*CopiesPlaced)(nil),                    // 141: waypoint.command.CopiesPlaced
+	(*CopiesMove)(nil),                      // 142: waypoint.command.CopiesMove
+	(*CopiesRestore)(nil),                   // 143: waypoint.command.CopiesRestore
+	(*CopiesDeleteSnapshots)(nil),           // 144: waypoint.command.CopiesDeleteSnapshots
+	(*CopiesRemove)(nil),                    // 145: waypoint.command.CopiesRemove
+	(*CopiesAdvance)(nil),                   // 146: waypoint.command.CopiesAdvance
+	nil,                                     // 147: waypoint.command.SSOLogin.GenerationsEntry
+	(*DeploymentsSleep_Deployment)(nil),     // 148: waypoint.command.DeploymentsSleep.Deployment
+	(*RestartGrant_Instance)(nil),           // 149: waypoint.command.RestartGrant.Instance
+	nil,                                     // 150: waypoint.command.MachineReport.InstanceMemoryEntry
+	(*bucketpb.Settings)(nil),               // 151: waypoint.bucket.Settings
+	(*errpb.Error)(nil),                     // 152: waypoint.err.Error
+	(*lockpb.TxnResponse)(nil),              // 153: waypoint.lock.TxnResponse
+	(*authpb.Token)(nil),                    // 154: waypoint.auth.Token
+	(*projectpb.Project)(nil),               // 155: waypoint.project.Project
+	(*configpb.Variable)(nil),               // 156: waypoint.config.Variable
+	(*configpb.Policy)(nil),                 // 157: waypoint.config.Policy
+	(*deploymentpb.Build)(nil),              // 158: waypoint.deployment.Build
+	(*deploymentpb.Artifact)(nil),           // 159: waypoint.deployment.Artifact
+	(*deploymentpb.Deployment)(nil),         // 160: waypoint.deployment.Deployment
+	(*deploymentpb.Release)(nil),            // 161: waypoint.deployment.Release
+	(*jobpb.Job)(nil),                       // 162: waypoint.job.Job
+	(*hostnamepb.Hostname)(nil),             // 163: waypoint.hostname.Hostname
+	(*hostnamepb.Settings)(nil),             // 164: waypoint.hostname.Settings
+	(*databasepb.Backups)(nil),              // 165: waypoint.database.Backups
+	(*schedulepb.Run)(nil),                  // 166: waypoint.schedule.Run
+	(*notifypb.Target)(nil),                 // 167: waypoint.notify.Target
+	(*projectpb.Predecessor)(nil),           // 168: waypoint.project.Predecessor
+	(*machinepb.Machine)(nil),               // 169: waypoint.machine.Machine
+	(*machinepb.Settings)(nil),              // 170: waypoint.machine.Settings
+	(*copiespb.Volume)(nil),                 // 171: waypoint.copies.Volume
+	(*deploymentpb.Fence)(nil),              // 172: waypoint.deployment.Fence
+	(*databasepb.Database)(nil),             // 173: waypoint.database.Database
+	(*apppb.Ref)(nil),                       // 174: waypoint.app.Ref
+	(*volumepb.Schedule)(nil),               // 175: waypoint.volume.Schedule
+	(*volumepb.ReportRequest)(nil),          // 176: waypoint.volume.ReportRequest
+	(*volumepb.ForkRequest)(nil),            // 177: waypoint.volume.ForkRequest
+	(*volumepb.DropRequest)(nil),            // 178: waypoint.volume.DropRequest
+	(*volumepb.ObserveRequest)(nil),         // 179: waypoint.volume.ObserveRequest
+	(*clusterpb.Node)(nil),                  // 180: waypoint.cluster.Node
+	(*timestamppb.Timestamp)(nil),           // 181: google.protobuf.Timestamp
+	(*configpb.Change)(nil),                 // 182: waypoint.config.Change
+	(*hostnamepb.Certificate)(nil),          // 183: waypoint.hostname.Certificate
+	(*projectpb.GeneratedSecret)(nil),       // 184: waypoint.project.GeneratedSecret
+	(*projectpb.Variable)(nil),              // 185: waypoint.project.Variable
+	(*gitpb.Source)(nil),                    // 186: waypoint.git.Source
+	(*projectpb.StoredFiles)(nil),           // 187: waypoint.project.StoredFiles
+	(*projectpb.SecretUpdate)(nil),          // 188: waypoint.project.SecretUpdate
+	(*projectpb.ChangeSecretsRequest)(nil),  // 189: waypoint.project.ChangeSecretsRequest
+	(*projectpb.AllowRequest)(nil),          // 190: waypoint.project.AllowRequest
+	(*gitpb.Report)(nil),                    // 191: waypoint.git.Report
+	(*previewpb.Settings)(nil),              // 192: waypoint.preview.Settings
+	(*previewpb.PullRequest)(nil),           // 193: waypoint.preview.PullRequest
+	(*notifypb.Declined)(nil),               // 194: waypoint.notify.Declined
+	(*hostnamepb.Site)(nil),                 // 195: waypoint.hostname.Site
+	(*deploymentpb.Instance)(nil),           // 196: waypoint.deployment.Instance
+	(deploymentpb.InstanceState)(0),         // 197: waypoint.deployment.InstanceState
+	(deploymentpb.Phase)(0),                 // 198: waypoint.deployment.Phase
+	(*execpb.Session)(nil),                  // 199: waypoint.exec.Session
+	(*execpb.Exit)(nil),                     // 200: waypoint.exec.Exit
+	(*runnerpb.Runner)(nil),                 // 201: waypoint.runner.Runner
+	(*jobpb.Spec)(nil),                      // 202: waypoint.job.Spec
+	(*jobpb.Credential)(nil),                // 203: waypoint.job.Credential
+	(*jobpb.Stage)(nil),                     // 204: waypoint.job.Stage
+	(jobpb.State)(0),                        // 205: waypoint.job.State
+	(*jobpb.Report)(nil),                    // 206: waypoint.job.Report
+	(*durationpb.Duration)(nil),             // 207: google.protobuf.Duration
+	(*hostnamepb.Rules)(nil),                // 208: waypoint.hostname.Rules
+	(*portpb.ChangeRangesRequest)(nil),      // 209: waypoint.port.ChangeRangesRequest
+	(schedulepb.State)(0),                   // 210: waypoint.schedule.State
+	(*schedulepb.Output)(nil),               // 211: waypoint.schedule.Output
+	(*hostnamepb.Challenge)(nil),            // 212: waypoint.hostname.Challenge
+	(*notifypb.Event)(nil),                  // 213: waypoint.notify.Event
+	(*notifypb.Alert)(nil),                  // 214: waypoint.notify.Alert
+	(*lockpb.TxnRequest)(nil),               // 215: waypoint.lock.TxnRequest
+	(*lockpb.Lease)(nil),                    // 216: waypoint.lock.Lease
+	(*machinepb.SetSettingsRequest)(nil),    // 217: waypoint.machine.SetSettingsRequest
+	(*machinepb.LabelRequest)(nil),          // 218: waypoint.machine.LabelRequest
+	(*machinepb.Facts)(nil),                 // 219: waypoint.machine.Facts
+	(machinepb.Drain_Reason)(0),             // 220: waypoint.machine.Drain.Reason
+	(machinepb.Drain_Phase)(0),              // 221: waypoint.machine.Drain.Phase
+	(*copiespb.ProvideRequest)(nil),         // 222: waypoint.copies.ProvideRequest
+	(*copiespb.ReportRequest)(nil),          // 223: waypoint.copies.ReportRequest
+	(*copiespb.SetConfirmersRequest)(nil),   // 224: waypoint.copies.SetConfirmersRequest
+	(*copiespb.TakeSnapshotRequest)(nil),    // 225: waypoint.copies.TakeSnapshotRequest
+	(*copiespb.PlacedRequest)(nil),          // 226: waypoint.copies.PlacedRequest
+	(*copiespb.MoveRequest)(nil),            // 227: waypoint.copies.MoveRequest
+	(*copiespb.RestoreRequest)(nil),         // 228: waypoint.copies.RestoreRequest
+	(*copiespb.DeleteSnapshotsRequest)(nil), // 229: waypoint.copies.DeleteSnapshotsRequest
+	(*copiespb.RemoveRequest)(nil),          // 230: waypoint.copies.RemoveRequest
 }
 var file_api_commandpb_command_proto_depIdxs = []int32{
 	2,   // 0: waypoint.command.Entry.commands:type_name -> waypoint.command.Command
-	17,  // 1: waypoint.command.Command.bootstrap:type_name -> waypoint.command.Bootstrap
-	31,  // 2: waypoint.command.Command.noop:type_name -> waypoint.command.Noop
-	32,  // 3: waypoint.command.Command.node_upsert:type_name -> waypoint.command.NodeUpsert
-	33,  // 4: waypoint.command.Command.node_remove:type_name -> waypoint.command.NodeRemove
-	34,  // 5: waypoint.command.Command.node_version_raise:type_name -> waypoint.command.NodeVersionRaise
-	35,  // 6: waypoint.command.Command.node_lost:type_name -> waypoint.command.NodeLost
-	36,  // 7: waypoint.command.Command.node_drain:type_name -> waypoint.command.NodeDrain
-	37,  // 8: waypoint.command.Command.node_url_report:type_name -> waypoint.command.NodeURLReport
-	27,  // 9: waypoint.command.Command.recover:type_name -> waypoint.command.Recover
-	30,  // 10: waypoint.command.Command.restore:type_name -> waypoint.command.Restore
-	26,  // 11: waypoint.command.Command.secret_replace:type_name -> waypoint.command.SecretReplace
-	23,  // 12: waypoint.command.Command.root_key_replace:type_name -> waypoint.command.RootKeyReplace
-	24,  // 13: waypoint.command.Command.reseal:type_name -> waypoint.command.Reseal
-	20,  // 14: waypoint.command.Command.authority_replace:type_name -> waypoint.command.AuthorityReplace
-	21,  // 15: waypoint.command.Command.authority_step:type_name -> waypoint.command.AuthorityStep
-	38,  // 16: waypoint.command.Command.token_create:type_name -> waypoint.command.TokenCreate
-	39,  // 17: waypoint.command.Command.token_revoke:type_name -> waypoint.command.TokenRevoke
-	42,  // 18: waypoint.command.Command.join_token_use:type_name -> waypoint.command.JoinTokenUse
-	40,  // 19: waypoint.command.Command.sso_set:type_name -> waypoint.command.SSOSet
-	41,  // 20: waypoint.command.Command.sso_login:type_name -> waypoint.command.SSOLogin
-	43,  // 21: waypoint.command.Command.project_apply:type_name -> waypoint.command.ProjectApply
-	47,  // 22: waypoint.command.Command.project_destroy:type_name -> waypoint.command.ProjectDestroy
-	48,  // 23: waypoint.command.Command.app_destroy:type_name -> waypoint.command.AppDestroy
-	44,  // 24: waypoint.command.Command.secrets_update:type_name -> waypoint.command.SecretsUpdate
-	45,  // 25: waypoint.command.Command.secrets_change:type_name -> waypoint.command.SecretsChange
-	60,  // 26: waypoint.command.Command.fork_begin:type_name -> waypoint.command.ForkBegin
-	61,  // 27: waypoint.command.Command.fork_copy:type_name -> waypoint.command.ForkCopy
-	63,  // 28: waypoint.command.Command.fork_finish:type_name -> waypoint.command.ForkFinish
-	64,  // 29: waypoint.command.Command.workspace_forget:type_name -> waypoint.command.WorkspaceForget
-	49,  // 30: waypoint.command.Command.source_report:type_name -> waypoint.command.SourceReport
-	50,  // 31: waypoint.command.Command.source_ask:type_name -> waypoint.command.SourceAsk
-	51,  // 32: waypoint.command.Command.preview_configure:type_name -> waypoint.command.PreviewConfigure
-	52,  // 33: waypoint.command.Command.preview_open:type_name -> waypoint.command.PreviewOpen
-	53,  // 34: waypoint.command.Command.preview_destroy:type_name -> waypoint.command.PreviewDestroy
-	54,  // 35: waypoint.command.Command.preview_prepared:type_name -> waypoint.command.PreviewPrepared
-	55,  // 36: waypoint.command.Command.preview_report:type_name -> waypoint.command.PreviewReport
-	57,  // 37: waypoint.command.Command.preview_advance:type_name -> waypoint.command.PreviewAdvance
-	58,  // 38: waypoint.command.Command.config_set:type_name -> waypoint.command.ConfigSet
-	59,  // 39: waypoint.command.Command.config_policy_set:type_name -> waypoint.command.ConfigPolicySet
-	65,  // 40: waypoint.command.Command.build_create:type_name -> waypoint.command.BuildCreate
-	66,  // 41: waypoint.command.Command.build_finish:type_name -> waypoint.command.BuildFinish
-	67,  // 42: waypoint.command.Command.deployment_create:type_name -> waypoint.command.DeploymentCreate
-	68,  // 43: waypoint.command.Command.deployment_finish:type_name -> waypoint.command.DeploymentFinish
-	69,  // 44: waypoint.command.Command.deployment_destroy:type_name -> waypoint.command.DeploymentDestroy
-	72,  // 45: waypoint.command.Command.release_create:type_name -> waypoint.command.ReleaseCreate
-	73,  // 46: waypoint.command.Command.release_finish:type_name -> waypoint.command.ReleaseFinish
-	70,  // 47: waypoint.command.Command.deployment_restart:type_name -> waypoint.command.DeploymentRestart
-	71,  // 48: waypoint.command.Command.deployment_scale:type_name -> waypoint.command.DeploymentScale
-	76,  // 49: waypoint.command.Command.deployments_sleep:type_name -> waypoint.command.DeploymentsSleep
-	77,  // 50: waypoint.command.Command.deployments_wake:type_name -> waypoint.command.DeploymentsWake
-	74,  // 51: waypoint.command.Command.instance_attach:type_name -> waypoint.command.InstanceAttach
-	75,  // 52: waypoint.command.Command.instance_update:type_name -> waypoint.command.InstanceUpdate
-	78,  // 53: waypoint.command.Command.restart_grant:type_name -> waypoint.command.RestartGrant
-	79,  // 54: waypoint.command.Command.exec_start:type_name -> waypoint.command.ExecStart
-	80,  // 55: waypoint.command.Command.exec_end:type_name -> waypoint.command.ExecEnd
-	81,  // 56: waypoint.command.Command.runner_attach:type_name -> waypoint.command.RunnerAttach
-	82,  // 57: waypoint.command.Command.runner_detach:type_name -> waypoint.command.RunnerDetach
-	83,  // 58: waypoint.command.Command.swarm_set:type_name -> waypoint.command.SwarmSet
-	84,  // 59: waypoint.command.Command.job_submit:type_name -> waypoint.command.JobSubmit
-	85,  // 60: waypoint.command.Command.job_assign:type_name -> waypoint.command.JobAssign
-	86,  // 61: waypoint.command.Command.job_stage:type_name -> waypoint.command.JobStage
-	87,  // 62: waypoint.command.Command.job_finish:type_name -> waypoint.command.JobFinish
-	88,  // 63: waypoint.command.Command.job_cancel:type_name -> waypoint.command.JobCancel
-	89,  // 64: waypoint.command.Command.job_expire:type_name -> waypoint.command.JobExpire
-	90,  // 65: waypoint.command.Command.prune:type_name -> waypoint.command.Prune
-	91,  // 66: waypoint.command.Command.hostname_add:type_name -> waypoint.command.HostnameAdd
-	92,  // 67: waypoint.command.Command.hostname_delete:type_name -> waypoint.command.HostnameDelete
-	107, // 68: waypoint.command.Command.url_settings_set:type_name -> waypoint.command.URLSettingsSet
-	108, // 69: waypoint.command.Command.certificate_put:type_name -> waypoint.command.CertificatePut
-	109, // 70: waypoint.command.Command.certificate_delete:type_name -> waypoint.command.CertificateDelete
-	110, // 71: waypoint.command.Command.challenge_set:type_name -> waypoint.command.ChallengeSet
-	11,  // 72: waypoint.command.Command.volume_configure:type_name -> waypoint.command.VolumeConfigure
-	13,  // 73: waypoint.command.Command.volume_report:type_name -> waypoint.command.VolumeReport
-	16,  // 74: waypoint.command.Command.volume_observe:type_name -> waypoint.command.VolumeObserve
-	14,  // 75: waypoint.command.Command.volume_fork:type_name -> waypoint.command.VolumeFork
-	15,  // 76: waypoint.command.Command.volumes_drop:type_name -> waypoint.command.VolumesDrop
-	119, // 77: waypoint.command.Command.lock_txn:type_name -> waypoint.command.LockTxn
-	120, // 78: waypoint.command.Command.lock_grant:type_name -> waypoint.command.LockGrant
-	121, // 79: waypoint.command.Command.lock_revoke:type_name -> waypoint.command.LockRevoke
-	122, // 80: waypoint.command.Command.lock_expire:type_name -> waypoint.command.LockExpire
-	5,   // 81: waypoint.command.Command.database_apply:type_name -> waypoint.command.DatabaseApply
-	6,   // 82: waypoint.command.Command.database_delete:type_name -> waypoint.command.DatabaseDelete
-	8,   // 83: waypoint.command.Command.database_request:type_name -> waypoint.command.DatabaseRequest
-	9,   // 84: waypoint.command.Command.database_report:type_name -> waypoint.command.DatabaseReport
-	10,  // 85: waypoint.command.Command.database_release:type_name -> waypoint.command.DatabaseRelease
-	7,   // 86: waypoint.command.Command.database_replace:type_name -> waypoint.command.DatabaseReplace
-	94,  // 87: waypoint.command.Command.hostname_redirect:type_name -> waypoint.command.HostnameRedirect
-	95,  // 88: waypoint.command.Command.path_add:type_name -> waypoint.command.PathAdd
-	96,  // 89: waypoint.command.Command.path_delete:type_name -> waypoint.command.PathDelete
-	97,  // 90: waypoint.command.Command.rules_set:type_name -> waypoint.command.RulesSet
-	98,  // 91: waypoint.command.Command.maintenance_set:type_name -> waypoint.command.MaintenanceSet
-	93,  // 92: waypoint.command.Command.labels_reserve:type_name -> waypoint.command.LabelsReserve
-	102, // 93: waypoint.command.Command.schedule_due:type_name -> waypoint.command.ScheduleDue
-	103, // 94: waypoint.command.Command.schedule_start:type_name -> waypoint.command.ScheduleStart
-	104, // 95: waypoint.command.Command.schedule_stop:type_name -> waypoint.command.ScheduleStop
-	105, // 96: waypoint.command.Command.schedule_claim:type_name -> waypoint.command.ScheduleClaim
-	106, // 97: waypoint.command.Command.schedule_report:type_name -> waypoint.command.ScheduleReport
-	111, // 98: waypoint.command.Command.notify_add:type_name -> waypoint.command.NotifyAdd
-	112, // 99: waypoint.command.Command.notify_remove:type_name -> waypoint.command.NotifyRemove
-	113, // 100: waypoint.command.Command.notify_test:type_name -> waypoint.command.NotifyTest
-	114, // 101: waypoint.command.Command.notify_alerts:type_name -> waypoint.command.NotifyAlerts
-	115, // 102: waypoint.command.Command.notify_attempt:type_name -> waypoint.command.NotifyAttempt
-	116, // 103: waypoint.command.Command.notify_report:type_name -> waypoint.command.NotifyReport
-	117, // 104: waypoint.command.Command.post_attempt:type_name -> waypoint.command.PostAttempt
-	118, // 105: waypoint.command.Command.post_report:type_name -> waypoint.command.PostReport
-	128, // 106: waypoint.command.Command.machine_settings_set:type_name -> waypoint.command.MachineSettingsSet
-	28,  // 107: waypoint.command.Command.manifest_report:type_name -> waypoint.command.ManifestReport
-	29,  // 108: waypoint.command.Command.restore_end:type_name -> waypoint.command.RestoreEnd
-	129, // 109: waypoint.command.Command.machine_register:type_name -> waypoint.command.MachineRegister
-	130, // 110: waypoint.command.Command.machine_remove:type_name -> waypoint.command.MachineRemove
-	132, // 111: waypoint.command.Command.machine_report:type_name -> waypoint.command.MachineReport
-	133, // 112: waypoint.command.Command.machine_drain:type_name -> waypoint.command.MachineDrain
-	134, // 113: waypoint.command.Command.machine_resume:type_name -> waypoint.command.MachineResume
-	135, // 114: waypoint.command.Command.machine_progress:type_name -> waypoint.command.MachineProgress
-	136, // 115: waypoint.command.Command.copies_provide:type_name -> waypoint.command.CopiesProvide
-	137, // 116: waypoint.command.Command.copies_report:type_name -> waypoint.command.CopiesReport
-	138, // 117: waypoint.command.Command.copies_confirmers:type_name -> waypoint.command.CopiesConfirmers
-	139, // 118: waypoint.command.Command.copies_snapshot:type_name -> waypoint.command.CopiesSnapshot
-	140, // 119: waypoint.command.Command.copies_placed:type_name -> waypoint.command.CopiesPlaced
-	141, // 120: waypoint.command.Command.copies_move:type_name -> waypoint.command.CopiesMove
-	142, // 121: waypoint.command.Command.copies_restore:type_name -> waypoint.command.CopiesRestore
-	144, // 122: waypoint.command.Command.copies_remove:type_name -> waypoint.command.CopiesRemove
-	145, // 123: waypoint.command.Command.copies_advance:type_name -> waypoint.command.CopiesAdvance
-	143, // 124: waypoint.command.Command.copies_delete_snapshots:type_name -> waypoint.command.CopiesDeleteSnapshots
-	46,  // 125: waypoint.command.Command.project_allow:type_name -> waypoint.command.ProjectAllow
-	131, // 126: waypoint.command.Command.machine_label:type_name -> waypoint.command.MachineLabel
-	99,  // 127: waypoint.command.Command.port_ranges_change:type_name -> waypoint.command.PortRangesChange
-	100, // 128: waypoint.command.Command.ports_report:type_name -> waypoint.command.PortsReport
-	150, // 129: waypoint.command.Result.error:type_name -> waypoint.err.Error
-	4,   // 130: waypoint.command.Result.rows:type_name -> waypoint.command.Rows
-	151, // 131: waypoint.command.Result.lock:type_name -> waypoint.lock.TxnResponse
-	152, // 132: waypoint.command.Rows.token:type_name -> waypoint.auth.Token
-	153, // 133: waypoint.command.Rows.project:type_name -> waypoint.project.Project
-	154, // 134: waypoint.command.Rows.variables:type_name -> waypoint.config.Variable
-	155, // 135: waypoint.command.Rows.policy:type_name -> waypoint.config.Policy
-	156, // 136: waypoint.command.Rows.build:type_name -> waypoint.deployment.Build
-	157, // 137: waypoint.command.Rows.artifact:type_name -> waypoint.deployment.Artifact
-	158, // 138: waypoint.command.Rows.deployment:type_name -> waypoint.deployment.Deployment
-	159, // 139: waypoint.command.Rows.release:type_name -> waypoint.deployment.Release
-	160, // 140: waypoint.command.Rows.job:type_name -> waypoint.job.Job
-	161, // 141: waypoint.command.Rows.hostname:type_name -> waypoint.hostname.Hostname
-	162, // 142: waypoint.command.Rows.url_settings:type_name -> waypoint.hostname.Settings
-	163, // 143: waypoint.command.Rows.database_backups:type_name -> waypoint.database.Backups
-	164, // 144: waypoint.command.Rows.schedule_run:type_name -> waypoint.schedule.Run
-	165, // 145: waypoint.command.Rows.notify_target:type_name -> waypoint.notify.Target
-	166, // 146: waypoint.command.Rows.predecessor:type_name -> waypoint.project.Predecessor
-	167, // 147: waypoint.command.Rows.machine:type_name -> waypoint.machine.Machine
-	168, // 148: waypoint.command.Rows.machine_settings:type_name -> waypoint.machine.Settings
-	169, // 149: waypoint.command.Rows.copies:type_name -> waypoint.copies.Volume
-	170, // 150: waypoint.command.DatabaseApply.fence:type_name -> waypoint.deployment.Fence
-	171, // 151: waypoint.command.DatabaseApply.database:type_name -> waypoint.database.Database
-	152, // 152: waypoint.command.DatabaseApply.entrypoint_token:type_name -> waypoint.auth.Token
-	152, // 153: waypoint.command.DatabaseApply.lock_token:type_name -> waypoint.auth.Token
-	170, // 154: waypoint.command.DatabaseDelete.fence:type_name -> waypoint.deployment.Fence
-	170, // 155: waypoint.command.DatabaseReplace.fence:type_name -> waypoint.deployment.Fence
-	172, // 156: waypoint.command.VolumeConfigure.app:type_name -> waypoint.app.Ref
-	170, // 157: waypoint.command.VolumeConfigure.fence:type_name -> waypoint.deployment.Fence
-	12,  // 158: waypoint.command.VolumeConfigure.schedules:type_name -> waypoint.command.VolumeSchedule
-	173, // 159: waypoint.command.VolumeSchedule.schedule:type_name -> waypoint.volume.Schedule
-	174, // 160: waypoint.command.VolumeReport.report:type_name -> waypoint.volume.ReportRequest
-	175, // 161: waypoint.command.VolumeFork.request:type_name -> waypoint.volume.ForkRequest
-	176, // 162: waypoint.command.VolumesDrop.request:type_name -> waypoint.volume.DropRequest
-	177, // 163: waypoint.command.VolumeObserve.observation:type_name -> waypoint.volume.ObserveRequest
-	178, // 164: waypoint.command.Bootstrap.node:type_name -> waypoint.cluster.Node
-	22,  // 165: waypoint.command.Bootstrap.secrets:type_name -> waypoint.command.Secret
-	152, // 166: waypoint.command.Bootstrap.token:type_name -> waypoint.auth.Token
-	19,  // 167: waypoint.command.Bootstrap.authority:type_name -> waypoint.command.CA
-	19,  // 168: waypoint.command.Authority.current:type_name -> waypoint.command.CA
-	19,  // 169: waypoint.command.Authority.next:type_name -> waypoint.command.CA
-	19,  // 170: waypoint.command.Authority.older:type_name -> waypoint.command.CA
-	179, // 171: waypoint.command.CA.since:type_name -> google.protobuf.Timestamp
-	0,   // 172: waypoint.command.AuthorityStep.step:type_name -> waypoint.command.AuthorityStep.Step
-	19,  // 173: waypoint.command.AuthorityStep.next:type_name -> waypoint.command.CA
-	25,  // 174: waypoint.command.Reseal.values:type_name -> waypoint.command.Resealed
-	178, // 175: waypoint.command.Recover.node:type_name -> waypoint.cluster.Node
-	179, // 176: waypoint.command.ManifestReport.taken_at:type_name -> google.protobuf.Timestamp
-	153, // 177: waypoint.command.Restore.projects:type_name -> waypoint.project.Project
-	162, // 178: waypoint.command.Restore.url_settings:type_name -> waypoint.hostname.Settings
-	161, // 179: waypoint.command.Restore.hostnames:type_name -> waypoint.hostname.Hostname
-	180, // 180: waypoint.command.Restore.variables:type_name -> waypoint.config.Change
-	181, // 181: waypoint.command.Restore.certificates:type_name -> waypoint.hostname.Certificate
-	125, // 182: waypoint.command.Restore.counters:type_name -> waypoint.command.Counters
-	156, // 183: waypoint.command.Restore.builds:type_name -> waypoint.deployment.Build
-	157, // 184: waypoint.command.Restore.artifacts:type_name -> waypoint.deployment.Artifact
-	182, // 185: waypoint.command.Restore.generated_secrets:type_name -> waypoint.project.GeneratedSecret
-	178, // 186: waypoint.command.NodeUpsert.node:type_name -> waypoint.cluster.Node
-	152, // 187: waypoint.command.TokenCreate.token:type_name -> waypoint.auth.Token
-	152, // 188: waypoint.command.SSOLogin.token:type_name -> waypoint.auth.Token
-	146, // 189: waypoint.command.SSOLogin.generations:type_name -> waypoint.command.SSOLogin.GenerationsEntry
-	178, // 190: waypoint.command.JoinTokenUse.node:type_name -> waypoint.cluster.Node
-	183, // 191: waypoint.command.ProjectApply.variables:type_name -> waypoint.project.Variable
-	183, // 192: waypoint.command.ProjectApply.preview_variables:type_name -> waypoint.project.Variable
-	184, // 193: waypoint.command.ProjectApply.source:type_name -> waypoint.git.Source
-	185, // 194: waypoint.command.ProjectApply.files:type_name -> waypoint.project.StoredFiles
-	186, // 195: waypoint.command.SecretsUpdate.updates:type_name -> waypoint.project.SecretUpdate
-	187, // 196: waypoint.command.SecretsChange.request:type_name -> waypoint.project.ChangeSecretsRequest
-	188, // 197: waypoint.command.ProjectAllow.request:type_name -> waypoint.project.AllowRequest
-	189, // 198: waypoint.command.SourceReport.report:type_name -> waypoint.git.Report
-	190, // 199: waypoint.command.PreviewConfigure.settings:type_name -> waypoint.preview.Settings
-	191, // 200: waypoint.command.PreviewOpen.pull_request:type_name -> waypoint.preview.PullRequest
-	191, // 201: waypoint.command.PreviewReport.open:type_name -> waypoint.preview.PullRequest
-	56,  // 202: waypoint.command.PreviewReport.declined:type_name -> waypoint.command.DeclinedPullRequests
-	192, // 203: waypoint.command.DeclinedPullRequests.all:type_name -> waypoint.notify.Declined
-	180, // 204: waypoint.command.ConfigSet.changes:type_name -> waypoint.config.Change
-	155, // 205: waypoint.command.ConfigPolicySet.policy:type_name -> waypoint.config.Policy
-	180, // 206: waypoint.command.ForkCopy.variables:type_name -> waypoint.config.Change
-	186, // 207: waypoint.command.ForkCopy.secrets:type_name -> waypoint.project.SecretUpdate
-	193, // 208: waypoint.command.ForkCopy.sites:type_name -> waypoint.hostname.Site
-	62,  // 209: waypoint.command.ForkCopy.artifacts:type_name -> waypoint.command.ArtifactCopy
-	156, // 210: waypoint.command.BuildCreate.build:type_name -> waypoint.deployment.Build
-	170, // 211: waypoint.command.BuildFinish.fence:type_name -> waypoint.deployment.Fence
-	157, // 212: waypoint.command.BuildFinish.artifact:type_name -> waypoint.deployment.Artifact
-	158, // 213: waypoint.command.DeploymentCreate.deployment:type_name -> waypoint.deployment.Deployment
-	152, // 214: waypoint.command.DeploymentCreate.token:type_name -> waypoint.auth.Token
-	170, // 215: waypoint.command.DeploymentFinish.fence:type_name -> waypoint.deployment.Fence
-	170, // 216: waypoint.command.DeploymentDestroy.fence:type_name -> waypoint.deployment.Fence
-	170, // 217: waypoint.command.DeploymentScale.fence:type_name -> waypoint.deployment.Fence
-	159, // 218: waypoint.command.ReleaseCreate.release:type_name -> waypoint.deployment.Release
-	170, // 219: waypoint.command.ReleaseFinish.fence:type_name -> waypoint.deployment.Fence
-	194, // 220: waypoint.command.InstanceAttach.instance:type_name -> waypoint.deployment.Instance
-	195, // 221: waypoint.command.InstanceUpdate.state:type_name -> waypoint.deployment.InstanceState
-	196, // 222: waypoint.command.InstanceUpdate.phase:type_name -> waypoint.deployment.Phase
-	147, // 223: waypoint.command.DeploymentsSleep.deployments:type_name -> waypoint.command.DeploymentsSleep.Deployment
-	148, // 224: waypoint.command.RestartGrant.instances:type_name -> waypoint.command.RestartGrant.Instance
-	197, // 225: waypoint.command.ExecStart.session:type_name -> waypoint.exec.Session
-	179, // 226: waypoint.command.ExecEnd.ended_at:type_name -> google.protobuf.Timestamp
-	198, // 227: waypoint.command.ExecEnd.exit:type_name -> waypoint.exec.Exit
-	199, // 228: waypoint.command.RunnerAttach.runner:type_name -> waypoint.runner.Runner
-	170, // 229: waypoint.command.SwarmSet.fence:type_name -> waypoint.deployment.Fence
-	200, // 230: waypoint.command.JobSubmit.spec:type_name -> waypoint.job.Spec
-	201, // 231: waypoint.command.JobAssign.credential:type_name -> waypoint.job.Credential
-	170, // 232: waypoint.command.JobStage.fence:type_name -> waypoint.deployment.Fence
-	202, // 233: waypoint.command.JobStage.stage:type_name -> waypoint.job.Stage
-	170, // 234: waypoint.command.JobFinish.fence:type_name -> waypoint.deployment.Fence
-	203, // 235: waypoint.command.JobFinish.state:type_name -> waypoint.job.State
-	204, // 236: waypoint.command.JobFinish.report:type_name -> waypoint.job.Report
-	170, // 237: waypoint.command.JobExpire.fence:type_name -> waypoint.deployment.Fence
-	205, // 238: waypoint.command.Prune.instance_age:type_name -> google.protobuf.Duration
-	172, // 239: waypoint.command.Prune.apps:type_name -> waypoint.app.Ref
-	161, // 240: waypoint.command.HostnameAdd.hostname:type_name -> waypoint.hostname.Hostname
-	172, // 241: waypoint.command.LabelsReserve.app:type_name -> waypoint.app.Ref
-	170, // 242: waypoint.command.LabelsReserve.fence:type_name -> waypoint.deployment.Fence
-	161, // 243: waypoint.command.HostnameRedirect.hostname:type_name -> waypoint.hostname.Hostname
-	172, // 244: waypoint.command.PathAdd.app:type_name -> waypoint.app.Ref
-	172, // 245: waypoint.command.RulesSet.app:type_name -> waypoint.app.Ref
-	170, // 246: waypoint.command.RulesSet.fence:type_name -> waypoint.deployment.Fence
-	206, // 247: waypoint.command.RulesSet.rules:type_name -> waypoint.hostname.Rules
-	172, // 248: waypoint.command.MaintenanceSet.app:type_name -> waypoint.app.Ref
-	205, // 249: waypoint.command.MaintenanceSet.retry_after:type_name -> google.protobuf.Duration
-	207, // 250: waypoint.command.PortRangesChange.change:type_name -> waypoint.port.ChangeRangesRequest
-	101, // 251: waypoint.command.PortsReport.ports:type_name -> waypoint.command.PortResult
-	172, // 252: waypoint.command.ScheduleDue.app:type_name -> waypoint.app.Ref
-	179, // 253: waypoint.command.ScheduleDue.due_at:type_name -> google.protobuf.Timestamp
-	179, // 254: waypoint.command.ScheduleDue.until:type_name -> google.protobuf.Timestamp
-	172, // 255: waypoint.command.ScheduleStart.app:type_name -> waypoint.app.Ref
-	172, // 256: waypoint.command.ScheduleStop.app:type_name -> waypoint.app.Ref
-	208, // 257: waypoint.command.ScheduleReport.state:type_name -> waypoint.schedule.State
-	209, // 258: waypoint.command.ScheduleReport.output:type_name -> waypoint.schedule.Output
-	162, // 259: waypoint.command.URLSettingsSet.settings:type_name -> waypoint.hostname.Settings
-	181, // 260: waypoint.command.CertificatePut.certificate:type_name -> waypoint.hostname.Certificate
-	210, // 261: waypoint.command.ChallengeSet.challenge:type_name -> waypoint.hostname.Challenge
-	165, // 262: waypoint.command.NotifyAdd.target:type_name -> waypoint.notify.Target
-	211, // 263: waypoint.command.NotifyTest.event:type_name -> waypoint.notify.Event
-	212, // 264: waypoint.command.NotifyAlerts.alerts:type_name -> waypoint.notify.Alert
-	179, // 265: waypoint.command.NotifyAttempt.retry_at:type_name -> google.protobuf.Timestamp
-	179, // 266: waypoint.command.NotifyAttempt.paced_until:type_name -> google.protobuf.Timestamp
-	179, // 267: waypoint.command.NotifyReport.retry_at:type_name -> google.protobuf.Timestamp
-	179, // 268: waypoint.command.PostAttempt.retry_at:type_name -> google.protobuf.Timestamp
-	179, // 269: waypoint.command.PostReport.retry_at:type_name -> google.protobuf.Timestamp
-	179, // 270: waypoint.command.PostReport.post_retry_at:type_name -> google.protobuf.Timestamp
-	213, // 271: waypoint.command.LockTxn.txn:type_name -> waypoint.lock.TxnRequest
-	214, // 272: waypoint.command.LockExpire.leases:type_name -> waypoint.lock.Lease
-	3,   // 273: waypoint.command.Request.result:type_name -> waypoint.command.Result
-	179, // 274: waypoint.command.Request.at:type_name -> google.protobuf.Timestamp
-	172, // 275: waypoint.command.Counters.app:type_name -> waypoint.app.Ref
-	179, // 276: waypoint.command.Counters.active_at:type_name -> google.protobuf.Timestamp
-	179, // 277: waypoint.command.Counters.created_at:type_name -> google.protobuf.Timestamp
-	127, // 278: waypoint.command.SnapshotEnd.tables:type_name -> waypoint.command.TableRows
-	215, // 279: waypoint.command.MachineSettingsSet.change:type_name -> waypoint.machine.SetSettingsRequest
-	167, // 280: waypoint.command.MachineRegister.machine:type_name -> waypoint.machine.Machine
-	152, // 281: waypoint.command.MachineRegister.token:type_name -> waypoint.auth.Token
-	216, // 282: waypoint.command.MachineLabel.request:type_name -> waypoint.machine.LabelRequest
-	217, // 283: waypoint.command.MachineReport.facts:type_name -> waypoint.machine.Facts
-	149, // 284: waypoint.command.MachineReport.instance_memory:type_name -> waypoint.command.MachineReport.InstanceMemoryEntry
-	218, // 285: waypoint.command.MachineDrain.reason:type_name -> waypoint.machine.Drain.Reason
-	219, // 286: waypoint.command.MachineProgress.phase:type_name -> waypoint.machine.Drain.Phase
-	220, // 287: waypoint.command.CopiesProvide.request:type_name -> waypoint.copies.ProvideRequest
-	221, // 288: waypoint.command.CopiesReport.request:type_name -> waypoint.copies.ReportRequest
-	222, // 289: waypoint.command.CopiesConfirmers.request:type_name -> waypoint.copies.SetConfirmersRequest
-	223, // 290: waypoint.command.CopiesSnapshot.request:type_name -> waypoint.copies.TakeSnapshotRequest
-	224, // 291: waypoint.command.CopiesPlaced.request:type_name -> waypoint.copies.PlacedRequest
-	225, // 292: waypoint.command.CopiesMove.request:type_name -> waypoint.copies.MoveRequest
-	226, // 293: waypoint.command.CopiesRestore.request:type_name -> waypoint.copies.RestoreRequest
-	227, // 294: waypoint.command.CopiesDeleteSnapshots.request:type_name -> waypoint.copies.DeleteSnapshotsRequest
-	228, // 295: waypoint.command.CopiesRemove.request:type_name -> waypoint.copies.RemoveRequest
-	296, // [296:296] is the sub-list for method output_type
-	296, // [296:296] is the sub-list for method input_type
-	296, // [296:296] is the sub-list for extension type_name
-	296, // [296:296] is the sub-list for extension extendee
-	0,   // [0:296] is the sub-list for field type_name
+	18,  // 1: waypoint.command.Command.bootstrap:type_name -> waypoint.command.Bootstrap
+	32,  // 2: waypoint.command.Command.noop:type_name -> waypoint.command.Noop
+	33,  // 3: waypoint.command.Command.node_upsert:type_name -> waypoint.command.NodeUpsert
+	34,  // 4: waypoint.command.Command.node_remove:type_name -> waypoint.command.NodeRemove
+	35,  // 5: waypoint.command.Command.node_version_raise:type_name -> waypoint.command.NodeVersionRaise
+	36,  // 6: waypoint.command.Command.node_lost:type_name -> waypoint.command.NodeLost
+	37,  // 7: waypoint.command.Command.node_drain:type_name -> waypoint.command.NodeDrain
+	38,  // 8: waypoint.command.Command.node_url_report:type_name -> waypoint.command.NodeURLReport
+	28,  // 9: waypoint.command.Command.recover:type_name -> waypoint.command.Recover
+	31,  // 10: waypoint.command.Command.restore:type_name -> waypoint.command.Restore
+	27,  // 11: waypoint.command.Command.secret_replace:type_name -> waypoint.command.SecretReplace
+	24,  // 12: waypoint.command.Command.root_key_replace:type_name -> waypoint.command.RootKeyReplace
+	25,  // 13: waypoint.command.Command.reseal:type_name -> waypoint.command.Reseal
+	21,  // 14: waypoint.command.Command.authority_replace:type_name -> waypoint.command.AuthorityReplace
+	22,  // 15: waypoint.command.Command.authority_step:type_name -> waypoint.command.AuthorityStep
+	39,  // 16: waypoint.command.Command.token_create:type_name -> waypoint.command.TokenCreate
+	40,  // 17: waypoint.command.Command.token_revoke:type_name -> waypoint.command.TokenRevoke
+	43,  // 18: waypoint.command.Command.join_token_use:type_name -> waypoint.command.JoinTokenUse
+	41,  // 19: waypoint.command.Command.sso_set:type_name -> waypoint.command.SSOSet
+	42,  // 20: waypoint.command.Command.sso_login:type_name -> waypoint.command.SSOLogin
+	44,  // 21: waypoint.command.Command.project_apply:type_name -> waypoint.command.ProjectApply
+	48,  // 22: waypoint.command.Command.project_destroy:type_name -> waypoint.command.ProjectDestroy
+	49,  // 23: waypoint.command.Command.app_destroy:type_name -> waypoint.command.AppDestroy
+	45,  // 24: waypoint.command.Command.secrets_update:type_name -> waypoint.command.SecretsUpdate
+	46,  // 25: waypoint.command.Command.secrets_change:type_name -> waypoint.command.SecretsChange
+	61,  // 26: waypoint.command.Command.fork_begin:type_name -> waypoint.command.ForkBegin
+	62,  // 27: waypoint.command.Command.fork_copy:type_name -> waypoint.command.ForkCopy
+	64,  // 28: waypoint.command.Command.fork_finish:type_name -> waypoint.command.ForkFinish
+	65,  // 29: waypoint.command.Command.workspace_forget:type_name -> waypoint.command.WorkspaceForget
+	50,  // 30: waypoint.command.Command.source_report:type_name -> waypoint.command.SourceReport
+	51,  // 31: waypoint.command.Command.source_ask:type_name -> waypoint.command.SourceAsk
+	52,  // 32: waypoint.command.Command.preview_configure:type_name -> waypoint.command.PreviewConfigure
+	53,  // 33: waypoint.command.Command.preview_open:type_name -> waypoint.command.PreviewOpen
+	54,  // 34: waypoint.command.Command.preview_destroy:type_name -> waypoint.command.PreviewDestroy
+	55,  // 35: waypoint.command.Command.preview_prepared:type_name -> waypoint.command.PreviewPrepared
+	56,  // 36: waypoint.command.Command.preview_report:type_name -> waypoint.command.PreviewReport
+	58,  // 37: waypoint.command.Command.preview_advance:type_name -> waypoint.command.PreviewAdvance
+	59,  // 38: waypoint.command.Command.config_set:type_name -> waypoint.command.ConfigSet
+	60,  // 39: waypoint.command.Command.config_policy_set:type_name -> waypoint.command.ConfigPolicySet
+	66,  // 40: waypoint.command.Command.build_create:type_name -> waypoint.command.BuildCreate
+	67,  // 41: waypoint.command.Command.build_finish:type_name -> waypoint.command.BuildFinish
+	68,  // 42: waypoint.command.Command.deployment_create:type_name -> waypoint.command.DeploymentCreate
+	69,  // 43: waypoint.command.Command.deployment_finish:type_name -> waypoint.command.DeploymentFinish
+	70,  // 44: waypoint.command.Command.deployment_destroy:type_name -> waypoint.command.DeploymentDestroy
+	73,  // 45: waypoint.command.Command.release_create:type_name -> waypoint.command.ReleaseCreate
+	74,  // 46: waypoint.command.Command.release_finish:type_name -> waypoint.command.ReleaseFinish
+	71,  // 47: waypoint.command.Command.deployment_restart:type_name -> waypoint.command.DeploymentRestart
+	72,  // 48: waypoint.command.Command.deployment_scale:type_name -> waypoint.command.DeploymentScale
+	77,  // 49: waypoint.command.Command.deployments_sleep:type_name -> waypoint.command.DeploymentsSleep
+	78,  // 50: waypoint.command.Command.deployments_wake:type_name -> waypoint.command.DeploymentsWake
+	75,  // 51: waypoint.command.Command.instance_attach:type_name -> waypoint.command.InstanceAttach
+	76,  // 52: waypoint.command.Command.instance_update:type_name -> waypoint.command.InstanceUpdate
+	79,  // 53: waypoint.command.Command.restart_grant:type_name -> waypoint.command.RestartGrant
+	80,  // 54: waypoint.command.Command.exec_start:type_name -> waypoint.command.ExecStart
+	81,  // 55: waypoint.command.Command.exec_end:type_name -> waypoint.command.ExecEnd
+	82,  // 56: waypoint.command.Command.runner_attach:type_name -> waypoint.command.RunnerAttach
+	83,  // 57: waypoint.command.Command.runner_detach:type_name -> waypoint.command.RunnerDetach
+	84,  // 58: waypoint.command.Command.swarm_set:type_name -> waypoint.command.SwarmSet
+	85,  // 59: waypoint.command.Command.job_submit:type_name -> waypoint.command.JobSubmit
+	86,  // 60: waypoint.command.Command.job_assign:type_name -> waypoint.command.JobAssign
+	87,  // 61: waypoint.command.Command.job_stage:type_name -> waypoint.command.JobStage
+	88,  // 62: waypoint.command.Command.job_finish:type_name -> waypoint.command.JobFinish
+	89,  // 63: waypoint.command.Command.job_cancel:type_name -> waypoint.command.JobCancel
+	90,  // 64: waypoint.command.Command.job_expire:type_name -> waypoint.command.JobExpire
+	91,  // 65: waypoint.command.Command.prune:type_name -> waypoint.command.Prune
+	92,  // 66: waypoint.command.Command.hostname_add:type_name -> waypoint.command.HostnameAdd
+	93,  // 67: waypoint.command.Command.hostname_delete:type_name -> waypoint.command.HostnameDelete
+	108, // 68: waypoint.command.Command.url_settings_set:type_name -> waypoint.command.URLSettingsSet
+	109, // 69: waypoint.command.Command.certificate_put:type_name -> waypoint.command.CertificatePut
+	110, // 70: waypoint.command.Command.certificate_delete:type_name -> waypoint.command.CertificateDelete
+	111, // 71: waypoint.command.Command.challenge_set:type_name -> waypoint.command.ChallengeSet
+	12,  // 72: waypoint.command.Command.volume_configure:type_name -> waypoint.command.VolumeConfigure
+	14,  // 73: waypoint.command.Command.volume_report:type_name -> waypoint.command.VolumeReport
+	17,  // 74: waypoint.command.Command.volume_observe:type_name -> waypoint.command.VolumeObserve
+	15,  // 75: waypoint.command.Command.volume_fork:type_name -> waypoint.command.VolumeFork
+	16,  // 76: waypoint.command.Command.volumes_drop:type_name -> waypoint.command.VolumesDrop
+	120, // 77: waypoint.command.Command.lock_txn:type_name -> waypoint.command.LockTxn
+	121, // 78: waypoint.command.Command.lock_grant:type_name -> waypoint.command.LockGrant
+	122, // 79: waypoint.command.Command.lock_revoke:type_name -> waypoint.command.LockRevoke
+	123, // 80: waypoint.command.Command.lock_expire:type_name -> waypoint.command.LockExpire
+	6,   // 81: waypoint.command.Command.database_apply:type_name -> waypoint.command.DatabaseApply
+	7,   // 82: waypoint.command.Command.database_delete:type_name -> waypoint.command.DatabaseDelete
+	9,   // 83: waypoint.command.Command.database_request:type_name -> waypoint.command.DatabaseRequest
+	10,  // 84: waypoint.command.Command.database_report:type_name -> waypoint.command.DatabaseReport
+	11,  // 85: waypoint.command.Command.database_release:type_name -> waypoint.command.DatabaseRelease
+	8,   // 86: waypoint.command.Command.database_replace:type_name -> waypoint.command.DatabaseReplace
+	95,  // 87: waypoint.command.Command.hostname_redirect:type_name -> waypoint.command.HostnameRedirect
+	96,  // 88: waypoint.command.Command.path_add:type_name -> waypoint.command.PathAdd
+	97,  // 89: waypoint.command.Command.path_delete:type_name -> waypoint.command.PathDelete
+	98,  // 90: waypoint.command.Command.rules_set:type_name -> waypoint.command.RulesSet
+	99,  // 91: waypoint.command.Command.maintenance_set:type_name -> waypoint.command.MaintenanceSet
+	94,  // 92: waypoint.command.Command.labels_reserve:type_name -> waypoint.command.LabelsReserve
+	103, // 93: waypoint.command.Command.schedule_due:type_name -> waypoint.command.ScheduleDue
+	104, // 94: waypoint.command.Command.schedule_start:type_name -> waypoint.command.ScheduleStart
+	105, // 95: waypoint.command.Command.schedule_stop:type_name -> waypoint.command.ScheduleStop
+	106, // 96: waypoint.command.Command.schedule_claim:type_name -> waypoint.command.ScheduleClaim
+	107, // 97: waypoint.command.Command.schedule_report:type_name -> waypoint.command.ScheduleReport
+	112, // 98: waypoint.command.Command.notify_add:type_name -> waypoint.command.NotifyAdd
+	113, // 99: waypoint.command.Command.notify_remove:type_name -> waypoint.command.NotifyRemove
+	114, // 100: waypoint.command.Command.notify_test:type_name -> waypoint.command.NotifyTest
+	115, // 101: waypoint.command.Command.notify_alerts:type_name -> waypoint.command.NotifyAlerts
+	116, // 102: waypoint.command.Command.notify_attempt:type_name -> waypoint.command.NotifyAttempt
+	117, // 103: waypoint.command.Command.notify_report:type_name -> waypoint.command.NotifyReport
+	118, // 104: waypoint.command.Command.post_attempt:type_name -> waypoint.command.PostAttempt
+	119, // 105: waypoint.command.Command.post_report:type_name -> waypoint.command.PostReport
+	129, // 106: waypoint.command.Command.machine_settings_set:type_name -> waypoint.command.MachineSettingsSet
+	29,  // 107: waypoint.command.Command.manifest_report:type_name -> waypoint.command.ManifestReport
+	30,  // 108: waypoint.command.Command.restore_end:type_name -> waypoint.command.RestoreEnd
+	130, // 109: waypoint.command.Command.machine_register:type_name -> waypoint.command.MachineRegister
+	131, // 110: waypoint.command.Command.machine_remove:type_name -> waypoint.command.MachineRemove
+	133, // 111: waypoint.command.Command.machine_report:type_name -> waypoint.command.MachineReport
+	134, // 112: waypoint.command.Command.machine_drain:type_name -> waypoint.command.MachineDrain
+	135, // 113: waypoint.command.Command.machine_resume:type_name -> waypoint.command.MachineResume
+	136, // 114: waypoint.command.Command.machine_progress:type_name -> waypoint.command.MachineProgress
+	137, // 115: waypoint.command.Command.copies_provide:type_name -> waypoint.command.CopiesProvide
+	138, // 116: waypoint.command.Command.copies_report:type_name -> waypoint.command.CopiesReport
+	139, // 117: waypoint.command.Command.copies_confirmers:type_name -> waypoint.command.CopiesConfirmers
+	140, // 118: waypoint.command.Command.copies_snapshot:type_name -> waypoint.command.CopiesSnapshot
+	141, // 119: waypoint.command.Command.copies_placed:type_name -> waypoint.command.CopiesPlaced
+	142, // 120: waypoint.command.Command.copies_move:type_name -> waypoint.command.CopiesMove
+	143, // 121: waypoint.command.Command.copies_restore:type_name -> waypoint.command.CopiesRestore
+	145, // 122: waypoint.command.Command.copies_remove:type_name -> waypoint.command.CopiesRemove
+	146, // 123: waypoint.command.Command.copies_advance:type_name -> waypoint.command.CopiesAdvance
+	144, // 124: waypoint.command.Command.copies_delete_snapshots:type_name -> waypoint.command.CopiesDeleteSnapshots
+	3,   // 125: waypoint.command.Command.bucket_set:type_name -> waypoint.command.BucketSet
+	47,  // 126: waypoint.command.Command.project_allow:type_name -> waypoint.command.ProjectAllow
+	132, // 127: waypoint.command.Command.machine_label:type_name -> waypoint.command.MachineLabel
+	100, // 128: waypoint.command.Command.port_ranges_change:type_name -> waypoint.command.PortRangesChange
+	101, // 129: waypoint.command.Command.ports_report:type_name -> waypoint.command.PortsReport
+	151, // 130: waypoint.command.BucketSet.settings:type_name -> waypoint.bucket.Settings
+	152, // 131: waypoint.command.Result.error:type_name -> waypoint.err.Error
+	5,   // 132: waypoint.command.Result.rows:type_name -> waypoint.command.Rows
+	153, // 133: waypoint.command.Result.lock:type_name -> waypoint.lock.TxnResponse
+	154, // 134: waypoint.command.Rows.token:type_name -> waypoint.auth.Token
+	155, // 135: waypoint.command.Rows.project:type_name -> waypoint.project.Project
+	156, // 136: waypoint.command.Rows.variables:type_name -> waypoint.config.Variable
+	157, // 137: waypoint.command.Rows.policy:type_name -> waypoint.config.Policy
+	158, // 138: waypoint.command.Rows.build:type_name -> waypoint.deployment.Build
+	159, // 139: waypoint.command.Rows.artifact:type_name -> waypoint.deployment.Artifact
+	160, // 140: waypoint.command.Rows.deployment:type_name -> waypoint.deployment.Deployment
+	161, // 141: waypoint.command.Rows.release:type_name -> waypoint.deployment.Release
+	162, // 142: waypoint.command.Rows.job:type_name -> waypoint.job.Job
+	163, // 143: waypoint.command.Rows.hostname:type_name -> waypoint.hostname.Hostname
+	164, // 144: waypoint.command.Rows.url_settings:type_name -> waypoint.hostname.Settings
+	165, // 145: waypoint.command.Rows.database_backups:type_name -> waypoint.database.Backups
+	166, // 146: waypoint.command.Rows.schedule_run:type_name -> waypoint.schedule.Run
+	167, // 147: waypoint.command.Rows.notify_target:type_name -> waypoint.notify.Target
+	168, // 148: waypoint.command.Rows.predecessor:type_name -> waypoint.project.Predecessor
+	169, // 149: waypoint.command.Rows.machine:type_name -> waypoint.machine.Machine
+	170, // 150: waypoint.command.Rows.machine_settings:type_name -> waypoint.machine.Settings
+	171, // 151: waypoint.command.Rows.copies:type_name -> waypoint.copies.Volume
+	172, // 152: waypoint.command.DatabaseApply.fence:type_name -> waypoint.deployment.Fence
+	173, // 153: waypoint.command.DatabaseApply.database:type_name -> waypoint.database.Database
+	154, // 154: waypoint.command.DatabaseApply.entrypoint_token:type_name -> waypoint.auth.Token
+	154, // 155: waypoint.command.DatabaseApply.lock_token:type_name -> waypoint.auth.Token
+	172, // 156: waypoint.command.DatabaseDelete.fence:type_name -> waypoint.deployment.Fence
+	172, // 157: waypoint.command.DatabaseReplace.fence:type_name -> waypoint.deployment.Fence
+	174, // 158: waypoint.command.VolumeConfigure.app:type_name -> waypoint.app.Ref
+	172, // 159: waypoint.command.VolumeConfigure.fence:type_name -> waypoint.deployment.Fence
+	13,  // 160: waypoint.command.VolumeConfigure.schedules:type_name -> waypoint.command.VolumeSchedule
+	175, // 161: waypoint.command.VolumeSchedule.schedule:type_name -> waypoint.volume.Schedule
+	176, // 162: waypoint.command.VolumeReport.report:type_name -> waypoint.volume.ReportRequest
+	177, // 163: waypoint.command.VolumeFork.request:type_name -> waypoint.volume.ForkRequest
+	178, // 164: waypoint.command.VolumesDrop.request:type_name -> waypoint.volume.DropRequest
+	179, // 165: waypoint.command.VolumeObserve.observation:type_name -> waypoint.volume.ObserveRequest
+	180, // 166: waypoint.command.Bootstrap.node:type_name -> waypoint.cluster.Node
+	23,  // 167: waypoint.command.Bootstrap.secrets:type_name -> waypoint.command.Secret
+	154, // 168: waypoint.command.Bootstrap.token:type_name -> waypoint.auth.Token
+	20,  // 169: waypoint.command.Bootstrap.authority:type_name -> waypoint.command.CA
+	20,  // 170: waypoint.command.Authority.current:type_name -> waypoint.command.CA
+	20,  // 171: waypoint.command.Authority.next:type_name -> waypoint.command.CA
+	20,  // 172: waypoint.command.Authority.older:type_name -> waypoint.command.CA
+	181, // 173: waypoint.command.CA.since:type_name -> google.protobuf.Timestamp
+	0,   // 174: waypoint.command.AuthorityStep.step:type_name -> waypoint.command.AuthorityStep.Step
+	20,  // 175: waypoint.command.AuthorityStep.next:type_name -> waypoint.command.CA
+	26,  // 176: waypoint.command.Reseal.values:type_name -> waypoint.command.Resealed
+	180, // 177: waypoint.command.Recover.node:type_name -> waypoint.cluster.Node
+	181, // 178: waypoint.command.ManifestReport.taken_at:type_name -> google.protobuf.Timestamp
+	155, // 179: waypoint.command.Restore.projects:type_name -> waypoint.project.Project
+	164, // 180: waypoint.command.Restore.url_settings:type_name -> waypoint.hostname.Settings
+	163, // 181: waypoint.command.Restore.hostnames:type_name -> waypoint.hostname.Hostname
+	182, // 182: waypoint.command.Restore.variables:type_name -> waypoint.config.Change
+	183, // 183: waypoint.command.Restore.certificates:type_name -> waypoint.hostname.Certificate
+	126, // 184: waypoint.command.Restore.counters:type_name -> waypoint.command.Counters
+	158, // 185: waypoint.command.Restore.builds:type_name -> waypoint.deployment.Build
+	159, // 186: waypoint.command.Restore.artifacts:type_name -> waypoint.deployment.Artifact
+	184, // 187: waypoint.command.Restore.generated_secrets:type_name -> waypoint.project.GeneratedSecret
+	180, // 188: waypoint.command.NodeUpsert.node:type_name -> waypoint.cluster.Node
+	154, // 189: waypoint.command.TokenCreate.token:type_name -> waypoint.auth.Token
+	154, // 190: waypoint.command.SSOLogin.token:type_name -> waypoint.auth.Token
+	147, // 191: waypoint.command.SSOLogin.generations:type_name -> waypoint.command.SSOLogin.GenerationsEntry
+	180, // 192: waypoint.command.JoinTokenUse.node:type_name -> waypoint.cluster.Node
+	185, // 193: waypoint.command.ProjectApply.variables:type_name -> waypoint.project.Variable
+	185, // 194: waypoint.command.ProjectApply.preview_variables:type_name -> waypoint.project.Variable
+	186, // 195: waypoint.command.ProjectApply.source:type_name -> waypoint.git.Source
+	187, // 196: waypoint.command.ProjectApply.files:type_name -> waypoint.project.StoredFiles
+	188, // 197: waypoint.command.SecretsUpdate.updates:type_name -> waypoint.project.SecretUpdate
+	189, // 198: waypoint.command.SecretsChange.request:type_name -> waypoint.project.ChangeSecretsRequest
+	190, // 199: waypoint.command.ProjectAllow.request:type_name -> waypoint.project.AllowRequest
+	191, // 200: waypoint.command.SourceReport.report:type_name -> waypoint.git.Report
+	192, // 201: waypoint.command.PreviewConfigure.settings:type_name -> waypoint.preview.Settings
+	193, // 202: waypoint.command.PreviewOpen.pull_request:type_name -> waypoint.preview.PullRequest
+	193, // 203: waypoint.command.PreviewReport.open:type_name -> waypoint.preview.PullRequest
+	57,  // 204: waypoint.command.PreviewReport.declined:type_name -> waypoint.command.DeclinedPullRequests
+	194, // 205: waypoint.command.DeclinedPullRequests.all:type_name -> waypoint.notify.Declined
+	182, // 206: waypoint.command.ConfigSet.changes:type_name -> waypoint.config.Change
+	157, // 207: waypoint.command.ConfigPolicySet.policy:type_name -> waypoint.config.Policy
+	182, // 208: waypoint.command.ForkCopy.variables:type_name -> waypoint.config.Change
+	188, // 209: waypoint.command.ForkCopy.secrets:type_name -> waypoint.project.SecretUpdate
+	195, // 210: waypoint.command.ForkCopy.sites:type_name -> waypoint.hostname.Site
+	63,  // 211: waypoint.command.ForkCopy.artifacts:type_name -> waypoint.command.ArtifactCopy
+	158, // 212: waypoint.command.BuildCreate.build:type_name -> waypoint.deployment.Build
+	172, // 213: waypoint.command.BuildFinish.fence:type_name -> waypoint.deployment.Fence
+	159, // 214: waypoint.command.BuildFinish.artifact:type_name -> waypoint.deployment.Artifact
+	160, // 215: waypoint.command.DeploymentCreate.deployment:type_name -> waypoint.deployment.Deployment
+	154, // 216: waypoint.command.DeploymentCreate.token:type_name -> waypoint.auth.Token
+	172, // 217: waypoint.command.DeploymentFinish.fence:type_name -> waypoint.deployment.Fence
+	172, // 218: waypoint.command.DeploymentDestroy.fence:type_name -> waypoint.deployment.Fence
+	172, // 219: waypoint.command.DeploymentScale.fence:type_name -> waypoint.deployment.Fence
+	161, // 220: waypoint.command.ReleaseCreate.release:type_name -> waypoint.deployment.Release
+	172, // 221: waypoint.command.ReleaseFinish.fence:type_name -> waypoint.deployment.Fence
+	196, // 222: waypoint.command.InstanceAttach.instance:type_name -> waypoint.deployment.Instance
+	197, // 223: waypoint.command.InstanceUpdate.state:type_name -> waypoint.deployment.InstanceState
+	198, // 224: waypoint.command.InstanceUpdate.phase:type_name -> waypoint.deployment.Phase
+	148, // 225: waypoint.command.DeploymentsSleep.deployments:type_name -> waypoint.command.DeploymentsSleep.Deployment
+	149, // 226: waypoint.command.RestartGrant.instances:type_name -> waypoint.command.RestartGrant.Instance
+	199, // 227: waypoint.command.ExecStart.session:type_name -> waypoint.exec.Session
+	181, // 228: waypoint.command.ExecEnd.ended_at:type_name -> google.protobuf.Timestamp
+	200, // 229: waypoint.command.ExecEnd.exit:type_name -> waypoint.exec.Exit
+	201, // 230: waypoint.command.RunnerAttach.runner:type_name -> waypoint.runner.Runner
+	172, // 231: waypoint.command.SwarmSet.fence:type_name -> waypoint.deployment.Fence
+	202, // 232: waypoint.command.JobSubmit.spec:type_name -> waypoint.job.Spec
+	203, // 233: waypoint.command.JobAssign.credential:type_name -> waypoint.job.Credential
+	172, // 234: waypoint.command.JobStage.fence:type_name -> waypoint.deployment.Fence
+	204, // 235: waypoint.command.JobStage.stage:type_name -> waypoint.job.Stage
+	172, // 236: waypoint.command.JobFinish.fence:type_name -> waypoint.deployment.Fence
+	205, // 237: waypoint.command.JobFinish.state:type_name -> waypoint.job.State
+	206, // 238: waypoint.command.JobFinish.report:type_name -> waypoint.job.Report
+	172, // 239: waypoint.command.JobExpire.fence:type_name -> waypoint.deployment.Fence
+	207, // 240: waypoint.command.Prune.instance_age:type_name -> google.protobuf.Duration
+	174, // 241: waypoint.command.Prune.apps:type_name -> waypoint.app.Ref
+	163, // 242: waypoint.command.HostnameAdd.hostname:type_name -> waypoint.hostname.Hostname
+	174, // 243: waypoint.command.LabelsReserve.app:type_name -> waypoint.app.Ref
+	172, // 244: waypoint.command.LabelsReserve.fence:type_name -> waypoint.deployment.Fence
+	163, // 245: waypoint.command.HostnameRedirect.hostname:type_name -> waypoint.hostname.Hostname
+	174, // 246: waypoint.command.PathAdd.app:type_name -> waypoint.app.Ref
+	174, // 247: waypoint.command.RulesSet.app:type_name -> waypoint.app.Ref
+	172, // 248: waypoint.command.RulesSet.fence:type_name -> waypoint.deployment.Fence
+	208, // 249: waypoint.command.RulesSet.rules:type_name -> waypoint.hostname.Rules
+	174, // 250: waypoint.command.MaintenanceSet.app:type_name -> waypoint.app.Ref
+	207, // 251: waypoint.command.MaintenanceSet.retry_after:type_name -> google.protobuf.Duration
+	209, // 252: waypoint.command.PortRangesChange.change:type_name -> waypoint.port.ChangeRangesRequest
+	102, // 253: waypoint.command.PortsReport.ports:type_name -> waypoint.command.PortResult
+	174, // 254: waypoint.command.ScheduleDue.app:type_name -> waypoint.app.Ref
+	181, // 255: waypoint.command.ScheduleDue.due_at:type_name -> google.protobuf.Timestamp
+	181, // 256: waypoint.command.ScheduleDue.until:type_name -> google.protobuf.Timestamp
+	174, // 257: waypoint.command.ScheduleStart.app:type_name -> waypoint.app.Ref
+	174, // 258: waypoint.command.ScheduleStop.app:type_name -> waypoint.app.Ref
+	210, // 259: waypoint.command.ScheduleReport.state:type_name -> waypoint.schedule.State
+	211, // 260: waypoint.command.ScheduleReport.output:type_name -> waypoint.schedule.Output
+	164, // 261: waypoint.command.URLSettingsSet.settings:type_name -> waypoint.hostname.Settings
+	183, // 262: waypoint.command.CertificatePut.certificate:type_name -> waypoint.hostname.Certificate
+	212, // 263: waypoint.command.ChallengeSet.challenge:type_name -> waypoint.hostname.Challenge
+	167, // 264: waypoint.command.NotifyAdd.target:type_name -> waypoint.notify.Target
+	213, // 265: waypoint.command.NotifyTest.event:type_name -> waypoint.notify.Event
+	214, // 266: waypoint.command.NotifyAlerts.alerts:type_name -> waypoint.notify.Alert
+	181, // 267: waypoint.command.NotifyAttempt.retry_at:type_name -> google.protobuf.Timestamp
+	181, // 268: waypoint.command.NotifyAttempt.paced_until:type_name -> google.protobuf.Timestamp
+	181, // 269: waypoint.command.NotifyReport.retry_at:type_name -> google.protobuf.Timestamp
+	181, // 270: waypoint.command.PostAttempt.retry_at:type_name -> google.protobuf.Timestamp
+	181, // 271: waypoint.command.PostReport.retry_at:type_name -> google.protobuf.Timestamp
+	181, // 272: waypoint.command.PostReport.post_retry_at:type_name -> google.protobuf.Timestamp
+	215, // 273: waypoint.command.LockTxn.txn:type_name -> waypoint.lock.TxnRequest
+	216, // 274: waypoint.command.LockExpire.leases:type_name -> waypoint.lock.Lease
+	4,   // 275: waypoint.command.Request.result:type_name -> waypoint.command.Result
+	181, // 276: waypoint.command.Request.at:type_name -> google.protobuf.Timestamp
+	174, // 277: waypoint.command.Counters.app:type_name -> waypoint.app.Ref
+	181, // 278: waypoint.command.Counters.active_at:type_name -> google.protobuf.Timestamp
+	181, // 279: waypoint.command.Counters.created_at:type_name -> google.protobuf.Timestamp
+	128, // 280: waypoint.command.SnapshotEnd.tables:type_name -> waypoint.command.TableRows
+	217, // 281: waypoint.command.MachineSettingsSet.change:type_name -> waypoint.machine.SetSettingsRequest
+	169, // 282: waypoint.command.MachineRegister.machine:type_name -> waypoint.machine.Machine
+	154, // 283: waypoint.command.MachineRegister.token:type_name -> waypoint.auth.Token
+	218, // 284: waypoint.command.MachineLabel.request:type_name -> waypoint.machine.LabelRequest
+	219, // 285: waypoint.command.MachineReport.facts:type_name -> waypoint.machine.Facts
+	150, // 286: waypoint.command.MachineReport.instance_memory:type_name -> waypoint.command.MachineReport.InstanceMemoryEntry
+	220, // 287: waypoint.command.MachineDrain.reason:type_name -> waypoint.machine.Drain.Reason
+	221, // 288: waypoint.command.MachineProgress.phase:type_name -> waypoint.machine.Drain.Phase
+	222, // 289: waypoint.command.CopiesProvide.request:type_name -> waypoint.copies.ProvideRequest
+	223, // 290: waypoint.command.CopiesReport.request:type_name -> waypoint.copies.ReportRequest
+	224, // 291: waypoint.command.CopiesConfirmers.request:type_name -> waypoint.copies.SetConfirmersRequest
+	225, // 292: waypoint.command.CopiesSnapshot.request:type_name -> waypoint.copies.TakeSnapshotRequest
+	226, // 293: waypoint.command.CopiesPlaced.request:type_name -> waypoint.copies.PlacedRequest
+	227, // 294: waypoint.command.CopiesMove.request:type_name -> waypoint.copies.MoveRequest
+	228, // 295: waypoint.command.CopiesRestore.request:type_name -> waypoint.copies.RestoreRequest
+	229, // 296: waypoint.command.CopiesDeleteSnapshots.request:type_name -> waypoint.copies.DeleteSnapshotsRequest
+	230, // 297: waypoint.command.CopiesRemove.request:type_name -> waypoint.copies.RemoveRequest
+	298, // [298:298] is the sub-list for method output_type
+	298, // [298:298] is the sub-list for method input_type
+	298, // [298:298] is the sub-list for extension type_name
+	298, // [298:298] is the sub-list for extension extendee
+	0,   // [0:298] is the sub-list for field type_name
 }
 
 func init() { file_api_commandpb_command_proto_init() }
@@ -12379,26 +12450,27 @@ func file_api_commandpb_command_proto_init() {
 		(*Command_CopiesRemove)(nil),
 		(*Command_CopiesAdvance)(nil),
 		(*Command_CopiesDeleteSnapshots)(nil),
+		(*Command_BucketSet)(nil),
 		(*Command_ProjectAllow)(nil),
 		(*Command_MachineLabel)(nil),
 		(*Command_PortRangesChange)(nil),
 		(*Command_PortsReport)(nil),
 	}
-	file_api_commandpb_command_proto_msgTypes[42].OneofWrappers = []any{}
-	file_api_commandpb_command_proto_msgTypes[54].OneofWrappers = []any{
+	file_api_commandpb_command_proto_msgTypes[43].OneofWrappers = []any{}
+	file_api_commandpb_command_proto_msgTypes[55].OneofWrappers = []any{
 		(*PreviewReport_Open)(nil),
 		(*PreviewReport_Gone)(nil),
 		(*PreviewReport_Problem)(nil),
 		(*PreviewReport_Declined)(nil),
 	}
-	file_api_commandpb_command_proto_msgTypes[105].OneofWrappers = []any{}
+	file_api_commandpb_command_proto_msgTypes[106].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_commandpb_command_proto_rawDesc), len(file_api_commandpb_command_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   149,
+			NumMessages:   150,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -333,6 +333,8 @@ type Spec struct {
 	WantedMembers *uint32 `protobuf:"varint,260,opt,name=wanted_members,json=wantedMembers,proto3,oneof" json:"wanted_members,omitempty"`
 	Login         *Login  `protobuf:"bytes,340,opt,name=login,proto3" json:"login,omitempty"`            // unset: the engine's defaults. Since node version 5
 	Disposable    bool    `protobuf:"varint,420,opt,name=disposable,proto3" json:"disposable,omitempty"` // it is in a fork or a preview, and has one member and no backups. Since node version 5
+	// left_out keeps the database's backups out of the cluster's bucket. Since node version 6.
+	LeftOut       bool `protobuf:"varint,590,opt,name=left_out,json=leftOut,proto3" json:"left_out,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -468,6 +470,13 @@ func (x *Spec) GetLogin() *Login {
 func (x *Spec) GetDisposable() bool {
 	if x != nil {
 		return x.Disposable
+	}
+	return false
+}
+
+func (x *Spec) GetLeftOut() bool {
+	if x != nil {
+		return x.LeftOut
 	}
 	return false
 }
@@ -857,8 +866,12 @@ type Backups struct {
 	Answered       uint64                 `protobuf:"varint,5,opt,name=answered,proto3" json:"answered,omitempty"`                                   // requested, as it was when the last attempt began
 	TestsRequested uint64                 `protobuf:"varint,6,opt,name=tests_requested,json=testsRequested,proto3" json:"tests_requested,omitempty"` // likewise for restore tests
 	TestsAnswered  uint64                 `protobuf:"varint,7,opt,name=tests_answered,json=testsAnswered,proto3" json:"tests_answered,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// first_at is when the first backup to the cluster's bucket ended. Since node version 6, as is the next.
+	FirstAt *timestamppb.Timestamp `protobuf:"bytes,590,opt,name=first_at,json=firstAt,proto3" json:"first_at,omitempty"`
+	// local_until is when the backups moved to the cluster's bucket. The members' machines keep the earlier ones.
+	LocalUntil    *timestamppb.Timestamp `protobuf:"bytes,591,opt,name=local_until,json=localUntil,proto3" json:"local_until,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Backups) Reset() {
@@ -938,6 +951,20 @@ func (x *Backups) GetTestsAnswered() uint64 {
 		return x.TestsAnswered
 	}
 	return 0
+}
+
+func (x *Backups) GetFirstAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.FirstAt
+	}
+	return nil
+}
+
+func (x *Backups) GetLocalUntil() *timestamppb.Timestamp {
+	if x != nil {
+		return x.LocalUntil
+	}
+	return nil
 }
 
 type MemberStatus struct {
@@ -2145,7 +2172,7 @@ const file_api_databasepb_database_proto_rawDesc = "" +
 	"\rprevious_name\x18\x02 \x01(\tR\fpreviousName\x12\x1d\n" +
 	"\n" +
 	"partner_id\x18\x03 \x01(\tR\tpartnerId\x12\x18\n" +
-	"\apending\x18\x04 \x01(\bR\apending\"\xe8\x06\n" +
+	"\apending\x18\x04 \x01(\bR\apending\"\x84\a\n" +
 	"\x04Spec\x12\x16\n" +
 	"\x06engine\x18\x01 \x01(\tR\x06engine\x12$\n" +
 	"\n" +
@@ -2171,7 +2198,8 @@ const file_api_databasepb_database_proto_rawDesc = "" +
 	"\x05login\x18\xd4\x02 \x01(\v2\x18.waypoint.database.LoginR\x05login\x12\x1f\n" +
 	"\n" +
 	"disposable\x18\xa4\x03 \x01(\bR\n" +
-	"disposable\x1a=\n" +
+	"disposable\x12\x1a\n" +
+	"\bleft_out\x18\xce\x04 \x01(\bR\aleftOut\x1a=\n" +
 	"\x0fParametersEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a<\n" +
@@ -2210,7 +2238,7 @@ const file_api_databasepb_database_proto_rawDesc = "" +
 	"\bpassword\x18\x03 \x01(\tR\bpassword\x12%\n" +
 	"\x0eadmin_password\x18\x04 \x01(\tR\radminPassword\x121\n" +
 	"\x14replication_password\x18\x05 \x01(\tR\x13replicationPassword\x12,\n" +
-	"\x05store\x18\x06 \x01(\v2\x16.waypoint.backup.StoreR\x05store\"\x95\x02\n" +
+	"\x05store\x18\x06 \x01(\v2\x16.waypoint.backup.StoreR\x05store\"\x8b\x03\n" +
 	"\aBackups\x12/\n" +
 	"\x06status\x18\x01 \x01(\v2\x17.waypoint.backup.StatusR\x06status\x123\n" +
 	"\afull_at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x06fullAt\x12\x1a\n" +
@@ -2218,7 +2246,10 @@ const file_api_databasepb_database_proto_rawDesc = "" +
 	"\trequested\x18\x04 \x01(\x04R\trequested\x12\x1a\n" +
 	"\banswered\x18\x05 \x01(\x04R\banswered\x12'\n" +
 	"\x0ftests_requested\x18\x06 \x01(\x04R\x0etestsRequested\x12%\n" +
-	"\x0etests_answered\x18\a \x01(\x04R\rtestsAnswered\"\xc9\x02\n" +
+	"\x0etests_answered\x18\a \x01(\x04R\rtestsAnswered\x126\n" +
+	"\bfirst_at\x18\xce\x04 \x01(\v2\x1a.google.protobuf.TimestampR\afirstAt\x12<\n" +
+	"\vlocal_until\x18\xcf\x04 \x01(\v2\x1a.google.protobuf.TimestampR\n" +
+	"localUntil\"\xc9\x02\n" +
 	"\fMemberStatus\x121\n" +
 	"\x06member\x18\x01 \x01(\v2\x19.waypoint.database.MemberR\x06member\x12+\n" +
 	"\x04role\x18\x02 \x01(\x0e2\x17.waypoint.database.RoleR\x04role\x12\x14\n" +
@@ -2406,46 +2437,48 @@ var file_api_databasepb_database_proto_depIdxs = []int32{
 	36, // 17: waypoint.database.Secrets.store:type_name -> waypoint.backup.Store
 	38, // 18: waypoint.database.Backups.status:type_name -> waypoint.backup.Status
 	35, // 19: waypoint.database.Backups.full_at:type_name -> google.protobuf.Timestamp
-	7,  // 20: waypoint.database.MemberStatus.member:type_name -> waypoint.database.Member
-	1,  // 21: waypoint.database.MemberStatus.role:type_name -> waypoint.database.Role
-	2,  // 22: waypoint.database.Status.database:type_name -> waypoint.database.Database
-	11, // 23: waypoint.database.Status.members:type_name -> waypoint.database.MemberStatus
-	34, // 24: waypoint.database.ListDatabasesRequest.app:type_name -> waypoint.app.Ref
-	12, // 25: waypoint.database.ListDatabasesResponse.databases:type_name -> waypoint.database.Status
-	39, // 26: waypoint.database.ApplyDatabaseRequest.fence:type_name -> waypoint.deployment.Fence
-	34, // 27: waypoint.database.ApplyDatabaseRequest.app:type_name -> waypoint.app.Ref
-	4,  // 28: waypoint.database.ApplyDatabaseRequest.spec:type_name -> waypoint.database.Spec
-	0,  // 29: waypoint.database.ApplyDatabaseRequest.state:type_name -> waypoint.database.State
-	9,  // 30: waypoint.database.ApplyDatabaseRequest.secrets:type_name -> waypoint.database.Secrets
-	3,  // 31: waypoint.database.ApplyDatabaseRequest.rename:type_name -> waypoint.database.Rename
-	39, // 32: waypoint.database.DeleteDatabaseRequest.fence:type_name -> waypoint.deployment.Fence
-	39, // 33: waypoint.database.ReplaceDatabaseRequest.fence:type_name -> waypoint.deployment.Fence
-	23, // 34: waypoint.database.GetUsesResponse.uses:type_name -> waypoint.database.Use
-	9,  // 35: waypoint.database.GetSecretsResponse.secrets:type_name -> waypoint.database.Secrets
-	10, // 36: waypoint.database.RequestBackupResponse.backups:type_name -> waypoint.database.Backups
-	13, // 37: waypoint.database.DatabaseService.ListDatabases:input_type -> waypoint.database.ListDatabasesRequest
-	15, // 38: waypoint.database.DatabaseService.ApplyDatabase:input_type -> waypoint.database.ApplyDatabaseRequest
-	17, // 39: waypoint.database.DatabaseService.DeleteDatabase:input_type -> waypoint.database.DeleteDatabaseRequest
-	19, // 40: waypoint.database.DatabaseService.ReplaceDatabase:input_type -> waypoint.database.ReplaceDatabaseRequest
-	21, // 41: waypoint.database.DatabaseService.GetUses:input_type -> waypoint.database.GetUsesRequest
-	24, // 42: waypoint.database.DatabaseService.GetSecrets:input_type -> waypoint.database.GetSecretsRequest
-	26, // 43: waypoint.database.DatabaseService.GetURL:input_type -> waypoint.database.GetURLRequest
-	28, // 44: waypoint.database.DatabaseService.RequestBackup:input_type -> waypoint.database.RequestBackupRequest
-	30, // 45: waypoint.database.DatabaseService.ReportContainer:input_type -> waypoint.database.ReportContainerRequest
-	14, // 46: waypoint.database.DatabaseService.ListDatabases:output_type -> waypoint.database.ListDatabasesResponse
-	16, // 47: waypoint.database.DatabaseService.ApplyDatabase:output_type -> waypoint.database.ApplyDatabaseResponse
-	18, // 48: waypoint.database.DatabaseService.DeleteDatabase:output_type -> waypoint.database.DeleteDatabaseResponse
-	20, // 49: waypoint.database.DatabaseService.ReplaceDatabase:output_type -> waypoint.database.ReplaceDatabaseResponse
-	22, // 50: waypoint.database.DatabaseService.GetUses:output_type -> waypoint.database.GetUsesResponse
-	25, // 51: waypoint.database.DatabaseService.GetSecrets:output_type -> waypoint.database.GetSecretsResponse
-	27, // 52: waypoint.database.DatabaseService.GetURL:output_type -> waypoint.database.GetURLResponse
-	29, // 53: waypoint.database.DatabaseService.RequestBackup:output_type -> waypoint.database.RequestBackupResponse
-	31, // 54: waypoint.database.DatabaseService.ReportContainer:output_type -> waypoint.database.ReportContainerResponse
-	46, // [46:55] is the sub-list for method output_type
-	37, // [37:46] is the sub-list for method input_type
-	37, // [37:37] is the sub-list for extension type_name
-	37, // [37:37] is the sub-list for extension extendee
-	0,  // [0:37] is the sub-list for field type_name
+	35, // 20: waypoint.database.Backups.first_at:type_name -> google.protobuf.Timestamp
+	35, // 21: waypoint.database.Backups.local_until:type_name -> google.protobuf.Timestamp
+	7,  // 22: waypoint.database.MemberStatus.member:type_name -> waypoint.database.Member
+	1,  // 23: waypoint.database.MemberStatus.role:type_name -> waypoint.database.Role
+	2,  // 24: waypoint.database.Status.database:type_name -> waypoint.database.Database
+	11, // 25: waypoint.database.Status.members:type_name -> waypoint.database.MemberStatus
+	34, // 26: waypoint.database.ListDatabasesRequest.app:type_name -> waypoint.app.Ref
+	12, // 27: waypoint.database.ListDatabasesResponse.databases:type_name -> waypoint.database.Status
+	39, // 28: waypoint.database.ApplyDatabaseRequest.fence:type_name -> waypoint.deployment.Fence
+	34, // 29: waypoint.database.ApplyDatabaseRequest.app:type_name -> waypoint.app.Ref
+	4,  // 30: waypoint.database.ApplyDatabaseRequest.spec:type_name -> waypoint.database.Spec
+	0,  // 31: waypoint.database.ApplyDatabaseRequest.state:type_name -> waypoint.database.State
+	9,  // 32: waypoint.database.ApplyDatabaseRequest.secrets:type_name -> waypoint.database.Secrets
+	3,  // 33: waypoint.database.ApplyDatabaseRequest.rename:type_name -> waypoint.database.Rename
+	39, // 34: waypoint.database.DeleteDatabaseRequest.fence:type_name -> waypoint.deployment.Fence
+	39, // 35: waypoint.database.ReplaceDatabaseRequest.fence:type_name -> waypoint.deployment.Fence
+	23, // 36: waypoint.database.GetUsesResponse.uses:type_name -> waypoint.database.Use
+	9,  // 37: waypoint.database.GetSecretsResponse.secrets:type_name -> waypoint.database.Secrets
+	10, // 38: waypoint.database.RequestBackupResponse.backups:type_name -> waypoint.database.Backups
+	13, // 39: waypoint.database.DatabaseService.ListDatabases:input_type -> waypoint.database.ListDatabasesRequest
+	15, // 40: waypoint.database.DatabaseService.ApplyDatabase:input_type -> waypoint.database.ApplyDatabaseRequest
+	17, // 41: waypoint.database.DatabaseService.DeleteDatabase:input_type -> waypoint.database.DeleteDatabaseRequest
+	19, // 42: waypoint.database.DatabaseService.ReplaceDatabase:input_type -> waypoint.database.ReplaceDatabaseRequest
+	21, // 43: waypoint.database.DatabaseService.GetUses:input_type -> waypoint.database.GetUsesRequest
+	24, // 44: waypoint.database.DatabaseService.GetSecrets:input_type -> waypoint.database.GetSecretsRequest
+	26, // 45: waypoint.database.DatabaseService.GetURL:input_type -> waypoint.database.GetURLRequest
+	28, // 46: waypoint.database.DatabaseService.RequestBackup:input_type -> waypoint.database.RequestBackupRequest
+	30, // 47: waypoint.database.DatabaseService.ReportContainer:input_type -> waypoint.database.ReportContainerRequest
+	14, // 48: waypoint.database.DatabaseService.ListDatabases:output_type -> waypoint.database.ListDatabasesResponse
+	16, // 49: waypoint.database.DatabaseService.ApplyDatabase:output_type -> waypoint.database.ApplyDatabaseResponse
+	18, // 50: waypoint.database.DatabaseService.DeleteDatabase:output_type -> waypoint.database.DeleteDatabaseResponse
+	20, // 51: waypoint.database.DatabaseService.ReplaceDatabase:output_type -> waypoint.database.ReplaceDatabaseResponse
+	22, // 52: waypoint.database.DatabaseService.GetUses:output_type -> waypoint.database.GetUsesResponse
+	25, // 53: waypoint.database.DatabaseService.GetSecrets:output_type -> waypoint.database.GetSecretsResponse
+	27, // 54: waypoint.database.DatabaseService.GetURL:output_type -> waypoint.database.GetURLResponse
+	29, // 55: waypoint.database.DatabaseService.RequestBackup:output_type -> waypoint.database.RequestBackupResponse
+	31, // 56: waypoint.database.DatabaseService.ReportContainer:output_type -> waypoint.database.ReportContainerResponse
+	48, // [48:57] is the sub-list for method output_type
+	39, // [39:48] is the sub-list for method input_type
+	39, // [39:39] is the sub-list for extension type_name
+	39, // [39:39] is the sub-list for extension extendee
+	0,  // [0:39] is the sub-list for field type_name
 }
 
 func init() { file_api_databasepb_database_proto_init() }

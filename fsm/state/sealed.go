@@ -7,6 +7,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"waypoint/api/bucketpb"
 	"waypoint/api/commandpb"
 	"waypoint/api/configpb"
 	"waypoint/api/databasepb"
@@ -27,7 +28,7 @@ func (tx *Tx) Sealed() iter.Seq2[[]byte, []byte] {
 	return func(yield func(aad, sealed []byte) bool) {
 		t := tx.tables
 		withSealedValues := []rows{
-			t.secrets, t.authority, t.projects, t.config, t.jobs, t.outputs,
+			t.secrets, t.authority, t.projects, t.config, t.jobs, t.outputs, t.bucket,
 			t.certificates, t.urlSettings, t.databases, t.sites, t.targets, t.generated,
 		}
 		for _, table := range withSealedValues {
@@ -53,6 +54,7 @@ func (w *WriteTx) Reseal(values map[string][]byte) {
 	reseal(w, w.tables.config, values)
 	reseal(w, w.tables.jobs, values)
 	reseal(w, w.tables.outputs, values)
+	reseal(w, w.tables.bucket, values)
 	reseal(w, w.tables.certificates, values)
 	reseal(w, w.tables.urlSettings, values)
 	reseal(w, w.tables.databases, values)
@@ -99,6 +101,8 @@ func eachSealed(row proto.Message, fn func(aad, sealed []byte) []byte) {
 				each(&ca.SealedKey, CAKeyAAD())
 			}
 		}
+	case *bucketpb.Settings:
+		each(&row.SealedSecrets, BucketAAD())
 	case *configpb.Variable:
 		each(&row.Sealed, ConfigAAD(row.GetScope(), row.GetName()))
 	case *hostnamepb.Certificate:

@@ -7,6 +7,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"waypoint/api/authpb"
+	"waypoint/api/bucketpb"
 	"waypoint/api/clusterpb"
 	"waypoint/api/commandpb"
 	"waypoint/api/configpb"
@@ -35,7 +36,7 @@ type Row interface {
 		*jobpb.Job | *jobpb.Output | *execpb.Session | *notifypb.Target | *notifypb.Alert |
 		*lockpb.Key | *lockpb.Lease | *lockpb.Change | *databasepb.Database |
 		*schedulepb.Schedule | *schedulepb.Run | *projectpb.Predecessor | *projectpb.GeneratedSecret |
-		*machinepb.Machine | *machinepb.Settings | *copiespb.Volume | *portpb.Claim |
+		*machinepb.Machine | *machinepb.Settings | *copiespb.Volume | *portpb.Claim | *bucketpb.Settings |
 		*previewpb.Preview | *projectpb.Fork | *notifypb.HostOutbox |
 		*hostnamepb.Hostname | *hostnamepb.Settings | *hostnamepb.Certificate | *hostnamepb.Challenge | *hostnamepb.Site
 	proto.Message
@@ -46,6 +47,7 @@ type tables struct {
 	meta      *table[*commandpb.Meta]
 	secrets   *table[*commandpb.Secret]
 	authority *table[*commandpb.Authority]
+	bucket    *table[*bucketpb.Settings]
 	nodes     *table[*clusterpb.Node]
 	tokens    *table[*authpb.Token]
 	requests  requestTable
@@ -100,6 +102,7 @@ func newTables() *tables {
 		meta:         metaTable(),
 		secrets:      secretTable(),
 		authority:    authorityTable(),
+		bucket:       bucketTable(),
 		nodes:        nodeTable(),
 		tokens:       tokenTable(),
 		projects:     projectTable(),
@@ -171,7 +174,7 @@ func (t *tables) inOrder() []rows {
 		t.hostnames, t.urlSettings, t.certificates, t.challenges, t.authority,
 		t.lockKeys, t.lockLeases, t.lockChanges, t.databases, t.sites, t.schedules, t.runs,
 		t.targets, t.alerts, t.predecessors, t.machines, t.machineSettings, t.copies, t.generated, t.portClaims,
-		t.previews, t.forks, t.hostOutboxes,
+		t.previews, t.forks, t.hostOutboxes, t.bucket,
 	}
 }
 
