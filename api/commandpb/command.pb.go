@@ -37,6 +37,7 @@ import (
 	portpb "waypoint/api/portpb"
 	previewpb "waypoint/api/previewpb"
 	projectpb "waypoint/api/projectpb"
+	recipepb "waypoint/api/recipepb"
 	runnerpb "waypoint/api/runnerpb"
 	schedulepb "waypoint/api/schedulepb"
 	volumepb "waypoint/api/volumepb"
@@ -188,6 +189,7 @@ type Command struct {
 	//	*Command_AppDestroy
 	//	*Command_SecretsUpdate
 	//	*Command_SecretsChange
+	//	*Command_RecipePut
 	//	*Command_ForkBegin
 	//	*Command_ForkCopy
 	//	*Command_ForkFinish
@@ -575,6 +577,15 @@ func (x *Command) GetSecretsChange() *SecretsChange {
 	if x != nil {
 		if x, ok := x.Kind.(*Command_SecretsChange); ok {
 			return x.SecretsChange
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetRecipePut() *RecipePut {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_RecipePut); ok {
+			return x.RecipePut
 		}
 	}
 	return nil
@@ -1620,6 +1631,10 @@ type Command_SecretsChange struct {
 	SecretsChange *SecretsChange `protobuf:"bytes,341,opt,name=secrets_change,json=secretsChange,proto3,oneof"` // 5
 }
 
+type Command_RecipePut struct {
+	RecipePut *RecipePut `protobuf:"bytes,580,opt,name=recipe_put,json=recipePut,proto3,oneof"` // 6
+}
+
 type Command_ForkBegin struct {
 	ForkBegin *ForkBegin `protobuf:"bytes,420,opt,name=fork_begin,json=forkBegin,proto3,oneof"` // 5
 }
@@ -2085,6 +2100,8 @@ func (*Command_AppDestroy) isCommand_Kind() {}
 func (*Command_SecretsUpdate) isCommand_Kind() {}
 
 func (*Command_SecretsChange) isCommand_Kind() {}
+
+func (*Command_RecipePut) isCommand_Kind() {}
 
 func (*Command_ForkBegin) isCommand_Kind() {}
 
@@ -5887,6 +5904,67 @@ func (x *ConfigPolicySet) GetPolicy() *configpb.Policy {
 	return nil
 }
 
+// RecipePut stores the recipe of the deployment with this ID.
+type RecipePut struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	Fence         *deploymentpb.Fence    `protobuf:"bytes,2,opt,name=fence,proto3" json:"fence,omitempty"`
+	Recipe        *recipepb.Recipe       `protobuf:"bytes,3,opt,name=recipe,proto3" json:"recipe,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RecipePut) Reset() {
+	*x = RecipePut{}
+	mi := &file_api_commandpb_command_proto_msgTypes[60]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RecipePut) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RecipePut) ProtoMessage() {}
+
+func (x *RecipePut) ProtoReflect() protoreflect.Message {
+	mi := &file_api_commandpb_command_proto_msgTypes[60]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RecipePut.ProtoReflect.Descriptor instead.
+func (*RecipePut) Descriptor() ([]byte, []int) {
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{60}
+}
+
+func (x *RecipePut) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *RecipePut) GetFence() *deploymentpb.Fence {
+	if x != nil {
+		return x.Fence
+	}
+	return nil
+}
+
+func (x *RecipePut) GetRecipe() *recipepb.Recipe {
+	if x != nil {
+		return x.Recipe
+	}
+	return nil
+}
+
 // ForkBegin makes the workspace of the calling job a fork.
 type ForkBegin struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -5896,7 +5974,7 @@ type ForkBegin struct {
 
 func (x *ForkBegin) Reset() {
 	*x = ForkBegin{}
-	mi := &file_api_commandpb_command_proto_msgTypes[60]
+	mi := &file_api_commandpb_command_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5908,7 +5986,7 @@ func (x *ForkBegin) String() string {
 func (*ForkBegin) ProtoMessage() {}
 
 func (x *ForkBegin) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[60]
+	mi := &file_api_commandpb_command_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5921,7 +5999,7 @@ func (x *ForkBegin) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForkBegin.ProtoReflect.Descriptor instead.
 func (*ForkBegin) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{60}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{61}
 }
 
 // ForkCopy gives that fork those of these rows that it lacks.
@@ -5938,7 +6016,7 @@ type ForkCopy struct {
 
 func (x *ForkCopy) Reset() {
 	*x = ForkCopy{}
-	mi := &file_api_commandpb_command_proto_msgTypes[61]
+	mi := &file_api_commandpb_command_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5950,7 +6028,7 @@ func (x *ForkCopy) String() string {
 func (*ForkCopy) ProtoMessage() {}
 
 func (x *ForkCopy) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[61]
+	mi := &file_api_commandpb_command_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5963,7 +6041,7 @@ func (x *ForkCopy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForkCopy.ProtoReflect.Descriptor instead.
 func (*ForkCopy) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{61}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *ForkCopy) GetVariables() []*configpb.Change {
@@ -6013,7 +6091,7 @@ type ArtifactCopy struct {
 
 func (x *ArtifactCopy) Reset() {
 	*x = ArtifactCopy{}
-	mi := &file_api_commandpb_command_proto_msgTypes[62]
+	mi := &file_api_commandpb_command_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6025,7 +6103,7 @@ func (x *ArtifactCopy) String() string {
 func (*ArtifactCopy) ProtoMessage() {}
 
 func (x *ArtifactCopy) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[62]
+	mi := &file_api_commandpb_command_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6038,7 +6116,7 @@ func (x *ArtifactCopy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ArtifactCopy.ProtoReflect.Descriptor instead.
 func (*ArtifactCopy) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{62}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *ArtifactCopy) GetFromId() string {
@@ -6071,7 +6149,7 @@ type ForkFinish struct {
 
 func (x *ForkFinish) Reset() {
 	*x = ForkFinish{}
-	mi := &file_api_commandpb_command_proto_msgTypes[63]
+	mi := &file_api_commandpb_command_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6083,7 +6161,7 @@ func (x *ForkFinish) String() string {
 func (*ForkFinish) ProtoMessage() {}
 
 func (x *ForkFinish) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[63]
+	mi := &file_api_commandpb_command_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6096,7 +6174,7 @@ func (x *ForkFinish) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForkFinish.ProtoReflect.Descriptor instead.
 func (*ForkFinish) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{63}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{64}
 }
 
 // WorkspaceForget deletes the rows of the workspace that the calling job destroys.
@@ -6108,7 +6186,7 @@ type WorkspaceForget struct {
 
 func (x *WorkspaceForget) Reset() {
 	*x = WorkspaceForget{}
-	mi := &file_api_commandpb_command_proto_msgTypes[64]
+	mi := &file_api_commandpb_command_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6120,7 +6198,7 @@ func (x *WorkspaceForget) String() string {
 func (*WorkspaceForget) ProtoMessage() {}
 
 func (x *WorkspaceForget) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[64]
+	mi := &file_api_commandpb_command_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6133,7 +6211,7 @@ func (x *WorkspaceForget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkspaceForget.ProtoReflect.Descriptor instead.
 func (*WorkspaceForget) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{64}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{65}
 }
 
 type BuildCreate struct {
@@ -6145,7 +6223,7 @@ type BuildCreate struct {
 
 func (x *BuildCreate) Reset() {
 	*x = BuildCreate{}
-	mi := &file_api_commandpb_command_proto_msgTypes[65]
+	mi := &file_api_commandpb_command_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6157,7 +6235,7 @@ func (x *BuildCreate) String() string {
 func (*BuildCreate) ProtoMessage() {}
 
 func (x *BuildCreate) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[65]
+	mi := &file_api_commandpb_command_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6170,7 +6248,7 @@ func (x *BuildCreate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BuildCreate.ProtoReflect.Descriptor instead.
 func (*BuildCreate) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{65}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *BuildCreate) GetBuild() *deploymentpb.Build {
@@ -6192,7 +6270,7 @@ type BuildFinish struct {
 
 func (x *BuildFinish) Reset() {
 	*x = BuildFinish{}
-	mi := &file_api_commandpb_command_proto_msgTypes[66]
+	mi := &file_api_commandpb_command_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6204,7 +6282,7 @@ func (x *BuildFinish) String() string {
 func (*BuildFinish) ProtoMessage() {}
 
 func (x *BuildFinish) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[66]
+	mi := &file_api_commandpb_command_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6217,7 +6295,7 @@ func (x *BuildFinish) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BuildFinish.ProtoReflect.Descriptor instead.
 func (*BuildFinish) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{66}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *BuildFinish) GetId() string {
@@ -6258,7 +6336,7 @@ type DeploymentCreate struct {
 
 func (x *DeploymentCreate) Reset() {
 	*x = DeploymentCreate{}
-	mi := &file_api_commandpb_command_proto_msgTypes[67]
+	mi := &file_api_commandpb_command_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6270,7 +6348,7 @@ func (x *DeploymentCreate) String() string {
 func (*DeploymentCreate) ProtoMessage() {}
 
 func (x *DeploymentCreate) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[67]
+	mi := &file_api_commandpb_command_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6283,7 +6361,7 @@ func (x *DeploymentCreate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeploymentCreate.ProtoReflect.Descriptor instead.
 func (*DeploymentCreate) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{67}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *DeploymentCreate) GetDeployment() *deploymentpb.Deployment {
@@ -6312,7 +6390,7 @@ type DeploymentFinish struct {
 
 func (x *DeploymentFinish) Reset() {
 	*x = DeploymentFinish{}
-	mi := &file_api_commandpb_command_proto_msgTypes[68]
+	mi := &file_api_commandpb_command_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6324,7 +6402,7 @@ func (x *DeploymentFinish) String() string {
 func (*DeploymentFinish) ProtoMessage() {}
 
 func (x *DeploymentFinish) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[68]
+	mi := &file_api_commandpb_command_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6337,7 +6415,7 @@ func (x *DeploymentFinish) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeploymentFinish.ProtoReflect.Descriptor instead.
 func (*DeploymentFinish) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{68}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *DeploymentFinish) GetId() string {
@@ -6378,7 +6456,7 @@ type DeploymentDestroy struct {
 
 func (x *DeploymentDestroy) Reset() {
 	*x = DeploymentDestroy{}
-	mi := &file_api_commandpb_command_proto_msgTypes[69]
+	mi := &file_api_commandpb_command_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6390,7 +6468,7 @@ func (x *DeploymentDestroy) String() string {
 func (*DeploymentDestroy) ProtoMessage() {}
 
 func (x *DeploymentDestroy) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[69]
+	mi := &file_api_commandpb_command_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6403,7 +6481,7 @@ func (x *DeploymentDestroy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeploymentDestroy.ProtoReflect.Descriptor instead.
 func (*DeploymentDestroy) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{69}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *DeploymentDestroy) GetId() string {
@@ -6430,7 +6508,7 @@ type DeploymentRestart struct {
 
 func (x *DeploymentRestart) Reset() {
 	*x = DeploymentRestart{}
-	mi := &file_api_commandpb_command_proto_msgTypes[70]
+	mi := &file_api_commandpb_command_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6442,7 +6520,7 @@ func (x *DeploymentRestart) String() string {
 func (*DeploymentRestart) ProtoMessage() {}
 
 func (x *DeploymentRestart) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[70]
+	mi := &file_api_commandpb_command_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6455,7 +6533,7 @@ func (x *DeploymentRestart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeploymentRestart.ProtoReflect.Descriptor instead.
 func (*DeploymentRestart) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{70}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *DeploymentRestart) GetId() string {
@@ -6477,7 +6555,7 @@ type DeploymentScale struct {
 
 func (x *DeploymentScale) Reset() {
 	*x = DeploymentScale{}
-	mi := &file_api_commandpb_command_proto_msgTypes[71]
+	mi := &file_api_commandpb_command_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6489,7 +6567,7 @@ func (x *DeploymentScale) String() string {
 func (*DeploymentScale) ProtoMessage() {}
 
 func (x *DeploymentScale) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[71]
+	mi := &file_api_commandpb_command_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6502,7 +6580,7 @@ func (x *DeploymentScale) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeploymentScale.ProtoReflect.Descriptor instead.
 func (*DeploymentScale) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{71}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *DeploymentScale) GetId() string {
@@ -6535,7 +6613,7 @@ type ReleaseCreate struct {
 
 func (x *ReleaseCreate) Reset() {
 	*x = ReleaseCreate{}
-	mi := &file_api_commandpb_command_proto_msgTypes[72]
+	mi := &file_api_commandpb_command_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6547,7 +6625,7 @@ func (x *ReleaseCreate) String() string {
 func (*ReleaseCreate) ProtoMessage() {}
 
 func (x *ReleaseCreate) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[72]
+	mi := &file_api_commandpb_command_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6560,7 +6638,7 @@ func (x *ReleaseCreate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseCreate.ProtoReflect.Descriptor instead.
 func (*ReleaseCreate) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{72}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *ReleaseCreate) GetRelease() *deploymentpb.Release {
@@ -6583,7 +6661,7 @@ type ReleaseFinish struct {
 
 func (x *ReleaseFinish) Reset() {
 	*x = ReleaseFinish{}
-	mi := &file_api_commandpb_command_proto_msgTypes[73]
+	mi := &file_api_commandpb_command_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6595,7 +6673,7 @@ func (x *ReleaseFinish) String() string {
 func (*ReleaseFinish) ProtoMessage() {}
 
 func (x *ReleaseFinish) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[73]
+	mi := &file_api_commandpb_command_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6608,7 +6686,7 @@ func (x *ReleaseFinish) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseFinish.ProtoReflect.Descriptor instead.
 func (*ReleaseFinish) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{73}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *ReleaseFinish) GetId() string {
@@ -6657,7 +6735,7 @@ type InstanceAttach struct {
 
 func (x *InstanceAttach) Reset() {
 	*x = InstanceAttach{}
-	mi := &file_api_commandpb_command_proto_msgTypes[74]
+	mi := &file_api_commandpb_command_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6669,7 +6747,7 @@ func (x *InstanceAttach) String() string {
 func (*InstanceAttach) ProtoMessage() {}
 
 func (x *InstanceAttach) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[74]
+	mi := &file_api_commandpb_command_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6682,7 +6760,7 @@ func (x *InstanceAttach) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InstanceAttach.ProtoReflect.Descriptor instead.
 func (*InstanceAttach) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{74}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *InstanceAttach) GetInstance() *deploymentpb.Instance {
@@ -6718,7 +6796,7 @@ type InstanceUpdate struct {
 
 func (x *InstanceUpdate) Reset() {
 	*x = InstanceUpdate{}
-	mi := &file_api_commandpb_command_proto_msgTypes[75]
+	mi := &file_api_commandpb_command_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6730,7 +6808,7 @@ func (x *InstanceUpdate) String() string {
 func (*InstanceUpdate) ProtoMessage() {}
 
 func (x *InstanceUpdate) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[75]
+	mi := &file_api_commandpb_command_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6743,7 +6821,7 @@ func (x *InstanceUpdate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InstanceUpdate.ProtoReflect.Descriptor instead.
 func (*InstanceUpdate) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{75}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *InstanceUpdate) GetId() string {
@@ -6876,7 +6954,7 @@ type DeploymentsSleep struct {
 
 func (x *DeploymentsSleep) Reset() {
 	*x = DeploymentsSleep{}
-	mi := &file_api_commandpb_command_proto_msgTypes[76]
+	mi := &file_api_commandpb_command_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6888,7 +6966,7 @@ func (x *DeploymentsSleep) String() string {
 func (*DeploymentsSleep) ProtoMessage() {}
 
 func (x *DeploymentsSleep) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[76]
+	mi := &file_api_commandpb_command_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6901,7 +6979,7 @@ func (x *DeploymentsSleep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeploymentsSleep.ProtoReflect.Descriptor instead.
 func (*DeploymentsSleep) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{76}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *DeploymentsSleep) GetDeployments() []*DeploymentsSleep_Deployment {
@@ -6921,7 +6999,7 @@ type DeploymentsWake struct {
 
 func (x *DeploymentsWake) Reset() {
 	*x = DeploymentsWake{}
-	mi := &file_api_commandpb_command_proto_msgTypes[77]
+	mi := &file_api_commandpb_command_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6933,7 +7011,7 @@ func (x *DeploymentsWake) String() string {
 func (*DeploymentsWake) ProtoMessage() {}
 
 func (x *DeploymentsWake) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[77]
+	mi := &file_api_commandpb_command_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6946,7 +7024,7 @@ func (x *DeploymentsWake) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeploymentsWake.ProtoReflect.Descriptor instead.
 func (*DeploymentsWake) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{77}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *DeploymentsWake) GetIds() []string {
@@ -6968,7 +7046,7 @@ type RestartGrant struct {
 
 func (x *RestartGrant) Reset() {
 	*x = RestartGrant{}
-	mi := &file_api_commandpb_command_proto_msgTypes[78]
+	mi := &file_api_commandpb_command_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6980,7 +7058,7 @@ func (x *RestartGrant) String() string {
 func (*RestartGrant) ProtoMessage() {}
 
 func (x *RestartGrant) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[78]
+	mi := &file_api_commandpb_command_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6993,7 +7071,7 @@ func (x *RestartGrant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestartGrant.ProtoReflect.Descriptor instead.
 func (*RestartGrant) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{78}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *RestartGrant) GetDeploymentId() string {
@@ -7023,7 +7101,7 @@ type ExecStart struct {
 
 func (x *ExecStart) Reset() {
 	*x = ExecStart{}
-	mi := &file_api_commandpb_command_proto_msgTypes[79]
+	mi := &file_api_commandpb_command_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7035,7 +7113,7 @@ func (x *ExecStart) String() string {
 func (*ExecStart) ProtoMessage() {}
 
 func (x *ExecStart) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[79]
+	mi := &file_api_commandpb_command_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7048,7 +7126,7 @@ func (x *ExecStart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecStart.ProtoReflect.Descriptor instead.
 func (*ExecStart) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{79}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *ExecStart) GetSession() *execpb.Session {
@@ -7079,7 +7157,7 @@ type ExecEnd struct {
 
 func (x *ExecEnd) Reset() {
 	*x = ExecEnd{}
-	mi := &file_api_commandpb_command_proto_msgTypes[80]
+	mi := &file_api_commandpb_command_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7091,7 +7169,7 @@ func (x *ExecEnd) String() string {
 func (*ExecEnd) ProtoMessage() {}
 
 func (x *ExecEnd) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[80]
+	mi := &file_api_commandpb_command_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7104,7 +7182,7 @@ func (x *ExecEnd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecEnd.ProtoReflect.Descriptor instead.
 func (*ExecEnd) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{80}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *ExecEnd) GetId() string {
@@ -7144,7 +7222,7 @@ type RunnerAttach struct {
 
 func (x *RunnerAttach) Reset() {
 	*x = RunnerAttach{}
-	mi := &file_api_commandpb_command_proto_msgTypes[81]
+	mi := &file_api_commandpb_command_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7156,7 +7234,7 @@ func (x *RunnerAttach) String() string {
 func (*RunnerAttach) ProtoMessage() {}
 
 func (x *RunnerAttach) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[81]
+	mi := &file_api_commandpb_command_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7169,7 +7247,7 @@ func (x *RunnerAttach) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunnerAttach.ProtoReflect.Descriptor instead.
 func (*RunnerAttach) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{81}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *RunnerAttach) GetRunner() *runnerpb.Runner {
@@ -7192,7 +7270,7 @@ type RunnerDetach struct {
 
 func (x *RunnerDetach) Reset() {
 	*x = RunnerDetach{}
-	mi := &file_api_commandpb_command_proto_msgTypes[82]
+	mi := &file_api_commandpb_command_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7204,7 +7282,7 @@ func (x *RunnerDetach) String() string {
 func (*RunnerDetach) ProtoMessage() {}
 
 func (x *RunnerDetach) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[82]
+	mi := &file_api_commandpb_command_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7217,7 +7295,7 @@ func (x *RunnerDetach) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunnerDetach.ProtoReflect.Descriptor instead.
 func (*RunnerDetach) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{82}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *RunnerDetach) GetId() string {
@@ -7267,7 +7345,7 @@ type SwarmSet struct {
 
 func (x *SwarmSet) Reset() {
 	*x = SwarmSet{}
-	mi := &file_api_commandpb_command_proto_msgTypes[83]
+	mi := &file_api_commandpb_command_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7279,7 +7357,7 @@ func (x *SwarmSet) String() string {
 func (*SwarmSet) ProtoMessage() {}
 
 func (x *SwarmSet) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[83]
+	mi := &file_api_commandpb_command_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7292,7 +7370,7 @@ func (x *SwarmSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SwarmSet.ProtoReflect.Descriptor instead.
 func (*SwarmSet) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{83}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *SwarmSet) GetFence() *deploymentpb.Fence {
@@ -7320,7 +7398,7 @@ type JobSubmit struct {
 
 func (x *JobSubmit) Reset() {
 	*x = JobSubmit{}
-	mi := &file_api_commandpb_command_proto_msgTypes[84]
+	mi := &file_api_commandpb_command_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7332,7 +7410,7 @@ func (x *JobSubmit) String() string {
 func (*JobSubmit) ProtoMessage() {}
 
 func (x *JobSubmit) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[84]
+	mi := &file_api_commandpb_command_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7345,7 +7423,7 @@ func (x *JobSubmit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobSubmit.ProtoReflect.Descriptor instead.
 func (*JobSubmit) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{84}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *JobSubmit) GetId() string {
@@ -7382,7 +7460,7 @@ type JobAssign struct {
 
 func (x *JobAssign) Reset() {
 	*x = JobAssign{}
-	mi := &file_api_commandpb_command_proto_msgTypes[85]
+	mi := &file_api_commandpb_command_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7394,7 +7472,7 @@ func (x *JobAssign) String() string {
 func (*JobAssign) ProtoMessage() {}
 
 func (x *JobAssign) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[85]
+	mi := &file_api_commandpb_command_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7407,7 +7485,7 @@ func (x *JobAssign) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobAssign.ProtoReflect.Descriptor instead.
 func (*JobAssign) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{85}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *JobAssign) GetId() string {
@@ -7441,7 +7519,7 @@ type JobStage struct {
 
 func (x *JobStage) Reset() {
 	*x = JobStage{}
-	mi := &file_api_commandpb_command_proto_msgTypes[86]
+	mi := &file_api_commandpb_command_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7453,7 +7531,7 @@ func (x *JobStage) String() string {
 func (*JobStage) ProtoMessage() {}
 
 func (x *JobStage) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[86]
+	mi := &file_api_commandpb_command_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7466,7 +7544,7 @@ func (x *JobStage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobStage.ProtoReflect.Descriptor instead.
 func (*JobStage) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{86}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *JobStage) GetFence() *deploymentpb.Fence {
@@ -7500,7 +7578,7 @@ type JobFinish struct {
 
 func (x *JobFinish) Reset() {
 	*x = JobFinish{}
-	mi := &file_api_commandpb_command_proto_msgTypes[87]
+	mi := &file_api_commandpb_command_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7512,7 +7590,7 @@ func (x *JobFinish) String() string {
 func (*JobFinish) ProtoMessage() {}
 
 func (x *JobFinish) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[87]
+	mi := &file_api_commandpb_command_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7525,7 +7603,7 @@ func (x *JobFinish) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobFinish.ProtoReflect.Descriptor instead.
 func (*JobFinish) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{87}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *JobFinish) GetFence() *deploymentpb.Fence {
@@ -7601,7 +7679,7 @@ type JobCancel struct {
 
 func (x *JobCancel) Reset() {
 	*x = JobCancel{}
-	mi := &file_api_commandpb_command_proto_msgTypes[88]
+	mi := &file_api_commandpb_command_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7613,7 +7691,7 @@ func (x *JobCancel) String() string {
 func (*JobCancel) ProtoMessage() {}
 
 func (x *JobCancel) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[88]
+	mi := &file_api_commandpb_command_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7626,7 +7704,7 @@ func (x *JobCancel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobCancel.ProtoReflect.Descriptor instead.
 func (*JobCancel) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{88}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *JobCancel) GetId() string {
@@ -7650,7 +7728,7 @@ type JobExpire struct {
 
 func (x *JobExpire) Reset() {
 	*x = JobExpire{}
-	mi := &file_api_commandpb_command_proto_msgTypes[89]
+	mi := &file_api_commandpb_command_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7662,7 +7740,7 @@ func (x *JobExpire) String() string {
 func (*JobExpire) ProtoMessage() {}
 
 func (x *JobExpire) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[89]
+	mi := &file_api_commandpb_command_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7675,7 +7753,7 @@ func (x *JobExpire) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobExpire.ProtoReflect.Descriptor instead.
 func (*JobExpire) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{89}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *JobExpire) GetFence() *deploymentpb.Fence {
@@ -7723,7 +7801,7 @@ type Prune struct {
 
 func (x *Prune) Reset() {
 	*x = Prune{}
-	mi := &file_api_commandpb_command_proto_msgTypes[90]
+	mi := &file_api_commandpb_command_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7735,7 +7813,7 @@ func (x *Prune) String() string {
 func (*Prune) ProtoMessage() {}
 
 func (x *Prune) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[90]
+	mi := &file_api_commandpb_command_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7748,7 +7826,7 @@ func (x *Prune) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Prune.ProtoReflect.Descriptor instead.
 func (*Prune) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{90}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *Prune) GetMax() uint32 {
@@ -7804,7 +7882,7 @@ type HostnameAdd struct {
 
 func (x *HostnameAdd) Reset() {
 	*x = HostnameAdd{}
-	mi := &file_api_commandpb_command_proto_msgTypes[91]
+	mi := &file_api_commandpb_command_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7816,7 +7894,7 @@ func (x *HostnameAdd) String() string {
 func (*HostnameAdd) ProtoMessage() {}
 
 func (x *HostnameAdd) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[91]
+	mi := &file_api_commandpb_command_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7829,7 +7907,7 @@ func (x *HostnameAdd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HostnameAdd.ProtoReflect.Descriptor instead.
 func (*HostnameAdd) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{91}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *HostnameAdd) GetHostname() *hostnamepb.Hostname {
@@ -7848,7 +7926,7 @@ type HostnameDelete struct {
 
 func (x *HostnameDelete) Reset() {
 	*x = HostnameDelete{}
-	mi := &file_api_commandpb_command_proto_msgTypes[92]
+	mi := &file_api_commandpb_command_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7860,7 +7938,7 @@ func (x *HostnameDelete) String() string {
 func (*HostnameDelete) ProtoMessage() {}
 
 func (x *HostnameDelete) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[92]
+	mi := &file_api_commandpb_command_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7873,7 +7951,7 @@ func (x *HostnameDelete) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HostnameDelete.ProtoReflect.Descriptor instead.
 func (*HostnameDelete) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{92}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *HostnameDelete) GetName() string {
@@ -7895,7 +7973,7 @@ type LabelsReserve struct {
 
 func (x *LabelsReserve) Reset() {
 	*x = LabelsReserve{}
-	mi := &file_api_commandpb_command_proto_msgTypes[93]
+	mi := &file_api_commandpb_command_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7907,7 +7985,7 @@ func (x *LabelsReserve) String() string {
 func (*LabelsReserve) ProtoMessage() {}
 
 func (x *LabelsReserve) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[93]
+	mi := &file_api_commandpb_command_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7920,7 +7998,7 @@ func (x *LabelsReserve) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LabelsReserve.ProtoReflect.Descriptor instead.
 func (*LabelsReserve) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{93}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *LabelsReserve) GetApp() *apppb.Ref {
@@ -7954,7 +8032,7 @@ type HostnameRedirect struct {
 
 func (x *HostnameRedirect) Reset() {
 	*x = HostnameRedirect{}
-	mi := &file_api_commandpb_command_proto_msgTypes[94]
+	mi := &file_api_commandpb_command_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7966,7 +8044,7 @@ func (x *HostnameRedirect) String() string {
 func (*HostnameRedirect) ProtoMessage() {}
 
 func (x *HostnameRedirect) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[94]
+	mi := &file_api_commandpb_command_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7979,7 +8057,7 @@ func (x *HostnameRedirect) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HostnameRedirect.ProtoReflect.Descriptor instead.
 func (*HostnameRedirect) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{94}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *HostnameRedirect) GetHostname() *hostnamepb.Hostname {
@@ -8001,7 +8079,7 @@ type PathAdd struct {
 
 func (x *PathAdd) Reset() {
 	*x = PathAdd{}
-	mi := &file_api_commandpb_command_proto_msgTypes[95]
+	mi := &file_api_commandpb_command_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8013,7 +8091,7 @@ func (x *PathAdd) String() string {
 func (*PathAdd) ProtoMessage() {}
 
 func (x *PathAdd) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[95]
+	mi := &file_api_commandpb_command_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8026,7 +8104,7 @@ func (x *PathAdd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PathAdd.ProtoReflect.Descriptor instead.
 func (*PathAdd) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{95}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *PathAdd) GetHost() string {
@@ -8060,7 +8138,7 @@ type PathDelete struct {
 
 func (x *PathDelete) Reset() {
 	*x = PathDelete{}
-	mi := &file_api_commandpb_command_proto_msgTypes[96]
+	mi := &file_api_commandpb_command_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8072,7 +8150,7 @@ func (x *PathDelete) String() string {
 func (*PathDelete) ProtoMessage() {}
 
 func (x *PathDelete) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[96]
+	mi := &file_api_commandpb_command_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8085,7 +8163,7 @@ func (x *PathDelete) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PathDelete.ProtoReflect.Descriptor instead.
 func (*PathDelete) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{96}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *PathDelete) GetHost() string {
@@ -8115,7 +8193,7 @@ type RulesSet struct {
 
 func (x *RulesSet) Reset() {
 	*x = RulesSet{}
-	mi := &file_api_commandpb_command_proto_msgTypes[97]
+	mi := &file_api_commandpb_command_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8127,7 +8205,7 @@ func (x *RulesSet) String() string {
 func (*RulesSet) ProtoMessage() {}
 
 func (x *RulesSet) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[97]
+	mi := &file_api_commandpb_command_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8140,7 +8218,7 @@ func (x *RulesSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RulesSet.ProtoReflect.Descriptor instead.
 func (*RulesSet) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{97}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *RulesSet) GetApp() *apppb.Ref {
@@ -8182,7 +8260,7 @@ type MaintenanceSet struct {
 
 func (x *MaintenanceSet) Reset() {
 	*x = MaintenanceSet{}
-	mi := &file_api_commandpb_command_proto_msgTypes[98]
+	mi := &file_api_commandpb_command_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8194,7 +8272,7 @@ func (x *MaintenanceSet) String() string {
 func (*MaintenanceSet) ProtoMessage() {}
 
 func (x *MaintenanceSet) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[98]
+	mi := &file_api_commandpb_command_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8207,7 +8285,7 @@ func (x *MaintenanceSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MaintenanceSet.ProtoReflect.Descriptor instead.
 func (*MaintenanceSet) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{98}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *MaintenanceSet) GetApp() *apppb.Ref {
@@ -8234,7 +8312,7 @@ type PortRangesChange struct {
 
 func (x *PortRangesChange) Reset() {
 	*x = PortRangesChange{}
-	mi := &file_api_commandpb_command_proto_msgTypes[99]
+	mi := &file_api_commandpb_command_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8246,7 +8324,7 @@ func (x *PortRangesChange) String() string {
 func (*PortRangesChange) ProtoMessage() {}
 
 func (x *PortRangesChange) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[99]
+	mi := &file_api_commandpb_command_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8259,7 +8337,7 @@ func (x *PortRangesChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PortRangesChange.ProtoReflect.Descriptor instead.
 func (*PortRangesChange) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{99}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *PortRangesChange) GetChange() *portpb.ChangeRangesRequest {
@@ -8280,7 +8358,7 @@ type PortsReport struct {
 
 func (x *PortsReport) Reset() {
 	*x = PortsReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[100]
+	mi := &file_api_commandpb_command_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8292,7 +8370,7 @@ func (x *PortsReport) String() string {
 func (*PortsReport) ProtoMessage() {}
 
 func (x *PortsReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[100]
+	mi := &file_api_commandpb_command_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8305,7 +8383,7 @@ func (x *PortsReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PortsReport.ProtoReflect.Descriptor instead.
 func (*PortsReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{100}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *PortsReport) GetNodeId() string {
@@ -8332,7 +8410,7 @@ type PortResult struct {
 
 func (x *PortResult) Reset() {
 	*x = PortResult{}
-	mi := &file_api_commandpb_command_proto_msgTypes[101]
+	mi := &file_api_commandpb_command_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8344,7 +8422,7 @@ func (x *PortResult) String() string {
 func (*PortResult) ProtoMessage() {}
 
 func (x *PortResult) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[101]
+	mi := &file_api_commandpb_command_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8357,7 +8435,7 @@ func (x *PortResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PortResult.ProtoReflect.Descriptor instead.
 func (*PortResult) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{101}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *PortResult) GetNumber() uint32 {
@@ -8389,7 +8467,7 @@ type ScheduleDue struct {
 
 func (x *ScheduleDue) Reset() {
 	*x = ScheduleDue{}
-	mi := &file_api_commandpb_command_proto_msgTypes[102]
+	mi := &file_api_commandpb_command_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8401,7 +8479,7 @@ func (x *ScheduleDue) String() string {
 func (*ScheduleDue) ProtoMessage() {}
 
 func (x *ScheduleDue) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[102]
+	mi := &file_api_commandpb_command_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8414,7 +8492,7 @@ func (x *ScheduleDue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleDue.ProtoReflect.Descriptor instead.
 func (*ScheduleDue) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{102}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *ScheduleDue) GetApp() *apppb.Ref {
@@ -8471,7 +8549,7 @@ type ScheduleStart struct {
 
 func (x *ScheduleStart) Reset() {
 	*x = ScheduleStart{}
-	mi := &file_api_commandpb_command_proto_msgTypes[103]
+	mi := &file_api_commandpb_command_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8483,7 +8561,7 @@ func (x *ScheduleStart) String() string {
 func (*ScheduleStart) ProtoMessage() {}
 
 func (x *ScheduleStart) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[103]
+	mi := &file_api_commandpb_command_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8496,7 +8574,7 @@ func (x *ScheduleStart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleStart.ProtoReflect.Descriptor instead.
 func (*ScheduleStart) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{103}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *ScheduleStart) GetApp() *apppb.Ref {
@@ -8531,7 +8609,7 @@ type ScheduleStop struct {
 
 func (x *ScheduleStop) Reset() {
 	*x = ScheduleStop{}
-	mi := &file_api_commandpb_command_proto_msgTypes[104]
+	mi := &file_api_commandpb_command_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8543,7 +8621,7 @@ func (x *ScheduleStop) String() string {
 func (*ScheduleStop) ProtoMessage() {}
 
 func (x *ScheduleStop) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[104]
+	mi := &file_api_commandpb_command_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8556,7 +8634,7 @@ func (x *ScheduleStop) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleStop.ProtoReflect.Descriptor instead.
 func (*ScheduleStop) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{104}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *ScheduleStop) GetApp() *apppb.Ref {
@@ -8585,7 +8663,7 @@ type ScheduleClaim struct {
 
 func (x *ScheduleClaim) Reset() {
 	*x = ScheduleClaim{}
-	mi := &file_api_commandpb_command_proto_msgTypes[105]
+	mi := &file_api_commandpb_command_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8597,7 +8675,7 @@ func (x *ScheduleClaim) String() string {
 func (*ScheduleClaim) ProtoMessage() {}
 
 func (x *ScheduleClaim) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[105]
+	mi := &file_api_commandpb_command_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8610,7 +8688,7 @@ func (x *ScheduleClaim) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleClaim.ProtoReflect.Descriptor instead.
 func (*ScheduleClaim) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{105}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *ScheduleClaim) GetId() string {
@@ -8650,7 +8728,7 @@ type ScheduleReport struct {
 
 func (x *ScheduleReport) Reset() {
 	*x = ScheduleReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[106]
+	mi := &file_api_commandpb_command_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8662,7 +8740,7 @@ func (x *ScheduleReport) String() string {
 func (*ScheduleReport) ProtoMessage() {}
 
 func (x *ScheduleReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[106]
+	mi := &file_api_commandpb_command_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8675,7 +8753,7 @@ func (x *ScheduleReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleReport.ProtoReflect.Descriptor instead.
 func (*ScheduleReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{106}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *ScheduleReport) GetId() string {
@@ -8729,7 +8807,7 @@ type URLSettingsSet struct {
 
 func (x *URLSettingsSet) Reset() {
 	*x = URLSettingsSet{}
-	mi := &file_api_commandpb_command_proto_msgTypes[107]
+	mi := &file_api_commandpb_command_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8741,7 +8819,7 @@ func (x *URLSettingsSet) String() string {
 func (*URLSettingsSet) ProtoMessage() {}
 
 func (x *URLSettingsSet) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[107]
+	mi := &file_api_commandpb_command_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8754,7 +8832,7 @@ func (x *URLSettingsSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use URLSettingsSet.ProtoReflect.Descriptor instead.
 func (*URLSettingsSet) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{107}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *URLSettingsSet) GetSettings() *hostnamepb.Settings {
@@ -8773,7 +8851,7 @@ type CertificatePut struct {
 
 func (x *CertificatePut) Reset() {
 	*x = CertificatePut{}
-	mi := &file_api_commandpb_command_proto_msgTypes[108]
+	mi := &file_api_commandpb_command_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8785,7 +8863,7 @@ func (x *CertificatePut) String() string {
 func (*CertificatePut) ProtoMessage() {}
 
 func (x *CertificatePut) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[108]
+	mi := &file_api_commandpb_command_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8798,7 +8876,7 @@ func (x *CertificatePut) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificatePut.ProtoReflect.Descriptor instead.
 func (*CertificatePut) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{108}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *CertificatePut) GetCertificate() *hostnamepb.Certificate {
@@ -8817,7 +8895,7 @@ type CertificateDelete struct {
 
 func (x *CertificateDelete) Reset() {
 	*x = CertificateDelete{}
-	mi := &file_api_commandpb_command_proto_msgTypes[109]
+	mi := &file_api_commandpb_command_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8829,7 +8907,7 @@ func (x *CertificateDelete) String() string {
 func (*CertificateDelete) ProtoMessage() {}
 
 func (x *CertificateDelete) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[109]
+	mi := &file_api_commandpb_command_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8842,7 +8920,7 @@ func (x *CertificateDelete) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificateDelete.ProtoReflect.Descriptor instead.
 func (*CertificateDelete) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{109}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *CertificateDelete) GetName() string {
@@ -8862,7 +8940,7 @@ type ChallengeSet struct {
 
 func (x *ChallengeSet) Reset() {
 	*x = ChallengeSet{}
-	mi := &file_api_commandpb_command_proto_msgTypes[110]
+	mi := &file_api_commandpb_command_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8874,7 +8952,7 @@ func (x *ChallengeSet) String() string {
 func (*ChallengeSet) ProtoMessage() {}
 
 func (x *ChallengeSet) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[110]
+	mi := &file_api_commandpb_command_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8887,7 +8965,7 @@ func (x *ChallengeSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChallengeSet.ProtoReflect.Descriptor instead.
 func (*ChallengeSet) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{110}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *ChallengeSet) GetChallenge() *hostnamepb.Challenge {
@@ -8907,7 +8985,7 @@ type NotifyAdd struct {
 
 func (x *NotifyAdd) Reset() {
 	*x = NotifyAdd{}
-	mi := &file_api_commandpb_command_proto_msgTypes[111]
+	mi := &file_api_commandpb_command_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8919,7 +8997,7 @@ func (x *NotifyAdd) String() string {
 func (*NotifyAdd) ProtoMessage() {}
 
 func (x *NotifyAdd) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[111]
+	mi := &file_api_commandpb_command_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8932,7 +9010,7 @@ func (x *NotifyAdd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotifyAdd.ProtoReflect.Descriptor instead.
 func (*NotifyAdd) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{111}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *NotifyAdd) GetTarget() *notifypb.Target {
@@ -8951,7 +9029,7 @@ type NotifyRemove struct {
 
 func (x *NotifyRemove) Reset() {
 	*x = NotifyRemove{}
-	mi := &file_api_commandpb_command_proto_msgTypes[112]
+	mi := &file_api_commandpb_command_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8963,7 +9041,7 @@ func (x *NotifyRemove) String() string {
 func (*NotifyRemove) ProtoMessage() {}
 
 func (x *NotifyRemove) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[112]
+	mi := &file_api_commandpb_command_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8976,7 +9054,7 @@ func (x *NotifyRemove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotifyRemove.ProtoReflect.Descriptor instead.
 func (*NotifyRemove) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{112}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *NotifyRemove) GetId() string {
@@ -8997,7 +9075,7 @@ type NotifyTest struct {
 
 func (x *NotifyTest) Reset() {
 	*x = NotifyTest{}
-	mi := &file_api_commandpb_command_proto_msgTypes[113]
+	mi := &file_api_commandpb_command_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9009,7 +9087,7 @@ func (x *NotifyTest) String() string {
 func (*NotifyTest) ProtoMessage() {}
 
 func (x *NotifyTest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[113]
+	mi := &file_api_commandpb_command_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9022,7 +9100,7 @@ func (x *NotifyTest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotifyTest.ProtoReflect.Descriptor instead.
 func (*NotifyTest) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{113}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *NotifyTest) GetId() string {
@@ -9050,7 +9128,7 @@ type NotifyAlerts struct {
 
 func (x *NotifyAlerts) Reset() {
 	*x = NotifyAlerts{}
-	mi := &file_api_commandpb_command_proto_msgTypes[114]
+	mi := &file_api_commandpb_command_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9062,7 +9140,7 @@ func (x *NotifyAlerts) String() string {
 func (*NotifyAlerts) ProtoMessage() {}
 
 func (x *NotifyAlerts) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[114]
+	mi := &file_api_commandpb_command_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9075,7 +9153,7 @@ func (x *NotifyAlerts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotifyAlerts.ProtoReflect.Descriptor instead.
 func (*NotifyAlerts) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{114}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *NotifyAlerts) GetAlerts() []*notifypb.Alert {
@@ -9106,7 +9184,7 @@ type NotifyAttempt struct {
 
 func (x *NotifyAttempt) Reset() {
 	*x = NotifyAttempt{}
-	mi := &file_api_commandpb_command_proto_msgTypes[115]
+	mi := &file_api_commandpb_command_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9118,7 +9196,7 @@ func (x *NotifyAttempt) String() string {
 func (*NotifyAttempt) ProtoMessage() {}
 
 func (x *NotifyAttempt) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[115]
+	mi := &file_api_commandpb_command_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9131,7 +9209,7 @@ func (x *NotifyAttempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotifyAttempt.ProtoReflect.Descriptor instead.
 func (*NotifyAttempt) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{115}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *NotifyAttempt) GetId() string {
@@ -9176,7 +9254,7 @@ type NotifyReport struct {
 
 func (x *NotifyReport) Reset() {
 	*x = NotifyReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[116]
+	mi := &file_api_commandpb_command_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9188,7 +9266,7 @@ func (x *NotifyReport) String() string {
 func (*NotifyReport) ProtoMessage() {}
 
 func (x *NotifyReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[116]
+	mi := &file_api_commandpb_command_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9201,7 +9279,7 @@ func (x *NotifyReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotifyReport.ProtoReflect.Descriptor instead.
 func (*NotifyReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{116}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *NotifyReport) GetId() string {
@@ -9250,7 +9328,7 @@ type PostAttempt struct {
 
 func (x *PostAttempt) Reset() {
 	*x = PostAttempt{}
-	mi := &file_api_commandpb_command_proto_msgTypes[117]
+	mi := &file_api_commandpb_command_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9262,7 +9340,7 @@ func (x *PostAttempt) String() string {
 func (*PostAttempt) ProtoMessage() {}
 
 func (x *PostAttempt) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[117]
+	mi := &file_api_commandpb_command_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9275,7 +9353,7 @@ func (x *PostAttempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PostAttempt.ProtoReflect.Descriptor instead.
 func (*PostAttempt) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{117}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *PostAttempt) GetProject() string {
@@ -9308,7 +9386,7 @@ type PostReport struct {
 
 func (x *PostReport) Reset() {
 	*x = PostReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[118]
+	mi := &file_api_commandpb_command_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9320,7 +9398,7 @@ func (x *PostReport) String() string {
 func (*PostReport) ProtoMessage() {}
 
 func (x *PostReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[118]
+	mi := &file_api_commandpb_command_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9333,7 +9411,7 @@ func (x *PostReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PostReport.ProtoReflect.Descriptor instead.
 func (*PostReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{118}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{119}
 }
 
 func (x *PostReport) GetProject() string {
@@ -9395,7 +9473,7 @@ type LockTxn struct {
 
 func (x *LockTxn) Reset() {
 	*x = LockTxn{}
-	mi := &file_api_commandpb_command_proto_msgTypes[119]
+	mi := &file_api_commandpb_command_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9407,7 +9485,7 @@ func (x *LockTxn) String() string {
 func (*LockTxn) ProtoMessage() {}
 
 func (x *LockTxn) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[119]
+	mi := &file_api_commandpb_command_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9420,7 +9498,7 @@ func (x *LockTxn) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockTxn.ProtoReflect.Descriptor instead.
 func (*LockTxn) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{119}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *LockTxn) GetTxn() *lockpb.TxnRequest {
@@ -9441,7 +9519,7 @@ type LockGrant struct {
 
 func (x *LockGrant) Reset() {
 	*x = LockGrant{}
-	mi := &file_api_commandpb_command_proto_msgTypes[120]
+	mi := &file_api_commandpb_command_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9453,7 +9531,7 @@ func (x *LockGrant) String() string {
 func (*LockGrant) ProtoMessage() {}
 
 func (x *LockGrant) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[120]
+	mi := &file_api_commandpb_command_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9466,7 +9544,7 @@ func (x *LockGrant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockGrant.ProtoReflect.Descriptor instead.
 func (*LockGrant) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{120}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *LockGrant) GetId() int64 {
@@ -9493,7 +9571,7 @@ type LockRevoke struct {
 
 func (x *LockRevoke) Reset() {
 	*x = LockRevoke{}
-	mi := &file_api_commandpb_command_proto_msgTypes[121]
+	mi := &file_api_commandpb_command_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9505,7 +9583,7 @@ func (x *LockRevoke) String() string {
 func (*LockRevoke) ProtoMessage() {}
 
 func (x *LockRevoke) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[121]
+	mi := &file_api_commandpb_command_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9518,7 +9596,7 @@ func (x *LockRevoke) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockRevoke.ProtoReflect.Descriptor instead.
 func (*LockRevoke) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{121}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{122}
 }
 
 func (x *LockRevoke) GetId() int64 {
@@ -9538,7 +9616,7 @@ type LockExpire struct {
 
 func (x *LockExpire) Reset() {
 	*x = LockExpire{}
-	mi := &file_api_commandpb_command_proto_msgTypes[122]
+	mi := &file_api_commandpb_command_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9550,7 +9628,7 @@ func (x *LockExpire) String() string {
 func (*LockExpire) ProtoMessage() {}
 
 func (x *LockExpire) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[122]
+	mi := &file_api_commandpb_command_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9563,7 +9641,7 @@ func (x *LockExpire) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockExpire.ProtoReflect.Descriptor instead.
 func (*LockExpire) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{122}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{123}
 }
 
 func (x *LockExpire) GetLeases() []*lockpb.Lease {
@@ -9587,7 +9665,7 @@ type Request struct {
 
 func (x *Request) Reset() {
 	*x = Request{}
-	mi := &file_api_commandpb_command_proto_msgTypes[123]
+	mi := &file_api_commandpb_command_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9599,7 +9677,7 @@ func (x *Request) String() string {
 func (*Request) ProtoMessage() {}
 
 func (x *Request) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[123]
+	mi := &file_api_commandpb_command_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9612,7 +9690,7 @@ func (x *Request) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Request.ProtoReflect.Descriptor instead.
 func (*Request) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{123}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{124}
 }
 
 func (x *Request) GetTokenId() string {
@@ -9665,7 +9743,7 @@ type Meta struct {
 
 func (x *Meta) Reset() {
 	*x = Meta{}
-	mi := &file_api_commandpb_command_proto_msgTypes[124]
+	mi := &file_api_commandpb_command_proto_msgTypes[125]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9677,7 +9755,7 @@ func (x *Meta) String() string {
 func (*Meta) ProtoMessage() {}
 
 func (x *Meta) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[124]
+	mi := &file_api_commandpb_command_proto_msgTypes[125]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9690,7 +9768,7 @@ func (x *Meta) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Meta.ProtoReflect.Descriptor instead.
 func (*Meta) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{124}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{125}
 }
 
 func (x *Meta) GetClusterId() string {
@@ -9750,7 +9828,7 @@ type Counters struct {
 
 func (x *Counters) Reset() {
 	*x = Counters{}
-	mi := &file_api_commandpb_command_proto_msgTypes[125]
+	mi := &file_api_commandpb_command_proto_msgTypes[126]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9762,7 +9840,7 @@ func (x *Counters) String() string {
 func (*Counters) ProtoMessage() {}
 
 func (x *Counters) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[125]
+	mi := &file_api_commandpb_command_proto_msgTypes[126]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9775,7 +9853,7 @@ func (x *Counters) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Counters.ProtoReflect.Descriptor instead.
 func (*Counters) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{125}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{126}
 }
 
 func (x *Counters) GetApp() *apppb.Ref {
@@ -9830,7 +9908,7 @@ type SnapshotEnd struct {
 
 func (x *SnapshotEnd) Reset() {
 	*x = SnapshotEnd{}
-	mi := &file_api_commandpb_command_proto_msgTypes[126]
+	mi := &file_api_commandpb_command_proto_msgTypes[127]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9842,7 +9920,7 @@ func (x *SnapshotEnd) String() string {
 func (*SnapshotEnd) ProtoMessage() {}
 
 func (x *SnapshotEnd) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[126]
+	mi := &file_api_commandpb_command_proto_msgTypes[127]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9855,7 +9933,7 @@ func (x *SnapshotEnd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotEnd.ProtoReflect.Descriptor instead.
 func (*SnapshotEnd) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{126}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{127}
 }
 
 func (x *SnapshotEnd) GetTables() []*TableRows {
@@ -9875,7 +9953,7 @@ type TableRows struct {
 
 func (x *TableRows) Reset() {
 	*x = TableRows{}
-	mi := &file_api_commandpb_command_proto_msgTypes[127]
+	mi := &file_api_commandpb_command_proto_msgTypes[128]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9887,7 +9965,7 @@ func (x *TableRows) String() string {
 func (*TableRows) ProtoMessage() {}
 
 func (x *TableRows) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[127]
+	mi := &file_api_commandpb_command_proto_msgTypes[128]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9900,7 +9978,7 @@ func (x *TableRows) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TableRows.ProtoReflect.Descriptor instead.
 func (*TableRows) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{127}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{128}
 }
 
 func (x *TableRows) GetTable() string {
@@ -9927,7 +10005,7 @@ type MachineSettingsSet struct {
 
 func (x *MachineSettingsSet) Reset() {
 	*x = MachineSettingsSet{}
-	mi := &file_api_commandpb_command_proto_msgTypes[128]
+	mi := &file_api_commandpb_command_proto_msgTypes[129]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9939,7 +10017,7 @@ func (x *MachineSettingsSet) String() string {
 func (*MachineSettingsSet) ProtoMessage() {}
 
 func (x *MachineSettingsSet) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[128]
+	mi := &file_api_commandpb_command_proto_msgTypes[129]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9952,7 +10030,7 @@ func (x *MachineSettingsSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineSettingsSet.ProtoReflect.Descriptor instead.
 func (*MachineSettingsSet) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{128}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{129}
 }
 
 func (x *MachineSettingsSet) GetChange() *machinepb.SetSettingsRequest {
@@ -9974,7 +10052,7 @@ type MachineRegister struct {
 
 func (x *MachineRegister) Reset() {
 	*x = MachineRegister{}
-	mi := &file_api_commandpb_command_proto_msgTypes[129]
+	mi := &file_api_commandpb_command_proto_msgTypes[130]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9986,7 +10064,7 @@ func (x *MachineRegister) String() string {
 func (*MachineRegister) ProtoMessage() {}
 
 func (x *MachineRegister) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[129]
+	mi := &file_api_commandpb_command_proto_msgTypes[130]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9999,7 +10077,7 @@ func (x *MachineRegister) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineRegister.ProtoReflect.Descriptor instead.
 func (*MachineRegister) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{129}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{130}
 }
 
 func (x *MachineRegister) GetMachine() *machinepb.Machine {
@@ -10026,7 +10104,7 @@ type MachineRemove struct {
 
 func (x *MachineRemove) Reset() {
 	*x = MachineRemove{}
-	mi := &file_api_commandpb_command_proto_msgTypes[130]
+	mi := &file_api_commandpb_command_proto_msgTypes[131]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10038,7 +10116,7 @@ func (x *MachineRemove) String() string {
 func (*MachineRemove) ProtoMessage() {}
 
 func (x *MachineRemove) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[130]
+	mi := &file_api_commandpb_command_proto_msgTypes[131]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10051,7 +10129,7 @@ func (x *MachineRemove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineRemove.ProtoReflect.Descriptor instead.
 func (*MachineRemove) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{130}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{131}
 }
 
 func (x *MachineRemove) GetName() string {
@@ -10071,7 +10149,7 @@ type MachineLabel struct {
 
 func (x *MachineLabel) Reset() {
 	*x = MachineLabel{}
-	mi := &file_api_commandpb_command_proto_msgTypes[131]
+	mi := &file_api_commandpb_command_proto_msgTypes[132]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10083,7 +10161,7 @@ func (x *MachineLabel) String() string {
 func (*MachineLabel) ProtoMessage() {}
 
 func (x *MachineLabel) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[131]
+	mi := &file_api_commandpb_command_proto_msgTypes[132]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10096,7 +10174,7 @@ func (x *MachineLabel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineLabel.ProtoReflect.Descriptor instead.
 func (*MachineLabel) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{131}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{132}
 }
 
 func (x *MachineLabel) GetRequest() *machinepb.LabelRequest {
@@ -10118,7 +10196,7 @@ type MachineReport struct {
 
 func (x *MachineReport) Reset() {
 	*x = MachineReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[132]
+	mi := &file_api_commandpb_command_proto_msgTypes[133]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10130,7 +10208,7 @@ func (x *MachineReport) String() string {
 func (*MachineReport) ProtoMessage() {}
 
 func (x *MachineReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[132]
+	mi := &file_api_commandpb_command_proto_msgTypes[133]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10143,7 +10221,7 @@ func (x *MachineReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineReport.ProtoReflect.Descriptor instead.
 func (*MachineReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{132}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{133}
 }
 
 func (x *MachineReport) GetFacts() *machinepb.Facts {
@@ -10174,7 +10252,7 @@ type MachineDrain struct {
 
 func (x *MachineDrain) Reset() {
 	*x = MachineDrain{}
-	mi := &file_api_commandpb_command_proto_msgTypes[133]
+	mi := &file_api_commandpb_command_proto_msgTypes[134]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10186,7 +10264,7 @@ func (x *MachineDrain) String() string {
 func (*MachineDrain) ProtoMessage() {}
 
 func (x *MachineDrain) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[133]
+	mi := &file_api_commandpb_command_proto_msgTypes[134]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10199,7 +10277,7 @@ func (x *MachineDrain) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineDrain.ProtoReflect.Descriptor instead.
 func (*MachineDrain) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{133}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{134}
 }
 
 func (x *MachineDrain) GetName() string {
@@ -10240,7 +10318,7 @@ type MachineResume struct {
 
 func (x *MachineResume) Reset() {
 	*x = MachineResume{}
-	mi := &file_api_commandpb_command_proto_msgTypes[134]
+	mi := &file_api_commandpb_command_proto_msgTypes[135]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10252,7 +10330,7 @@ func (x *MachineResume) String() string {
 func (*MachineResume) ProtoMessage() {}
 
 func (x *MachineResume) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[134]
+	mi := &file_api_commandpb_command_proto_msgTypes[135]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10265,7 +10343,7 @@ func (x *MachineResume) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineResume.ProtoReflect.Descriptor instead.
 func (*MachineResume) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{134}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{135}
 }
 
 func (x *MachineResume) GetName() string {
@@ -10295,7 +10373,7 @@ type MachineProgress struct {
 
 func (x *MachineProgress) Reset() {
 	*x = MachineProgress{}
-	mi := &file_api_commandpb_command_proto_msgTypes[135]
+	mi := &file_api_commandpb_command_proto_msgTypes[136]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10307,7 +10385,7 @@ func (x *MachineProgress) String() string {
 func (*MachineProgress) ProtoMessage() {}
 
 func (x *MachineProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[135]
+	mi := &file_api_commandpb_command_proto_msgTypes[136]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10320,7 +10398,7 @@ func (x *MachineProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineProgress.ProtoReflect.Descriptor instead.
 func (*MachineProgress) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{135}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{136}
 }
 
 func (x *MachineProgress) GetName() string {
@@ -10384,7 +10462,7 @@ type CopiesProvide struct {
 
 func (x *CopiesProvide) Reset() {
 	*x = CopiesProvide{}
-	mi := &file_api_commandpb_command_proto_msgTypes[136]
+	mi := &file_api_commandpb_command_proto_msgTypes[137]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10396,7 +10474,7 @@ func (x *CopiesProvide) String() string {
 func (*CopiesProvide) ProtoMessage() {}
 
 func (x *CopiesProvide) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[136]
+	mi := &file_api_commandpb_command_proto_msgTypes[137]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10409,7 +10487,7 @@ func (x *CopiesProvide) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesProvide.ProtoReflect.Descriptor instead.
 func (*CopiesProvide) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{136}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{137}
 }
 
 func (x *CopiesProvide) GetRequest() *copiespb.ProvideRequest {
@@ -10436,7 +10514,7 @@ type CopiesReport struct {
 
 func (x *CopiesReport) Reset() {
 	*x = CopiesReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[137]
+	mi := &file_api_commandpb_command_proto_msgTypes[138]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10448,7 +10526,7 @@ func (x *CopiesReport) String() string {
 func (*CopiesReport) ProtoMessage() {}
 
 func (x *CopiesReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[137]
+	mi := &file_api_commandpb_command_proto_msgTypes[138]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10461,7 +10539,7 @@ func (x *CopiesReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesReport.ProtoReflect.Descriptor instead.
 func (*CopiesReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{137}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{138}
 }
 
 func (x *CopiesReport) GetRequest() *copiespb.ReportRequest {
@@ -10481,7 +10559,7 @@ type CopiesConfirmers struct {
 
 func (x *CopiesConfirmers) Reset() {
 	*x = CopiesConfirmers{}
-	mi := &file_api_commandpb_command_proto_msgTypes[138]
+	mi := &file_api_commandpb_command_proto_msgTypes[139]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10493,7 +10571,7 @@ func (x *CopiesConfirmers) String() string {
 func (*CopiesConfirmers) ProtoMessage() {}
 
 func (x *CopiesConfirmers) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[138]
+	mi := &file_api_commandpb_command_proto_msgTypes[139]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10506,7 +10584,7 @@ func (x *CopiesConfirmers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesConfirmers.ProtoReflect.Descriptor instead.
 func (*CopiesConfirmers) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{138}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{139}
 }
 
 func (x *CopiesConfirmers) GetRequest() *copiespb.SetConfirmersRequest {
@@ -10526,7 +10604,7 @@ type CopiesSnapshot struct {
 
 func (x *CopiesSnapshot) Reset() {
 	*x = CopiesSnapshot{}
-	mi := &file_api_commandpb_command_proto_msgTypes[139]
+	mi := &file_api_commandpb_command_proto_msgTypes[140]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10538,7 +10616,7 @@ func (x *CopiesSnapshot) String() string {
 func (*CopiesSnapshot) ProtoMessage() {}
 
 func (x *CopiesSnapshot) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[139]
+	mi := &file_api_commandpb_command_proto_msgTypes[140]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10551,7 +10629,7 @@ func (x *CopiesSnapshot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesSnapshot.ProtoReflect.Descriptor instead.
 func (*CopiesSnapshot) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{139}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{140}
 }
 
 func (x *CopiesSnapshot) GetRequest() *copiespb.TakeSnapshotRequest {
@@ -10571,7 +10649,7 @@ type CopiesPlaced struct {
 
 func (x *CopiesPlaced) Reset() {
 	*x = CopiesPlaced{}
-	mi := &file_api_commandpb_command_proto_msgTypes[140]
+	mi := &file_api_commandpb_command_proto_msgTypes[141]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10583,7 +10661,7 @@ func (x *CopiesPlaced) String() string {
 func (*CopiesPlaced) ProtoMessage() {}
 
 func (x *CopiesPlaced) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[140]
+	mi := &file_api_commandpb_command_proto_msgTypes[141]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10596,7 +10674,7 @@ func (x *CopiesPlaced) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesPlaced.ProtoReflect.Descriptor instead.
 func (*CopiesPlaced) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{140}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{141}
 }
 
 func (x *CopiesPlaced) GetRequest() *copiespb.PlacedRequest {
@@ -10616,7 +10694,7 @@ type CopiesMove struct {
 
 func (x *CopiesMove) Reset() {
 	*x = CopiesMove{}
-	mi := &file_api_commandpb_command_proto_msgTypes[141]
+	mi := &file_api_commandpb_command_proto_msgTypes[142]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10628,7 +10706,7 @@ func (x *CopiesMove) String() string {
 func (*CopiesMove) ProtoMessage() {}
 
 func (x *CopiesMove) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[141]
+	mi := &file_api_commandpb_command_proto_msgTypes[142]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10641,7 +10719,7 @@ func (x *CopiesMove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesMove.ProtoReflect.Descriptor instead.
 func (*CopiesMove) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{141}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{142}
 }
 
 func (x *CopiesMove) GetRequest() *copiespb.MoveRequest {
@@ -10663,7 +10741,7 @@ type CopiesRestore struct {
 
 func (x *CopiesRestore) Reset() {
 	*x = CopiesRestore{}
-	mi := &file_api_commandpb_command_proto_msgTypes[142]
+	mi := &file_api_commandpb_command_proto_msgTypes[143]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10675,7 +10753,7 @@ func (x *CopiesRestore) String() string {
 func (*CopiesRestore) ProtoMessage() {}
 
 func (x *CopiesRestore) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[142]
+	mi := &file_api_commandpb_command_proto_msgTypes[143]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10688,7 +10766,7 @@ func (x *CopiesRestore) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesRestore.ProtoReflect.Descriptor instead.
 func (*CopiesRestore) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{142}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{143}
 }
 
 func (x *CopiesRestore) GetRequest() *copiespb.RestoreRequest {
@@ -10715,7 +10793,7 @@ type CopiesDeleteSnapshots struct {
 
 func (x *CopiesDeleteSnapshots) Reset() {
 	*x = CopiesDeleteSnapshots{}
-	mi := &file_api_commandpb_command_proto_msgTypes[143]
+	mi := &file_api_commandpb_command_proto_msgTypes[144]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10727,7 +10805,7 @@ func (x *CopiesDeleteSnapshots) String() string {
 func (*CopiesDeleteSnapshots) ProtoMessage() {}
 
 func (x *CopiesDeleteSnapshots) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[143]
+	mi := &file_api_commandpb_command_proto_msgTypes[144]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10740,7 +10818,7 @@ func (x *CopiesDeleteSnapshots) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesDeleteSnapshots.ProtoReflect.Descriptor instead.
 func (*CopiesDeleteSnapshots) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{143}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{144}
 }
 
 func (x *CopiesDeleteSnapshots) GetRequest() *copiespb.DeleteSnapshotsRequest {
@@ -10760,7 +10838,7 @@ type CopiesRemove struct {
 
 func (x *CopiesRemove) Reset() {
 	*x = CopiesRemove{}
-	mi := &file_api_commandpb_command_proto_msgTypes[144]
+	mi := &file_api_commandpb_command_proto_msgTypes[145]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10772,7 +10850,7 @@ func (x *CopiesRemove) String() string {
 func (*CopiesRemove) ProtoMessage() {}
 
 func (x *CopiesRemove) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[144]
+	mi := &file_api_commandpb_command_proto_msgTypes[145]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10785,7 +10863,7 @@ func (x *CopiesRemove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesRemove.ProtoReflect.Descriptor instead.
 func (*CopiesRemove) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{144}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{145}
 }
 
 func (x *CopiesRemove) GetRequest() *copiespb.RemoveRequest {
@@ -10811,7 +10889,7 @@ type CopiesAdvance struct {
 
 func (x *CopiesAdvance) Reset() {
 	*x = CopiesAdvance{}
-	mi := &file_api_commandpb_command_proto_msgTypes[145]
+	mi := &file_api_commandpb_command_proto_msgTypes[146]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10823,7 +10901,7 @@ func (x *CopiesAdvance) String() string {
 func (*CopiesAdvance) ProtoMessage() {}
 
 func (x *CopiesAdvance) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[145]
+	mi := &file_api_commandpb_command_proto_msgTypes[146]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10836,7 +10914,7 @@ func (x *CopiesAdvance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesAdvance.ProtoReflect.Descriptor instead.
 func (*CopiesAdvance) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{145}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{146}
 }
 
 func (x *CopiesAdvance) GetProject() string {
@@ -10877,7 +10955,7 @@ type DeploymentsSleep_Deployment struct {
 
 func (x *DeploymentsSleep_Deployment) Reset() {
 	*x = DeploymentsSleep_Deployment{}
-	mi := &file_api_commandpb_command_proto_msgTypes[147]
+	mi := &file_api_commandpb_command_proto_msgTypes[148]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10889,7 +10967,7 @@ func (x *DeploymentsSleep_Deployment) String() string {
 func (*DeploymentsSleep_Deployment) ProtoMessage() {}
 
 func (x *DeploymentsSleep_Deployment) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[147]
+	mi := &file_api_commandpb_command_proto_msgTypes[148]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10902,7 +10980,7 @@ func (x *DeploymentsSleep_Deployment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeploymentsSleep_Deployment.ProtoReflect.Descriptor instead.
 func (*DeploymentsSleep_Deployment) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{76, 0}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{77, 0}
 }
 
 func (x *DeploymentsSleep_Deployment) GetId() string {
@@ -10930,7 +11008,7 @@ type RestartGrant_Instance struct {
 
 func (x *RestartGrant_Instance) Reset() {
 	*x = RestartGrant_Instance{}
-	mi := &file_api_commandpb_command_proto_msgTypes[148]
+	mi := &file_api_commandpb_command_proto_msgTypes[149]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10942,7 +11020,7 @@ func (x *RestartGrant_Instance) String() string {
 func (*RestartGrant_Instance) ProtoMessage() {}
 
 func (x *RestartGrant_Instance) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[148]
+	mi := &file_api_commandpb_command_proto_msgTypes[149]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10955,7 +11033,7 @@ func (x *RestartGrant_Instance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestartGrant_Instance.ProtoReflect.Descriptor instead.
 func (*RestartGrant_Instance) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{78, 0}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{79, 0}
 }
 
 func (x *RestartGrant_Instance) GetInstanceId() string {
@@ -10983,10 +11061,10 @@ var File_api_commandpb_command_proto protoreflect.FileDescriptor
 
 const file_api_commandpb_command_proto_rawDesc = "" +
 	"\n" +
-	"\x1bapi/commandpb/command.proto\x12\x10waypoint.command\x1a\x13api/apppb/app.proto\x1a\x15api/authpb/auth.proto\x1a\x19api/bucketpb/bucket.proto\x1a\x1bapi/clusterpb/cluster.proto\x1a\x19api/configpb/config.proto\x1a\x19api/copiespb/copies.proto\x1a\x1dapi/databasepb/database.proto\x1a!api/deploymentpb/deployment.proto\x1a\x13api/errpb/err.proto\x1a\x15api/execpb/exec.proto\x1a\x13api/gitpb/git.proto\x1a\x1dapi/hostnamepb/hostname.proto\x1a\x19api/hostnamepb/site.proto\x1a\x13api/jobpb/job.proto\x1a\x15api/lockpb/lock.proto\x1a\x1bapi/machinepb/machine.proto\x1a\x19api/notifypb/notify.proto\x1a\x15api/portpb/port.proto\x1a\x1bapi/previewpb/preview.proto\x1a\x1bapi/projectpb/project.proto\x1a\x19api/runnerpb/runner.proto\x1a\x1dapi/schedulepb/schedule.proto\x1a\x19api/volumepb/volume.proto\x1a\x1capi/volumepb/workspace.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"R\n" +
+	"\x1bapi/commandpb/command.proto\x12\x10waypoint.command\x1a\x13api/apppb/app.proto\x1a\x15api/authpb/auth.proto\x1a\x19api/bucketpb/bucket.proto\x1a\x1bapi/clusterpb/cluster.proto\x1a\x19api/configpb/config.proto\x1a\x19api/copiespb/copies.proto\x1a\x1dapi/databasepb/database.proto\x1a!api/deploymentpb/deployment.proto\x1a\x13api/errpb/err.proto\x1a\x15api/execpb/exec.proto\x1a\x13api/gitpb/git.proto\x1a\x1dapi/hostnamepb/hostname.proto\x1a\x19api/hostnamepb/site.proto\x1a\x13api/jobpb/job.proto\x1a\x15api/lockpb/lock.proto\x1a\x1bapi/machinepb/machine.proto\x1a\x19api/notifypb/notify.proto\x1a\x15api/portpb/port.proto\x1a\x1bapi/previewpb/preview.proto\x1a\x1bapi/projectpb/project.proto\x1a\x19api/recipepb/recipe.proto\x1a\x19api/runnerpb/runner.proto\x1a\x1dapi/schedulepb/schedule.proto\x1a\x19api/volumepb/volume.proto\x1a\x1capi/volumepb/workspace.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"R\n" +
 	"\x05Entry\x12\x12\n" +
 	"\x04time\x18\x01 \x01(\x03R\x04time\x125\n" +
-	"\bcommands\x18\x02 \x03(\v2\x19.waypoint.command.CommandR\bcommands\"\xe3H\n" +
+	"\bcommands\x18\x02 \x03(\v2\x19.waypoint.command.CommandR\bcommands\"\xa2I\n" +
 	"\aCommand\x12\x1d\n" +
 	"\n" +
 	"request_id\x18\x01 \x01(\tR\trequestId\x12\x19\n" +
@@ -11022,6 +11100,8 @@ const file_api_commandpb_command_proto_rawDesc = "" +
 	"appDestroy\x12I\n" +
 	"\x0esecrets_update\x18\xd4\x02 \x01(\v2\x1f.waypoint.command.SecretsUpdateH\x00R\rsecretsUpdate\x12I\n" +
 	"\x0esecrets_change\x18\xd5\x02 \x01(\v2\x1f.waypoint.command.SecretsChangeH\x00R\rsecretsChange\x12=\n" +
+	"\n" +
+	"recipe_put\x18\xc4\x04 \x01(\v2\x1b.waypoint.command.RecipePutH\x00R\trecipePut\x12=\n" +
 	"\n" +
 	"fork_begin\x18\xa4\x03 \x01(\v2\x1b.waypoint.command.ForkBeginH\x00R\tforkBegin\x12:\n" +
 	"\tfork_copy\x18\xa5\x03 \x01(\v2\x1a.waypoint.command.ForkCopyH\x00R\bforkCopy\x12@\n" +
@@ -11409,7 +11489,11 @@ const file_api_commandpb_command_proto_rawDesc = "" +
 	"\x0fConfigPolicySet\x12\x18\n" +
 	"\aproject\x18\x01 \x01(\tR\aproject\x12\x10\n" +
 	"\x03app\x18\x02 \x01(\tR\x03app\x12/\n" +
-	"\x06policy\x18\x03 \x01(\v2\x17.waypoint.config.PolicyR\x06policy\"\v\n" +
+	"\x06policy\x18\x03 \x01(\v2\x17.waypoint.config.PolicyR\x06policy\"~\n" +
+	"\tRecipePut\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x120\n" +
+	"\x05fence\x18\x02 \x01(\v2\x1a.waypoint.deployment.FenceR\x05fence\x12/\n" +
+	"\x06recipe\x18\x03 \x01(\v2\x17.waypoint.recipe.RecipeR\x06recipe\"\v\n" +
 	"\tForkBegin\"\x85\x02\n" +
 	"\bForkCopy\x125\n" +
 	"\tvariables\x18\x01 \x03(\v2\x17.waypoint.config.ChangeR\tvariables\x128\n" +
@@ -11780,7 +11864,7 @@ func file_api_commandpb_command_proto_rawDescGZIP() []byte {
 }
 
 var file_api_commandpb_command_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_api_commandpb_command_proto_msgTypes = make([]protoimpl.MessageInfo, 150)
+var file_api_commandpb_command_proto_msgTypes = make([]protoimpl.MessageInfo, 151)
 var file_api_commandpb_command_proto_goTypes = []any{
 	(AuthorityStep_Step)(0),                 // 0: waypoint.command.AuthorityStep.Step
 	(*Entry)(nil),                           // 1: waypoint.command.Entry
@@ -11843,176 +11927,178 @@ var file_api_commandpb_command_proto_goTypes = []any{
 	(*PreviewAdvance)(nil),                  // 58: waypoint.command.PreviewAdvance
 	(*ConfigSet)(nil),                       // 59: waypoint.command.ConfigSet
 	(*ConfigPolicySet)(nil),                 // 60: waypoint.command.ConfigPolicySet
-	(*ForkBegin)(nil),                       // 61: waypoint.command.ForkBegin
-	(*ForkCopy)(nil),                        // 62: waypoint.command.ForkCopy
-	(*ArtifactCopy)(nil),                    // 63: waypoint.command.ArtifactCopy
-	(*ForkFinish)(nil),                      // 64: waypoint.command.ForkFinish
-	(*WorkspaceForget)(nil),                 // 65: waypoint.command.WorkspaceForget
-	(*BuildCreate)(nil),                     // 66: waypoint.command.BuildCreate
-	(*BuildFinish)(nil),                     // 67: waypoint.command.BuildFinish
-	(*DeploymentCreate)(nil),                // 68: waypoint.command.DeploymentCreate
-	(*DeploymentFinish)(nil),                // 69: waypoint.command.DeploymentFinish
-	(*DeploymentDestroy)(nil),               // 70: waypoint.command.DeploymentDestroy
-	(*DeploymentRestart)(nil),               // 71: waypoint.command.DeploymentRestart
-	(*DeploymentScale)(nil),                 // 72: waypoint.command.DeploymentScale
-	(*ReleaseCreate)(nil),                   // 73: waypoint.command.ReleaseCreate
-	(*ReleaseFinish)(nil),                   // 74: waypoint.command.ReleaseFinish
-	(*InstanceAttach)(nil),                  // 75: waypoint.command.InstanceAttach
-	(*InstanceUpdate)(nil),                  // 76: waypoint.command.InstanceUpdate
-	(*DeploymentsSleep)(nil),                // 77: waypoint.command.DeploymentsSleep
-	(*DeploymentsWake)(nil),                 // 78: waypoint.command.DeploymentsWake
-	(*RestartGrant)(nil),                    // 79: waypoint.command.RestartGrant
-	(*ExecStart)(nil),                       // 80: waypoint.command.ExecStart
-	(*ExecEnd)(nil),                         // 81: waypoint.command.ExecEnd
-	(*RunnerAttach)(nil),                    // 82: waypoint.command.RunnerAttach
-	(*RunnerDetach)(nil),                    // 83: waypoint.command.RunnerDetach
-	(*SwarmSet)(nil),                        // 84: waypoint.command.SwarmSet
-	(*JobSubmit)(nil),                       // 85: waypoint.command.JobSubmit
-	(*JobAssign)(nil),                       // 86: waypoint.command.JobAssign
-	(*JobStage)(nil),                        // 87: waypoint.command.JobStage
-	(*JobFinish)(nil),                       // 88: waypoint.command.JobFinish
-	(*JobCancel)(nil),                       // 89: waypoint.command.JobCancel
-	(*JobExpire)(nil),                       // 90: waypoint.command.JobExpire
-	(*Prune)(nil),                           // 91: waypoint.command.Prune
-	(*HostnameAdd)(nil),                     // 92: waypoint.command.HostnameAdd
-	(*HostnameDelete)(nil),                  // 93: waypoint.command.HostnameDelete
-	(*LabelsReserve)(nil),                   // 94: waypoint.command.LabelsReserve
-	(*HostnameRedirect)(nil),                // 95: waypoint.command.HostnameRedirect
-	(*PathAdd)(nil),                         // 96: waypoint.command.PathAdd
-	(*PathDelete)(nil),                      // 97: waypoint.command.PathDelete
-	(*RulesSet)(nil),                        // 98: waypoint.command.RulesSet
-	(*MaintenanceSet)(nil),                  // 99: waypoint.command.MaintenanceSet
-	(*PortRangesChange)(nil),                // 100: waypoint.command.PortRangesChange
-	(*PortsReport)(nil),                     // 101: waypoint.command.PortsReport
-	(*PortResult)(nil),                      // 102: waypoint.command.PortResult
-	(*ScheduleDue)(nil),                     // 103: waypoint.command.ScheduleDue
-	(*ScheduleStart)(nil),                   // 104: waypoint.command.ScheduleStart
-	(*ScheduleStop)(nil),                    // 105: waypoint.command.ScheduleStop
-	(*ScheduleClaim)(nil),                   // 106: waypoint.command.ScheduleClaim
-	(*ScheduleReport)(nil),                  // 107: waypoint.command.ScheduleReport
-	(*URLSettingsSet)(nil),                  // 108: waypoint.command.URLSettingsSet
-	(*CertificatePut)(nil),                  // 109: waypoint.command.CertificatePut
-	(*CertificateDelete)(nil),               // 110: waypoint.command.CertificateDelete
-	(*ChallengeSet)(nil),                    // 111: waypoint.command.ChallengeSet
-	(*NotifyAdd)(nil),                       // 112: waypoint.command.NotifyAdd
-	(*NotifyRemove)(nil),                    // 113: waypoint.command.NotifyRemove
-	(*NotifyTest)(nil),                      // 114: waypoint.command.NotifyTest
-	(*NotifyAlerts)(nil),                    // 115: waypoint.command.NotifyAlerts
-	(*NotifyAttempt)(nil),                   // 116: waypoint.command.NotifyAttempt
-	(*NotifyReport)(nil),                    // 117: waypoint.command.NotifyReport
-	(*PostAttempt)(nil),                     // 118: waypoint.command.PostAttempt
-	(*PostReport)(nil),                      // 119: waypoint.command.PostReport
-	(*LockTxn)(nil),                         // 120: waypoint.command.LockTxn
-	(*LockGrant)(nil),                       // 121: waypoint.command.LockGrant
-	(*LockRevoke)(nil),                      // 122: waypoint.command.LockRevoke
-	(*LockExpire)(nil),                      // 123: waypoint.command.LockExpire
-	(*Request)(nil),                         // 124: waypoint.command.Request
-	(*Meta)(nil),                            // 125: waypoint.command.Meta
-	(*Counters)(nil),                        // 126: waypoint.command.Counters
-	(*SnapshotEnd)(nil),                     // 127: waypoint.command.SnapshotEnd
-	(*TableRows)(nil),                       // 128: waypoint.command.TableRows
-	(*MachineSettingsSet)(nil),              // 129: waypoint.command.MachineSettingsSet
-	(*MachineRegister)(nil),                 // 130: waypoint.command.MachineRegister
-	(*MachineRemove)(nil),                   // 131: waypoint.command.MachineRemove
-	(*MachineLabel)(nil),                    // 132: waypoint.command.MachineLabel
-	(*MachineReport)(nil),                   // 133: waypoint.command.MachineReport
-	(*MachineDrain)(nil),                    // 134: waypoint.command.MachineDrain
-	(*MachineResume)(nil),                   // 135: waypoint.command.MachineResume
-	(*MachineProgress)(nil),                 // 136: waypoint.command.MachineProgress
-	(*CopiesProvide)(nil),                   // 137: waypoint.command.CopiesProvide
-	(*CopiesReport)(nil),                    // 138: waypoint.command.CopiesReport
-	(*CopiesConfirmers)(nil),                // 139: waypoint.command.CopiesConfirmers
-	(*CopiesSnapshot)(nil),                  // 140: waypoint.command.CopiesSnapshot
-	(*CopiesPlaced)(nil),                    // 141: waypoint.command.CopiesPlaced
-	(*CopiesMove)(nil),                      // 142: waypoint.command.CopiesMove
-	(*CopiesRestore)(nil),                   // 143: waypoint.command.CopiesRestore
-	(*CopiesDeleteSnapshots)(nil),           // 144: waypoint.command.CopiesDeleteSnapshots
-	(*CopiesRemove)(nil),                    // 145: waypoint.command.CopiesRemove
-	(*CopiesAdvance)(nil),                   // 146: waypoint.command.CopiesAdvance
-	nil,                                     // 147: waypoint.command.SSOLogin.GenerationsEntry
-	(*DeploymentsSleep_Deployment)(nil),     // 148: waypoint.command.DeploymentsSleep.Deployment
-	(*RestartGrant_Instance)(nil),           // 149: waypoint.command.RestartGrant.Instance
-	nil,                                     // 150: waypoint.command.MachineReport.InstanceMemoryEntry
-	(*bucketpb.Settings)(nil),               // 151: waypoint.bucket.Settings
-	(*errpb.Error)(nil),                     // 152: waypoint.err.Error
-	(*lockpb.TxnResponse)(nil),              // 153: waypoint.lock.TxnResponse
-	(*authpb.Token)(nil),                    // 154: waypoint.auth.Token
-	(*projectpb.Project)(nil),               // 155: waypoint.project.Project
-	(*configpb.Variable)(nil),               // 156: waypoint.config.Variable
-	(*configpb.Policy)(nil),                 // 157: waypoint.config.Policy
-	(*deploymentpb.Build)(nil),              // 158: waypoint.deployment.Build
-	(*deploymentpb.Artifact)(nil),           // 159: waypoint.deployment.Artifact
-	(*deploymentpb.Deployment)(nil),         // 160: waypoint.deployment.Deployment
-	(*deploymentpb.Release)(nil),            // 161: waypoint.deployment.Release
-	(*jobpb.Job)(nil),                       // 162: waypoint.job.Job
-	(*hostnamepb.Hostname)(nil),             // 163: waypoint.hostname.Hostname
-	(*hostnamepb.Settings)(nil),             // 164: waypoint.hostname.Settings
-	(*databasepb.Backups)(nil),              // 165: waypoint.database.Backups
-	(*schedulepb.Run)(nil),                  // 166: waypoint.schedule.Run
-	(*notifypb.Target)(nil),                 // 167: waypoint.notify.Target
-	(*projectpb.Predecessor)(nil),           // 168: waypoint.project.Predecessor
-	(*machinepb.Machine)(nil),               // 169: waypoint.machine.Machine
-	(*machinepb.Settings)(nil),              // 170: waypoint.machine.Settings
-	(*copiespb.Volume)(nil),                 // 171: waypoint.copies.Volume
-	(*deploymentpb.Fence)(nil),              // 172: waypoint.deployment.Fence
-	(*databasepb.Database)(nil),             // 173: waypoint.database.Database
-	(*apppb.Ref)(nil),                       // 174: waypoint.app.Ref
-	(*volumepb.Schedule)(nil),               // 175: waypoint.volume.Schedule
-	(*volumepb.ReportRequest)(nil),          // 176: waypoint.volume.ReportRequest
-	(*volumepb.ForkRequest)(nil),            // 177: waypoint.volume.ForkRequest
-	(*volumepb.DropRequest)(nil),            // 178: waypoint.volume.DropRequest
-	(*volumepb.ObserveRequest)(nil),         // 179: waypoint.volume.ObserveRequest
-	(*clusterpb.Node)(nil),                  // 180: waypoint.cluster.Node
-	(*timestamppb.Timestamp)(nil),           // 181: google.protobuf.Timestamp
-	(*configpb.Change)(nil),                 // 182: waypoint.config.Change
-	(*hostnamepb.Certificate)(nil),          // 183: waypoint.hostname.Certificate
-	(*projectpb.GeneratedSecret)(nil),       // 184: waypoint.project.GeneratedSecret
-	(*projectpb.Variable)(nil),              // 185: waypoint.project.Variable
-	(*gitpb.Source)(nil),                    // 186: waypoint.git.Source
-	(*projectpb.StoredFiles)(nil),           // 187: waypoint.project.StoredFiles
-	(*projectpb.SecretUpdate)(nil),          // 188: waypoint.project.SecretUpdate
-	(*projectpb.ChangeSecretsRequest)(nil),  // 189: waypoint.project.ChangeSecretsRequest
-	(*projectpb.AllowRequest)(nil),          // 190: waypoint.project.AllowRequest
-	(*gitpb.Report)(nil),                    // 191: waypoint.git.Report
-	(*previewpb.Settings)(nil),              // 192: waypoint.preview.Settings
-	(*previewpb.PullRequest)(nil),           // 193: waypoint.preview.PullRequest
-	(*notifypb.Declined)(nil),               // 194: waypoint.notify.Declined
-	(*hostnamepb.Site)(nil),                 // 195: waypoint.hostname.Site
-	(*deploymentpb.Instance)(nil),           // 196: waypoint.deployment.Instance
-	(deploymentpb.InstanceState)(0),         // 197: waypoint.deployment.InstanceState
-	(deploymentpb.Phase)(0),                 // 198: waypoint.deployment.Phase
-	(*execpb.Session)(nil),                  // 199: waypoint.exec.Session
-	(*execpb.Exit)(nil),                     // 200: waypoint.exec.Exit
-	(*runnerpb.Runner)(nil),                 // 201: waypoint.runner.Runner
-	(*jobpb.Spec)(nil),                      // 202: waypoint.job.Spec
-	(*jobpb.Credential)(nil),                // 203: waypoint.job.Credential
-	(*jobpb.Stage)(nil),                     // 204: waypoint.job.Stage
-	(jobpb.State)(0),                        // 205: waypoint.job.State
-	(*jobpb.Report)(nil),                    // 206: waypoint.job.Report
-	(*durationpb.Duration)(nil),             // 207: google.protobuf.Duration
-	(*hostnamepb.Rules)(nil),                // 208: waypoint.hostname.Rules
-	(*portpb.ChangeRangesRequest)(nil),      // 209: waypoint.port.ChangeRangesRequest
-	(schedulepb.State)(0),                   // 210: waypoint.schedule.State
-	(*schedulepb.Output)(nil),               // 211: waypoint.schedule.Output
-	(*hostnamepb.Challenge)(nil),            // 212: waypoint.hostname.Challenge
-	(*notifypb.Event)(nil),                  // 213: waypoint.notify.Event
-	(*notifypb.Alert)(nil),                  // 214: waypoint.notify.Alert
-	(*lockpb.TxnRequest)(nil),               // 215: waypoint.lock.TxnRequest
-	(*lockpb.Lease)(nil),                    // 216: waypoint.lock.Lease
-	(*machinepb.SetSettingsRequest)(nil),    // 217: waypoint.machine.SetSettingsRequest
-	(*machinepb.LabelRequest)(nil),          // 218: waypoint.machine.LabelRequest
-	(*machinepb.Facts)(nil),                 // 219: waypoint.machine.Facts
-	(machinepb.Drain_Reason)(0),             // 220: waypoint.machine.Drain.Reason
-	(machinepb.Drain_Phase)(0),              // 221: waypoint.machine.Drain.Phase
-	(*copiespb.ProvideRequest)(nil),         // 222: waypoint.copies.ProvideRequest
-	(*copiespb.ReportRequest)(nil),          // 223: waypoint.copies.ReportRequest
-	(*copiespb.SetConfirmersRequest)(nil),   // 224: waypoint.copies.SetConfirmersRequest
-	(*copiespb.TakeSnapshotRequest)(nil),    // 225: waypoint.copies.TakeSnapshotRequest
-	(*copiespb.PlacedRequest)(nil),          // 226: waypoint.copies.PlacedRequest
-	(*copiespb.MoveRequest)(nil),            // 227: waypoint.copies.MoveRequest
-	(*copiespb.RestoreRequest)(nil),         // 228: waypoint.copies.RestoreRequest
-	(*copiespb.DeleteSnapshotsRequest)(nil), // 229: waypoint.copies.DeleteSnapshotsRequest
-	(*copiespb.RemoveRequest)(nil),          // 230: waypoint.copies.RemoveRequest
+	(*RecipePut)(nil),                       // 61: waypoint.command.RecipePut
+	(*ForkBegin)(nil),                       // 62: waypoint.command.ForkBegin
+	(*ForkCopy)(nil),                        // 63: waypoint.command.ForkCopy
+	(*ArtifactCopy)(nil),                    // 64: waypoint.command.ArtifactCopy
+	(*ForkFinish)(nil),                      // 65: waypoint.command.ForkFinish
+	(*WorkspaceForget)(nil),                 // 66: waypoint.command.WorkspaceForget
+	(*BuildCreate)(nil),                     // 67: waypoint.command.BuildCreate
+	(*BuildFinish)(nil),                     // 68: waypoint.command.BuildFinish
+	(*DeploymentCreate)(nil),                // 69: waypoint.command.DeploymentCreate
+	(*DeploymentFinish)(nil),                // 70: waypoint.command.DeploymentFinish
+	(*DeploymentDestroy)(nil),               // 71: waypoint.command.DeploymentDestroy
+	(*DeploymentRestart)(nil),               // 72: waypoint.command.DeploymentRestart
+	(*DeploymentScale)(nil),                 // 73: waypoint.command.DeploymentScale
+	(*ReleaseCreate)(nil),                   // 74: waypoint.command.ReleaseCreate
+	(*ReleaseFinish)(nil),                   // 75: waypoint.command.ReleaseFinish
+	(*InstanceAttach)(nil),                  // 76: waypoint.command.InstanceAttach
+	(*InstanceUpdate)(nil),                  // 77: waypoint.command.InstanceUpdate
+	(*DeploymentsSleep)(nil),                // 78: waypoint.command.DeploymentsSleep
+	(*DeploymentsWake)(nil),                 // 79: waypoint.command.DeploymentsWake
+	(*RestartGrant)(nil),                    // 80: waypoint.command.RestartGrant
+	(*ExecStart)(nil),                       // 81: waypoint.command.ExecStart
+	(*ExecEnd)(nil),                         // 82: waypoint.command.ExecEnd
+	(*RunnerAttach)(nil),                    // 83: waypoint.command.RunnerAttach
+	(*RunnerDetach)(nil),                    // 84: waypoint.command.RunnerDetach
+	(*SwarmSet)(nil),                        // 85: waypoint.command.SwarmSet
+	(*JobSubmit)(nil),                       // 86: waypoint.command.JobSubmit
+	(*JobAssign)(nil),                       // 87: waypoint.command.JobAssign
+	(*JobStage)(nil),                        // 88: waypoint.command.JobStage
+	(*JobFinish)(nil),                       // 89: waypoint.command.JobFinish
+	(*JobCancel)(nil),                       // 90: waypoint.command.JobCancel
+	(*JobExpire)(nil),                       // 91: waypoint.command.JobExpire
+	(*Prune)(nil),                           // 92: waypoint.command.Prune
+	(*HostnameAdd)(nil),                     // 93: waypoint.command.HostnameAdd
+	(*HostnameDelete)(nil),                  // 94: waypoint.command.HostnameDelete
+	(*LabelsReserve)(nil),                   // 95: waypoint.command.LabelsReserve
+	(*HostnameRedirect)(nil),                // 96: waypoint.command.HostnameRedirect
+	(*PathAdd)(nil),                         // 97: waypoint.command.PathAdd
+	(*PathDelete)(nil),                      // 98: waypoint.command.PathDelete
+	(*RulesSet)(nil),                        // 99: waypoint.command.RulesSet
+	(*MaintenanceSet)(nil),                  // 100: waypoint.command.MaintenanceSet
+	(*PortRangesChange)(nil),                // 101: waypoint.command.PortRangesChange
+	(*PortsReport)(nil),                     // 102: waypoint.command.PortsReport
+	(*PortResult)(nil),                      // 103: waypoint.command.PortResult
+	(*ScheduleDue)(nil),                     // 104: waypoint.command.ScheduleDue
+	(*ScheduleStart)(nil),                   // 105: waypoint.command.ScheduleStart
+	(*ScheduleStop)(nil),                    // 106: waypoint.command.ScheduleStop
+	(*ScheduleClaim)(nil),                   // 107: waypoint.command.ScheduleClaim
+	(*ScheduleReport)(nil),                  // 108: waypoint.command.ScheduleReport
+	(*URLSettingsSet)(nil),                  // 109: waypoint.command.URLSettingsSet
+	(*CertificatePut)(nil),                  // 110: waypoint.command.CertificatePut
+	(*CertificateDelete)(nil),               // 111: waypoint.command.CertificateDelete
+	(*ChallengeSet)(nil),                    // 112: waypoint.command.ChallengeSet
+	(*NotifyAdd)(nil),                       // 113: waypoint.command.NotifyAdd
+	(*NotifyRemove)(nil),                    // 114: waypoint.command.NotifyRemove
+	(*NotifyTest)(nil),                      // 115: waypoint.command.NotifyTest
+	(*NotifyAlerts)(nil),                    // 116: waypoint.command.NotifyAlerts
+	(*NotifyAttempt)(nil),                   // 117: waypoint.command.NotifyAttempt
+	(*NotifyReport)(nil),                    // 118: waypoint.command.NotifyReport
+	(*PostAttempt)(nil),                     // 119: waypoint.command.PostAttempt
+	(*PostReport)(nil),                      // 120: waypoint.command.PostReport
+	(*LockTxn)(nil),                         // 121: waypoint.command.LockTxn
+	(*LockGrant)(nil),                       // 122: waypoint.command.LockGrant
+	(*LockRevoke)(nil),                      // 123: waypoint.command.LockRevoke
+	(*LockExpire)(nil),                      // 124: waypoint.command.LockExpire
+	(*Request)(nil),                         // 125: waypoint.command.Request
+	(*Meta)(nil),                            // 126: waypoint.command.Meta
+	(*Counters)(nil),                        // 127: waypoint.command.Counters
+	(*SnapshotEnd)(nil),                     // 128: waypoint.command.SnapshotEnd
+	(*TableRows)(nil),                       // 129: waypoint.command.TableRows
+	(*MachineSettingsSet)(nil),              // 130: waypoint.command.MachineSettingsSet
+	(*MachineRegister)(nil),                 // 131: waypoint.command.MachineRegister
+	(*MachineRemove)(nil),                   // 132: waypoint.command.MachineRemove
+	(*MachineLabel)(nil),                    // 133: waypoint.command.MachineLabel
+	(*MachineReport)(nil),                   // 134: waypoint.command.MachineReport
+	(*MachineDrain)(nil),                    // 135: waypoint.command.MachineDrain
+	(*MachineResume)(nil),                   // 136: waypoint.command.MachineResume
+	(*MachineProgress)(nil),                 // 137: waypoint.command.MachineProgress
+	(*CopiesProvide)(nil),                   // 138: waypoint.command.CopiesProvide
+	(*CopiesReport)(nil),                    // 139: waypoint.command.CopiesReport
+	(*CopiesConfirmers)(nil),                // 140: waypoint.command.CopiesConfirmers
+	(*CopiesSnapshot)(nil),                  // 141: waypoint.command.CopiesSnapshot
+	(*CopiesPlaced)(nil),                    // 142: waypoint.command.CopiesPlaced
+	(*CopiesMove)(nil),                      // 143: waypoint.command.CopiesMove
+	(*CopiesRestore)(nil),                   // 144: waypoint.command.CopiesRestore
+	(*CopiesDeleteSnapshots)(nil),           // 145: waypoint.command.CopiesDeleteSnapshots
+	(*CopiesRemove)(nil),                    // 146: waypoint.command.CopiesRemove
+	(*CopiesAdvance)(nil),                   // 147: waypoint.command.CopiesAdvance
+	nil,                                     // 148: waypoint.command.SSOLogin.GenerationsEntry
+	(*DeploymentsSleep_Deployment)(nil),     // 149: waypoint.command.DeploymentsSleep.Deployment
+	(*RestartGrant_Instance)(nil),           // 150: waypoint.command.RestartGrant.Instance
+	nil,                                     // 151: waypoint.command.MachineReport.InstanceMemoryEntry
+	(*bucketpb.Settings)(nil),               // 152: waypoint.bucket.Settings
+	(*errpb.Error)(nil),                     // 153: waypoint.err.Error
+	(*lockpb.TxnResponse)(nil),              // 154: waypoint.lock.TxnResponse
+	(*authpb.Token)(nil),                    // 155: waypoint.auth.Token
+	(*projectpb.Project)(nil),               // 156: waypoint.project.Project
+	(*configpb.Variable)(nil),               // 157: waypoint.config.Variable
+	(*configpb.Policy)(nil),                 // 158: waypoint.config.Policy
+	(*deploymentpb.Build)(nil),              // 159: waypoint.deployment.Build
+	(*deploymentpb.Artifact)(nil),           // 160: waypoint.deployment.Artifact
+	(*deploymentpb.Deployment)(nil),         // 161: waypoint.deployment.Deployment
+	(*deploymentpb.Release)(nil),            // 162: waypoint.deployment.Release
+	(*jobpb.Job)(nil),                       // 163: waypoint.job.Job
+	(*hostnamepb.Hostname)(nil),             // 164: waypoint.hostname.Hostname
+	(*hostnamepb.Settings)(nil),             // 165: waypoint.hostname.Settings
+	(*databasepb.Backups)(nil),              // 166: waypoint.database.Backups
+	(*schedulepb.Run)(nil),                  // 167: waypoint.schedule.Run
+	(*notifypb.Target)(nil),                 // 168: waypoint.notify.Target
+	(*projectpb.Predecessor)(nil),           // 169: waypoint.project.Predecessor
+	(*machinepb.Machine)(nil),               // 170: waypoint.machine.Machine
+	(*machinepb.Settings)(nil),              // 171: waypoint.machine.Settings
+	(*copiespb.Volume)(nil),                 // 172: waypoint.copies.Volume
+	(*deploymentpb.Fence)(nil),              // 173: waypoint.deployment.Fence
+	(*databasepb.Database)(nil),             // 174: waypoint.database.Database
+	(*apppb.Ref)(nil),                       // 175: waypoint.app.Ref
+	(*volumepb.Schedule)(nil),               // 176: waypoint.volume.Schedule
+	(*volumepb.ReportRequest)(nil),          // 177: waypoint.volume.ReportRequest
+	(*volumepb.ForkRequest)(nil),            // 178: waypoint.volume.ForkRequest
+	(*volumepb.DropRequest)(nil),            // 179: waypoint.volume.DropRequest
+	(*volumepb.ObserveRequest)(nil),         // 180: waypoint.volume.ObserveRequest
+	(*clusterpb.Node)(nil),                  // 181: waypoint.cluster.Node
+	(*timestamppb.Timestamp)(nil),           // 182: google.protobuf.Timestamp
+	(*configpb.Change)(nil),                 // 183: waypoint.config.Change
+	(*hostnamepb.Certificate)(nil),          // 184: waypoint.hostname.Certificate
+	(*projectpb.GeneratedSecret)(nil),       // 185: waypoint.project.GeneratedSecret
+	(*projectpb.Variable)(nil),              // 186: waypoint.project.Variable
+	(*gitpb.Source)(nil),                    // 187: waypoint.git.Source
+	(*projectpb.StoredFiles)(nil),           // 188: waypoint.project.StoredFiles
+	(*projectpb.SecretUpdate)(nil),          // 189: waypoint.project.SecretUpdate
+	(*projectpb.ChangeSecretsRequest)(nil),  // 190: waypoint.project.ChangeSecretsRequest
+	(*projectpb.AllowRequest)(nil),          // 191: waypoint.project.AllowRequest
+	(*gitpb.Report)(nil),                    // 192: waypoint.git.Report
+	(*previewpb.Settings)(nil),              // 193: waypoint.preview.Settings
+	(*previewpb.PullRequest)(nil),           // 194: waypoint.preview.PullRequest
+	(*notifypb.Declined)(nil),               // 195: waypoint.notify.Declined
+	(*recipepb.Recipe)(nil),                 // 196: waypoint.recipe.Recipe
+	(*hostnamepb.Site)(nil),                 // 197: waypoint.hostname.Site
+	(*deploymentpb.Instance)(nil),           // 198: waypoint.deployment.Instance
+	(deploymentpb.InstanceState)(0),         // 199: waypoint.deployment.InstanceState
+	(deploymentpb.Phase)(0),                 // 200: waypoint.deployment.Phase
+	(*execpb.Session)(nil),                  // 201: waypoint.exec.Session
+	(*execpb.Exit)(nil),                     // 202: waypoint.exec.Exit
+	(*runnerpb.Runner)(nil),                 // 203: waypoint.runner.Runner
+	(*jobpb.Spec)(nil),                      // 204: waypoint.job.Spec
+	(*jobpb.Credential)(nil),                // 205: waypoint.job.Credential
+	(*jobpb.Stage)(nil),                     // 206: waypoint.job.Stage
+	(jobpb.State)(0),                        // 207: waypoint.job.State
+	(*jobpb.Report)(nil),                    // 208: waypoint.job.Report
+	(*durationpb.Duration)(nil),             // 209: google.protobuf.Duration
+	(*hostnamepb.Rules)(nil),                // 210: waypoint.hostname.Rules
+	(*portpb.ChangeRangesRequest)(nil),      // 211: waypoint.port.ChangeRangesRequest
+	(schedulepb.State)(0),                   // 212: waypoint.schedule.State
+	(*schedulepb.Output)(nil),               // 213: waypoint.schedule.Output
+	(*hostnamepb.Challenge)(nil),            // 214: waypoint.hostname.Challenge
+	(*notifypb.Event)(nil),                  // 215: waypoint.notify.Event
+	(*notifypb.Alert)(nil),                  // 216: waypoint.notify.Alert
+	(*lockpb.TxnRequest)(nil),               // 217: waypoint.lock.TxnRequest
+	(*lockpb.Lease)(nil),                    // 218: waypoint.lock.Lease
+	(*machinepb.SetSettingsRequest)(nil),    // 219: waypoint.machine.SetSettingsRequest
+	(*machinepb.LabelRequest)(nil),          // 220: waypoint.machine.LabelRequest
+	(*machinepb.Facts)(nil),                 // 221: waypoint.machine.Facts
+	(machinepb.Drain_Reason)(0),             // 222: waypoint.machine.Drain.Reason
+	(machinepb.Drain_Phase)(0),              // 223: waypoint.machine.Drain.Phase
+	(*copiespb.ProvideRequest)(nil),         // 224: waypoint.copies.ProvideRequest
+	(*copiespb.ReportRequest)(nil),          // 225: waypoint.copies.ReportRequest
+	(*copiespb.SetConfirmersRequest)(nil),   // 226: waypoint.copies.SetConfirmersRequest
+	(*copiespb.TakeSnapshotRequest)(nil),    // 227: waypoint.copies.TakeSnapshotRequest
+	(*copiespb.PlacedRequest)(nil),          // 228: waypoint.copies.PlacedRequest
+	(*copiespb.MoveRequest)(nil),            // 229: waypoint.copies.MoveRequest
+	(*copiespb.RestoreRequest)(nil),         // 230: waypoint.copies.RestoreRequest
+	(*copiespb.DeleteSnapshotsRequest)(nil), // 231: waypoint.copies.DeleteSnapshotsRequest
+	(*copiespb.RemoveRequest)(nil),          // 232: waypoint.copies.RemoveRequest
 }
 var file_api_commandpb_command_proto_depIdxs = []int32{
 	2,   // 0: waypoint.command.Entry.commands:type_name -> waypoint.command.Command
@@ -12041,283 +12127,286 @@ var file_api_commandpb_command_proto_depIdxs = []int32{
 	49,  // 23: waypoint.command.Command.app_destroy:type_name -> waypoint.command.AppDestroy
 	45,  // 24: waypoint.command.Command.secrets_update:type_name -> waypoint.command.SecretsUpdate
 	46,  // 25: waypoint.command.Command.secrets_change:type_name -> waypoint.command.SecretsChange
-	61,  // 26: waypoint.command.Command.fork_begin:type_name -> waypoint.command.ForkBegin
-	62,  // 27: waypoint.command.Command.fork_copy:type_name -> waypoint.command.ForkCopy
-	64,  // 28: waypoint.command.Command.fork_finish:type_name -> waypoint.command.ForkFinish
-	65,  // 29: waypoint.command.Command.workspace_forget:type_name -> waypoint.command.WorkspaceForget
-	50,  // 30: waypoint.command.Command.source_report:type_name -> waypoint.command.SourceReport
-	51,  // 31: waypoint.command.Command.source_ask:type_name -> waypoint.command.SourceAsk
-	52,  // 32: waypoint.command.Command.preview_configure:type_name -> waypoint.command.PreviewConfigure
-	53,  // 33: waypoint.command.Command.preview_open:type_name -> waypoint.command.PreviewOpen
-	54,  // 34: waypoint.command.Command.preview_destroy:type_name -> waypoint.command.PreviewDestroy
-	55,  // 35: waypoint.command.Command.preview_prepared:type_name -> waypoint.command.PreviewPrepared
-	56,  // 36: waypoint.command.Command.preview_report:type_name -> waypoint.command.PreviewReport
-	58,  // 37: waypoint.command.Command.preview_advance:type_name -> waypoint.command.PreviewAdvance
-	59,  // 38: waypoint.command.Command.config_set:type_name -> waypoint.command.ConfigSet
-	60,  // 39: waypoint.command.Command.config_policy_set:type_name -> waypoint.command.ConfigPolicySet
-	66,  // 40: waypoint.command.Command.build_create:type_name -> waypoint.command.BuildCreate
-	67,  // 41: waypoint.command.Command.build_finish:type_name -> waypoint.command.BuildFinish
-	68,  // 42: waypoint.command.Command.deployment_create:type_name -> waypoint.command.DeploymentCreate
-	69,  // 43: waypoint.command.Command.deployment_finish:type_name -> waypoint.command.DeploymentFinish
-	70,  // 44: waypoint.command.Command.deployment_destroy:type_name -> waypoint.command.DeploymentDestroy
-	73,  // 45: waypoint.command.Command.release_create:type_name -> waypoint.command.ReleaseCreate
-	74,  // 46: waypoint.command.Command.release_finish:type_name -> waypoint.command.ReleaseFinish
-	71,  // 47: waypoint.command.Command.deployment_restart:type_name -> waypoint.command.DeploymentRestart
-	72,  // 48: waypoint.command.Command.deployment_scale:type_name -> waypoint.command.DeploymentScale
-	77,  // 49: waypoint.command.Command.deployments_sleep:type_name -> waypoint.command.DeploymentsSleep
-	78,  // 50: waypoint.command.Command.deployments_wake:type_name -> waypoint.command.DeploymentsWake
-	75,  // 51: waypoint.command.Command.instance_attach:type_name -> waypoint.command.InstanceAttach
-	76,  // 52: waypoint.command.Command.instance_update:type_name -> waypoint.command.InstanceUpdate
-	79,  // 53: waypoint.command.Command.restart_grant:type_name -> waypoint.command.RestartGrant
-	80,  // 54: waypoint.command.Command.exec_start:type_name -> waypoint.command.ExecStart
-	81,  // 55: waypoint.command.Command.exec_end:type_name -> waypoint.command.ExecEnd
-	82,  // 56: waypoint.command.Command.runner_attach:type_name -> waypoint.command.RunnerAttach
-	83,  // 57: waypoint.command.Command.runner_detach:type_name -> waypoint.command.RunnerDetach
-	84,  // 58: waypoint.command.Command.swarm_set:type_name -> waypoint.command.SwarmSet
-	85,  // 59: waypoint.command.Command.job_submit:type_name -> waypoint.command.JobSubmit
-	86,  // 60: waypoint.command.Command.job_assign:type_name -> waypoint.command.JobAssign
-	87,  // 61: waypoint.command.Command.job_stage:type_name -> waypoint.command.JobStage
-	88,  // 62: waypoint.command.Command.job_finish:type_name -> waypoint.command.JobFinish
-	89,  // 63: waypoint.command.Command.job_cancel:type_name -> waypoint.command.JobCancel
-	90,  // 64: waypoint.command.Command.job_expire:type_name -> waypoint.command.JobExpire
-	91,  // 65: waypoint.command.Command.prune:type_name -> waypoint.command.Prune
-	92,  // 66: waypoint.command.Command.hostname_add:type_name -> waypoint.command.HostnameAdd
-	93,  // 67: waypoint.command.Command.hostname_delete:type_name -> waypoint.command.HostnameDelete
-	108, // 68: waypoint.command.Command.url_settings_set:type_name -> waypoint.command.URLSettingsSet
-	109, // 69: waypoint.command.Command.certificate_put:type_name -> waypoint.command.CertificatePut
-	110, // 70: waypoint.command.Command.certificate_delete:type_name -> waypoint.command.CertificateDelete
-	111, // 71: waypoint.command.Command.challenge_set:type_name -> waypoint.command.ChallengeSet
-	12,  // 72: waypoint.command.Command.volume_configure:type_name -> waypoint.command.VolumeConfigure
-	14,  // 73: waypoint.command.Command.volume_report:type_name -> waypoint.command.VolumeReport
-	17,  // 74: waypoint.command.Command.volume_observe:type_name -> waypoint.command.VolumeObserve
-	15,  // 75: waypoint.command.Command.volume_fork:type_name -> waypoint.command.VolumeFork
-	16,  // 76: waypoint.command.Command.volumes_drop:type_name -> waypoint.command.VolumesDrop
-	120, // 77: waypoint.command.Command.lock_txn:type_name -> waypoint.command.LockTxn
-	121, // 78: waypoint.command.Command.lock_grant:type_name -> waypoint.command.LockGrant
-	122, // 79: waypoint.command.Command.lock_revoke:type_name -> waypoint.command.LockRevoke
-	123, // 80: waypoint.command.Command.lock_expire:type_name -> waypoint.command.LockExpire
-	6,   // 81: waypoint.command.Command.database_apply:type_name -> waypoint.command.DatabaseApply
-	7,   // 82: waypoint.command.Command.database_delete:type_name -> waypoint.command.DatabaseDelete
-	9,   // 83: waypoint.command.Command.database_request:type_name -> waypoint.command.DatabaseRequest
-	10,  // 84: waypoint.command.Command.database_report:type_name -> waypoint.command.DatabaseReport
-	11,  // 85: waypoint.command.Command.database_release:type_name -> waypoint.command.DatabaseRelease
-	8,   // 86: waypoint.command.Command.database_replace:type_name -> waypoint.command.DatabaseReplace
-	95,  // 87: waypoint.command.Command.hostname_redirect:type_name -> waypoint.command.HostnameRedirect
-	96,  // 88: waypoint.command.Command.path_add:type_name -> waypoint.command.PathAdd
-	97,  // 89: waypoint.command.Command.path_delete:type_name -> waypoint.command.PathDelete
-	98,  // 90: waypoint.command.Command.rules_set:type_name -> waypoint.command.RulesSet
-	99,  // 91: waypoint.command.Command.maintenance_set:type_name -> waypoint.command.MaintenanceSet
-	94,  // 92: waypoint.command.Command.labels_reserve:type_name -> waypoint.command.LabelsReserve
-	103, // 93: waypoint.command.Command.schedule_due:type_name -> waypoint.command.ScheduleDue
-	104, // 94: waypoint.command.Command.schedule_start:type_name -> waypoint.command.ScheduleStart
-	105, // 95: waypoint.command.Command.schedule_stop:type_name -> waypoint.command.ScheduleStop
-	106, // 96: waypoint.command.Command.schedule_claim:type_name -> waypoint.command.ScheduleClaim
-	107, // 97: waypoint.command.Command.schedule_report:type_name -> waypoint.command.ScheduleReport
-	112, // 98: waypoint.command.Command.notify_add:type_name -> waypoint.command.NotifyAdd
-	113, // 99: waypoint.command.Command.notify_remove:type_name -> waypoint.command.NotifyRemove
-	114, // 100: waypoint.command.Command.notify_test:type_name -> waypoint.command.NotifyTest
-	115, // 101: waypoint.command.Command.notify_alerts:type_name -> waypoint.command.NotifyAlerts
-	116, // 102: waypoint.command.Command.notify_attempt:type_name -> waypoint.command.NotifyAttempt
-	117, // 103: waypoint.command.Command.notify_report:type_name -> waypoint.command.NotifyReport
-	118, // 104: waypoint.command.Command.post_attempt:type_name -> waypoint.command.PostAttempt
-	119, // 105: waypoint.command.Command.post_report:type_name -> waypoint.command.PostReport
-	129, // 106: waypoint.command.Command.machine_settings_set:type_name -> waypoint.command.MachineSettingsSet
-	29,  // 107: waypoint.command.Command.manifest_report:type_name -> waypoint.command.ManifestReport
-	30,  // 108: waypoint.command.Command.restore_end:type_name -> waypoint.command.RestoreEnd
-	130, // 109: waypoint.command.Command.machine_register:type_name -> waypoint.command.MachineRegister
-	131, // 110: waypoint.command.Command.machine_remove:type_name -> waypoint.command.MachineRemove
-	133, // 111: waypoint.command.Command.machine_report:type_name -> waypoint.command.MachineReport
-	134, // 112: waypoint.command.Command.machine_drain:type_name -> waypoint.command.MachineDrain
-	135, // 113: waypoint.command.Command.machine_resume:type_name -> waypoint.command.MachineResume
-	136, // 114: waypoint.command.Command.machine_progress:type_name -> waypoint.command.MachineProgress
-	137, // 115: waypoint.command.Command.copies_provide:type_name -> waypoint.command.CopiesProvide
-	138, // 116: waypoint.command.Command.copies_report:type_name -> waypoint.command.CopiesReport
-	139, // 117: waypoint.command.Command.copies_confirmers:type_name -> waypoint.command.CopiesConfirmers
-	140, // 118: waypoint.command.Command.copies_snapshot:type_name -> waypoint.command.CopiesSnapshot
-	141, // 119: waypoint.command.Command.copies_placed:type_name -> waypoint.command.CopiesPlaced
-	142, // 120: waypoint.command.Command.copies_move:type_name -> waypoint.command.CopiesMove
-	143, // 121: waypoint.command.Command.copies_restore:type_name -> waypoint.command.CopiesRestore
-	145, // 122: waypoint.command.Command.copies_remove:type_name -> waypoint.command.CopiesRemove
-	146, // 123: waypoint.command.Command.copies_advance:type_name -> waypoint.command.CopiesAdvance
-	144, // 124: waypoint.command.Command.copies_delete_snapshots:type_name -> waypoint.command.CopiesDeleteSnapshots
-	3,   // 125: waypoint.command.Command.bucket_set:type_name -> waypoint.command.BucketSet
-	47,  // 126: waypoint.command.Command.project_allow:type_name -> waypoint.command.ProjectAllow
-	132, // 127: waypoint.command.Command.machine_label:type_name -> waypoint.command.MachineLabel
-	100, // 128: waypoint.command.Command.port_ranges_change:type_name -> waypoint.command.PortRangesChange
-	101, // 129: waypoint.command.Command.ports_report:type_name -> waypoint.command.PortsReport
-	151, // 130: waypoint.command.BucketSet.settings:type_name -> waypoint.bucket.Settings
-	152, // 131: waypoint.command.Result.error:type_name -> waypoint.err.Error
-	5,   // 132: waypoint.command.Result.rows:type_name -> waypoint.command.Rows
-	153, // 133: waypoint.command.Result.lock:type_name -> waypoint.lock.TxnResponse
-	154, // 134: waypoint.command.Rows.token:type_name -> waypoint.auth.Token
-	155, // 135: waypoint.command.Rows.project:type_name -> waypoint.project.Project
-	156, // 136: waypoint.command.Rows.variables:type_name -> waypoint.config.Variable
-	157, // 137: waypoint.command.Rows.policy:type_name -> waypoint.config.Policy
-	158, // 138: waypoint.command.Rows.build:type_name -> waypoint.deployment.Build
-	159, // 139: waypoint.command.Rows.artifact:type_name -> waypoint.deployment.Artifact
-	160, // 140: waypoint.command.Rows.deployment:type_name -> waypoint.deployment.Deployment
-	161, // 141: waypoint.command.Rows.release:type_name -> waypoint.deployment.Release
-	162, // 142: waypoint.command.Rows.job:type_name -> waypoint.job.Job
-	163, // 143: waypoint.command.Rows.hostname:type_name -> waypoint.hostname.Hostname
-	164, // 144: waypoint.command.Rows.url_settings:type_name -> waypoint.hostname.Settings
-	165, // 145: waypoint.command.Rows.database_backups:type_name -> waypoint.database.Backups
-	166, // 146: waypoint.command.Rows.schedule_run:type_name -> waypoint.schedule.Run
-	167, // 147: waypoint.command.Rows.notify_target:type_name -> waypoint.notify.Target
-	168, // 148: waypoint.command.Rows.predecessor:type_name -> waypoint.project.Predecessor
-	169, // 149: waypoint.command.Rows.machine:type_name -> waypoint.machine.Machine
-	170, // 150: waypoint.command.Rows.machine_settings:type_name -> waypoint.machine.Settings
-	171, // 151: waypoint.command.Rows.copies:type_name -> waypoint.copies.Volume
-	172, // 152: waypoint.command.DatabaseApply.fence:type_name -> waypoint.deployment.Fence
-	173, // 153: waypoint.command.DatabaseApply.database:type_name -> waypoint.database.Database
-	154, // 154: waypoint.command.DatabaseApply.entrypoint_token:type_name -> waypoint.auth.Token
-	154, // 155: waypoint.command.DatabaseApply.lock_token:type_name -> waypoint.auth.Token
-	172, // 156: waypoint.command.DatabaseDelete.fence:type_name -> waypoint.deployment.Fence
-	172, // 157: waypoint.command.DatabaseReplace.fence:type_name -> waypoint.deployment.Fence
-	174, // 158: waypoint.command.VolumeConfigure.app:type_name -> waypoint.app.Ref
-	172, // 159: waypoint.command.VolumeConfigure.fence:type_name -> waypoint.deployment.Fence
-	13,  // 160: waypoint.command.VolumeConfigure.schedules:type_name -> waypoint.command.VolumeSchedule
-	175, // 161: waypoint.command.VolumeSchedule.schedule:type_name -> waypoint.volume.Schedule
-	176, // 162: waypoint.command.VolumeReport.report:type_name -> waypoint.volume.ReportRequest
-	177, // 163: waypoint.command.VolumeFork.request:type_name -> waypoint.volume.ForkRequest
-	178, // 164: waypoint.command.VolumesDrop.request:type_name -> waypoint.volume.DropRequest
-	179, // 165: waypoint.command.VolumeObserve.observation:type_name -> waypoint.volume.ObserveRequest
-	180, // 166: waypoint.command.Bootstrap.node:type_name -> waypoint.cluster.Node
-	23,  // 167: waypoint.command.Bootstrap.secrets:type_name -> waypoint.command.Secret
-	154, // 168: waypoint.command.Bootstrap.token:type_name -> waypoint.auth.Token
-	20,  // 169: waypoint.command.Bootstrap.authority:type_name -> waypoint.command.CA
-	20,  // 170: waypoint.command.Authority.current:type_name -> waypoint.command.CA
-	20,  // 171: waypoint.command.Authority.next:type_name -> waypoint.command.CA
-	20,  // 172: waypoint.command.Authority.older:type_name -> waypoint.command.CA
-	181, // 173: waypoint.command.CA.since:type_name -> google.protobuf.Timestamp
-	0,   // 174: waypoint.command.AuthorityStep.step:type_name -> waypoint.command.AuthorityStep.Step
-	20,  // 175: waypoint.command.AuthorityStep.next:type_name -> waypoint.command.CA
-	26,  // 176: waypoint.command.Reseal.values:type_name -> waypoint.command.Resealed
-	180, // 177: waypoint.command.Recover.node:type_name -> waypoint.cluster.Node
-	181, // 178: waypoint.command.ManifestReport.taken_at:type_name -> google.protobuf.Timestamp
-	155, // 179: waypoint.command.Restore.projects:type_name -> waypoint.project.Project
-	164, // 180: waypoint.command.Restore.url_settings:type_name -> waypoint.hostname.Settings
-	163, // 181: waypoint.command.Restore.hostnames:type_name -> waypoint.hostname.Hostname
-	182, // 182: waypoint.command.Restore.variables:type_name -> waypoint.config.Change
-	183, // 183: waypoint.command.Restore.certificates:type_name -> waypoint.hostname.Certificate
-	126, // 184: waypoint.command.Restore.counters:type_name -> waypoint.command.Counters
-	158, // 185: waypoint.command.Restore.builds:type_name -> waypoint.deployment.Build
-	159, // 186: waypoint.command.Restore.artifacts:type_name -> waypoint.deployment.Artifact
-	184, // 187: waypoint.command.Restore.generated_secrets:type_name -> waypoint.project.GeneratedSecret
-	180, // 188: waypoint.command.NodeUpsert.node:type_name -> waypoint.cluster.Node
-	154, // 189: waypoint.command.TokenCreate.token:type_name -> waypoint.auth.Token
-	154, // 190: waypoint.command.SSOLogin.token:type_name -> waypoint.auth.Token
-	147, // 191: waypoint.command.SSOLogin.generations:type_name -> waypoint.command.SSOLogin.GenerationsEntry
-	180, // 192: waypoint.command.JoinTokenUse.node:type_name -> waypoint.cluster.Node
-	185, // 193: waypoint.command.ProjectApply.variables:type_name -> waypoint.project.Variable
-	185, // 194: waypoint.command.ProjectApply.preview_variables:type_name -> waypoint.project.Variable
-	186, // 195: waypoint.command.ProjectApply.source:type_name -> waypoint.git.Source
-	187, // 196: waypoint.command.ProjectApply.files:type_name -> waypoint.project.StoredFiles
-	188, // 197: waypoint.command.SecretsUpdate.updates:type_name -> waypoint.project.SecretUpdate
-	189, // 198: waypoint.command.SecretsChange.request:type_name -> waypoint.project.ChangeSecretsRequest
-	190, // 199: waypoint.command.ProjectAllow.request:type_name -> waypoint.project.AllowRequest
-	191, // 200: waypoint.command.SourceReport.report:type_name -> waypoint.git.Report
-	192, // 201: waypoint.command.PreviewConfigure.settings:type_name -> waypoint.preview.Settings
-	193, // 202: waypoint.command.PreviewOpen.pull_request:type_name -> waypoint.preview.PullRequest
-	193, // 203: waypoint.command.PreviewReport.open:type_name -> waypoint.preview.PullRequest
-	57,  // 204: waypoint.command.PreviewReport.declined:type_name -> waypoint.command.DeclinedPullRequests
-	194, // 205: waypoint.command.DeclinedPullRequests.all:type_name -> waypoint.notify.Declined
-	182, // 206: waypoint.command.ConfigSet.changes:type_name -> waypoint.config.Change
-	157, // 207: waypoint.command.ConfigPolicySet.policy:type_name -> waypoint.config.Policy
-	182, // 208: waypoint.command.ForkCopy.variables:type_name -> waypoint.config.Change
-	188, // 209: waypoint.command.ForkCopy.secrets:type_name -> waypoint.project.SecretUpdate
-	195, // 210: waypoint.command.ForkCopy.sites:type_name -> waypoint.hostname.Site
-	63,  // 211: waypoint.command.ForkCopy.artifacts:type_name -> waypoint.command.ArtifactCopy
-	158, // 212: waypoint.command.BuildCreate.build:type_name -> waypoint.deployment.Build
-	172, // 213: waypoint.command.BuildFinish.fence:type_name -> waypoint.deployment.Fence
-	159, // 214: waypoint.command.BuildFinish.artifact:type_name -> waypoint.deployment.Artifact
-	160, // 215: waypoint.command.DeploymentCreate.deployment:type_name -> waypoint.deployment.Deployment
-	154, // 216: waypoint.command.DeploymentCreate.token:type_name -> waypoint.auth.Token
-	172, // 217: waypoint.command.DeploymentFinish.fence:type_name -> waypoint.deployment.Fence
-	172, // 218: waypoint.command.DeploymentDestroy.fence:type_name -> waypoint.deployment.Fence
-	172, // 219: waypoint.command.DeploymentScale.fence:type_name -> waypoint.deployment.Fence
-	161, // 220: waypoint.command.ReleaseCreate.release:type_name -> waypoint.deployment.Release
-	172, // 221: waypoint.command.ReleaseFinish.fence:type_name -> waypoint.deployment.Fence
-	196, // 222: waypoint.command.InstanceAttach.instance:type_name -> waypoint.deployment.Instance
-	197, // 223: waypoint.command.InstanceUpdate.state:type_name -> waypoint.deployment.InstanceState
-	198, // 224: waypoint.command.InstanceUpdate.phase:type_name -> waypoint.deployment.Phase
-	148, // 225: waypoint.command.DeploymentsSleep.deployments:type_name -> waypoint.command.DeploymentsSleep.Deployment
-	149, // 226: waypoint.command.RestartGrant.instances:type_name -> waypoint.command.RestartGrant.Instance
-	199, // 227: waypoint.command.ExecStart.session:type_name -> waypoint.exec.Session
-	181, // 228: waypoint.command.ExecEnd.ended_at:type_name -> google.protobuf.Timestamp
-	200, // 229: waypoint.command.ExecEnd.exit:type_name -> waypoint.exec.Exit
-	201, // 230: waypoint.command.RunnerAttach.runner:type_name -> waypoint.runner.Runner
-	172, // 231: waypoint.command.SwarmSet.fence:type_name -> waypoint.deployment.Fence
-	202, // 232: waypoint.command.JobSubmit.spec:type_name -> waypoint.job.Spec
-	203, // 233: waypoint.command.JobAssign.credential:type_name -> waypoint.job.Credential
-	172, // 234: waypoint.command.JobStage.fence:type_name -> waypoint.deployment.Fence
-	204, // 235: waypoint.command.JobStage.stage:type_name -> waypoint.job.Stage
-	172, // 236: waypoint.command.JobFinish.fence:type_name -> waypoint.deployment.Fence
-	205, // 237: waypoint.command.JobFinish.state:type_name -> waypoint.job.State
-	206, // 238: waypoint.command.JobFinish.report:type_name -> waypoint.job.Report
-	172, // 239: waypoint.command.JobExpire.fence:type_name -> waypoint.deployment.Fence
-	207, // 240: waypoint.command.Prune.instance_age:type_name -> google.protobuf.Duration
-	174, // 241: waypoint.command.Prune.apps:type_name -> waypoint.app.Ref
-	163, // 242: waypoint.command.HostnameAdd.hostname:type_name -> waypoint.hostname.Hostname
-	174, // 243: waypoint.command.LabelsReserve.app:type_name -> waypoint.app.Ref
-	172, // 244: waypoint.command.LabelsReserve.fence:type_name -> waypoint.deployment.Fence
-	163, // 245: waypoint.command.HostnameRedirect.hostname:type_name -> waypoint.hostname.Hostname
-	174, // 246: waypoint.command.PathAdd.app:type_name -> waypoint.app.Ref
-	174, // 247: waypoint.command.RulesSet.app:type_name -> waypoint.app.Ref
-	172, // 248: waypoint.command.RulesSet.fence:type_name -> waypoint.deployment.Fence
-	208, // 249: waypoint.command.RulesSet.rules:type_name -> waypoint.hostname.Rules
-	174, // 250: waypoint.command.MaintenanceSet.app:type_name -> waypoint.app.Ref
-	207, // 251: waypoint.command.MaintenanceSet.retry_after:type_name -> google.protobuf.Duration
-	209, // 252: waypoint.command.PortRangesChange.change:type_name -> waypoint.port.ChangeRangesRequest
-	102, // 253: waypoint.command.PortsReport.ports:type_name -> waypoint.command.PortResult
-	174, // 254: waypoint.command.ScheduleDue.app:type_name -> waypoint.app.Ref
-	181, // 255: waypoint.command.ScheduleDue.due_at:type_name -> google.protobuf.Timestamp
-	181, // 256: waypoint.command.ScheduleDue.until:type_name -> google.protobuf.Timestamp
-	174, // 257: waypoint.command.ScheduleStart.app:type_name -> waypoint.app.Ref
-	174, // 258: waypoint.command.ScheduleStop.app:type_name -> waypoint.app.Ref
-	210, // 259: waypoint.command.ScheduleReport.state:type_name -> waypoint.schedule.State
-	211, // 260: waypoint.command.ScheduleReport.output:type_name -> waypoint.schedule.Output
-	164, // 261: waypoint.command.URLSettingsSet.settings:type_name -> waypoint.hostname.Settings
-	183, // 262: waypoint.command.CertificatePut.certificate:type_name -> waypoint.hostname.Certificate
-	212, // 263: waypoint.command.ChallengeSet.challenge:type_name -> waypoint.hostname.Challenge
-	167, // 264: waypoint.command.NotifyAdd.target:type_name -> waypoint.notify.Target
-	213, // 265: waypoint.command.NotifyTest.event:type_name -> waypoint.notify.Event
-	214, // 266: waypoint.command.NotifyAlerts.alerts:type_name -> waypoint.notify.Alert
-	181, // 267: waypoint.command.NotifyAttempt.retry_at:type_name -> google.protobuf.Timestamp
-	181, // 268: waypoint.command.NotifyAttempt.paced_until:type_name -> google.protobuf.Timestamp
-	181, // 269: waypoint.command.NotifyReport.retry_at:type_name -> google.protobuf.Timestamp
-	181, // 270: waypoint.command.PostAttempt.retry_at:type_name -> google.protobuf.Timestamp
-	181, // 271: waypoint.command.PostReport.retry_at:type_name -> google.protobuf.Timestamp
-	181, // 272: waypoint.command.PostReport.post_retry_at:type_name -> google.protobuf.Timestamp
-	215, // 273: waypoint.command.LockTxn.txn:type_name -> waypoint.lock.TxnRequest
-	216, // 274: waypoint.command.LockExpire.leases:type_name -> waypoint.lock.Lease
-	4,   // 275: waypoint.command.Request.result:type_name -> waypoint.command.Result
-	181, // 276: waypoint.command.Request.at:type_name -> google.protobuf.Timestamp
-	174, // 277: waypoint.command.Counters.app:type_name -> waypoint.app.Ref
-	181, // 278: waypoint.command.Counters.active_at:type_name -> google.protobuf.Timestamp
-	181, // 279: waypoint.command.Counters.created_at:type_name -> google.protobuf.Timestamp
-	128, // 280: waypoint.command.SnapshotEnd.tables:type_name -> waypoint.command.TableRows
-	217, // 281: waypoint.command.MachineSettingsSet.change:type_name -> waypoint.machine.SetSettingsRequest
-	169, // 282: waypoint.command.MachineRegister.machine:type_name -> waypoint.machine.Machine
-	154, // 283: waypoint.command.MachineRegister.token:type_name -> waypoint.auth.Token
-	218, // 284: waypoint.command.MachineLabel.request:type_name -> waypoint.machine.LabelRequest
-	219, // 285: waypoint.command.MachineReport.facts:type_name -> waypoint.machine.Facts
-	150, // 286: waypoint.command.MachineReport.instance_memory:type_name -> waypoint.command.MachineReport.InstanceMemoryEntry
-	220, // 287: waypoint.command.MachineDrain.reason:type_name -> waypoint.machine.Drain.Reason
-	221, // 288: waypoint.command.MachineProgress.phase:type_name -> waypoint.machine.Drain.Phase
-	222, // 289: waypoint.command.CopiesProvide.request:type_name -> waypoint.copies.ProvideRequest
-	223, // 290: waypoint.command.CopiesReport.request:type_name -> waypoint.copies.ReportRequest
-	224, // 291: waypoint.command.CopiesConfirmers.request:type_name -> waypoint.copies.SetConfirmersRequest
-	225, // 292: waypoint.command.CopiesSnapshot.request:type_name -> waypoint.copies.TakeSnapshotRequest
-	226, // 293: waypoint.command.CopiesPlaced.request:type_name -> waypoint.copies.PlacedRequest
-	227, // 294: waypoint.command.CopiesMove.request:type_name -> waypoint.copies.MoveRequest
-	228, // 295: waypoint.command.CopiesRestore.request:type_name -> waypoint.copies.RestoreRequest
-	229, // 296: waypoint.command.CopiesDeleteSnapshots.request:type_name -> waypoint.copies.DeleteSnapshotsRequest
-	230, // 297: waypoint.command.CopiesRemove.request:type_name -> waypoint.copies.RemoveRequest
-	298, // [298:298] is the sub-list for method output_type
-	298, // [298:298] is the sub-list for method input_type
-	298, // [298:298] is the sub-list for extension type_name
-	298, // [298:298] is the sub-list for extension extendee
-	0,   // [0:298] is the sub-list for field type_name
+	61,  // 26: waypoint.command.Command.recipe_put:type_name -> waypoint.command.RecipePut
+	62,  // 27: waypoint.command.Command.fork_begin:type_name -> waypoint.command.ForkBegin
+	63,  // 28: waypoint.command.Command.fork_copy:type_name -> waypoint.command.ForkCopy
+	65,  // 29: waypoint.command.Command.fork_finish:type_name -> waypoint.command.ForkFinish
+	66,  // 30: waypoint.command.Command.workspace_forget:type_name -> waypoint.command.WorkspaceForget
+	50,  // 31: waypoint.command.Command.source_report:type_name -> waypoint.command.SourceReport
+	51,  // 32: waypoint.command.Command.source_ask:type_name -> waypoint.command.SourceAsk
+	52,  // 33: waypoint.command.Command.preview_configure:type_name -> waypoint.command.PreviewConfigure
+	53,  // 34: waypoint.command.Command.preview_open:type_name -> waypoint.command.PreviewOpen
+	54,  // 35: waypoint.command.Command.preview_destroy:type_name -> waypoint.command.PreviewDestroy
+	55,  // 36: waypoint.command.Command.preview_prepared:type_name -> waypoint.command.PreviewPrepared
+	56,  // 37: waypoint.command.Command.preview_report:type_name -> waypoint.command.PreviewReport
+	58,  // 38: waypoint.command.Command.preview_advance:type_name -> waypoint.command.PreviewAdvance
+	59,  // 39: waypoint.command.Command.config_set:type_name -> waypoint.command.ConfigSet
+	60,  // 40: waypoint.command.Command.config_policy_set:type_name -> waypoint.command.ConfigPolicySet
+	67,  // 41: waypoint.command.Command.build_create:type_name -> waypoint.command.BuildCreate
+	68,  // 42: waypoint.command.Command.build_finish:type_name -> waypoint.command.BuildFinish
+	69,  // 43: waypoint.command.Command.deployment_create:type_name -> waypoint.command.DeploymentCreate
+	70,  // 44: waypoint.command.Command.deployment_finish:type_name -> waypoint.command.DeploymentFinish
+	71,  // 45: waypoint.command.Command.deployment_destroy:type_name -> waypoint.command.DeploymentDestroy
+	74,  // 46: waypoint.command.Command.release_create:type_name -> waypoint.command.ReleaseCreate
+	75,  // 47: waypoint.command.Command.release_finish:type_name -> waypoint.command.ReleaseFinish
+	72,  // 48: waypoint.command.Command.deployment_restart:type_name -> waypoint.command.DeploymentRestart
+	73,  // 49: waypoint.command.Command.deployment_scale:type_name -> waypoint.command.DeploymentScale
+	78,  // 50: waypoint.command.Command.deployments_sleep:type_name -> waypoint.command.DeploymentsSleep
+	79,  // 51: waypoint.command.Command.deployments_wake:type_name -> waypoint.command.DeploymentsWake
+	76,  // 52: waypoint.command.Command.instance_attach:type_name -> waypoint.command.InstanceAttach
+	77,  // 53: waypoint.command.Command.instance_update:type_name -> waypoint.command.InstanceUpdate
+	80,  // 54: waypoint.command.Command.restart_grant:type_name -> waypoint.command.RestartGrant
+	81,  // 55: waypoint.command.Command.exec_start:type_name -> waypoint.command.ExecStart
+	82,  // 56: waypoint.command.Command.exec_end:type_name -> waypoint.command.ExecEnd
+	83,  // 57: waypoint.command.Command.runner_attach:type_name -> waypoint.command.RunnerAttach
+	84,  // 58: waypoint.command.Command.runner_detach:type_name -> waypoint.command.RunnerDetach
+	85,  // 59: waypoint.command.Command.swarm_set:type_name -> waypoint.command.SwarmSet
+	86,  // 60: waypoint.command.Command.job_submit:type_name -> waypoint.command.JobSubmit
+	87,  // 61: waypoint.command.Command.job_assign:type_name -> waypoint.command.JobAssign
+	88,  // 62: waypoint.command.Command.job_stage:type_name -> waypoint.command.JobStage
+	89,  // 63: waypoint.command.Command.job_finish:type_name -> waypoint.command.JobFinish
+	90,  // 64: waypoint.command.Command.job_cancel:type_name -> waypoint.command.JobCancel
+	91,  // 65: waypoint.command.Command.job_expire:type_name -> waypoint.command.JobExpire
+	92,  // 66: waypoint.command.Command.prune:type_name -> waypoint.command.Prune
+	93,  // 67: waypoint.command.Command.hostname_add:type_name -> waypoint.command.HostnameAdd
+	94,  // 68: waypoint.command.Command.hostname_delete:type_name -> waypoint.command.HostnameDelete
+	109, // 69: waypoint.command.Command.url_settings_set:type_name -> waypoint.command.URLSettingsSet
+	110, // 70: waypoint.command.Command.certificate_put:type_name -> waypoint.command.CertificatePut
+	111, // 71: waypoint.command.Command.certificate_delete:type_name -> waypoint.command.CertificateDelete
+	112, // 72: waypoint.command.Command.challenge_set:type_name -> waypoint.command.ChallengeSet
+	12,  // 73: waypoint.command.Command.volume_configure:type_name -> waypoint.command.VolumeConfigure
+	14,  // 74: waypoint.command.Command.volume_report:type_name -> waypoint.command.VolumeReport
+	17,  // 75: waypoint.command.Command.volume_observe:type_name -> waypoint.command.VolumeObserve
+	15,  // 76: waypoint.command.Command.volume_fork:type_name -> waypoint.command.VolumeFork
+	16,  // 77: waypoint.command.Command.volumes_drop:type_name -> waypoint.command.VolumesDrop
+	121, // 78: waypoint.command.Command.lock_txn:type_name -> waypoint.command.LockTxn
+	122, // 79: waypoint.command.Command.lock_grant:type_name -> waypoint.command.LockGrant
+	123, // 80: waypoint.command.Command.lock_revoke:type_name -> waypoint.command.LockRevoke
+	124, // 81: waypoint.command.Command.lock_expire:type_name -> waypoint.command.LockExpire
+	6,   // 82: waypoint.command.Command.database_apply:type_name -> waypoint.command.DatabaseApply
+	7,   // 83: waypoint.command.Command.database_delete:type_name -> waypoint.command.DatabaseDelete
+	9,   // 84: waypoint.command.Command.database_request:type_name -> waypoint.command.DatabaseRequest
+	10,  // 85: waypoint.command.Command.database_report:type_name -> waypoint.command.DatabaseReport
+	11,  // 86: waypoint.command.Command.database_release:type_name -> waypoint.command.DatabaseRelease
+	8,   // 87: waypoint.command.Command.database_replace:type_name -> waypoint.command.DatabaseReplace
+	96,  // 88: waypoint.command.Command.hostname_redirect:type_name -> waypoint.command.HostnameRedirect
+	97,  // 89: waypoint.command.Command.path_add:type_name -> waypoint.command.PathAdd
+	98,  // 90: waypoint.command.Command.path_delete:type_name -> waypoint.command.PathDelete
+	99,  // 91: waypoint.command.Command.rules_set:type_name -> waypoint.command.RulesSet
+	100, // 92: waypoint.command.Command.maintenance_set:type_name -> waypoint.command.MaintenanceSet
+	95,  // 93: waypoint.command.Command.labels_reserve:type_name -> waypoint.command.LabelsReserve
+	104, // 94: waypoint.command.Command.schedule_due:type_name -> waypoint.command.ScheduleDue
+	105, // 95: waypoint.command.Command.schedule_start:type_name -> waypoint.command.ScheduleStart
+	106, // 96: waypoint.command.Command.schedule_stop:type_name -> waypoint.command.ScheduleStop
+	107, // 97: waypoint.command.Command.schedule_claim:type_name -> waypoint.command.ScheduleClaim
+	108, // 98: waypoint.command.Command.schedule_report:type_name -> waypoint.command.ScheduleReport
+	113, // 99: waypoint.command.Command.notify_add:type_name -> waypoint.command.NotifyAdd
+	114, // 100: waypoint.command.Command.notify_remove:type_name -> waypoint.command.NotifyRemove
+	115, // 101: waypoint.command.Command.notify_test:type_name -> waypoint.command.NotifyTest
+	116, // 102: waypoint.command.Command.notify_alerts:type_name -> waypoint.command.NotifyAlerts
+	117, // 103: waypoint.command.Command.notify_attempt:type_name -> waypoint.command.NotifyAttempt
+	118, // 104: waypoint.command.Command.notify_report:type_name -> waypoint.command.NotifyReport
+	119, // 105: waypoint.command.Command.post_attempt:type_name -> waypoint.command.PostAttempt
+	120, // 106: waypoint.command.Command.post_report:type_name -> waypoint.command.PostReport
+	130, // 107: waypoint.command.Command.machine_settings_set:type_name -> waypoint.command.MachineSettingsSet
+	29,  // 108: waypoint.command.Command.manifest_report:type_name -> waypoint.command.ManifestReport
+	30,  // 109: waypoint.command.Command.restore_end:type_name -> waypoint.command.RestoreEnd
+	131, // 110: waypoint.command.Command.machine_register:type_name -> waypoint.command.MachineRegister
+	132, // 111: waypoint.command.Command.machine_remove:type_name -> waypoint.command.MachineRemove
+	134, // 112: waypoint.command.Command.machine_report:type_name -> waypoint.command.MachineReport
+	135, // 113: waypoint.command.Command.machine_drain:type_name -> waypoint.command.MachineDrain
+	136, // 114: waypoint.command.Command.machine_resume:type_name -> waypoint.command.MachineResume
+	137, // 115: waypoint.command.Command.machine_progress:type_name -> waypoint.command.MachineProgress
+	138, // 116: waypoint.command.Command.copies_provide:type_name -> waypoint.command.CopiesProvide
+	139, // 117: waypoint.command.Command.copies_report:type_name -> waypoint.command.CopiesReport
+	140, // 118: waypoint.command.Command.copies_confirmers:type_name -> waypoint.command.CopiesConfirmers
+	141, // 119: waypoint.command.Command.copies_snapshot:type_name -> waypoint.command.CopiesSnapshot
+	142, // 120: waypoint.command.Command.copies_placed:type_name -> waypoint.command.CopiesPlaced
+	143, // 121: waypoint.command.Command.copies_move:type_name -> waypoint.command.CopiesMove
+	144, // 122: waypoint.command.Command.copies_restore:type_name -> waypoint.command.CopiesRestore
+	146, // 123: waypoint.command.Command.copies_remove:type_name -> waypoint.command.CopiesRemove
+	147, // 124: waypoint.command.Command.copies_advance:type_name -> waypoint.command.CopiesAdvance
+	145, // 125: waypoint.command.Command.copies_delete_snapshots:type_name -> waypoint.command.CopiesDeleteSnapshots
+	3,   // 126: waypoint.command.Command.bucket_set:type_name -> waypoint.command.BucketSet
+	47,  // 127: waypoint.command.Command.project_allow:type_name -> waypoint.command.ProjectAllow
+	133, // 128: waypoint.command.Command.machine_label:type_name -> waypoint.command.MachineLabel
+	101, // 129: waypoint.command.Command.port_ranges_change:type_name -> waypoint.command.PortRangesChange
+	102, // 130: waypoint.command.Command.ports_report:type_name -> waypoint.command.PortsReport
+	152, // 131: waypoint.command.BucketSet.settings:type_name -> waypoint.bucket.Settings
+	153, // 132: waypoint.command.Result.error:type_name -> waypoint.err.Error
+	5,   // 133: waypoint.command.Result.rows:type_name -> waypoint.command.Rows
+	154, // 134: waypoint.command.Result.lock:type_name -> waypoint.lock.TxnResponse
+	155, // 135: waypoint.command.Rows.token:type_name -> waypoint.auth.Token
+	156, // 136: waypoint.command.Rows.project:type_name -> waypoint.project.Project
+	157, // 137: waypoint.command.Rows.variables:type_name -> waypoint.config.Variable
+	158, // 138: waypoint.command.Rows.policy:type_name -> waypoint.config.Policy
+	159, // 139: waypoint.command.Rows.build:type_name -> waypoint.deployment.Build
+	160, // 140: waypoint.command.Rows.artifact:type_name -> waypoint.deployment.Artifact
+	161, // 141: waypoint.command.Rows.deployment:type_name -> waypoint.deployment.Deployment
+	162, // 142: waypoint.command.Rows.release:type_name -> waypoint.deployment.Release
+	163, // 143: waypoint.command.Rows.job:type_name -> waypoint.job.Job
+	164, // 144: waypoint.command.Rows.hostname:type_name -> waypoint.hostname.Hostname
+	165, // 145: waypoint.command.Rows.url_settings:type_name -> waypoint.hostname.Settings
+	166, // 146: waypoint.command.Rows.database_backups:type_name -> waypoint.database.Backups
+	167, // 147: waypoint.command.Rows.schedule_run:type_name -> waypoint.schedule.Run
+	168, // 148: waypoint.command.Rows.notify_target:type_name -> waypoint.notify.Target
+	169, // 149: waypoint.command.Rows.predecessor:type_name -> waypoint.project.Predecessor
+	170, // 150: waypoint.command.Rows.machine:type_name -> waypoint.machine.Machine
+	171, // 151: waypoint.command.Rows.machine_settings:type_name -> waypoint.machine.Settings
+	172, // 152: waypoint.command.Rows.copies:type_name -> waypoint.copies.Volume
+	173, // 153: waypoint.command.DatabaseApply.fence:type_name -> waypoint.deployment.Fence
+	174, // 154: waypoint.command.DatabaseApply.database:type_name -> waypoint.database.Database
+	155, // 155: waypoint.command.DatabaseApply.entrypoint_token:type_name -> waypoint.auth.Token
+	155, // 156: waypoint.command.DatabaseApply.lock_token:type_name -> waypoint.auth.Token
+	173, // 157: waypoint.command.DatabaseDelete.fence:type_name -> waypoint.deployment.Fence
+	173, // 158: waypoint.command.DatabaseReplace.fence:type_name -> waypoint.deployment.Fence
+	175, // 159: waypoint.command.VolumeConfigure.app:type_name -> waypoint.app.Ref
+	173, // 160: waypoint.command.VolumeConfigure.fence:type_name -> waypoint.deployment.Fence
+	13,  // 161: waypoint.command.VolumeConfigure.schedules:type_name -> waypoint.command.VolumeSchedule
+	176, // 162: waypoint.command.VolumeSchedule.schedule:type_name -> waypoint.volume.Schedule
+	177, // 163: waypoint.command.VolumeReport.report:type_name -> waypoint.volume.ReportRequest
+	178, // 164: waypoint.command.VolumeFork.request:type_name -> waypoint.volume.ForkRequest
+	179, // 165: waypoint.command.VolumesDrop.request:type_name -> waypoint.volume.DropRequest
+	180, // 166: waypoint.command.VolumeObserve.observation:type_name -> waypoint.volume.ObserveRequest
+	181, // 167: waypoint.command.Bootstrap.node:type_name -> waypoint.cluster.Node
+	23,  // 168: waypoint.command.Bootstrap.secrets:type_name -> waypoint.command.Secret
+	155, // 169: waypoint.command.Bootstrap.token:type_name -> waypoint.auth.Token
+	20,  // 170: waypoint.command.Bootstrap.authority:type_name -> waypoint.command.CA
+	20,  // 171: waypoint.command.Authority.current:type_name -> waypoint.command.CA
+	20,  // 172: waypoint.command.Authority.next:type_name -> waypoint.command.CA
+	20,  // 173: waypoint.command.Authority.older:type_name -> waypoint.command.CA
+	182, // 174: waypoint.command.CA.since:type_name -> google.protobuf.Timestamp
+	0,   // 175: waypoint.command.AuthorityStep.step:type_name -> waypoint.command.AuthorityStep.Step
+	20,  // 176: waypoint.command.AuthorityStep.next:type_name -> waypoint.command.CA
+	26,  // 177: waypoint.command.Reseal.values:type_name -> waypoint.command.Resealed
+	181, // 178: waypoint.command.Recover.node:type_name -> waypoint.cluster.Node
+	182, // 179: waypoint.command.ManifestReport.taken_at:type_name -> google.protobuf.Timestamp
+	156, // 180: waypoint.command.Restore.projects:type_name -> waypoint.project.Project
+	165, // 181: waypoint.command.Restore.url_settings:type_name -> waypoint.hostname.Settings
+	164, // 182: waypoint.command.Restore.hostnames:type_name -> waypoint.hostname.Hostname
+	183, // 183: waypoint.command.Restore.variables:type_name -> waypoint.config.Change
+	184, // 184: waypoint.command.Restore.certificates:type_name -> waypoint.hostname.Certificate
+	127, // 185: waypoint.command.Restore.counters:type_name -> waypoint.command.Counters
+	159, // 186: waypoint.command.Restore.builds:type_name -> waypoint.deployment.Build
+	160, // 187: waypoint.command.Restore.artifacts:type_name -> waypoint.deployment.Artifact
+	185, // 188: waypoint.command.Restore.generated_secrets:type_name -> waypoint.project.GeneratedSecret
+	181, // 189: waypoint.command.NodeUpsert.node:type_name -> waypoint.cluster.Node
+	155, // 190: waypoint.command.TokenCreate.token:type_name -> waypoint.auth.Token
+	155, // 191: waypoint.command.SSOLogin.token:type_name -> waypoint.auth.Token
+	148, // 192: waypoint.command.SSOLogin.generations:type_name -> waypoint.command.SSOLogin.GenerationsEntry
+	181, // 193: waypoint.command.JoinTokenUse.node:type_name -> waypoint.cluster.Node
+	186, // 194: waypoint.command.ProjectApply.variables:type_name -> waypoint.project.Variable
+	186, // 195: waypoint.command.ProjectApply.preview_variables:type_name -> waypoint.project.Variable
+	187, // 196: waypoint.command.ProjectApply.source:type_name -> waypoint.git.Source
+	188, // 197: waypoint.command.ProjectApply.files:type_name -> waypoint.project.StoredFiles
+	189, // 198: waypoint.command.SecretsUpdate.updates:type_name -> waypoint.project.SecretUpdate
+	190, // 199: waypoint.command.SecretsChange.request:type_name -> waypoint.project.ChangeSecretsRequest
+	191, // 200: waypoint.command.ProjectAllow.request:type_name -> waypoint.project.AllowRequest
+	192, // 201: waypoint.command.SourceReport.report:type_name -> waypoint.git.Report
+	193, // 202: waypoint.command.PreviewConfigure.settings:type_name -> waypoint.preview.Settings
+	194, // 203: waypoint.command.PreviewOpen.pull_request:type_name -> waypoint.preview.PullRequest
+	194, // 204: waypoint.command.PreviewReport.open:type_name -> waypoint.preview.PullRequest
+	57,  // 205: waypoint.command.PreviewReport.declined:type_name -> waypoint.command.DeclinedPullRequests
+	195, // 206: waypoint.command.DeclinedPullRequests.all:type_name -> waypoint.notify.Declined
+	183, // 207: waypoint.command.ConfigSet.changes:type_name -> waypoint.config.Change
+	158, // 208: waypoint.command.ConfigPolicySet.policy:type_name -> waypoint.config.Policy
+	173, // 209: waypoint.command.RecipePut.fence:type_name -> waypoint.deployment.Fence
+	196, // 210: waypoint.command.RecipePut.recipe:type_name -> waypoint.recipe.Recipe
+	183, // 211: waypoint.command.ForkCopy.variables:type_name -> waypoint.config.Change
+	189, // 212: waypoint.command.ForkCopy.secrets:type_name -> waypoint.project.SecretUpdate
+	197, // 213: waypoint.command.ForkCopy.sites:type_name -> waypoint.hostname.Site
+	64,  // 214: waypoint.command.ForkCopy.artifacts:type_name -> waypoint.command.ArtifactCopy
+	159, // 215: waypoint.command.BuildCreate.build:type_name -> waypoint.deployment.Build
+	173, // 216: waypoint.command.BuildFinish.fence:type_name -> waypoint.deployment.Fence
+	160, // 217: waypoint.command.BuildFinish.artifact:type_name -> waypoint.deployment.Artifact
+	161, // 218: waypoint.command.DeploymentCreate.deployment:type_name -> waypoint.deployment.Deployment
+	155, // 219: waypoint.command.DeploymentCreate.token:type_name -> waypoint.auth.Token
+	173, // 220: waypoint.command.DeploymentFinish.fence:type_name -> waypoint.deployment.Fence
+	173, // 221: waypoint.command.DeploymentDestroy.fence:type_name -> waypoint.deployment.Fence
+	173, // 222: waypoint.command.DeploymentScale.fence:type_name -> waypoint.deployment.Fence
+	162, // 223: waypoint.command.ReleaseCreate.release:type_name -> waypoint.deployment.Release
+	173, // 224: waypoint.command.ReleaseFinish.fence:type_name -> waypoint.deployment.Fence
+	198, // 225: waypoint.command.InstanceAttach.instance:type_name -> waypoint.deployment.Instance
+	199, // 226: waypoint.command.InstanceUpdate.state:type_name -> waypoint.deployment.InstanceState
+	200, // 227: waypoint.command.InstanceUpdate.phase:type_name -> waypoint.deployment.Phase
+	149, // 228: waypoint.command.DeploymentsSleep.deployments:type_name -> waypoint.command.DeploymentsSleep.Deployment
+	150, // 229: waypoint.command.RestartGrant.instances:type_name -> waypoint.command.RestartGrant.Instance
+	201, // 230: waypoint.command.ExecStart.session:type_name -> waypoint.exec.Session
+	182, // 231: waypoint.command.ExecEnd.ended_at:type_name -> google.protobuf.Timestamp
+	202, // 232: waypoint.command.ExecEnd.exit:type_name -> waypoint.exec.Exit
+	203, // 233: waypoint.command.RunnerAttach.runner:type_name -> waypoint.runner.Runner
+	173, // 234: waypoint.command.SwarmSet.fence:type_name -> waypoint.deployment.Fence
+	204, // 235: waypoint.command.JobSubmit.spec:type_name -> waypoint.job.Spec
+	205, // 236: waypoint.command.JobAssign.credential:type_name -> waypoint.job.Credential
+	173, // 237: waypoint.command.JobStage.fence:type_name -> waypoint.deployment.Fence
+	206, // 238: waypoint.command.JobStage.stage:type_name -> waypoint.job.Stage
+	173, // 239: waypoint.command.JobFinish.fence:type_name -> waypoint.deployment.Fence
+	207, // 240: waypoint.command.JobFinish.state:type_name -> waypoint.job.State
+	208, // 241: waypoint.command.JobFinish.report:type_name -> waypoint.job.Report
+	173, // 242: waypoint.command.JobExpire.fence:type_name -> waypoint.deployment.Fence
+	209, // 243: waypoint.command.Prune.instance_age:type_name -> google.protobuf.Duration
+	175, // 244: waypoint.command.Prune.apps:type_name -> waypoint.app.Ref
+	164, // 245: waypoint.command.HostnameAdd.hostname:type_name -> waypoint.hostname.Hostname
+	175, // 246: waypoint.command.LabelsReserve.app:type_name -> waypoint.app.Ref
+	173, // 247: waypoint.command.LabelsReserve.fence:type_name -> waypoint.deployment.Fence
+	164, // 248: waypoint.command.HostnameRedirect.hostname:type_name -> waypoint.hostname.Hostname
+	175, // 249: waypoint.command.PathAdd.app:type_name -> waypoint.app.Ref
+	175, // 250: waypoint.command.RulesSet.app:type_name -> waypoint.app.Ref
+	173, // 251: waypoint.command.RulesSet.fence:type_name -> waypoint.deployment.Fence
+	210, // 252: waypoint.command.RulesSet.rules:type_name -> waypoint.hostname.Rules
+	175, // 253: waypoint.command.MaintenanceSet.app:type_name -> waypoint.app.Ref
+	209, // 254: waypoint.command.MaintenanceSet.retry_after:type_name -> google.protobuf.Duration
+	211, // 255: waypoint.command.PortRangesChange.change:type_name -> waypoint.port.ChangeRangesRequest
+	103, // 256: waypoint.command.PortsReport.ports:type_name -> waypoint.command.PortResult
+	175, // 257: waypoint.command.ScheduleDue.app:type_name -> waypoint.app.Ref
+	182, // 258: waypoint.command.ScheduleDue.due_at:type_name -> google.protobuf.Timestamp
+	182, // 259: waypoint.command.ScheduleDue.until:type_name -> google.protobuf.Timestamp
+	175, // 260: waypoint.command.ScheduleStart.app:type_name -> waypoint.app.Ref
+	175, // 261: waypoint.command.ScheduleStop.app:type_name -> waypoint.app.Ref
+	212, // 262: waypoint.command.ScheduleReport.state:type_name -> waypoint.schedule.State
+	213, // 263: waypoint.command.ScheduleReport.output:type_name -> waypoint.schedule.Output
+	165, // 264: waypoint.command.URLSettingsSet.settings:type_name -> waypoint.hostname.Settings
+	184, // 265: waypoint.command.CertificatePut.certificate:type_name -> waypoint.hostname.Certificate
+	214, // 266: waypoint.command.ChallengeSet.challenge:type_name -> waypoint.hostname.Challenge
+	168, // 267: waypoint.command.NotifyAdd.target:type_name -> waypoint.notify.Target
+	215, // 268: waypoint.command.NotifyTest.event:type_name -> waypoint.notify.Event
+	216, // 269: waypoint.command.NotifyAlerts.alerts:type_name -> waypoint.notify.Alert
+	182, // 270: waypoint.command.NotifyAttempt.retry_at:type_name -> google.protobuf.Timestamp
+	182, // 271: waypoint.command.NotifyAttempt.paced_until:type_name -> google.protobuf.Timestamp
+	182, // 272: waypoint.command.NotifyReport.retry_at:type_name -> google.protobuf.Timestamp
+	182, // 273: waypoint.command.PostAttempt.retry_at:type_name -> google.protobuf.Timestamp
+	182, // 274: waypoint.command.PostReport.retry_at:type_name -> google.protobuf.Timestamp
+	182, // 275: waypoint.command.PostReport.post_retry_at:type_name -> google.protobuf.Timestamp
+	217, // 276: waypoint.command.LockTxn.txn:type_name -> waypoint.lock.TxnRequest
+	218, // 277: waypoint.command.LockExpire.leases:type_name -> waypoint.lock.Lease
+	4,   // 278: waypoint.command.Request.result:type_name -> waypoint.command.Result
+	182, // 279: waypoint.command.Request.at:type_name -> google.protobuf.Timestamp
+	175, // 280: waypoint.command.Counters.app:type_name -> waypoint.app.Ref
+	182, // 281: waypoint.command.Counters.active_at:type_name -> google.protobuf.Timestamp
+	182, // 282: waypoint.command.Counters.created_at:type_name -> google.protobuf.Timestamp
+	129, // 283: waypoint.command.SnapshotEnd.tables:type_name -> waypoint.command.TableRows
+	219, // 284: waypoint.command.MachineSettingsSet.change:type_name -> waypoint.machine.SetSettingsRequest
+	170, // 285: waypoint.command.MachineRegister.machine:type_name -> waypoint.machine.Machine
+	155, // 286: waypoint.command.MachineRegister.token:type_name -> waypoint.auth.Token
+	220, // 287: waypoint.command.MachineLabel.request:type_name -> waypoint.machine.LabelRequest
+	221, // 288: waypoint.command.MachineReport.facts:type_name -> waypoint.machine.Facts
+	151, // 289: waypoint.command.MachineReport.instance_memory:type_name -> waypoint.command.MachineReport.InstanceMemoryEntry
+	222, // 290: waypoint.command.MachineDrain.reason:type_name -> waypoint.machine.Drain.Reason
+	223, // 291: waypoint.command.MachineProgress.phase:type_name -> waypoint.machine.Drain.Phase
+	224, // 292: waypoint.command.CopiesProvide.request:type_name -> waypoint.copies.ProvideRequest
+	225, // 293: waypoint.command.CopiesReport.request:type_name -> waypoint.copies.ReportRequest
+	226, // 294: waypoint.command.CopiesConfirmers.request:type_name -> waypoint.copies.SetConfirmersRequest
+	227, // 295: waypoint.command.CopiesSnapshot.request:type_name -> waypoint.copies.TakeSnapshotRequest
+	228, // 296: waypoint.command.CopiesPlaced.request:type_name -> waypoint.copies.PlacedRequest
+	229, // 297: waypoint.command.CopiesMove.request:type_name -> waypoint.copies.MoveRequest
+	230, // 298: waypoint.command.CopiesRestore.request:type_name -> waypoint.copies.RestoreRequest
+	231, // 299: waypoint.command.CopiesDeleteSnapshots.request:type_name -> waypoint.copies.DeleteSnapshotsRequest
+	232, // 300: waypoint.command.CopiesRemove.request:type_name -> waypoint.copies.RemoveRequest
+	301, // [301:301] is the sub-list for method output_type
+	301, // [301:301] is the sub-list for method input_type
+	301, // [301:301] is the sub-list for extension type_name
+	301, // [301:301] is the sub-list for extension extendee
+	0,   // [0:301] is the sub-list for field type_name
 }
 
 func init() { file_api_commandpb_command_proto_init() }
@@ -12351,6 +12440,7 @@ func file_api_commandpb_command_proto_init() {
 		(*Command_AppDestroy)(nil),
 		(*Command_SecretsUpdate)(nil),
 		(*Command_SecretsChange)(nil),
+		(*Command_RecipePut)(nil),
 		(*Command_ForkBegin)(nil),
 		(*Command_ForkCopy)(nil),
 		(*Command_ForkFinish)(nil),
@@ -12463,14 +12553,14 @@ func file_api_commandpb_command_proto_init() {
 		(*PreviewReport_Problem)(nil),
 		(*PreviewReport_Declined)(nil),
 	}
-	file_api_commandpb_command_proto_msgTypes[106].OneofWrappers = []any{}
+	file_api_commandpb_command_proto_msgTypes[107].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_commandpb_command_proto_rawDesc), len(file_api_commandpb_command_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   150,
+			NumMessages:   151,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

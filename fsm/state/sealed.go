@@ -15,6 +15,7 @@ import (
 	"waypoint/api/jobpb"
 	"waypoint/api/notifypb"
 	"waypoint/api/projectpb"
+	"waypoint/api/recipepb"
 )
 
 // sealedIDSize covers the header of a sealed value: format, key and nonce.
@@ -28,7 +29,7 @@ func (tx *Tx) Sealed() iter.Seq2[[]byte, []byte] {
 	return func(yield func(aad, sealed []byte) bool) {
 		t := tx.tables
 		withSealedValues := []rows{
-			t.secrets, t.authority, t.projects, t.config, t.jobs, t.outputs, t.bucket,
+			t.secrets, t.authority, t.projects, t.config, t.jobs, t.outputs, t.recipes, t.bucket,
 			t.certificates, t.urlSettings, t.databases, t.sites, t.targets, t.generated,
 		}
 		for _, table := range withSealedValues {
@@ -55,6 +56,7 @@ func (w *WriteTx) Reseal(values map[string][]byte) {
 	reseal(w, w.tables.jobs, values)
 	reseal(w, w.tables.outputs, values)
 	reseal(w, w.tables.bucket, values)
+	reseal(w, w.tables.recipes, values)
 	reseal(w, w.tables.certificates, values)
 	reseal(w, w.tables.urlSettings, values)
 	reseal(w, w.tables.databases, values)
@@ -137,6 +139,8 @@ func eachSealed(row proto.Message, fn func(aad, sealed []byte) []byte) {
 		for _, v := range row.GetValues() {
 			each(&v.Sealed, GeneratedSecretAAD(row.GetProject(), row.GetWorkspace()))
 		}
+	case *recipepb.Recipe:
+		each(&row.Sealed, RecipeAAD(row.GetId()))
 	case *jobpb.Output:
 		each(&row.SealedTokens, JobOutputAAD(row.GetJobId()))
 	case *jobpb.Job:

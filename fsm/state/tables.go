@@ -23,6 +23,7 @@ import (
 	"waypoint/api/portpb"
 	"waypoint/api/previewpb"
 	"waypoint/api/projectpb"
+	"waypoint/api/recipepb"
 	"waypoint/api/runnerpb"
 	"waypoint/api/schedulepb"
 )
@@ -36,7 +37,7 @@ type Row interface {
 		*jobpb.Job | *jobpb.Output | *execpb.Session | *notifypb.Target | *notifypb.Alert |
 		*lockpb.Key | *lockpb.Lease | *lockpb.Change | *databasepb.Database |
 		*schedulepb.Schedule | *schedulepb.Run | *projectpb.Predecessor | *projectpb.GeneratedSecret |
-		*machinepb.Machine | *machinepb.Settings | *copiespb.Volume | *portpb.Claim | *bucketpb.Settings |
+		*machinepb.Machine | *machinepb.Settings | *copiespb.Volume | *portpb.Claim | *recipepb.Recipe | *bucketpb.Settings |
 		*previewpb.Preview | *projectpb.Fork | *notifypb.HostOutbox |
 		*hostnamepb.Hostname | *hostnamepb.Settings | *hostnamepb.Certificate | *hostnamepb.Challenge | *hostnamepb.Site
 	proto.Message
@@ -63,6 +64,7 @@ type tables struct {
 	builds       *table[*deploymentpb.Build]
 	artifacts    *table[*deploymentpb.Artifact]
 	deployments  *table[*deploymentpb.Deployment]
+	recipes      *table[*recipepb.Recipe]
 	releases     *table[*deploymentpb.Release]
 	instances    *table[*deploymentpb.Instance]
 	execSessions *table[*execpb.Session]
@@ -115,6 +117,7 @@ func newTables() *tables {
 		builds:       buildTable(),
 		artifacts:    artifactTable(),
 		deployments:  deploymentTable(),
+		recipes:      recipeTable(),
 		releases:     releaseTable(),
 		instances:    instanceTable(),
 		execSessions: execSessionTable(),
@@ -174,7 +177,7 @@ func (t *tables) inOrder() []rows {
 		t.hostnames, t.urlSettings, t.certificates, t.challenges, t.authority,
 		t.lockKeys, t.lockLeases, t.lockChanges, t.databases, t.sites, t.schedules, t.runs,
 		t.targets, t.alerts, t.predecessors, t.machines, t.machineSettings, t.copies, t.generated, t.portClaims,
-		t.previews, t.forks, t.hostOutboxes, t.bucket,
+		t.previews, t.forks, t.hostOutboxes, t.bucket, t.recipes,
 	}
 }
 
