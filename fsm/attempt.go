@@ -121,6 +121,7 @@ func endJob(o *op, row *jobpb.Job, to jobpb.State, failure string) {
 	state.Put(o.WriteTx, row)
 	announceJob(o, row)
 	dropSnapshotsOf(o, row)
+	releaseCheckpointOf(o, row)
 }
 
 // endAttempt fails the unfinished operations of the job's current attempt.

@@ -249,19 +249,24 @@ func copiesSnapshot(o *op, c *commandpb.CopiesSnapshot) (*commandpb.Result, erro
 		return unchanged(v.GetId()), nil
 	case kind == copiespb.Snapshot_KIND_DEPLOYMENT && !hasApp(o.Project(v.GetProject()), asked.GetApp()):
 		return nil, errs.New(errs.NotFound, "project %q has no app %q", v.GetProject(), asked.GetApp())
-	case len(v.GetSnapshots()) >= maxSnapshots:
-		return nil, errs.New(errs.Exhausted, "volume %s has %d snapshots, and gets no more until a job has ended",
+	}
+	snapshot := &copiespb.Snapshot{Id: asked.GetId(), Kind: kind, App: asked.GetApp(), Version: asked.GetVersion()}
+	if err := addSnapshot(o, v, snapshot); err != nil {
+		return nil, err
+	}
+	return saveCopies(o, v), nil
+}
+
+// addSnapshot adds a snapshot of the calling job to a volume. It changes both.
+func addSnapshot(o *op, v *copiespb.Volume, s *copiespb.Snapshot) error {
+	if len(v.GetSnapshots()) >= maxSnapshots {
+		return errs.New(errs.Exhausted, "volume %s has %d snapshots, and gets no more until a job has ended",
 			v.GetName(), len(v.GetSnapshots()))
 	}
-	v.Snapshots = append(v.Snapshots, &copiespb.Snapshot{
-		Id:        asked.GetId(),
-		Kind:      asked.GetKind(),
-		App:       asked.GetApp(),
-		Version:   asked.GetVersion(),
-		JobId:     o.caller.job.GetId(),
-		CreatedAt: o.now,
-	})
-	return saveCopies(o, v), nil
+	s.JobId = o.caller.job.GetId()
+	s.CreatedAt = o.now
+	v.Snapshots = append(v.Snapshots, s)
+	return nil
 }
 
 // dropSnapshotsOf drops the snapshots that a job which has ended was reading, or was still waiting for.

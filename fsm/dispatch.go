@@ -190,6 +190,7 @@ func addCopiesKinds(k kinds) {
 	add(k, nodeVersion5, copiesRemove, aboutRemovedCopies)
 	add(k, nodeVersion5, copiesAdvance, aboutCluster)
 	add(k, nodeVersion6, copiesDeleteSnapshots, aboutDeletedSnapshots)
+	add(k, nodeVersion6, checkpointRecord, aboutCallingJob)
 }
 
 // add registers the functions for the kind of command whose message is of type M.

@@ -84,7 +84,8 @@ func needOf(command *commandpb.Command) need {
 	case *commandpb.Command_VolumeConfigure, *commandpb.Command_RulesSet, *commandpb.Command_ScheduleStart,
 		*commandpb.Command_NotifyAdd, *commandpb.Command_ReleaseCreate, *commandpb.Command_ExecStart,
 		*commandpb.Command_TokenCreate, *commandpb.Command_SsoLogin, *commandpb.Command_MachineRegister,
-		*commandpb.Command_CopiesProvide, *commandpb.Command_CopiesSnapshot, *commandpb.Command_VolumeFork:
+		*commandpb.Command_CopiesProvide, *commandpb.Command_CopiesSnapshot, *commandpb.Command_VolumeFork,
+		*commandpb.Command_CheckpointRecord:
 		return needsReserve
 	case *commandpb.Command_ProjectApply, *commandpb.Command_BuildCreate, *commandpb.Command_DeploymentCreate,
 		*commandpb.Command_HostnameAdd, *commandpb.Command_HostnameRedirect, *commandpb.Command_PathAdd,

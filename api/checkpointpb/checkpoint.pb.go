@@ -52,7 +52,9 @@ type Checkpoint struct {
 	Folder string   `protobuf:"bytes,12,opt,name=folder,proto3" json:"folder,omitempty"`
 	Images []*Image `protobuf:"bytes,13,rep,name=images,proto3" json:"images,omitempty"`
 	// left_out says for display what a restore cannot bring back.
-	LeftOut       []string `protobuf:"bytes,14,rep,name=left_out,json=leftOut,proto3" json:"left_out,omitempty"`
+	LeftOut []string `protobuf:"bytes,14,rep,name=left_out,json=leftOut,proto3" json:"left_out,omitempty"`
+	// inexact says for display why the data is not all of one instant. It is empty if the data is.
+	Inexact       []string `protobuf:"bytes,600,rep,name=inexact,proto3" json:"inexact,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -181,6 +183,13 @@ func (x *Checkpoint) GetImages() []*Image {
 func (x *Checkpoint) GetLeftOut() []string {
 	if x != nil {
 		return x.LeftOut
+	}
+	return nil
+}
+
+func (x *Checkpoint) GetInexact() []string {
+	if x != nil {
+		return x.Inexact
 	}
 	return nil
 }
@@ -577,7 +586,7 @@ var File_api_checkpointpb_checkpoint_proto protoreflect.FileDescriptor
 
 const file_api_checkpointpb_checkpoint_proto_rawDesc = "" +
 	"\n" +
-	"!api/checkpointpb/checkpoint.proto\x12\x13waypoint.checkpoint\x1a\x19api/backuppb/backup.proto\x1a\x19api/copiespb/copies.proto\x1a\x1dapi/databasepb/database.proto\x1a\x19api/policypb/policy.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xea\x04\n" +
+	"!api/checkpointpb/checkpoint.proto\x12\x13waypoint.checkpoint\x1a\x19api/backuppb/backup.proto\x1a\x19api/copiespb/copies.proto\x1a\x1dapi/databasepb/database.proto\x1a\x19api/policypb/policy.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x91\x05\n" +
 	"\n" +
 	"Checkpoint\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
@@ -595,7 +604,9 @@ const file_api_checkpointpb_checkpoint_proto_rawDesc = "" +
 	"\x06folder\x18\f \x01(\tR\x06folder\x129\n" +
 	"\x06images\x18\r \x03(\v2\x1a.waypoint.checkpoint.ImageB\x05\x80\xe1\x18\x80\bR\x06images\x12%\n" +
 	"\bleft_out\x18\x0e \x03(\tB\n" +
-	"\xf8\xe0\x18\x80\b\x80\xe1\x18\x80\bR\aleftOut\"w\n" +
+	"\xf8\xe0\x18\x80\b\x80\xe1\x18\x80\bR\aleftOut\x12%\n" +
+	"\ainexact\x18\xd8\x04 \x03(\tB\n" +
+	"\xf8\xe0\x18\x80\b\x80\xe1\x18\x80\bR\ainexact\"w\n" +
 	"\x03App\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12#\n" +
 	"\rdeployment_id\x18\x02 \x01(\tR\fdeploymentId\x12\x18\n" +

@@ -21,6 +21,7 @@ import (
 	apppb "waypoint/api/apppb"
 	authpb "waypoint/api/authpb"
 	bucketpb "waypoint/api/bucketpb"
+	checkpointpb "waypoint/api/checkpointpb"
 	clusterpb "waypoint/api/clusterpb"
 	configpb "waypoint/api/configpb"
 	copiespb "waypoint/api/copiespb"
@@ -289,6 +290,7 @@ type Command struct {
 	//	*Command_CopiesRemove
 	//	*Command_CopiesAdvance
 	//	*Command_CopiesDeleteSnapshots
+	//	*Command_CheckpointRecord
 	//	*Command_BucketSet
 	//	*Command_ProjectAllow
 	//	*Command_MachineLabel
@@ -1482,6 +1484,15 @@ func (x *Command) GetCopiesDeleteSnapshots() *CopiesDeleteSnapshots {
 	return nil
 }
 
+func (x *Command) GetCheckpointRecord() *CheckpointRecord {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_CheckpointRecord); ok {
+			return x.CheckpointRecord
+		}
+	}
+	return nil
+}
+
 func (x *Command) GetBucketSet() *BucketSet {
 	if x != nil {
 		if x, ok := x.Kind.(*Command_BucketSet); ok {
@@ -2031,6 +2042,10 @@ type Command_CopiesDeleteSnapshots struct {
 	CopiesDeleteSnapshots *CopiesDeleteSnapshots `protobuf:"bytes,279,opt,name=copies_delete_snapshots,json=copiesDeleteSnapshots,proto3,oneof"` // 6
 }
 
+type Command_CheckpointRecord struct {
+	CheckpointRecord *CheckpointRecord `protobuf:"bytes,600,opt,name=checkpoint_record,json=checkpointRecord,proto3,oneof"` // 6
+}
+
 type Command_BucketSet struct {
 	BucketSet *BucketSet `protobuf:"bytes,590,opt,name=bucket_set,json=bucketSet,proto3,oneof"` // 6
 }
@@ -2300,6 +2315,8 @@ func (*Command_CopiesRemove) isCommand_Kind() {}
 func (*Command_CopiesAdvance) isCommand_Kind() {}
 
 func (*Command_CopiesDeleteSnapshots) isCommand_Kind() {}
+
+func (*Command_CheckpointRecord) isCommand_Kind() {}
 
 func (*Command_BucketSet) isCommand_Kind() {}
 
@@ -10783,6 +10800,69 @@ func (x *CopiesRestore) GetSnapshotId() string {
 	return ""
 }
 
+// CheckpointRecord records a checkpoint that a server has taken for the calling job.
+type CheckpointRecord struct {
+	state      protoimpl.MessageState   `protogen:"open.v1"`
+	Fence      *deploymentpb.Fence      `protobuf:"bytes,1,opt,name=fence,proto3" json:"fence,omitempty"`
+	Checkpoint *checkpointpb.Checkpoint `protobuf:"bytes,2,opt,name=checkpoint,proto3" json:"checkpoint,omitempty"`
+	// rounds are those that were taken during the pause, by the IDs of their volumes. The writers of the other volumes
+	// with copies are asked for a snapshot.
+	Rounds        map[string]*copiespb.Round `protobuf:"bytes,3,rep,name=rounds,proto3" json:"rounds,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CheckpointRecord) Reset() {
+	*x = CheckpointRecord{}
+	mi := &file_api_commandpb_command_proto_msgTypes[144]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CheckpointRecord) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CheckpointRecord) ProtoMessage() {}
+
+func (x *CheckpointRecord) ProtoReflect() protoreflect.Message {
+	mi := &file_api_commandpb_command_proto_msgTypes[144]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CheckpointRecord.ProtoReflect.Descriptor instead.
+func (*CheckpointRecord) Descriptor() ([]byte, []int) {
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{144}
+}
+
+func (x *CheckpointRecord) GetFence() *deploymentpb.Fence {
+	if x != nil {
+		return x.Fence
+	}
+	return nil
+}
+
+func (x *CheckpointRecord) GetCheckpoint() *checkpointpb.Checkpoint {
+	if x != nil {
+		return x.Checkpoint
+	}
+	return nil
+}
+
+func (x *CheckpointRecord) GetRounds() map[string]*copiespb.Round {
+	if x != nil {
+		return x.Rounds
+	}
+	return nil
+}
+
 // CopiesDeleteSnapshots deletes snapshots of a volume for a user.
 type CopiesDeleteSnapshots struct {
 	state         protoimpl.MessageState           `protogen:"open.v1"`
@@ -10793,7 +10873,7 @@ type CopiesDeleteSnapshots struct {
 
 func (x *CopiesDeleteSnapshots) Reset() {
 	*x = CopiesDeleteSnapshots{}
-	mi := &file_api_commandpb_command_proto_msgTypes[144]
+	mi := &file_api_commandpb_command_proto_msgTypes[145]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10805,7 +10885,7 @@ func (x *CopiesDeleteSnapshots) String() string {
 func (*CopiesDeleteSnapshots) ProtoMessage() {}
 
 func (x *CopiesDeleteSnapshots) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[144]
+	mi := &file_api_commandpb_command_proto_msgTypes[145]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10818,7 +10898,7 @@ func (x *CopiesDeleteSnapshots) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesDeleteSnapshots.ProtoReflect.Descriptor instead.
 func (*CopiesDeleteSnapshots) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{144}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{145}
 }
 
 func (x *CopiesDeleteSnapshots) GetRequest() *copiespb.DeleteSnapshotsRequest {
@@ -10838,7 +10918,7 @@ type CopiesRemove struct {
 
 func (x *CopiesRemove) Reset() {
 	*x = CopiesRemove{}
-	mi := &file_api_commandpb_command_proto_msgTypes[145]
+	mi := &file_api_commandpb_command_proto_msgTypes[146]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10850,7 +10930,7 @@ func (x *CopiesRemove) String() string {
 func (*CopiesRemove) ProtoMessage() {}
 
 func (x *CopiesRemove) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[145]
+	mi := &file_api_commandpb_command_proto_msgTypes[146]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10863,7 +10943,7 @@ func (x *CopiesRemove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesRemove.ProtoReflect.Descriptor instead.
 func (*CopiesRemove) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{145}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{146}
 }
 
 func (x *CopiesRemove) GetRequest() *copiespb.RemoveRequest {
@@ -10889,7 +10969,7 @@ type CopiesAdvance struct {
 
 func (x *CopiesAdvance) Reset() {
 	*x = CopiesAdvance{}
-	mi := &file_api_commandpb_command_proto_msgTypes[146]
+	mi := &file_api_commandpb_command_proto_msgTypes[147]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10901,7 +10981,7 @@ func (x *CopiesAdvance) String() string {
 func (*CopiesAdvance) ProtoMessage() {}
 
 func (x *CopiesAdvance) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[146]
+	mi := &file_api_commandpb_command_proto_msgTypes[147]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10914,7 +10994,7 @@ func (x *CopiesAdvance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesAdvance.ProtoReflect.Descriptor instead.
 func (*CopiesAdvance) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{146}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{147}
 }
 
 func (x *CopiesAdvance) GetProject() string {
@@ -10955,7 +11035,7 @@ type DeploymentsSleep_Deployment struct {
 
 func (x *DeploymentsSleep_Deployment) Reset() {
 	*x = DeploymentsSleep_Deployment{}
-	mi := &file_api_commandpb_command_proto_msgTypes[148]
+	mi := &file_api_commandpb_command_proto_msgTypes[149]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10967,7 +11047,7 @@ func (x *DeploymentsSleep_Deployment) String() string {
 func (*DeploymentsSleep_Deployment) ProtoMessage() {}
 
 func (x *DeploymentsSleep_Deployment) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[148]
+	mi := &file_api_commandpb_command_proto_msgTypes[149]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11008,7 +11088,7 @@ type RestartGrant_Instance struct {
 
 func (x *RestartGrant_Instance) Reset() {
 	*x = RestartGrant_Instance{}
-	mi := &file_api_commandpb_command_proto_msgTypes[149]
+	mi := &file_api_commandpb_command_proto_msgTypes[150]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11020,7 +11100,7 @@ func (x *RestartGrant_Instance) String() string {
 func (*RestartGrant_Instance) ProtoMessage() {}
 
 func (x *RestartGrant_Instance) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[149]
+	mi := &file_api_commandpb_command_proto_msgTypes[150]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11061,10 +11141,10 @@ var File_api_commandpb_command_proto protoreflect.FileDescriptor
 
 const file_api_commandpb_command_proto_rawDesc = "" +
 	"\n" +
-	"\x1bapi/commandpb/command.proto\x12\x10waypoint.command\x1a\x13api/apppb/app.proto\x1a\x15api/authpb/auth.proto\x1a\x19api/bucketpb/bucket.proto\x1a\x1bapi/clusterpb/cluster.proto\x1a\x19api/configpb/config.proto\x1a\x19api/copiespb/copies.proto\x1a\x1dapi/databasepb/database.proto\x1a!api/deploymentpb/deployment.proto\x1a\x13api/errpb/err.proto\x1a\x15api/execpb/exec.proto\x1a\x13api/gitpb/git.proto\x1a\x1dapi/hostnamepb/hostname.proto\x1a\x19api/hostnamepb/site.proto\x1a\x13api/jobpb/job.proto\x1a\x15api/lockpb/lock.proto\x1a\x1bapi/machinepb/machine.proto\x1a\x19api/notifypb/notify.proto\x1a\x15api/portpb/port.proto\x1a\x1bapi/previewpb/preview.proto\x1a\x1bapi/projectpb/project.proto\x1a\x19api/recipepb/recipe.proto\x1a\x19api/runnerpb/runner.proto\x1a\x1dapi/schedulepb/schedule.proto\x1a\x19api/volumepb/volume.proto\x1a\x1capi/volumepb/workspace.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"R\n" +
+	"\x1bapi/commandpb/command.proto\x12\x10waypoint.command\x1a\x13api/apppb/app.proto\x1a\x15api/authpb/auth.proto\x1a\x19api/bucketpb/bucket.proto\x1a!api/checkpointpb/checkpoint.proto\x1a\x1bapi/clusterpb/cluster.proto\x1a\x19api/configpb/config.proto\x1a\x19api/copiespb/copies.proto\x1a\x1dapi/databasepb/database.proto\x1a!api/deploymentpb/deployment.proto\x1a\x13api/errpb/err.proto\x1a\x15api/execpb/exec.proto\x1a\x13api/gitpb/git.proto\x1a\x1dapi/hostnamepb/hostname.proto\x1a\x19api/hostnamepb/site.proto\x1a\x13api/jobpb/job.proto\x1a\x15api/lockpb/lock.proto\x1a\x1bapi/machinepb/machine.proto\x1a\x19api/notifypb/notify.proto\x1a\x15api/portpb/port.proto\x1a\x1bapi/previewpb/preview.proto\x1a\x1bapi/projectpb/project.proto\x1a\x19api/recipepb/recipe.proto\x1a\x19api/runnerpb/runner.proto\x1a\x1dapi/schedulepb/schedule.proto\x1a\x19api/volumepb/volume.proto\x1a\x1capi/volumepb/workspace.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"R\n" +
 	"\x05Entry\x12\x12\n" +
 	"\x04time\x18\x01 \x01(\x03R\x04time\x125\n" +
-	"\bcommands\x18\x02 \x03(\v2\x19.waypoint.command.CommandR\bcommands\"\xa2I\n" +
+	"\bcommands\x18\x02 \x03(\v2\x19.waypoint.command.CommandR\bcommands\"\xf6I\n" +
 	"\aCommand\x12\x1d\n" +
 	"\n" +
 	"request_id\x18\x01 \x01(\tR\trequestId\x12\x19\n" +
@@ -11220,7 +11300,8 @@ const file_api_commandpb_command_proto_rawDesc = "" +
 	"\x0ecopies_restore\x18\x94\x02 \x01(\v2\x1f.waypoint.command.CopiesRestoreH\x00R\rcopiesRestore\x12F\n" +
 	"\rcopies_remove\x18\x95\x02 \x01(\v2\x1e.waypoint.command.CopiesRemoveH\x00R\fcopiesRemove\x12I\n" +
 	"\x0ecopies_advance\x18\x96\x02 \x01(\v2\x1f.waypoint.command.CopiesAdvanceH\x00R\rcopiesAdvance\x12b\n" +
-	"\x17copies_delete_snapshots\x18\x97\x02 \x01(\v2'.waypoint.command.CopiesDeleteSnapshotsH\x00R\x15copiesDeleteSnapshots\x12=\n" +
+	"\x17copies_delete_snapshots\x18\x97\x02 \x01(\v2'.waypoint.command.CopiesDeleteSnapshotsH\x00R\x15copiesDeleteSnapshots\x12R\n" +
+	"\x11checkpoint_record\x18\xd8\x04 \x01(\v2\".waypoint.command.CheckpointRecordH\x00R\x10checkpointRecord\x12=\n" +
 	"\n" +
 	"bucket_set\x18\xce\x04 \x01(\v2\x1b.waypoint.command.BucketSetH\x00R\tbucketSet\x12F\n" +
 	"\rproject_allow\x18\xc0\x02 \x01(\v2\x1e.waypoint.command.ProjectAllowH\x00R\fprojectAllow\x12F\n" +
@@ -11840,7 +11921,16 @@ const file_api_commandpb_command_proto_rawDesc = "" +
 	"\rCopiesRestore\x129\n" +
 	"\arequest\x18\x01 \x01(\v2\x1f.waypoint.copies.RestoreRequestR\arequest\x12\x1f\n" +
 	"\vsnapshot_id\x18\x02 \x01(\tR\n" +
-	"snapshotId\"Z\n" +
+	"snapshotId\"\xa0\x02\n" +
+	"\x10CheckpointRecord\x120\n" +
+	"\x05fence\x18\x01 \x01(\v2\x1a.waypoint.deployment.FenceR\x05fence\x12?\n" +
+	"\n" +
+	"checkpoint\x18\x02 \x01(\v2\x1f.waypoint.checkpoint.CheckpointR\n" +
+	"checkpoint\x12F\n" +
+	"\x06rounds\x18\x03 \x03(\v2..waypoint.command.CheckpointRecord.RoundsEntryR\x06rounds\x1aQ\n" +
+	"\vRoundsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12,\n" +
+	"\x05value\x18\x02 \x01(\v2\x16.waypoint.copies.RoundR\x05value:\x028\x01\"Z\n" +
 	"\x15CopiesDeleteSnapshots\x12A\n" +
 	"\arequest\x18\x01 \x01(\v2'.waypoint.copies.DeleteSnapshotsRequestR\arequest\"H\n" +
 	"\fCopiesRemove\x128\n" +
@@ -11864,7 +11954,7 @@ func file_api_commandpb_command_proto_rawDescGZIP() []byte {
 }
 
 var file_api_commandpb_command_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_api_commandpb_command_proto_msgTypes = make([]protoimpl.MessageInfo, 151)
+var file_api_commandpb_command_proto_msgTypes = make([]protoimpl.MessageInfo, 153)
 var file_api_commandpb_command_proto_goTypes = []any{
 	(AuthorityStep_Step)(0),                 // 0: waypoint.command.AuthorityStep.Step
 	(*Entry)(nil),                           // 1: waypoint.command.Entry
@@ -12011,94 +12101,98 @@ var file_api_commandpb_command_proto_goTypes = []any{
 	(*CopiesPlaced)(nil),                    // 142: waypoint.command.CopiesPlaced
 	(*CopiesMove)(nil),                      // 143: waypoint.command.CopiesMove
 	(*CopiesRestore)(nil),                   // 144: waypoint.command.CopiesRestore
-	(*CopiesDeleteSnapshots)(nil),           // 145: waypoint.command.CopiesDeleteSnapshots
-	(*CopiesRemove)(nil),                    // 146: waypoint.command.CopiesRemove
-	(*CopiesAdvance)(nil),                   // 147: waypoint.command.CopiesAdvance
-	nil,                                     // 148: waypoint.command.SSOLogin.GenerationsEntry
-	(*DeploymentsSleep_Deployment)(nil),     // 149: waypoint.command.DeploymentsSleep.Deployment
-	(*RestartGrant_Instance)(nil),           // 150: waypoint.command.RestartGrant.Instance
-	nil,                                     // 151: waypoint.command.MachineReport.InstanceMemoryEntry
-	(*bucketpb.Settings)(nil),               // 152: waypoint.bucket.Settings
-	(*errpb.Error)(nil),                     // 153: waypoint.err.Error
-	(*lockpb.TxnResponse)(nil),              // 154: waypoint.lock.TxnResponse
-	(*authpb.Token)(nil),                    // 155: waypoint.auth.Token
-	(*projectpb.Project)(nil),               // 156: waypoint.project.Project
-	(*configpb.Variable)(nil),               // 157: waypoint.config.Variable
-	(*configpb.Policy)(nil),                 // 158: waypoint.config.Policy
-	(*deploymentpb.Build)(nil),              // 159: waypoint.deployment.Build
-	(*deploymentpb.Artifact)(nil),           // 160: waypoint.deployment.Artifact
-	(*deploymentpb.Deployment)(nil),         // 161: waypoint.deployment.Deployment
-	(*deploymentpb.Release)(nil),            // 162: waypoint.deployment.Release
-	(*jobpb.Job)(nil),                       // 163: waypoint.job.Job
-	(*hostnamepb.Hostname)(nil),             // 164: waypoint.hostname.Hostname
-	(*hostnamepb.Settings)(nil),             // 165: waypoint.hostname.Settings
-	(*databasepb.Backups)(nil),              // 166: waypoint.database.Backups
-	(*schedulepb.Run)(nil),                  // 167: waypoint.schedule.Run
-	(*notifypb.Target)(nil),                 // 168: waypoint.notify.Target
-	(*projectpb.Predecessor)(nil),           // 169: waypoint.project.Predecessor
-	(*machinepb.Machine)(nil),               // 170: waypoint.machine.Machine
-	(*machinepb.Settings)(nil),              // 171: waypoint.machine.Settings
-	(*copiespb.Volume)(nil),                 // 172: waypoint.copies.Volume
-	(*deploymentpb.Fence)(nil),              // 173: waypoint.deployment.Fence
-	(*databasepb.Database)(nil),             // 174: waypoint.database.Database
-	(*apppb.Ref)(nil),                       // 175: waypoint.app.Ref
-	(*volumepb.Schedule)(nil),               // 176: waypoint.volume.Schedule
-	(*volumepb.ReportRequest)(nil),          // 177: waypoint.volume.ReportRequest
-	(*volumepb.ForkRequest)(nil),            // 178: waypoint.volume.ForkRequest
-	(*volumepb.DropRequest)(nil),            // 179: waypoint.volume.DropRequest
-	(*volumepb.ObserveRequest)(nil),         // 180: waypoint.volume.ObserveRequest
-	(*clusterpb.Node)(nil),                  // 181: waypoint.cluster.Node
-	(*timestamppb.Timestamp)(nil),           // 182: google.protobuf.Timestamp
-	(*configpb.Change)(nil),                 // 183: waypoint.config.Change
-	(*hostnamepb.Certificate)(nil),          // 184: waypoint.hostname.Certificate
-	(*projectpb.GeneratedSecret)(nil),       // 185: waypoint.project.GeneratedSecret
-	(*projectpb.Variable)(nil),              // 186: waypoint.project.Variable
-	(*gitpb.Source)(nil),                    // 187: waypoint.git.Source
-	(*projectpb.StoredFiles)(nil),           // 188: waypoint.project.StoredFiles
-	(*projectpb.SecretUpdate)(nil),          // 189: waypoint.project.SecretUpdate
-	(*projectpb.ChangeSecretsRequest)(nil),  // 190: waypoint.project.ChangeSecretsRequest
-	(*projectpb.AllowRequest)(nil),          // 191: waypoint.project.AllowRequest
-	(*gitpb.Report)(nil),                    // 192: waypoint.git.Report
-	(*previewpb.Settings)(nil),              // 193: waypoint.preview.Settings
-	(*previewpb.PullRequest)(nil),           // 194: waypoint.preview.PullRequest
-	(*notifypb.Declined)(nil),               // 195: waypoint.notify.Declined
-	(*recipepb.Recipe)(nil),                 // 196: waypoint.recipe.Recipe
-	(*hostnamepb.Site)(nil),                 // 197: waypoint.hostname.Site
-	(*deploymentpb.Instance)(nil),           // 198: waypoint.deployment.Instance
-	(deploymentpb.InstanceState)(0),         // 199: waypoint.deployment.InstanceState
-	(deploymentpb.Phase)(0),                 // 200: waypoint.deployment.Phase
-	(*execpb.Session)(nil),                  // 201: waypoint.exec.Session
-	(*execpb.Exit)(nil),                     // 202: waypoint.exec.Exit
-	(*runnerpb.Runner)(nil),                 // 203: waypoint.runner.Runner
-	(*jobpb.Spec)(nil),                      // 204: waypoint.job.Spec
-	(*jobpb.Credential)(nil),                // 205: waypoint.job.Credential
-	(*jobpb.Stage)(nil),                     // 206: waypoint.job.Stage
-	(jobpb.State)(0),                        // 207: waypoint.job.State
-	(*jobpb.Report)(nil),                    // 208: waypoint.job.Report
-	(*durationpb.Duration)(nil),             // 209: google.protobuf.Duration
-	(*hostnamepb.Rules)(nil),                // 210: waypoint.hostname.Rules
-	(*portpb.ChangeRangesRequest)(nil),      // 211: waypoint.port.ChangeRangesRequest
-	(schedulepb.State)(0),                   // 212: waypoint.schedule.State
-	(*schedulepb.Output)(nil),               // 213: waypoint.schedule.Output
-	(*hostnamepb.Challenge)(nil),            // 214: waypoint.hostname.Challenge
-	(*notifypb.Event)(nil),                  // 215: waypoint.notify.Event
-	(*notifypb.Alert)(nil),                  // 216: waypoint.notify.Alert
-	(*lockpb.TxnRequest)(nil),               // 217: waypoint.lock.TxnRequest
-	(*lockpb.Lease)(nil),                    // 218: waypoint.lock.Lease
-	(*machinepb.SetSettingsRequest)(nil),    // 219: waypoint.machine.SetSettingsRequest
-	(*machinepb.LabelRequest)(nil),          // 220: waypoint.machine.LabelRequest
-	(*machinepb.Facts)(nil),                 // 221: waypoint.machine.Facts
-	(machinepb.Drain_Reason)(0),             // 222: waypoint.machine.Drain.Reason
-	(machinepb.Drain_Phase)(0),              // 223: waypoint.machine.Drain.Phase
-	(*copiespb.ProvideRequest)(nil),         // 224: waypoint.copies.ProvideRequest
-	(*copiespb.ReportRequest)(nil),          // 225: waypoint.copies.ReportRequest
-	(*copiespb.SetConfirmersRequest)(nil),   // 226: waypoint.copies.SetConfirmersRequest
-	(*copiespb.TakeSnapshotRequest)(nil),    // 227: waypoint.copies.TakeSnapshotRequest
-	(*copiespb.PlacedRequest)(nil),          // 228: waypoint.copies.PlacedRequest
-	(*copiespb.MoveRequest)(nil),            // 229: waypoint.copies.MoveRequest
-	(*copiespb.RestoreRequest)(nil),         // 230: waypoint.copies.RestoreRequest
-	(*copiespb.DeleteSnapshotsRequest)(nil), // 231: waypoint.copies.DeleteSnapshotsRequest
-	(*copiespb.RemoveRequest)(nil),          // 232: waypoint.copies.RemoveRequest
+	(*CheckpointRecord)(nil),                // 145: waypoint.command.CheckpointRecord
+	(*CopiesDeleteSnapshots)(nil),           // 146: waypoint.command.CopiesDeleteSnapshots
+	(*CopiesRemove)(nil),                    // 147: waypoint.command.CopiesRemove
+	(*CopiesAdvance)(nil),                   // 148: waypoint.command.CopiesAdvance
+	nil,                                     // 149: waypoint.command.SSOLogin.GenerationsEntry
+	(*DeploymentsSleep_Deployment)(nil),     // 150: waypoint.command.DeploymentsSleep.Deployment
+	(*RestartGrant_Instance)(nil),           // 151: waypoint.command.RestartGrant.Instance
+	nil,                                     // 152: waypoint.command.MachineReport.InstanceMemoryEntry
+	nil,                                     // 153: waypoint.command.CheckpointRecord.RoundsEntry
+	(*bucketpb.Settings)(nil),               // 154: waypoint.bucket.Settings
+	(*errpb.Error)(nil),                     // 155: waypoint.err.Error
+	(*lockpb.TxnResponse)(nil),              // 156: waypoint.lock.TxnResponse
+	(*authpb.Token)(nil),                    // 157: waypoint.auth.Token
+	(*projectpb.Project)(nil),               // 158: waypoint.project.Project
+	(*configpb.Variable)(nil),               // 159: waypoint.config.Variable
+	(*configpb.Policy)(nil),                 // 160: waypoint.config.Policy
+	(*deploymentpb.Build)(nil),              // 161: waypoint.deployment.Build
+	(*deploymentpb.Artifact)(nil),           // 162: waypoint.deployment.Artifact
+	(*deploymentpb.Deployment)(nil),         // 163: waypoint.deployment.Deployment
+	(*deploymentpb.Release)(nil),            // 164: waypoint.deployment.Release
+	(*jobpb.Job)(nil),                       // 165: waypoint.job.Job
+	(*hostnamepb.Hostname)(nil),             // 166: waypoint.hostname.Hostname
+	(*hostnamepb.Settings)(nil),             // 167: waypoint.hostname.Settings
+	(*databasepb.Backups)(nil),              // 168: waypoint.database.Backups
+	(*schedulepb.Run)(nil),                  // 169: waypoint.schedule.Run
+	(*notifypb.Target)(nil),                 // 170: waypoint.notify.Target
+	(*projectpb.Predecessor)(nil),           // 171: waypoint.project.Predecessor
+	(*machinepb.Machine)(nil),               // 172: waypoint.machine.Machine
+	(*machinepb.Settings)(nil),              // 173: waypoint.machine.Settings
+	(*copiespb.Volume)(nil),                 // 174: waypoint.copies.Volume
+	(*deploymentpb.Fence)(nil),              // 175: waypoint.deployment.Fence
+	(*databasepb.Database)(nil),             // 176: waypoint.database.Database
+	(*apppb.Ref)(nil),                       // 177: waypoint.app.Ref
+	(*volumepb.Schedule)(nil),               // 178: waypoint.volume.Schedule
+	(*volumepb.ReportRequest)(nil),          // 179: waypoint.volume.ReportRequest
+	(*volumepb.ForkRequest)(nil),            // 180: waypoint.volume.ForkRequest
+	(*volumepb.DropRequest)(nil),            // 181: waypoint.volume.DropRequest
+	(*volumepb.ObserveRequest)(nil),         // 182: waypoint.volume.ObserveRequest
+	(*clusterpb.Node)(nil),                  // 183: waypoint.cluster.Node
+	(*timestamppb.Timestamp)(nil),           // 184: google.protobuf.Timestamp
+	(*configpb.Change)(nil),                 // 185: waypoint.config.Change
+	(*hostnamepb.Certificate)(nil),          // 186: waypoint.hostname.Certificate
+	(*projectpb.GeneratedSecret)(nil),       // 187: waypoint.project.GeneratedSecret
+	(*projectpb.Variable)(nil),              // 188: waypoint.project.Variable
+	(*gitpb.Source)(nil),                    // 189: waypoint.git.Source
+	(*projectpb.StoredFiles)(nil),           // 190: waypoint.project.StoredFiles
+	(*projectpb.SecretUpdate)(nil),          // 191: waypoint.project.SecretUpdate
+	(*projectpb.ChangeSecretsRequest)(nil),  // 192: waypoint.project.ChangeSecretsRequest
+	(*projectpb.AllowRequest)(nil),          // 193: waypoint.project.AllowRequest
+	(*gitpb.Report)(nil),                    // 194: waypoint.git.Report
+	(*previewpb.Settings)(nil),              // 195: waypoint.preview.Settings
+	(*previewpb.PullRequest)(nil),           // 196: waypoint.preview.PullRequest
+	(*notifypb.Declined)(nil),               // 197: waypoint.notify.Declined
+	(*recipepb.Recipe)(nil),                 // 198: waypoint.recipe.Recipe
+	(*hostnamepb.Site)(nil),                 // 199: waypoint.hostname.Site
+	(*deploymentpb.Instance)(nil),           // 200: waypoint.deployment.Instance
+	(deploymentpb.InstanceState)(0),         // 201: waypoint.deployment.InstanceState
+	(deploymentpb.Phase)(0),                 // 202: waypoint.deployment.Phase
+	(*execpb.Session)(nil),                  // 203: waypoint.exec.Session
+	(*execpb.Exit)(nil),                     // 204: waypoint.exec.Exit
+	(*runnerpb.Runner)(nil),                 // 205: waypoint.runner.Runner
+	(*jobpb.Spec)(nil),                      // 206: waypoint.job.Spec
+	(*jobpb.Credential)(nil),                // 207: waypoint.job.Credential
+	(*jobpb.Stage)(nil),                     // 208: waypoint.job.Stage
+	(jobpb.State)(0),                        // 209: waypoint.job.State
+	(*jobpb.Report)(nil),                    // 210: waypoint.job.Report
+	(*durationpb.Duration)(nil),             // 211: google.protobuf.Duration
+	(*hostnamepb.Rules)(nil),                // 212: waypoint.hostname.Rules
+	(*portpb.ChangeRangesRequest)(nil),      // 213: waypoint.port.ChangeRangesRequest
+	(schedulepb.State)(0),                   // 214: waypoint.schedule.State
+	(*schedulepb.Output)(nil),               // 215: waypoint.schedule.Output
+	(*hostnamepb.Challenge)(nil),            // 216: waypoint.hostname.Challenge
+	(*notifypb.Event)(nil),                  // 217: waypoint.notify.Event
+	(*notifypb.Alert)(nil),                  // 218: waypoint.notify.Alert
+	(*lockpb.TxnRequest)(nil),               // 219: waypoint.lock.TxnRequest
+	(*lockpb.Lease)(nil),                    // 220: waypoint.lock.Lease
+	(*machinepb.SetSettingsRequest)(nil),    // 221: waypoint.machine.SetSettingsRequest
+	(*machinepb.LabelRequest)(nil),          // 222: waypoint.machine.LabelRequest
+	(*machinepb.Facts)(nil),                 // 223: waypoint.machine.Facts
+	(machinepb.Drain_Reason)(0),             // 224: waypoint.machine.Drain.Reason
+	(machinepb.Drain_Phase)(0),              // 225: waypoint.machine.Drain.Phase
+	(*copiespb.ProvideRequest)(nil),         // 226: waypoint.copies.ProvideRequest
+	(*copiespb.ReportRequest)(nil),          // 227: waypoint.copies.ReportRequest
+	(*copiespb.SetConfirmersRequest)(nil),   // 228: waypoint.copies.SetConfirmersRequest
+	(*copiespb.TakeSnapshotRequest)(nil),    // 229: waypoint.copies.TakeSnapshotRequest
+	(*copiespb.PlacedRequest)(nil),          // 230: waypoint.copies.PlacedRequest
+	(*copiespb.MoveRequest)(nil),            // 231: waypoint.copies.MoveRequest
+	(*copiespb.RestoreRequest)(nil),         // 232: waypoint.copies.RestoreRequest
+	(*checkpointpb.Checkpoint)(nil),         // 233: waypoint.checkpoint.Checkpoint
+	(*copiespb.DeleteSnapshotsRequest)(nil), // 234: waypoint.copies.DeleteSnapshotsRequest
+	(*copiespb.RemoveRequest)(nil),          // 235: waypoint.copies.RemoveRequest
+	(*copiespb.Round)(nil),                  // 236: waypoint.copies.Round
 }
 var file_api_commandpb_command_proto_depIdxs = []int32{
 	2,   // 0: waypoint.command.Entry.commands:type_name -> waypoint.command.Command
@@ -12224,189 +12318,194 @@ var file_api_commandpb_command_proto_depIdxs = []int32{
 	142, // 120: waypoint.command.Command.copies_placed:type_name -> waypoint.command.CopiesPlaced
 	143, // 121: waypoint.command.Command.copies_move:type_name -> waypoint.command.CopiesMove
 	144, // 122: waypoint.command.Command.copies_restore:type_name -> waypoint.command.CopiesRestore
-	146, // 123: waypoint.command.Command.copies_remove:type_name -> waypoint.command.CopiesRemove
-	147, // 124: waypoint.command.Command.copies_advance:type_name -> waypoint.command.CopiesAdvance
-	145, // 125: waypoint.command.Command.copies_delete_snapshots:type_name -> waypoint.command.CopiesDeleteSnapshots
-	3,   // 126: waypoint.command.Command.bucket_set:type_name -> waypoint.command.BucketSet
-	47,  // 127: waypoint.command.Command.project_allow:type_name -> waypoint.command.ProjectAllow
-	133, // 128: waypoint.command.Command.machine_label:type_name -> waypoint.command.MachineLabel
-	101, // 129: waypoint.command.Command.port_ranges_change:type_name -> waypoint.command.PortRangesChange
-	102, // 130: waypoint.command.Command.ports_report:type_name -> waypoint.command.PortsReport
-	152, // 131: waypoint.command.BucketSet.settings:type_name -> waypoint.bucket.Settings
-	153, // 132: waypoint.command.Result.error:type_name -> waypoint.err.Error
-	5,   // 133: waypoint.command.Result.rows:type_name -> waypoint.command.Rows
-	154, // 134: waypoint.command.Result.lock:type_name -> waypoint.lock.TxnResponse
-	155, // 135: waypoint.command.Rows.token:type_name -> waypoint.auth.Token
-	156, // 136: waypoint.command.Rows.project:type_name -> waypoint.project.Project
-	157, // 137: waypoint.command.Rows.variables:type_name -> waypoint.config.Variable
-	158, // 138: waypoint.command.Rows.policy:type_name -> waypoint.config.Policy
-	159, // 139: waypoint.command.Rows.build:type_name -> waypoint.deployment.Build
-	160, // 140: waypoint.command.Rows.artifact:type_name -> waypoint.deployment.Artifact
-	161, // 141: waypoint.command.Rows.deployment:type_name -> waypoint.deployment.Deployment
-	162, // 142: waypoint.command.Rows.release:type_name -> waypoint.deployment.Release
-	163, // 143: waypoint.command.Rows.job:type_name -> waypoint.job.Job
-	164, // 144: waypoint.command.Rows.hostname:type_name -> waypoint.hostname.Hostname
-	165, // 145: waypoint.command.Rows.url_settings:type_name -> waypoint.hostname.Settings
-	166, // 146: waypoint.command.Rows.database_backups:type_name -> waypoint.database.Backups
-	167, // 147: waypoint.command.Rows.schedule_run:type_name -> waypoint.schedule.Run
-	168, // 148: waypoint.command.Rows.notify_target:type_name -> waypoint.notify.Target
-	169, // 149: waypoint.command.Rows.predecessor:type_name -> waypoint.project.Predecessor
-	170, // 150: waypoint.command.Rows.machine:type_name -> waypoint.machine.Machine
-	171, // 151: waypoint.command.Rows.machine_settings:type_name -> waypoint.machine.Settings
-	172, // 152: waypoint.command.Rows.copies:type_name -> waypoint.copies.Volume
-	173, // 153: waypoint.command.DatabaseApply.fence:type_name -> waypoint.deployment.Fence
-	174, // 154: waypoint.command.DatabaseApply.database:type_name -> waypoint.database.Database
-	155, // 155: waypoint.command.DatabaseApply.entrypoint_token:type_name -> waypoint.auth.Token
-	155, // 156: waypoint.command.DatabaseApply.lock_token:type_name -> waypoint.auth.Token
-	173, // 157: waypoint.command.DatabaseDelete.fence:type_name -> waypoint.deployment.Fence
-	173, // 158: waypoint.command.DatabaseReplace.fence:type_name -> waypoint.deployment.Fence
-	175, // 159: waypoint.command.VolumeConfigure.app:type_name -> waypoint.app.Ref
-	173, // 160: waypoint.command.VolumeConfigure.fence:type_name -> waypoint.deployment.Fence
-	13,  // 161: waypoint.command.VolumeConfigure.schedules:type_name -> waypoint.command.VolumeSchedule
-	176, // 162: waypoint.command.VolumeSchedule.schedule:type_name -> waypoint.volume.Schedule
-	177, // 163: waypoint.command.VolumeReport.report:type_name -> waypoint.volume.ReportRequest
-	178, // 164: waypoint.command.VolumeFork.request:type_name -> waypoint.volume.ForkRequest
-	179, // 165: waypoint.command.VolumesDrop.request:type_name -> waypoint.volume.DropRequest
-	180, // 166: waypoint.command.VolumeObserve.observation:type_name -> waypoint.volume.ObserveRequest
-	181, // 167: waypoint.command.Bootstrap.node:type_name -> waypoint.cluster.Node
-	23,  // 168: waypoint.command.Bootstrap.secrets:type_name -> waypoint.command.Secret
-	155, // 169: waypoint.command.Bootstrap.token:type_name -> waypoint.auth.Token
-	20,  // 170: waypoint.command.Bootstrap.authority:type_name -> waypoint.command.CA
-	20,  // 171: waypoint.command.Authority.current:type_name -> waypoint.command.CA
-	20,  // 172: waypoint.command.Authority.next:type_name -> waypoint.command.CA
-	20,  // 173: waypoint.command.Authority.older:type_name -> waypoint.command.CA
-	182, // 174: waypoint.command.CA.since:type_name -> google.protobuf.Timestamp
-	0,   // 175: waypoint.command.AuthorityStep.step:type_name -> waypoint.command.AuthorityStep.Step
-	20,  // 176: waypoint.command.AuthorityStep.next:type_name -> waypoint.command.CA
-	26,  // 177: waypoint.command.Reseal.values:type_name -> waypoint.command.Resealed
-	181, // 178: waypoint.command.Recover.node:type_name -> waypoint.cluster.Node
-	182, // 179: waypoint.command.ManifestReport.taken_at:type_name -> google.protobuf.Timestamp
-	156, // 180: waypoint.command.Restore.projects:type_name -> waypoint.project.Project
-	165, // 181: waypoint.command.Restore.url_settings:type_name -> waypoint.hostname.Settings
-	164, // 182: waypoint.command.Restore.hostnames:type_name -> waypoint.hostname.Hostname
-	183, // 183: waypoint.command.Restore.variables:type_name -> waypoint.config.Change
-	184, // 184: waypoint.command.Restore.certificates:type_name -> waypoint.hostname.Certificate
-	127, // 185: waypoint.command.Restore.counters:type_name -> waypoint.command.Counters
-	159, // 186: waypoint.command.Restore.builds:type_name -> waypoint.deployment.Build
-	160, // 187: waypoint.command.Restore.artifacts:type_name -> waypoint.deployment.Artifact
-	185, // 188: waypoint.command.Restore.generated_secrets:type_name -> waypoint.project.GeneratedSecret
-	181, // 189: waypoint.command.NodeUpsert.node:type_name -> waypoint.cluster.Node
-	155, // 190: waypoint.command.TokenCreate.token:type_name -> waypoint.auth.Token
-	155, // 191: waypoint.command.SSOLogin.token:type_name -> waypoint.auth.Token
-	148, // 192: waypoint.command.SSOLogin.generations:type_name -> waypoint.command.SSOLogin.GenerationsEntry
-	181, // 193: waypoint.command.JoinTokenUse.node:type_name -> waypoint.cluster.Node
-	186, // 194: waypoint.command.ProjectApply.variables:type_name -> waypoint.project.Variable
-	186, // 195: waypoint.command.ProjectApply.preview_variables:type_name -> waypoint.project.Variable
-	187, // 196: waypoint.command.ProjectApply.source:type_name -> waypoint.git.Source
-	188, // 197: waypoint.command.ProjectApply.files:type_name -> waypoint.project.StoredFiles
-	189, // 198: waypoint.command.SecretsUpdate.updates:type_name -> waypoint.project.SecretUpdate
-	190, // 199: waypoint.command.SecretsChange.request:type_name -> waypoint.project.ChangeSecretsRequest
-	191, // 200: waypoint.command.ProjectAllow.request:type_name -> waypoint.project.AllowRequest
-	192, // 201: waypoint.command.SourceReport.report:type_name -> waypoint.git.Report
-	193, // 202: waypoint.command.PreviewConfigure.settings:type_name -> waypoint.preview.Settings
-	194, // 203: waypoint.command.PreviewOpen.pull_request:type_name -> waypoint.preview.PullRequest
-	194, // 204: waypoint.command.PreviewReport.open:type_name -> waypoint.preview.PullRequest
-	57,  // 205: waypoint.command.PreviewReport.declined:type_name -> waypoint.command.DeclinedPullRequests
-	195, // 206: waypoint.command.DeclinedPullRequests.all:type_name -> waypoint.notify.Declined
-	183, // 207: waypoint.command.ConfigSet.changes:type_name -> waypoint.config.Change
-	158, // 208: waypoint.command.ConfigPolicySet.policy:type_name -> waypoint.config.Policy
-	173, // 209: waypoint.command.RecipePut.fence:type_name -> waypoint.deployment.Fence
-	196, // 210: waypoint.command.RecipePut.recipe:type_name -> waypoint.recipe.Recipe
-	183, // 211: waypoint.command.ForkCopy.variables:type_name -> waypoint.config.Change
-	189, // 212: waypoint.command.ForkCopy.secrets:type_name -> waypoint.project.SecretUpdate
-	197, // 213: waypoint.command.ForkCopy.sites:type_name -> waypoint.hostname.Site
-	64,  // 214: waypoint.command.ForkCopy.artifacts:type_name -> waypoint.command.ArtifactCopy
-	159, // 215: waypoint.command.BuildCreate.build:type_name -> waypoint.deployment.Build
-	173, // 216: waypoint.command.BuildFinish.fence:type_name -> waypoint.deployment.Fence
-	160, // 217: waypoint.command.BuildFinish.artifact:type_name -> waypoint.deployment.Artifact
-	161, // 218: waypoint.command.DeploymentCreate.deployment:type_name -> waypoint.deployment.Deployment
-	155, // 219: waypoint.command.DeploymentCreate.token:type_name -> waypoint.auth.Token
-	173, // 220: waypoint.command.DeploymentFinish.fence:type_name -> waypoint.deployment.Fence
-	173, // 221: waypoint.command.DeploymentDestroy.fence:type_name -> waypoint.deployment.Fence
-	173, // 222: waypoint.command.DeploymentScale.fence:type_name -> waypoint.deployment.Fence
-	162, // 223: waypoint.command.ReleaseCreate.release:type_name -> waypoint.deployment.Release
-	173, // 224: waypoint.command.ReleaseFinish.fence:type_name -> waypoint.deployment.Fence
-	198, // 225: waypoint.command.InstanceAttach.instance:type_name -> waypoint.deployment.Instance
-	199, // 226: waypoint.command.InstanceUpdate.state:type_name -> waypoint.deployment.InstanceState
-	200, // 227: waypoint.command.InstanceUpdate.phase:type_name -> waypoint.deployment.Phase
-	149, // 228: waypoint.command.DeploymentsSleep.deployments:type_name -> waypoint.command.DeploymentsSleep.Deployment
-	150, // 229: waypoint.command.RestartGrant.instances:type_name -> waypoint.command.RestartGrant.Instance
-	201, // 230: waypoint.command.ExecStart.session:type_name -> waypoint.exec.Session
-	182, // 231: waypoint.command.ExecEnd.ended_at:type_name -> google.protobuf.Timestamp
-	202, // 232: waypoint.command.ExecEnd.exit:type_name -> waypoint.exec.Exit
-	203, // 233: waypoint.command.RunnerAttach.runner:type_name -> waypoint.runner.Runner
-	173, // 234: waypoint.command.SwarmSet.fence:type_name -> waypoint.deployment.Fence
-	204, // 235: waypoint.command.JobSubmit.spec:type_name -> waypoint.job.Spec
-	205, // 236: waypoint.command.JobAssign.credential:type_name -> waypoint.job.Credential
-	173, // 237: waypoint.command.JobStage.fence:type_name -> waypoint.deployment.Fence
-	206, // 238: waypoint.command.JobStage.stage:type_name -> waypoint.job.Stage
-	173, // 239: waypoint.command.JobFinish.fence:type_name -> waypoint.deployment.Fence
-	207, // 240: waypoint.command.JobFinish.state:type_name -> waypoint.job.State
-	208, // 241: waypoint.command.JobFinish.report:type_name -> waypoint.job.Report
-	173, // 242: waypoint.command.JobExpire.fence:type_name -> waypoint.deployment.Fence
-	209, // 243: waypoint.command.Prune.instance_age:type_name -> google.protobuf.Duration
-	175, // 244: waypoint.command.Prune.apps:type_name -> waypoint.app.Ref
-	164, // 245: waypoint.command.HostnameAdd.hostname:type_name -> waypoint.hostname.Hostname
-	175, // 246: waypoint.command.LabelsReserve.app:type_name -> waypoint.app.Ref
-	173, // 247: waypoint.command.LabelsReserve.fence:type_name -> waypoint.deployment.Fence
-	164, // 248: waypoint.command.HostnameRedirect.hostname:type_name -> waypoint.hostname.Hostname
-	175, // 249: waypoint.command.PathAdd.app:type_name -> waypoint.app.Ref
-	175, // 250: waypoint.command.RulesSet.app:type_name -> waypoint.app.Ref
-	173, // 251: waypoint.command.RulesSet.fence:type_name -> waypoint.deployment.Fence
-	210, // 252: waypoint.command.RulesSet.rules:type_name -> waypoint.hostname.Rules
-	175, // 253: waypoint.command.MaintenanceSet.app:type_name -> waypoint.app.Ref
-	209, // 254: waypoint.command.MaintenanceSet.retry_after:type_name -> google.protobuf.Duration
-	211, // 255: waypoint.command.PortRangesChange.change:type_name -> waypoint.port.ChangeRangesRequest
-	103, // 256: waypoint.command.PortsReport.ports:type_name -> waypoint.command.PortResult
-	175, // 257: waypoint.command.ScheduleDue.app:type_name -> waypoint.app.Ref
-	182, // 258: waypoint.command.ScheduleDue.due_at:type_name -> google.protobuf.Timestamp
-	182, // 259: waypoint.command.ScheduleDue.until:type_name -> google.protobuf.Timestamp
-	175, // 260: waypoint.command.ScheduleStart.app:type_name -> waypoint.app.Ref
-	175, // 261: waypoint.command.ScheduleStop.app:type_name -> waypoint.app.Ref
-	212, // 262: waypoint.command.ScheduleReport.state:type_name -> waypoint.schedule.State
-	213, // 263: waypoint.command.ScheduleReport.output:type_name -> waypoint.schedule.Output
-	165, // 264: waypoint.command.URLSettingsSet.settings:type_name -> waypoint.hostname.Settings
-	184, // 265: waypoint.command.CertificatePut.certificate:type_name -> waypoint.hostname.Certificate
-	214, // 266: waypoint.command.ChallengeSet.challenge:type_name -> waypoint.hostname.Challenge
-	168, // 267: waypoint.command.NotifyAdd.target:type_name -> waypoint.notify.Target
-	215, // 268: waypoint.command.NotifyTest.event:type_name -> waypoint.notify.Event
-	216, // 269: waypoint.command.NotifyAlerts.alerts:type_name -> waypoint.notify.Alert
-	182, // 270: waypoint.command.NotifyAttempt.retry_at:type_name -> google.protobuf.Timestamp
-	182, // 271: waypoint.command.NotifyAttempt.paced_until:type_name -> google.protobuf.Timestamp
-	182, // 272: waypoint.command.NotifyReport.retry_at:type_name -> google.protobuf.Timestamp
-	182, // 273: waypoint.command.PostAttempt.retry_at:type_name -> google.protobuf.Timestamp
-	182, // 274: waypoint.command.PostReport.retry_at:type_name -> google.protobuf.Timestamp
-	182, // 275: waypoint.command.PostReport.post_retry_at:type_name -> google.protobuf.Timestamp
-	217, // 276: waypoint.command.LockTxn.txn:type_name -> waypoint.lock.TxnRequest
-	218, // 277: waypoint.command.LockExpire.leases:type_name -> waypoint.lock.Lease
-	4,   // 278: waypoint.command.Request.result:type_name -> waypoint.command.Result
-	182, // 279: waypoint.command.Request.at:type_name -> google.protobuf.Timestamp
-	175, // 280: waypoint.command.Counters.app:type_name -> waypoint.app.Ref
-	182, // 281: waypoint.command.Counters.active_at:type_name -> google.protobuf.Timestamp
-	182, // 282: waypoint.command.Counters.created_at:type_name -> google.protobuf.Timestamp
-	129, // 283: waypoint.command.SnapshotEnd.tables:type_name -> waypoint.command.TableRows
-	219, // 284: waypoint.command.MachineSettingsSet.change:type_name -> waypoint.machine.SetSettingsRequest
-	170, // 285: waypoint.command.MachineRegister.machine:type_name -> waypoint.machine.Machine
-	155, // 286: waypoint.command.MachineRegister.token:type_name -> waypoint.auth.Token
-	220, // 287: waypoint.command.MachineLabel.request:type_name -> waypoint.machine.LabelRequest
-	221, // 288: waypoint.command.MachineReport.facts:type_name -> waypoint.machine.Facts
-	151, // 289: waypoint.command.MachineReport.instance_memory:type_name -> waypoint.command.MachineReport.InstanceMemoryEntry
-	222, // 290: waypoint.command.MachineDrain.reason:type_name -> waypoint.machine.Drain.Reason
-	223, // 291: waypoint.command.MachineProgress.phase:type_name -> waypoint.machine.Drain.Phase
-	224, // 292: waypoint.command.CopiesProvide.request:type_name -> waypoint.copies.ProvideRequest
-	225, // 293: waypoint.command.CopiesReport.request:type_name -> waypoint.copies.ReportRequest
-	226, // 294: waypoint.command.CopiesConfirmers.request:type_name -> waypoint.copies.SetConfirmersRequest
-	227, // 295: waypoint.command.CopiesSnapshot.request:type_name -> waypoint.copies.TakeSnapshotRequest
-	228, // 296: waypoint.command.CopiesPlaced.request:type_name -> waypoint.copies.PlacedRequest
-	229, // 297: waypoint.command.CopiesMove.request:type_name -> waypoint.copies.MoveRequest
-	230, // 298: waypoint.command.CopiesRestore.request:type_name -> waypoint.copies.RestoreRequest
-	231, // 299: waypoint.command.CopiesDeleteSnapshots.request:type_name -> waypoint.copies.DeleteSnapshotsRequest
-	232, // 300: waypoint.command.CopiesRemove.request:type_name -> waypoint.copies.RemoveRequest
-	301, // [301:301] is the sub-list for method output_type
-	301, // [301:301] is the sub-list for method input_type
-	301, // [301:301] is the sub-list for extension type_name
-	301, // [301:301] is the sub-list for extension extendee
-	0,   // [0:301] is the sub-list for field type_name
+	147, // 123: waypoint.command.Command.copies_remove:type_name -> waypoint.command.CopiesRemove
+	148, // 124: waypoint.command.Command.copies_advance:type_name -> waypoint.command.CopiesAdvance
+	146, // 125: waypoint.command.Command.copies_delete_snapshots:type_name -> waypoint.command.CopiesDeleteSnapshots
+	145, // 126: waypoint.command.Command.checkpoint_record:type_name -> waypoint.command.CheckpointRecord
+	3,   // 127: waypoint.command.Command.bucket_set:type_name -> waypoint.command.BucketSet
+	47,  // 128: waypoint.command.Command.project_allow:type_name -> waypoint.command.ProjectAllow
+	133, // 129: waypoint.command.Command.machine_label:type_name -> waypoint.command.MachineLabel
+	101, // 130: waypoint.command.Command.port_ranges_change:type_name -> waypoint.command.PortRangesChange
+	102, // 131: waypoint.command.Command.ports_report:type_name -> waypoint.command.PortsReport
+	154, // 132: waypoint.command.BucketSet.settings:type_name -> waypoint.bucket.Settings
+	155, // 133: waypoint.command.Result.error:type_name -> waypoint.err.Error
+	5,   // 134: waypoint.command.Result.rows:type_name -> waypoint.command.Rows
+	156, // 135: waypoint.command.Result.lock:type_name -> waypoint.lock.TxnResponse
+	157, // 136: waypoint.command.Rows.token:type_name -> waypoint.auth.Token
+	158, // 137: waypoint.command.Rows.project:type_name -> waypoint.project.Project
+	159, // 138: waypoint.command.Rows.variables:type_name -> waypoint.config.Variable
+	160, // 139: waypoint.command.Rows.policy:type_name -> waypoint.config.Policy
+	161, // 140: waypoint.command.Rows.build:type_name -> waypoint.deployment.Build
+	162, // 141: waypoint.command.Rows.artifact:type_name -> waypoint.deployment.Artifact
+	163, // 142: waypoint.command.Rows.deployment:type_name -> waypoint.deployment.Deployment
+	164, // 143: waypoint.command.Rows.release:type_name -> waypoint.deployment.Release
+	165, // 144: waypoint.command.Rows.job:type_name -> waypoint.job.Job
+	166, // 145: waypoint.command.Rows.hostname:type_name -> waypoint.hostname.Hostname
+	167, // 146: waypoint.command.Rows.url_settings:type_name -> waypoint.hostname.Settings
+	168, // 147: waypoint.command.Rows.database_backups:type_name -> waypoint.database.Backups
+	169, // 148: waypoint.command.Rows.schedule_run:type_name -> waypoint.schedule.Run
+	170, // 149: waypoint.command.Rows.notify_target:type_name -> waypoint.notify.Target
+	171, // 150: waypoint.command.Rows.predecessor:type_name -> waypoint.project.Predecessor
+	172, // 151: waypoint.command.Rows.machine:type_name -> waypoint.machine.Machine
+	173, // 152: waypoint.command.Rows.machine_settings:type_name -> waypoint.machine.Settings
+	174, // 153: waypoint.command.Rows.copies:type_name -> waypoint.copies.Volume
+	175, // 154: waypoint.command.DatabaseApply.fence:type_name -> waypoint.deployment.Fence
+	176, // 155: waypoint.command.DatabaseApply.database:type_name -> waypoint.database.Database
+	157, // 156: waypoint.command.DatabaseApply.entrypoint_token:type_name -> waypoint.auth.Token
+	157, // 157: waypoint.command.DatabaseApply.lock_token:type_name -> waypoint.auth.Token
+	175, // 158: waypoint.command.DatabaseDelete.fence:type_name -> waypoint.deployment.Fence
+	175, // 159: waypoint.command.DatabaseReplace.fence:type_name -> waypoint.deployment.Fence
+	177, // 160: waypoint.command.VolumeConfigure.app:type_name -> waypoint.app.Ref
+	175, // 161: waypoint.command.VolumeConfigure.fence:type_name -> waypoint.deployment.Fence
+	13,  // 162: waypoint.command.VolumeConfigure.schedules:type_name -> waypoint.command.VolumeSchedule
+	178, // 163: waypoint.command.VolumeSchedule.schedule:type_name -> waypoint.volume.Schedule
+	179, // 164: waypoint.command.VolumeReport.report:type_name -> waypoint.volume.ReportRequest
+	180, // 165: waypoint.command.VolumeFork.request:type_name -> waypoint.volume.ForkRequest
+	181, // 166: waypoint.command.VolumesDrop.request:type_name -> waypoint.volume.DropRequest
+	182, // 167: waypoint.command.VolumeObserve.observation:type_name -> waypoint.volume.ObserveRequest
+	183, // 168: waypoint.command.Bootstrap.node:type_name -> waypoint.cluster.Node
+	23,  // 169: waypoint.command.Bootstrap.secrets:type_name -> waypoint.command.Secret
+	157, // 170: waypoint.command.Bootstrap.token:type_name -> waypoint.auth.Token
+	20,  // 171: waypoint.command.Bootstrap.authority:type_name -> waypoint.command.CA
+	20,  // 172: waypoint.command.Authority.current:type_name -> waypoint.command.CA
+	20,  // 173: waypoint.command.Authority.next:type_name -> waypoint.command.CA
+	20,  // 174: waypoint.command.Authority.older:type_name -> waypoint.command.CA
+	184, // 175: waypoint.command.CA.since:type_name -> google.protobuf.Timestamp
+	0,   // 176: waypoint.command.AuthorityStep.step:type_name -> waypoint.command.AuthorityStep.Step
+	20,  // 177: waypoint.command.AuthorityStep.next:type_name -> waypoint.command.CA
+	26,  // 178: waypoint.command.Reseal.values:type_name -> waypoint.command.Resealed
+	183, // 179: waypoint.command.Recover.node:type_name -> waypoint.cluster.Node
+	184, // 180: waypoint.command.ManifestReport.taken_at:type_name -> google.protobuf.Timestamp
+	158, // 181: waypoint.command.Restore.projects:type_name -> waypoint.project.Project
+	167, // 182: waypoint.command.Restore.url_settings:type_name -> waypoint.hostname.Settings
+	166, // 183: waypoint.command.Restore.hostnames:type_name -> waypoint.hostname.Hostname
+	185, // 184: waypoint.command.Restore.variables:type_name -> waypoint.config.Change
+	186, // 185: waypoint.command.Restore.certificates:type_name -> waypoint.hostname.Certificate
+	127, // 186: waypoint.command.Restore.counters:type_name -> waypoint.command.Counters
+	161, // 187: waypoint.command.Restore.builds:type_name -> waypoint.deployment.Build
+	162, // 188: waypoint.command.Restore.artifacts:type_name -> waypoint.deployment.Artifact
+	187, // 189: waypoint.command.Restore.generated_secrets:type_name -> waypoint.project.GeneratedSecret
+	183, // 190: waypoint.command.NodeUpsert.node:type_name -> waypoint.cluster.Node
+	157, // 191: waypoint.command.TokenCreate.token:type_name -> waypoint.auth.Token
+	157, // 192: waypoint.command.SSOLogin.token:type_name -> waypoint.auth.Token
+	149, // 193: waypoint.command.SSOLogin.generations:type_name -> waypoint.command.SSOLogin.GenerationsEntry
+	183, // 194: waypoint.command.JoinTokenUse.node:type_name -> waypoint.cluster.Node
+	188, // 195: waypoint.command.ProjectApply.variables:type_name -> waypoint.project.Variable
+	188, // 196: waypoint.command.ProjectApply.preview_variables:type_name -> waypoint.project.Variable
+	189, // 197: waypoint.command.ProjectApply.source:type_name -> waypoint.git.Source
+	190, // 198: waypoint.command.ProjectApply.files:type_name -> waypoint.project.StoredFiles
+	191, // 199: waypoint.command.SecretsUpdate.updates:type_name -> waypoint.project.SecretUpdate
+	192, // 200: waypoint.command.SecretsChange.request:type_name -> waypoint.project.ChangeSecretsRequest
+	193, // 201: waypoint.command.ProjectAllow.request:type_name -> waypoint.project.AllowRequest
+	194, // 202: waypoint.command.SourceReport.report:type_name -> waypoint.git.Report
+	195, // 203: waypoint.command.PreviewConfigure.settings:type_name -> waypoint.preview.Settings
+	196, // 204: waypoint.command.PreviewOpen.pull_request:type_name -> waypoint.preview.PullRequest
+	196, // 205: waypoint.command.PreviewReport.open:type_name -> waypoint.preview.PullRequest
+	57,  // 206: waypoint.command.PreviewReport.declined:type_name -> waypoint.command.DeclinedPullRequests
+	197, // 207: waypoint.command.DeclinedPullRequests.all:type_name -> waypoint.notify.Declined
+	185, // 208: waypoint.command.ConfigSet.changes:type_name -> waypoint.config.Change
+	160, // 209: waypoint.command.ConfigPolicySet.policy:type_name -> waypoint.config.Policy
+	175, // 210: waypoint.command.RecipePut.fence:type_name -> waypoint.deployment.Fence
+	198, // 211: waypoint.command.RecipePut.recipe:type_name -> waypoint.recipe.Recipe
+	185, // 212: waypoint.command.ForkCopy.variables:type_name -> waypoint.config.Change
+	191, // 213: waypoint.command.ForkCopy.secrets:type_name -> waypoint.project.SecretUpdate
+	199, // 214: waypoint.command.ForkCopy.sites:type_name -> waypoint.hostname.Site
+	64,  // 215: waypoint.command.ForkCopy.artifacts:type_name -> waypoint.command.ArtifactCopy
+	161, // 216: waypoint.command.BuildCreate.build:type_name -> waypoint.deployment.Build
+	175, // 217: waypoint.command.BuildFinish.fence:type_name -> waypoint.deployment.Fence
+	162, // 218: waypoint.command.BuildFinish.artifact:type_name -> waypoint.deployment.Artifact
+	163, // 219: waypoint.command.DeploymentCreate.deployment:type_name -> waypoint.deployment.Deployment
+	157, // 220: waypoint.command.DeploymentCreate.token:type_name -> waypoint.auth.Token
+	175, // 221: waypoint.command.DeploymentFinish.fence:type_name -> waypoint.deployment.Fence
+	175, // 222: waypoint.command.DeploymentDestroy.fence:type_name -> waypoint.deployment.Fence
+	175, // 223: waypoint.command.DeploymentScale.fence:type_name -> waypoint.deployment.Fence
+	164, // 224: waypoint.command.ReleaseCreate.release:type_name -> waypoint.deployment.Release
+	175, // 225: waypoint.command.ReleaseFinish.fence:type_name -> waypoint.deployment.Fence
+	200, // 226: waypoint.command.InstanceAttach.instance:type_name -> waypoint.deployment.Instance
+	201, // 227: waypoint.command.InstanceUpdate.state:type_name -> waypoint.deployment.InstanceState
+	202, // 228: waypoint.command.InstanceUpdate.phase:type_name -> waypoint.deployment.Phase
+	150, // 229: waypoint.command.DeploymentsSleep.deployments:type_name -> waypoint.command.DeploymentsSleep.Deployment
+	151, // 230: waypoint.command.RestartGrant.instances:type_name -> waypoint.command.RestartGrant.Instance
+	203, // 231: waypoint.command.ExecStart.session:type_name -> waypoint.exec.Session
+	184, // 232: waypoint.command.ExecEnd.ended_at:type_name -> google.protobuf.Timestamp
+	204, // 233: waypoint.command.ExecEnd.exit:type_name -> waypoint.exec.Exit
+	205, // 234: waypoint.command.RunnerAttach.runner:type_name -> waypoint.runner.Runner
+	175, // 235: waypoint.command.SwarmSet.fence:type_name -> waypoint.deployment.Fence
+	206, // 236: waypoint.command.JobSubmit.spec:type_name -> waypoint.job.Spec
+	207, // 237: waypoint.command.JobAssign.credential:type_name -> waypoint.job.Credential
+	175, // 238: waypoint.command.JobStage.fence:type_name -> waypoint.deployment.Fence
+	208, // 239: waypoint.command.JobStage.stage:type_name -> waypoint.job.Stage
+	175, // 240: waypoint.command.JobFinish.fence:type_name -> waypoint.deployment.Fence
+	209, // 241: waypoint.command.JobFinish.state:type_name -> waypoint.job.State
+	210, // 242: waypoint.command.JobFinish.report:type_name -> waypoint.job.Report
+	175, // 243: waypoint.command.JobExpire.fence:type_name -> waypoint.deployment.Fence
+	211, // 244: waypoint.command.Prune.instance_age:type_name -> google.protobuf.Duration
+	177, // 245: waypoint.command.Prune.apps:type_name -> waypoint.app.Ref
+	166, // 246: waypoint.command.HostnameAdd.hostname:type_name -> waypoint.hostname.Hostname
+	177, // 247: waypoint.command.LabelsReserve.app:type_name -> waypoint.app.Ref
+	175, // 248: waypoint.command.LabelsReserve.fence:type_name -> waypoint.deployment.Fence
+	166, // 249: waypoint.command.HostnameRedirect.hostname:type_name -> waypoint.hostname.Hostname
+	177, // 250: waypoint.command.PathAdd.app:type_name -> waypoint.app.Ref
+	177, // 251: waypoint.command.RulesSet.app:type_name -> waypoint.app.Ref
+	175, // 252: waypoint.command.RulesSet.fence:type_name -> waypoint.deployment.Fence
+	212, // 253: waypoint.command.RulesSet.rules:type_name -> waypoint.hostname.Rules
+	177, // 254: waypoint.command.MaintenanceSet.app:type_name -> waypoint.app.Ref
+	211, // 255: waypoint.command.MaintenanceSet.retry_after:type_name -> google.protobuf.Duration
+	213, // 256: waypoint.command.PortRangesChange.change:type_name -> waypoint.port.ChangeRangesRequest
+	103, // 257: waypoint.command.PortsReport.ports:type_name -> waypoint.command.PortResult
+	177, // 258: waypoint.command.ScheduleDue.app:type_name -> waypoint.app.Ref
+	184, // 259: waypoint.command.ScheduleDue.due_at:type_name -> google.protobuf.Timestamp
+	184, // 260: waypoint.command.ScheduleDue.until:type_name -> google.protobuf.Timestamp
+	177, // 261: waypoint.command.ScheduleStart.app:type_name -> waypoint.app.Ref
+	177, // 262: waypoint.command.ScheduleStop.app:type_name -> waypoint.app.Ref
+	214, // 263: waypoint.command.ScheduleReport.state:type_name -> waypoint.schedule.State
+	215, // 264: waypoint.command.ScheduleReport.output:type_name -> waypoint.schedule.Output
+	167, // 265: waypoint.command.URLSettingsSet.settings:type_name -> waypoint.hostname.Settings
+	186, // 266: waypoint.command.CertificatePut.certificate:type_name -> waypoint.hostname.Certificate
+	216, // 267: waypoint.command.ChallengeSet.challenge:type_name -> waypoint.hostname.Challenge
+	170, // 268: waypoint.command.NotifyAdd.target:type_name -> waypoint.notify.Target
+	217, // 269: waypoint.command.NotifyTest.event:type_name -> waypoint.notify.Event
+	218, // 270: waypoint.command.NotifyAlerts.alerts:type_name -> waypoint.notify.Alert
+	184, // 271: waypoint.command.NotifyAttempt.retry_at:type_name -> google.protobuf.Timestamp
+	184, // 272: waypoint.command.NotifyAttempt.paced_until:type_name -> google.protobuf.Timestamp
+	184, // 273: waypoint.command.NotifyReport.retry_at:type_name -> google.protobuf.Timestamp
+	184, // 274: waypoint.command.PostAttempt.retry_at:type_name -> google.protobuf.Timestamp
+	184, // 275: waypoint.command.PostReport.retry_at:type_name -> google.protobuf.Timestamp
+	184, // 276: waypoint.command.PostReport.post_retry_at:type_name -> google.protobuf.Timestamp
+	219, // 277: waypoint.command.LockTxn.txn:type_name -> waypoint.lock.TxnRequest
+	220, // 278: waypoint.command.LockExpire.leases:type_name -> waypoint.lock.Lease
+	4,   // 279: waypoint.command.Request.result:type_name -> waypoint.command.Result
+	184, // 280: waypoint.command.Request.at:type_name -> google.protobuf.Timestamp
+	177, // 281: waypoint.command.Counters.app:type_name -> waypoint.app.Ref
+	184, // 282: waypoint.command.Counters.active_at:type_name -> google.protobuf.Timestamp
+	184, // 283: waypoint.command.Counters.created_at:type_name -> google.protobuf.Timestamp
+	129, // 284: waypoint.command.SnapshotEnd.tables:type_name -> waypoint.command.TableRows
+	221, // 285: waypoint.command.MachineSettingsSet.change:type_name -> waypoint.machine.SetSettingsRequest
+	172, // 286: waypoint.command.MachineRegister.machine:type_name -> waypoint.machine.Machine
+	157, // 287: waypoint.command.MachineRegister.token:type_name -> waypoint.auth.Token
+	222, // 288: waypoint.command.MachineLabel.request:type_name -> waypoint.machine.LabelRequest
+	223, // 289: waypoint.command.MachineReport.facts:type_name -> waypoint.machine.Facts
+	152, // 290: waypoint.command.MachineReport.instance_memory:type_name -> waypoint.command.MachineReport.InstanceMemoryEntry
+	224, // 291: waypoint.command.MachineDrain.reason:type_name -> waypoint.machine.Drain.Reason
+	225, // 292: waypoint.command.MachineProgress.phase:type_name -> waypoint.machine.Drain.Phase
+	226, // 293: waypoint.command.CopiesProvide.request:type_name -> waypoint.copies.ProvideRequest
+	227, // 294: waypoint.command.CopiesReport.request:type_name -> waypoint.copies.ReportRequest
+	228, // 295: waypoint.command.CopiesConfirmers.request:type_name -> waypoint.copies.SetConfirmersRequest
+	229, // 296: waypoint.command.CopiesSnapshot.request:type_name -> waypoint.copies.TakeSnapshotRequest
+	230, // 297: waypoint.command.CopiesPlaced.request:type_name -> waypoint.copies.PlacedRequest
+	231, // 298: waypoint.command.CopiesMove.request:type_name -> waypoint.copies.MoveRequest
+	232, // 299: waypoint.command.CopiesRestore.request:type_name -> waypoint.copies.RestoreRequest
+	175, // 300: waypoint.command.CheckpointRecord.fence:type_name -> waypoint.deployment.Fence
+	233, // 301: waypoint.command.CheckpointRecord.checkpoint:type_name -> waypoint.checkpoint.Checkpoint
+	153, // 302: waypoint.command.CheckpointRecord.rounds:type_name -> waypoint.command.CheckpointRecord.RoundsEntry
+	234, // 303: waypoint.command.CopiesDeleteSnapshots.request:type_name -> waypoint.copies.DeleteSnapshotsRequest
+	235, // 304: waypoint.command.CopiesRemove.request:type_name -> waypoint.copies.RemoveRequest
+	236, // 305: waypoint.command.CheckpointRecord.RoundsEntry.value:type_name -> waypoint.copies.Round
+	306, // [306:306] is the sub-list for method output_type
+	306, // [306:306] is the sub-list for method input_type
+	306, // [306:306] is the sub-list for extension type_name
+	306, // [306:306] is the sub-list for extension extendee
+	0,   // [0:306] is the sub-list for field type_name
 }
 
 func init() { file_api_commandpb_command_proto_init() }
@@ -12540,6 +12639,7 @@ func file_api_commandpb_command_proto_init() {
 		(*Command_CopiesRemove)(nil),
 		(*Command_CopiesAdvance)(nil),
 		(*Command_CopiesDeleteSnapshots)(nil),
+		(*Command_CheckpointRecord)(nil),
 		(*Command_BucketSet)(nil),
 		(*Command_ProjectAllow)(nil),
 		(*Command_MachineLabel)(nil),
@@ -12560,7 +12660,7 @@ func file_api_commandpb_command_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_commandpb_command_proto_rawDesc), len(file_api_commandpb_command_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   151,
+			NumMessages:   153,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

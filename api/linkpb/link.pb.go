@@ -26,6 +26,68 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+// Step lists the steps in their order.
+type CheckpointRequest_Step int32
+
+const (
+	CheckpointRequest_STEP_UNSPECIFIED CheckpointRequest_Step = 0
+	CheckpointRequest_STEP_LOCK        CheckpointRequest_Step = 1 // Wait for any other checkpoint of the workspace.
+	CheckpointRequest_STEP_SYNC        CheckpointRequest_Step = 2 // Write what the volumes have in memory, which keeps the pause short.
+	CheckpointRequest_STEP_PAUSE       CheckpointRequest_Step = 3 // Pause the workspace's apps.
+	CheckpointRequest_STEP_SNAPSHOT    CheckpointRequest_Step = 4 // Take a round of each volume.
+	CheckpointRequest_STEP_RESUME      CheckpointRequest_Step = 5 // Resume the apps.
+	CheckpointRequest_STEP_VERIFY      CheckpointRequest_Step = 6 // Say whether the pause has held.
+)
+
+// Enum value maps for CheckpointRequest_Step.
+var (
+	CheckpointRequest_Step_name = map[int32]string{
+		0: "STEP_UNSPECIFIED",
+		1: "STEP_LOCK",
+		2: "STEP_SYNC",
+		3: "STEP_PAUSE",
+		4: "STEP_SNAPSHOT",
+		5: "STEP_RESUME",
+		6: "STEP_VERIFY",
+	}
+	CheckpointRequest_Step_value = map[string]int32{
+		"STEP_UNSPECIFIED": 0,
+		"STEP_LOCK":        1,
+		"STEP_SYNC":        2,
+		"STEP_PAUSE":       3,
+		"STEP_SNAPSHOT":    4,
+		"STEP_RESUME":      5,
+		"STEP_VERIFY":      6,
+	}
+)
+
+func (x CheckpointRequest_Step) Enum() *CheckpointRequest_Step {
+	p := new(CheckpointRequest_Step)
+	*p = x
+	return p
+}
+
+func (x CheckpointRequest_Step) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (CheckpointRequest_Step) Descriptor() protoreflect.EnumDescriptor {
+	return file_api_linkpb_link_proto_enumTypes[0].Descriptor()
+}
+
+func (CheckpointRequest_Step) Type() protoreflect.EnumType {
+	return &file_api_linkpb_link_proto_enumTypes[0]
+}
+
+func (x CheckpointRequest_Step) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use CheckpointRequest_Step.Descriptor instead.
+func (CheckpointRequest_Step) EnumDescriptor() ([]byte, []int) {
+	return file_api_linkpb_link_proto_rawDescGZIP(), []int{7, 0}
+}
+
 // Ref names a volume, and the generation in which the caller acts.
 type Ref struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
@@ -428,6 +490,139 @@ func (*CompareResponse) Descriptor() ([]byte, []int) {
 	return file_api_linkpb_link_proto_rawDescGZIP(), []int{6}
 }
 
+// CheckpointRequest asks for the next step of a checkpoint. Only the first request has more than its step.
+type CheckpointRequest struct {
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Step      CheckpointRequest_Step `protobuf:"varint,1,opt,name=step,proto3,enum=machinelink.CheckpointRequest_Step" json:"step,omitempty"`
+	Project   string                 `protobuf:"bytes,2,opt,name=project,proto3" json:"project,omitempty"`
+	Workspace string                 `protobuf:"bytes,3,opt,name=workspace,proto3" json:"workspace,omitempty"`
+	// volumes are those that the machine writes to.
+	Volumes []*Ref `protobuf:"bytes,4,rep,name=volumes,proto3" json:"volumes,omitempty"`
+	// snapshot_id is the name that the cluster will give the rounds.
+	SnapshotId    string `protobuf:"bytes,5,opt,name=snapshot_id,json=snapshotId,proto3" json:"snapshot_id,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CheckpointRequest) Reset() {
+	*x = CheckpointRequest{}
+	mi := &file_api_linkpb_link_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CheckpointRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CheckpointRequest) ProtoMessage() {}
+
+func (x *CheckpointRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_api_linkpb_link_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CheckpointRequest.ProtoReflect.Descriptor instead.
+func (*CheckpointRequest) Descriptor() ([]byte, []int) {
+	return file_api_linkpb_link_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *CheckpointRequest) GetStep() CheckpointRequest_Step {
+	if x != nil {
+		return x.Step
+	}
+	return CheckpointRequest_STEP_UNSPECIFIED
+}
+
+func (x *CheckpointRequest) GetProject() string {
+	if x != nil {
+		return x.Project
+	}
+	return ""
+}
+
+func (x *CheckpointRequest) GetWorkspace() string {
+	if x != nil {
+		return x.Workspace
+	}
+	return ""
+}
+
+func (x *CheckpointRequest) GetVolumes() []*Ref {
+	if x != nil {
+		return x.Volumes
+	}
+	return nil
+}
+
+func (x *CheckpointRequest) GetSnapshotId() string {
+	if x != nil {
+		return x.SnapshotId
+	}
+	return ""
+}
+
+type CheckpointResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// rounds answers STEP_SNAPSHOT. Its keys are the IDs of volumes.
+	Rounds map[string]*copiespb.Round `protobuf:"bytes,1,rep,name=rounds,proto3" json:"rounds,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	// void answers STEP_VERIFY. It says why an app may have run during the pause, and is empty if none has.
+	Void          string `protobuf:"bytes,2,opt,name=void,proto3" json:"void,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CheckpointResponse) Reset() {
+	*x = CheckpointResponse{}
+	mi := &file_api_linkpb_link_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CheckpointResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CheckpointResponse) ProtoMessage() {}
+
+func (x *CheckpointResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_api_linkpb_link_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CheckpointResponse.ProtoReflect.Descriptor instead.
+func (*CheckpointResponse) Descriptor() ([]byte, []int) {
+	return file_api_linkpb_link_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *CheckpointResponse) GetRounds() map[string]*copiespb.Round {
+	if x != nil {
+		return x.Rounds
+	}
+	return nil
+}
+
+func (x *CheckpointResponse) GetVoid() string {
+	if x != nil {
+		return x.Void
+	}
+	return ""
+}
+
 var File_api_linkpb_link_proto protoreflect.FileDescriptor
 
 const file_api_linkpb_link_proto_rawDesc = "" +
@@ -458,12 +653,36 @@ const file_api_linkpb_link_proto_rawDesc = "" +
 	"\x05round\x18\x02 \x01(\v2\x16.waypoint.copies.RoundR\x05round\x12\x12\n" +
 	"\x04path\x18\x03 \x01(\fR\x04path\x12\x16\n" +
 	"\x06digest\x18\x04 \x01(\fR\x06digest\"\x11\n" +
-	"\x0fCompareResponse2\x87\x02\n" +
+	"\x0fCompareResponse\"\xd2\x02\n" +
+	"\x11CheckpointRequest\x127\n" +
+	"\x04step\x18\x01 \x01(\x0e2#.machinelink.CheckpointRequest.StepR\x04step\x12\x18\n" +
+	"\aproject\x18\x02 \x01(\tR\aproject\x12\x1c\n" +
+	"\tworkspace\x18\x03 \x01(\tR\tworkspace\x12*\n" +
+	"\avolumes\x18\x04 \x03(\v2\x10.machinelink.RefR\avolumes\x12\x1f\n" +
+	"\vsnapshot_id\x18\x05 \x01(\tR\n" +
+	"snapshotId\"\x7f\n" +
+	"\x04Step\x12\x14\n" +
+	"\x10STEP_UNSPECIFIED\x10\x00\x12\r\n" +
+	"\tSTEP_LOCK\x10\x01\x12\r\n" +
+	"\tSTEP_SYNC\x10\x02\x12\x0e\n" +
+	"\n" +
+	"STEP_PAUSE\x10\x03\x12\x11\n" +
+	"\rSTEP_SNAPSHOT\x10\x04\x12\x0f\n" +
+	"\vSTEP_RESUME\x10\x05\x12\x0f\n" +
+	"\vSTEP_VERIFY\x10\x06\"\xc0\x01\n" +
+	"\x12CheckpointResponse\x12C\n" +
+	"\x06rounds\x18\x01 \x03(\v2+.machinelink.CheckpointResponse.RoundsEntryR\x06rounds\x12\x12\n" +
+	"\x04void\x18\x02 \x01(\tR\x04void\x1aQ\n" +
+	"\vRoundsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12,\n" +
+	"\x05value\x18\x02 \x01(\v2\x16.waypoint.copies.RoundR\x05value:\x028\x012\xda\x02\n" +
 	"\vLinkService\x127\n" +
 	"\x06Rounds\x12\x10.machinelink.Ref\x1a\x1b.machinelink.RoundsResponse\x12<\n" +
 	"\aReceive\x12\x12.machinelink.Piece\x1a\x1b.machinelink.RoundsResponse(\x01\x12F\n" +
 	"\aCompare\x12\x1b.machinelink.CompareRequest\x1a\x1c.machinelink.CompareResponse(\x01\x129\n" +
-	"\aConfirm\x12\x10.machinelink.Ref\x1a\x1c.machinelink.ConfirmResponseB\x15Z\x13waypoint/api/linkpbb\x06proto3"
+	"\aConfirm\x12\x10.machinelink.Ref\x1a\x1c.machinelink.ConfirmResponse\x12Q\n" +
+	"\n" +
+	"Checkpoint\x12\x1e.machinelink.CheckpointRequest\x1a\x1f.machinelink.CheckpointResponse(\x010\x01B\x15Z\x13waypoint/api/linkpbb\x06proto3"
 
 var (
 	file_api_linkpb_link_proto_rawDescOnce sync.Once
@@ -477,41 +696,52 @@ func file_api_linkpb_link_proto_rawDescGZIP() []byte {
 	return file_api_linkpb_link_proto_rawDescData
 }
 
-var file_api_linkpb_link_proto_msgTypes = make([]protoimpl.MessageInfo, 7)
+var file_api_linkpb_link_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
+var file_api_linkpb_link_proto_msgTypes = make([]protoimpl.MessageInfo, 10)
 var file_api_linkpb_link_proto_goTypes = []any{
-	(*Ref)(nil),             // 0: machinelink.Ref
-	(*Piece)(nil),           // 1: machinelink.Piece
-	(*Header)(nil),          // 2: machinelink.Header
-	(*RoundsResponse)(nil),  // 3: machinelink.RoundsResponse
-	(*ConfirmResponse)(nil), // 4: machinelink.ConfirmResponse
-	(*CompareRequest)(nil),  // 5: machinelink.CompareRequest
-	(*CompareResponse)(nil), // 6: machinelink.CompareResponse
-	(*copiespb.Round)(nil),  // 7: waypoint.copies.Round
+	(CheckpointRequest_Step)(0), // 0: machinelink.CheckpointRequest.Step
+	(*Ref)(nil),                 // 1: machinelink.Ref
+	(*Piece)(nil),               // 2: machinelink.Piece
+	(*Header)(nil),              // 3: machinelink.Header
+	(*RoundsResponse)(nil),      // 4: machinelink.RoundsResponse
+	(*ConfirmResponse)(nil),     // 5: machinelink.ConfirmResponse
+	(*CompareRequest)(nil),      // 6: machinelink.CompareRequest
+	(*CompareResponse)(nil),     // 7: machinelink.CompareResponse
+	(*CheckpointRequest)(nil),   // 8: machinelink.CheckpointRequest
+	(*CheckpointResponse)(nil),  // 9: machinelink.CheckpointResponse
+	nil,                         // 10: machinelink.CheckpointResponse.RoundsEntry
+	(*copiespb.Round)(nil),      // 11: waypoint.copies.Round
 }
 var file_api_linkpb_link_proto_depIdxs = []int32{
-	7,  // 0: machinelink.Ref.keep:type_name -> waypoint.copies.Round
-	7,  // 1: machinelink.Ref.settled:type_name -> waypoint.copies.Round
-	2,  // 2: machinelink.Piece.header:type_name -> machinelink.Header
-	0,  // 3: machinelink.Header.volume:type_name -> machinelink.Ref
-	7,  // 4: machinelink.Header.round:type_name -> waypoint.copies.Round
-	7,  // 5: machinelink.Header.parent:type_name -> waypoint.copies.Round
-	7,  // 6: machinelink.Header.keep:type_name -> waypoint.copies.Round
-	7,  // 7: machinelink.RoundsResponse.rounds:type_name -> waypoint.copies.Round
-	0,  // 8: machinelink.CompareRequest.volume:type_name -> machinelink.Ref
-	7,  // 9: machinelink.CompareRequest.round:type_name -> waypoint.copies.Round
-	0,  // 10: machinelink.LinkService.Rounds:input_type -> machinelink.Ref
-	1,  // 11: machinelink.LinkService.Receive:input_type -> machinelink.Piece
-	5,  // 12: machinelink.LinkService.Compare:input_type -> machinelink.CompareRequest
-	0,  // 13: machinelink.LinkService.Confirm:input_type -> machinelink.Ref
-	3,  // 14: machinelink.LinkService.Rounds:output_type -> machinelink.RoundsResponse
-	3,  // 15: machinelink.LinkService.Receive:output_type -> machinelink.RoundsResponse
-	6,  // 16: machinelink.LinkService.Compare:output_type -> machinelink.CompareResponse
-	4,  // 17: machinelink.LinkService.Confirm:output_type -> machinelink.ConfirmResponse
-	14, // [14:18] is the sub-list for method output_type
-	10, // [10:14] is the sub-list for method input_type
-	10, // [10:10] is the sub-list for extension type_name
-	10, // [10:10] is the sub-list for extension extendee
-	0,  // [0:10] is the sub-list for field type_name
+	11, // 0: machinelink.Ref.keep:type_name -> waypoint.copies.Round
+	11, // 1: machinelink.Ref.settled:type_name -> waypoint.copies.Round
+	3,  // 2: machinelink.Piece.header:type_name -> machinelink.Header
+	1,  // 3: machinelink.Header.volume:type_name -> machinelink.Ref
+	11, // 4: machinelink.Header.round:type_name -> waypoint.copies.Round
+	11, // 5: machinelink.Header.parent:type_name -> waypoint.copies.Round
+	11, // 6: machinelink.Header.keep:type_name -> waypoint.copies.Round
+	11, // 7: machinelink.RoundsResponse.rounds:type_name -> waypoint.copies.Round
+	1,  // 8: machinelink.CompareRequest.volume:type_name -> machinelink.Ref
+	11, // 9: machinelink.CompareRequest.round:type_name -> waypoint.copies.Round
+	0,  // 10: machinelink.CheckpointRequest.step:type_name -> machinelink.CheckpointRequest.Step
+	1,  // 11: machinelink.CheckpointRequest.volumes:type_name -> machinelink.Ref
+	10, // 12: machinelink.CheckpointResponse.rounds:type_name -> machinelink.CheckpointResponse.RoundsEntry
+	11, // 13: machinelink.CheckpointResponse.RoundsEntry.value:type_name -> waypoint.copies.Round
+	1,  // 14: machinelink.LinkService.Rounds:input_type -> machinelink.Ref
+	2,  // 15: machinelink.LinkService.Receive:input_type -> machinelink.Piece
+	6,  // 16: machinelink.LinkService.Compare:input_type -> machinelink.CompareRequest
+	1,  // 17: machinelink.LinkService.Confirm:input_type -> machinelink.Ref
+	8,  // 18: machinelink.LinkService.Checkpoint:input_type -> machinelink.CheckpointRequest
+	4,  // 19: machinelink.LinkService.Rounds:output_type -> machinelink.RoundsResponse
+	4,  // 20: machinelink.LinkService.Receive:output_type -> machinelink.RoundsResponse
+	7,  // 21: machinelink.LinkService.Compare:output_type -> machinelink.CompareResponse
+	5,  // 22: machinelink.LinkService.Confirm:output_type -> machinelink.ConfirmResponse
+	9,  // 23: machinelink.LinkService.Checkpoint:output_type -> machinelink.CheckpointResponse
+	19, // [19:24] is the sub-list for method output_type
+	14, // [14:19] is the sub-list for method input_type
+	14, // [14:14] is the sub-list for extension type_name
+	14, // [14:14] is the sub-list for extension extendee
+	0,  // [0:14] is the sub-list for field type_name
 }
 
 func init() { file_api_linkpb_link_proto_init() }
@@ -524,13 +754,14 @@ func file_api_linkpb_link_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_linkpb_link_proto_rawDesc), len(file_api_linkpb_link_proto_rawDesc)),
-			NumEnums:      0,
-			NumMessages:   7,
+			NumEnums:      1,
+			NumMessages:   10,
 			NumExtensions: 0,
 			NumServices:   1,
 		},
 		GoTypes:           file_api_linkpb_link_proto_goTypes,
 		DependencyIndexes: file_api_linkpb_link_proto_depIdxs,
+		EnumInfos:         file_api_linkpb_link_proto_enumTypes,
 		MessageInfos:      file_api_linkpb_link_proto_msgTypes,
 	}.Build()
 	File_api_linkpb_link_proto = out.File

@@ -23,10 +23,11 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	LinkService_Rounds_FullMethodName  = "/machinelink.LinkService/Rounds"
-	LinkService_Receive_FullMethodName = "/machinelink.LinkService/Receive"
-	LinkService_Compare_FullMethodName = "/machinelink.LinkService/Compare"
-	LinkService_Confirm_FullMethodName = "/machinelink.LinkService/Confirm"
+	LinkService_Rounds_FullMethodName     = "/machinelink.LinkService/Rounds"
+	LinkService_Receive_FullMethodName    = "/machinelink.LinkService/Receive"
+	LinkService_Compare_FullMethodName    = "/machinelink.LinkService/Compare"
+	LinkService_Confirm_FullMethodName    = "/machinelink.LinkService/Confirm"
+	LinkService_Checkpoint_FullMethodName = "/machinelink.LinkService/Checkpoint"
 )
 
 // LinkServiceClient is the client API for LinkService service.
@@ -42,6 +43,9 @@ type LinkServiceClient interface {
 	Compare(ctx context.Context, opts ...grpc.CallOption) (grpc.ClientStreamingClient[CompareRequest, CompareResponse], error)
 	// Confirm is for servers. The writer answers when all that was written before the call is safe from a takeover.
 	Confirm(ctx context.Context, in *Ref, opts ...grpc.CallOption) (*ConfirmResponse, error)
+	// Checkpoint is for servers. The machine resumes the apps by itself when the call fails, and after some seconds. It
+	// ends the call when the cluster lists the snapshots, and containers can mount them. Release 0.3 lacks the method.
+	Checkpoint(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[CheckpointRequest, CheckpointResponse], error)
 }
 
 type linkServiceClient struct {
@@ -98,6 +102,19 @@ func (c *linkServiceClient) Confirm(ctx context.Context, in *Ref, opts ...grpc.C
 	return out, nil
 }
 
+func (c *linkServiceClient) Checkpoint(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[CheckpointRequest, CheckpointResponse], error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	stream, err := c.cc.NewStream(ctx, &LinkService_ServiceDesc.Streams[2], LinkService_Checkpoint_FullMethodName, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	x := &grpc.GenericClientStream[CheckpointRequest, CheckpointResponse]{ClientStream: stream}
+	return x, nil
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type LinkService_CheckpointClient = grpc.BidiStreamingClient[CheckpointRequest, CheckpointResponse]
+
 // LinkServiceServer is the server API for LinkService service.
 // All implementations must embed UnimplementedLinkServiceServer
 // for forward compatibility.
@@ -111,6 +128,9 @@ type LinkServiceServer interface {
 	Compare(grpc.ClientStreamingServer[CompareRequest, CompareResponse]) error
 	// Confirm is for servers. The writer answers when all that was written before the call is safe from a takeover.
 	Confirm(context.Context, *Ref) (*ConfirmResponse, error)
+	// Checkpoint is for servers. The machine resumes the apps by itself when the call fails, and after some seconds. It
+	// ends the call when the cluster lists the snapshots, and containers can mount them. Release 0.3 lacks the method.
+	Checkpoint(grpc.BidiStreamingServer[CheckpointRequest, CheckpointResponse]) error
 	mustEmbedUnimplementedLinkServiceServer()
 }
 
@@ -132,6 +152,9 @@ func (UnimplementedLinkServiceServer) Compare(grpc.ClientStreamingServer[Compare
 }
 func (UnimplementedLinkServiceServer) Confirm(context.Context, *Ref) (*ConfirmResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Confirm not implemented")
+}
+func (UnimplementedLinkServiceServer) Checkpoint(grpc.BidiStreamingServer[CheckpointRequest, CheckpointResponse]) error {
+	return status.Error(codes.Unimplemented, "method Checkpoint not implemented")
 }
 func (UnimplementedLinkServiceServer) mustEmbedUnimplementedLinkServiceServer() {}
 func (UnimplementedLinkServiceServer) testEmbeddedByValue()                     {}
@@ -204,6 +227,13 @@ func _LinkService_Confirm_Handler(srv interface{}, ctx context.Context, dec func
 	return interceptor(ctx, in, info, handler)
 }
 
+func _LinkService_Checkpoint_Handler(srv interface{}, stream grpc.ServerStream) error {
+	return srv.(LinkServiceServer).Checkpoint(&grpc.GenericServerStream[CheckpointRequest, CheckpointResponse]{ServerStream: stream})
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type LinkService_CheckpointServer = grpc.BidiStreamingServer[CheckpointRequest, CheckpointResponse]
+
 // LinkService_ServiceDesc is the grpc.ServiceDesc for LinkService service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -229,6 +259,12 @@ var LinkService_ServiceDesc = grpc.ServiceDesc{
 		{
 			StreamName:    "Compare",
 			Handler:       _LinkService_Compare_Handler,
+			ClientStreams: true,
+		},
+		{
+			StreamName:    "Checkpoint",
+			Handler:       _LinkService_Checkpoint_Handler,
+			ServerStreams: true,
 			ClientStreams: true,
 		},
 	},

@@ -514,10 +514,12 @@ func (*GetSourcesRequest) Descriptor() ([]byte, []int) {
 }
 
 type GetSourcesResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Sources       []*Source              `protobuf:"bytes,1,rep,name=sources,proto3" json:"sources,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Sources []*Source              `protobuf:"bytes,1,rep,name=sources,proto3" json:"sources,omitempty"`
+	// needs_checkpoint is true if the job copies the present data of several volumes and databases. Since node version 6.
+	NeedsCheckpoint bool `protobuf:"varint,600,opt,name=needs_checkpoint,json=needsCheckpoint,proto3" json:"needs_checkpoint,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *GetSourcesResponse) Reset() {
@@ -555,6 +557,13 @@ func (x *GetSourcesResponse) GetSources() []*Source {
 		return x.Sources
 	}
 	return nil
+}
+
+func (x *GetSourcesResponse) GetNeedsCheckpoint() bool {
+	if x != nil {
+		return x.NeedsCheckpoint
+	}
+	return false
 }
 
 // Source is a database of the workspace that a job forks.
@@ -788,9 +797,10 @@ const file_api_workspacepb_workspace_proto_rawDesc = "" +
 	"\x14CopySettingsResponse\x12\x12\n" +
 	"\x04next\x18\x01 \x01(\tR\x04next\x12\x1a\n" +
 	"\bwarnings\x18\x02 \x03(\tR\bwarnings\"\x13\n" +
-	"\x11GetSourcesRequest\"J\n" +
+	"\x11GetSourcesRequest\"v\n" +
 	"\x12GetSourcesResponse\x124\n" +
-	"\asources\x18\x01 \x03(\v2\x1a.waypoint.workspace.SourceR\asources\"i\n" +
+	"\asources\x18\x01 \x03(\v2\x1a.waypoint.workspace.SourceR\asources\x12*\n" +
+	"\x10needs_checkpoint\x18\xd8\x04 \x01(\bR\x0fneedsCheckpoint\"i\n" +
 	"\x06Source\x121\n" +
 	"\x06status\x18\x01 \x01(\v2\x19.waypoint.database.StatusR\x06status\x12,\n" +
 	"\x05store\x18\x02 \x01(\v2\x16.waypoint.backup.StoreR\x05store\"\x13\n" +

@@ -8,6 +8,7 @@ import (
 
 	"waypoint/api/authpb"
 	"waypoint/api/bucketpb"
+	"waypoint/api/checkpointpb"
 	"waypoint/api/clusterpb"
 	"waypoint/api/commandpb"
 	"waypoint/api/configpb"
@@ -37,7 +38,7 @@ type Row interface {
 		*jobpb.Job | *jobpb.Output | *execpb.Session | *notifypb.Target | *notifypb.Alert |
 		*lockpb.Key | *lockpb.Lease | *lockpb.Change | *databasepb.Database |
 		*schedulepb.Schedule | *schedulepb.Run | *projectpb.Predecessor | *projectpb.GeneratedSecret |
-		*machinepb.Machine | *machinepb.Settings | *copiespb.Volume | *portpb.Claim | *recipepb.Recipe | *bucketpb.Settings |
+		*machinepb.Machine | *machinepb.Settings | *copiespb.Volume | *portpb.Claim | *checkpointpb.Checkpoint | *recipepb.Recipe | *bucketpb.Settings |
 		*previewpb.Preview | *projectpb.Fork | *notifypb.HostOutbox |
 		*hostnamepb.Hostname | *hostnamepb.Settings | *hostnamepb.Certificate | *hostnamepb.Challenge | *hostnamepb.Site
 	proto.Message
@@ -58,6 +59,7 @@ type tables struct {
 	generated    *table[*projectpb.GeneratedSecret]
 	previews     *table[*previewpb.Preview]
 	forks        *table[*projectpb.Fork]
+	checkpoints  *table[*checkpointpb.Checkpoint]
 	counters     *table[*commandpb.Counters]
 	config       *table[*configpb.Variable]
 
@@ -112,6 +114,7 @@ func newTables() *tables {
 		generated:    generatedSecretTable(),
 		previews:     previewTable(),
 		forks:        forkTable(),
+		checkpoints:  checkpointTable(),
 		counters:     countersTable(),
 		config:       configTable(),
 		builds:       buildTable(),
@@ -177,7 +180,7 @@ func (t *tables) inOrder() []rows {
 		t.hostnames, t.urlSettings, t.certificates, t.challenges, t.authority,
 		t.lockKeys, t.lockLeases, t.lockChanges, t.databases, t.sites, t.schedules, t.runs,
 		t.targets, t.alerts, t.predecessors, t.machines, t.machineSettings, t.copies, t.generated, t.portClaims,
-		t.previews, t.forks, t.hostOutboxes, t.bucket, t.recipes,
+		t.previews, t.forks, t.hostOutboxes, t.checkpoints, t.bucket, t.recipes,
 	}
 }
 

@@ -101,7 +101,7 @@ func ObjectOf(row proto.Message) access.Object {
 		return access.Object{Project: row.GetProject()}
 	case *databasepb.Database: // A database concerns all apps in its workspace.
 		return access.Object{Project: row.GetApp().GetProject(), Workspace: row.GetApp().GetWorkspace()}
-	case interface { // generated secrets, volumes with copies, previews, forks
+	case interface { // generated secrets, volumes with copies, previews, forks, checkpoints
 		GetProject() string
 		GetWorkspace() string
 	}:

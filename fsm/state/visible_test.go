@@ -9,6 +9,7 @@ import (
 
 	"waypoint/api/apppb"
 	"waypoint/api/authpb"
+	"waypoint/api/checkpointpb"
 	"waypoint/api/configpb"
 	"waypoint/api/copiespb"
 	"waypoint/api/deploymentpb"
@@ -32,7 +33,7 @@ func TestRowsOfOtherProjectsAreHidden(t *testing.T) {
 		"outputs"} // read with their job only
 	ofProjects := []string{"projects", "counters", "config", "builds", "artifacts", "deployments", "releases", "instances", "jobs", "exec_sessions", "hostnames", "databases", "sites",
 		"port_claims", "schedules", "schedule_runs", "notify_targets", "predecessors", "generated_secrets", "copies",
-		"previews", "forks", "host_outboxes"}
+		"previews", "forks", "host_outboxes", "checkpoints"}
 	shop := &Tx{scope: new(scopeFor("shop"))}
 	for name, table := range newTables().byRow {
 		if slices.Contains(ofCluster, table.tableName()) {
@@ -62,6 +63,8 @@ func rowOf(t *testing.T, name protoreflect.FullName, project string) proto.Messa
 		return &previewpb.Preview{Project: project}
 	case rowName[*projectpb.Fork]():
 		return &projectpb.Fork{Project: project}
+	case rowName[*checkpointpb.Checkpoint]():
+		return &checkpointpb.Checkpoint{Project: project}
 	case rowName[*copiespb.Volume]():
 		return &copiespb.Volume{Project: project}
 	case rowName[*configpb.Variable]():

@@ -1,0 +1,42 @@
+package checkpointpb
+
+import "google.golang.org/protobuf/proto"
+
+// Volume returns the volume with a name, or nil.
+func (x *Checkpoint) Volume(name string) *Volume {
+	for _, v := range x.GetVolumes() {
+		if v.GetName() == name {
+			return v
+		}
+	}
+	return nil
+}
+
+// Database returns the database with a name, or nil.
+func (x *Checkpoint) Database(name string) *Database {
+	for _, db := range x.GetDatabases() {
+		if db.GetName() == name {
+			return db
+		}
+	}
+	return nil
+}
+
+// WithoutSecrets returns a copy that lacks all sealed fields.
+func (x *Checkpoint) WithoutSecrets() *Checkpoint {
+	shown := proto.CloneOf(x)
+	for _, v := range shown.GetVolumes() {
+		if v.Repository != nil {
+			v.Repository.Sealed = nil
+		}
+	}
+	for _, db := range shown.GetDatabases() {
+		if db.Repository != nil {
+			db.Repository.Sealed = nil
+		}
+		if db.Record != nil {
+			db.Record.Sealed = nil
+		}
+	}
+	return shown
+}

@@ -1,0 +1,87 @@
+package fsm
+
+import (
+	"slices"
+
+	"google.golang.org/protobuf/proto"
+
+	"waypoint/api/checkpointpb"
+	"waypoint/api/commandpb"
+	"waypoint/api/copiespb"
+	"waypoint/api/jobpb"
+	"waypoint/errs"
+	"waypoint/fsm/state"
+)
+
+// This file records the checkpoints that servers take for jobs.
+
+// checkpointRecord stores a checkpoint and its snapshots, in the place of the calling job's last one.
+func checkpointRecord(o *op, c *commandpb.CheckpointRecord) (*commandpb.Result, error) {
+	if err := o.checkFence(c.GetFence()); err != nil {
+		return nil, err
+	}
+	job := o.caller.job
+	row := proto.CloneOf(c.GetCheckpoint())
+	source := state.CheckpointSource(job.GetSpec())
+	switch {
+	case source == "" || row.GetWorkspace() != source || row.GetProject() != job.GetSpec().GetProject():
+		return nil, errs.New(errs.PermissionDenied, "only a job that backs up or forks a workspace takes its checkpoints")
+	case row.GetId() == "" || o.Checkpoint(row.GetId()) != nil:
+		return nil, errs.New(errs.AlreadyExists, "checkpoint id %q is empty or already in use", row.GetId())
+	}
+	releaseCheckpointOf(o, job)
+	row.JobId = job.GetId()
+	for _, v := range row.GetVolumes() {
+		if v.GetId() == "" {
+			continue
+		}
+		v.SnapshotId = row.GetId()
+		if err := addCheckpointSnapshot(o, row, v, c.GetRounds()[v.GetId()]); err != nil {
+			return nil, err
+		}
+	}
+	for _, db := range row.GetDatabases() {
+		// The command's record may be sealed with a key that has been replaced since.
+		db.Record = proto.CloneOf(o.Database(db.GetRecord().GetId()))
+		if db.GetRecord() == nil || db.GetRecord().Name() != db.GetName() {
+			return nil, errs.New(errs.Conflict, "database %s was replaced during the checkpoint: try again", db.GetName())
+		}
+	}
+	state.Put(o.WriteTx, row)
+	return done(row.GetId()), nil
+}
+
+// addCheckpointSnapshot gives a round a name. Without a round, it asks the volume's writer for one.
+func addCheckpointSnapshot(o *op, c *checkpointpb.Checkpoint, volume *checkpointpb.Volume, round *copiespb.Round) error {
+	v := proto.CloneOf(o.CopiesNamed(c.GetProject(), c.GetWorkspace(), volume.GetName()))
+	if v.GetId() != volume.GetId() || (round != nil && round.GetGeneration() != v.GetGeneration()) {
+		return errs.New(errs.Conflict, "volume %s has changed its writer during the checkpoint: try again", volume.GetName())
+	}
+	snapshot := &copiespb.Snapshot{Id: volume.GetSnapshotId(), Kind: copiespb.Snapshot_KIND_BACKUP, Round: round}
+	if err := addSnapshot(o, v, snapshot); err != nil {
+		return err
+	}
+	putCopies(o, v)
+	return nil
+}
+
+// releaseCheckpointOf drops the snapshots of a job's checkpoint, and the checkpoint too unless it is saved.
+func releaseCheckpointOf(o *op, job *jobpb.Job) {
+	c := o.CheckpointOf(job)
+	for _, volume := range c.GetVolumes() {
+		if v := proto.CloneOf(o.Copies(volume.GetId())); v != nil {
+			v.Snapshots = slices.DeleteFunc(v.Snapshots, func(s *copiespb.Snapshot) bool {
+				return s.GetId() == volume.GetSnapshotId()
+			})
+			putCopies(o, v)
+		}
+	}
+	if c != nil && c.GetSavedAt() == nil {
+		deleteCheckpoint(o, c)
+	}
+}
+
+// deleteCheckpoint deletes the row of a checkpoint.
+func deleteCheckpoint(o *op, c *checkpointpb.Checkpoint) {
+	state.Delete(o.WriteTx, c)
+}

@@ -1,0 +1,94 @@
+package state
+
+import (
+	"slices"
+
+	"waypoint/api/apppb"
+	"waypoint/api/checkpointpb"
+	"waypoint/api/databasepb"
+	"waypoint/api/jobpb"
+)
+
+func checkpointTable() *table[*checkpointpb.Checkpoint] {
+	return &table[*checkpointpb.Checkpoint]{
+		name: "checkpoints",
+		id:   func(k key, c *checkpointpb.Checkpoint) key { return k.str(c.GetId()) },
+		indexes: []index[*checkpointpb.Checkpoint]{
+			{name: "workspace", key: func(k key, c *checkpointpb.Checkpoint) key {
+				return k.str(c.GetProject()).str(c.GetWorkspace()).time(c.GetTakenAt())
+			}},
+		},
+	}
+}
+
+// Checkpoint returns a checkpoint, or nil.
+func (tx *Tx) Checkpoint(id string) *checkpointpb.Checkpoint {
+	return tx.tables.checkpoints.get(tx, key{}.str(id))
+}
+
+// Checkpoints lists checkpoints by project and workspace, and then oldest first. Empty names match all. The list
+// includes the checkpoints of destroyed projects and workspaces.
+func (tx *Tx) Checkpoints(project, workspace string) []*checkpointpb.Checkpoint {
+	prefix := refPrefix(&apppb.Ref{Project: project})
+	if project != "" && workspace != "" {
+		prefix = key{}.str(project).str(workspace)
+	}
+	return first(tx.tables.checkpoints.ascend(tx, "workspace", prefix), 0, func(c *checkpointpb.Checkpoint) bool {
+		return workspace == "" || c.GetWorkspace() == workspace
+	})
+}
+
+// CheckpointOf returns the newest checkpoint that a job has taken, or nil.
+func (tx *Tx) CheckpointOf(job *jobpb.Job) *checkpointpb.Checkpoint {
+	workspace := CheckpointSource(job.GetSpec())
+	if workspace == "" {
+		return nil
+	}
+	for _, c := range slices.Backward(tx.Checkpoints(job.GetSpec().GetProject(), workspace)) {
+		if c.GetJobId() == job.GetId() {
+			return c
+		}
+	}
+	return nil
+}
+
+// CheckpointSource returns the workspace of which a job may take checkpoints, or "".
+func CheckpointSource(spec *jobpb.Spec) string {
+	switch spec.GetOperation() {
+	case jobpb.Operation_OPERATION_WORKSPACE_BACKUP:
+		return spec.GetWorkspace()
+	case jobpb.Operation_OPERATION_WORKSPACE_FORK:
+		return spec.GetFork().GetFrom()
+	}
+	return ""
+}
+
+// DraftCheckpoint returns a new checkpoint with the apps, volumes and databases that a workspace has now. It leaves out
+// the volumes that were deleted on purpose.
+func (tx *Tx) DraftCheckpoint(project, workspace string) *checkpointpb.Checkpoint {
+	c := &checkpointpb.Checkpoint{
+		Project:           project,
+		ProjectGeneration: tx.Predecessor(project).NextGeneration(),
+		Workspace:         workspace,
+	}
+	for _, counters := range tx.ProjectCounters(project) {
+		app := counters.GetApp()
+		if d := tx.ServingDeployment(app); d != nil && app.GetWorkspace() == workspace && !d.GetDatabase() {
+			c.Apps = append(c.Apps, &checkpointpb.App{Name: app.GetApp(), DeploymentId: d.GetId(), Version: d.GetSequence()})
+		}
+	}
+	p := tx.Project(project)
+	for _, v := range p.GetVolumes() {
+		if v.GetWorkspace() != workspace || (v.Missing() && tx.MissingProblem(p, v) == "") {
+			continue
+		}
+		copies := tx.CopiesOf(v)
+		c.Volumes = append(c.Volumes, &checkpointpb.Volume{Name: v.GetName(), Id: copies.GetId(), Options: copies.GetOptions()})
+	}
+	for _, db := range tx.Databases(&apppb.Ref{Project: project, Workspace: workspace}) {
+		if db.GetState() == databasepb.State_STATE_READY {
+			c.Databases = append(c.Databases, &checkpointpb.Database{Name: db.Name(), Record: db})
+		}
+	}
+	return c
+}
