@@ -17,9 +17,12 @@ import (
 	sync "sync"
 	unsafe "unsafe"
 	backuppb "waypoint/api/backuppb"
+	configpb "waypoint/api/configpb"
 	copiespb "waypoint/api/copiespb"
 	databasepb "waypoint/api/databasepb"
+	hostnamepb "waypoint/api/hostnamepb"
 	_ "waypoint/api/policypb"
+	projectpb "waypoint/api/projectpb"
 )
 
 const (
@@ -54,7 +57,9 @@ type Checkpoint struct {
 	// left_out says for display what a restore cannot bring back.
 	LeftOut []string `protobuf:"bytes,14,rep,name=left_out,json=leftOut,proto3" json:"left_out,omitempty"`
 	// inexact says for display why the data is not all of one instant. It is empty if the data is.
-	Inexact       []string `protobuf:"bytes,600,rep,name=inexact,proto3" json:"inexact,omitempty"`
+	Inexact []string `protobuf:"bytes,600,rep,name=inexact,proto3" json:"inexact,omitempty"`
+	// settings is set on the newest saved checkpoint when its workspace is destroyed. It is not in answers.
+	Settings      *Settings `protobuf:"bytes,630,opt,name=settings,proto3" json:"settings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -194,6 +199,82 @@ func (x *Checkpoint) GetInexact() []string {
 	return nil
 }
 
+func (x *Checkpoint) GetSettings() *Settings {
+	if x != nil {
+		return x.Settings
+	}
+	return nil
+}
+
+// Settings are the rows that were deleted with a workspace or its project, and that its data and its apps need.
+type Settings struct {
+	state            protoimpl.MessageState       `protogen:"open.v1"`
+	Variables        []*configpb.Variable         `protobuf:"bytes,1,rep,name=variables,proto3" json:"variables,omitempty"`
+	Secrets          []*projectpb.GeneratedSecret `protobuf:"bytes,2,rep,name=secrets,proto3" json:"secrets,omitempty"`
+	Hostnames        []*hostnamepb.Hostname       `protobuf:"bytes,3,rep,name=hostnames,proto3" json:"hostnames,omitempty"`
+	ProjectVariables []*projectpb.Variable        `protobuf:"bytes,4,rep,name=project_variables,json=projectVariables,proto3" json:"project_variables,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
+}
+
+func (x *Settings) Reset() {
+	*x = Settings{}
+	mi := &file_api_checkpointpb_checkpoint_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Settings) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Settings) ProtoMessage() {}
+
+func (x *Settings) ProtoReflect() protoreflect.Message {
+	mi := &file_api_checkpointpb_checkpoint_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Settings.ProtoReflect.Descriptor instead.
+func (*Settings) Descriptor() ([]byte, []int) {
+	return file_api_checkpointpb_checkpoint_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *Settings) GetVariables() []*configpb.Variable {
+	if x != nil {
+		return x.Variables
+	}
+	return nil
+}
+
+func (x *Settings) GetSecrets() []*projectpb.GeneratedSecret {
+	if x != nil {
+		return x.Secrets
+	}
+	return nil
+}
+
+func (x *Settings) GetHostnames() []*hostnamepb.Hostname {
+	if x != nil {
+		return x.Hostnames
+	}
+	return nil
+}
+
+func (x *Settings) GetProjectVariables() []*projectpb.Variable {
+	if x != nil {
+		return x.ProjectVariables
+	}
+	return nil
+}
+
 // App is an app with the deployment that served.
 type App struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -209,7 +290,7 @@ type App struct {
 
 func (x *App) Reset() {
 	*x = App{}
-	mi := &file_api_checkpointpb_checkpoint_proto_msgTypes[1]
+	mi := &file_api_checkpointpb_checkpoint_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -221,7 +302,7 @@ func (x *App) String() string {
 func (*App) ProtoMessage() {}
 
 func (x *App) ProtoReflect() protoreflect.Message {
-	mi := &file_api_checkpointpb_checkpoint_proto_msgTypes[1]
+	mi := &file_api_checkpointpb_checkpoint_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -234,7 +315,7 @@ func (x *App) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use App.ProtoReflect.Descriptor instead.
 func (*App) Descriptor() ([]byte, []int) {
-	return file_api_checkpointpb_checkpoint_proto_rawDescGZIP(), []int{1}
+	return file_api_checkpointpb_checkpoint_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *App) GetName() string {
@@ -284,7 +365,7 @@ type Volume struct {
 
 func (x *Volume) Reset() {
 	*x = Volume{}
-	mi := &file_api_checkpointpb_checkpoint_proto_msgTypes[2]
+	mi := &file_api_checkpointpb_checkpoint_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -296,7 +377,7 @@ func (x *Volume) String() string {
 func (*Volume) ProtoMessage() {}
 
 func (x *Volume) ProtoReflect() protoreflect.Message {
-	mi := &file_api_checkpointpb_checkpoint_proto_msgTypes[2]
+	mi := &file_api_checkpointpb_checkpoint_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -309,7 +390,7 @@ func (x *Volume) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Volume.ProtoReflect.Descriptor instead.
 func (*Volume) Descriptor() ([]byte, []int) {
-	return file_api_checkpointpb_checkpoint_proto_rawDescGZIP(), []int{2}
+	return file_api_checkpointpb_checkpoint_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *Volume) GetName() string {
@@ -385,7 +466,7 @@ type Database struct {
 
 func (x *Database) Reset() {
 	*x = Database{}
-	mi := &file_api_checkpointpb_checkpoint_proto_msgTypes[3]
+	mi := &file_api_checkpointpb_checkpoint_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -397,7 +478,7 @@ func (x *Database) String() string {
 func (*Database) ProtoMessage() {}
 
 func (x *Database) ProtoReflect() protoreflect.Message {
-	mi := &file_api_checkpointpb_checkpoint_proto_msgTypes[3]
+	mi := &file_api_checkpointpb_checkpoint_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -410,7 +491,7 @@ func (x *Database) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Database.ProtoReflect.Descriptor instead.
 func (*Database) Descriptor() ([]byte, []int) {
-	return file_api_checkpointpb_checkpoint_proto_rawDescGZIP(), []int{3}
+	return file_api_checkpointpb_checkpoint_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *Database) GetName() string {
@@ -468,7 +549,7 @@ type Repository struct {
 
 func (x *Repository) Reset() {
 	*x = Repository{}
-	mi := &file_api_checkpointpb_checkpoint_proto_msgTypes[4]
+	mi := &file_api_checkpointpb_checkpoint_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -480,7 +561,7 @@ func (x *Repository) String() string {
 func (*Repository) ProtoMessage() {}
 
 func (x *Repository) ProtoReflect() protoreflect.Message {
-	mi := &file_api_checkpointpb_checkpoint_proto_msgTypes[4]
+	mi := &file_api_checkpointpb_checkpoint_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -493,7 +574,7 @@ func (x *Repository) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Repository.ProtoReflect.Descriptor instead.
 func (*Repository) Descriptor() ([]byte, []int) {
-	return file_api_checkpointpb_checkpoint_proto_rawDescGZIP(), []int{4}
+	return file_api_checkpointpb_checkpoint_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Repository) GetStore() *backuppb.Store {
@@ -526,7 +607,7 @@ type Image struct {
 
 func (x *Image) Reset() {
 	*x = Image{}
-	mi := &file_api_checkpointpb_checkpoint_proto_msgTypes[5]
+	mi := &file_api_checkpointpb_checkpoint_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -538,7 +619,7 @@ func (x *Image) String() string {
 func (*Image) ProtoMessage() {}
 
 func (x *Image) ProtoReflect() protoreflect.Message {
-	mi := &file_api_checkpointpb_checkpoint_proto_msgTypes[5]
+	mi := &file_api_checkpointpb_checkpoint_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -551,7 +632,7 @@ func (x *Image) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Image.ProtoReflect.Descriptor instead.
 func (*Image) Descriptor() ([]byte, []int) {
-	return file_api_checkpointpb_checkpoint_proto_rawDescGZIP(), []int{5}
+	return file_api_checkpointpb_checkpoint_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Image) GetName() string {
@@ -586,7 +667,7 @@ var File_api_checkpointpb_checkpoint_proto protoreflect.FileDescriptor
 
 const file_api_checkpointpb_checkpoint_proto_rawDesc = "" +
 	"\n" +
-	"!api/checkpointpb/checkpoint.proto\x12\x13waypoint.checkpoint\x1a\x19api/backuppb/backup.proto\x1a\x19api/copiespb/copies.proto\x1a\x1dapi/databasepb/database.proto\x1a\x19api/policypb/policy.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x91\x05\n" +
+	"!api/checkpointpb/checkpoint.proto\x12\x13waypoint.checkpoint\x1a\x19api/backuppb/backup.proto\x1a\x19api/configpb/config.proto\x1a\x19api/copiespb/copies.proto\x1a\x1dapi/databasepb/database.proto\x1a\x1dapi/hostnamepb/hostname.proto\x1a\x19api/policypb/policy.proto\x1a\x1bapi/projectpb/project.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xcd\x05\n" +
 	"\n" +
 	"Checkpoint\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
@@ -606,7 +687,13 @@ const file_api_checkpointpb_checkpoint_proto_rawDesc = "" +
 	"\bleft_out\x18\x0e \x03(\tB\n" +
 	"\xf8\xe0\x18\x80\b\x80\xe1\x18\x80\bR\aleftOut\x12%\n" +
 	"\ainexact\x18\xd8\x04 \x03(\tB\n" +
-	"\xf8\xe0\x18\x80\b\x80\xe1\x18\x80\bR\ainexact\"w\n" +
+	"\xf8\xe0\x18\x80\b\x80\xe1\x18\x80\bR\ainexact\x12:\n" +
+	"\bsettings\x18\xf6\x04 \x01(\v2\x1d.waypoint.checkpoint.SettingsR\bsettings\"\x84\x02\n" +
+	"\bSettings\x127\n" +
+	"\tvariables\x18\x01 \x03(\v2\x19.waypoint.config.VariableR\tvariables\x12;\n" +
+	"\asecrets\x18\x02 \x03(\v2!.waypoint.project.GeneratedSecretR\asecrets\x129\n" +
+	"\thostnames\x18\x03 \x03(\v2\x1b.waypoint.hostname.HostnameR\thostnames\x12G\n" +
+	"\x11project_variables\x18\x04 \x03(\v2\x1a.waypoint.project.VariableR\x10projectVariables\"w\n" +
 	"\x03App\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12#\n" +
 	"\rdeployment_id\x18\x02 \x01(\tR\fdeploymentId\x12\x18\n" +
@@ -657,38 +744,48 @@ func file_api_checkpointpb_checkpoint_proto_rawDescGZIP() []byte {
 	return file_api_checkpointpb_checkpoint_proto_rawDescData
 }
 
-var file_api_checkpointpb_checkpoint_proto_msgTypes = make([]protoimpl.MessageInfo, 6)
+var file_api_checkpointpb_checkpoint_proto_msgTypes = make([]protoimpl.MessageInfo, 7)
 var file_api_checkpointpb_checkpoint_proto_goTypes = []any{
-	(*Checkpoint)(nil),            // 0: waypoint.checkpoint.Checkpoint
-	(*App)(nil),                   // 1: waypoint.checkpoint.App
-	(*Volume)(nil),                // 2: waypoint.checkpoint.Volume
-	(*Database)(nil),              // 3: waypoint.checkpoint.Database
-	(*Repository)(nil),            // 4: waypoint.checkpoint.Repository
-	(*Image)(nil),                 // 5: waypoint.checkpoint.Image
-	(*timestamppb.Timestamp)(nil), // 6: google.protobuf.Timestamp
-	(*durationpb.Duration)(nil),   // 7: google.protobuf.Duration
-	(*copiespb.Options)(nil),      // 8: waypoint.copies.Options
-	(*databasepb.Database)(nil),   // 9: waypoint.database.Database
-	(*backuppb.Store)(nil),        // 10: waypoint.backup.Store
+	(*Checkpoint)(nil),                // 0: waypoint.checkpoint.Checkpoint
+	(*Settings)(nil),                  // 1: waypoint.checkpoint.Settings
+	(*App)(nil),                       // 2: waypoint.checkpoint.App
+	(*Volume)(nil),                    // 3: waypoint.checkpoint.Volume
+	(*Database)(nil),                  // 4: waypoint.checkpoint.Database
+	(*Repository)(nil),                // 5: waypoint.checkpoint.Repository
+	(*Image)(nil),                     // 6: waypoint.checkpoint.Image
+	(*timestamppb.Timestamp)(nil),     // 7: google.protobuf.Timestamp
+	(*durationpb.Duration)(nil),       // 8: google.protobuf.Duration
+	(*configpb.Variable)(nil),         // 9: waypoint.config.Variable
+	(*projectpb.GeneratedSecret)(nil), // 10: waypoint.project.GeneratedSecret
+	(*hostnamepb.Hostname)(nil),       // 11: waypoint.hostname.Hostname
+	(*projectpb.Variable)(nil),        // 12: waypoint.project.Variable
+	(*copiespb.Options)(nil),          // 13: waypoint.copies.Options
+	(*databasepb.Database)(nil),       // 14: waypoint.database.Database
+	(*backuppb.Store)(nil),            // 15: waypoint.backup.Store
 }
 var file_api_checkpointpb_checkpoint_proto_depIdxs = []int32{
-	6,  // 0: waypoint.checkpoint.Checkpoint.taken_at:type_name -> google.protobuf.Timestamp
-	7,  // 1: waypoint.checkpoint.Checkpoint.pause:type_name -> google.protobuf.Duration
-	1,  // 2: waypoint.checkpoint.Checkpoint.apps:type_name -> waypoint.checkpoint.App
-	2,  // 3: waypoint.checkpoint.Checkpoint.volumes:type_name -> waypoint.checkpoint.Volume
-	3,  // 4: waypoint.checkpoint.Checkpoint.databases:type_name -> waypoint.checkpoint.Database
-	6,  // 5: waypoint.checkpoint.Checkpoint.saved_at:type_name -> google.protobuf.Timestamp
-	5,  // 6: waypoint.checkpoint.Checkpoint.images:type_name -> waypoint.checkpoint.Image
-	8,  // 7: waypoint.checkpoint.Volume.options:type_name -> waypoint.copies.Options
-	4,  // 8: waypoint.checkpoint.Volume.repository:type_name -> waypoint.checkpoint.Repository
-	9,  // 9: waypoint.checkpoint.Database.record:type_name -> waypoint.database.Database
-	4,  // 10: waypoint.checkpoint.Database.repository:type_name -> waypoint.checkpoint.Repository
-	10, // 11: waypoint.checkpoint.Repository.store:type_name -> waypoint.backup.Store
-	12, // [12:12] is the sub-list for method output_type
-	12, // [12:12] is the sub-list for method input_type
-	12, // [12:12] is the sub-list for extension type_name
-	12, // [12:12] is the sub-list for extension extendee
-	0,  // [0:12] is the sub-list for field type_name
+	7,  // 0: waypoint.checkpoint.Checkpoint.taken_at:type_name -> google.protobuf.Timestamp
+	8,  // 1: waypoint.checkpoint.Checkpoint.pause:type_name -> google.protobuf.Duration
+	2,  // 2: waypoint.checkpoint.Checkpoint.apps:type_name -> waypoint.checkpoint.App
+	3,  // 3: waypoint.checkpoint.Checkpoint.volumes:type_name -> waypoint.checkpoint.Volume
+	4,  // 4: waypoint.checkpoint.Checkpoint.databases:type_name -> waypoint.checkpoint.Database
+	7,  // 5: waypoint.checkpoint.Checkpoint.saved_at:type_name -> google.protobuf.Timestamp
+	6,  // 6: waypoint.checkpoint.Checkpoint.images:type_name -> waypoint.checkpoint.Image
+	1,  // 7: waypoint.checkpoint.Checkpoint.settings:type_name -> waypoint.checkpoint.Settings
+	9,  // 8: waypoint.checkpoint.Settings.variables:type_name -> waypoint.config.Variable
+	10, // 9: waypoint.checkpoint.Settings.secrets:type_name -> waypoint.project.GeneratedSecret
+	11, // 10: waypoint.checkpoint.Settings.hostnames:type_name -> waypoint.hostname.Hostname
+	12, // 11: waypoint.checkpoint.Settings.project_variables:type_name -> waypoint.project.Variable
+	13, // 12: waypoint.checkpoint.Volume.options:type_name -> waypoint.copies.Options
+	5,  // 13: waypoint.checkpoint.Volume.repository:type_name -> waypoint.checkpoint.Repository
+	14, // 14: waypoint.checkpoint.Database.record:type_name -> waypoint.database.Database
+	5,  // 15: waypoint.checkpoint.Database.repository:type_name -> waypoint.checkpoint.Repository
+	15, // 16: waypoint.checkpoint.Repository.store:type_name -> waypoint.backup.Store
+	17, // [17:17] is the sub-list for method output_type
+	17, // [17:17] is the sub-list for method input_type
+	17, // [17:17] is the sub-list for extension type_name
+	17, // [17:17] is the sub-list for extension extendee
+	0,  // [0:17] is the sub-list for field type_name
 }
 
 func init() { file_api_checkpointpb_checkpoint_proto_init() }
@@ -702,7 +799,7 @@ func file_api_checkpointpb_checkpoint_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_checkpointpb_checkpoint_proto_rawDesc), len(file_api_checkpointpb_checkpoint_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   6,
+			NumMessages:   7,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -42,6 +42,7 @@ import (
 	runnerpb "waypoint/api/runnerpb"
 	schedulepb "waypoint/api/schedulepb"
 	volumepb "waypoint/api/volumepb"
+	workspacepb "waypoint/api/workspacepb"
 )
 
 const (
@@ -194,6 +195,7 @@ type Command struct {
 	//	*Command_ForkBegin
 	//	*Command_ForkCopy
 	//	*Command_ForkFinish
+	//	*Command_RestoreAdvance
 	//	*Command_WorkspaceForget
 	//	*Command_SourceReport
 	//	*Command_SourceAsk
@@ -615,6 +617,15 @@ func (x *Command) GetForkFinish() *ForkFinish {
 	if x != nil {
 		if x, ok := x.Kind.(*Command_ForkFinish); ok {
 			return x.ForkFinish
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetRestoreAdvance() *RestoreAdvance {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_RestoreAdvance); ok {
+			return x.RestoreAdvance
 		}
 	}
 	return nil
@@ -1658,6 +1669,10 @@ type Command_ForkFinish struct {
 	ForkFinish *ForkFinish `protobuf:"bytes,422,opt,name=fork_finish,json=forkFinish,proto3,oneof"` // 5
 }
 
+type Command_RestoreAdvance struct {
+	RestoreAdvance *RestoreAdvance `protobuf:"bytes,630,opt,name=restore_advance,json=restoreAdvance,proto3,oneof"` // 6
+}
+
 type Command_WorkspaceForget struct {
 	WorkspaceForget *WorkspaceForget `protobuf:"bytes,423,opt,name=workspace_forget,json=workspaceForget,proto3,oneof"` // 5
 }
@@ -2123,6 +2138,8 @@ func (*Command_ForkBegin) isCommand_Kind() {}
 func (*Command_ForkCopy) isCommand_Kind() {}
 
 func (*Command_ForkFinish) isCommand_Kind() {}
+
+func (*Command_RestoreAdvance) isCommand_Kind() {}
 
 func (*Command_WorkspaceForget) isCommand_Kind() {}
 
@@ -6194,6 +6211,51 @@ func (*ForkFinish) Descriptor() ([]byte, []int) {
 	return file_api_commandpb_command_proto_rawDescGZIP(), []int{64}
 }
 
+// RestoreAdvance records how far the calling job has restored its workspace.
+type RestoreAdvance struct {
+	state         protoimpl.MessageState      `protogen:"open.v1"`
+	Request       *workspacepb.AdvanceRequest `protobuf:"bytes,1,opt,name=request,proto3" json:"request,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RestoreAdvance) Reset() {
+	*x = RestoreAdvance{}
+	mi := &file_api_commandpb_command_proto_msgTypes[65]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RestoreAdvance) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RestoreAdvance) ProtoMessage() {}
+
+func (x *RestoreAdvance) ProtoReflect() protoreflect.Message {
+	mi := &file_api_commandpb_command_proto_msgTypes[65]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RestoreAdvance.ProtoReflect.Descriptor instead.
+func (*RestoreAdvance) Descriptor() ([]byte, []int) {
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{65}
+}
+
+func (x *RestoreAdvance) GetRequest() *workspacepb.AdvanceRequest {
+	if x != nil {
+		return x.Request
+	}
+	return nil
+}
+
 // WorkspaceForget deletes the rows of the workspace that the calling job destroys.
 type WorkspaceForget struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -6203,7 +6265,7 @@ type WorkspaceForget struct {
 
 func (x *WorkspaceForget) Reset() {
 	*x = WorkspaceForget{}
-	mi := &file_api_commandpb_command_proto_msgTypes[65]
+	mi := &file_api_commandpb_command_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6215,7 +6277,7 @@ func (x *WorkspaceForget) String() string {
 func (*WorkspaceForget) ProtoMessage() {}
 
 func (x *WorkspaceForget) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[65]
+	mi := &file_api_commandpb_command_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6228,7 +6290,7 @@ func (x *WorkspaceForget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkspaceForget.ProtoReflect.Descriptor instead.
 func (*WorkspaceForget) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{65}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{66}
 }
 
 type BuildCreate struct {
@@ -6240,7 +6302,7 @@ type BuildCreate struct {
 
 func (x *BuildCreate) Reset() {
 	*x = BuildCreate{}
-	mi := &file_api_commandpb_command_proto_msgTypes[66]
+	mi := &file_api_commandpb_command_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6252,7 +6314,7 @@ func (x *BuildCreate) String() string {
 func (*BuildCreate) ProtoMessage() {}
 
 func (x *BuildCreate) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[66]
+	mi := &file_api_commandpb_command_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6265,7 +6327,7 @@ func (x *BuildCreate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BuildCreate.ProtoReflect.Descriptor instead.
 func (*BuildCreate) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{66}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *BuildCreate) GetBuild() *deploymentpb.Build {
@@ -6287,7 +6349,7 @@ type BuildFinish struct {
 
 func (x *BuildFinish) Reset() {
 	*x = BuildFinish{}
-	mi := &file_api_commandpb_command_proto_msgTypes[67]
+	mi := &file_api_commandpb_command_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6299,7 +6361,7 @@ func (x *BuildFinish) String() string {
 func (*BuildFinish) ProtoMessage() {}
 
 func (x *BuildFinish) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[67]
+	mi := &file_api_commandpb_command_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6312,7 +6374,7 @@ func (x *BuildFinish) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BuildFinish.ProtoReflect.Descriptor instead.
 func (*BuildFinish) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{67}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *BuildFinish) GetId() string {
@@ -6353,7 +6415,7 @@ type DeploymentCreate struct {
 
 func (x *DeploymentCreate) Reset() {
 	*x = DeploymentCreate{}
-	mi := &file_api_commandpb_command_proto_msgTypes[68]
+	mi := &file_api_commandpb_command_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6365,7 +6427,7 @@ func (x *DeploymentCreate) String() string {
 func (*DeploymentCreate) ProtoMessage() {}
 
 func (x *DeploymentCreate) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[68]
+	mi := &file_api_commandpb_command_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6378,7 +6440,7 @@ func (x *DeploymentCreate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeploymentCreate.ProtoReflect.Descriptor instead.
 func (*DeploymentCreate) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{68}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *DeploymentCreate) GetDeployment() *deploymentpb.Deployment {
@@ -6407,7 +6469,7 @@ type DeploymentFinish struct {
 
 func (x *DeploymentFinish) Reset() {
 	*x = DeploymentFinish{}
-	mi := &file_api_commandpb_command_proto_msgTypes[69]
+	mi := &file_api_commandpb_command_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6419,7 +6481,7 @@ func (x *DeploymentFinish) String() string {
 func (*DeploymentFinish) ProtoMessage() {}
 
 func (x *DeploymentFinish) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[69]
+	mi := &file_api_commandpb_command_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6432,7 +6494,7 @@ func (x *DeploymentFinish) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeploymentFinish.ProtoReflect.Descriptor instead.
 func (*DeploymentFinish) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{69}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *DeploymentFinish) GetId() string {
@@ -6473,7 +6535,7 @@ type DeploymentDestroy struct {
 
 func (x *DeploymentDestroy) Reset() {
 	*x = DeploymentDestroy{}
-	mi := &file_api_commandpb_command_proto_msgTypes[70]
+	mi := &file_api_commandpb_command_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6485,7 +6547,7 @@ func (x *DeploymentDestroy) String() string {
 func (*DeploymentDestroy) ProtoMessage() {}
 
 func (x *DeploymentDestroy) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[70]
+	mi := &file_api_commandpb_command_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6498,7 +6560,7 @@ func (x *DeploymentDestroy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeploymentDestroy.ProtoReflect.Descriptor instead.
 func (*DeploymentDestroy) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{70}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *DeploymentDestroy) GetId() string {
@@ -6525,7 +6587,7 @@ type DeploymentRestart struct {
 
 func (x *DeploymentRestart) Reset() {
 	*x = DeploymentRestart{}
-	mi := &file_api_commandpb_command_proto_msgTypes[71]
+	mi := &file_api_commandpb_command_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6537,7 +6599,7 @@ func (x *DeploymentRestart) String() string {
 func (*DeploymentRestart) ProtoMessage() {}
 
 func (x *DeploymentRestart) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[71]
+	mi := &file_api_commandpb_command_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6550,7 +6612,7 @@ func (x *DeploymentRestart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeploymentRestart.ProtoReflect.Descriptor instead.
 func (*DeploymentRestart) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{71}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *DeploymentRestart) GetId() string {
@@ -6572,7 +6634,7 @@ type DeploymentScale struct {
 
 func (x *DeploymentScale) Reset() {
 	*x = DeploymentScale{}
-	mi := &file_api_commandpb_command_proto_msgTypes[72]
+	mi := &file_api_commandpb_command_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6584,7 +6646,7 @@ func (x *DeploymentScale) String() string {
 func (*DeploymentScale) ProtoMessage() {}
 
 func (x *DeploymentScale) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[72]
+	mi := &file_api_commandpb_command_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6597,7 +6659,7 @@ func (x *DeploymentScale) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeploymentScale.ProtoReflect.Descriptor instead.
 func (*DeploymentScale) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{72}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *DeploymentScale) GetId() string {
@@ -6630,7 +6692,7 @@ type ReleaseCreate struct {
 
 func (x *ReleaseCreate) Reset() {
 	*x = ReleaseCreate{}
-	mi := &file_api_commandpb_command_proto_msgTypes[73]
+	mi := &file_api_commandpb_command_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6642,7 +6704,7 @@ func (x *ReleaseCreate) String() string {
 func (*ReleaseCreate) ProtoMessage() {}
 
 func (x *ReleaseCreate) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[73]
+	mi := &file_api_commandpb_command_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6655,7 +6717,7 @@ func (x *ReleaseCreate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseCreate.ProtoReflect.Descriptor instead.
 func (*ReleaseCreate) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{73}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *ReleaseCreate) GetRelease() *deploymentpb.Release {
@@ -6678,7 +6740,7 @@ type ReleaseFinish struct {
 
 func (x *ReleaseFinish) Reset() {
 	*x = ReleaseFinish{}
-	mi := &file_api_commandpb_command_proto_msgTypes[74]
+	mi := &file_api_commandpb_command_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6690,7 +6752,7 @@ func (x *ReleaseFinish) String() string {
 func (*ReleaseFinish) ProtoMessage() {}
 
 func (x *ReleaseFinish) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[74]
+	mi := &file_api_commandpb_command_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6703,7 +6765,7 @@ func (x *ReleaseFinish) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseFinish.ProtoReflect.Descriptor instead.
 func (*ReleaseFinish) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{74}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *ReleaseFinish) GetId() string {
@@ -6752,7 +6814,7 @@ type InstanceAttach struct {
 
 func (x *InstanceAttach) Reset() {
 	*x = InstanceAttach{}
-	mi := &file_api_commandpb_command_proto_msgTypes[75]
+	mi := &file_api_commandpb_command_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6764,7 +6826,7 @@ func (x *InstanceAttach) String() string {
 func (*InstanceAttach) ProtoMessage() {}
 
 func (x *InstanceAttach) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[75]
+	mi := &file_api_commandpb_command_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6777,7 +6839,7 @@ func (x *InstanceAttach) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InstanceAttach.ProtoReflect.Descriptor instead.
 func (*InstanceAttach) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{75}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *InstanceAttach) GetInstance() *deploymentpb.Instance {
@@ -6813,7 +6875,7 @@ type InstanceUpdate struct {
 
 func (x *InstanceUpdate) Reset() {
 	*x = InstanceUpdate{}
-	mi := &file_api_commandpb_command_proto_msgTypes[76]
+	mi := &file_api_commandpb_command_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6825,7 +6887,7 @@ func (x *InstanceUpdate) String() string {
 func (*InstanceUpdate) ProtoMessage() {}
 
 func (x *InstanceUpdate) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[76]
+	mi := &file_api_commandpb_command_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6838,7 +6900,7 @@ func (x *InstanceUpdate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InstanceUpdate.ProtoReflect.Descriptor instead.
 func (*InstanceUpdate) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{76}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *InstanceUpdate) GetId() string {
@@ -6971,7 +7033,7 @@ type DeploymentsSleep struct {
 
 func (x *DeploymentsSleep) Reset() {
 	*x = DeploymentsSleep{}
-	mi := &file_api_commandpb_command_proto_msgTypes[77]
+	mi := &file_api_commandpb_command_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6983,7 +7045,7 @@ func (x *DeploymentsSleep) String() string {
 func (*DeploymentsSleep) ProtoMessage() {}
 
 func (x *DeploymentsSleep) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[77]
+	mi := &file_api_commandpb_command_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6996,7 +7058,7 @@ func (x *DeploymentsSleep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeploymentsSleep.ProtoReflect.Descriptor instead.
 func (*DeploymentsSleep) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{77}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *DeploymentsSleep) GetDeployments() []*DeploymentsSleep_Deployment {
@@ -7016,7 +7078,7 @@ type DeploymentsWake struct {
 
 func (x *DeploymentsWake) Reset() {
 	*x = DeploymentsWake{}
-	mi := &file_api_commandpb_command_proto_msgTypes[78]
+	mi := &file_api_commandpb_command_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7028,7 +7090,7 @@ func (x *DeploymentsWake) String() string {
 func (*DeploymentsWake) ProtoMessage() {}
 
 func (x *DeploymentsWake) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[78]
+	mi := &file_api_commandpb_command_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7041,7 +7103,7 @@ func (x *DeploymentsWake) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeploymentsWake.ProtoReflect.Descriptor instead.
 func (*DeploymentsWake) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{78}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *DeploymentsWake) GetIds() []string {
@@ -7063,7 +7125,7 @@ type RestartGrant struct {
 
 func (x *RestartGrant) Reset() {
 	*x = RestartGrant{}
-	mi := &file_api_commandpb_command_proto_msgTypes[79]
+	mi := &file_api_commandpb_command_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7075,7 +7137,7 @@ func (x *RestartGrant) String() string {
 func (*RestartGrant) ProtoMessage() {}
 
 func (x *RestartGrant) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[79]
+	mi := &file_api_commandpb_command_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7088,7 +7150,7 @@ func (x *RestartGrant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestartGrant.ProtoReflect.Descriptor instead.
 func (*RestartGrant) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{79}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *RestartGrant) GetDeploymentId() string {
@@ -7118,7 +7180,7 @@ type ExecStart struct {
 
 func (x *ExecStart) Reset() {
 	*x = ExecStart{}
-	mi := &file_api_commandpb_command_proto_msgTypes[80]
+	mi := &file_api_commandpb_command_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7130,7 +7192,7 @@ func (x *ExecStart) String() string {
 func (*ExecStart) ProtoMessage() {}
 
 func (x *ExecStart) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[80]
+	mi := &file_api_commandpb_command_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7143,7 +7205,7 @@ func (x *ExecStart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecStart.ProtoReflect.Descriptor instead.
 func (*ExecStart) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{80}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *ExecStart) GetSession() *execpb.Session {
@@ -7174,7 +7236,7 @@ type ExecEnd struct {
 
 func (x *ExecEnd) Reset() {
 	*x = ExecEnd{}
-	mi := &file_api_commandpb_command_proto_msgTypes[81]
+	mi := &file_api_commandpb_command_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7186,7 +7248,7 @@ func (x *ExecEnd) String() string {
 func (*ExecEnd) ProtoMessage() {}
 
 func (x *ExecEnd) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[81]
+	mi := &file_api_commandpb_command_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7199,7 +7261,7 @@ func (x *ExecEnd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecEnd.ProtoReflect.Descriptor instead.
 func (*ExecEnd) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{81}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *ExecEnd) GetId() string {
@@ -7239,7 +7301,7 @@ type RunnerAttach struct {
 
 func (x *RunnerAttach) Reset() {
 	*x = RunnerAttach{}
-	mi := &file_api_commandpb_command_proto_msgTypes[82]
+	mi := &file_api_commandpb_command_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7251,7 +7313,7 @@ func (x *RunnerAttach) String() string {
 func (*RunnerAttach) ProtoMessage() {}
 
 func (x *RunnerAttach) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[82]
+	mi := &file_api_commandpb_command_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7264,7 +7326,7 @@ func (x *RunnerAttach) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunnerAttach.ProtoReflect.Descriptor instead.
 func (*RunnerAttach) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{82}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *RunnerAttach) GetRunner() *runnerpb.Runner {
@@ -7287,7 +7349,7 @@ type RunnerDetach struct {
 
 func (x *RunnerDetach) Reset() {
 	*x = RunnerDetach{}
-	mi := &file_api_commandpb_command_proto_msgTypes[83]
+	mi := &file_api_commandpb_command_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7299,7 +7361,7 @@ func (x *RunnerDetach) String() string {
 func (*RunnerDetach) ProtoMessage() {}
 
 func (x *RunnerDetach) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[83]
+	mi := &file_api_commandpb_command_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7312,7 +7374,7 @@ func (x *RunnerDetach) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunnerDetach.ProtoReflect.Descriptor instead.
 func (*RunnerDetach) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{83}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *RunnerDetach) GetId() string {
@@ -7362,7 +7424,7 @@ type SwarmSet struct {
 
 func (x *SwarmSet) Reset() {
 	*x = SwarmSet{}
-	mi := &file_api_commandpb_command_proto_msgTypes[84]
+	mi := &file_api_commandpb_command_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7374,7 +7436,7 @@ func (x *SwarmSet) String() string {
 func (*SwarmSet) ProtoMessage() {}
 
 func (x *SwarmSet) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[84]
+	mi := &file_api_commandpb_command_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7387,7 +7449,7 @@ func (x *SwarmSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SwarmSet.ProtoReflect.Descriptor instead.
 func (*SwarmSet) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{84}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *SwarmSet) GetFence() *deploymentpb.Fence {
@@ -7415,7 +7477,7 @@ type JobSubmit struct {
 
 func (x *JobSubmit) Reset() {
 	*x = JobSubmit{}
-	mi := &file_api_commandpb_command_proto_msgTypes[85]
+	mi := &file_api_commandpb_command_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7427,7 +7489,7 @@ func (x *JobSubmit) String() string {
 func (*JobSubmit) ProtoMessage() {}
 
 func (x *JobSubmit) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[85]
+	mi := &file_api_commandpb_command_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7440,7 +7502,7 @@ func (x *JobSubmit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobSubmit.ProtoReflect.Descriptor instead.
 func (*JobSubmit) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{85}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *JobSubmit) GetId() string {
@@ -7477,7 +7539,7 @@ type JobAssign struct {
 
 func (x *JobAssign) Reset() {
 	*x = JobAssign{}
-	mi := &file_api_commandpb_command_proto_msgTypes[86]
+	mi := &file_api_commandpb_command_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7489,7 +7551,7 @@ func (x *JobAssign) String() string {
 func (*JobAssign) ProtoMessage() {}
 
 func (x *JobAssign) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[86]
+	mi := &file_api_commandpb_command_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7502,7 +7564,7 @@ func (x *JobAssign) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobAssign.ProtoReflect.Descriptor instead.
 func (*JobAssign) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{86}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *JobAssign) GetId() string {
@@ -7536,7 +7598,7 @@ type JobStage struct {
 
 func (x *JobStage) Reset() {
 	*x = JobStage{}
-	mi := &file_api_commandpb_command_proto_msgTypes[87]
+	mi := &file_api_commandpb_command_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7548,7 +7610,7 @@ func (x *JobStage) String() string {
 func (*JobStage) ProtoMessage() {}
 
 func (x *JobStage) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[87]
+	mi := &file_api_commandpb_command_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7561,7 +7623,7 @@ func (x *JobStage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobStage.ProtoReflect.Descriptor instead.
 func (*JobStage) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{87}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *JobStage) GetFence() *deploymentpb.Fence {
@@ -7595,7 +7657,7 @@ type JobFinish struct {
 
 func (x *JobFinish) Reset() {
 	*x = JobFinish{}
-	mi := &file_api_commandpb_command_proto_msgTypes[88]
+	mi := &file_api_commandpb_command_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7607,7 +7669,7 @@ func (x *JobFinish) String() string {
 func (*JobFinish) ProtoMessage() {}
 
 func (x *JobFinish) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[88]
+	mi := &file_api_commandpb_command_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7620,7 +7682,7 @@ func (x *JobFinish) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobFinish.ProtoReflect.Descriptor instead.
 func (*JobFinish) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{88}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *JobFinish) GetFence() *deploymentpb.Fence {
@@ -7696,7 +7758,7 @@ type JobCancel struct {
 
 func (x *JobCancel) Reset() {
 	*x = JobCancel{}
-	mi := &file_api_commandpb_command_proto_msgTypes[89]
+	mi := &file_api_commandpb_command_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7708,7 +7770,7 @@ func (x *JobCancel) String() string {
 func (*JobCancel) ProtoMessage() {}
 
 func (x *JobCancel) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[89]
+	mi := &file_api_commandpb_command_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7721,7 +7783,7 @@ func (x *JobCancel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobCancel.ProtoReflect.Descriptor instead.
 func (*JobCancel) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{89}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *JobCancel) GetId() string {
@@ -7745,7 +7807,7 @@ type JobExpire struct {
 
 func (x *JobExpire) Reset() {
 	*x = JobExpire{}
-	mi := &file_api_commandpb_command_proto_msgTypes[90]
+	mi := &file_api_commandpb_command_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7757,7 +7819,7 @@ func (x *JobExpire) String() string {
 func (*JobExpire) ProtoMessage() {}
 
 func (x *JobExpire) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[90]
+	mi := &file_api_commandpb_command_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7770,7 +7832,7 @@ func (x *JobExpire) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobExpire.ProtoReflect.Descriptor instead.
 func (*JobExpire) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{90}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *JobExpire) GetFence() *deploymentpb.Fence {
@@ -7818,7 +7880,7 @@ type Prune struct {
 
 func (x *Prune) Reset() {
 	*x = Prune{}
-	mi := &file_api_commandpb_command_proto_msgTypes[91]
+	mi := &file_api_commandpb_command_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7830,7 +7892,7 @@ func (x *Prune) String() string {
 func (*Prune) ProtoMessage() {}
 
 func (x *Prune) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[91]
+	mi := &file_api_commandpb_command_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7843,7 +7905,7 @@ func (x *Prune) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Prune.ProtoReflect.Descriptor instead.
 func (*Prune) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{91}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *Prune) GetMax() uint32 {
@@ -7899,7 +7961,7 @@ type HostnameAdd struct {
 
 func (x *HostnameAdd) Reset() {
 	*x = HostnameAdd{}
-	mi := &file_api_commandpb_command_proto_msgTypes[92]
+	mi := &file_api_commandpb_command_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7911,7 +7973,7 @@ func (x *HostnameAdd) String() string {
 func (*HostnameAdd) ProtoMessage() {}
 
 func (x *HostnameAdd) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[92]
+	mi := &file_api_commandpb_command_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7924,7 +7986,7 @@ func (x *HostnameAdd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HostnameAdd.ProtoReflect.Descriptor instead.
 func (*HostnameAdd) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{92}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *HostnameAdd) GetHostname() *hostnamepb.Hostname {
@@ -7943,7 +8005,7 @@ type HostnameDelete struct {
 
 func (x *HostnameDelete) Reset() {
 	*x = HostnameDelete{}
-	mi := &file_api_commandpb_command_proto_msgTypes[93]
+	mi := &file_api_commandpb_command_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7955,7 +8017,7 @@ func (x *HostnameDelete) String() string {
 func (*HostnameDelete) ProtoMessage() {}
 
 func (x *HostnameDelete) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[93]
+	mi := &file_api_commandpb_command_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7968,7 +8030,7 @@ func (x *HostnameDelete) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HostnameDelete.ProtoReflect.Descriptor instead.
 func (*HostnameDelete) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{93}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *HostnameDelete) GetName() string {
@@ -7990,7 +8052,7 @@ type LabelsReserve struct {
 
 func (x *LabelsReserve) Reset() {
 	*x = LabelsReserve{}
-	mi := &file_api_commandpb_command_proto_msgTypes[94]
+	mi := &file_api_commandpb_command_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8002,7 +8064,7 @@ func (x *LabelsReserve) String() string {
 func (*LabelsReserve) ProtoMessage() {}
 
 func (x *LabelsReserve) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[94]
+	mi := &file_api_commandpb_command_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8015,7 +8077,7 @@ func (x *LabelsReserve) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LabelsReserve.ProtoReflect.Descriptor instead.
 func (*LabelsReserve) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{94}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *LabelsReserve) GetApp() *apppb.Ref {
@@ -8049,7 +8111,7 @@ type HostnameRedirect struct {
 
 func (x *HostnameRedirect) Reset() {
 	*x = HostnameRedirect{}
-	mi := &file_api_commandpb_command_proto_msgTypes[95]
+	mi := &file_api_commandpb_command_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8061,7 +8123,7 @@ func (x *HostnameRedirect) String() string {
 func (*HostnameRedirect) ProtoMessage() {}
 
 func (x *HostnameRedirect) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[95]
+	mi := &file_api_commandpb_command_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8074,7 +8136,7 @@ func (x *HostnameRedirect) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HostnameRedirect.ProtoReflect.Descriptor instead.
 func (*HostnameRedirect) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{95}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *HostnameRedirect) GetHostname() *hostnamepb.Hostname {
@@ -8096,7 +8158,7 @@ type PathAdd struct {
 
 func (x *PathAdd) Reset() {
 	*x = PathAdd{}
-	mi := &file_api_commandpb_command_proto_msgTypes[96]
+	mi := &file_api_commandpb_command_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8108,7 +8170,7 @@ func (x *PathAdd) String() string {
 func (*PathAdd) ProtoMessage() {}
 
 func (x *PathAdd) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[96]
+	mi := &file_api_commandpb_command_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8121,7 +8183,7 @@ func (x *PathAdd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PathAdd.ProtoReflect.Descriptor instead.
 func (*PathAdd) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{96}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *PathAdd) GetHost() string {
@@ -8155,7 +8217,7 @@ type PathDelete struct {
 
 func (x *PathDelete) Reset() {
 	*x = PathDelete{}
-	mi := &file_api_commandpb_command_proto_msgTypes[97]
+	mi := &file_api_commandpb_command_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8167,7 +8229,7 @@ func (x *PathDelete) String() string {
 func (*PathDelete) ProtoMessage() {}
 
 func (x *PathDelete) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[97]
+	mi := &file_api_commandpb_command_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8180,7 +8242,7 @@ func (x *PathDelete) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PathDelete.ProtoReflect.Descriptor instead.
 func (*PathDelete) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{97}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *PathDelete) GetHost() string {
@@ -8210,7 +8272,7 @@ type RulesSet struct {
 
 func (x *RulesSet) Reset() {
 	*x = RulesSet{}
-	mi := &file_api_commandpb_command_proto_msgTypes[98]
+	mi := &file_api_commandpb_command_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8222,7 +8284,7 @@ func (x *RulesSet) String() string {
 func (*RulesSet) ProtoMessage() {}
 
 func (x *RulesSet) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[98]
+	mi := &file_api_commandpb_command_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8235,7 +8297,7 @@ func (x *RulesSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RulesSet.ProtoReflect.Descriptor instead.
 func (*RulesSet) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{98}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *RulesSet) GetApp() *apppb.Ref {
@@ -8277,7 +8339,7 @@ type MaintenanceSet struct {
 
 func (x *MaintenanceSet) Reset() {
 	*x = MaintenanceSet{}
-	mi := &file_api_commandpb_command_proto_msgTypes[99]
+	mi := &file_api_commandpb_command_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8289,7 +8351,7 @@ func (x *MaintenanceSet) String() string {
 func (*MaintenanceSet) ProtoMessage() {}
 
 func (x *MaintenanceSet) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[99]
+	mi := &file_api_commandpb_command_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8302,7 +8364,7 @@ func (x *MaintenanceSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MaintenanceSet.ProtoReflect.Descriptor instead.
 func (*MaintenanceSet) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{99}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *MaintenanceSet) GetApp() *apppb.Ref {
@@ -8329,7 +8391,7 @@ type PortRangesChange struct {
 
 func (x *PortRangesChange) Reset() {
 	*x = PortRangesChange{}
-	mi := &file_api_commandpb_command_proto_msgTypes[100]
+	mi := &file_api_commandpb_command_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8341,7 +8403,7 @@ func (x *PortRangesChange) String() string {
 func (*PortRangesChange) ProtoMessage() {}
 
 func (x *PortRangesChange) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[100]
+	mi := &file_api_commandpb_command_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8354,7 +8416,7 @@ func (x *PortRangesChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PortRangesChange.ProtoReflect.Descriptor instead.
 func (*PortRangesChange) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{100}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *PortRangesChange) GetChange() *portpb.ChangeRangesRequest {
@@ -8375,7 +8437,7 @@ type PortsReport struct {
 
 func (x *PortsReport) Reset() {
 	*x = PortsReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[101]
+	mi := &file_api_commandpb_command_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8387,7 +8449,7 @@ func (x *PortsReport) String() string {
 func (*PortsReport) ProtoMessage() {}
 
 func (x *PortsReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[101]
+	mi := &file_api_commandpb_command_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8400,7 +8462,7 @@ func (x *PortsReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PortsReport.ProtoReflect.Descriptor instead.
 func (*PortsReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{101}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *PortsReport) GetNodeId() string {
@@ -8427,7 +8489,7 @@ type PortResult struct {
 
 func (x *PortResult) Reset() {
 	*x = PortResult{}
-	mi := &file_api_commandpb_command_proto_msgTypes[102]
+	mi := &file_api_commandpb_command_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8439,7 +8501,7 @@ func (x *PortResult) String() string {
 func (*PortResult) ProtoMessage() {}
 
 func (x *PortResult) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[102]
+	mi := &file_api_commandpb_command_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8452,7 +8514,7 @@ func (x *PortResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PortResult.ProtoReflect.Descriptor instead.
 func (*PortResult) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{102}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *PortResult) GetNumber() uint32 {
@@ -8484,7 +8546,7 @@ type ScheduleDue struct {
 
 func (x *ScheduleDue) Reset() {
 	*x = ScheduleDue{}
-	mi := &file_api_commandpb_command_proto_msgTypes[103]
+	mi := &file_api_commandpb_command_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8496,7 +8558,7 @@ func (x *ScheduleDue) String() string {
 func (*ScheduleDue) ProtoMessage() {}
 
 func (x *ScheduleDue) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[103]
+	mi := &file_api_commandpb_command_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8509,7 +8571,7 @@ func (x *ScheduleDue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleDue.ProtoReflect.Descriptor instead.
 func (*ScheduleDue) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{103}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *ScheduleDue) GetApp() *apppb.Ref {
@@ -8566,7 +8628,7 @@ type ScheduleStart struct {
 
 func (x *ScheduleStart) Reset() {
 	*x = ScheduleStart{}
-	mi := &file_api_commandpb_command_proto_msgTypes[104]
+	mi := &file_api_commandpb_command_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8578,7 +8640,7 @@ func (x *ScheduleStart) String() string {
 func (*ScheduleStart) ProtoMessage() {}
 
 func (x *ScheduleStart) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[104]
+	mi := &file_api_commandpb_command_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8591,7 +8653,7 @@ func (x *ScheduleStart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleStart.ProtoReflect.Descriptor instead.
 func (*ScheduleStart) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{104}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *ScheduleStart) GetApp() *apppb.Ref {
@@ -8626,7 +8688,7 @@ type ScheduleStop struct {
 
 func (x *ScheduleStop) Reset() {
 	*x = ScheduleStop{}
-	mi := &file_api_commandpb_command_proto_msgTypes[105]
+	mi := &file_api_commandpb_command_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8638,7 +8700,7 @@ func (x *ScheduleStop) String() string {
 func (*ScheduleStop) ProtoMessage() {}
 
 func (x *ScheduleStop) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[105]
+	mi := &file_api_commandpb_command_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8651,7 +8713,7 @@ func (x *ScheduleStop) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleStop.ProtoReflect.Descriptor instead.
 func (*ScheduleStop) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{105}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *ScheduleStop) GetApp() *apppb.Ref {
@@ -8680,7 +8742,7 @@ type ScheduleClaim struct {
 
 func (x *ScheduleClaim) Reset() {
 	*x = ScheduleClaim{}
-	mi := &file_api_commandpb_command_proto_msgTypes[106]
+	mi := &file_api_commandpb_command_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8692,7 +8754,7 @@ func (x *ScheduleClaim) String() string {
 func (*ScheduleClaim) ProtoMessage() {}
 
 func (x *ScheduleClaim) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[106]
+	mi := &file_api_commandpb_command_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8705,7 +8767,7 @@ func (x *ScheduleClaim) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleClaim.ProtoReflect.Descriptor instead.
 func (*ScheduleClaim) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{106}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *ScheduleClaim) GetId() string {
@@ -8745,7 +8807,7 @@ type ScheduleReport struct {
 
 func (x *ScheduleReport) Reset() {
 	*x = ScheduleReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[107]
+	mi := &file_api_commandpb_command_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8757,7 +8819,7 @@ func (x *ScheduleReport) String() string {
 func (*ScheduleReport) ProtoMessage() {}
 
 func (x *ScheduleReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[107]
+	mi := &file_api_commandpb_command_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8770,7 +8832,7 @@ func (x *ScheduleReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleReport.ProtoReflect.Descriptor instead.
 func (*ScheduleReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{107}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *ScheduleReport) GetId() string {
@@ -8824,7 +8886,7 @@ type URLSettingsSet struct {
 
 func (x *URLSettingsSet) Reset() {
 	*x = URLSettingsSet{}
-	mi := &file_api_commandpb_command_proto_msgTypes[108]
+	mi := &file_api_commandpb_command_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8836,7 +8898,7 @@ func (x *URLSettingsSet) String() string {
 func (*URLSettingsSet) ProtoMessage() {}
 
 func (x *URLSettingsSet) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[108]
+	mi := &file_api_commandpb_command_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8849,7 +8911,7 @@ func (x *URLSettingsSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use URLSettingsSet.ProtoReflect.Descriptor instead.
 func (*URLSettingsSet) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{108}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *URLSettingsSet) GetSettings() *hostnamepb.Settings {
@@ -8868,7 +8930,7 @@ type CertificatePut struct {
 
 func (x *CertificatePut) Reset() {
 	*x = CertificatePut{}
-	mi := &file_api_commandpb_command_proto_msgTypes[109]
+	mi := &file_api_commandpb_command_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8880,7 +8942,7 @@ func (x *CertificatePut) String() string {
 func (*CertificatePut) ProtoMessage() {}
 
 func (x *CertificatePut) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[109]
+	mi := &file_api_commandpb_command_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8893,7 +8955,7 @@ func (x *CertificatePut) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificatePut.ProtoReflect.Descriptor instead.
 func (*CertificatePut) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{109}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *CertificatePut) GetCertificate() *hostnamepb.Certificate {
@@ -8912,7 +8974,7 @@ type CertificateDelete struct {
 
 func (x *CertificateDelete) Reset() {
 	*x = CertificateDelete{}
-	mi := &file_api_commandpb_command_proto_msgTypes[110]
+	mi := &file_api_commandpb_command_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8924,7 +8986,7 @@ func (x *CertificateDelete) String() string {
 func (*CertificateDelete) ProtoMessage() {}
 
 func (x *CertificateDelete) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[110]
+	mi := &file_api_commandpb_command_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8937,7 +8999,7 @@ func (x *CertificateDelete) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificateDelete.ProtoReflect.Descriptor instead.
 func (*CertificateDelete) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{110}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *CertificateDelete) GetName() string {
@@ -8957,7 +9019,7 @@ type ChallengeSet struct {
 
 func (x *ChallengeSet) Reset() {
 	*x = ChallengeSet{}
-	mi := &file_api_commandpb_command_proto_msgTypes[111]
+	mi := &file_api_commandpb_command_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8969,7 +9031,7 @@ func (x *ChallengeSet) String() string {
 func (*ChallengeSet) ProtoMessage() {}
 
 func (x *ChallengeSet) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[111]
+	mi := &file_api_commandpb_command_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8982,7 +9044,7 @@ func (x *ChallengeSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChallengeSet.ProtoReflect.Descriptor instead.
 func (*ChallengeSet) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{111}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *ChallengeSet) GetChallenge() *hostnamepb.Challenge {
@@ -9002,7 +9064,7 @@ type NotifyAdd struct {
 
 func (x *NotifyAdd) Reset() {
 	*x = NotifyAdd{}
-	mi := &file_api_commandpb_command_proto_msgTypes[112]
+	mi := &file_api_commandpb_command_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9014,7 +9076,7 @@ func (x *NotifyAdd) String() string {
 func (*NotifyAdd) ProtoMessage() {}
 
 func (x *NotifyAdd) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[112]
+	mi := &file_api_commandpb_command_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9027,7 +9089,7 @@ func (x *NotifyAdd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotifyAdd.ProtoReflect.Descriptor instead.
 func (*NotifyAdd) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{112}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *NotifyAdd) GetTarget() *notifypb.Target {
@@ -9046,7 +9108,7 @@ type NotifyRemove struct {
 
 func (x *NotifyRemove) Reset() {
 	*x = NotifyRemove{}
-	mi := &file_api_commandpb_command_proto_msgTypes[113]
+	mi := &file_api_commandpb_command_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9058,7 +9120,7 @@ func (x *NotifyRemove) String() string {
 func (*NotifyRemove) ProtoMessage() {}
 
 func (x *NotifyRemove) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[113]
+	mi := &file_api_commandpb_command_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9071,7 +9133,7 @@ func (x *NotifyRemove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotifyRemove.ProtoReflect.Descriptor instead.
 func (*NotifyRemove) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{113}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *NotifyRemove) GetId() string {
@@ -9092,7 +9154,7 @@ type NotifyTest struct {
 
 func (x *NotifyTest) Reset() {
 	*x = NotifyTest{}
-	mi := &file_api_commandpb_command_proto_msgTypes[114]
+	mi := &file_api_commandpb_command_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9104,7 +9166,7 @@ func (x *NotifyTest) String() string {
 func (*NotifyTest) ProtoMessage() {}
 
 func (x *NotifyTest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[114]
+	mi := &file_api_commandpb_command_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9117,7 +9179,7 @@ func (x *NotifyTest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotifyTest.ProtoReflect.Descriptor instead.
 func (*NotifyTest) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{114}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *NotifyTest) GetId() string {
@@ -9145,7 +9207,7 @@ type NotifyAlerts struct {
 
 func (x *NotifyAlerts) Reset() {
 	*x = NotifyAlerts{}
-	mi := &file_api_commandpb_command_proto_msgTypes[115]
+	mi := &file_api_commandpb_command_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9157,7 +9219,7 @@ func (x *NotifyAlerts) String() string {
 func (*NotifyAlerts) ProtoMessage() {}
 
 func (x *NotifyAlerts) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[115]
+	mi := &file_api_commandpb_command_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9170,7 +9232,7 @@ func (x *NotifyAlerts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotifyAlerts.ProtoReflect.Descriptor instead.
 func (*NotifyAlerts) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{115}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *NotifyAlerts) GetAlerts() []*notifypb.Alert {
@@ -9201,7 +9263,7 @@ type NotifyAttempt struct {
 
 func (x *NotifyAttempt) Reset() {
 	*x = NotifyAttempt{}
-	mi := &file_api_commandpb_command_proto_msgTypes[116]
+	mi := &file_api_commandpb_command_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9213,7 +9275,7 @@ func (x *NotifyAttempt) String() string {
 func (*NotifyAttempt) ProtoMessage() {}
 
 func (x *NotifyAttempt) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[116]
+	mi := &file_api_commandpb_command_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9226,7 +9288,7 @@ func (x *NotifyAttempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotifyAttempt.ProtoReflect.Descriptor instead.
 func (*NotifyAttempt) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{116}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *NotifyAttempt) GetId() string {
@@ -9271,7 +9333,7 @@ type NotifyReport struct {
 
 func (x *NotifyReport) Reset() {
 	*x = NotifyReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[117]
+	mi := &file_api_commandpb_command_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9283,7 +9345,7 @@ func (x *NotifyReport) String() string {
 func (*NotifyReport) ProtoMessage() {}
 
 func (x *NotifyReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[117]
+	mi := &file_api_commandpb_command_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9296,7 +9358,7 @@ func (x *NotifyReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotifyReport.ProtoReflect.Descriptor instead.
 func (*NotifyReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{117}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *NotifyReport) GetId() string {
@@ -9345,7 +9407,7 @@ type PostAttempt struct {
 
 func (x *PostAttempt) Reset() {
 	*x = PostAttempt{}
-	mi := &file_api_commandpb_command_proto_msgTypes[118]
+	mi := &file_api_commandpb_command_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9357,7 +9419,7 @@ func (x *PostAttempt) String() string {
 func (*PostAttempt) ProtoMessage() {}
 
 func (x *PostAttempt) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[118]
+	mi := &file_api_commandpb_command_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9370,7 +9432,7 @@ func (x *PostAttempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PostAttempt.ProtoReflect.Descriptor instead.
 func (*PostAttempt) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{118}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{119}
 }
 
 func (x *PostAttempt) GetProject() string {
@@ -9403,7 +9465,7 @@ type PostReport struct {
 
 func (x *PostReport) Reset() {
 	*x = PostReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[119]
+	mi := &file_api_commandpb_command_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9415,7 +9477,7 @@ func (x *PostReport) String() string {
 func (*PostReport) ProtoMessage() {}
 
 func (x *PostReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[119]
+	mi := &file_api_commandpb_command_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9428,7 +9490,7 @@ func (x *PostReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PostReport.ProtoReflect.Descriptor instead.
 func (*PostReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{119}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *PostReport) GetProject() string {
@@ -9490,7 +9552,7 @@ type LockTxn struct {
 
 func (x *LockTxn) Reset() {
 	*x = LockTxn{}
-	mi := &file_api_commandpb_command_proto_msgTypes[120]
+	mi := &file_api_commandpb_command_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9502,7 +9564,7 @@ func (x *LockTxn) String() string {
 func (*LockTxn) ProtoMessage() {}
 
 func (x *LockTxn) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[120]
+	mi := &file_api_commandpb_command_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9515,7 +9577,7 @@ func (x *LockTxn) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockTxn.ProtoReflect.Descriptor instead.
 func (*LockTxn) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{120}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *LockTxn) GetTxn() *lockpb.TxnRequest {
@@ -9536,7 +9598,7 @@ type LockGrant struct {
 
 func (x *LockGrant) Reset() {
 	*x = LockGrant{}
-	mi := &file_api_commandpb_command_proto_msgTypes[121]
+	mi := &file_api_commandpb_command_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9548,7 +9610,7 @@ func (x *LockGrant) String() string {
 func (*LockGrant) ProtoMessage() {}
 
 func (x *LockGrant) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[121]
+	mi := &file_api_commandpb_command_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9561,7 +9623,7 @@ func (x *LockGrant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockGrant.ProtoReflect.Descriptor instead.
 func (*LockGrant) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{121}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{122}
 }
 
 func (x *LockGrant) GetId() int64 {
@@ -9588,7 +9650,7 @@ type LockRevoke struct {
 
 func (x *LockRevoke) Reset() {
 	*x = LockRevoke{}
-	mi := &file_api_commandpb_command_proto_msgTypes[122]
+	mi := &file_api_commandpb_command_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9600,7 +9662,7 @@ func (x *LockRevoke) String() string {
 func (*LockRevoke) ProtoMessage() {}
 
 func (x *LockRevoke) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[122]
+	mi := &file_api_commandpb_command_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9613,7 +9675,7 @@ func (x *LockRevoke) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockRevoke.ProtoReflect.Descriptor instead.
 func (*LockRevoke) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{122}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{123}
 }
 
 func (x *LockRevoke) GetId() int64 {
@@ -9633,7 +9695,7 @@ type LockExpire struct {
 
 func (x *LockExpire) Reset() {
 	*x = LockExpire{}
-	mi := &file_api_commandpb_command_proto_msgTypes[123]
+	mi := &file_api_commandpb_command_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9645,7 +9707,7 @@ func (x *LockExpire) String() string {
 func (*LockExpire) ProtoMessage() {}
 
 func (x *LockExpire) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[123]
+	mi := &file_api_commandpb_command_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9658,7 +9720,7 @@ func (x *LockExpire) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockExpire.ProtoReflect.Descriptor instead.
 func (*LockExpire) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{123}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{124}
 }
 
 func (x *LockExpire) GetLeases() []*lockpb.Lease {
@@ -9682,7 +9744,7 @@ type Request struct {
 
 func (x *Request) Reset() {
 	*x = Request{}
-	mi := &file_api_commandpb_command_proto_msgTypes[124]
+	mi := &file_api_commandpb_command_proto_msgTypes[125]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9694,7 +9756,7 @@ func (x *Request) String() string {
 func (*Request) ProtoMessage() {}
 
 func (x *Request) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[124]
+	mi := &file_api_commandpb_command_proto_msgTypes[125]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9707,7 +9769,7 @@ func (x *Request) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Request.ProtoReflect.Descriptor instead.
 func (*Request) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{124}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{125}
 }
 
 func (x *Request) GetTokenId() string {
@@ -9760,7 +9822,7 @@ type Meta struct {
 
 func (x *Meta) Reset() {
 	*x = Meta{}
-	mi := &file_api_commandpb_command_proto_msgTypes[125]
+	mi := &file_api_commandpb_command_proto_msgTypes[126]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9772,7 +9834,7 @@ func (x *Meta) String() string {
 func (*Meta) ProtoMessage() {}
 
 func (x *Meta) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[125]
+	mi := &file_api_commandpb_command_proto_msgTypes[126]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9785,7 +9847,7 @@ func (x *Meta) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Meta.ProtoReflect.Descriptor instead.
 func (*Meta) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{125}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{126}
 }
 
 func (x *Meta) GetClusterId() string {
@@ -9845,7 +9907,7 @@ type Counters struct {
 
 func (x *Counters) Reset() {
 	*x = Counters{}
-	mi := &file_api_commandpb_command_proto_msgTypes[126]
+	mi := &file_api_commandpb_command_proto_msgTypes[127]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9857,7 +9919,7 @@ func (x *Counters) String() string {
 func (*Counters) ProtoMessage() {}
 
 func (x *Counters) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[126]
+	mi := &file_api_commandpb_command_proto_msgTypes[127]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9870,7 +9932,7 @@ func (x *Counters) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Counters.ProtoReflect.Descriptor instead.
 func (*Counters) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{126}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{127}
 }
 
 func (x *Counters) GetApp() *apppb.Ref {
@@ -9925,7 +9987,7 @@ type SnapshotEnd struct {
 
 func (x *SnapshotEnd) Reset() {
 	*x = SnapshotEnd{}
-	mi := &file_api_commandpb_command_proto_msgTypes[127]
+	mi := &file_api_commandpb_command_proto_msgTypes[128]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9937,7 +9999,7 @@ func (x *SnapshotEnd) String() string {
 func (*SnapshotEnd) ProtoMessage() {}
 
 func (x *SnapshotEnd) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[127]
+	mi := &file_api_commandpb_command_proto_msgTypes[128]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9950,7 +10012,7 @@ func (x *SnapshotEnd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotEnd.ProtoReflect.Descriptor instead.
 func (*SnapshotEnd) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{127}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{128}
 }
 
 func (x *SnapshotEnd) GetTables() []*TableRows {
@@ -9970,7 +10032,7 @@ type TableRows struct {
 
 func (x *TableRows) Reset() {
 	*x = TableRows{}
-	mi := &file_api_commandpb_command_proto_msgTypes[128]
+	mi := &file_api_commandpb_command_proto_msgTypes[129]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9982,7 +10044,7 @@ func (x *TableRows) String() string {
 func (*TableRows) ProtoMessage() {}
 
 func (x *TableRows) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[128]
+	mi := &file_api_commandpb_command_proto_msgTypes[129]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9995,7 +10057,7 @@ func (x *TableRows) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TableRows.ProtoReflect.Descriptor instead.
 func (*TableRows) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{128}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{129}
 }
 
 func (x *TableRows) GetTable() string {
@@ -10022,7 +10084,7 @@ type MachineSettingsSet struct {
 
 func (x *MachineSettingsSet) Reset() {
 	*x = MachineSettingsSet{}
-	mi := &file_api_commandpb_command_proto_msgTypes[129]
+	mi := &file_api_commandpb_command_proto_msgTypes[130]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10034,7 +10096,7 @@ func (x *MachineSettingsSet) String() string {
 func (*MachineSettingsSet) ProtoMessage() {}
 
 func (x *MachineSettingsSet) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[129]
+	mi := &file_api_commandpb_command_proto_msgTypes[130]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10047,7 +10109,7 @@ func (x *MachineSettingsSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineSettingsSet.ProtoReflect.Descriptor instead.
 func (*MachineSettingsSet) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{129}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{130}
 }
 
 func (x *MachineSettingsSet) GetChange() *machinepb.SetSettingsRequest {
@@ -10069,7 +10131,7 @@ type MachineRegister struct {
 
 func (x *MachineRegister) Reset() {
 	*x = MachineRegister{}
-	mi := &file_api_commandpb_command_proto_msgTypes[130]
+	mi := &file_api_commandpb_command_proto_msgTypes[131]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10081,7 +10143,7 @@ func (x *MachineRegister) String() string {
 func (*MachineRegister) ProtoMessage() {}
 
 func (x *MachineRegister) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[130]
+	mi := &file_api_commandpb_command_proto_msgTypes[131]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10094,7 +10156,7 @@ func (x *MachineRegister) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineRegister.ProtoReflect.Descriptor instead.
 func (*MachineRegister) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{130}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{131}
 }
 
 func (x *MachineRegister) GetMachine() *machinepb.Machine {
@@ -10121,7 +10183,7 @@ type MachineRemove struct {
 
 func (x *MachineRemove) Reset() {
 	*x = MachineRemove{}
-	mi := &file_api_commandpb_command_proto_msgTypes[131]
+	mi := &file_api_commandpb_command_proto_msgTypes[132]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10133,7 +10195,7 @@ func (x *MachineRemove) String() string {
 func (*MachineRemove) ProtoMessage() {}
 
 func (x *MachineRemove) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[131]
+	mi := &file_api_commandpb_command_proto_msgTypes[132]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10146,7 +10208,7 @@ func (x *MachineRemove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineRemove.ProtoReflect.Descriptor instead.
 func (*MachineRemove) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{131}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{132}
 }
 
 func (x *MachineRemove) GetName() string {
@@ -10166,7 +10228,7 @@ type MachineLabel struct {
 
 func (x *MachineLabel) Reset() {
 	*x = MachineLabel{}
-	mi := &file_api_commandpb_command_proto_msgTypes[132]
+	mi := &file_api_commandpb_command_proto_msgTypes[133]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10178,7 +10240,7 @@ func (x *MachineLabel) String() string {
 func (*MachineLabel) ProtoMessage() {}
 
 func (x *MachineLabel) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[132]
+	mi := &file_api_commandpb_command_proto_msgTypes[133]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10191,7 +10253,7 @@ func (x *MachineLabel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineLabel.ProtoReflect.Descriptor instead.
 func (*MachineLabel) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{132}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{133}
 }
 
 func (x *MachineLabel) GetRequest() *machinepb.LabelRequest {
@@ -10213,7 +10275,7 @@ type MachineReport struct {
 
 func (x *MachineReport) Reset() {
 	*x = MachineReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[133]
+	mi := &file_api_commandpb_command_proto_msgTypes[134]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10225,7 +10287,7 @@ func (x *MachineReport) String() string {
 func (*MachineReport) ProtoMessage() {}
 
 func (x *MachineReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[133]
+	mi := &file_api_commandpb_command_proto_msgTypes[134]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10238,7 +10300,7 @@ func (x *MachineReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineReport.ProtoReflect.Descriptor instead.
 func (*MachineReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{133}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{134}
 }
 
 func (x *MachineReport) GetFacts() *machinepb.Facts {
@@ -10269,7 +10331,7 @@ type MachineDrain struct {
 
 func (x *MachineDrain) Reset() {
 	*x = MachineDrain{}
-	mi := &file_api_commandpb_command_proto_msgTypes[134]
+	mi := &file_api_commandpb_command_proto_msgTypes[135]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10281,7 +10343,7 @@ func (x *MachineDrain) String() string {
 func (*MachineDrain) ProtoMessage() {}
 
 func (x *MachineDrain) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[134]
+	mi := &file_api_commandpb_command_proto_msgTypes[135]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10294,7 +10356,7 @@ func (x *MachineDrain) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineDrain.ProtoReflect.Descriptor instead.
 func (*MachineDrain) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{134}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{135}
 }
 
 func (x *MachineDrain) GetName() string {
@@ -10335,7 +10397,7 @@ type MachineResume struct {
 
 func (x *MachineResume) Reset() {
 	*x = MachineResume{}
-	mi := &file_api_commandpb_command_proto_msgTypes[135]
+	mi := &file_api_commandpb_command_proto_msgTypes[136]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10347,7 +10409,7 @@ func (x *MachineResume) String() string {
 func (*MachineResume) ProtoMessage() {}
 
 func (x *MachineResume) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[135]
+	mi := &file_api_commandpb_command_proto_msgTypes[136]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10360,7 +10422,7 @@ func (x *MachineResume) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineResume.ProtoReflect.Descriptor instead.
 func (*MachineResume) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{135}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{136}
 }
 
 func (x *MachineResume) GetName() string {
@@ -10390,7 +10452,7 @@ type MachineProgress struct {
 
 func (x *MachineProgress) Reset() {
 	*x = MachineProgress{}
-	mi := &file_api_commandpb_command_proto_msgTypes[136]
+	mi := &file_api_commandpb_command_proto_msgTypes[137]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10402,7 +10464,7 @@ func (x *MachineProgress) String() string {
 func (*MachineProgress) ProtoMessage() {}
 
 func (x *MachineProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[136]
+	mi := &file_api_commandpb_command_proto_msgTypes[137]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10415,7 +10477,7 @@ func (x *MachineProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineProgress.ProtoReflect.Descriptor instead.
 func (*MachineProgress) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{136}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{137}
 }
 
 func (x *MachineProgress) GetName() string {
@@ -10479,7 +10541,7 @@ type CopiesProvide struct {
 
 func (x *CopiesProvide) Reset() {
 	*x = CopiesProvide{}
-	mi := &file_api_commandpb_command_proto_msgTypes[137]
+	mi := &file_api_commandpb_command_proto_msgTypes[138]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10491,7 +10553,7 @@ func (x *CopiesProvide) String() string {
 func (*CopiesProvide) ProtoMessage() {}
 
 func (x *CopiesProvide) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[137]
+	mi := &file_api_commandpb_command_proto_msgTypes[138]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10504,7 +10566,7 @@ func (x *CopiesProvide) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesProvide.ProtoReflect.Descriptor instead.
 func (*CopiesProvide) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{137}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{138}
 }
 
 func (x *CopiesProvide) GetRequest() *copiespb.ProvideRequest {
@@ -10531,7 +10593,7 @@ type CopiesReport struct {
 
 func (x *CopiesReport) Reset() {
 	*x = CopiesReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[138]
+	mi := &file_api_commandpb_command_proto_msgTypes[139]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10543,7 +10605,7 @@ func (x *CopiesReport) String() string {
 func (*CopiesReport) ProtoMessage() {}
 
 func (x *CopiesReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[138]
+	mi := &file_api_commandpb_command_proto_msgTypes[139]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10556,7 +10618,7 @@ func (x *CopiesReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesReport.ProtoReflect.Descriptor instead.
 func (*CopiesReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{138}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{139}
 }
 
 func (x *CopiesReport) GetRequest() *copiespb.ReportRequest {
@@ -10576,7 +10638,7 @@ type CopiesConfirmers struct {
 
 func (x *CopiesConfirmers) Reset() {
 	*x = CopiesConfirmers{}
-	mi := &file_api_commandpb_command_proto_msgTypes[139]
+	mi := &file_api_commandpb_command_proto_msgTypes[140]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10588,7 +10650,7 @@ func (x *CopiesConfirmers) String() string {
 func (*CopiesConfirmers) ProtoMessage() {}
 
 func (x *CopiesConfirmers) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[139]
+	mi := &file_api_commandpb_command_proto_msgTypes[140]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10601,7 +10663,7 @@ func (x *CopiesConfirmers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesConfirmers.ProtoReflect.Descriptor instead.
 func (*CopiesConfirmers) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{139}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{140}
 }
 
 func (x *CopiesConfirmers) GetRequest() *copiespb.SetConfirmersRequest {
@@ -10621,7 +10683,7 @@ type CopiesSnapshot struct {
 
 func (x *CopiesSnapshot) Reset() {
 	*x = CopiesSnapshot{}
-	mi := &file_api_commandpb_command_proto_msgTypes[140]
+	mi := &file_api_commandpb_command_proto_msgTypes[141]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10633,7 +10695,7 @@ func (x *CopiesSnapshot) String() string {
 func (*CopiesSnapshot) ProtoMessage() {}
 
 func (x *CopiesSnapshot) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[140]
+	mi := &file_api_commandpb_command_proto_msgTypes[141]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10646,7 +10708,7 @@ func (x *CopiesSnapshot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesSnapshot.ProtoReflect.Descriptor instead.
 func (*CopiesSnapshot) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{140}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{141}
 }
 
 func (x *CopiesSnapshot) GetRequest() *copiespb.TakeSnapshotRequest {
@@ -10666,7 +10728,7 @@ type CopiesPlaced struct {
 
 func (x *CopiesPlaced) Reset() {
 	*x = CopiesPlaced{}
-	mi := &file_api_commandpb_command_proto_msgTypes[141]
+	mi := &file_api_commandpb_command_proto_msgTypes[142]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10678,7 +10740,7 @@ func (x *CopiesPlaced) String() string {
 func (*CopiesPlaced) ProtoMessage() {}
 
 func (x *CopiesPlaced) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[141]
+	mi := &file_api_commandpb_command_proto_msgTypes[142]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10691,7 +10753,7 @@ func (x *CopiesPlaced) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesPlaced.ProtoReflect.Descriptor instead.
 func (*CopiesPlaced) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{141}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{142}
 }
 
 func (x *CopiesPlaced) GetRequest() *copiespb.PlacedRequest {
@@ -10711,7 +10773,7 @@ type CopiesMove struct {
 
 func (x *CopiesMove) Reset() {
 	*x = CopiesMove{}
-	mi := &file_api_commandpb_command_proto_msgTypes[142]
+	mi := &file_api_commandpb_command_proto_msgTypes[143]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10723,7 +10785,7 @@ func (x *CopiesMove) String() string {
 func (*CopiesMove) ProtoMessage() {}
 
 func (x *CopiesMove) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[142]
+	mi := &file_api_commandpb_command_proto_msgTypes[143]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10736,7 +10798,7 @@ func (x *CopiesMove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesMove.ProtoReflect.Descriptor instead.
 func (*CopiesMove) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{142}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{143}
 }
 
 func (x *CopiesMove) GetRequest() *copiespb.MoveRequest {
@@ -10758,7 +10820,7 @@ type CopiesRestore struct {
 
 func (x *CopiesRestore) Reset() {
 	*x = CopiesRestore{}
-	mi := &file_api_commandpb_command_proto_msgTypes[143]
+	mi := &file_api_commandpb_command_proto_msgTypes[144]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10770,7 +10832,7 @@ func (x *CopiesRestore) String() string {
 func (*CopiesRestore) ProtoMessage() {}
 
 func (x *CopiesRestore) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[143]
+	mi := &file_api_commandpb_command_proto_msgTypes[144]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10783,7 +10845,7 @@ func (x *CopiesRestore) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesRestore.ProtoReflect.Descriptor instead.
 func (*CopiesRestore) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{143}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{144}
 }
 
 func (x *CopiesRestore) GetRequest() *copiespb.RestoreRequest {
@@ -10814,7 +10876,7 @@ type CheckpointRecord struct {
 
 func (x *CheckpointRecord) Reset() {
 	*x = CheckpointRecord{}
-	mi := &file_api_commandpb_command_proto_msgTypes[144]
+	mi := &file_api_commandpb_command_proto_msgTypes[145]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10826,7 +10888,7 @@ func (x *CheckpointRecord) String() string {
 func (*CheckpointRecord) ProtoMessage() {}
 
 func (x *CheckpointRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[144]
+	mi := &file_api_commandpb_command_proto_msgTypes[145]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10839,7 +10901,7 @@ func (x *CheckpointRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckpointRecord.ProtoReflect.Descriptor instead.
 func (*CheckpointRecord) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{144}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{145}
 }
 
 func (x *CheckpointRecord) GetFence() *deploymentpb.Fence {
@@ -10873,7 +10935,7 @@ type CopiesDeleteSnapshots struct {
 
 func (x *CopiesDeleteSnapshots) Reset() {
 	*x = CopiesDeleteSnapshots{}
-	mi := &file_api_commandpb_command_proto_msgTypes[145]
+	mi := &file_api_commandpb_command_proto_msgTypes[146]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10885,7 +10947,7 @@ func (x *CopiesDeleteSnapshots) String() string {
 func (*CopiesDeleteSnapshots) ProtoMessage() {}
 
 func (x *CopiesDeleteSnapshots) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[145]
+	mi := &file_api_commandpb_command_proto_msgTypes[146]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10898,7 +10960,7 @@ func (x *CopiesDeleteSnapshots) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesDeleteSnapshots.ProtoReflect.Descriptor instead.
 func (*CopiesDeleteSnapshots) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{145}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{146}
 }
 
 func (x *CopiesDeleteSnapshots) GetRequest() *copiespb.DeleteSnapshotsRequest {
@@ -10918,7 +10980,7 @@ type CopiesRemove struct {
 
 func (x *CopiesRemove) Reset() {
 	*x = CopiesRemove{}
-	mi := &file_api_commandpb_command_proto_msgTypes[146]
+	mi := &file_api_commandpb_command_proto_msgTypes[147]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10930,7 +10992,7 @@ func (x *CopiesRemove) String() string {
 func (*CopiesRemove) ProtoMessage() {}
 
 func (x *CopiesRemove) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[146]
+	mi := &file_api_commandpb_command_proto_msgTypes[147]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10943,7 +11005,7 @@ func (x *CopiesRemove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesRemove.ProtoReflect.Descriptor instead.
 func (*CopiesRemove) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{146}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{147}
 }
 
 func (x *CopiesRemove) GetRequest() *copiespb.RemoveRequest {
@@ -10969,7 +11031,7 @@ type CopiesAdvance struct {
 
 func (x *CopiesAdvance) Reset() {
 	*x = CopiesAdvance{}
-	mi := &file_api_commandpb_command_proto_msgTypes[147]
+	mi := &file_api_commandpb_command_proto_msgTypes[148]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10981,7 +11043,7 @@ func (x *CopiesAdvance) String() string {
 func (*CopiesAdvance) ProtoMessage() {}
 
 func (x *CopiesAdvance) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[147]
+	mi := &file_api_commandpb_command_proto_msgTypes[148]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10994,7 +11056,7 @@ func (x *CopiesAdvance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesAdvance.ProtoReflect.Descriptor instead.
 func (*CopiesAdvance) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{147}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{148}
 }
 
 func (x *CopiesAdvance) GetProject() string {
@@ -11035,7 +11097,7 @@ type DeploymentsSleep_Deployment struct {
 
 func (x *DeploymentsSleep_Deployment) Reset() {
 	*x = DeploymentsSleep_Deployment{}
-	mi := &file_api_commandpb_command_proto_msgTypes[149]
+	mi := &file_api_commandpb_command_proto_msgTypes[150]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11047,7 +11109,7 @@ func (x *DeploymentsSleep_Deployment) String() string {
 func (*DeploymentsSleep_Deployment) ProtoMessage() {}
 
 func (x *DeploymentsSleep_Deployment) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[149]
+	mi := &file_api_commandpb_command_proto_msgTypes[150]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11060,7 +11122,7 @@ func (x *DeploymentsSleep_Deployment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeploymentsSleep_Deployment.ProtoReflect.Descriptor instead.
 func (*DeploymentsSleep_Deployment) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{77, 0}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{78, 0}
 }
 
 func (x *DeploymentsSleep_Deployment) GetId() string {
@@ -11088,7 +11150,7 @@ type RestartGrant_Instance struct {
 
 func (x *RestartGrant_Instance) Reset() {
 	*x = RestartGrant_Instance{}
-	mi := &file_api_commandpb_command_proto_msgTypes[150]
+	mi := &file_api_commandpb_command_proto_msgTypes[151]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11100,7 +11162,7 @@ func (x *RestartGrant_Instance) String() string {
 func (*RestartGrant_Instance) ProtoMessage() {}
 
 func (x *RestartGrant_Instance) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[150]
+	mi := &file_api_commandpb_command_proto_msgTypes[151]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11113,7 +11175,7 @@ func (x *RestartGrant_Instance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestartGrant_Instance.ProtoReflect.Descriptor instead.
 func (*RestartGrant_Instance) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{79, 0}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{80, 0}
 }
 
 func (x *RestartGrant_Instance) GetInstanceId() string {
@@ -11141,10 +11203,10 @@ var File_api_commandpb_command_proto protoreflect.FileDescriptor
 
 const file_api_commandpb_command_proto_rawDesc = "" +
 	"\n" +
-	"\x1bapi/commandpb/command.proto\x12\x10waypoint.command\x1a\x13api/apppb/app.proto\x1a\x15api/authpb/auth.proto\x1a\x19api/bucketpb/bucket.proto\x1a!api/checkpointpb/checkpoint.proto\x1a\x1bapi/clusterpb/cluster.proto\x1a\x19api/configpb/config.proto\x1a\x19api/copiespb/copies.proto\x1a\x1dapi/databasepb/database.proto\x1a!api/deploymentpb/deployment.proto\x1a\x13api/errpb/err.proto\x1a\x15api/execpb/exec.proto\x1a\x13api/gitpb/git.proto\x1a\x1dapi/hostnamepb/hostname.proto\x1a\x19api/hostnamepb/site.proto\x1a\x13api/jobpb/job.proto\x1a\x15api/lockpb/lock.proto\x1a\x1bapi/machinepb/machine.proto\x1a\x19api/notifypb/notify.proto\x1a\x15api/portpb/port.proto\x1a\x1bapi/previewpb/preview.proto\x1a\x1bapi/projectpb/project.proto\x1a\x19api/recipepb/recipe.proto\x1a\x19api/runnerpb/runner.proto\x1a\x1dapi/schedulepb/schedule.proto\x1a\x19api/volumepb/volume.proto\x1a\x1capi/volumepb/workspace.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"R\n" +
+	"\x1bapi/commandpb/command.proto\x12\x10waypoint.command\x1a\x13api/apppb/app.proto\x1a\x15api/authpb/auth.proto\x1a\x19api/bucketpb/bucket.proto\x1a!api/checkpointpb/checkpoint.proto\x1a\x1bapi/clusterpb/cluster.proto\x1a\x19api/configpb/config.proto\x1a\x19api/copiespb/copies.proto\x1a\x1dapi/databasepb/database.proto\x1a!api/deploymentpb/deployment.proto\x1a\x13api/errpb/err.proto\x1a\x15api/execpb/exec.proto\x1a\x13api/gitpb/git.proto\x1a\x1dapi/hostnamepb/hostname.proto\x1a\x19api/hostnamepb/site.proto\x1a\x13api/jobpb/job.proto\x1a\x15api/lockpb/lock.proto\x1a\x1bapi/machinepb/machine.proto\x1a\x19api/notifypb/notify.proto\x1a\x15api/portpb/port.proto\x1a\x1bapi/previewpb/preview.proto\x1a\x1bapi/projectpb/project.proto\x1a\x19api/recipepb/recipe.proto\x1a\x19api/runnerpb/runner.proto\x1a\x1dapi/schedulepb/schedule.proto\x1a\x19api/volumepb/volume.proto\x1a\x1capi/volumepb/workspace.proto\x1a\x1dapi/workspacepb/restore.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"R\n" +
 	"\x05Entry\x12\x12\n" +
 	"\x04time\x18\x01 \x01(\x03R\x04time\x125\n" +
-	"\bcommands\x18\x02 \x03(\v2\x19.waypoint.command.CommandR\bcommands\"\xf6I\n" +
+	"\bcommands\x18\x02 \x03(\v2\x19.waypoint.command.CommandR\bcommands\"\xc4J\n" +
 	"\aCommand\x12\x1d\n" +
 	"\n" +
 	"request_id\x18\x01 \x01(\tR\trequestId\x12\x19\n" +
@@ -11186,7 +11248,8 @@ const file_api_commandpb_command_proto_rawDesc = "" +
 	"fork_begin\x18\xa4\x03 \x01(\v2\x1b.waypoint.command.ForkBeginH\x00R\tforkBegin\x12:\n" +
 	"\tfork_copy\x18\xa5\x03 \x01(\v2\x1a.waypoint.command.ForkCopyH\x00R\bforkCopy\x12@\n" +
 	"\vfork_finish\x18\xa6\x03 \x01(\v2\x1c.waypoint.command.ForkFinishH\x00R\n" +
-	"forkFinish\x12O\n" +
+	"forkFinish\x12L\n" +
+	"\x0frestore_advance\x18\xf6\x04 \x01(\v2 .waypoint.command.RestoreAdvanceH\x00R\x0erestoreAdvance\x12O\n" +
 	"\x10workspace_forget\x18\xa7\x03 \x01(\v2!.waypoint.command.WorkspaceForgetH\x00R\x0fworkspaceForget\x12E\n" +
 	"\rsource_report\x18  \x01(\v2\x1e.waypoint.command.SourceReportH\x00R\fsourceReport\x12<\n" +
 	"\n" +
@@ -11588,7 +11651,9 @@ const file_api_commandpb_command_proto_rawDesc = "" +
 	"artifactId\x12\x19\n" +
 	"\bbuild_id\x18\x03 \x01(\tR\abuildId\"\f\n" +
 	"\n" +
-	"ForkFinish\"\x11\n" +
+	"ForkFinish\"N\n" +
+	"\x0eRestoreAdvance\x12<\n" +
+	"\arequest\x18\x01 \x01(\v2\".waypoint.workspace.AdvanceRequestR\arequest\"\x11\n" +
 	"\x0fWorkspaceForget\"?\n" +
 	"\vBuildCreate\x120\n" +
 	"\x05build\x18\x01 \x01(\v2\x1a.waypoint.deployment.BuildR\x05build\"\xa0\x01\n" +
@@ -11954,7 +12019,7 @@ func file_api_commandpb_command_proto_rawDescGZIP() []byte {
 }
 
 var file_api_commandpb_command_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_api_commandpb_command_proto_msgTypes = make([]protoimpl.MessageInfo, 153)
+var file_api_commandpb_command_proto_msgTypes = make([]protoimpl.MessageInfo, 154)
 var file_api_commandpb_command_proto_goTypes = []any{
 	(AuthorityStep_Step)(0),                 // 0: waypoint.command.AuthorityStep.Step
 	(*Entry)(nil),                           // 1: waypoint.command.Entry
@@ -12022,177 +12087,179 @@ var file_api_commandpb_command_proto_goTypes = []any{
 	(*ForkCopy)(nil),                        // 63: waypoint.command.ForkCopy
 	(*ArtifactCopy)(nil),                    // 64: waypoint.command.ArtifactCopy
 	(*ForkFinish)(nil),                      // 65: waypoint.command.ForkFinish
-	(*WorkspaceForget)(nil),                 // 66: waypoint.command.WorkspaceForget
-	(*BuildCreate)(nil),                     // 67: waypoint.command.BuildCreate
-	(*BuildFinish)(nil),                     // 68: waypoint.command.BuildFinish
-	(*DeploymentCreate)(nil),                // 69: waypoint.command.DeploymentCreate
-	(*DeploymentFinish)(nil),                // 70: waypoint.command.DeploymentFinish
-	(*DeploymentDestroy)(nil),               // 71: waypoint.command.DeploymentDestroy
-	(*DeploymentRestart)(nil),               // 72: waypoint.command.DeploymentRestart
-	(*DeploymentScale)(nil),                 // 73: waypoint.command.DeploymentScale
-	(*ReleaseCreate)(nil),                   // 74: waypoint.command.ReleaseCreate
-	(*ReleaseFinish)(nil),                   // 75: waypoint.command.ReleaseFinish
-	(*InstanceAttach)(nil),                  // 76: waypoint.command.InstanceAttach
-	(*InstanceUpdate)(nil),                  // 77: waypoint.command.InstanceUpdate
-	(*DeploymentsSleep)(nil),                // 78: waypoint.command.DeploymentsSleep
-	(*DeploymentsWake)(nil),                 // 79: waypoint.command.DeploymentsWake
-	(*RestartGrant)(nil),                    // 80: waypoint.command.RestartGrant
-	(*ExecStart)(nil),                       // 81: waypoint.command.ExecStart
-	(*ExecEnd)(nil),                         // 82: waypoint.command.ExecEnd
-	(*RunnerAttach)(nil),                    // 83: waypoint.command.RunnerAttach
-	(*RunnerDetach)(nil),                    // 84: waypoint.command.RunnerDetach
-	(*SwarmSet)(nil),                        // 85: waypoint.command.SwarmSet
-	(*JobSubmit)(nil),                       // 86: waypoint.command.JobSubmit
-	(*JobAssign)(nil),                       // 87: waypoint.command.JobAssign
-	(*JobStage)(nil),                        // 88: waypoint.command.JobStage
-	(*JobFinish)(nil),                       // 89: waypoint.command.JobFinish
-	(*JobCancel)(nil),                       // 90: waypoint.command.JobCancel
-	(*JobExpire)(nil),                       // 91: waypoint.command.JobExpire
-	(*Prune)(nil),                           // 92: waypoint.command.Prune
-	(*HostnameAdd)(nil),                     // 93: waypoint.command.HostnameAdd
-	(*HostnameDelete)(nil),                  // 94: waypoint.command.HostnameDelete
-	(*LabelsReserve)(nil),                   // 95: waypoint.command.LabelsReserve
-	(*HostnameRedirect)(nil),                // 96: waypoint.command.HostnameRedirect
-	(*PathAdd)(nil),                         // 97: waypoint.command.PathAdd
-	(*PathDelete)(nil),                      // 98: waypoint.command.PathDelete
-	(*RulesSet)(nil),                        // 99: waypoint.command.RulesSet
-	(*MaintenanceSet)(nil),                  // 100: waypoint.command.MaintenanceSet
-	(*PortRangesChange)(nil),                // 101: waypoint.command.PortRangesChange
-	(*PortsReport)(nil),                     // 102: waypoint.command.PortsReport
-	(*PortResult)(nil),                      // 103: waypoint.command.PortResult
-	(*ScheduleDue)(nil),                     // 104: waypoint.command.ScheduleDue
-	(*ScheduleStart)(nil),                   // 105: waypoint.command.ScheduleStart
-	(*ScheduleStop)(nil),                    // 106: waypoint.command.ScheduleStop
-	(*ScheduleClaim)(nil),                   // 107: waypoint.command.ScheduleClaim
-	(*ScheduleReport)(nil),                  // 108: waypoint.command.ScheduleReport
-	(*URLSettingsSet)(nil),                  // 109: waypoint.command.URLSettingsSet
-	(*CertificatePut)(nil),                  // 110: waypoint.command.CertificatePut
-	(*CertificateDelete)(nil),               // 111: waypoint.command.CertificateDelete
-	(*ChallengeSet)(nil),                    // 112: waypoint.command.ChallengeSet
-	(*NotifyAdd)(nil),                       // 113: waypoint.command.NotifyAdd
-	(*NotifyRemove)(nil),                    // 114: waypoint.command.NotifyRemove
-	(*NotifyTest)(nil),                      // 115: waypoint.command.NotifyTest
-	(*NotifyAlerts)(nil),                    // 116: waypoint.command.NotifyAlerts
-	(*NotifyAttempt)(nil),                   // 117: waypoint.command.NotifyAttempt
-	(*NotifyReport)(nil),                    // 118: waypoint.command.NotifyReport
-	(*PostAttempt)(nil),                     // 119: waypoint.command.PostAttempt
-	(*PostReport)(nil),                      // 120: waypoint.command.PostReport
-	(*LockTxn)(nil),                         // 121: waypoint.command.LockTxn
-	(*LockGrant)(nil),                       // 122: waypoint.command.LockGrant
-	(*LockRevoke)(nil),                      // 123: waypoint.command.LockRevoke
-	(*LockExpire)(nil),                      // 124: waypoint.command.LockExpire
-	(*Request)(nil),                         // 125: waypoint.command.Request
-	(*Meta)(nil),                            // 126: waypoint.command.Meta
-	(*Counters)(nil),                        // 127: waypoint.command.Counters
-	(*SnapshotEnd)(nil),                     // 128: waypoint.command.SnapshotEnd
-	(*TableRows)(nil),                       // 129: waypoint.command.TableRows
-	(*MachineSettingsSet)(nil),              // 130: waypoint.command.MachineSettingsSet
-	(*MachineRegister)(nil),                 // 131: waypoint.command.MachineRegister
-	(*MachineRemove)(nil),                   // 132: waypoint.command.MachineRemove
-	(*MachineLabel)(nil),                    // 133: waypoint.command.MachineLabel
-	(*MachineReport)(nil),                   // 134: waypoint.command.MachineReport
-	(*MachineDrain)(nil),                    // 135: waypoint.command.MachineDrain
-	(*MachineResume)(nil),                   // 136: waypoint.command.MachineResume
-	(*MachineProgress)(nil),                 // 137: waypoint.command.MachineProgress
-	(*CopiesProvide)(nil),                   // 138: waypoint.command.CopiesProvide
-	(*CopiesReport)(nil),                    // 139: waypoint.command.CopiesReport
-	(*CopiesConfirmers)(nil),                // 140: waypoint.command.CopiesConfirmers
-	(*CopiesSnapshot)(nil),                  // 141: waypoint.command.CopiesSnapshot
-	(*CopiesPlaced)(nil),                    // 142: waypoint.command.CopiesPlaced
-	(*CopiesMove)(nil),                      // 143: waypoint.command.CopiesMove
-	(*CopiesRestore)(nil),                   // 144: waypoint.command.CopiesRestore
-	(*CheckpointRecord)(nil),                // 145: waypoint.command.CheckpointRecord
-	(*CopiesDeleteSnapshots)(nil),           // 146: waypoint.command.CopiesDeleteSnapshots
-	(*CopiesRemove)(nil),                    // 147: waypoint.command.CopiesRemove
-	(*CopiesAdvance)(nil),                   // 148: waypoint.command.CopiesAdvance
-	nil,                                     // 149: waypoint.command.SSOLogin.GenerationsEntry
-	(*DeploymentsSleep_Deployment)(nil),     // 150: waypoint.command.DeploymentsSleep.Deployment
-	(*RestartGrant_Instance)(nil),           // 151: waypoint.command.RestartGrant.Instance
-	nil,                                     // 152: waypoint.command.MachineReport.InstanceMemoryEntry
-	nil,                                     // 153: waypoint.command.CheckpointRecord.RoundsEntry
-	(*bucketpb.Settings)(nil),               // 154: waypoint.bucket.Settings
-	(*errpb.Error)(nil),                     // 155: waypoint.err.Error
-	(*lockpb.TxnResponse)(nil),              // 156: waypoint.lock.TxnResponse
-	(*authpb.Token)(nil),                    // 157: waypoint.auth.Token
-	(*projectpb.Project)(nil),               // 158: waypoint.project.Project
-	(*configpb.Variable)(nil),               // 159: waypoint.config.Variable
-	(*configpb.Policy)(nil),                 // 160: waypoint.config.Policy
-	(*deploymentpb.Build)(nil),              // 161: waypoint.deployment.Build
-	(*deploymentpb.Artifact)(nil),           // 162: waypoint.deployment.Artifact
-	(*deploymentpb.Deployment)(nil),         // 163: waypoint.deployment.Deployment
-	(*deploymentpb.Release)(nil),            // 164: waypoint.deployment.Release
-	(*jobpb.Job)(nil),                       // 165: waypoint.job.Job
-	(*hostnamepb.Hostname)(nil),             // 166: waypoint.hostname.Hostname
-	(*hostnamepb.Settings)(nil),             // 167: waypoint.hostname.Settings
-	(*databasepb.Backups)(nil),              // 168: waypoint.database.Backups
-	(*schedulepb.Run)(nil),                  // 169: waypoint.schedule.Run
-	(*notifypb.Target)(nil),                 // 170: waypoint.notify.Target
-	(*projectpb.Predecessor)(nil),           // 171: waypoint.project.Predecessor
-	(*machinepb.Machine)(nil),               // 172: waypoint.machine.Machine
-	(*machinepb.Settings)(nil),              // 173: waypoint.machine.Settings
-	(*copiespb.Volume)(nil),                 // 174: waypoint.copies.Volume
-	(*deploymentpb.Fence)(nil),              // 175: waypoint.deployment.Fence
-	(*databasepb.Database)(nil),             // 176: waypoint.database.Database
-	(*apppb.Ref)(nil),                       // 177: waypoint.app.Ref
-	(*volumepb.Schedule)(nil),               // 178: waypoint.volume.Schedule
-	(*volumepb.ReportRequest)(nil),          // 179: waypoint.volume.ReportRequest
-	(*volumepb.ForkRequest)(nil),            // 180: waypoint.volume.ForkRequest
-	(*volumepb.DropRequest)(nil),            // 181: waypoint.volume.DropRequest
-	(*volumepb.ObserveRequest)(nil),         // 182: waypoint.volume.ObserveRequest
-	(*clusterpb.Node)(nil),                  // 183: waypoint.cluster.Node
-	(*timestamppb.Timestamp)(nil),           // 184: google.protobuf.Timestamp
-	(*configpb.Change)(nil),                 // 185: waypoint.config.Change
-	(*hostnamepb.Certificate)(nil),          // 186: waypoint.hostname.Certificate
-	(*projectpb.GeneratedSecret)(nil),       // 187: waypoint.project.GeneratedSecret
-	(*projectpb.Variable)(nil),              // 188: waypoint.project.Variable
-	(*gitpb.Source)(nil),                    // 189: waypoint.git.Source
-	(*projectpb.StoredFiles)(nil),           // 190: waypoint.project.StoredFiles
-	(*projectpb.SecretUpdate)(nil),          // 191: waypoint.project.SecretUpdate
-	(*projectpb.ChangeSecretsRequest)(nil),  // 192: waypoint.project.ChangeSecretsRequest
-	(*projectpb.AllowRequest)(nil),          // 193: waypoint.project.AllowRequest
-	(*gitpb.Report)(nil),                    // 194: waypoint.git.Report
-	(*previewpb.Settings)(nil),              // 195: waypoint.preview.Settings
-	(*previewpb.PullRequest)(nil),           // 196: waypoint.preview.PullRequest
-	(*notifypb.Declined)(nil),               // 197: waypoint.notify.Declined
-	(*recipepb.Recipe)(nil),                 // 198: waypoint.recipe.Recipe
-	(*hostnamepb.Site)(nil),                 // 199: waypoint.hostname.Site
-	(*deploymentpb.Instance)(nil),           // 200: waypoint.deployment.Instance
-	(deploymentpb.InstanceState)(0),         // 201: waypoint.deployment.InstanceState
-	(deploymentpb.Phase)(0),                 // 202: waypoint.deployment.Phase
-	(*execpb.Session)(nil),                  // 203: waypoint.exec.Session
-	(*execpb.Exit)(nil),                     // 204: waypoint.exec.Exit
-	(*runnerpb.Runner)(nil),                 // 205: waypoint.runner.Runner
-	(*jobpb.Spec)(nil),                      // 206: waypoint.job.Spec
-	(*jobpb.Credential)(nil),                // 207: waypoint.job.Credential
-	(*jobpb.Stage)(nil),                     // 208: waypoint.job.Stage
-	(jobpb.State)(0),                        // 209: waypoint.job.State
-	(*jobpb.Report)(nil),                    // 210: waypoint.job.Report
-	(*durationpb.Duration)(nil),             // 211: google.protobuf.Duration
-	(*hostnamepb.Rules)(nil),                // 212: waypoint.hostname.Rules
-	(*portpb.ChangeRangesRequest)(nil),      // 213: waypoint.port.ChangeRangesRequest
-	(schedulepb.State)(0),                   // 214: waypoint.schedule.State
-	(*schedulepb.Output)(nil),               // 215: waypoint.schedule.Output
-	(*hostnamepb.Challenge)(nil),            // 216: waypoint.hostname.Challenge
-	(*notifypb.Event)(nil),                  // 217: waypoint.notify.Event
-	(*notifypb.Alert)(nil),                  // 218: waypoint.notify.Alert
-	(*lockpb.TxnRequest)(nil),               // 219: waypoint.lock.TxnRequest
-	(*lockpb.Lease)(nil),                    // 220: waypoint.lock.Lease
-	(*machinepb.SetSettingsRequest)(nil),    // 221: waypoint.machine.SetSettingsRequest
-	(*machinepb.LabelRequest)(nil),          // 222: waypoint.machine.LabelRequest
-	(*machinepb.Facts)(nil),                 // 223: waypoint.machine.Facts
-	(machinepb.Drain_Reason)(0),             // 224: waypoint.machine.Drain.Reason
-	(machinepb.Drain_Phase)(0),              // 225: waypoint.machine.Drain.Phase
-	(*copiespb.ProvideRequest)(nil),         // 226: waypoint.copies.ProvideRequest
-	(*copiespb.ReportRequest)(nil),          // 227: waypoint.copies.ReportRequest
-	(*copiespb.SetConfirmersRequest)(nil),   // 228: waypoint.copies.SetConfirmersRequest
-	(*copiespb.TakeSnapshotRequest)(nil),    // 229: waypoint.copies.TakeSnapshotRequest
-	(*copiespb.PlacedRequest)(nil),          // 230: waypoint.copies.PlacedRequest
-	(*copiespb.MoveRequest)(nil),            // 231: waypoint.copies.MoveRequest
-	(*copiespb.RestoreRequest)(nil),         // 232: waypoint.copies.RestoreRequest
-	(*checkpointpb.Checkpoint)(nil),         // 233: waypoint.checkpoint.Checkpoint
-	(*copiespb.DeleteSnapshotsRequest)(nil), // 234: waypoint.copies.DeleteSnapshotsRequest
-	(*copiespb.RemoveRequest)(nil),          // 235: waypoint.copies.RemoveRequest
-	(*copiespb.Round)(nil),                  // 236: waypoint.copies.Round
+	(*RestoreAdvance)(nil),                  // 66: waypoint.command.RestoreAdvance
+	(*WorkspaceForget)(nil),                 // 67: waypoint.command.WorkspaceForget
+	(*BuildCreate)(nil),                     // 68: waypoint.command.BuildCreate
+	(*BuildFinish)(nil),                     // 69: waypoint.command.BuildFinish
+	(*DeploymentCreate)(nil),                // 70: waypoint.command.DeploymentCreate
+	(*DeploymentFinish)(nil),                // 71: waypoint.command.DeploymentFinish
+	(*DeploymentDestroy)(nil),               // 72: waypoint.command.DeploymentDestroy
+	(*DeploymentRestart)(nil),               // 73: waypoint.command.DeploymentRestart
+	(*DeploymentScale)(nil),                 // 74: waypoint.command.DeploymentScale
+	(*ReleaseCreate)(nil),                   // 75: waypoint.command.ReleaseCreate
+	(*ReleaseFinish)(nil),                   // 76: waypoint.command.ReleaseFinish
+	(*InstanceAttach)(nil),                  // 77: waypoint.command.InstanceAttach
+	(*InstanceUpdate)(nil),                  // 78: waypoint.command.InstanceUpdate
+	(*DeploymentsSleep)(nil),                // 79: waypoint.command.DeploymentsSleep
+	(*DeploymentsWake)(nil),                 // 80: waypoint.command.DeploymentsWake
+	(*RestartGrant)(nil),                    // 81: waypoint.command.RestartGrant
+	(*ExecStart)(nil),                       // 82: waypoint.command.ExecStart
+	(*ExecEnd)(nil),                         // 83: waypoint.command.ExecEnd
+	(*RunnerAttach)(nil),                    // 84: waypoint.command.RunnerAttach
+	(*RunnerDetach)(nil),                    // 85: waypoint.command.RunnerDetach
+	(*SwarmSet)(nil),                        // 86: waypoint.command.SwarmSet
+	(*JobSubmit)(nil),                       // 87: waypoint.command.JobSubmit
+	(*JobAssign)(nil),                       // 88: waypoint.command.JobAssign
+	(*JobStage)(nil),                        // 89: waypoint.command.JobStage
+	(*JobFinish)(nil),                       // 90: waypoint.command.JobFinish
+	(*JobCancel)(nil),                       // 91: waypoint.command.JobCancel
+	(*JobExpire)(nil),                       // 92: waypoint.command.JobExpire
+	(*Prune)(nil),                           // 93: waypoint.command.Prune
+	(*HostnameAdd)(nil),                     // 94: waypoint.command.HostnameAdd
+	(*HostnameDelete)(nil),                  // 95: waypoint.command.HostnameDelete
+	(*LabelsReserve)(nil),                   // 96: waypoint.command.LabelsReserve
+	(*HostnameRedirect)(nil),                // 97: waypoint.command.HostnameRedirect
+	(*PathAdd)(nil),                         // 98: waypoint.command.PathAdd
+	(*PathDelete)(nil),                      // 99: waypoint.command.PathDelete
+	(*RulesSet)(nil),                        // 100: waypoint.command.RulesSet
+	(*MaintenanceSet)(nil),                  // 101: waypoint.command.MaintenanceSet
+	(*PortRangesChange)(nil),                // 102: waypoint.command.PortRangesChange
+	(*PortsReport)(nil),                     // 103: waypoint.command.PortsReport
+	(*PortResult)(nil),                      // 104: waypoint.command.PortResult
+	(*ScheduleDue)(nil),                     // 105: waypoint.command.ScheduleDue
+	(*ScheduleStart)(nil),                   // 106: waypoint.command.ScheduleStart
+	(*ScheduleStop)(nil),                    // 107: waypoint.command.ScheduleStop
+	(*ScheduleClaim)(nil),                   // 108: waypoint.command.ScheduleClaim
+	(*ScheduleReport)(nil),                  // 109: waypoint.command.ScheduleReport
+	(*URLSettingsSet)(nil),                  // 110: waypoint.command.URLSettingsSet
+	(*CertificatePut)(nil),                  // 111: waypoint.command.CertificatePut
+	(*CertificateDelete)(nil),               // 112: waypoint.command.CertificateDelete
+	(*ChallengeSet)(nil),                    // 113: waypoint.command.ChallengeSet
+	(*NotifyAdd)(nil),                       // 114: waypoint.command.NotifyAdd
+	(*NotifyRemove)(nil),                    // 115: waypoint.command.NotifyRemove
+	(*NotifyTest)(nil),                      // 116: waypoint.command.NotifyTest
+	(*NotifyAlerts)(nil),                    // 117: waypoint.command.NotifyAlerts
+	(*NotifyAttempt)(nil),                   // 118: waypoint.command.NotifyAttempt
+	(*NotifyReport)(nil),                    // 119: waypoint.command.NotifyReport
+	(*PostAttempt)(nil),                     // 120: waypoint.command.PostAttempt
+	(*PostReport)(nil),                      // 121: waypoint.command.PostReport
+	(*LockTxn)(nil),                         // 122: waypoint.command.LockTxn
+	(*LockGrant)(nil),                       // 123: waypoint.command.LockGrant
+	(*LockRevoke)(nil),                      // 124: waypoint.command.LockRevoke
+	(*LockExpire)(nil),                      // 125: waypoint.command.LockExpire
+	(*Request)(nil),                         // 126: waypoint.command.Request
+	(*Meta)(nil),                            // 127: waypoint.command.Meta
+	(*Counters)(nil),                        // 128: waypoint.command.Counters
+	(*SnapshotEnd)(nil),                     // 129: waypoint.command.SnapshotEnd
+	(*TableRows)(nil),                       // 130: waypoint.command.TableRows
+	(*MachineSettingsSet)(nil),              // 131: waypoint.command.MachineSettingsSet
+	(*MachineRegister)(nil),                 // 132: waypoint.command.MachineRegister
+	(*MachineRemove)(nil),                   // 133: waypoint.command.MachineRemove
+	(*MachineLabel)(nil),                    // 134: waypoint.command.MachineLabel
+	(*MachineReport)(nil),                   // 135: waypoint.command.MachineReport
+	(*MachineDrain)(nil),                    // 136: waypoint.command.MachineDrain
+	(*MachineResume)(nil),                   // 137: waypoint.command.MachineResume
+	(*MachineProgress)(nil),                 // 138: waypoint.command.MachineProgress
+	(*CopiesProvide)(nil),                   // 139: waypoint.command.CopiesProvide
+	(*CopiesReport)(nil),                    // 140: waypoint.command.CopiesReport
+	(*CopiesConfirmers)(nil),                // 141: waypoint.command.CopiesConfirmers
+	(*CopiesSnapshot)(nil),                  // 142: waypoint.command.CopiesSnapshot
+	(*CopiesPlaced)(nil),                    // 143: waypoint.command.CopiesPlaced
+	(*CopiesMove)(nil),                      // 144: waypoint.command.CopiesMove
+	(*CopiesRestore)(nil),                   // 145: waypoint.command.CopiesRestore
+	(*CheckpointRecord)(nil),                // 146: waypoint.command.CheckpointRecord
+	(*CopiesDeleteSnapshots)(nil),           // 147: waypoint.command.CopiesDeleteSnapshots
+	(*CopiesRemove)(nil),                    // 148: waypoint.command.CopiesRemove
+	(*CopiesAdvance)(nil),                   // 149: waypoint.command.CopiesAdvance
+	nil,                                     // 150: waypoint.command.SSOLogin.GenerationsEntry
+	(*DeploymentsSleep_Deployment)(nil),     // 151: waypoint.command.DeploymentsSleep.Deployment
+	(*RestartGrant_Instance)(nil),           // 152: waypoint.command.RestartGrant.Instance
+	nil,                                     // 153: waypoint.command.MachineReport.InstanceMemoryEntry
+	nil,                                     // 154: waypoint.command.CheckpointRecord.RoundsEntry
+	(*bucketpb.Settings)(nil),               // 155: waypoint.bucket.Settings
+	(*errpb.Error)(nil),                     // 156: waypoint.err.Error
+	(*lockpb.TxnResponse)(nil),              // 157: waypoint.lock.TxnResponse
+	(*authpb.Token)(nil),                    // 158: waypoint.auth.Token
+	(*projectpb.Project)(nil),               // 159: waypoint.project.Project
+	(*configpb.Variable)(nil),               // 160: waypoint.config.Variable
+	(*configpb.Policy)(nil),                 // 161: waypoint.config.Policy
+	(*deploymentpb.Build)(nil),              // 162: waypoint.deployment.Build
+	(*deploymentpb.Artifact)(nil),           // 163: waypoint.deployment.Artifact
+	(*deploymentpb.Deployment)(nil),         // 164: waypoint.deployment.Deployment
+	(*deploymentpb.Release)(nil),            // 165: waypoint.deployment.Release
+	(*jobpb.Job)(nil),                       // 166: waypoint.job.Job
+	(*hostnamepb.Hostname)(nil),             // 167: waypoint.hostname.Hostname
+	(*hostnamepb.Settings)(nil),             // 168: waypoint.hostname.Settings
+	(*databasepb.Backups)(nil),              // 169: waypoint.database.Backups
+	(*schedulepb.Run)(nil),                  // 170: waypoint.schedule.Run
+	(*notifypb.Target)(nil),                 // 171: waypoint.notify.Target
+	(*projectpb.Predecessor)(nil),           // 172: waypoint.project.Predecessor
+	(*machinepb.Machine)(nil),               // 173: waypoint.machine.Machine
+	(*machinepb.Settings)(nil),              // 174: waypoint.machine.Settings
+	(*copiespb.Volume)(nil),                 // 175: waypoint.copies.Volume
+	(*deploymentpb.Fence)(nil),              // 176: waypoint.deployment.Fence
+	(*databasepb.Database)(nil),             // 177: waypoint.database.Database
+	(*apppb.Ref)(nil),                       // 178: waypoint.app.Ref
+	(*volumepb.Schedule)(nil),               // 179: waypoint.volume.Schedule
+	(*volumepb.ReportRequest)(nil),          // 180: waypoint.volume.ReportRequest
+	(*volumepb.ForkRequest)(nil),            // 181: waypoint.volume.ForkRequest
+	(*volumepb.DropRequest)(nil),            // 182: waypoint.volume.DropRequest
+	(*volumepb.ObserveRequest)(nil),         // 183: waypoint.volume.ObserveRequest
+	(*clusterpb.Node)(nil),                  // 184: waypoint.cluster.Node
+	(*timestamppb.Timestamp)(nil),           // 185: google.protobuf.Timestamp
+	(*configpb.Change)(nil),                 // 186: waypoint.config.Change
+	(*hostnamepb.Certificate)(nil),          // 187: waypoint.hostname.Certificate
+	(*projectpb.GeneratedSecret)(nil),       // 188: waypoint.project.GeneratedSecret
+	(*projectpb.Variable)(nil),              // 189: waypoint.project.Variable
+	(*gitpb.Source)(nil),                    // 190: waypoint.git.Source
+	(*projectpb.StoredFiles)(nil),           // 191: waypoint.project.StoredFiles
+	(*projectpb.SecretUpdate)(nil),          // 192: waypoint.project.SecretUpdate
+	(*projectpb.ChangeSecretsRequest)(nil),  // 193: waypoint.project.ChangeSecretsRequest
+	(*projectpb.AllowRequest)(nil),          // 194: waypoint.project.AllowRequest
+	(*gitpb.Report)(nil),                    // 195: waypoint.git.Report
+	(*previewpb.Settings)(nil),              // 196: waypoint.preview.Settings
+	(*previewpb.PullRequest)(nil),           // 197: waypoint.preview.PullRequest
+	(*notifypb.Declined)(nil),               // 198: waypoint.notify.Declined
+	(*recipepb.Recipe)(nil),                 // 199: waypoint.recipe.Recipe
+	(*hostnamepb.Site)(nil),                 // 200: waypoint.hostname.Site
+	(*workspacepb.AdvanceRequest)(nil),      // 201: waypoint.workspace.AdvanceRequest
+	(*deploymentpb.Instance)(nil),           // 202: waypoint.deployment.Instance
+	(deploymentpb.InstanceState)(0),         // 203: waypoint.deployment.InstanceState
+	(deploymentpb.Phase)(0),                 // 204: waypoint.deployment.Phase
+	(*execpb.Session)(nil),                  // 205: waypoint.exec.Session
+	(*execpb.Exit)(nil),                     // 206: waypoint.exec.Exit
+	(*runnerpb.Runner)(nil),                 // 207: waypoint.runner.Runner
+	(*jobpb.Spec)(nil),                      // 208: waypoint.job.Spec
+	(*jobpb.Credential)(nil),                // 209: waypoint.job.Credential
+	(*jobpb.Stage)(nil),                     // 210: waypoint.job.Stage
+	(jobpb.State)(0),                        // 211: waypoint.job.State
+	(*jobpb.Report)(nil),                    // 212: waypoint.job.Report
+	(*durationpb.Duration)(nil),             // 213: google.protobuf.Duration
+	(*hostnamepb.Rules)(nil),                // 214: waypoint.hostname.Rules
+	(*portpb.ChangeRangesRequest)(nil),      // 215: waypoint.port.ChangeRangesRequest
+	(schedulepb.State)(0),                   // 216: waypoint.schedule.State
+	(*schedulepb.Output)(nil),               // 217: waypoint.schedule.Output
+	(*hostnamepb.Challenge)(nil),            // 218: waypoint.hostname.Challenge
+	(*notifypb.Event)(nil),                  // 219: waypoint.notify.Event
+	(*notifypb.Alert)(nil),                  // 220: waypoint.notify.Alert
+	(*lockpb.TxnRequest)(nil),               // 221: waypoint.lock.TxnRequest
+	(*lockpb.Lease)(nil),                    // 222: waypoint.lock.Lease
+	(*machinepb.SetSettingsRequest)(nil),    // 223: waypoint.machine.SetSettingsRequest
+	(*machinepb.LabelRequest)(nil),          // 224: waypoint.machine.LabelRequest
+	(*machinepb.Facts)(nil),                 // 225: waypoint.machine.Facts
+	(machinepb.Drain_Reason)(0),             // 226: waypoint.machine.Drain.Reason
+	(machinepb.Drain_Phase)(0),              // 227: waypoint.machine.Drain.Phase
+	(*copiespb.ProvideRequest)(nil),         // 228: waypoint.copies.ProvideRequest
+	(*copiespb.ReportRequest)(nil),          // 229: waypoint.copies.ReportRequest
+	(*copiespb.SetConfirmersRequest)(nil),   // 230: waypoint.copies.SetConfirmersRequest
+	(*copiespb.TakeSnapshotRequest)(nil),    // 231: waypoint.copies.TakeSnapshotRequest
+	(*copiespb.PlacedRequest)(nil),          // 232: waypoint.copies.PlacedRequest
+	(*copiespb.MoveRequest)(nil),            // 233: waypoint.copies.MoveRequest
+	(*copiespb.RestoreRequest)(nil),         // 234: waypoint.copies.RestoreRequest
+	(*checkpointpb.Checkpoint)(nil),         // 235: waypoint.checkpoint.Checkpoint
+	(*copiespb.DeleteSnapshotsRequest)(nil), // 236: waypoint.copies.DeleteSnapshotsRequest
+	(*copiespb.RemoveRequest)(nil),          // 237: waypoint.copies.RemoveRequest
+	(*copiespb.Round)(nil),                  // 238: waypoint.copies.Round
 }
 var file_api_commandpb_command_proto_depIdxs = []int32{
 	2,   // 0: waypoint.command.Entry.commands:type_name -> waypoint.command.Command
@@ -12225,287 +12292,289 @@ var file_api_commandpb_command_proto_depIdxs = []int32{
 	62,  // 27: waypoint.command.Command.fork_begin:type_name -> waypoint.command.ForkBegin
 	63,  // 28: waypoint.command.Command.fork_copy:type_name -> waypoint.command.ForkCopy
 	65,  // 29: waypoint.command.Command.fork_finish:type_name -> waypoint.command.ForkFinish
-	66,  // 30: waypoint.command.Command.workspace_forget:type_name -> waypoint.command.WorkspaceForget
-	50,  // 31: waypoint.command.Command.source_report:type_name -> waypoint.command.SourceReport
-	51,  // 32: waypoint.command.Command.source_ask:type_name -> waypoint.command.SourceAsk
-	52,  // 33: waypoint.command.Command.preview_configure:type_name -> waypoint.command.PreviewConfigure
-	53,  // 34: waypoint.command.Command.preview_open:type_name -> waypoint.command.PreviewOpen
-	54,  // 35: waypoint.command.Command.preview_destroy:type_name -> waypoint.command.PreviewDestroy
-	55,  // 36: waypoint.command.Command.preview_prepared:type_name -> waypoint.command.PreviewPrepared
-	56,  // 37: waypoint.command.Command.preview_report:type_name -> waypoint.command.PreviewReport
-	58,  // 38: waypoint.command.Command.preview_advance:type_name -> waypoint.command.PreviewAdvance
-	59,  // 39: waypoint.command.Command.config_set:type_name -> waypoint.command.ConfigSet
-	60,  // 40: waypoint.command.Command.config_policy_set:type_name -> waypoint.command.ConfigPolicySet
-	67,  // 41: waypoint.command.Command.build_create:type_name -> waypoint.command.BuildCreate
-	68,  // 42: waypoint.command.Command.build_finish:type_name -> waypoint.command.BuildFinish
-	69,  // 43: waypoint.command.Command.deployment_create:type_name -> waypoint.command.DeploymentCreate
-	70,  // 44: waypoint.command.Command.deployment_finish:type_name -> waypoint.command.DeploymentFinish
-	71,  // 45: waypoint.command.Command.deployment_destroy:type_name -> waypoint.command.DeploymentDestroy
-	74,  // 46: waypoint.command.Command.release_create:type_name -> waypoint.command.ReleaseCreate
-	75,  // 47: waypoint.command.Command.release_finish:type_name -> waypoint.command.ReleaseFinish
-	72,  // 48: waypoint.command.Command.deployment_restart:type_name -> waypoint.command.DeploymentRestart
-	73,  // 49: waypoint.command.Command.deployment_scale:type_name -> waypoint.command.DeploymentScale
-	78,  // 50: waypoint.command.Command.deployments_sleep:type_name -> waypoint.command.DeploymentsSleep
-	79,  // 51: waypoint.command.Command.deployments_wake:type_name -> waypoint.command.DeploymentsWake
-	76,  // 52: waypoint.command.Command.instance_attach:type_name -> waypoint.command.InstanceAttach
-	77,  // 53: waypoint.command.Command.instance_update:type_name -> waypoint.command.InstanceUpdate
-	80,  // 54: waypoint.command.Command.restart_grant:type_name -> waypoint.command.RestartGrant
-	81,  // 55: waypoint.command.Command.exec_start:type_name -> waypoint.command.ExecStart
-	82,  // 56: waypoint.command.Command.exec_end:type_name -> waypoint.command.ExecEnd
-	83,  // 57: waypoint.command.Command.runner_attach:type_name -> waypoint.command.RunnerAttach
-	84,  // 58: waypoint.command.Command.runner_detach:type_name -> waypoint.command.RunnerDetach
-	85,  // 59: waypoint.command.Command.swarm_set:type_name -> waypoint.command.SwarmSet
-	86,  // 60: waypoint.command.Command.job_submit:type_name -> waypoint.command.JobSubmit
-	87,  // 61: waypoint.command.Command.job_assign:type_name -> waypoint.command.JobAssign
-	88,  // 62: waypoint.command.Command.job_stage:type_name -> waypoint.command.JobStage
-	89,  // 63: waypoint.command.Command.job_finish:type_name -> waypoint.command.JobFinish
-	90,  // 64: waypoint.command.Command.job_cancel:type_name -> waypoint.command.JobCancel
-	91,  // 65: waypoint.command.Command.job_expire:type_name -> waypoint.command.JobExpire
-	92,  // 66: waypoint.command.Command.prune:type_name -> waypoint.command.Prune
-	93,  // 67: waypoint.command.Command.hostname_add:type_name -> waypoint.command.HostnameAdd
-	94,  // 68: waypoint.command.Command.hostname_delete:type_name -> waypoint.command.HostnameDelete
-	109, // 69: waypoint.command.Command.url_settings_set:type_name -> waypoint.command.URLSettingsSet
-	110, // 70: waypoint.command.Command.certificate_put:type_name -> waypoint.command.CertificatePut
-	111, // 71: waypoint.command.Command.certificate_delete:type_name -> waypoint.command.CertificateDelete
-	112, // 72: waypoint.command.Command.challenge_set:type_name -> waypoint.command.ChallengeSet
-	12,  // 73: waypoint.command.Command.volume_configure:type_name -> waypoint.command.VolumeConfigure
-	14,  // 74: waypoint.command.Command.volume_report:type_name -> waypoint.command.VolumeReport
-	17,  // 75: waypoint.command.Command.volume_observe:type_name -> waypoint.command.VolumeObserve
-	15,  // 76: waypoint.command.Command.volume_fork:type_name -> waypoint.command.VolumeFork
-	16,  // 77: waypoint.command.Command.volumes_drop:type_name -> waypoint.command.VolumesDrop
-	121, // 78: waypoint.command.Command.lock_txn:type_name -> waypoint.command.LockTxn
-	122, // 79: waypoint.command.Command.lock_grant:type_name -> waypoint.command.LockGrant
-	123, // 80: waypoint.command.Command.lock_revoke:type_name -> waypoint.command.LockRevoke
-	124, // 81: waypoint.command.Command.lock_expire:type_name -> waypoint.command.LockExpire
-	6,   // 82: waypoint.command.Command.database_apply:type_name -> waypoint.command.DatabaseApply
-	7,   // 83: waypoint.command.Command.database_delete:type_name -> waypoint.command.DatabaseDelete
-	9,   // 84: waypoint.command.Command.database_request:type_name -> waypoint.command.DatabaseRequest
-	10,  // 85: waypoint.command.Command.database_report:type_name -> waypoint.command.DatabaseReport
-	11,  // 86: waypoint.command.Command.database_release:type_name -> waypoint.command.DatabaseRelease
-	8,   // 87: waypoint.command.Command.database_replace:type_name -> waypoint.command.DatabaseReplace
-	96,  // 88: waypoint.command.Command.hostname_redirect:type_name -> waypoint.command.HostnameRedirect
-	97,  // 89: waypoint.command.Command.path_add:type_name -> waypoint.command.PathAdd
-	98,  // 90: waypoint.command.Command.path_delete:type_name -> waypoint.command.PathDelete
-	99,  // 91: waypoint.command.Command.rules_set:type_name -> waypoint.command.RulesSet
-	100, // 92: waypoint.command.Command.maintenance_set:type_name -> waypoint.command.MaintenanceSet
-	95,  // 93: waypoint.command.Command.labels_reserve:type_name -> waypoint.command.LabelsReserve
-	104, // 94: waypoint.command.Command.schedule_due:type_name -> waypoint.command.ScheduleDue
-	105, // 95: waypoint.command.Command.schedule_start:type_name -> waypoint.command.ScheduleStart
-	106, // 96: waypoint.command.Command.schedule_stop:type_name -> waypoint.command.ScheduleStop
-	107, // 97: waypoint.command.Command.schedule_claim:type_name -> waypoint.command.ScheduleClaim
-	108, // 98: waypoint.command.Command.schedule_report:type_name -> waypoint.command.ScheduleReport
-	113, // 99: waypoint.command.Command.notify_add:type_name -> waypoint.command.NotifyAdd
-	114, // 100: waypoint.command.Command.notify_remove:type_name -> waypoint.command.NotifyRemove
-	115, // 101: waypoint.command.Command.notify_test:type_name -> waypoint.command.NotifyTest
-	116, // 102: waypoint.command.Command.notify_alerts:type_name -> waypoint.command.NotifyAlerts
-	117, // 103: waypoint.command.Command.notify_attempt:type_name -> waypoint.command.NotifyAttempt
-	118, // 104: waypoint.command.Command.notify_report:type_name -> waypoint.command.NotifyReport
-	119, // 105: waypoint.command.Command.post_attempt:type_name -> waypoint.command.PostAttempt
-	120, // 106: waypoint.command.Command.post_report:type_name -> waypoint.command.PostReport
-	130, // 107: waypoint.command.Command.machine_settings_set:type_name -> waypoint.command.MachineSettingsSet
-	29,  // 108: waypoint.command.Command.manifest_report:type_name -> waypoint.command.ManifestReport
-	30,  // 109: waypoint.command.Command.restore_end:type_name -> waypoint.command.RestoreEnd
-	131, // 110: waypoint.command.Command.machine_register:type_name -> waypoint.command.MachineRegister
-	132, // 111: waypoint.command.Command.machine_remove:type_name -> waypoint.command.MachineRemove
-	134, // 112: waypoint.command.Command.machine_report:type_name -> waypoint.command.MachineReport
-	135, // 113: waypoint.command.Command.machine_drain:type_name -> waypoint.command.MachineDrain
-	136, // 114: waypoint.command.Command.machine_resume:type_name -> waypoint.command.MachineResume
-	137, // 115: waypoint.command.Command.machine_progress:type_name -> waypoint.command.MachineProgress
-	138, // 116: waypoint.command.Command.copies_provide:type_name -> waypoint.command.CopiesProvide
-	139, // 117: waypoint.command.Command.copies_report:type_name -> waypoint.command.CopiesReport
-	140, // 118: waypoint.command.Command.copies_confirmers:type_name -> waypoint.command.CopiesConfirmers
-	141, // 119: waypoint.command.Command.copies_snapshot:type_name -> waypoint.command.CopiesSnapshot
-	142, // 120: waypoint.command.Command.copies_placed:type_name -> waypoint.command.CopiesPlaced
-	143, // 121: waypoint.command.Command.copies_move:type_name -> waypoint.command.CopiesMove
-	144, // 122: waypoint.command.Command.copies_restore:type_name -> waypoint.command.CopiesRestore
-	147, // 123: waypoint.command.Command.copies_remove:type_name -> waypoint.command.CopiesRemove
-	148, // 124: waypoint.command.Command.copies_advance:type_name -> waypoint.command.CopiesAdvance
-	146, // 125: waypoint.command.Command.copies_delete_snapshots:type_name -> waypoint.command.CopiesDeleteSnapshots
-	145, // 126: waypoint.command.Command.checkpoint_record:type_name -> waypoint.command.CheckpointRecord
-	3,   // 127: waypoint.command.Command.bucket_set:type_name -> waypoint.command.BucketSet
-	47,  // 128: waypoint.command.Command.project_allow:type_name -> waypoint.command.ProjectAllow
-	133, // 129: waypoint.command.Command.machine_label:type_name -> waypoint.command.MachineLabel
-	101, // 130: waypoint.command.Command.port_ranges_change:type_name -> waypoint.command.PortRangesChange
-	102, // 131: waypoint.command.Command.ports_report:type_name -> waypoint.command.PortsReport
-	154, // 132: waypoint.command.BucketSet.settings:type_name -> waypoint.bucket.Settings
-	155, // 133: waypoint.command.Result.error:type_name -> waypoint.err.Error
-	5,   // 134: waypoint.command.Result.rows:type_name -> waypoint.command.Rows
-	156, // 135: waypoint.command.Result.lock:type_name -> waypoint.lock.TxnResponse
-	157, // 136: waypoint.command.Rows.token:type_name -> waypoint.auth.Token
-	158, // 137: waypoint.command.Rows.project:type_name -> waypoint.project.Project
-	159, // 138: waypoint.command.Rows.variables:type_name -> waypoint.config.Variable
-	160, // 139: waypoint.command.Rows.policy:type_name -> waypoint.config.Policy
-	161, // 140: waypoint.command.Rows.build:type_name -> waypoint.deployment.Build
-	162, // 141: waypoint.command.Rows.artifact:type_name -> waypoint.deployment.Artifact
-	163, // 142: waypoint.command.Rows.deployment:type_name -> waypoint.deployment.Deployment
-	164, // 143: waypoint.command.Rows.release:type_name -> waypoint.deployment.Release
-	165, // 144: waypoint.command.Rows.job:type_name -> waypoint.job.Job
-	166, // 145: waypoint.command.Rows.hostname:type_name -> waypoint.hostname.Hostname
-	167, // 146: waypoint.command.Rows.url_settings:type_name -> waypoint.hostname.Settings
-	168, // 147: waypoint.command.Rows.database_backups:type_name -> waypoint.database.Backups
-	169, // 148: waypoint.command.Rows.schedule_run:type_name -> waypoint.schedule.Run
-	170, // 149: waypoint.command.Rows.notify_target:type_name -> waypoint.notify.Target
-	171, // 150: waypoint.command.Rows.predecessor:type_name -> waypoint.project.Predecessor
-	172, // 151: waypoint.command.Rows.machine:type_name -> waypoint.machine.Machine
-	173, // 152: waypoint.command.Rows.machine_settings:type_name -> waypoint.machine.Settings
-	174, // 153: waypoint.command.Rows.copies:type_name -> waypoint.copies.Volume
-	175, // 154: waypoint.command.DatabaseApply.fence:type_name -> waypoint.deployment.Fence
-	176, // 155: waypoint.command.DatabaseApply.database:type_name -> waypoint.database.Database
-	157, // 156: waypoint.command.DatabaseApply.entrypoint_token:type_name -> waypoint.auth.Token
-	157, // 157: waypoint.command.DatabaseApply.lock_token:type_name -> waypoint.auth.Token
-	175, // 158: waypoint.command.DatabaseDelete.fence:type_name -> waypoint.deployment.Fence
-	175, // 159: waypoint.command.DatabaseReplace.fence:type_name -> waypoint.deployment.Fence
-	177, // 160: waypoint.command.VolumeConfigure.app:type_name -> waypoint.app.Ref
-	175, // 161: waypoint.command.VolumeConfigure.fence:type_name -> waypoint.deployment.Fence
-	13,  // 162: waypoint.command.VolumeConfigure.schedules:type_name -> waypoint.command.VolumeSchedule
-	178, // 163: waypoint.command.VolumeSchedule.schedule:type_name -> waypoint.volume.Schedule
-	179, // 164: waypoint.command.VolumeReport.report:type_name -> waypoint.volume.ReportRequest
-	180, // 165: waypoint.command.VolumeFork.request:type_name -> waypoint.volume.ForkRequest
-	181, // 166: waypoint.command.VolumesDrop.request:type_name -> waypoint.volume.DropRequest
-	182, // 167: waypoint.command.VolumeObserve.observation:type_name -> waypoint.volume.ObserveRequest
-	183, // 168: waypoint.command.Bootstrap.node:type_name -> waypoint.cluster.Node
-	23,  // 169: waypoint.command.Bootstrap.secrets:type_name -> waypoint.command.Secret
-	157, // 170: waypoint.command.Bootstrap.token:type_name -> waypoint.auth.Token
-	20,  // 171: waypoint.command.Bootstrap.authority:type_name -> waypoint.command.CA
-	20,  // 172: waypoint.command.Authority.current:type_name -> waypoint.command.CA
-	20,  // 173: waypoint.command.Authority.next:type_name -> waypoint.command.CA
-	20,  // 174: waypoint.command.Authority.older:type_name -> waypoint.command.CA
-	184, // 175: waypoint.command.CA.since:type_name -> google.protobuf.Timestamp
-	0,   // 176: waypoint.command.AuthorityStep.step:type_name -> waypoint.command.AuthorityStep.Step
-	20,  // 177: waypoint.command.AuthorityStep.next:type_name -> waypoint.command.CA
-	26,  // 178: waypoint.command.Reseal.values:type_name -> waypoint.command.Resealed
-	183, // 179: waypoint.command.Recover.node:type_name -> waypoint.cluster.Node
-	184, // 180: waypoint.command.ManifestReport.taken_at:type_name -> google.protobuf.Timestamp
-	158, // 181: waypoint.command.Restore.projects:type_name -> waypoint.project.Project
-	167, // 182: waypoint.command.Restore.url_settings:type_name -> waypoint.hostname.Settings
-	166, // 183: waypoint.command.Restore.hostnames:type_name -> waypoint.hostname.Hostname
-	185, // 184: waypoint.command.Restore.variables:type_name -> waypoint.config.Change
-	186, // 185: waypoint.command.Restore.certificates:type_name -> waypoint.hostname.Certificate
-	127, // 186: waypoint.command.Restore.counters:type_name -> waypoint.command.Counters
-	161, // 187: waypoint.command.Restore.builds:type_name -> waypoint.deployment.Build
-	162, // 188: waypoint.command.Restore.artifacts:type_name -> waypoint.deployment.Artifact
-	187, // 189: waypoint.command.Restore.generated_secrets:type_name -> waypoint.project.GeneratedSecret
-	183, // 190: waypoint.command.NodeUpsert.node:type_name -> waypoint.cluster.Node
-	157, // 191: waypoint.command.TokenCreate.token:type_name -> waypoint.auth.Token
-	157, // 192: waypoint.command.SSOLogin.token:type_name -> waypoint.auth.Token
-	149, // 193: waypoint.command.SSOLogin.generations:type_name -> waypoint.command.SSOLogin.GenerationsEntry
-	183, // 194: waypoint.command.JoinTokenUse.node:type_name -> waypoint.cluster.Node
-	188, // 195: waypoint.command.ProjectApply.variables:type_name -> waypoint.project.Variable
-	188, // 196: waypoint.command.ProjectApply.preview_variables:type_name -> waypoint.project.Variable
-	189, // 197: waypoint.command.ProjectApply.source:type_name -> waypoint.git.Source
-	190, // 198: waypoint.command.ProjectApply.files:type_name -> waypoint.project.StoredFiles
-	191, // 199: waypoint.command.SecretsUpdate.updates:type_name -> waypoint.project.SecretUpdate
-	192, // 200: waypoint.command.SecretsChange.request:type_name -> waypoint.project.ChangeSecretsRequest
-	193, // 201: waypoint.command.ProjectAllow.request:type_name -> waypoint.project.AllowRequest
-	194, // 202: waypoint.command.SourceReport.report:type_name -> waypoint.git.Report
-	195, // 203: waypoint.command.PreviewConfigure.settings:type_name -> waypoint.preview.Settings
-	196, // 204: waypoint.command.PreviewOpen.pull_request:type_name -> waypoint.preview.PullRequest
-	196, // 205: waypoint.command.PreviewReport.open:type_name -> waypoint.preview.PullRequest
-	57,  // 206: waypoint.command.PreviewReport.declined:type_name -> waypoint.command.DeclinedPullRequests
-	197, // 207: waypoint.command.DeclinedPullRequests.all:type_name -> waypoint.notify.Declined
-	185, // 208: waypoint.command.ConfigSet.changes:type_name -> waypoint.config.Change
-	160, // 209: waypoint.command.ConfigPolicySet.policy:type_name -> waypoint.config.Policy
-	175, // 210: waypoint.command.RecipePut.fence:type_name -> waypoint.deployment.Fence
-	198, // 211: waypoint.command.RecipePut.recipe:type_name -> waypoint.recipe.Recipe
-	185, // 212: waypoint.command.ForkCopy.variables:type_name -> waypoint.config.Change
-	191, // 213: waypoint.command.ForkCopy.secrets:type_name -> waypoint.project.SecretUpdate
-	199, // 214: waypoint.command.ForkCopy.sites:type_name -> waypoint.hostname.Site
-	64,  // 215: waypoint.command.ForkCopy.artifacts:type_name -> waypoint.command.ArtifactCopy
-	161, // 216: waypoint.command.BuildCreate.build:type_name -> waypoint.deployment.Build
-	175, // 217: waypoint.command.BuildFinish.fence:type_name -> waypoint.deployment.Fence
-	162, // 218: waypoint.command.BuildFinish.artifact:type_name -> waypoint.deployment.Artifact
-	163, // 219: waypoint.command.DeploymentCreate.deployment:type_name -> waypoint.deployment.Deployment
-	157, // 220: waypoint.command.DeploymentCreate.token:type_name -> waypoint.auth.Token
-	175, // 221: waypoint.command.DeploymentFinish.fence:type_name -> waypoint.deployment.Fence
-	175, // 222: waypoint.command.DeploymentDestroy.fence:type_name -> waypoint.deployment.Fence
-	175, // 223: waypoint.command.DeploymentScale.fence:type_name -> waypoint.deployment.Fence
-	164, // 224: waypoint.command.ReleaseCreate.release:type_name -> waypoint.deployment.Release
-	175, // 225: waypoint.command.ReleaseFinish.fence:type_name -> waypoint.deployment.Fence
-	200, // 226: waypoint.command.InstanceAttach.instance:type_name -> waypoint.deployment.Instance
-	201, // 227: waypoint.command.InstanceUpdate.state:type_name -> waypoint.deployment.InstanceState
-	202, // 228: waypoint.command.InstanceUpdate.phase:type_name -> waypoint.deployment.Phase
-	150, // 229: waypoint.command.DeploymentsSleep.deployments:type_name -> waypoint.command.DeploymentsSleep.Deployment
-	151, // 230: waypoint.command.RestartGrant.instances:type_name -> waypoint.command.RestartGrant.Instance
-	203, // 231: waypoint.command.ExecStart.session:type_name -> waypoint.exec.Session
-	184, // 232: waypoint.command.ExecEnd.ended_at:type_name -> google.protobuf.Timestamp
-	204, // 233: waypoint.command.ExecEnd.exit:type_name -> waypoint.exec.Exit
-	205, // 234: waypoint.command.RunnerAttach.runner:type_name -> waypoint.runner.Runner
-	175, // 235: waypoint.command.SwarmSet.fence:type_name -> waypoint.deployment.Fence
-	206, // 236: waypoint.command.JobSubmit.spec:type_name -> waypoint.job.Spec
-	207, // 237: waypoint.command.JobAssign.credential:type_name -> waypoint.job.Credential
-	175, // 238: waypoint.command.JobStage.fence:type_name -> waypoint.deployment.Fence
-	208, // 239: waypoint.command.JobStage.stage:type_name -> waypoint.job.Stage
-	175, // 240: waypoint.command.JobFinish.fence:type_name -> waypoint.deployment.Fence
-	209, // 241: waypoint.command.JobFinish.state:type_name -> waypoint.job.State
-	210, // 242: waypoint.command.JobFinish.report:type_name -> waypoint.job.Report
-	175, // 243: waypoint.command.JobExpire.fence:type_name -> waypoint.deployment.Fence
-	211, // 244: waypoint.command.Prune.instance_age:type_name -> google.protobuf.Duration
-	177, // 245: waypoint.command.Prune.apps:type_name -> waypoint.app.Ref
-	166, // 246: waypoint.command.HostnameAdd.hostname:type_name -> waypoint.hostname.Hostname
-	177, // 247: waypoint.command.LabelsReserve.app:type_name -> waypoint.app.Ref
-	175, // 248: waypoint.command.LabelsReserve.fence:type_name -> waypoint.deployment.Fence
-	166, // 249: waypoint.command.HostnameRedirect.hostname:type_name -> waypoint.hostname.Hostname
-	177, // 250: waypoint.command.PathAdd.app:type_name -> waypoint.app.Ref
-	177, // 251: waypoint.command.RulesSet.app:type_name -> waypoint.app.Ref
-	175, // 252: waypoint.command.RulesSet.fence:type_name -> waypoint.deployment.Fence
-	212, // 253: waypoint.command.RulesSet.rules:type_name -> waypoint.hostname.Rules
-	177, // 254: waypoint.command.MaintenanceSet.app:type_name -> waypoint.app.Ref
-	211, // 255: waypoint.command.MaintenanceSet.retry_after:type_name -> google.protobuf.Duration
-	213, // 256: waypoint.command.PortRangesChange.change:type_name -> waypoint.port.ChangeRangesRequest
-	103, // 257: waypoint.command.PortsReport.ports:type_name -> waypoint.command.PortResult
-	177, // 258: waypoint.command.ScheduleDue.app:type_name -> waypoint.app.Ref
-	184, // 259: waypoint.command.ScheduleDue.due_at:type_name -> google.protobuf.Timestamp
-	184, // 260: waypoint.command.ScheduleDue.until:type_name -> google.protobuf.Timestamp
-	177, // 261: waypoint.command.ScheduleStart.app:type_name -> waypoint.app.Ref
-	177, // 262: waypoint.command.ScheduleStop.app:type_name -> waypoint.app.Ref
-	214, // 263: waypoint.command.ScheduleReport.state:type_name -> waypoint.schedule.State
-	215, // 264: waypoint.command.ScheduleReport.output:type_name -> waypoint.schedule.Output
-	167, // 265: waypoint.command.URLSettingsSet.settings:type_name -> waypoint.hostname.Settings
-	186, // 266: waypoint.command.CertificatePut.certificate:type_name -> waypoint.hostname.Certificate
-	216, // 267: waypoint.command.ChallengeSet.challenge:type_name -> waypoint.hostname.Challenge
-	170, // 268: waypoint.command.NotifyAdd.target:type_name -> waypoint.notify.Target
-	217, // 269: waypoint.command.NotifyTest.event:type_name -> waypoint.notify.Event
-	218, // 270: waypoint.command.NotifyAlerts.alerts:type_name -> waypoint.notify.Alert
-	184, // 271: waypoint.command.NotifyAttempt.retry_at:type_name -> google.protobuf.Timestamp
-	184, // 272: waypoint.command.NotifyAttempt.paced_until:type_name -> google.protobuf.Timestamp
-	184, // 273: waypoint.command.NotifyReport.retry_at:type_name -> google.protobuf.Timestamp
-	184, // 274: waypoint.command.PostAttempt.retry_at:type_name -> google.protobuf.Timestamp
-	184, // 275: waypoint.command.PostReport.retry_at:type_name -> google.protobuf.Timestamp
-	184, // 276: waypoint.command.PostReport.post_retry_at:type_name -> google.protobuf.Timestamp
-	219, // 277: waypoint.command.LockTxn.txn:type_name -> waypoint.lock.TxnRequest
-	220, // 278: waypoint.command.LockExpire.leases:type_name -> waypoint.lock.Lease
-	4,   // 279: waypoint.command.Request.result:type_name -> waypoint.command.Result
-	184, // 280: waypoint.command.Request.at:type_name -> google.protobuf.Timestamp
-	177, // 281: waypoint.command.Counters.app:type_name -> waypoint.app.Ref
-	184, // 282: waypoint.command.Counters.active_at:type_name -> google.protobuf.Timestamp
-	184, // 283: waypoint.command.Counters.created_at:type_name -> google.protobuf.Timestamp
-	129, // 284: waypoint.command.SnapshotEnd.tables:type_name -> waypoint.command.TableRows
-	221, // 285: waypoint.command.MachineSettingsSet.change:type_name -> waypoint.machine.SetSettingsRequest
-	172, // 286: waypoint.command.MachineRegister.machine:type_name -> waypoint.machine.Machine
-	157, // 287: waypoint.command.MachineRegister.token:type_name -> waypoint.auth.Token
-	222, // 288: waypoint.command.MachineLabel.request:type_name -> waypoint.machine.LabelRequest
-	223, // 289: waypoint.command.MachineReport.facts:type_name -> waypoint.machine.Facts
-	152, // 290: waypoint.command.MachineReport.instance_memory:type_name -> waypoint.command.MachineReport.InstanceMemoryEntry
-	224, // 291: waypoint.command.MachineDrain.reason:type_name -> waypoint.machine.Drain.Reason
-	225, // 292: waypoint.command.MachineProgress.phase:type_name -> waypoint.machine.Drain.Phase
-	226, // 293: waypoint.command.CopiesProvide.request:type_name -> waypoint.copies.ProvideRequest
-	227, // 294: waypoint.command.CopiesReport.request:type_name -> waypoint.copies.ReportRequest
-	228, // 295: waypoint.command.CopiesConfirmers.request:type_name -> waypoint.copies.SetConfirmersRequest
-	229, // 296: waypoint.command.CopiesSnapshot.request:type_name -> waypoint.copies.TakeSnapshotRequest
-	230, // 297: waypoint.command.CopiesPlaced.request:type_name -> waypoint.copies.PlacedRequest
-	231, // 298: waypoint.command.CopiesMove.request:type_name -> waypoint.copies.MoveRequest
-	232, // 299: waypoint.command.CopiesRestore.request:type_name -> waypoint.copies.RestoreRequest
-	175, // 300: waypoint.command.CheckpointRecord.fence:type_name -> waypoint.deployment.Fence
-	233, // 301: waypoint.command.CheckpointRecord.checkpoint:type_name -> waypoint.checkpoint.Checkpoint
-	153, // 302: waypoint.command.CheckpointRecord.rounds:type_name -> waypoint.command.CheckpointRecord.RoundsEntry
-	234, // 303: waypoint.command.CopiesDeleteSnapshots.request:type_name -> waypoint.copies.DeleteSnapshotsRequest
-	235, // 304: waypoint.command.CopiesRemove.request:type_name -> waypoint.copies.RemoveRequest
-	236, // 305: waypoint.command.CheckpointRecord.RoundsEntry.value:type_name -> waypoint.copies.Round
-	306, // [306:306] is the sub-list for method output_type
-	306, // [306:306] is the sub-list for method input_type
-	306, // [306:306] is the sub-list for extension type_name
-	306, // [306:306] is the sub-list for extension extendee
-	0,   // [0:306] is the sub-list for field type_name
+	66,  // 30: waypoint.command.Command.restore_advance:type_name -> waypoint.command.RestoreAdvance
+	67,  // 31: waypoint.command.Command.workspace_forget:type_name -> waypoint.command.WorkspaceForget
+	50,  // 32: waypoint.command.Command.source_report:type_name -> waypoint.command.SourceReport
+	51,  // 33: waypoint.command.Command.source_ask:type_name -> waypoint.command.SourceAsk
+	52,  // 34: waypoint.command.Command.preview_configure:type_name -> waypoint.command.PreviewConfigure
+	53,  // 35: waypoint.command.Command.preview_open:type_name -> waypoint.command.PreviewOpen
+	54,  // 36: waypoint.command.Command.preview_destroy:type_name -> waypoint.command.PreviewDestroy
+	55,  // 37: waypoint.command.Command.preview_prepared:type_name -> waypoint.command.PreviewPrepared
+	56,  // 38: waypoint.command.Command.preview_report:type_name -> waypoint.command.PreviewReport
+	58,  // 39: waypoint.command.Command.preview_advance:type_name -> waypoint.command.PreviewAdvance
+	59,  // 40: waypoint.command.Command.config_set:type_name -> waypoint.command.ConfigSet
+	60,  // 41: waypoint.command.Command.config_policy_set:type_name -> waypoint.command.ConfigPolicySet
+	68,  // 42: waypoint.command.Command.build_create:type_name -> waypoint.command.BuildCreate
+	69,  // 43: waypoint.command.Command.build_finish:type_name -> waypoint.command.BuildFinish
+	70,  // 44: waypoint.command.Command.deployment_create:type_name -> waypoint.command.DeploymentCreate
+	71,  // 45: waypoint.command.Command.deployment_finish:type_name -> waypoint.command.DeploymentFinish
+	72,  // 46: waypoint.command.Command.deployment_destroy:type_name -> waypoint.command.DeploymentDestroy
+	75,  // 47: waypoint.command.Command.release_create:type_name -> waypoint.command.ReleaseCreate
+	76,  // 48: waypoint.command.Command.release_finish:type_name -> waypoint.command.ReleaseFinish
+	73,  // 49: waypoint.command.Command.deployment_restart:type_name -> waypoint.command.DeploymentRestart
+	74,  // 50: waypoint.command.Command.deployment_scale:type_name -> waypoint.command.DeploymentScale
+	79,  // 51: waypoint.command.Command.deployments_sleep:type_name -> waypoint.command.DeploymentsSleep
+	80,  // 52: waypoint.command.Command.deployments_wake:type_name -> waypoint.command.DeploymentsWake
+	77,  // 53: waypoint.command.Command.instance_attach:type_name -> waypoint.command.InstanceAttach
+	78,  // 54: waypoint.command.Command.instance_update:type_name -> waypoint.command.InstanceUpdate
+	81,  // 55: waypoint.command.Command.restart_grant:type_name -> waypoint.command.RestartGrant
+	82,  // 56: waypoint.command.Command.exec_start:type_name -> waypoint.command.ExecStart
+	83,  // 57: waypoint.command.Command.exec_end:type_name -> waypoint.command.ExecEnd
+	84,  // 58: waypoint.command.Command.runner_attach:type_name -> waypoint.command.RunnerAttach
+	85,  // 59: waypoint.command.Command.runner_detach:type_name -> waypoint.command.RunnerDetach
+	86,  // 60: waypoint.command.Command.swarm_set:type_name -> waypoint.command.SwarmSet
+	87,  // 61: waypoint.command.Command.job_submit:type_name -> waypoint.command.JobSubmit
+	88,  // 62: waypoint.command.Command.job_assign:type_name -> waypoint.command.JobAssign
+	89,  // 63: waypoint.command.Command.job_stage:type_name -> waypoint.command.JobStage
+	90,  // 64: waypoint.command.Command.job_finish:type_name -> waypoint.command.JobFinish
+	91,  // 65: waypoint.command.Command.job_cancel:type_name -> waypoint.command.JobCancel
+	92,  // 66: waypoint.command.Command.job_expire:type_name -> waypoint.command.JobExpire
+	93,  // 67: waypoint.command.Command.prune:type_name -> waypoint.command.Prune
+	94,  // 68: waypoint.command.Command.hostname_add:type_name -> waypoint.command.HostnameAdd
+	95,  // 69: waypoint.command.Command.hostname_delete:type_name -> waypoint.command.HostnameDelete
+	110, // 70: waypoint.command.Command.url_settings_set:type_name -> waypoint.command.URLSettingsSet
+	111, // 71: waypoint.command.Command.certificate_put:type_name -> waypoint.command.CertificatePut
+	112, // 72: waypoint.command.Command.certificate_delete:type_name -> waypoint.command.CertificateDelete
+	113, // 73: waypoint.command.Command.challenge_set:type_name -> waypoint.command.ChallengeSet
+	12,  // 74: waypoint.command.Command.volume_configure:type_name -> waypoint.command.VolumeConfigure
+	14,  // 75: waypoint.command.Command.volume_report:type_name -> waypoint.command.VolumeReport
+	17,  // 76: waypoint.command.Command.volume_observe:type_name -> waypoint.command.VolumeObserve
+	15,  // 77: waypoint.command.Command.volume_fork:type_name -> waypoint.command.VolumeFork
+	16,  // 78: waypoint.command.Command.volumes_drop:type_name -> waypoint.command.VolumesDrop
+	122, // 79: waypoint.command.Command.lock_txn:type_name -> waypoint.command.LockTxn
+	123, // 80: waypoint.command.Command.lock_grant:type_name -> waypoint.command.LockGrant
+	124, // 81: waypoint.command.Command.lock_revoke:type_name -> waypoint.command.LockRevoke
+	125, // 82: waypoint.command.Command.lock_expire:type_name -> waypoint.command.LockExpire
+	6,   // 83: waypoint.command.Command.database_apply:type_name -> waypoint.command.DatabaseApply
+	7,   // 84: waypoint.command.Command.database_delete:type_name -> waypoint.command.DatabaseDelete
+	9,   // 85: waypoint.command.Command.database_request:type_name -> waypoint.command.DatabaseRequest
+	10,  // 86: waypoint.command.Command.database_report:type_name -> waypoint.command.DatabaseReport
+	11,  // 87: waypoint.command.Command.database_release:type_name -> waypoint.command.DatabaseRelease
+	8,   // 88: waypoint.command.Command.database_replace:type_name -> waypoint.command.DatabaseReplace
+	97,  // 89: waypoint.command.Command.hostname_redirect:type_name -> waypoint.command.HostnameRedirect
+	98,  // 90: waypoint.command.Command.path_add:type_name -> waypoint.command.PathAdd
+	99,  // 91: waypoint.command.Command.path_delete:type_name -> waypoint.command.PathDelete
+	100, // 92: waypoint.command.Command.rules_set:type_name -> waypoint.command.RulesSet
+	101, // 93: waypoint.command.Command.maintenance_set:type_name -> waypoint.command.MaintenanceSet
+	96,  // 94: waypoint.command.Command.labels_reserve:type_name -> waypoint.command.LabelsReserve
+	105, // 95: waypoint.command.Command.schedule_due:type_name -> waypoint.command.ScheduleDue
+	106, // 96: waypoint.command.Command.schedule_start:type_name -> waypoint.command.ScheduleStart
+	107, // 97: waypoint.command.Command.schedule_stop:type_name -> waypoint.command.ScheduleStop
+	108, // 98: waypoint.command.Command.schedule_claim:type_name -> waypoint.command.ScheduleClaim
+	109, // 99: waypoint.command.Command.schedule_report:type_name -> waypoint.command.ScheduleReport
+	114, // 100: waypoint.command.Command.notify_add:type_name -> waypoint.command.NotifyAdd
+	115, // 101: waypoint.command.Command.notify_remove:type_name -> waypoint.command.NotifyRemove
+	116, // 102: waypoint.command.Command.notify_test:type_name -> waypoint.command.NotifyTest
+	117, // 103: waypoint.command.Command.notify_alerts:type_name -> waypoint.command.NotifyAlerts
+	118, // 104: waypoint.command.Command.notify_attempt:type_name -> waypoint.command.NotifyAttempt
+	119, // 105: waypoint.command.Command.notify_report:type_name -> waypoint.command.NotifyReport
+	120, // 106: waypoint.command.Command.post_attempt:type_name -> waypoint.command.PostAttempt
+	121, // 107: waypoint.command.Command.post_report:type_name -> waypoint.command.PostReport
+	131, // 108: waypoint.command.Command.machine_settings_set:type_name -> waypoint.command.MachineSettingsSet
+	29,  // 109: waypoint.command.Command.manifest_report:type_name -> waypoint.command.ManifestReport
+	30,  // 110: waypoint.command.Command.restore_end:type_name -> waypoint.command.RestoreEnd
+	132, // 111: waypoint.command.Command.machine_register:type_name -> waypoint.command.MachineRegister
+	133, // 112: waypoint.command.Command.machine_remove:type_name -> waypoint.command.MachineRemove
+	135, // 113: waypoint.command.Command.machine_report:type_name -> waypoint.command.MachineReport
+	136, // 114: waypoint.command.Command.machine_drain:type_name -> waypoint.command.MachineDrain
+	137, // 115: waypoint.command.Command.machine_resume:type_name -> waypoint.command.MachineResume
+	138, // 116: waypoint.command.Command.machine_progress:type_name -> waypoint.command.MachineProgress
+	139, // 117: waypoint.command.Command.copies_provide:type_name -> waypoint.command.CopiesProvide
+	140, // 118: waypoint.command.Command.copies_report:type_name -> waypoint.command.CopiesReport
+	141, // 119: waypoint.command.Command.copies_confirmers:type_name -> waypoint.command.CopiesConfirmers
+	142, // 120: waypoint.command.Command.copies_snapshot:type_name -> waypoint.command.CopiesSnapshot
+	143, // 121: waypoint.command.Command.copies_placed:type_name -> waypoint.command.CopiesPlaced
+	144, // 122: waypoint.command.Command.copies_move:type_name -> waypoint.command.CopiesMove
+	145, // 123: waypoint.command.Command.copies_restore:type_name -> waypoint.command.CopiesRestore
+	148, // 124: waypoint.command.Command.copies_remove:type_name -> waypoint.command.CopiesRemove
+	149, // 125: waypoint.command.Command.copies_advance:type_name -> waypoint.command.CopiesAdvance
+	147, // 126: waypoint.command.Command.copies_delete_snapshots:type_name -> waypoint.command.CopiesDeleteSnapshots
+	146, // 127: waypoint.command.Command.checkpoint_record:type_name -> waypoint.command.CheckpointRecord
+	3,   // 128: waypoint.command.Command.bucket_set:type_name -> waypoint.command.BucketSet
+	47,  // 129: waypoint.command.Command.project_allow:type_name -> waypoint.command.ProjectAllow
+	134, // 130: waypoint.command.Command.machine_label:type_name -> waypoint.command.MachineLabel
+	102, // 131: waypoint.command.Command.port_ranges_change:type_name -> waypoint.command.PortRangesChange
+	103, // 132: waypoint.command.Command.ports_report:type_name -> waypoint.command.PortsReport
+	155, // 133: waypoint.command.BucketSet.settings:type_name -> waypoint.bucket.Settings
+	156, // 134: waypoint.command.Result.error:type_name -> waypoint.err.Error
+	5,   // 135: waypoint.command.Result.rows:type_name -> waypoint.command.Rows
+	157, // 136: waypoint.command.Result.lock:type_name -> waypoint.lock.TxnResponse
+	158, // 137: waypoint.command.Rows.token:type_name -> waypoint.auth.Token
+	159, // 138: waypoint.command.Rows.project:type_name -> waypoint.project.Project
+	160, // 139: waypoint.command.Rows.variables:type_name -> waypoint.config.Variable
+	161, // 140: waypoint.command.Rows.policy:type_name -> waypoint.config.Policy
+	162, // 141: waypoint.command.Rows.build:type_name -> waypoint.deployment.Build
+	163, // 142: waypoint.command.Rows.artifact:type_name -> waypoint.deployment.Artifact
+	164, // 143: waypoint.command.Rows.deployment:type_name -> waypoint.deployment.Deployment
+	165, // 144: waypoint.command.Rows.release:type_name -> waypoint.deployment.Release
+	166, // 145: waypoint.command.Rows.job:type_name -> waypoint.job.Job
+	167, // 146: waypoint.command.Rows.hostname:type_name -> waypoint.hostname.Hostname
+	168, // 147: waypoint.command.Rows.url_settings:type_name -> waypoint.hostname.Settings
+	169, // 148: waypoint.command.Rows.database_backups:type_name -> waypoint.database.Backups
+	170, // 149: waypoint.command.Rows.schedule_run:type_name -> waypoint.schedule.Run
+	171, // 150: waypoint.command.Rows.notify_target:type_name -> waypoint.notify.Target
+	172, // 151: waypoint.command.Rows.predecessor:type_name -> waypoint.project.Predecessor
+	173, // 152: waypoint.command.Rows.machine:type_name -> waypoint.machine.Machine
+	174, // 153: waypoint.command.Rows.machine_settings:type_name -> waypoint.machine.Settings
+	175, // 154: waypoint.command.Rows.copies:type_name -> waypoint.copies.Volume
+	176, // 155: waypoint.command.DatabaseApply.fence:type_name -> waypoint.deployment.Fence
+	177, // 156: waypoint.command.DatabaseApply.database:type_name -> waypoint.database.Database
+	158, // 157: waypoint.command.DatabaseApply.entrypoint_token:type_name -> waypoint.auth.Token
+	158, // 158: waypoint.command.DatabaseApply.lock_token:type_name -> waypoint.auth.Token
+	176, // 159: waypoint.command.DatabaseDelete.fence:type_name -> waypoint.deployment.Fence
+	176, // 160: waypoint.command.DatabaseReplace.fence:type_name -> waypoint.deployment.Fence
+	178, // 161: waypoint.command.VolumeConfigure.app:type_name -> waypoint.app.Ref
+	176, // 162: waypoint.command.VolumeConfigure.fence:type_name -> waypoint.deployment.Fence
+	13,  // 163: waypoint.command.VolumeConfigure.schedules:type_name -> waypoint.command.VolumeSchedule
+	179, // 164: waypoint.command.VolumeSchedule.schedule:type_name -> waypoint.volume.Schedule
+	180, // 165: waypoint.command.VolumeReport.report:type_name -> waypoint.volume.ReportRequest
+	181, // 166: waypoint.command.VolumeFork.request:type_name -> waypoint.volume.ForkRequest
+	182, // 167: waypoint.command.VolumesDrop.request:type_name -> waypoint.volume.DropRequest
+	183, // 168: waypoint.command.VolumeObserve.observation:type_name -> waypoint.volume.ObserveRequest
+	184, // 169: waypoint.command.Bootstrap.node:type_name -> waypoint.cluster.Node
+	23,  // 170: waypoint.command.Bootstrap.secrets:type_name -> waypoint.command.Secret
+	158, // 171: waypoint.command.Bootstrap.token:type_name -> waypoint.auth.Token
+	20,  // 172: waypoint.command.Bootstrap.authority:type_name -> waypoint.command.CA
+	20,  // 173: waypoint.command.Authority.current:type_name -> waypoint.command.CA
+	20,  // 174: waypoint.command.Authority.next:type_name -> waypoint.command.CA
+	20,  // 175: waypoint.command.Authority.older:type_name -> waypoint.command.CA
+	185, // 176: waypoint.command.CA.since:type_name -> google.protobuf.Timestamp
+	0,   // 177: waypoint.command.AuthorityStep.step:type_name -> waypoint.command.AuthorityStep.Step
+	20,  // 178: waypoint.command.AuthorityStep.next:type_name -> waypoint.command.CA
+	26,  // 179: waypoint.command.Reseal.values:type_name -> waypoint.command.Resealed
+	184, // 180: waypoint.command.Recover.node:type_name -> waypoint.cluster.Node
+	185, // 181: waypoint.command.ManifestReport.taken_at:type_name -> google.protobuf.Timestamp
+	159, // 182: waypoint.command.Restore.projects:type_name -> waypoint.project.Project
+	168, // 183: waypoint.command.Restore.url_settings:type_name -> waypoint.hostname.Settings
+	167, // 184: waypoint.command.Restore.hostnames:type_name -> waypoint.hostname.Hostname
+	186, // 185: waypoint.command.Restore.variables:type_name -> waypoint.config.Change
+	187, // 186: waypoint.command.Restore.certificates:type_name -> waypoint.hostname.Certificate
+	128, // 187: waypoint.command.Restore.counters:type_name -> waypoint.command.Counters
+	162, // 188: waypoint.command.Restore.builds:type_name -> waypoint.deployment.Build
+	163, // 189: waypoint.command.Restore.artifacts:type_name -> waypoint.deployment.Artifact
+	188, // 190: waypoint.command.Restore.generated_secrets:type_name -> waypoint.project.GeneratedSecret
+	184, // 191: waypoint.command.NodeUpsert.node:type_name -> waypoint.cluster.Node
+	158, // 192: waypoint.command.TokenCreate.token:type_name -> waypoint.auth.Token
+	158, // 193: waypoint.command.SSOLogin.token:type_name -> waypoint.auth.Token
+	150, // 194: waypoint.command.SSOLogin.generations:type_name -> waypoint.command.SSOLogin.GenerationsEntry
+	184, // 195: waypoint.command.JoinTokenUse.node:type_name -> waypoint.cluster.Node
+	189, // 196: waypoint.command.ProjectApply.variables:type_name -> waypoint.project.Variable
+	189, // 197: waypoint.command.ProjectApply.preview_variables:type_name -> waypoint.project.Variable
+	190, // 198: waypoint.command.ProjectApply.source:type_name -> waypoint.git.Source
+	191, // 199: waypoint.command.ProjectApply.files:type_name -> waypoint.project.StoredFiles
+	192, // 200: waypoint.command.SecretsUpdate.updates:type_name -> waypoint.project.SecretUpdate
+	193, // 201: waypoint.command.SecretsChange.request:type_name -> waypoint.project.ChangeSecretsRequest
+	194, // 202: waypoint.command.ProjectAllow.request:type_name -> waypoint.project.AllowRequest
+	195, // 203: waypoint.command.SourceReport.report:type_name -> waypoint.git.Report
+	196, // 204: waypoint.command.PreviewConfigure.settings:type_name -> waypoint.preview.Settings
+	197, // 205: waypoint.command.PreviewOpen.pull_request:type_name -> waypoint.preview.PullRequest
+	197, // 206: waypoint.command.PreviewReport.open:type_name -> waypoint.preview.PullRequest
+	57,  // 207: waypoint.command.PreviewReport.declined:type_name -> waypoint.command.DeclinedPullRequests
+	198, // 208: waypoint.command.DeclinedPullRequests.all:type_name -> waypoint.notify.Declined
+	186, // 209: waypoint.command.ConfigSet.changes:type_name -> waypoint.config.Change
+	161, // 210: waypoint.command.ConfigPolicySet.policy:type_name -> waypoint.config.Policy
+	176, // 211: waypoint.command.RecipePut.fence:type_name -> waypoint.deployment.Fence
+	199, // 212: waypoint.command.RecipePut.recipe:type_name -> waypoint.recipe.Recipe
+	186, // 213: waypoint.command.ForkCopy.variables:type_name -> waypoint.config.Change
+	192, // 214: waypoint.command.ForkCopy.secrets:type_name -> waypoint.project.SecretUpdate
+	200, // 215: waypoint.command.ForkCopy.sites:type_name -> waypoint.hostname.Site
+	64,  // 216: waypoint.command.ForkCopy.artifacts:type_name -> waypoint.command.ArtifactCopy
+	201, // 217: waypoint.command.RestoreAdvance.request:type_name -> waypoint.workspace.AdvanceRequest
+	162, // 218: waypoint.command.BuildCreate.build:type_name -> waypoint.deployment.Build
+	176, // 219: waypoint.command.BuildFinish.fence:type_name -> waypoint.deployment.Fence
+	163, // 220: waypoint.command.BuildFinish.artifact:type_name -> waypoint.deployment.Artifact
+	164, // 221: waypoint.command.DeploymentCreate.deployment:type_name -> waypoint.deployment.Deployment
+	158, // 222: waypoint.command.DeploymentCreate.token:type_name -> waypoint.auth.Token
+	176, // 223: waypoint.command.DeploymentFinish.fence:type_name -> waypoint.deployment.Fence
+	176, // 224: waypoint.command.DeploymentDestroy.fence:type_name -> waypoint.deployment.Fence
+	176, // 225: waypoint.command.DeploymentScale.fence:type_name -> waypoint.deployment.Fence
+	165, // 226: waypoint.command.ReleaseCreate.release:type_name -> waypoint.deployment.Release
+	176, // 227: waypoint.command.ReleaseFinish.fence:type_name -> waypoint.deployment.Fence
+	202, // 228: waypoint.command.InstanceAttach.instance:type_name -> waypoint.deployment.Instance
+	203, // 229: waypoint.command.InstanceUpdate.state:type_name -> waypoint.deployment.InstanceState
+	204, // 230: waypoint.command.InstanceUpdate.phase:type_name -> waypoint.deployment.Phase
+	151, // 231: waypoint.command.DeploymentsSleep.deployments:type_name -> waypoint.command.DeploymentsSleep.Deployment
+	152, // 232: waypoint.command.RestartGrant.instances:type_name -> waypoint.command.RestartGrant.Instance
+	205, // 233: waypoint.command.ExecStart.session:type_name -> waypoint.exec.Session
+	185, // 234: waypoint.command.ExecEnd.ended_at:type_name -> google.protobuf.Timestamp
+	206, // 235: waypoint.command.ExecEnd.exit:type_name -> waypoint.exec.Exit
+	207, // 236: waypoint.command.RunnerAttach.runner:type_name -> waypoint.runner.Runner
+	176, // 237: waypoint.command.SwarmSet.fence:type_name -> waypoint.deployment.Fence
+	208, // 238: waypoint.command.JobSubmit.spec:type_name -> waypoint.job.Spec
+	209, // 239: waypoint.command.JobAssign.credential:type_name -> waypoint.job.Credential
+	176, // 240: waypoint.command.JobStage.fence:type_name -> waypoint.deployment.Fence
+	210, // 241: waypoint.command.JobStage.stage:type_name -> waypoint.job.Stage
+	176, // 242: waypoint.command.JobFinish.fence:type_name -> waypoint.deployment.Fence
+	211, // 243: waypoint.command.JobFinish.state:type_name -> waypoint.job.State
+	212, // 244: waypoint.command.JobFinish.report:type_name -> waypoint.job.Report
+	176, // 245: waypoint.command.JobExpire.fence:type_name -> waypoint.deployment.Fence
+	213, // 246: waypoint.command.Prune.instance_age:type_name -> google.protobuf.Duration
+	178, // 247: waypoint.command.Prune.apps:type_name -> waypoint.app.Ref
+	167, // 248: waypoint.command.HostnameAdd.hostname:type_name -> waypoint.hostname.Hostname
+	178, // 249: waypoint.command.LabelsReserve.app:type_name -> waypoint.app.Ref
+	176, // 250: waypoint.command.LabelsReserve.fence:type_name -> waypoint.deployment.Fence
+	167, // 251: waypoint.command.HostnameRedirect.hostname:type_name -> waypoint.hostname.Hostname
+	178, // 252: waypoint.command.PathAdd.app:type_name -> waypoint.app.Ref
+	178, // 253: waypoint.command.RulesSet.app:type_name -> waypoint.app.Ref
+	176, // 254: waypoint.command.RulesSet.fence:type_name -> waypoint.deployment.Fence
+	214, // 255: waypoint.command.RulesSet.rules:type_name -> waypoint.hostname.Rules
+	178, // 256: waypoint.command.MaintenanceSet.app:type_name -> waypoint.app.Ref
+	213, // 257: waypoint.command.MaintenanceSet.retry_after:type_name -> google.protobuf.Duration
+	215, // 258: waypoint.command.PortRangesChange.change:type_name -> waypoint.port.ChangeRangesRequest
+	104, // 259: waypoint.command.PortsReport.ports:type_name -> waypoint.command.PortResult
+	178, // 260: waypoint.command.ScheduleDue.app:type_name -> waypoint.app.Ref
+	185, // 261: waypoint.command.ScheduleDue.due_at:type_name -> google.protobuf.Timestamp
+	185, // 262: waypoint.command.ScheduleDue.until:type_name -> google.protobuf.Timestamp
+	178, // 263: waypoint.command.ScheduleStart.app:type_name -> waypoint.app.Ref
+	178, // 264: waypoint.command.ScheduleStop.app:type_name -> waypoint.app.Ref
+	216, // 265: waypoint.command.ScheduleReport.state:type_name -> waypoint.schedule.State
+	217, // 266: waypoint.command.ScheduleReport.output:type_name -> waypoint.schedule.Output
+	168, // 267: waypoint.command.URLSettingsSet.settings:type_name -> waypoint.hostname.Settings
+	187, // 268: waypoint.command.CertificatePut.certificate:type_name -> waypoint.hostname.Certificate
+	218, // 269: waypoint.command.ChallengeSet.challenge:type_name -> waypoint.hostname.Challenge
+	171, // 270: waypoint.command.NotifyAdd.target:type_name -> waypoint.notify.Target
+	219, // 271: waypoint.command.NotifyTest.event:type_name -> waypoint.notify.Event
+	220, // 272: waypoint.command.NotifyAlerts.alerts:type_name -> waypoint.notify.Alert
+	185, // 273: waypoint.command.NotifyAttempt.retry_at:type_name -> google.protobuf.Timestamp
+	185, // 274: waypoint.command.NotifyAttempt.paced_until:type_name -> google.protobuf.Timestamp
+	185, // 275: waypoint.command.NotifyReport.retry_at:type_name -> google.protobuf.Timestamp
+	185, // 276: waypoint.command.PostAttempt.retry_at:type_name -> google.protobuf.Timestamp
+	185, // 277: waypoint.command.PostReport.retry_at:type_name -> google.protobuf.Timestamp
+	185, // 278: waypoint.command.PostReport.post_retry_at:type_name -> google.protobuf.Timestamp
+	221, // 279: waypoint.command.LockTxn.txn:type_name -> waypoint.lock.TxnRequest
+	222, // 280: waypoint.command.LockExpire.leases:type_name -> waypoint.lock.Lease
+	4,   // 281: waypoint.command.Request.result:type_name -> waypoint.command.Result
+	185, // 282: waypoint.command.Request.at:type_name -> google.protobuf.Timestamp
+	178, // 283: waypoint.command.Counters.app:type_name -> waypoint.app.Ref
+	185, // 284: waypoint.command.Counters.active_at:type_name -> google.protobuf.Timestamp
+	185, // 285: waypoint.command.Counters.created_at:type_name -> google.protobuf.Timestamp
+	130, // 286: waypoint.command.SnapshotEnd.tables:type_name -> waypoint.command.TableRows
+	223, // 287: waypoint.command.MachineSettingsSet.change:type_name -> waypoint.machine.SetSettingsRequest
+	173, // 288: waypoint.command.MachineRegister.machine:type_name -> waypoint.machine.Machine
+	158, // 289: waypoint.command.MachineRegister.token:type_name -> waypoint.auth.Token
+	224, // 290: waypoint.command.MachineLabel.request:type_name -> waypoint.machine.LabelRequest
+	225, // 291: waypoint.command.MachineReport.facts:type_name -> waypoint.machine.Facts
+	153, // 292: waypoint.command.MachineReport.instance_memory:type_name -> waypoint.command.MachineReport.InstanceMemoryEntry
+	226, // 293: waypoint.command.MachineDrain.reason:type_name -> waypoint.machine.Drain.Reason
+	227, // 294: waypoint.command.MachineProgress.phase:type_name -> waypoint.machine.Drain.Phase
+	228, // 295: waypoint.command.CopiesProvide.request:type_name -> waypoint.copies.ProvideRequest
+	229, // 296: waypoint.command.CopiesReport.request:type_name -> waypoint.copies.ReportRequest
+	230, // 297: waypoint.command.CopiesConfirmers.request:type_name -> waypoint.copies.SetConfirmersRequest
+	231, // 298: waypoint.command.CopiesSnapshot.request:type_name -> waypoint.copies.TakeSnapshotRequest
+	232, // 299: waypoint.command.CopiesPlaced.request:type_name -> waypoint.copies.PlacedRequest
+	233, // 300: waypoint.command.CopiesMove.request:type_name -> waypoint.copies.MoveRequest
+	234, // 301: waypoint.command.CopiesRestore.request:type_name -> waypoint.copies.RestoreRequest
+	176, // 302: waypoint.command.CheckpointRecord.fence:type_name -> waypoint.deployment.Fence
+	235, // 303: waypoint.command.CheckpointRecord.checkpoint:type_name -> waypoint.checkpoint.Checkpoint
+	154, // 304: waypoint.command.CheckpointRecord.rounds:type_name -> waypoint.command.CheckpointRecord.RoundsEntry
+	236, // 305: waypoint.command.CopiesDeleteSnapshots.request:type_name -> waypoint.copies.DeleteSnapshotsRequest
+	237, // 306: waypoint.command.CopiesRemove.request:type_name -> waypoint.copies.RemoveRequest
+	238, // 307: waypoint.command.CheckpointRecord.RoundsEntry.value:type_name -> waypoint.copies.Round
+	308, // [308:308] is the sub-list for method output_type
+	308, // [308:308] is the sub-list for method input_type
+	308, // [308:308] is the sub-list for extension type_name
+	308, // [308:308] is the sub-list for extension extendee
+	0,   // [0:308] is the sub-list for field type_name
 }
 
 func init() { file_api_commandpb_command_proto_init() }
@@ -12543,6 +12612,7 @@ func file_api_commandpb_command_proto_init() {
 		(*Command_ForkBegin)(nil),
 		(*Command_ForkCopy)(nil),
 		(*Command_ForkFinish)(nil),
+		(*Command_RestoreAdvance)(nil),
 		(*Command_WorkspaceForget)(nil),
 		(*Command_SourceReport)(nil),
 		(*Command_SourceAsk)(nil),
@@ -12653,14 +12723,14 @@ func file_api_commandpb_command_proto_init() {
 		(*PreviewReport_Problem)(nil),
 		(*PreviewReport_Declined)(nil),
 	}
-	file_api_commandpb_command_proto_msgTypes[107].OneofWrappers = []any{}
+	file_api_commandpb_command_proto_msgTypes[108].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_commandpb_command_proto_rawDesc), len(file_api_commandpb_command_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   153,
+			NumMessages:   154,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -697,12 +697,17 @@ func (x *Member) GetMachine() string {
 
 // Origin is the backup that a database was restored from.
 type Origin struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`            // of the other database, or the location of its backups
-	Store         *backuppb.Store        `protobuf:"bytes,2,opt,name=store,proto3" json:"store,omitempty"`          // without secrets
-	Volume        string                 `protobuf:"bytes,3,opt,name=volume,proto3" json:"volume,omitempty"`        // with the backups, on the first member's machine, if the store has no bucket
-	At            *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=at,proto3" json:"at,omitempty"`                // unset: the end of the archive
-	Streamed      bool                   `protobuf:"varint,420,opt,name=streamed,proto3" json:"streamed,omitempty"` // instead of a backup, a job has sent it the data of the running database
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Name   string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`     // of the other database, or the location of its backups
+	Store  *backuppb.Store        `protobuf:"bytes,2,opt,name=store,proto3" json:"store,omitempty"`   // without secrets
+	Volume string                 `protobuf:"bytes,3,opt,name=volume,proto3" json:"volume,omitempty"` // with the backups, on the first member's machine, if the store has no bucket
+	At     *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=at,proto3" json:"at,omitempty"`         // unset: the end of the archive
+	// lsn and timeline are where PostgreSQL's recovery stops, instead of at. Since node version 6, as is the next.
+	Lsn      string `protobuf:"bytes,630,opt,name=lsn,proto3" json:"lsn,omitempty"`
+	Timeline uint64 `protobuf:"varint,631,opt,name=timeline,proto3" json:"timeline,omitempty"`
+	// restore_id is that of the workspace's restore that has made the database.
+	RestoreId     string `protobuf:"bytes,632,opt,name=restore_id,json=restoreId,proto3" json:"restore_id,omitempty"`
+	Streamed      bool   `protobuf:"varint,420,opt,name=streamed,proto3" json:"streamed,omitempty"` // instead of a backup, a job has sent it the data of the running database
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -763,6 +768,27 @@ func (x *Origin) GetAt() *timestamppb.Timestamp {
 		return x.At
 	}
 	return nil
+}
+
+func (x *Origin) GetLsn() string {
+	if x != nil {
+		return x.Lsn
+	}
+	return ""
+}
+
+func (x *Origin) GetTimeline() uint64 {
+	if x != nil {
+		return x.Timeline
+	}
+	return 0
+}
+
+func (x *Origin) GetRestoreId() string {
+	if x != nil {
+		return x.RestoreId
+	}
+	return ""
 }
 
 func (x *Origin) GetStreamed() bool {
@@ -2224,12 +2250,16 @@ const file_api_databasepb_database_proto_rawDesc = "" +
 	"\x06Member\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04host\x18\x02 \x01(\tR\x04host\x12\x18\n" +
-	"\amachine\x18\x03 \x01(\tR\amachine\"\xb2\x01\n" +
+	"\amachine\x18\x03 \x01(\tR\amachine\"\x82\x02\n" +
 	"\x06Origin\x12\x19\n" +
 	"\x04name\x18\x01 \x01(\tB\x05\xf8\xe0\x18\x80\x10R\x04name\x12,\n" +
 	"\x05store\x18\x02 \x01(\v2\x16.waypoint.backup.StoreR\x05store\x12\x16\n" +
 	"\x06volume\x18\x03 \x01(\tR\x06volume\x12*\n" +
-	"\x02at\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\x02at\x12\x1b\n" +
+	"\x02at\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\x02at\x12\x11\n" +
+	"\x03lsn\x18\xf6\x04 \x01(\tR\x03lsn\x12\x1b\n" +
+	"\btimeline\x18\xf7\x04 \x01(\x04R\btimeline\x12\x1e\n" +
+	"\n" +
+	"restore_id\x18\xf8\x04 \x01(\tR\trestoreId\x12\x1b\n" +
 	"\bstreamed\x18\xa4\x03 \x01(\bR\bstreamed\"\xf7\x01\n" +
 	"\aSecrets\x12)\n" +
 	"\x10entrypoint_token\x18\x01 \x01(\tR\x0fentrypointToken\x12\x1d\n" +

@@ -258,6 +258,59 @@ func (StageState) EnumDescriptor() ([]byte, []int) {
 	return file_api_jobpb_job_proto_rawDescGZIP(), []int{2}
 }
 
+// Step is what a part of a restore does for its volume.
+type CheckpointWork_Step int32
+
+const (
+	CheckpointWork_STEP_UNSPECIFIED CheckpointWork_Step = 0
+	CheckpointWork_STEP_FETCH       CheckpointWork_Step = 1 // Read the backup into a new volume that no app uses.
+	CheckpointWork_STEP_INSTALL     CheckpointWork_Step = 2 // Give the workspace these files.
+	CheckpointWork_STEP_DISCARD     CheckpointWork_Step = 3 // Remove them.
+)
+
+// Enum value maps for CheckpointWork_Step.
+var (
+	CheckpointWork_Step_name = map[int32]string{
+		0: "STEP_UNSPECIFIED",
+		1: "STEP_FETCH",
+		2: "STEP_INSTALL",
+		3: "STEP_DISCARD",
+	}
+	CheckpointWork_Step_value = map[string]int32{
+		"STEP_UNSPECIFIED": 0,
+		"STEP_FETCH":       1,
+		"STEP_INSTALL":     2,
+		"STEP_DISCARD":     3,
+	}
+)
+
+func (x CheckpointWork_Step) Enum() *CheckpointWork_Step {
+	p := new(CheckpointWork_Step)
+	*p = x
+	return p
+}
+
+func (x CheckpointWork_Step) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (CheckpointWork_Step) Descriptor() protoreflect.EnumDescriptor {
+	return file_api_jobpb_job_proto_enumTypes[3].Descriptor()
+}
+
+func (CheckpointWork_Step) Type() protoreflect.EnumType {
+	return &file_api_jobpb_job_proto_enumTypes[3]
+}
+
+func (x CheckpointWork_Step) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use CheckpointWork_Step.Descriptor instead.
+func (CheckpointWork_Step) EnumDescriptor() ([]byte, []int) {
+	return file_api_jobpb_job_proto_rawDescGZIP(), []int{2, 0}
+}
+
 type MachineWork_Action int32
 
 const (
@@ -297,11 +350,11 @@ func (x MachineWork_Action) String() string {
 }
 
 func (MachineWork_Action) Descriptor() protoreflect.EnumDescriptor {
-	return file_api_jobpb_job_proto_enumTypes[3].Descriptor()
+	return file_api_jobpb_job_proto_enumTypes[4].Descriptor()
 }
 
 func (MachineWork_Action) Type() protoreflect.EnumType {
-	return &file_api_jobpb_job_proto_enumTypes[3]
+	return &file_api_jobpb_job_proto_enumTypes[4]
 }
 
 func (x MachineWork_Action) Number() protoreflect.EnumNumber {
@@ -703,7 +756,14 @@ type CheckpointWork struct {
 	// newest restores each database to the end of its archive, although the workspace has files too.
 	Newest bool `protobuf:"varint,2,opt,name=newest,proto3" json:"newest,omitempty"`
 	// isolated keeps the apps of the fork from reaching anything outside.
-	Isolated      bool `protobuf:"varint,3,opt,name=isolated,proto3" json:"isolated,omitempty"`
+	Isolated bool `protobuf:"varint,3,opt,name=isolated,proto3" json:"isolated,omitempty"`
+	// replace allows a restore in a workspace that has apps or data.
+	Replace bool `protobuf:"varint,630,opt,name=replace,proto3" json:"replace,omitempty"`
+	// start_empty lets apps start without the data that has no backup. Without an id, that is all data.
+	StartEmpty bool                `protobuf:"varint,631,opt,name=start_empty,json=startEmpty,proto3" json:"start_empty,omitempty"`
+	Step       CheckpointWork_Step `protobuf:"varint,632,opt,name=step,proto3,enum=waypoint.job.CheckpointWork_Step" json:"step,omitempty"`
+	// tool_image is the name by which such a part finds the image with restic.
+	ToolImage     string `protobuf:"bytes,633,opt,name=tool_image,json=toolImage,proto3" json:"tool_image,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -757,6 +817,34 @@ func (x *CheckpointWork) GetIsolated() bool {
 		return x.Isolated
 	}
 	return false
+}
+
+func (x *CheckpointWork) GetReplace() bool {
+	if x != nil {
+		return x.Replace
+	}
+	return false
+}
+
+func (x *CheckpointWork) GetStartEmpty() bool {
+	if x != nil {
+		return x.StartEmpty
+	}
+	return false
+}
+
+func (x *CheckpointWork) GetStep() CheckpointWork_Step {
+	if x != nil {
+		return x.Step
+	}
+	return CheckpointWork_STEP_UNSPECIFIED
+}
+
+func (x *CheckpointWork) GetToolImage() string {
+	if x != nil {
+		return x.ToolImage
+	}
+	return ""
 }
 
 // ForkWork says what a job copies into its workspace.
@@ -2282,11 +2370,23 @@ const file_api_jobpb_job_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1aB\n" +
 	"\x14SealedVariablesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\fR\x05value:\x028\x01\"T\n" +
+	"\x05value\x18\x02 \x01(\fR\x05value:\x028\x01\"\xc2\x02\n" +
 	"\x0eCheckpointWork\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
 	"\x06newest\x18\x02 \x01(\bR\x06newest\x12\x1a\n" +
-	"\bisolated\x18\x03 \x01(\bR\bisolated\"J\n" +
+	"\bisolated\x18\x03 \x01(\bR\bisolated\x12\x19\n" +
+	"\areplace\x18\xf6\x04 \x01(\bR\areplace\x12 \n" +
+	"\vstart_empty\x18\xf7\x04 \x01(\bR\n" +
+	"startEmpty\x126\n" +
+	"\x04step\x18\xf8\x04 \x01(\x0e2!.waypoint.job.CheckpointWork.StepR\x04step\x12%\n" +
+	"\n" +
+	"tool_image\x18\xf9\x04 \x01(\tB\x05\xf8\xe0\x18\x80\bR\ttoolImage\"P\n" +
+	"\x04Step\x12\x14\n" +
+	"\x10STEP_UNSPECIFIED\x10\x00\x12\x0e\n" +
+	"\n" +
+	"STEP_FETCH\x10\x01\x12\x10\n" +
+	"\fSTEP_INSTALL\x10\x02\x12\x10\n" +
+	"\fSTEP_DISCARD\x10\x03\"J\n" +
 	"\bForkWork\x12\x12\n" +
 	"\x04from\x18\x01 \x01(\tR\x04from\x12*\n" +
 	"\x02at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x02at\"\xfa\x01\n" +
@@ -2490,97 +2590,99 @@ func file_api_jobpb_job_proto_rawDescGZIP() []byte {
 	return file_api_jobpb_job_proto_rawDescData
 }
 
-var file_api_jobpb_job_proto_enumTypes = make([]protoimpl.EnumInfo, 4)
+var file_api_jobpb_job_proto_enumTypes = make([]protoimpl.EnumInfo, 5)
 var file_api_jobpb_job_proto_msgTypes = make([]protoimpl.MessageInfo, 26)
 var file_api_jobpb_job_proto_goTypes = []any{
 	(Operation)(0),                // 0: waypoint.job.Operation
 	(State)(0),                    // 1: waypoint.job.State
 	(StageState)(0),               // 2: waypoint.job.StageState
-	(MachineWork_Action)(0),       // 3: waypoint.job.MachineWork.Action
-	(*Target)(nil),                // 4: waypoint.job.Target
-	(*Spec)(nil),                  // 5: waypoint.job.Spec
-	(*CheckpointWork)(nil),        // 6: waypoint.job.CheckpointWork
-	(*ForkWork)(nil),              // 7: waypoint.job.ForkWork
-	(*MachineWork)(nil),           // 8: waypoint.job.MachineWork
-	(*DatabaseWork)(nil),          // 9: waypoint.job.DatabaseWork
-	(*Lost)(nil),                  // 10: waypoint.job.Lost
-	(*Stage)(nil),                 // 11: waypoint.job.Stage
-	(*Job)(nil),                   // 12: waypoint.job.Job
-	(*Report)(nil),                // 13: waypoint.job.Report
-	(*Input)(nil),                 // 14: waypoint.job.Input
-	(*Credential)(nil),            // 15: waypoint.job.Credential
-	(*Output)(nil),                // 16: waypoint.job.Output
-	(*SubmitRequest)(nil),         // 17: waypoint.job.SubmitRequest
-	(*SubmitResponse)(nil),        // 18: waypoint.job.SubmitResponse
-	(*GetRequest)(nil),            // 19: waypoint.job.GetRequest
-	(*GetResponse)(nil),           // 20: waypoint.job.GetResponse
-	(*ListRequest)(nil),           // 21: waypoint.job.ListRequest
-	(*ListResponse)(nil),          // 22: waypoint.job.ListResponse
-	(*WatchRequest)(nil),          // 23: waypoint.job.WatchRequest
-	(*WatchResponse)(nil),         // 24: waypoint.job.WatchResponse
-	(*CancelRequest)(nil),         // 25: waypoint.job.CancelRequest
-	(*CancelResponse)(nil),        // 26: waypoint.job.CancelResponse
-	nil,                           // 27: waypoint.job.Target.LabelsEntry
-	nil,                           // 28: waypoint.job.Spec.VariablesEntry
-	nil,                           // 29: waypoint.job.Spec.SealedVariablesEntry
-	(*deploymentpb.Source)(nil),   // 30: waypoint.deployment.Source
-	(*timestamppb.Timestamp)(nil), // 31: google.protobuf.Timestamp
-	(*deploymentpb.Fence)(nil),    // 32: waypoint.deployment.Fence
-	(*actorpb.Actor)(nil),         // 33: waypoint.actor.Actor
+	(CheckpointWork_Step)(0),      // 3: waypoint.job.CheckpointWork.Step
+	(MachineWork_Action)(0),       // 4: waypoint.job.MachineWork.Action
+	(*Target)(nil),                // 5: waypoint.job.Target
+	(*Spec)(nil),                  // 6: waypoint.job.Spec
+	(*CheckpointWork)(nil),        // 7: waypoint.job.CheckpointWork
+	(*ForkWork)(nil),              // 8: waypoint.job.ForkWork
+	(*MachineWork)(nil),           // 9: waypoint.job.MachineWork
+	(*DatabaseWork)(nil),          // 10: waypoint.job.DatabaseWork
+	(*Lost)(nil),                  // 11: waypoint.job.Lost
+	(*Stage)(nil),                 // 12: waypoint.job.Stage
+	(*Job)(nil),                   // 13: waypoint.job.Job
+	(*Report)(nil),                // 14: waypoint.job.Report
+	(*Input)(nil),                 // 15: waypoint.job.Input
+	(*Credential)(nil),            // 16: waypoint.job.Credential
+	(*Output)(nil),                // 17: waypoint.job.Output
+	(*SubmitRequest)(nil),         // 18: waypoint.job.SubmitRequest
+	(*SubmitResponse)(nil),        // 19: waypoint.job.SubmitResponse
+	(*GetRequest)(nil),            // 20: waypoint.job.GetRequest
+	(*GetResponse)(nil),           // 21: waypoint.job.GetResponse
+	(*ListRequest)(nil),           // 22: waypoint.job.ListRequest
+	(*ListResponse)(nil),          // 23: waypoint.job.ListResponse
+	(*WatchRequest)(nil),          // 24: waypoint.job.WatchRequest
+	(*WatchResponse)(nil),         // 25: waypoint.job.WatchResponse
+	(*CancelRequest)(nil),         // 26: waypoint.job.CancelRequest
+	(*CancelResponse)(nil),        // 27: waypoint.job.CancelResponse
+	nil,                           // 28: waypoint.job.Target.LabelsEntry
+	nil,                           // 29: waypoint.job.Spec.VariablesEntry
+	nil,                           // 30: waypoint.job.Spec.SealedVariablesEntry
+	(*deploymentpb.Source)(nil),   // 31: waypoint.deployment.Source
+	(*timestamppb.Timestamp)(nil), // 32: google.protobuf.Timestamp
+	(*deploymentpb.Fence)(nil),    // 33: waypoint.deployment.Fence
+	(*actorpb.Actor)(nil),         // 34: waypoint.actor.Actor
 }
 var file_api_jobpb_job_proto_depIdxs = []int32{
-	27, // 0: waypoint.job.Target.labels:type_name -> waypoint.job.Target.LabelsEntry
+	28, // 0: waypoint.job.Target.labels:type_name -> waypoint.job.Target.LabelsEntry
 	0,  // 1: waypoint.job.Spec.operation:type_name -> waypoint.job.Operation
-	4,  // 2: waypoint.job.Spec.target:type_name -> waypoint.job.Target
-	28, // 3: waypoint.job.Spec.variables:type_name -> waypoint.job.Spec.VariablesEntry
-	30, // 4: waypoint.job.Spec.source:type_name -> waypoint.deployment.Source
-	29, // 5: waypoint.job.Spec.sealed_variables:type_name -> waypoint.job.Spec.SealedVariablesEntry
-	10, // 6: waypoint.job.Spec.lost:type_name -> waypoint.job.Lost
-	31, // 7: waypoint.job.Spec.backup_at:type_name -> google.protobuf.Timestamp
-	9,  // 8: waypoint.job.Spec.database:type_name -> waypoint.job.DatabaseWork
-	32, // 9: waypoint.job.Spec.part_of:type_name -> waypoint.deployment.Fence
-	8,  // 10: waypoint.job.Spec.machine:type_name -> waypoint.job.MachineWork
-	7,  // 11: waypoint.job.Spec.fork:type_name -> waypoint.job.ForkWork
-	6,  // 12: waypoint.job.Spec.checkpoint:type_name -> waypoint.job.CheckpointWork
-	31, // 13: waypoint.job.ForkWork.at:type_name -> google.protobuf.Timestamp
-	3,  // 14: waypoint.job.MachineWork.action:type_name -> waypoint.job.MachineWork.Action
-	31, // 15: waypoint.job.DatabaseWork.at:type_name -> google.protobuf.Timestamp
-	2,  // 16: waypoint.job.Stage.state:type_name -> waypoint.job.StageState
-	31, // 17: waypoint.job.Stage.started_at:type_name -> google.protobuf.Timestamp
-	31, // 18: waypoint.job.Stage.ended_at:type_name -> google.protobuf.Timestamp
-	5,  // 19: waypoint.job.Job.spec:type_name -> waypoint.job.Spec
-	1,  // 20: waypoint.job.Job.state:type_name -> waypoint.job.State
-	11, // 21: waypoint.job.Job.stages:type_name -> waypoint.job.Stage
-	31, // 22: waypoint.job.Job.created_at:type_name -> google.protobuf.Timestamp
-	31, // 23: waypoint.job.Job.assigned_at:type_name -> google.protobuf.Timestamp
-	31, // 24: waypoint.job.Job.ended_at:type_name -> google.protobuf.Timestamp
-	15, // 25: waypoint.job.Job.credential:type_name -> waypoint.job.Credential
-	33, // 26: waypoint.job.Job.actor:type_name -> waypoint.actor.Actor
-	13, // 27: waypoint.job.Job.report:type_name -> waypoint.job.Report
-	14, // 28: waypoint.job.Report.inputs:type_name -> waypoint.job.Input
-	31, // 29: waypoint.job.Output.ended_at:type_name -> google.protobuf.Timestamp
-	5,  // 30: waypoint.job.SubmitRequest.spec:type_name -> waypoint.job.Spec
-	12, // 31: waypoint.job.SubmitResponse.job:type_name -> waypoint.job.Job
-	12, // 32: waypoint.job.GetResponse.job:type_name -> waypoint.job.Job
-	1,  // 33: waypoint.job.ListRequest.states:type_name -> waypoint.job.State
-	12, // 34: waypoint.job.ListResponse.jobs:type_name -> waypoint.job.Job
-	12, // 35: waypoint.job.WatchResponse.job:type_name -> waypoint.job.Job
-	12, // 36: waypoint.job.CancelResponse.job:type_name -> waypoint.job.Job
-	17, // 37: waypoint.job.JobService.Submit:input_type -> waypoint.job.SubmitRequest
-	19, // 38: waypoint.job.JobService.Get:input_type -> waypoint.job.GetRequest
-	21, // 39: waypoint.job.JobService.List:input_type -> waypoint.job.ListRequest
-	23, // 40: waypoint.job.JobService.Watch:input_type -> waypoint.job.WatchRequest
-	25, // 41: waypoint.job.JobService.Cancel:input_type -> waypoint.job.CancelRequest
-	18, // 42: waypoint.job.JobService.Submit:output_type -> waypoint.job.SubmitResponse
-	20, // 43: waypoint.job.JobService.Get:output_type -> waypoint.job.GetResponse
-	22, // 44: waypoint.job.JobService.List:output_type -> waypoint.job.ListResponse
-	24, // 45: waypoint.job.JobService.Watch:output_type -> waypoint.job.WatchResponse
-	26, // 46: waypoint.job.JobService.Cancel:output_type -> waypoint.job.CancelResponse
-	42, // [42:47] is the sub-list for method output_type
-	37, // [37:42] is the sub-list for method input_type
-	37, // [37:37] is the sub-list for extension type_name
-	37, // [37:37] is the sub-list for extension extendee
-	0,  // [0:37] is the sub-list for field type_name
+	5,  // 2: waypoint.job.Spec.target:type_name -> waypoint.job.Target
+	29, // 3: waypoint.job.Spec.variables:type_name -> waypoint.job.Spec.VariablesEntry
+	31, // 4: waypoint.job.Spec.source:type_name -> waypoint.deployment.Source
+	30, // 5: waypoint.job.Spec.sealed_variables:type_name -> waypoint.job.Spec.SealedVariablesEntry
+	11, // 6: waypoint.job.Spec.lost:type_name -> waypoint.job.Lost
+	32, // 7: waypoint.job.Spec.backup_at:type_name -> google.protobuf.Timestamp
+	10, // 8: waypoint.job.Spec.database:type_name -> waypoint.job.DatabaseWork
+	33, // 9: waypoint.job.Spec.part_of:type_name -> waypoint.deployment.Fence
+	9,  // 10: waypoint.job.Spec.machine:type_name -> waypoint.job.MachineWork
+	8,  // 11: waypoint.job.Spec.fork:type_name -> waypoint.job.ForkWork
+	7,  // 12: waypoint.job.Spec.checkpoint:type_name -> waypoint.job.CheckpointWork
+	3,  // 13: waypoint.job.CheckpointWork.step:type_name -> waypoint.job.CheckpointWork.Step
+	32, // 14: waypoint.job.ForkWork.at:type_name -> google.protobuf.Timestamp
+	4,  // 15: waypoint.job.MachineWork.action:type_name -> waypoint.job.MachineWork.Action
+	32, // 16: waypoint.job.DatabaseWork.at:type_name -> google.protobuf.Timestamp
+	2,  // 17: waypoint.job.Stage.state:type_name -> waypoint.job.StageState
+	32, // 18: waypoint.job.Stage.started_at:type_name -> google.protobuf.Timestamp
+	32, // 19: waypoint.job.Stage.ended_at:type_name -> google.protobuf.Timestamp
+	6,  // 20: waypoint.job.Job.spec:type_name -> waypoint.job.Spec
+	1,  // 21: waypoint.job.Job.state:type_name -> waypoint.job.State
+	12, // 22: waypoint.job.Job.stages:type_name -> waypoint.job.Stage
+	32, // 23: waypoint.job.Job.created_at:type_name -> google.protobuf.Timestamp
+	32, // 24: waypoint.job.Job.assigned_at:type_name -> google.protobuf.Timestamp
+	32, // 25: waypoint.job.Job.ended_at:type_name -> google.protobuf.Timestamp
+	16, // 26: waypoint.job.Job.credential:type_name -> waypoint.job.Credential
+	34, // 27: waypoint.job.Job.actor:type_name -> waypoint.actor.Actor
+	14, // 28: waypoint.job.Job.report:type_name -> waypoint.job.Report
+	15, // 29: waypoint.job.Report.inputs:type_name -> waypoint.job.Input
+	32, // 30: waypoint.job.Output.ended_at:type_name -> google.protobuf.Timestamp
+	6,  // 31: waypoint.job.SubmitRequest.spec:type_name -> waypoint.job.Spec
+	13, // 32: waypoint.job.SubmitResponse.job:type_name -> waypoint.job.Job
+	13, // 33: waypoint.job.GetResponse.job:type_name -> waypoint.job.Job
+	1,  // 34: waypoint.job.ListRequest.states:type_name -> waypoint.job.State
+	13, // 35: waypoint.job.ListResponse.jobs:type_name -> waypoint.job.Job
+	13, // 36: waypoint.job.WatchResponse.job:type_name -> waypoint.job.Job
+	13, // 37: waypoint.job.CancelResponse.job:type_name -> waypoint.job.Job
+	18, // 38: waypoint.job.JobService.Submit:input_type -> waypoint.job.SubmitRequest
+	20, // 39: waypoint.job.JobService.Get:input_type -> waypoint.job.GetRequest
+	22, // 40: waypoint.job.JobService.List:input_type -> waypoint.job.ListRequest
+	24, // 41: waypoint.job.JobService.Watch:input_type -> waypoint.job.WatchRequest
+	26, // 42: waypoint.job.JobService.Cancel:input_type -> waypoint.job.CancelRequest
+	19, // 43: waypoint.job.JobService.Submit:output_type -> waypoint.job.SubmitResponse
+	21, // 44: waypoint.job.JobService.Get:output_type -> waypoint.job.GetResponse
+	23, // 45: waypoint.job.JobService.List:output_type -> waypoint.job.ListResponse
+	25, // 46: waypoint.job.JobService.Watch:output_type -> waypoint.job.WatchResponse
+	27, // 47: waypoint.job.JobService.Cancel:output_type -> waypoint.job.CancelResponse
+	43, // [43:48] is the sub-list for method output_type
+	38, // [38:43] is the sub-list for method input_type
+	38, // [38:38] is the sub-list for extension type_name
+	38, // [38:38] is the sub-list for extension extendee
+	0,  // [0:38] is the sub-list for field type_name
 }
 
 func init() { file_api_jobpb_job_proto_init() }
@@ -2593,7 +2695,7 @@ func file_api_jobpb_job_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_jobpb_job_proto_rawDesc), len(file_api_jobpb_job_proto_rawDesc)),
-			NumEnums:      4,
+			NumEnums:      5,
 			NumMessages:   26,
 			NumExtensions: 0,
 			NumServices:   1,

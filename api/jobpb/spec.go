@@ -55,3 +55,8 @@ func (x *Spec) AboutMachine() bool { return x.GetOperation() == Operation_OPERAT
 
 // PlacesVolumes reports whether the job sends the apps of a workspace to the writers of their volumes with copies.
 func (x *Spec) PlacesVolumes() bool { return x.GetOperation() == Operation_OPERATION_VOLUME_PLACE }
+
+// RestoresWorkspace reports whether the job brings back the data and the apps of a saved checkpoint.
+func (x *Spec) RestoresWorkspace() bool {
+	return x.GetOperation() == Operation_OPERATION_WORKSPACE_RESTORE
+}

@@ -32,6 +32,61 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+type Restore_Phase int32
+
+const (
+	Restore_PHASE_UNSPECIFIED Restore_Phase = 0
+	Restore_PHASE_FETCHING    Restore_Phase = 1 // The backups are read, while the apps run on their present data.
+	Restore_PHASE_INCOMPLETE  Restore_Phase = 2 // The workspace may lack data, so nothing starts in it, and it is not backed up.
+	Restore_PHASE_DEPLOYING   Restore_Phase = 3 // The data is back, and apps may be changing it.
+	Restore_PHASE_DONE        Restore_Phase = 4
+)
+
+// Enum value maps for Restore_Phase.
+var (
+	Restore_Phase_name = map[int32]string{
+		0: "PHASE_UNSPECIFIED",
+		1: "PHASE_FETCHING",
+		2: "PHASE_INCOMPLETE",
+		3: "PHASE_DEPLOYING",
+		4: "PHASE_DONE",
+	}
+	Restore_Phase_value = map[string]int32{
+		"PHASE_UNSPECIFIED": 0,
+		"PHASE_FETCHING":    1,
+		"PHASE_INCOMPLETE":  2,
+		"PHASE_DEPLOYING":   3,
+		"PHASE_DONE":        4,
+	}
+)
+
+func (x Restore_Phase) Enum() *Restore_Phase {
+	p := new(Restore_Phase)
+	*p = x
+	return p
+}
+
+func (x Restore_Phase) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (Restore_Phase) Descriptor() protoreflect.EnumDescriptor {
+	return file_api_projectpb_project_proto_enumTypes[0].Descriptor()
+}
+
+func (Restore_Phase) Type() protoreflect.EnumType {
+	return &file_api_projectpb_project_proto_enumTypes[0]
+}
+
+func (x Restore_Phase) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use Restore_Phase.Descriptor instead.
+func (Restore_Phase) EnumDescriptor() ([]byte, []int) {
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{1, 0}
+}
+
 // Project is a named set of apps.
 type Project struct {
 	state               protoimpl.MessageState `protogen:"open.v1"`
@@ -51,6 +106,7 @@ type Project struct {
 	Previews            *previewpb.Settings    `protobuf:"bytes,300,opt,name=previews,proto3" json:"previews,omitempty"`                                                  // unset: they are off; since node version 5
 	PullRequests        *previewpb.Comparison  `protobuf:"bytes,440,opt,name=pull_requests,json=pullRequests,proto3" json:"pull_requests,omitempty"`                      // only in the state; since node version 5
 	AbandonedWorkspaces []*AbandonedWorkspace  `protobuf:"bytes,630,rep,name=abandoned_workspaces,json=abandonedWorkspaces,proto3" json:"abandoned_workspaces,omitempty"` // oldest first; only in the state; since node version 6
+	Restores            []*Restore             `protobuf:"bytes,631,rep,name=restores,proto3" json:"restores,omitempty"`                                                  // only in the state; since node version 6
 	unknownFields       protoimpl.UnknownFields
 	sizeCache           protoimpl.SizeCache
 }
@@ -197,6 +253,126 @@ func (x *Project) GetAbandonedWorkspaces() []*AbandonedWorkspace {
 	return nil
 }
 
+func (x *Project) GetRestores() []*Restore {
+	if x != nil {
+		return x.Restores
+	}
+	return nil
+}
+
+// Restore records how far the newest restore of a workspace has come.
+type Restore struct {
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Workspace string                 `protobuf:"bytes,1,opt,name=workspace,proto3" json:"workspace,omitempty"`
+	Phase     Restore_Phase          `protobuf:"varint,2,opt,name=phase,proto3,enum=waypoint.project.Restore_Phase" json:"phase,omitempty"`
+	// id is that of the job that has begun the restore, and job_id that of the newest one. Both are empty, like
+	// checkpoint_id, while a workspace of a restored cluster waits for its first job.
+	Id           string `protobuf:"bytes,3,opt,name=id,proto3" json:"id,omitempty"`
+	JobId        string `protobuf:"bytes,4,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
+	CheckpointId string `protobuf:"bytes,5,opt,name=checkpoint_id,json=checkpointId,proto3" json:"checkpoint_id,omitempty"`
+	Newest       bool   `protobuf:"varint,6,opt,name=newest,proto3" json:"newest,omitempty"` // as in waypoint.job.CheckpointWork
+	// volumes names those that have the files of their backups.
+	Volumes []string `protobuf:"bytes,7,rep,name=volumes,proto3" json:"volumes,omitempty"`
+	// lacking_volumes and lacking_databases are neither in the backup nor in the workspace. Their apps do not start.
+	LackingVolumes   []string `protobuf:"bytes,8,rep,name=lacking_volumes,json=lackingVolumes,proto3" json:"lacking_volumes,omitempty"`
+	LackingDatabases []string `protobuf:"bytes,9,rep,name=lacking_databases,json=lackingDatabases,proto3" json:"lacking_databases,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
+}
+
+func (x *Restore) Reset() {
+	*x = Restore{}
+	mi := &file_api_projectpb_project_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Restore) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Restore) ProtoMessage() {}
+
+func (x *Restore) ProtoReflect() protoreflect.Message {
+	mi := &file_api_projectpb_project_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Restore.ProtoReflect.Descriptor instead.
+func (*Restore) Descriptor() ([]byte, []int) {
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *Restore) GetWorkspace() string {
+	if x != nil {
+		return x.Workspace
+	}
+	return ""
+}
+
+func (x *Restore) GetPhase() Restore_Phase {
+	if x != nil {
+		return x.Phase
+	}
+	return Restore_PHASE_UNSPECIFIED
+}
+
+func (x *Restore) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *Restore) GetJobId() string {
+	if x != nil {
+		return x.JobId
+	}
+	return ""
+}
+
+func (x *Restore) GetCheckpointId() string {
+	if x != nil {
+		return x.CheckpointId
+	}
+	return ""
+}
+
+func (x *Restore) GetNewest() bool {
+	if x != nil {
+		return x.Newest
+	}
+	return false
+}
+
+func (x *Restore) GetVolumes() []string {
+	if x != nil {
+		return x.Volumes
+	}
+	return nil
+}
+
+func (x *Restore) GetLackingVolumes() []string {
+	if x != nil {
+		return x.LackingVolumes
+	}
+	return nil
+}
+
+func (x *Restore) GetLackingDatabases() []string {
+	if x != nil {
+		return x.LackingDatabases
+	}
+	return nil
+}
+
 // AbandonedWorkspace counts the workspaces of one name that were destroyed by force. Machines may still have their files.
 type AbandonedWorkspace struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -208,7 +384,7 @@ type AbandonedWorkspace struct {
 
 func (x *AbandonedWorkspace) Reset() {
 	*x = AbandonedWorkspace{}
-	mi := &file_api_projectpb_project_proto_msgTypes[1]
+	mi := &file_api_projectpb_project_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -220,7 +396,7 @@ func (x *AbandonedWorkspace) String() string {
 func (*AbandonedWorkspace) ProtoMessage() {}
 
 func (x *AbandonedWorkspace) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[1]
+	mi := &file_api_projectpb_project_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -233,7 +409,7 @@ func (x *AbandonedWorkspace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AbandonedWorkspace.ProtoReflect.Descriptor instead.
 func (*AbandonedWorkspace) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{1}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *AbandonedWorkspace) GetName() string {
@@ -264,7 +440,7 @@ type StoredFiles struct {
 
 func (x *StoredFiles) Reset() {
 	*x = StoredFiles{}
-	mi := &file_api_projectpb_project_proto_msgTypes[2]
+	mi := &file_api_projectpb_project_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -276,7 +452,7 @@ func (x *StoredFiles) String() string {
 func (*StoredFiles) ProtoMessage() {}
 
 func (x *StoredFiles) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[2]
+	mi := &file_api_projectpb_project_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -289,7 +465,7 @@ func (x *StoredFiles) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoredFiles.ProtoReflect.Descriptor instead.
 func (*StoredFiles) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{2}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *StoredFiles) GetNames() []string {
@@ -337,7 +513,7 @@ type Files struct {
 
 func (x *Files) Reset() {
 	*x = Files{}
-	mi := &file_api_projectpb_project_proto_msgTypes[3]
+	mi := &file_api_projectpb_project_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -349,7 +525,7 @@ func (x *Files) String() string {
 func (*Files) ProtoMessage() {}
 
 func (x *Files) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[3]
+	mi := &file_api_projectpb_project_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -362,7 +538,7 @@ func (x *Files) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Files.ProtoReflect.Descriptor instead.
 func (*Files) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{3}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *Files) GetTexts() map[string]string {
@@ -385,7 +561,7 @@ type Allowances struct {
 
 func (x *Allowances) Reset() {
 	*x = Allowances{}
-	mi := &file_api_projectpb_project_proto_msgTypes[4]
+	mi := &file_api_projectpb_project_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -397,7 +573,7 @@ func (x *Allowances) String() string {
 func (*Allowances) ProtoMessage() {}
 
 func (x *Allowances) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[4]
+	mi := &file_api_projectpb_project_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -410,7 +586,7 @@ func (x *Allowances) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Allowances.ProtoReflect.Descriptor instead.
 func (*Allowances) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{4}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Allowances) GetNames() []string {
@@ -440,7 +616,7 @@ type Variable struct {
 
 func (x *Variable) Reset() {
 	*x = Variable{}
-	mi := &file_api_projectpb_project_proto_msgTypes[5]
+	mi := &file_api_projectpb_project_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -452,7 +628,7 @@ func (x *Variable) String() string {
 func (*Variable) ProtoMessage() {}
 
 func (x *Variable) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[5]
+	mi := &file_api_projectpb_project_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -465,7 +641,7 @@ func (x *Variable) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Variable.ProtoReflect.Descriptor instead.
 func (*Variable) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{5}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Variable) GetName() string {
@@ -509,7 +685,7 @@ type App struct {
 
 func (x *App) Reset() {
 	*x = App{}
-	mi := &file_api_projectpb_project_proto_msgTypes[6]
+	mi := &file_api_projectpb_project_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -521,7 +697,7 @@ func (x *App) String() string {
 func (*App) ProtoMessage() {}
 
 func (x *App) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[6]
+	mi := &file_api_projectpb_project_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -534,7 +710,7 @@ func (x *App) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use App.ProtoReflect.Descriptor instead.
 func (*App) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{6}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *App) GetName() string {
@@ -586,7 +762,7 @@ type Predecessor struct {
 
 func (x *Predecessor) Reset() {
 	*x = Predecessor{}
-	mi := &file_api_projectpb_project_proto_msgTypes[7]
+	mi := &file_api_projectpb_project_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -598,7 +774,7 @@ func (x *Predecessor) String() string {
 func (*Predecessor) ProtoMessage() {}
 
 func (x *Predecessor) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[7]
+	mi := &file_api_projectpb_project_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -611,7 +787,7 @@ func (x *Predecessor) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Predecessor.ProtoReflect.Descriptor instead.
 func (*Predecessor) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{7}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Predecessor) GetName() string {
@@ -702,7 +878,7 @@ type Inheritance struct {
 
 func (x *Inheritance) Reset() {
 	*x = Inheritance{}
-	mi := &file_api_projectpb_project_proto_msgTypes[8]
+	mi := &file_api_projectpb_project_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -714,7 +890,7 @@ func (x *Inheritance) String() string {
 func (*Inheritance) ProtoMessage() {}
 
 func (x *Inheritance) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[8]
+	mi := &file_api_projectpb_project_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -727,7 +903,7 @@ func (x *Inheritance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Inheritance.ProtoReflect.Descriptor instead.
 func (*Inheritance) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{8}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Inheritance) GetTokensSince() uint32 {
@@ -755,7 +931,7 @@ type LeftVolume struct {
 
 func (x *LeftVolume) Reset() {
 	*x = LeftVolume{}
-	mi := &file_api_projectpb_project_proto_msgTypes[9]
+	mi := &file_api_projectpb_project_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -767,7 +943,7 @@ func (x *LeftVolume) String() string {
 func (*LeftVolume) ProtoMessage() {}
 
 func (x *LeftVolume) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[9]
+	mi := &file_api_projectpb_project_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -780,7 +956,7 @@ func (x *LeftVolume) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeftVolume.ProtoReflect.Descriptor instead.
 func (*LeftVolume) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{9}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *LeftVolume) GetVolume() *deploymentpb.Volume {
@@ -814,7 +990,7 @@ type GeneratedSecret struct {
 
 func (x *GeneratedSecret) Reset() {
 	*x = GeneratedSecret{}
-	mi := &file_api_projectpb_project_proto_msgTypes[10]
+	mi := &file_api_projectpb_project_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -826,7 +1002,7 @@ func (x *GeneratedSecret) String() string {
 func (*GeneratedSecret) ProtoMessage() {}
 
 func (x *GeneratedSecret) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[10]
+	mi := &file_api_projectpb_project_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -839,7 +1015,7 @@ func (x *GeneratedSecret) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GeneratedSecret.ProtoReflect.Descriptor instead.
 func (*GeneratedSecret) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{10}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *GeneratedSecret) GetProject() string {
@@ -905,7 +1081,7 @@ type SecretValue struct {
 
 func (x *SecretValue) Reset() {
 	*x = SecretValue{}
-	mi := &file_api_projectpb_project_proto_msgTypes[11]
+	mi := &file_api_projectpb_project_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -917,7 +1093,7 @@ func (x *SecretValue) String() string {
 func (*SecretValue) ProtoMessage() {}
 
 func (x *SecretValue) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[11]
+	mi := &file_api_projectpb_project_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -930,7 +1106,7 @@ func (x *SecretValue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SecretValue.ProtoReflect.Descriptor instead.
 func (*SecretValue) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{11}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *SecretValue) GetNumber() uint32 {
@@ -982,7 +1158,7 @@ type SecretUpdate struct {
 
 func (x *SecretUpdate) Reset() {
 	*x = SecretUpdate{}
-	mi := &file_api_projectpb_project_proto_msgTypes[12]
+	mi := &file_api_projectpb_project_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -994,7 +1170,7 @@ func (x *SecretUpdate) String() string {
 func (*SecretUpdate) ProtoMessage() {}
 
 func (x *SecretUpdate) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[12]
+	mi := &file_api_projectpb_project_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1007,7 +1183,7 @@ func (x *SecretUpdate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SecretUpdate.ProtoReflect.Descriptor instead.
 func (*SecretUpdate) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{12}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *SecretUpdate) GetName() string {
@@ -1058,7 +1234,7 @@ type Workspace struct {
 
 func (x *Workspace) Reset() {
 	*x = Workspace{}
-	mi := &file_api_projectpb_project_proto_msgTypes[13]
+	mi := &file_api_projectpb_project_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1070,7 +1246,7 @@ func (x *Workspace) String() string {
 func (*Workspace) ProtoMessage() {}
 
 func (x *Workspace) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[13]
+	mi := &file_api_projectpb_project_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1083,7 +1259,7 @@ func (x *Workspace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Workspace.ProtoReflect.Descriptor instead.
 func (*Workspace) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{13}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Workspace) GetName() string {
@@ -1132,7 +1308,7 @@ type Fork struct {
 
 func (x *Fork) Reset() {
 	*x = Fork{}
-	mi := &file_api_projectpb_project_proto_msgTypes[14]
+	mi := &file_api_projectpb_project_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1144,7 +1320,7 @@ func (x *Fork) String() string {
 func (*Fork) ProtoMessage() {}
 
 func (x *Fork) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[14]
+	mi := &file_api_projectpb_project_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1157,7 +1333,7 @@ func (x *Fork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Fork.ProtoReflect.Descriptor instead.
 func (*Fork) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{14}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Fork) GetProject() string {
@@ -1251,7 +1427,7 @@ type ApplyProjectRequest struct {
 
 func (x *ApplyProjectRequest) Reset() {
 	*x = ApplyProjectRequest{}
-	mi := &file_api_projectpb_project_proto_msgTypes[15]
+	mi := &file_api_projectpb_project_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1263,7 +1439,7 @@ func (x *ApplyProjectRequest) String() string {
 func (*ApplyProjectRequest) ProtoMessage() {}
 
 func (x *ApplyProjectRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[15]
+	mi := &file_api_projectpb_project_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1276,7 +1452,7 @@ func (x *ApplyProjectRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ApplyProjectRequest.ProtoReflect.Descriptor instead.
 func (*ApplyProjectRequest) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{15}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *ApplyProjectRequest) GetName() string {
@@ -1388,7 +1564,7 @@ type ApplyProjectResponse struct {
 
 func (x *ApplyProjectResponse) Reset() {
 	*x = ApplyProjectResponse{}
-	mi := &file_api_projectpb_project_proto_msgTypes[16]
+	mi := &file_api_projectpb_project_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1400,7 +1576,7 @@ func (x *ApplyProjectResponse) String() string {
 func (*ApplyProjectResponse) ProtoMessage() {}
 
 func (x *ApplyProjectResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[16]
+	mi := &file_api_projectpb_project_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1413,7 +1589,7 @@ func (x *ApplyProjectResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ApplyProjectResponse.ProtoReflect.Descriptor instead.
 func (*ApplyProjectResponse) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{16}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *ApplyProjectResponse) GetProject() *Project {
@@ -1446,7 +1622,7 @@ type GetProjectRequest struct {
 
 func (x *GetProjectRequest) Reset() {
 	*x = GetProjectRequest{}
-	mi := &file_api_projectpb_project_proto_msgTypes[17]
+	mi := &file_api_projectpb_project_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1458,7 +1634,7 @@ func (x *GetProjectRequest) String() string {
 func (*GetProjectRequest) ProtoMessage() {}
 
 func (x *GetProjectRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[17]
+	mi := &file_api_projectpb_project_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1471,7 +1647,7 @@ func (x *GetProjectRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetProjectRequest.ProtoReflect.Descriptor instead.
 func (*GetProjectRequest) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{17}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *GetProjectRequest) GetName() string {
@@ -1491,7 +1667,7 @@ type GetProjectResponse struct {
 
 func (x *GetProjectResponse) Reset() {
 	*x = GetProjectResponse{}
-	mi := &file_api_projectpb_project_proto_msgTypes[18]
+	mi := &file_api_projectpb_project_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1503,7 +1679,7 @@ func (x *GetProjectResponse) String() string {
 func (*GetProjectResponse) ProtoMessage() {}
 
 func (x *GetProjectResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[18]
+	mi := &file_api_projectpb_project_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1516,7 +1692,7 @@ func (x *GetProjectResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetProjectResponse.ProtoReflect.Descriptor instead.
 func (*GetProjectResponse) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{18}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *GetProjectResponse) GetProject() *Project {
@@ -1543,7 +1719,7 @@ type GetFilesResponse struct {
 
 func (x *GetFilesResponse) Reset() {
 	*x = GetFilesResponse{}
-	mi := &file_api_projectpb_project_proto_msgTypes[19]
+	mi := &file_api_projectpb_project_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1555,7 +1731,7 @@ func (x *GetFilesResponse) String() string {
 func (*GetFilesResponse) ProtoMessage() {}
 
 func (x *GetFilesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[19]
+	mi := &file_api_projectpb_project_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1568,7 +1744,7 @@ func (x *GetFilesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetFilesResponse.ProtoReflect.Descriptor instead.
 func (*GetFilesResponse) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{19}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *GetFilesResponse) GetFiles() *Files {
@@ -1595,7 +1771,7 @@ type ListProjectsRequest struct {
 
 func (x *ListProjectsRequest) Reset() {
 	*x = ListProjectsRequest{}
-	mi := &file_api_projectpb_project_proto_msgTypes[20]
+	mi := &file_api_projectpb_project_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1607,7 +1783,7 @@ func (x *ListProjectsRequest) String() string {
 func (*ListProjectsRequest) ProtoMessage() {}
 
 func (x *ListProjectsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[20]
+	mi := &file_api_projectpb_project_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1620,7 +1796,7 @@ func (x *ListProjectsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListProjectsRequest.ProtoReflect.Descriptor instead.
 func (*ListProjectsRequest) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{20}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *ListProjectsRequest) GetPageSize() uint32 {
@@ -1647,7 +1823,7 @@ type ListProjectsResponse struct {
 
 func (x *ListProjectsResponse) Reset() {
 	*x = ListProjectsResponse{}
-	mi := &file_api_projectpb_project_proto_msgTypes[21]
+	mi := &file_api_projectpb_project_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1659,7 +1835,7 @@ func (x *ListProjectsResponse) String() string {
 func (*ListProjectsResponse) ProtoMessage() {}
 
 func (x *ListProjectsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[21]
+	mi := &file_api_projectpb_project_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1672,7 +1848,7 @@ func (x *ListProjectsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListProjectsResponse.ProtoReflect.Descriptor instead.
 func (*ListProjectsResponse) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{21}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *ListProjectsResponse) GetProjects() []*Project {
@@ -1698,7 +1874,7 @@ type DestroyProjectRequest struct {
 
 func (x *DestroyProjectRequest) Reset() {
 	*x = DestroyProjectRequest{}
-	mi := &file_api_projectpb_project_proto_msgTypes[22]
+	mi := &file_api_projectpb_project_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1710,7 +1886,7 @@ func (x *DestroyProjectRequest) String() string {
 func (*DestroyProjectRequest) ProtoMessage() {}
 
 func (x *DestroyProjectRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[22]
+	mi := &file_api_projectpb_project_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1723,7 +1899,7 @@ func (x *DestroyProjectRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DestroyProjectRequest.ProtoReflect.Descriptor instead.
 func (*DestroyProjectRequest) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{22}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *DestroyProjectRequest) GetName() string {
@@ -1742,7 +1918,7 @@ type DestroyProjectResponse struct {
 
 func (x *DestroyProjectResponse) Reset() {
 	*x = DestroyProjectResponse{}
-	mi := &file_api_projectpb_project_proto_msgTypes[23]
+	mi := &file_api_projectpb_project_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1754,7 +1930,7 @@ func (x *DestroyProjectResponse) String() string {
 func (*DestroyProjectResponse) ProtoMessage() {}
 
 func (x *DestroyProjectResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[23]
+	mi := &file_api_projectpb_project_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1767,7 +1943,7 @@ func (x *DestroyProjectResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DestroyProjectResponse.ProtoReflect.Descriptor instead.
 func (*DestroyProjectResponse) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{23}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *DestroyProjectResponse) GetPredecessor() *Predecessor {
@@ -1788,7 +1964,7 @@ type AllowRequest struct {
 
 func (x *AllowRequest) Reset() {
 	*x = AllowRequest{}
-	mi := &file_api_projectpb_project_proto_msgTypes[24]
+	mi := &file_api_projectpb_project_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1800,7 +1976,7 @@ func (x *AllowRequest) String() string {
 func (*AllowRequest) ProtoMessage() {}
 
 func (x *AllowRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[24]
+	mi := &file_api_projectpb_project_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1813,7 +1989,7 @@ func (x *AllowRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AllowRequest.ProtoReflect.Descriptor instead.
 func (*AllowRequest) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{24}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *AllowRequest) GetProject() string {
@@ -1848,7 +2024,7 @@ type AllowResponse struct {
 
 func (x *AllowResponse) Reset() {
 	*x = AllowResponse{}
-	mi := &file_api_projectpb_project_proto_msgTypes[25]
+	mi := &file_api_projectpb_project_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1860,7 +2036,7 @@ func (x *AllowResponse) String() string {
 func (*AllowResponse) ProtoMessage() {}
 
 func (x *AllowResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[25]
+	mi := &file_api_projectpb_project_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1873,7 +2049,7 @@ func (x *AllowResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AllowResponse.ProtoReflect.Descriptor instead.
 func (*AllowResponse) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{25}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *AllowResponse) GetProject() *Project {
@@ -1900,7 +2076,7 @@ type DestroyAppRequest struct {
 
 func (x *DestroyAppRequest) Reset() {
 	*x = DestroyAppRequest{}
-	mi := &file_api_projectpb_project_proto_msgTypes[26]
+	mi := &file_api_projectpb_project_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1912,7 +2088,7 @@ func (x *DestroyAppRequest) String() string {
 func (*DestroyAppRequest) ProtoMessage() {}
 
 func (x *DestroyAppRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[26]
+	mi := &file_api_projectpb_project_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1925,7 +2101,7 @@ func (x *DestroyAppRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DestroyAppRequest.ProtoReflect.Descriptor instead.
 func (*DestroyAppRequest) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{26}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *DestroyAppRequest) GetProject() string {
@@ -1950,7 +2126,7 @@ type DestroyAppResponse struct {
 
 func (x *DestroyAppResponse) Reset() {
 	*x = DestroyAppResponse{}
-	mi := &file_api_projectpb_project_proto_msgTypes[27]
+	mi := &file_api_projectpb_project_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1962,7 +2138,7 @@ func (x *DestroyAppResponse) String() string {
 func (*DestroyAppResponse) ProtoMessage() {}
 
 func (x *DestroyAppResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[27]
+	mi := &file_api_projectpb_project_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1975,7 +2151,7 @@ func (x *DestroyAppResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DestroyAppResponse.ProtoReflect.Descriptor instead.
 func (*DestroyAppResponse) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{27}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{28}
 }
 
 type ListWorkspacesRequest struct {
@@ -1989,7 +2165,7 @@ type ListWorkspacesRequest struct {
 
 func (x *ListWorkspacesRequest) Reset() {
 	*x = ListWorkspacesRequest{}
-	mi := &file_api_projectpb_project_proto_msgTypes[28]
+	mi := &file_api_projectpb_project_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2001,7 +2177,7 @@ func (x *ListWorkspacesRequest) String() string {
 func (*ListWorkspacesRequest) ProtoMessage() {}
 
 func (x *ListWorkspacesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[28]
+	mi := &file_api_projectpb_project_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2014,7 +2190,7 @@ func (x *ListWorkspacesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListWorkspacesRequest.ProtoReflect.Descriptor instead.
 func (*ListWorkspacesRequest) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{28}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *ListWorkspacesRequest) GetProject() string {
@@ -2048,7 +2224,7 @@ type ListWorkspacesResponse struct {
 
 func (x *ListWorkspacesResponse) Reset() {
 	*x = ListWorkspacesResponse{}
-	mi := &file_api_projectpb_project_proto_msgTypes[29]
+	mi := &file_api_projectpb_project_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2060,7 +2236,7 @@ func (x *ListWorkspacesResponse) String() string {
 func (*ListWorkspacesResponse) ProtoMessage() {}
 
 func (x *ListWorkspacesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[29]
+	mi := &file_api_projectpb_project_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2073,7 +2249,7 @@ func (x *ListWorkspacesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListWorkspacesResponse.ProtoReflect.Descriptor instead.
 func (*ListWorkspacesResponse) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{29}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *ListWorkspacesResponse) GetWorkspaces() []*Workspace {
@@ -2101,7 +2277,7 @@ type GetSecretsRequest struct {
 
 func (x *GetSecretsRequest) Reset() {
 	*x = GetSecretsRequest{}
-	mi := &file_api_projectpb_project_proto_msgTypes[30]
+	mi := &file_api_projectpb_project_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2113,7 +2289,7 @@ func (x *GetSecretsRequest) String() string {
 func (*GetSecretsRequest) ProtoMessage() {}
 
 func (x *GetSecretsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[30]
+	mi := &file_api_projectpb_project_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2126,7 +2302,7 @@ func (x *GetSecretsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSecretsRequest.ProtoReflect.Descriptor instead.
 func (*GetSecretsRequest) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{30}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *GetSecretsRequest) GetProject() string {
@@ -2161,7 +2337,7 @@ type GetSecretsResponse struct {
 
 func (x *GetSecretsResponse) Reset() {
 	*x = GetSecretsResponse{}
-	mi := &file_api_projectpb_project_proto_msgTypes[31]
+	mi := &file_api_projectpb_project_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2173,7 +2349,7 @@ func (x *GetSecretsResponse) String() string {
 func (*GetSecretsResponse) ProtoMessage() {}
 
 func (x *GetSecretsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[31]
+	mi := &file_api_projectpb_project_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2186,7 +2362,7 @@ func (x *GetSecretsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSecretsResponse.ProtoReflect.Descriptor instead.
 func (*GetSecretsResponse) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{31}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *GetSecretsResponse) GetSecrets() []*GeneratedSecret {
@@ -2221,7 +2397,7 @@ type UpdateSecretsRequest struct {
 
 func (x *UpdateSecretsRequest) Reset() {
 	*x = UpdateSecretsRequest{}
-	mi := &file_api_projectpb_project_proto_msgTypes[32]
+	mi := &file_api_projectpb_project_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2233,7 +2409,7 @@ func (x *UpdateSecretsRequest) String() string {
 func (*UpdateSecretsRequest) ProtoMessage() {}
 
 func (x *UpdateSecretsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[32]
+	mi := &file_api_projectpb_project_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2246,7 +2422,7 @@ func (x *UpdateSecretsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateSecretsRequest.ProtoReflect.Descriptor instead.
 func (*UpdateSecretsRequest) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{32}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *UpdateSecretsRequest) GetProject() string {
@@ -2278,7 +2454,7 @@ type UpdateSecretsResponse struct {
 
 func (x *UpdateSecretsResponse) Reset() {
 	*x = UpdateSecretsResponse{}
-	mi := &file_api_projectpb_project_proto_msgTypes[33]
+	mi := &file_api_projectpb_project_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2290,7 +2466,7 @@ func (x *UpdateSecretsResponse) String() string {
 func (*UpdateSecretsResponse) ProtoMessage() {}
 
 func (x *UpdateSecretsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[33]
+	mi := &file_api_projectpb_project_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2303,7 +2479,7 @@ func (x *UpdateSecretsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateSecretsResponse.ProtoReflect.Descriptor instead.
 func (*UpdateSecretsResponse) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{33}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{34}
 }
 
 // ChangeSecretsRequest has exactly one of renew, delete and rename_to.
@@ -2321,7 +2497,7 @@ type ChangeSecretsRequest struct {
 
 func (x *ChangeSecretsRequest) Reset() {
 	*x = ChangeSecretsRequest{}
-	mi := &file_api_projectpb_project_proto_msgTypes[34]
+	mi := &file_api_projectpb_project_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2333,7 +2509,7 @@ func (x *ChangeSecretsRequest) String() string {
 func (*ChangeSecretsRequest) ProtoMessage() {}
 
 func (x *ChangeSecretsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[34]
+	mi := &file_api_projectpb_project_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2346,7 +2522,7 @@ func (x *ChangeSecretsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeSecretsRequest.ProtoReflect.Descriptor instead.
 func (*ChangeSecretsRequest) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{34}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *ChangeSecretsRequest) GetProject() string {
@@ -2399,7 +2575,7 @@ type ChangeSecretsResponse struct {
 
 func (x *ChangeSecretsResponse) Reset() {
 	*x = ChangeSecretsResponse{}
-	mi := &file_api_projectpb_project_proto_msgTypes[35]
+	mi := &file_api_projectpb_project_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2411,7 +2587,7 @@ func (x *ChangeSecretsResponse) String() string {
 func (*ChangeSecretsResponse) ProtoMessage() {}
 
 func (x *ChangeSecretsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[35]
+	mi := &file_api_projectpb_project_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2424,14 +2600,14 @@ func (x *ChangeSecretsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeSecretsResponse.ProtoReflect.Descriptor instead.
 func (*ChangeSecretsResponse) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{35}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{36}
 }
 
 var File_api_projectpb_project_proto protoreflect.FileDescriptor
 
 const file_api_projectpb_project_proto_rawDesc = "" +
 	"\n" +
-	"\x1bapi/projectpb/project.proto\x12\x10waypoint.project\x1a\x17api/actorpb/actor.proto\x1a\x19api/configpb/config.proto\x1a!api/deploymentpb/deployment.proto\x1a\x13api/gitpb/git.proto\x1a\x19api/policypb/policy.proto\x1a\x1bapi/previewpb/preview.proto\x1a\x19api/volumepb/volume.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xeb\x06\n" +
+	"\x1bapi/projectpb/project.proto\x12\x10waypoint.project\x1a\x17api/actorpb/actor.proto\x1a\x19api/configpb/config.proto\x1a!api/deploymentpb/deployment.proto\x1a\x13api/gitpb/git.proto\x1a\x19api/policypb/policy.proto\x1a\x1bapi/previewpb/preview.proto\x1a\x19api/volumepb/volume.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xa3\a\n" +
 	"\aProject\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\x04R\aversion\x129\n" +
@@ -2452,7 +2628,25 @@ const file_api_projectpb_project_proto_rawDesc = "" +
 	"\x05files\x18\xa2\x02 \x01(\v2\x1d.waypoint.project.StoredFilesR\x05files\x127\n" +
 	"\bpreviews\x18\xac\x02 \x01(\v2\x1a.waypoint.preview.SettingsR\bpreviews\x12B\n" +
 	"\rpull_requests\x18\xb8\x03 \x01(\v2\x1c.waypoint.preview.ComparisonR\fpullRequests\x12X\n" +
-	"\x14abandoned_workspaces\x18\xf6\x04 \x03(\v2$.waypoint.project.AbandonedWorkspaceR\x13abandonedWorkspaces\">\n" +
+	"\x14abandoned_workspaces\x18\xf6\x04 \x03(\v2$.waypoint.project.AbandonedWorkspaceR\x13abandonedWorkspaces\x126\n" +
+	"\brestores\x18\xf7\x04 \x03(\v2\x19.waypoint.project.RestoreR\brestores\"\xa1\x03\n" +
+	"\aRestore\x12\x1c\n" +
+	"\tworkspace\x18\x01 \x01(\tR\tworkspace\x125\n" +
+	"\x05phase\x18\x02 \x01(\x0e2\x1f.waypoint.project.Restore.PhaseR\x05phase\x12\x0e\n" +
+	"\x02id\x18\x03 \x01(\tR\x02id\x12\x15\n" +
+	"\x06job_id\x18\x04 \x01(\tR\x05jobId\x12#\n" +
+	"\rcheckpoint_id\x18\x05 \x01(\tR\fcheckpointId\x12\x16\n" +
+	"\x06newest\x18\x06 \x01(\bR\x06newest\x12\x18\n" +
+	"\avolumes\x18\a \x03(\tR\avolumes\x12'\n" +
+	"\x0flacking_volumes\x18\b \x03(\tR\x0elackingVolumes\x12+\n" +
+	"\x11lacking_databases\x18\t \x03(\tR\x10lackingDatabases\"m\n" +
+	"\x05Phase\x12\x15\n" +
+	"\x11PHASE_UNSPECIFIED\x10\x00\x12\x12\n" +
+	"\x0ePHASE_FETCHING\x10\x01\x12\x14\n" +
+	"\x10PHASE_INCOMPLETE\x10\x02\x12\x13\n" +
+	"\x0fPHASE_DEPLOYING\x10\x03\x12\x0e\n" +
+	"\n" +
+	"PHASE_DONE\x10\x04\">\n" +
 	"\x12AbandonedWorkspace\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05count\x18\x02 \x01(\rR\x05count\"\xb1\x01\n" +
@@ -2688,135 +2882,140 @@ func file_api_projectpb_project_proto_rawDescGZIP() []byte {
 	return file_api_projectpb_project_proto_rawDescData
 }
 
-var file_api_projectpb_project_proto_msgTypes = make([]protoimpl.MessageInfo, 39)
+var file_api_projectpb_project_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
+var file_api_projectpb_project_proto_msgTypes = make([]protoimpl.MessageInfo, 40)
 var file_api_projectpb_project_proto_goTypes = []any{
-	(*Project)(nil),                 // 0: waypoint.project.Project
-	(*AbandonedWorkspace)(nil),      // 1: waypoint.project.AbandonedWorkspace
-	(*StoredFiles)(nil),             // 2: waypoint.project.StoredFiles
-	(*Files)(nil),                   // 3: waypoint.project.Files
-	(*Allowances)(nil),              // 4: waypoint.project.Allowances
-	(*Variable)(nil),                // 5: waypoint.project.Variable
-	(*App)(nil),                     // 6: waypoint.project.App
-	(*Predecessor)(nil),             // 7: waypoint.project.Predecessor
-	(*Inheritance)(nil),             // 8: waypoint.project.Inheritance
-	(*LeftVolume)(nil),              // 9: waypoint.project.LeftVolume
-	(*GeneratedSecret)(nil),         // 10: waypoint.project.GeneratedSecret
-	(*SecretValue)(nil),             // 11: waypoint.project.SecretValue
-	(*SecretUpdate)(nil),            // 12: waypoint.project.SecretUpdate
-	(*Workspace)(nil),               // 13: waypoint.project.Workspace
-	(*Fork)(nil),                    // 14: waypoint.project.Fork
-	(*ApplyProjectRequest)(nil),     // 15: waypoint.project.ApplyProjectRequest
-	(*ApplyProjectResponse)(nil),    // 16: waypoint.project.ApplyProjectResponse
-	(*GetProjectRequest)(nil),       // 17: waypoint.project.GetProjectRequest
-	(*GetProjectResponse)(nil),      // 18: waypoint.project.GetProjectResponse
-	(*GetFilesResponse)(nil),        // 19: waypoint.project.GetFilesResponse
-	(*ListProjectsRequest)(nil),     // 20: waypoint.project.ListProjectsRequest
-	(*ListProjectsResponse)(nil),    // 21: waypoint.project.ListProjectsResponse
-	(*DestroyProjectRequest)(nil),   // 22: waypoint.project.DestroyProjectRequest
-	(*DestroyProjectResponse)(nil),  // 23: waypoint.project.DestroyProjectResponse
-	(*AllowRequest)(nil),            // 24: waypoint.project.AllowRequest
-	(*AllowResponse)(nil),           // 25: waypoint.project.AllowResponse
-	(*DestroyAppRequest)(nil),       // 26: waypoint.project.DestroyAppRequest
-	(*DestroyAppResponse)(nil),      // 27: waypoint.project.DestroyAppResponse
-	(*ListWorkspacesRequest)(nil),   // 28: waypoint.project.ListWorkspacesRequest
-	(*ListWorkspacesResponse)(nil),  // 29: waypoint.project.ListWorkspacesResponse
-	(*GetSecretsRequest)(nil),       // 30: waypoint.project.GetSecretsRequest
-	(*GetSecretsResponse)(nil),      // 31: waypoint.project.GetSecretsResponse
-	(*UpdateSecretsRequest)(nil),    // 32: waypoint.project.UpdateSecretsRequest
-	(*UpdateSecretsResponse)(nil),   // 33: waypoint.project.UpdateSecretsResponse
-	(*ChangeSecretsRequest)(nil),    // 34: waypoint.project.ChangeSecretsRequest
-	(*ChangeSecretsResponse)(nil),   // 35: waypoint.project.ChangeSecretsResponse
-	nil,                             // 36: waypoint.project.Files.TextsEntry
-	nil,                             // 37: waypoint.project.ApplyProjectRequest.VariablesEntry
-	nil,                             // 38: waypoint.project.ApplyProjectRequest.PreviewVariablesEntry
-	(*timestamppb.Timestamp)(nil),   // 39: google.protobuf.Timestamp
-	(*gitpb.Source)(nil),            // 40: waypoint.git.Source
-	(*deploymentpb.Volume)(nil),     // 41: waypoint.deployment.Volume
-	(*volumepb.Backups)(nil),        // 42: waypoint.volume.Backups
-	(*previewpb.Settings)(nil),      // 43: waypoint.preview.Settings
-	(*previewpb.Comparison)(nil),    // 44: waypoint.preview.Comparison
-	(*configpb.Policy)(nil),         // 45: waypoint.config.Policy
-	(*actorpb.Actor)(nil),           // 46: waypoint.actor.Actor
-	(*deploymentpb.Deployment)(nil), // 47: waypoint.deployment.Deployment
+	(Restore_Phase)(0),              // 0: waypoint.project.Restore.Phase
+	(*Project)(nil),                 // 1: waypoint.project.Project
+	(*Restore)(nil),                 // 2: waypoint.project.Restore
+	(*AbandonedWorkspace)(nil),      // 3: waypoint.project.AbandonedWorkspace
+	(*StoredFiles)(nil),             // 4: waypoint.project.StoredFiles
+	(*Files)(nil),                   // 5: waypoint.project.Files
+	(*Allowances)(nil),              // 6: waypoint.project.Allowances
+	(*Variable)(nil),                // 7: waypoint.project.Variable
+	(*App)(nil),                     // 8: waypoint.project.App
+	(*Predecessor)(nil),             // 9: waypoint.project.Predecessor
+	(*Inheritance)(nil),             // 10: waypoint.project.Inheritance
+	(*LeftVolume)(nil),              // 11: waypoint.project.LeftVolume
+	(*GeneratedSecret)(nil),         // 12: waypoint.project.GeneratedSecret
+	(*SecretValue)(nil),             // 13: waypoint.project.SecretValue
+	(*SecretUpdate)(nil),            // 14: waypoint.project.SecretUpdate
+	(*Workspace)(nil),               // 15: waypoint.project.Workspace
+	(*Fork)(nil),                    // 16: waypoint.project.Fork
+	(*ApplyProjectRequest)(nil),     // 17: waypoint.project.ApplyProjectRequest
+	(*ApplyProjectResponse)(nil),    // 18: waypoint.project.ApplyProjectResponse
+	(*GetProjectRequest)(nil),       // 19: waypoint.project.GetProjectRequest
+	(*GetProjectResponse)(nil),      // 20: waypoint.project.GetProjectResponse
+	(*GetFilesResponse)(nil),        // 21: waypoint.project.GetFilesResponse
+	(*ListProjectsRequest)(nil),     // 22: waypoint.project.ListProjectsRequest
+	(*ListProjectsResponse)(nil),    // 23: waypoint.project.ListProjectsResponse
+	(*DestroyProjectRequest)(nil),   // 24: waypoint.project.DestroyProjectRequest
+	(*DestroyProjectResponse)(nil),  // 25: waypoint.project.DestroyProjectResponse
+	(*AllowRequest)(nil),            // 26: waypoint.project.AllowRequest
+	(*AllowResponse)(nil),           // 27: waypoint.project.AllowResponse
+	(*DestroyAppRequest)(nil),       // 28: waypoint.project.DestroyAppRequest
+	(*DestroyAppResponse)(nil),      // 29: waypoint.project.DestroyAppResponse
+	(*ListWorkspacesRequest)(nil),   // 30: waypoint.project.ListWorkspacesRequest
+	(*ListWorkspacesResponse)(nil),  // 31: waypoint.project.ListWorkspacesResponse
+	(*GetSecretsRequest)(nil),       // 32: waypoint.project.GetSecretsRequest
+	(*GetSecretsResponse)(nil),      // 33: waypoint.project.GetSecretsResponse
+	(*UpdateSecretsRequest)(nil),    // 34: waypoint.project.UpdateSecretsRequest
+	(*UpdateSecretsResponse)(nil),   // 35: waypoint.project.UpdateSecretsResponse
+	(*ChangeSecretsRequest)(nil),    // 36: waypoint.project.ChangeSecretsRequest
+	(*ChangeSecretsResponse)(nil),   // 37: waypoint.project.ChangeSecretsResponse
+	nil,                             // 38: waypoint.project.Files.TextsEntry
+	nil,                             // 39: waypoint.project.ApplyProjectRequest.VariablesEntry
+	nil,                             // 40: waypoint.project.ApplyProjectRequest.PreviewVariablesEntry
+	(*timestamppb.Timestamp)(nil),   // 41: google.protobuf.Timestamp
+	(*gitpb.Source)(nil),            // 42: waypoint.git.Source
+	(*deploymentpb.Volume)(nil),     // 43: waypoint.deployment.Volume
+	(*volumepb.Backups)(nil),        // 44: waypoint.volume.Backups
+	(*previewpb.Settings)(nil),      // 45: waypoint.preview.Settings
+	(*previewpb.Comparison)(nil),    // 46: waypoint.preview.Comparison
+	(*configpb.Policy)(nil),         // 47: waypoint.config.Policy
+	(*actorpb.Actor)(nil),           // 48: waypoint.actor.Actor
+	(*deploymentpb.Deployment)(nil), // 49: waypoint.deployment.Deployment
 }
 var file_api_projectpb_project_proto_depIdxs = []int32{
-	39, // 0: waypoint.project.Project.created_at:type_name -> google.protobuf.Timestamp
-	39, // 1: waypoint.project.Project.updated_at:type_name -> google.protobuf.Timestamp
-	6,  // 2: waypoint.project.Project.apps:type_name -> waypoint.project.App
-	5,  // 3: waypoint.project.Project.variables:type_name -> waypoint.project.Variable
-	5,  // 4: waypoint.project.Project.preview_variables:type_name -> waypoint.project.Variable
-	40, // 5: waypoint.project.Project.source:type_name -> waypoint.git.Source
-	41, // 6: waypoint.project.Project.volumes:type_name -> waypoint.deployment.Volume
-	42, // 7: waypoint.project.Project.backups:type_name -> waypoint.volume.Backups
-	4,  // 8: waypoint.project.Project.allowances:type_name -> waypoint.project.Allowances
-	2,  // 9: waypoint.project.Project.files:type_name -> waypoint.project.StoredFiles
-	43, // 10: waypoint.project.Project.previews:type_name -> waypoint.preview.Settings
-	44, // 11: waypoint.project.Project.pull_requests:type_name -> waypoint.preview.Comparison
-	1,  // 12: waypoint.project.Project.abandoned_workspaces:type_name -> waypoint.project.AbandonedWorkspace
-	39, // 13: waypoint.project.StoredFiles.updated_at:type_name -> google.protobuf.Timestamp
-	36, // 14: waypoint.project.Files.texts:type_name -> waypoint.project.Files.TextsEntry
-	39, // 15: waypoint.project.Variable.updated_at:type_name -> google.protobuf.Timestamp
-	39, // 16: waypoint.project.App.created_at:type_name -> google.protobuf.Timestamp
-	45, // 17: waypoint.project.App.config_policy:type_name -> waypoint.config.Policy
-	39, // 18: waypoint.project.Predecessor.created_at:type_name -> google.protobuf.Timestamp
-	39, // 19: waypoint.project.Predecessor.destroyed_at:type_name -> google.protobuf.Timestamp
-	46, // 20: waypoint.project.Predecessor.destroyed_by:type_name -> waypoint.actor.Actor
-	8,  // 21: waypoint.project.Predecessor.inheritance:type_name -> waypoint.project.Inheritance
-	8,  // 22: waypoint.project.Predecessor.former_inheritance:type_name -> waypoint.project.Inheritance
-	9,  // 23: waypoint.project.Predecessor.volumes:type_name -> waypoint.project.LeftVolume
-	41, // 24: waypoint.project.LeftVolume.volume:type_name -> waypoint.deployment.Volume
-	11, // 25: waypoint.project.GeneratedSecret.values:type_name -> waypoint.project.SecretValue
-	39, // 26: waypoint.project.SecretValue.created_at:type_name -> google.protobuf.Timestamp
-	39, // 27: waypoint.project.Workspace.active_at:type_name -> google.protobuf.Timestamp
-	14, // 28: waypoint.project.Workspace.forks:type_name -> waypoint.project.Fork
-	39, // 29: waypoint.project.Fork.at:type_name -> google.protobuf.Timestamp
-	39, // 30: waypoint.project.Fork.created_at:type_name -> google.protobuf.Timestamp
-	37, // 31: waypoint.project.ApplyProjectRequest.variables:type_name -> waypoint.project.ApplyProjectRequest.VariablesEntry
-	38, // 32: waypoint.project.ApplyProjectRequest.preview_variables:type_name -> waypoint.project.ApplyProjectRequest.PreviewVariablesEntry
-	40, // 33: waypoint.project.ApplyProjectRequest.source:type_name -> waypoint.git.Source
-	3,  // 34: waypoint.project.ApplyProjectRequest.files:type_name -> waypoint.project.Files
-	0,  // 35: waypoint.project.ApplyProjectResponse.project:type_name -> waypoint.project.Project
-	7,  // 36: waypoint.project.ApplyProjectResponse.predecessor:type_name -> waypoint.project.Predecessor
-	0,  // 37: waypoint.project.GetProjectResponse.project:type_name -> waypoint.project.Project
-	7,  // 38: waypoint.project.GetProjectResponse.predecessor:type_name -> waypoint.project.Predecessor
-	3,  // 39: waypoint.project.GetFilesResponse.files:type_name -> waypoint.project.Files
-	0,  // 40: waypoint.project.GetFilesResponse.project:type_name -> waypoint.project.Project
-	0,  // 41: waypoint.project.ListProjectsResponse.projects:type_name -> waypoint.project.Project
-	7,  // 42: waypoint.project.DestroyProjectResponse.predecessor:type_name -> waypoint.project.Predecessor
-	0,  // 43: waypoint.project.AllowResponse.project:type_name -> waypoint.project.Project
-	47, // 44: waypoint.project.AllowResponse.exceeding:type_name -> waypoint.deployment.Deployment
-	13, // 45: waypoint.project.ListWorkspacesResponse.workspaces:type_name -> waypoint.project.Workspace
-	10, // 46: waypoint.project.GetSecretsResponse.secrets:type_name -> waypoint.project.GeneratedSecret
-	12, // 47: waypoint.project.UpdateSecretsRequest.updates:type_name -> waypoint.project.SecretUpdate
-	15, // 48: waypoint.project.ProjectService.ApplyProject:input_type -> waypoint.project.ApplyProjectRequest
-	17, // 49: waypoint.project.ProjectService.GetProject:input_type -> waypoint.project.GetProjectRequest
-	17, // 50: waypoint.project.ProjectService.GetFiles:input_type -> waypoint.project.GetProjectRequest
-	20, // 51: waypoint.project.ProjectService.ListProjects:input_type -> waypoint.project.ListProjectsRequest
-	22, // 52: waypoint.project.ProjectService.DestroyProject:input_type -> waypoint.project.DestroyProjectRequest
-	26, // 53: waypoint.project.ProjectService.DestroyApp:input_type -> waypoint.project.DestroyAppRequest
-	24, // 54: waypoint.project.ProjectService.Allow:input_type -> waypoint.project.AllowRequest
-	28, // 55: waypoint.project.ProjectService.ListWorkspaces:input_type -> waypoint.project.ListWorkspacesRequest
-	30, // 56: waypoint.project.ProjectService.ListSecrets:input_type -> waypoint.project.GetSecretsRequest
-	30, // 57: waypoint.project.ProjectService.GetSecrets:input_type -> waypoint.project.GetSecretsRequest
-	32, // 58: waypoint.project.ProjectService.UpdateSecrets:input_type -> waypoint.project.UpdateSecretsRequest
-	34, // 59: waypoint.project.ProjectService.ChangeSecrets:input_type -> waypoint.project.ChangeSecretsRequest
-	16, // 60: waypoint.project.ProjectService.ApplyProject:output_type -> waypoint.project.ApplyProjectResponse
-	18, // 61: waypoint.project.ProjectService.GetProject:output_type -> waypoint.project.GetProjectResponse
-	19, // 62: waypoint.project.ProjectService.GetFiles:output_type -> waypoint.project.GetFilesResponse
-	21, // 63: waypoint.project.ProjectService.ListProjects:output_type -> waypoint.project.ListProjectsResponse
-	23, // 64: waypoint.project.ProjectService.DestroyProject:output_type -> waypoint.project.DestroyProjectResponse
-	27, // 65: waypoint.project.ProjectService.DestroyApp:output_type -> waypoint.project.DestroyAppResponse
-	25, // 66: waypoint.project.ProjectService.Allow:output_type -> waypoint.project.AllowResponse
-	29, // 67: waypoint.project.ProjectService.ListWorkspaces:output_type -> waypoint.project.ListWorkspacesResponse
-	31, // 68: waypoint.project.ProjectService.ListSecrets:output_type -> waypoint.project.GetSecretsResponse
-	31, // 69: waypoint.project.ProjectService.GetSecrets:output_type -> waypoint.project.GetSecretsResponse
-	33, // 70: waypoint.project.ProjectService.UpdateSecrets:output_type -> waypoint.project.UpdateSecretsResponse
-	35, // 71: waypoint.project.ProjectService.ChangeSecrets:output_type -> waypoint.project.ChangeSecretsResponse
-	60, // [60:72] is the sub-list for method output_type
-	48, // [48:60] is the sub-list for method input_type
-	48, // [48:48] is the sub-list for extension type_name
-	48, // [48:48] is the sub-list for extension extendee
-	0,  // [0:48] is the sub-list for field type_name
+	41, // 0: waypoint.project.Project.created_at:type_name -> google.protobuf.Timestamp
+	41, // 1: waypoint.project.Project.updated_at:type_name -> google.protobuf.Timestamp
+	8,  // 2: waypoint.project.Project.apps:type_name -> waypoint.project.App
+	7,  // 3: waypoint.project.Project.variables:type_name -> waypoint.project.Variable
+	7,  // 4: waypoint.project.Project.preview_variables:type_name -> waypoint.project.Variable
+	42, // 5: waypoint.project.Project.source:type_name -> waypoint.git.Source
+	43, // 6: waypoint.project.Project.volumes:type_name -> waypoint.deployment.Volume
+	44, // 7: waypoint.project.Project.backups:type_name -> waypoint.volume.Backups
+	6,  // 8: waypoint.project.Project.allowances:type_name -> waypoint.project.Allowances
+	4,  // 9: waypoint.project.Project.files:type_name -> waypoint.project.StoredFiles
+	45, // 10: waypoint.project.Project.previews:type_name -> waypoint.preview.Settings
+	46, // 11: waypoint.project.Project.pull_requests:type_name -> waypoint.preview.Comparison
+	3,  // 12: waypoint.project.Project.abandoned_workspaces:type_name -> waypoint.project.AbandonedWorkspace
+	2,  // 13: waypoint.project.Project.restores:type_name -> waypoint.project.Restore
+	0,  // 14: waypoint.project.Restore.phase:type_name -> waypoint.project.Restore.Phase
+	41, // 15: waypoint.project.StoredFiles.updated_at:type_name -> google.protobuf.Timestamp
+	38, // 16: waypoint.project.Files.texts:type_name -> waypoint.project.Files.TextsEntry
+	41, // 17: waypoint.project.Variable.updated_at:type_name -> google.protobuf.Timestamp
+	41, // 18: waypoint.project.App.created_at:type_name -> google.protobuf.Timestamp
+	47, // 19: waypoint.project.App.config_policy:type_name -> waypoint.config.Policy
+	41, // 20: waypoint.project.Predecessor.created_at:type_name -> google.protobuf.Timestamp
+	41, // 21: waypoint.project.Predecessor.destroyed_at:type_name -> google.protobuf.Timestamp
+	48, // 22: waypoint.project.Predecessor.destroyed_by:type_name -> waypoint.actor.Actor
+	10, // 23: waypoint.project.Predecessor.inheritance:type_name -> waypoint.project.Inheritance
+	10, // 24: waypoint.project.Predecessor.former_inheritance:type_name -> waypoint.project.Inheritance
+	11, // 25: waypoint.project.Predecessor.volumes:type_name -> waypoint.project.LeftVolume
+	43, // 26: waypoint.project.LeftVolume.volume:type_name -> waypoint.deployment.Volume
+	13, // 27: waypoint.project.GeneratedSecret.values:type_name -> waypoint.project.SecretValue
+	41, // 28: waypoint.project.SecretValue.created_at:type_name -> google.protobuf.Timestamp
+	41, // 29: waypoint.project.Workspace.active_at:type_name -> google.protobuf.Timestamp
+	16, // 30: waypoint.project.Workspace.forks:type_name -> waypoint.project.Fork
+	41, // 31: waypoint.project.Fork.at:type_name -> google.protobuf.Timestamp
+	41, // 32: waypoint.project.Fork.created_at:type_name -> google.protobuf.Timestamp
+	39, // 33: waypoint.project.ApplyProjectRequest.variables:type_name -> waypoint.project.ApplyProjectRequest.VariablesEntry
+	40, // 34: waypoint.project.ApplyProjectRequest.preview_variables:type_name -> waypoint.project.ApplyProjectRequest.PreviewVariablesEntry
+	42, // 35: waypoint.project.ApplyProjectRequest.source:type_name -> waypoint.git.Source
+	5,  // 36: waypoint.project.ApplyProjectRequest.files:type_name -> waypoint.project.Files
+	1,  // 37: waypoint.project.ApplyProjectResponse.project:type_name -> waypoint.project.Project
+	9,  // 38: waypoint.project.ApplyProjectResponse.predecessor:type_name -> waypoint.project.Predecessor
+	1,  // 39: waypoint.project.GetProjectResponse.project:type_name -> waypoint.project.Project
+	9,  // 40: waypoint.project.GetProjectResponse.predecessor:type_name -> waypoint.project.Predecessor
+	5,  // 41: waypoint.project.GetFilesResponse.files:type_name -> waypoint.project.Files
+	1,  // 42: waypoint.project.GetFilesResponse.project:type_name -> waypoint.project.Project
+	1,  // 43: waypoint.project.ListProjectsResponse.projects:type_name -> waypoint.project.Project
+	9,  // 44: waypoint.project.DestroyProjectResponse.predecessor:type_name -> waypoint.project.Predecessor
+	1,  // 45: waypoint.project.AllowResponse.project:type_name -> waypoint.project.Project
+	49, // 46: waypoint.project.AllowResponse.exceeding:type_name -> waypoint.deployment.Deployment
+	15, // 47: waypoint.project.ListWorkspacesResponse.workspaces:type_name -> waypoint.project.Workspace
+	12, // 48: waypoint.project.GetSecretsResponse.secrets:type_name -> waypoint.project.GeneratedSecret
+	14, // 49: waypoint.project.UpdateSecretsRequest.updates:type_name -> waypoint.project.SecretUpdate
+	17, // 50: waypoint.project.ProjectService.ApplyProject:input_type -> waypoint.project.ApplyProjectRequest
+	19, // 51: waypoint.project.ProjectService.GetProject:input_type -> waypoint.project.GetProjectRequest
+	19, // 52: waypoint.project.ProjectService.GetFiles:input_type -> waypoint.project.GetProjectRequest
+	22, // 53: waypoint.project.ProjectService.ListProjects:input_type -> waypoint.project.ListProjectsRequest
+	24, // 54: waypoint.project.ProjectService.DestroyProject:input_type -> waypoint.project.DestroyProjectRequest
+	28, // 55: waypoint.project.ProjectService.DestroyApp:input_type -> waypoint.project.DestroyAppRequest
+	26, // 56: waypoint.project.ProjectService.Allow:input_type -> waypoint.project.AllowRequest
+	30, // 57: waypoint.project.ProjectService.ListWorkspaces:input_type -> waypoint.project.ListWorkspacesRequest
+	32, // 58: waypoint.project.ProjectService.ListSecrets:input_type -> waypoint.project.GetSecretsRequest
+	32, // 59: waypoint.project.ProjectService.GetSecrets:input_type -> waypoint.project.GetSecretsRequest
+	34, // 60: waypoint.project.ProjectService.UpdateSecrets:input_type -> waypoint.project.UpdateSecretsRequest
+	36, // 61: waypoint.project.ProjectService.ChangeSecrets:input_type -> waypoint.project.ChangeSecretsRequest
+	18, // 62: waypoint.project.ProjectService.ApplyProject:output_type -> waypoint.project.ApplyProjectResponse
+	20, // 63: waypoint.project.ProjectService.GetProject:output_type -> waypoint.project.GetProjectResponse
+	21, // 64: waypoint.project.ProjectService.GetFiles:output_type -> waypoint.project.GetFilesResponse
+	23, // 65: waypoint.project.ProjectService.ListProjects:output_type -> waypoint.project.ListProjectsResponse
+	25, // 66: waypoint.project.ProjectService.DestroyProject:output_type -> waypoint.project.DestroyProjectResponse
+	29, // 67: waypoint.project.ProjectService.DestroyApp:output_type -> waypoint.project.DestroyAppResponse
+	27, // 68: waypoint.project.ProjectService.Allow:output_type -> waypoint.project.AllowResponse
+	31, // 69: waypoint.project.ProjectService.ListWorkspaces:output_type -> waypoint.project.ListWorkspacesResponse
+	33, // 70: waypoint.project.ProjectService.ListSecrets:output_type -> waypoint.project.GetSecretsResponse
+	33, // 71: waypoint.project.ProjectService.GetSecrets:output_type -> waypoint.project.GetSecretsResponse
+	35, // 72: waypoint.project.ProjectService.UpdateSecrets:output_type -> waypoint.project.UpdateSecretsResponse
+	37, // 73: waypoint.project.ProjectService.ChangeSecrets:output_type -> waypoint.project.ChangeSecretsResponse
+	62, // [62:74] is the sub-list for method output_type
+	50, // [50:62] is the sub-list for method input_type
+	50, // [50:50] is the sub-list for extension type_name
+	50, // [50:50] is the sub-list for extension extendee
+	0,  // [0:50] is the sub-list for field type_name
 }
 
 func init() { file_api_projectpb_project_proto_init() }
@@ -2824,19 +3023,20 @@ func file_api_projectpb_project_proto_init() {
 	if File_api_projectpb_project_proto != nil {
 		return
 	}
-	file_api_projectpb_project_proto_msgTypes[15].OneofWrappers = []any{}
+	file_api_projectpb_project_proto_msgTypes[16].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_projectpb_project_proto_rawDesc), len(file_api_projectpb_project_proto_rawDesc)),
-			NumEnums:      0,
-			NumMessages:   39,
+			NumEnums:      1,
+			NumMessages:   40,
 			NumExtensions: 0,
 			NumServices:   1,
 		},
 		GoTypes:           file_api_projectpb_project_proto_goTypes,
 		DependencyIndexes: file_api_projectpb_project_proto_depIdxs,
+		EnumInfos:         file_api_projectpb_project_proto_enumTypes,
 		MessageInfos:      file_api_projectpb_project_proto_msgTypes,
 	}.Build()
 	File_api_projectpb_project_proto = out.File
