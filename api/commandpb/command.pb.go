@@ -101,7 +101,7 @@ func (x AuthorityStep_Step) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use AuthorityStep_Step.Descriptor instead.
 func (AuthorityStep_Step) EnumDescriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{21, 0}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{25, 0}
 }
 
 // Entry is the content of a Raft log entry: commands with a common time, each
@@ -295,6 +295,10 @@ type Command struct {
 	//	*Command_CheckpointRecord
 	//	*Command_BucketSet
 	//	*Command_ProjectAllow
+	//	*Command_CheckpointSaveVolume
+	//	*Command_CheckpointFinish
+	//	*Command_CheckpointsForget
+	//	*Command_VolumesLeaveOut
 	//	*Command_MachineLabel
 	//	*Command_PortRangesChange
 	//	*Command_PortsReport
@@ -1522,6 +1526,42 @@ func (x *Command) GetProjectAllow() *ProjectAllow {
 	return nil
 }
 
+func (x *Command) GetCheckpointSaveVolume() *CheckpointSaveVolume {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_CheckpointSaveVolume); ok {
+			return x.CheckpointSaveVolume
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetCheckpointFinish() *CheckpointFinish {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_CheckpointFinish); ok {
+			return x.CheckpointFinish
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetCheckpointsForget() *CheckpointsForget {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_CheckpointsForget); ok {
+			return x.CheckpointsForget
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetVolumesLeaveOut() *VolumesLeaveOut {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_VolumesLeaveOut); ok {
+			return x.VolumesLeaveOut
+		}
+	}
+	return nil
+}
+
 func (x *Command) GetMachineLabel() *MachineLabel {
 	if x != nil {
 		if x, ok := x.Kind.(*Command_MachineLabel); ok {
@@ -2069,6 +2109,22 @@ type Command_ProjectAllow struct {
 	ProjectAllow *ProjectAllow `protobuf:"bytes,320,opt,name=project_allow,json=projectAllow,proto3,oneof"` // 5
 }
 
+type Command_CheckpointSaveVolume struct {
+	CheckpointSaveVolume *CheckpointSaveVolume `protobuf:"bytes,610,opt,name=checkpoint_save_volume,json=checkpointSaveVolume,proto3,oneof"` // 6
+}
+
+type Command_CheckpointFinish struct {
+	CheckpointFinish *CheckpointFinish `protobuf:"bytes,611,opt,name=checkpoint_finish,json=checkpointFinish,proto3,oneof"` // 6
+}
+
+type Command_CheckpointsForget struct {
+	CheckpointsForget *CheckpointsForget `protobuf:"bytes,612,opt,name=checkpoints_forget,json=checkpointsForget,proto3,oneof"` // 6
+}
+
+type Command_VolumesLeaveOut struct {
+	VolumesLeaveOut *VolumesLeaveOut `protobuf:"bytes,613,opt,name=volumes_leave_out,json=volumesLeaveOut,proto3,oneof"` // 6
+}
+
 type Command_MachineLabel struct {
 	MachineLabel *MachineLabel `protobuf:"bytes,321,opt,name=machine_label,json=machineLabel,proto3,oneof"` // 5
 }
@@ -2339,11 +2395,205 @@ func (*Command_BucketSet) isCommand_Kind() {}
 
 func (*Command_ProjectAllow) isCommand_Kind() {}
 
+func (*Command_CheckpointSaveVolume) isCommand_Kind() {}
+
+func (*Command_CheckpointFinish) isCommand_Kind() {}
+
+func (*Command_CheckpointsForget) isCommand_Kind() {}
+
+func (*Command_VolumesLeaveOut) isCommand_Kind() {}
+
 func (*Command_MachineLabel) isCommand_Kind() {}
 
 func (*Command_PortRangesChange) isCommand_Kind() {}
 
 func (*Command_PortsReport) isCommand_Kind() {}
+
+// CheckpointSaveVolume records restic's snapshot of a volume in the checkpoint that the calling job saves.
+type CheckpointSaveVolume struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Fence *deploymentpb.Fence    `protobuf:"bytes,1,opt,name=fence,proto3" json:"fence,omitempty"`
+	// volume has only the name, the repository, the backup's ID, the bytes and the tool's image.
+	Volume        *checkpointpb.Volume `protobuf:"bytes,2,opt,name=volume,proto3" json:"volume,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CheckpointSaveVolume) Reset() {
+	*x = CheckpointSaveVolume{}
+	mi := &file_api_commandpb_command_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CheckpointSaveVolume) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CheckpointSaveVolume) ProtoMessage() {}
+
+func (x *CheckpointSaveVolume) ProtoReflect() protoreflect.Message {
+	mi := &file_api_commandpb_command_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CheckpointSaveVolume.ProtoReflect.Descriptor instead.
+func (*CheckpointSaveVolume) Descriptor() ([]byte, []int) {
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *CheckpointSaveVolume) GetFence() *deploymentpb.Fence {
+	if x != nil {
+		return x.Fence
+	}
+	return nil
+}
+
+func (x *CheckpointSaveVolume) GetVolume() *checkpointpb.Volume {
+	if x != nil {
+		return x.Volume
+	}
+	return nil
+}
+
+type CheckpointFinish struct {
+	state         protoimpl.MessageState      `protogen:"open.v1"`
+	Request       *checkpointpb.FinishRequest `protobuf:"bytes,1,opt,name=request,proto3" json:"request,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CheckpointFinish) Reset() {
+	*x = CheckpointFinish{}
+	mi := &file_api_commandpb_command_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CheckpointFinish) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CheckpointFinish) ProtoMessage() {}
+
+func (x *CheckpointFinish) ProtoReflect() protoreflect.Message {
+	mi := &file_api_commandpb_command_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CheckpointFinish.ProtoReflect.Descriptor instead.
+func (*CheckpointFinish) Descriptor() ([]byte, []int) {
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *CheckpointFinish) GetRequest() *checkpointpb.FinishRequest {
+	if x != nil {
+		return x.Request
+	}
+	return nil
+}
+
+type CheckpointsForget struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Ids           []string               `protobuf:"bytes,1,rep,name=ids,proto3" json:"ids,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CheckpointsForget) Reset() {
+	*x = CheckpointsForget{}
+	mi := &file_api_commandpb_command_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CheckpointsForget) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CheckpointsForget) ProtoMessage() {}
+
+func (x *CheckpointsForget) ProtoReflect() protoreflect.Message {
+	mi := &file_api_commandpb_command_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CheckpointsForget.ProtoReflect.Descriptor instead.
+func (*CheckpointsForget) Descriptor() ([]byte, []int) {
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *CheckpointsForget) GetIds() []string {
+	if x != nil {
+		return x.Ids
+	}
+	return nil
+}
+
+type VolumesLeaveOut struct {
+	state         protoimpl.MessageState        `protogen:"open.v1"`
+	Request       *checkpointpb.LeaveOutRequest `protobuf:"bytes,1,opt,name=request,proto3" json:"request,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *VolumesLeaveOut) Reset() {
+	*x = VolumesLeaveOut{}
+	mi := &file_api_commandpb_command_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *VolumesLeaveOut) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*VolumesLeaveOut) ProtoMessage() {}
+
+func (x *VolumesLeaveOut) ProtoReflect() protoreflect.Message {
+	mi := &file_api_commandpb_command_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use VolumesLeaveOut.ProtoReflect.Descriptor instead.
+func (*VolumesLeaveOut) Descriptor() ([]byte, []int) {
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *VolumesLeaveOut) GetRequest() *checkpointpb.LeaveOutRequest {
+	if x != nil {
+		return x.Request
+	}
+	return nil
+}
 
 // BucketSet sets the cluster's bucket.
 type BucketSet struct {
@@ -2356,7 +2606,7 @@ type BucketSet struct {
 
 func (x *BucketSet) Reset() {
 	*x = BucketSet{}
-	mi := &file_api_commandpb_command_proto_msgTypes[2]
+	mi := &file_api_commandpb_command_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2368,7 +2618,7 @@ func (x *BucketSet) String() string {
 func (*BucketSet) ProtoMessage() {}
 
 func (x *BucketSet) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[2]
+	mi := &file_api_commandpb_command_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2381,7 +2631,7 @@ func (x *BucketSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BucketSet.ProtoReflect.Descriptor instead.
 func (*BucketSet) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{2}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *BucketSet) GetSettings() *bucketpb.Settings {
@@ -2410,7 +2660,7 @@ type Result struct {
 
 func (x *Result) Reset() {
 	*x = Result{}
-	mi := &file_api_commandpb_command_proto_msgTypes[3]
+	mi := &file_api_commandpb_command_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2422,7 +2672,7 @@ func (x *Result) String() string {
 func (*Result) ProtoMessage() {}
 
 func (x *Result) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[3]
+	mi := &file_api_commandpb_command_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2435,7 +2685,7 @@ func (x *Result) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Result.ProtoReflect.Descriptor instead.
 func (*Result) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{3}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Result) GetError() *errpb.Error {
@@ -2530,7 +2780,7 @@ type Rows struct {
 
 func (x *Rows) Reset() {
 	*x = Rows{}
-	mi := &file_api_commandpb_command_proto_msgTypes[4]
+	mi := &file_api_commandpb_command_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2542,7 +2792,7 @@ func (x *Rows) String() string {
 func (*Rows) ProtoMessage() {}
 
 func (x *Rows) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[4]
+	mi := &file_api_commandpb_command_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2555,7 +2805,7 @@ func (x *Rows) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rows.ProtoReflect.Descriptor instead.
 func (*Rows) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{4}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Rows) GetToken() *authpb.Token {
@@ -2704,7 +2954,7 @@ type DatabaseApply struct {
 
 func (x *DatabaseApply) Reset() {
 	*x = DatabaseApply{}
-	mi := &file_api_commandpb_command_proto_msgTypes[5]
+	mi := &file_api_commandpb_command_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2716,7 +2966,7 @@ func (x *DatabaseApply) String() string {
 func (*DatabaseApply) ProtoMessage() {}
 
 func (x *DatabaseApply) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[5]
+	mi := &file_api_commandpb_command_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2729,7 +2979,7 @@ func (x *DatabaseApply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DatabaseApply.ProtoReflect.Descriptor instead.
 func (*DatabaseApply) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{5}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *DatabaseApply) GetFence() *deploymentpb.Fence {
@@ -2771,7 +3021,7 @@ type DatabaseDelete struct {
 
 func (x *DatabaseDelete) Reset() {
 	*x = DatabaseDelete{}
-	mi := &file_api_commandpb_command_proto_msgTypes[6]
+	mi := &file_api_commandpb_command_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2783,7 +3033,7 @@ func (x *DatabaseDelete) String() string {
 func (*DatabaseDelete) ProtoMessage() {}
 
 func (x *DatabaseDelete) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[6]
+	mi := &file_api_commandpb_command_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2796,7 +3046,7 @@ func (x *DatabaseDelete) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DatabaseDelete.ProtoReflect.Descriptor instead.
 func (*DatabaseDelete) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{6}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *DatabaseDelete) GetFence() *deploymentpb.Fence {
@@ -2828,7 +3078,7 @@ type DatabaseReplace struct {
 
 func (x *DatabaseReplace) Reset() {
 	*x = DatabaseReplace{}
-	mi := &file_api_commandpb_command_proto_msgTypes[7]
+	mi := &file_api_commandpb_command_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2840,7 +3090,7 @@ func (x *DatabaseReplace) String() string {
 func (*DatabaseReplace) ProtoMessage() {}
 
 func (x *DatabaseReplace) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[7]
+	mi := &file_api_commandpb_command_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2853,7 +3103,7 @@ func (x *DatabaseReplace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DatabaseReplace.ProtoReflect.Descriptor instead.
 func (*DatabaseReplace) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{7}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *DatabaseReplace) GetFence() *deploymentpb.Fence {
@@ -2909,7 +3159,7 @@ type DatabaseRequest struct {
 
 func (x *DatabaseRequest) Reset() {
 	*x = DatabaseRequest{}
-	mi := &file_api_commandpb_command_proto_msgTypes[8]
+	mi := &file_api_commandpb_command_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2921,7 +3171,7 @@ func (x *DatabaseRequest) String() string {
 func (*DatabaseRequest) ProtoMessage() {}
 
 func (x *DatabaseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[8]
+	mi := &file_api_commandpb_command_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2934,7 +3184,7 @@ func (x *DatabaseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DatabaseRequest.ProtoReflect.Descriptor instead.
 func (*DatabaseRequest) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{8}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *DatabaseRequest) GetId() string {
@@ -2967,7 +3217,7 @@ type DatabaseReport struct {
 
 func (x *DatabaseReport) Reset() {
 	*x = DatabaseReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[9]
+	mi := &file_api_commandpb_command_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2979,7 +3229,7 @@ func (x *DatabaseReport) String() string {
 func (*DatabaseReport) ProtoMessage() {}
 
 func (x *DatabaseReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[9]
+	mi := &file_api_commandpb_command_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2992,7 +3242,7 @@ func (x *DatabaseReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DatabaseReport.ProtoReflect.Descriptor instead.
 func (*DatabaseReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{9}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *DatabaseReport) GetId() string {
@@ -3055,7 +3305,7 @@ type DatabaseRelease struct {
 
 func (x *DatabaseRelease) Reset() {
 	*x = DatabaseRelease{}
-	mi := &file_api_commandpb_command_proto_msgTypes[10]
+	mi := &file_api_commandpb_command_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3067,7 +3317,7 @@ func (x *DatabaseRelease) String() string {
 func (*DatabaseRelease) ProtoMessage() {}
 
 func (x *DatabaseRelease) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[10]
+	mi := &file_api_commandpb_command_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3080,7 +3330,7 @@ func (x *DatabaseRelease) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DatabaseRelease.ProtoReflect.Descriptor instead.
 func (*DatabaseRelease) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{10}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *DatabaseRelease) GetId() string {
@@ -3109,7 +3359,7 @@ type VolumeConfigure struct {
 
 func (x *VolumeConfigure) Reset() {
 	*x = VolumeConfigure{}
-	mi := &file_api_commandpb_command_proto_msgTypes[11]
+	mi := &file_api_commandpb_command_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3121,7 +3371,7 @@ func (x *VolumeConfigure) String() string {
 func (*VolumeConfigure) ProtoMessage() {}
 
 func (x *VolumeConfigure) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[11]
+	mi := &file_api_commandpb_command_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3134,7 +3384,7 @@ func (x *VolumeConfigure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeConfigure.ProtoReflect.Descriptor instead.
 func (*VolumeConfigure) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{11}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *VolumeConfigure) GetApp() *apppb.Ref {
@@ -3171,7 +3421,7 @@ type VolumeSchedule struct {
 
 func (x *VolumeSchedule) Reset() {
 	*x = VolumeSchedule{}
-	mi := &file_api_commandpb_command_proto_msgTypes[12]
+	mi := &file_api_commandpb_command_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3183,7 +3433,7 @@ func (x *VolumeSchedule) String() string {
 func (*VolumeSchedule) ProtoMessage() {}
 
 func (x *VolumeSchedule) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[12]
+	mi := &file_api_commandpb_command_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3196,7 +3446,7 @@ func (x *VolumeSchedule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeSchedule.ProtoReflect.Descriptor instead.
 func (*VolumeSchedule) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{12}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *VolumeSchedule) GetId() string {
@@ -3244,7 +3494,7 @@ type VolumeReport struct {
 
 func (x *VolumeReport) Reset() {
 	*x = VolumeReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[13]
+	mi := &file_api_commandpb_command_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3256,7 +3506,7 @@ func (x *VolumeReport) String() string {
 func (*VolumeReport) ProtoMessage() {}
 
 func (x *VolumeReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[13]
+	mi := &file_api_commandpb_command_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3269,7 +3519,7 @@ func (x *VolumeReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeReport.ProtoReflect.Descriptor instead.
 func (*VolumeReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{13}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *VolumeReport) GetReport() *volumepb.ReportRequest {
@@ -3290,7 +3540,7 @@ type VolumeFork struct {
 
 func (x *VolumeFork) Reset() {
 	*x = VolumeFork{}
-	mi := &file_api_commandpb_command_proto_msgTypes[14]
+	mi := &file_api_commandpb_command_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3302,7 +3552,7 @@ func (x *VolumeFork) String() string {
 func (*VolumeFork) ProtoMessage() {}
 
 func (x *VolumeFork) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[14]
+	mi := &file_api_commandpb_command_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3315,7 +3565,7 @@ func (x *VolumeFork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeFork.ProtoReflect.Descriptor instead.
 func (*VolumeFork) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{14}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *VolumeFork) GetRequest() *volumepb.ForkRequest {
@@ -3342,7 +3592,7 @@ type VolumesDrop struct {
 
 func (x *VolumesDrop) Reset() {
 	*x = VolumesDrop{}
-	mi := &file_api_commandpb_command_proto_msgTypes[15]
+	mi := &file_api_commandpb_command_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3354,7 +3604,7 @@ func (x *VolumesDrop) String() string {
 func (*VolumesDrop) ProtoMessage() {}
 
 func (x *VolumesDrop) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[15]
+	mi := &file_api_commandpb_command_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3367,7 +3617,7 @@ func (x *VolumesDrop) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumesDrop.ProtoReflect.Descriptor instead.
 func (*VolumesDrop) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{15}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *VolumesDrop) GetRequest() *volumepb.DropRequest {
@@ -3387,7 +3637,7 @@ type VolumeObserve struct {
 
 func (x *VolumeObserve) Reset() {
 	*x = VolumeObserve{}
-	mi := &file_api_commandpb_command_proto_msgTypes[16]
+	mi := &file_api_commandpb_command_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3399,7 +3649,7 @@ func (x *VolumeObserve) String() string {
 func (*VolumeObserve) ProtoMessage() {}
 
 func (x *VolumeObserve) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[16]
+	mi := &file_api_commandpb_command_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3412,7 +3662,7 @@ func (x *VolumeObserve) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeObserve.ProtoReflect.Descriptor instead.
 func (*VolumeObserve) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{16}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *VolumeObserve) GetObservation() *volumepb.ObserveRequest {
@@ -3439,7 +3689,7 @@ type Bootstrap struct {
 
 func (x *Bootstrap) Reset() {
 	*x = Bootstrap{}
-	mi := &file_api_commandpb_command_proto_msgTypes[17]
+	mi := &file_api_commandpb_command_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3451,7 +3701,7 @@ func (x *Bootstrap) String() string {
 func (*Bootstrap) ProtoMessage() {}
 
 func (x *Bootstrap) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[17]
+	mi := &file_api_commandpb_command_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3464,7 +3714,7 @@ func (x *Bootstrap) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Bootstrap.ProtoReflect.Descriptor instead.
 func (*Bootstrap) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{17}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Bootstrap) GetClusterId() string {
@@ -3530,7 +3780,7 @@ type Authority struct {
 
 func (x *Authority) Reset() {
 	*x = Authority{}
-	mi := &file_api_commandpb_command_proto_msgTypes[18]
+	mi := &file_api_commandpb_command_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3542,7 +3792,7 @@ func (x *Authority) String() string {
 func (*Authority) ProtoMessage() {}
 
 func (x *Authority) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[18]
+	mi := &file_api_commandpb_command_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3555,7 +3805,7 @@ func (x *Authority) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Authority.ProtoReflect.Descriptor instead.
 func (*Authority) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{18}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Authority) GetCurrent() *CA {
@@ -3598,7 +3848,7 @@ type CA struct {
 
 func (x *CA) Reset() {
 	*x = CA{}
-	mi := &file_api_commandpb_command_proto_msgTypes[19]
+	mi := &file_api_commandpb_command_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3610,7 +3860,7 @@ func (x *CA) String() string {
 func (*CA) ProtoMessage() {}
 
 func (x *CA) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[19]
+	mi := &file_api_commandpb_command_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3623,7 +3873,7 @@ func (x *CA) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CA.ProtoReflect.Descriptor instead.
 func (*CA) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{19}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *CA) GetCertificate() []byte {
@@ -3663,7 +3913,7 @@ type AuthorityReplace struct {
 
 func (x *AuthorityReplace) Reset() {
 	*x = AuthorityReplace{}
-	mi := &file_api_commandpb_command_proto_msgTypes[20]
+	mi := &file_api_commandpb_command_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3675,7 +3925,7 @@ func (x *AuthorityReplace) String() string {
 func (*AuthorityReplace) ProtoMessage() {}
 
 func (x *AuthorityReplace) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[20]
+	mi := &file_api_commandpb_command_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3688,7 +3938,7 @@ func (x *AuthorityReplace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuthorityReplace.ProtoReflect.Descriptor instead.
 func (*AuthorityReplace) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{20}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{24}
 }
 
 // AuthorityStep makes the next step of a replacement. Only the leader proposes it.
@@ -3702,7 +3952,7 @@ type AuthorityStep struct {
 
 func (x *AuthorityStep) Reset() {
 	*x = AuthorityStep{}
-	mi := &file_api_commandpb_command_proto_msgTypes[21]
+	mi := &file_api_commandpb_command_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3714,7 +3964,7 @@ func (x *AuthorityStep) String() string {
 func (*AuthorityStep) ProtoMessage() {}
 
 func (x *AuthorityStep) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[21]
+	mi := &file_api_commandpb_command_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3727,7 +3977,7 @@ func (x *AuthorityStep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuthorityStep.ProtoReflect.Descriptor instead.
 func (*AuthorityStep) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{21}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *AuthorityStep) GetStep() AuthorityStep_Step {
@@ -3756,7 +4006,7 @@ type Secret struct {
 
 func (x *Secret) Reset() {
 	*x = Secret{}
-	mi := &file_api_commandpb_command_proto_msgTypes[22]
+	mi := &file_api_commandpb_command_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3768,7 +4018,7 @@ func (x *Secret) String() string {
 func (*Secret) ProtoMessage() {}
 
 func (x *Secret) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[22]
+	mi := &file_api_commandpb_command_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3781,7 +4031,7 @@ func (x *Secret) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Secret.ProtoReflect.Descriptor instead.
 func (*Secret) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{22}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Secret) GetName() string {
@@ -3814,7 +4064,7 @@ type RootKeyReplace struct {
 
 func (x *RootKeyReplace) Reset() {
 	*x = RootKeyReplace{}
-	mi := &file_api_commandpb_command_proto_msgTypes[23]
+	mi := &file_api_commandpb_command_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3826,7 +4076,7 @@ func (x *RootKeyReplace) String() string {
 func (*RootKeyReplace) ProtoMessage() {}
 
 func (x *RootKeyReplace) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[23]
+	mi := &file_api_commandpb_command_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3839,7 +4089,7 @@ func (x *RootKeyReplace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RootKeyReplace.ProtoReflect.Descriptor instead.
 func (*RootKeyReplace) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{23}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{27}
 }
 
 // Reseal replaces sealed values by the same ones, sealed with another root key. Only the leader
@@ -3853,7 +4103,7 @@ type Reseal struct {
 
 func (x *Reseal) Reset() {
 	*x = Reseal{}
-	mi := &file_api_commandpb_command_proto_msgTypes[24]
+	mi := &file_api_commandpb_command_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3865,7 +4115,7 @@ func (x *Reseal) String() string {
 func (*Reseal) ProtoMessage() {}
 
 func (x *Reseal) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[24]
+	mi := &file_api_commandpb_command_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3878,7 +4128,7 @@ func (x *Reseal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Reseal.ProtoReflect.Descriptor instead.
 func (*Reseal) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{24}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *Reseal) GetValues() []*Resealed {
@@ -3898,7 +4148,7 @@ type Resealed struct {
 
 func (x *Resealed) Reset() {
 	*x = Resealed{}
-	mi := &file_api_commandpb_command_proto_msgTypes[25]
+	mi := &file_api_commandpb_command_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3910,7 +4160,7 @@ func (x *Resealed) String() string {
 func (*Resealed) ProtoMessage() {}
 
 func (x *Resealed) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[25]
+	mi := &file_api_commandpb_command_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3923,7 +4173,7 @@ func (x *Resealed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Resealed.ProtoReflect.Descriptor instead.
 func (*Resealed) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{25}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *Resealed) GetBefore() []byte {
@@ -3951,7 +4201,7 @@ type SecretReplace struct {
 
 func (x *SecretReplace) Reset() {
 	*x = SecretReplace{}
-	mi := &file_api_commandpb_command_proto_msgTypes[26]
+	mi := &file_api_commandpb_command_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3963,7 +4213,7 @@ func (x *SecretReplace) String() string {
 func (*SecretReplace) ProtoMessage() {}
 
 func (x *SecretReplace) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[26]
+	mi := &file_api_commandpb_command_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3976,7 +4226,7 @@ func (x *SecretReplace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SecretReplace.ProtoReflect.Descriptor instead.
 func (*SecretReplace) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{26}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *SecretReplace) GetName() string {
@@ -4006,7 +4256,7 @@ type Recover struct {
 
 func (x *Recover) Reset() {
 	*x = Recover{}
-	mi := &file_api_commandpb_command_proto_msgTypes[27]
+	mi := &file_api_commandpb_command_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4018,7 +4268,7 @@ func (x *Recover) String() string {
 func (*Recover) ProtoMessage() {}
 
 func (x *Recover) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[27]
+	mi := &file_api_commandpb_command_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4031,7 +4281,7 @@ func (x *Recover) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Recover.ProtoReflect.Descriptor instead.
 func (*Recover) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{27}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *Recover) GetEpoch() string {
@@ -4061,7 +4311,7 @@ type ManifestReport struct {
 
 func (x *ManifestReport) Reset() {
 	*x = ManifestReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[28]
+	mi := &file_api_commandpb_command_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4073,7 +4323,7 @@ func (x *ManifestReport) String() string {
 func (*ManifestReport) ProtoMessage() {}
 
 func (x *ManifestReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[28]
+	mi := &file_api_commandpb_command_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4086,7 +4336,7 @@ func (x *ManifestReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ManifestReport.ProtoReflect.Descriptor instead.
 func (*ManifestReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{28}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *ManifestReport) GetFolder() string {
@@ -4126,7 +4376,7 @@ type RestoreEnd struct {
 
 func (x *RestoreEnd) Reset() {
 	*x = RestoreEnd{}
-	mi := &file_api_commandpb_command_proto_msgTypes[29]
+	mi := &file_api_commandpb_command_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4138,7 +4388,7 @@ func (x *RestoreEnd) String() string {
 func (*RestoreEnd) ProtoMessage() {}
 
 func (x *RestoreEnd) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[29]
+	mi := &file_api_commandpb_command_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4151,7 +4401,7 @@ func (x *RestoreEnd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreEnd.ProtoReflect.Descriptor instead.
 func (*RestoreEnd) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{29}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{33}
 }
 
 // Restore sets objects back to what they were in a snapshot of this cluster, and brings back
@@ -4175,7 +4425,7 @@ type Restore struct {
 
 func (x *Restore) Reset() {
 	*x = Restore{}
-	mi := &file_api_commandpb_command_proto_msgTypes[30]
+	mi := &file_api_commandpb_command_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4187,7 +4437,7 @@ func (x *Restore) String() string {
 func (*Restore) ProtoMessage() {}
 
 func (x *Restore) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[30]
+	mi := &file_api_commandpb_command_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4200,7 +4450,7 @@ func (x *Restore) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Restore.ProtoReflect.Descriptor instead.
 func (*Restore) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{30}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *Restore) GetProjects() []*projectpb.Project {
@@ -4281,7 +4531,7 @@ type Noop struct {
 
 func (x *Noop) Reset() {
 	*x = Noop{}
-	mi := &file_api_commandpb_command_proto_msgTypes[31]
+	mi := &file_api_commandpb_command_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4293,7 +4543,7 @@ func (x *Noop) String() string {
 func (*Noop) ProtoMessage() {}
 
 func (x *Noop) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[31]
+	mi := &file_api_commandpb_command_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4306,7 +4556,7 @@ func (x *Noop) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Noop.ProtoReflect.Descriptor instead.
 func (*Noop) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{31}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{35}
 }
 
 type NodeUpsert struct {
@@ -4318,7 +4568,7 @@ type NodeUpsert struct {
 
 func (x *NodeUpsert) Reset() {
 	*x = NodeUpsert{}
-	mi := &file_api_commandpb_command_proto_msgTypes[32]
+	mi := &file_api_commandpb_command_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4330,7 +4580,7 @@ func (x *NodeUpsert) String() string {
 func (*NodeUpsert) ProtoMessage() {}
 
 func (x *NodeUpsert) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[32]
+	mi := &file_api_commandpb_command_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4343,7 +4593,7 @@ func (x *NodeUpsert) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeUpsert.ProtoReflect.Descriptor instead.
 func (*NodeUpsert) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{32}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *NodeUpsert) GetNode() *clusterpb.Node {
@@ -4363,7 +4613,7 @@ type NodeRemove struct {
 
 func (x *NodeRemove) Reset() {
 	*x = NodeRemove{}
-	mi := &file_api_commandpb_command_proto_msgTypes[33]
+	mi := &file_api_commandpb_command_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4375,7 +4625,7 @@ func (x *NodeRemove) String() string {
 func (*NodeRemove) ProtoMessage() {}
 
 func (x *NodeRemove) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[33]
+	mi := &file_api_commandpb_command_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4388,7 +4638,7 @@ func (x *NodeRemove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeRemove.ProtoReflect.Descriptor instead.
 func (*NodeRemove) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{33}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *NodeRemove) GetId() string {
@@ -4414,7 +4664,7 @@ type NodeVersionRaise struct {
 
 func (x *NodeVersionRaise) Reset() {
 	*x = NodeVersionRaise{}
-	mi := &file_api_commandpb_command_proto_msgTypes[34]
+	mi := &file_api_commandpb_command_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4426,7 +4676,7 @@ func (x *NodeVersionRaise) String() string {
 func (*NodeVersionRaise) ProtoMessage() {}
 
 func (x *NodeVersionRaise) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[34]
+	mi := &file_api_commandpb_command_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4439,7 +4689,7 @@ func (x *NodeVersionRaise) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeVersionRaise.ProtoReflect.Descriptor instead.
 func (*NodeVersionRaise) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{34}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *NodeVersionRaise) GetVersion() uint32 {
@@ -4463,7 +4713,7 @@ type NodeLost struct {
 
 func (x *NodeLost) Reset() {
 	*x = NodeLost{}
-	mi := &file_api_commandpb_command_proto_msgTypes[35]
+	mi := &file_api_commandpb_command_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4475,7 +4725,7 @@ func (x *NodeLost) String() string {
 func (*NodeLost) ProtoMessage() {}
 
 func (x *NodeLost) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[35]
+	mi := &file_api_commandpb_command_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4488,7 +4738,7 @@ func (x *NodeLost) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeLost.ProtoReflect.Descriptor instead.
 func (*NodeLost) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{35}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *NodeLost) GetNodeId() string {
@@ -4523,7 +4773,7 @@ type NodeDrain struct {
 
 func (x *NodeDrain) Reset() {
 	*x = NodeDrain{}
-	mi := &file_api_commandpb_command_proto_msgTypes[36]
+	mi := &file_api_commandpb_command_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4535,7 +4785,7 @@ func (x *NodeDrain) String() string {
 func (*NodeDrain) ProtoMessage() {}
 
 func (x *NodeDrain) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[36]
+	mi := &file_api_commandpb_command_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4548,7 +4798,7 @@ func (x *NodeDrain) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeDrain.ProtoReflect.Descriptor instead.
 func (*NodeDrain) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{36}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *NodeDrain) GetId() string {
@@ -4577,7 +4827,7 @@ type NodeURLReport struct {
 
 func (x *NodeURLReport) Reset() {
 	*x = NodeURLReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[37]
+	mi := &file_api_commandpb_command_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4589,7 +4839,7 @@ func (x *NodeURLReport) String() string {
 func (*NodeURLReport) ProtoMessage() {}
 
 func (x *NodeURLReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[37]
+	mi := &file_api_commandpb_command_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4602,7 +4852,7 @@ func (x *NodeURLReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeURLReport.ProtoReflect.Descriptor instead.
 func (*NodeURLReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{37}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *NodeURLReport) GetId() string {
@@ -4635,7 +4885,7 @@ type TokenCreate struct {
 
 func (x *TokenCreate) Reset() {
 	*x = TokenCreate{}
-	mi := &file_api_commandpb_command_proto_msgTypes[38]
+	mi := &file_api_commandpb_command_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4647,7 +4897,7 @@ func (x *TokenCreate) String() string {
 func (*TokenCreate) ProtoMessage() {}
 
 func (x *TokenCreate) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[38]
+	mi := &file_api_commandpb_command_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4660,7 +4910,7 @@ func (x *TokenCreate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TokenCreate.ProtoReflect.Descriptor instead.
 func (*TokenCreate) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{38}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *TokenCreate) GetToken() *authpb.Token {
@@ -4679,7 +4929,7 @@ type TokenRevoke struct {
 
 func (x *TokenRevoke) Reset() {
 	*x = TokenRevoke{}
-	mi := &file_api_commandpb_command_proto_msgTypes[39]
+	mi := &file_api_commandpb_command_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4691,7 +4941,7 @@ func (x *TokenRevoke) String() string {
 func (*TokenRevoke) ProtoMessage() {}
 
 func (x *TokenRevoke) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[39]
+	mi := &file_api_commandpb_command_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4704,7 +4954,7 @@ func (x *TokenRevoke) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TokenRevoke.ProtoReflect.Descriptor instead.
 func (*TokenRevoke) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{39}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *TokenRevoke) GetId() string {
@@ -4724,7 +4974,7 @@ type SSOSet struct {
 
 func (x *SSOSet) Reset() {
 	*x = SSOSet{}
-	mi := &file_api_commandpb_command_proto_msgTypes[40]
+	mi := &file_api_commandpb_command_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4736,7 +4986,7 @@ func (x *SSOSet) String() string {
 func (*SSOSet) ProtoMessage() {}
 
 func (x *SSOSet) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[40]
+	mi := &file_api_commandpb_command_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4749,7 +4999,7 @@ func (x *SSOSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SSOSet.ProtoReflect.Descriptor instead.
 func (*SSOSet) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{40}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *SSOSet) GetSealed() []byte {
@@ -4771,7 +5021,7 @@ type SSOLogin struct {
 
 func (x *SSOLogin) Reset() {
 	*x = SSOLogin{}
-	mi := &file_api_commandpb_command_proto_msgTypes[41]
+	mi := &file_api_commandpb_command_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4783,7 +5033,7 @@ func (x *SSOLogin) String() string {
 func (*SSOLogin) ProtoMessage() {}
 
 func (x *SSOLogin) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[41]
+	mi := &file_api_commandpb_command_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4796,7 +5046,7 @@ func (x *SSOLogin) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SSOLogin.ProtoReflect.Descriptor instead.
 func (*SSOLogin) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{41}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *SSOLogin) GetToken() *authpb.Token {
@@ -4834,7 +5084,7 @@ type JoinTokenUse struct {
 
 func (x *JoinTokenUse) Reset() {
 	*x = JoinTokenUse{}
-	mi := &file_api_commandpb_command_proto_msgTypes[42]
+	mi := &file_api_commandpb_command_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4846,7 +5096,7 @@ func (x *JoinTokenUse) String() string {
 func (*JoinTokenUse) ProtoMessage() {}
 
 func (x *JoinTokenUse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[42]
+	mi := &file_api_commandpb_command_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4859,7 +5109,7 @@ func (x *JoinTokenUse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinTokenUse.ProtoReflect.Descriptor instead.
 func (*JoinTokenUse) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{42}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *JoinTokenUse) GetTokenId() string {
@@ -4918,7 +5168,7 @@ type ProjectApply struct {
 
 func (x *ProjectApply) Reset() {
 	*x = ProjectApply{}
-	mi := &file_api_commandpb_command_proto_msgTypes[43]
+	mi := &file_api_commandpb_command_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4930,7 +5180,7 @@ func (x *ProjectApply) String() string {
 func (*ProjectApply) ProtoMessage() {}
 
 func (x *ProjectApply) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[43]
+	mi := &file_api_commandpb_command_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4943,7 +5193,7 @@ func (x *ProjectApply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProjectApply.ProtoReflect.Descriptor instead.
 func (*ProjectApply) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{43}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *ProjectApply) GetName() string {
@@ -5049,7 +5299,7 @@ type SecretsUpdate struct {
 
 func (x *SecretsUpdate) Reset() {
 	*x = SecretsUpdate{}
-	mi := &file_api_commandpb_command_proto_msgTypes[44]
+	mi := &file_api_commandpb_command_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5061,7 +5311,7 @@ func (x *SecretsUpdate) String() string {
 func (*SecretsUpdate) ProtoMessage() {}
 
 func (x *SecretsUpdate) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[44]
+	mi := &file_api_commandpb_command_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5074,7 +5324,7 @@ func (x *SecretsUpdate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SecretsUpdate.ProtoReflect.Descriptor instead.
 func (*SecretsUpdate) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{44}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *SecretsUpdate) GetProject() string {
@@ -5108,7 +5358,7 @@ type SecretsChange struct {
 
 func (x *SecretsChange) Reset() {
 	*x = SecretsChange{}
-	mi := &file_api_commandpb_command_proto_msgTypes[45]
+	mi := &file_api_commandpb_command_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5120,7 +5370,7 @@ func (x *SecretsChange) String() string {
 func (*SecretsChange) ProtoMessage() {}
 
 func (x *SecretsChange) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[45]
+	mi := &file_api_commandpb_command_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5133,7 +5383,7 @@ func (x *SecretsChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SecretsChange.ProtoReflect.Descriptor instead.
 func (*SecretsChange) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{45}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *SecretsChange) GetRequest() *projectpb.ChangeSecretsRequest {
@@ -5153,7 +5403,7 @@ type ProjectAllow struct {
 
 func (x *ProjectAllow) Reset() {
 	*x = ProjectAllow{}
-	mi := &file_api_commandpb_command_proto_msgTypes[46]
+	mi := &file_api_commandpb_command_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5165,7 +5415,7 @@ func (x *ProjectAllow) String() string {
 func (*ProjectAllow) ProtoMessage() {}
 
 func (x *ProjectAllow) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[46]
+	mi := &file_api_commandpb_command_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5178,7 +5428,7 @@ func (x *ProjectAllow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProjectAllow.ProtoReflect.Descriptor instead.
 func (*ProjectAllow) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{46}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *ProjectAllow) GetRequest() *projectpb.AllowRequest {
@@ -5197,7 +5447,7 @@ type ProjectDestroy struct {
 
 func (x *ProjectDestroy) Reset() {
 	*x = ProjectDestroy{}
-	mi := &file_api_commandpb_command_proto_msgTypes[47]
+	mi := &file_api_commandpb_command_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5209,7 +5459,7 @@ func (x *ProjectDestroy) String() string {
 func (*ProjectDestroy) ProtoMessage() {}
 
 func (x *ProjectDestroy) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[47]
+	mi := &file_api_commandpb_command_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5222,7 +5472,7 @@ func (x *ProjectDestroy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProjectDestroy.ProtoReflect.Descriptor instead.
 func (*ProjectDestroy) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{47}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *ProjectDestroy) GetName() string {
@@ -5243,7 +5493,7 @@ type AppDestroy struct {
 
 func (x *AppDestroy) Reset() {
 	*x = AppDestroy{}
-	mi := &file_api_commandpb_command_proto_msgTypes[48]
+	mi := &file_api_commandpb_command_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5255,7 +5505,7 @@ func (x *AppDestroy) String() string {
 func (*AppDestroy) ProtoMessage() {}
 
 func (x *AppDestroy) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[48]
+	mi := &file_api_commandpb_command_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5268,7 +5518,7 @@ func (x *AppDestroy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AppDestroy.ProtoReflect.Descriptor instead.
 func (*AppDestroy) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{48}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *AppDestroy) GetProject() string {
@@ -5296,7 +5546,7 @@ type SourceReport struct {
 
 func (x *SourceReport) Reset() {
 	*x = SourceReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[49]
+	mi := &file_api_commandpb_command_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5308,7 +5558,7 @@ func (x *SourceReport) String() string {
 func (*SourceReport) ProtoMessage() {}
 
 func (x *SourceReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[49]
+	mi := &file_api_commandpb_command_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5321,7 +5571,7 @@ func (x *SourceReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SourceReport.ProtoReflect.Descriptor instead.
 func (*SourceReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{49}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *SourceReport) GetReport() *gitpb.Report {
@@ -5341,7 +5591,7 @@ type SourceAsk struct {
 
 func (x *SourceAsk) Reset() {
 	*x = SourceAsk{}
-	mi := &file_api_commandpb_command_proto_msgTypes[50]
+	mi := &file_api_commandpb_command_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5353,7 +5603,7 @@ func (x *SourceAsk) String() string {
 func (*SourceAsk) ProtoMessage() {}
 
 func (x *SourceAsk) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[50]
+	mi := &file_api_commandpb_command_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5366,7 +5616,7 @@ func (x *SourceAsk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SourceAsk.ProtoReflect.Descriptor instead.
 func (*SourceAsk) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{50}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *SourceAsk) GetProject() string {
@@ -5387,7 +5637,7 @@ type PreviewConfigure struct {
 
 func (x *PreviewConfigure) Reset() {
 	*x = PreviewConfigure{}
-	mi := &file_api_commandpb_command_proto_msgTypes[51]
+	mi := &file_api_commandpb_command_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5399,7 +5649,7 @@ func (x *PreviewConfigure) String() string {
 func (*PreviewConfigure) ProtoMessage() {}
 
 func (x *PreviewConfigure) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[51]
+	mi := &file_api_commandpb_command_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5412,7 +5662,7 @@ func (x *PreviewConfigure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PreviewConfigure.ProtoReflect.Descriptor instead.
 func (*PreviewConfigure) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{51}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *PreviewConfigure) GetProject() string {
@@ -5441,7 +5691,7 @@ type PreviewOpen struct {
 
 func (x *PreviewOpen) Reset() {
 	*x = PreviewOpen{}
-	mi := &file_api_commandpb_command_proto_msgTypes[52]
+	mi := &file_api_commandpb_command_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5453,7 +5703,7 @@ func (x *PreviewOpen) String() string {
 func (*PreviewOpen) ProtoMessage() {}
 
 func (x *PreviewOpen) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[52]
+	mi := &file_api_commandpb_command_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5466,7 +5716,7 @@ func (x *PreviewOpen) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PreviewOpen.ProtoReflect.Descriptor instead.
 func (*PreviewOpen) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{52}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *PreviewOpen) GetProject() string {
@@ -5502,7 +5752,7 @@ type PreviewDestroy struct {
 
 func (x *PreviewDestroy) Reset() {
 	*x = PreviewDestroy{}
-	mi := &file_api_commandpb_command_proto_msgTypes[53]
+	mi := &file_api_commandpb_command_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5514,7 +5764,7 @@ func (x *PreviewDestroy) String() string {
 func (*PreviewDestroy) ProtoMessage() {}
 
 func (x *PreviewDestroy) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[53]
+	mi := &file_api_commandpb_command_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5527,7 +5777,7 @@ func (x *PreviewDestroy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PreviewDestroy.ProtoReflect.Descriptor instead.
 func (*PreviewDestroy) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{53}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *PreviewDestroy) GetProject() string {
@@ -5560,7 +5810,7 @@ type PreviewPrepared struct {
 
 func (x *PreviewPrepared) Reset() {
 	*x = PreviewPrepared{}
-	mi := &file_api_commandpb_command_proto_msgTypes[54]
+	mi := &file_api_commandpb_command_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5572,7 +5822,7 @@ func (x *PreviewPrepared) String() string {
 func (*PreviewPrepared) ProtoMessage() {}
 
 func (x *PreviewPrepared) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[54]
+	mi := &file_api_commandpb_command_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5585,7 +5835,7 @@ func (x *PreviewPrepared) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PreviewPrepared.ProtoReflect.Descriptor instead.
 func (*PreviewPrepared) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{54}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{58}
 }
 
 // PreviewReport records one finding of the comparison with the Git host. For leader tasks only.
@@ -5607,7 +5857,7 @@ type PreviewReport struct {
 
 func (x *PreviewReport) Reset() {
 	*x = PreviewReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[55]
+	mi := &file_api_commandpb_command_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5619,7 +5869,7 @@ func (x *PreviewReport) String() string {
 func (*PreviewReport) ProtoMessage() {}
 
 func (x *PreviewReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[55]
+	mi := &file_api_commandpb_command_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5632,7 +5882,7 @@ func (x *PreviewReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PreviewReport.ProtoReflect.Descriptor instead.
 func (*PreviewReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{55}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *PreviewReport) GetProject() string {
@@ -5737,7 +5987,7 @@ type DeclinedPullRequests struct {
 
 func (x *DeclinedPullRequests) Reset() {
 	*x = DeclinedPullRequests{}
-	mi := &file_api_commandpb_command_proto_msgTypes[56]
+	mi := &file_api_commandpb_command_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5749,7 +5999,7 @@ func (x *DeclinedPullRequests) String() string {
 func (*DeclinedPullRequests) ProtoMessage() {}
 
 func (x *DeclinedPullRequests) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[56]
+	mi := &file_api_commandpb_command_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5762,7 +6012,7 @@ func (x *DeclinedPullRequests) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeclinedPullRequests.ProtoReflect.Descriptor instead.
 func (*DeclinedPullRequests) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{56}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *DeclinedPullRequests) GetAll() []*notifypb.Declined {
@@ -5784,7 +6034,7 @@ type PreviewAdvance struct {
 
 func (x *PreviewAdvance) Reset() {
 	*x = PreviewAdvance{}
-	mi := &file_api_commandpb_command_proto_msgTypes[57]
+	mi := &file_api_commandpb_command_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5796,7 +6046,7 @@ func (x *PreviewAdvance) String() string {
 func (*PreviewAdvance) ProtoMessage() {}
 
 func (x *PreviewAdvance) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[57]
+	mi := &file_api_commandpb_command_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5809,7 +6059,7 @@ func (x *PreviewAdvance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PreviewAdvance.ProtoReflect.Descriptor instead.
 func (*PreviewAdvance) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{57}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *PreviewAdvance) GetProject() string {
@@ -5842,7 +6092,7 @@ type ConfigSet struct {
 
 func (x *ConfigSet) Reset() {
 	*x = ConfigSet{}
-	mi := &file_api_commandpb_command_proto_msgTypes[58]
+	mi := &file_api_commandpb_command_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5854,7 +6104,7 @@ func (x *ConfigSet) String() string {
 func (*ConfigSet) ProtoMessage() {}
 
 func (x *ConfigSet) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[58]
+	mi := &file_api_commandpb_command_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5867,7 +6117,7 @@ func (x *ConfigSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigSet.ProtoReflect.Descriptor instead.
 func (*ConfigSet) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{58}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *ConfigSet) GetChanges() []*configpb.Change {
@@ -5889,7 +6139,7 @@ type ConfigPolicySet struct {
 
 func (x *ConfigPolicySet) Reset() {
 	*x = ConfigPolicySet{}
-	mi := &file_api_commandpb_command_proto_msgTypes[59]
+	mi := &file_api_commandpb_command_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5901,7 +6151,7 @@ func (x *ConfigPolicySet) String() string {
 func (*ConfigPolicySet) ProtoMessage() {}
 
 func (x *ConfigPolicySet) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[59]
+	mi := &file_api_commandpb_command_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5914,7 +6164,7 @@ func (x *ConfigPolicySet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigPolicySet.ProtoReflect.Descriptor instead.
 func (*ConfigPolicySet) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{59}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *ConfigPolicySet) GetProject() string {
@@ -5950,7 +6200,7 @@ type RecipePut struct {
 
 func (x *RecipePut) Reset() {
 	*x = RecipePut{}
-	mi := &file_api_commandpb_command_proto_msgTypes[60]
+	mi := &file_api_commandpb_command_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5962,7 +6212,7 @@ func (x *RecipePut) String() string {
 func (*RecipePut) ProtoMessage() {}
 
 func (x *RecipePut) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[60]
+	mi := &file_api_commandpb_command_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5975,7 +6225,7 @@ func (x *RecipePut) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecipePut.ProtoReflect.Descriptor instead.
 func (*RecipePut) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{60}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *RecipePut) GetId() string {
@@ -6008,7 +6258,7 @@ type ForkBegin struct {
 
 func (x *ForkBegin) Reset() {
 	*x = ForkBegin{}
-	mi := &file_api_commandpb_command_proto_msgTypes[61]
+	mi := &file_api_commandpb_command_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6020,7 +6270,7 @@ func (x *ForkBegin) String() string {
 func (*ForkBegin) ProtoMessage() {}
 
 func (x *ForkBegin) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[61]
+	mi := &file_api_commandpb_command_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6033,7 +6283,7 @@ func (x *ForkBegin) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForkBegin.ProtoReflect.Descriptor instead.
 func (*ForkBegin) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{61}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{65}
 }
 
 // ForkCopy gives that fork those of these rows that it lacks.
@@ -6050,7 +6300,7 @@ type ForkCopy struct {
 
 func (x *ForkCopy) Reset() {
 	*x = ForkCopy{}
-	mi := &file_api_commandpb_command_proto_msgTypes[62]
+	mi := &file_api_commandpb_command_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6062,7 +6312,7 @@ func (x *ForkCopy) String() string {
 func (*ForkCopy) ProtoMessage() {}
 
 func (x *ForkCopy) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[62]
+	mi := &file_api_commandpb_command_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6075,7 +6325,7 @@ func (x *ForkCopy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForkCopy.ProtoReflect.Descriptor instead.
 func (*ForkCopy) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{62}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *ForkCopy) GetVariables() []*configpb.Change {
@@ -6125,7 +6375,7 @@ type ArtifactCopy struct {
 
 func (x *ArtifactCopy) Reset() {
 	*x = ArtifactCopy{}
-	mi := &file_api_commandpb_command_proto_msgTypes[63]
+	mi := &file_api_commandpb_command_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6137,7 +6387,7 @@ func (x *ArtifactCopy) String() string {
 func (*ArtifactCopy) ProtoMessage() {}
 
 func (x *ArtifactCopy) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[63]
+	mi := &file_api_commandpb_command_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6150,7 +6400,7 @@ func (x *ArtifactCopy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ArtifactCopy.ProtoReflect.Descriptor instead.
 func (*ArtifactCopy) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{63}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *ArtifactCopy) GetFromId() string {
@@ -6183,7 +6433,7 @@ type ForkFinish struct {
 
 func (x *ForkFinish) Reset() {
 	*x = ForkFinish{}
-	mi := &file_api_commandpb_command_proto_msgTypes[64]
+	mi := &file_api_commandpb_command_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6195,7 +6445,7 @@ func (x *ForkFinish) String() string {
 func (*ForkFinish) ProtoMessage() {}
 
 func (x *ForkFinish) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[64]
+	mi := &file_api_commandpb_command_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6208,7 +6458,7 @@ func (x *ForkFinish) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForkFinish.ProtoReflect.Descriptor instead.
 func (*ForkFinish) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{64}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{68}
 }
 
 // RestoreAdvance records how far the calling job has restored its workspace.
@@ -6221,7 +6471,7 @@ type RestoreAdvance struct {
 
 func (x *RestoreAdvance) Reset() {
 	*x = RestoreAdvance{}
-	mi := &file_api_commandpb_command_proto_msgTypes[65]
+	mi := &file_api_commandpb_command_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6233,7 +6483,7 @@ func (x *RestoreAdvance) String() string {
 func (*RestoreAdvance) ProtoMessage() {}
 
 func (x *RestoreAdvance) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[65]
+	mi := &file_api_commandpb_command_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6246,7 +6496,7 @@ func (x *RestoreAdvance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreAdvance.ProtoReflect.Descriptor instead.
 func (*RestoreAdvance) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{65}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *RestoreAdvance) GetRequest() *workspacepb.AdvanceRequest {
@@ -6265,7 +6515,7 @@ type WorkspaceForget struct {
 
 func (x *WorkspaceForget) Reset() {
 	*x = WorkspaceForget{}
-	mi := &file_api_commandpb_command_proto_msgTypes[66]
+	mi := &file_api_commandpb_command_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6277,7 +6527,7 @@ func (x *WorkspaceForget) String() string {
 func (*WorkspaceForget) ProtoMessage() {}
 
 func (x *WorkspaceForget) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[66]
+	mi := &file_api_commandpb_command_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6290,7 +6540,7 @@ func (x *WorkspaceForget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkspaceForget.ProtoReflect.Descriptor instead.
 func (*WorkspaceForget) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{66}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{70}
 }
 
 type BuildCreate struct {
@@ -6302,7 +6552,7 @@ type BuildCreate struct {
 
 func (x *BuildCreate) Reset() {
 	*x = BuildCreate{}
-	mi := &file_api_commandpb_command_proto_msgTypes[67]
+	mi := &file_api_commandpb_command_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6314,7 +6564,7 @@ func (x *BuildCreate) String() string {
 func (*BuildCreate) ProtoMessage() {}
 
 func (x *BuildCreate) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[67]
+	mi := &file_api_commandpb_command_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6327,7 +6577,7 @@ func (x *BuildCreate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BuildCreate.ProtoReflect.Descriptor instead.
 func (*BuildCreate) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{67}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *BuildCreate) GetBuild() *deploymentpb.Build {
@@ -6349,7 +6599,7 @@ type BuildFinish struct {
 
 func (x *BuildFinish) Reset() {
 	*x = BuildFinish{}
-	mi := &file_api_commandpb_command_proto_msgTypes[68]
+	mi := &file_api_commandpb_command_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6361,7 +6611,7 @@ func (x *BuildFinish) String() string {
 func (*BuildFinish) ProtoMessage() {}
 
 func (x *BuildFinish) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[68]
+	mi := &file_api_commandpb_command_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6374,7 +6624,7 @@ func (x *BuildFinish) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BuildFinish.ProtoReflect.Descriptor instead.
 func (*BuildFinish) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{68}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *BuildFinish) GetId() string {
@@ -6415,7 +6665,7 @@ type DeploymentCreate struct {
 
 func (x *DeploymentCreate) Reset() {
 	*x = DeploymentCreate{}
-	mi := &file_api_commandpb_command_proto_msgTypes[69]
+	mi := &file_api_commandpb_command_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6427,7 +6677,7 @@ func (x *DeploymentCreate) String() string {
 func (*DeploymentCreate) ProtoMessage() {}
 
 func (x *DeploymentCreate) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[69]
+	mi := &file_api_commandpb_command_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6440,7 +6690,7 @@ func (x *DeploymentCreate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeploymentCreate.ProtoReflect.Descriptor instead.
 func (*DeploymentCreate) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{69}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *DeploymentCreate) GetDeployment() *deploymentpb.Deployment {
@@ -6469,7 +6719,7 @@ type DeploymentFinish struct {
 
 func (x *DeploymentFinish) Reset() {
 	*x = DeploymentFinish{}
-	mi := &file_api_commandpb_command_proto_msgTypes[70]
+	mi := &file_api_commandpb_command_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6481,7 +6731,7 @@ func (x *DeploymentFinish) String() string {
 func (*DeploymentFinish) ProtoMessage() {}
 
 func (x *DeploymentFinish) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[70]
+	mi := &file_api_commandpb_command_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6494,7 +6744,7 @@ func (x *DeploymentFinish) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeploymentFinish.ProtoReflect.Descriptor instead.
 func (*DeploymentFinish) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{70}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *DeploymentFinish) GetId() string {
@@ -6535,7 +6785,7 @@ type DeploymentDestroy struct {
 
 func (x *DeploymentDestroy) Reset() {
 	*x = DeploymentDestroy{}
-	mi := &file_api_commandpb_command_proto_msgTypes[71]
+	mi := &file_api_commandpb_command_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6547,7 +6797,7 @@ func (x *DeploymentDestroy) String() string {
 func (*DeploymentDestroy) ProtoMessage() {}
 
 func (x *DeploymentDestroy) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[71]
+	mi := &file_api_commandpb_command_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6560,7 +6810,7 @@ func (x *DeploymentDestroy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeploymentDestroy.ProtoReflect.Descriptor instead.
 func (*DeploymentDestroy) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{71}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *DeploymentDestroy) GetId() string {
@@ -6587,7 +6837,7 @@ type DeploymentRestart struct {
 
 func (x *DeploymentRestart) Reset() {
 	*x = DeploymentRestart{}
-	mi := &file_api_commandpb_command_proto_msgTypes[72]
+	mi := &file_api_commandpb_command_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6599,7 +6849,7 @@ func (x *DeploymentRestart) String() string {
 func (*DeploymentRestart) ProtoMessage() {}
 
 func (x *DeploymentRestart) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[72]
+	mi := &file_api_commandpb_command_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6612,7 +6862,7 @@ func (x *DeploymentRestart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeploymentRestart.ProtoReflect.Descriptor instead.
 func (*DeploymentRestart) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{72}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *DeploymentRestart) GetId() string {
@@ -6634,7 +6884,7 @@ type DeploymentScale struct {
 
 func (x *DeploymentScale) Reset() {
 	*x = DeploymentScale{}
-	mi := &file_api_commandpb_command_proto_msgTypes[73]
+	mi := &file_api_commandpb_command_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6646,7 +6896,7 @@ func (x *DeploymentScale) String() string {
 func (*DeploymentScale) ProtoMessage() {}
 
 func (x *DeploymentScale) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[73]
+	mi := &file_api_commandpb_command_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6659,7 +6909,7 @@ func (x *DeploymentScale) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeploymentScale.ProtoReflect.Descriptor instead.
 func (*DeploymentScale) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{73}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *DeploymentScale) GetId() string {
@@ -6692,7 +6942,7 @@ type ReleaseCreate struct {
 
 func (x *ReleaseCreate) Reset() {
 	*x = ReleaseCreate{}
-	mi := &file_api_commandpb_command_proto_msgTypes[74]
+	mi := &file_api_commandpb_command_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6704,7 +6954,7 @@ func (x *ReleaseCreate) String() string {
 func (*ReleaseCreate) ProtoMessage() {}
 
 func (x *ReleaseCreate) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[74]
+	mi := &file_api_commandpb_command_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6717,7 +6967,7 @@ func (x *ReleaseCreate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseCreate.ProtoReflect.Descriptor instead.
 func (*ReleaseCreate) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{74}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *ReleaseCreate) GetRelease() *deploymentpb.Release {
@@ -6740,7 +6990,7 @@ type ReleaseFinish struct {
 
 func (x *ReleaseFinish) Reset() {
 	*x = ReleaseFinish{}
-	mi := &file_api_commandpb_command_proto_msgTypes[75]
+	mi := &file_api_commandpb_command_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6752,7 +7002,7 @@ func (x *ReleaseFinish) String() string {
 func (*ReleaseFinish) ProtoMessage() {}
 
 func (x *ReleaseFinish) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[75]
+	mi := &file_api_commandpb_command_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6765,7 +7015,7 @@ func (x *ReleaseFinish) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseFinish.ProtoReflect.Descriptor instead.
 func (*ReleaseFinish) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{75}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *ReleaseFinish) GetId() string {
@@ -6814,7 +7064,7 @@ type InstanceAttach struct {
 
 func (x *InstanceAttach) Reset() {
 	*x = InstanceAttach{}
-	mi := &file_api_commandpb_command_proto_msgTypes[76]
+	mi := &file_api_commandpb_command_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6826,7 +7076,7 @@ func (x *InstanceAttach) String() string {
 func (*InstanceAttach) ProtoMessage() {}
 
 func (x *InstanceAttach) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[76]
+	mi := &file_api_commandpb_command_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6839,7 +7089,7 @@ func (x *InstanceAttach) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InstanceAttach.ProtoReflect.Descriptor instead.
 func (*InstanceAttach) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{76}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *InstanceAttach) GetInstance() *deploymentpb.Instance {
@@ -6875,7 +7125,7 @@ type InstanceUpdate struct {
 
 func (x *InstanceUpdate) Reset() {
 	*x = InstanceUpdate{}
-	mi := &file_api_commandpb_command_proto_msgTypes[77]
+	mi := &file_api_commandpb_command_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6887,7 +7137,7 @@ func (x *InstanceUpdate) String() string {
 func (*InstanceUpdate) ProtoMessage() {}
 
 func (x *InstanceUpdate) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[77]
+	mi := &file_api_commandpb_command_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6900,7 +7150,7 @@ func (x *InstanceUpdate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InstanceUpdate.ProtoReflect.Descriptor instead.
 func (*InstanceUpdate) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{77}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *InstanceUpdate) GetId() string {
@@ -7033,7 +7283,7 @@ type DeploymentsSleep struct {
 
 func (x *DeploymentsSleep) Reset() {
 	*x = DeploymentsSleep{}
-	mi := &file_api_commandpb_command_proto_msgTypes[78]
+	mi := &file_api_commandpb_command_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7045,7 +7295,7 @@ func (x *DeploymentsSleep) String() string {
 func (*DeploymentsSleep) ProtoMessage() {}
 
 func (x *DeploymentsSleep) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[78]
+	mi := &file_api_commandpb_command_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7058,7 +7308,7 @@ func (x *DeploymentsSleep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeploymentsSleep.ProtoReflect.Descriptor instead.
 func (*DeploymentsSleep) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{78}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *DeploymentsSleep) GetDeployments() []*DeploymentsSleep_Deployment {
@@ -7078,7 +7328,7 @@ type DeploymentsWake struct {
 
 func (x *DeploymentsWake) Reset() {
 	*x = DeploymentsWake{}
-	mi := &file_api_commandpb_command_proto_msgTypes[79]
+	mi := &file_api_commandpb_command_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7090,7 +7340,7 @@ func (x *DeploymentsWake) String() string {
 func (*DeploymentsWake) ProtoMessage() {}
 
 func (x *DeploymentsWake) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[79]
+	mi := &file_api_commandpb_command_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7103,7 +7353,7 @@ func (x *DeploymentsWake) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeploymentsWake.ProtoReflect.Descriptor instead.
 func (*DeploymentsWake) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{79}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *DeploymentsWake) GetIds() []string {
@@ -7125,7 +7375,7 @@ type RestartGrant struct {
 
 func (x *RestartGrant) Reset() {
 	*x = RestartGrant{}
-	mi := &file_api_commandpb_command_proto_msgTypes[80]
+	mi := &file_api_commandpb_command_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7137,7 +7387,7 @@ func (x *RestartGrant) String() string {
 func (*RestartGrant) ProtoMessage() {}
 
 func (x *RestartGrant) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[80]
+	mi := &file_api_commandpb_command_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7150,7 +7400,7 @@ func (x *RestartGrant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestartGrant.ProtoReflect.Descriptor instead.
 func (*RestartGrant) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{80}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *RestartGrant) GetDeploymentId() string {
@@ -7180,7 +7430,7 @@ type ExecStart struct {
 
 func (x *ExecStart) Reset() {
 	*x = ExecStart{}
-	mi := &file_api_commandpb_command_proto_msgTypes[81]
+	mi := &file_api_commandpb_command_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7192,7 +7442,7 @@ func (x *ExecStart) String() string {
 func (*ExecStart) ProtoMessage() {}
 
 func (x *ExecStart) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[81]
+	mi := &file_api_commandpb_command_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7205,7 +7455,7 @@ func (x *ExecStart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecStart.ProtoReflect.Descriptor instead.
 func (*ExecStart) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{81}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *ExecStart) GetSession() *execpb.Session {
@@ -7236,7 +7486,7 @@ type ExecEnd struct {
 
 func (x *ExecEnd) Reset() {
 	*x = ExecEnd{}
-	mi := &file_api_commandpb_command_proto_msgTypes[82]
+	mi := &file_api_commandpb_command_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7248,7 +7498,7 @@ func (x *ExecEnd) String() string {
 func (*ExecEnd) ProtoMessage() {}
 
 func (x *ExecEnd) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[82]
+	mi := &file_api_commandpb_command_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7261,7 +7511,7 @@ func (x *ExecEnd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecEnd.ProtoReflect.Descriptor instead.
 func (*ExecEnd) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{82}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *ExecEnd) GetId() string {
@@ -7301,7 +7551,7 @@ type RunnerAttach struct {
 
 func (x *RunnerAttach) Reset() {
 	*x = RunnerAttach{}
-	mi := &file_api_commandpb_command_proto_msgTypes[83]
+	mi := &file_api_commandpb_command_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7313,7 +7563,7 @@ func (x *RunnerAttach) String() string {
 func (*RunnerAttach) ProtoMessage() {}
 
 func (x *RunnerAttach) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[83]
+	mi := &file_api_commandpb_command_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7326,7 +7576,7 @@ func (x *RunnerAttach) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunnerAttach.ProtoReflect.Descriptor instead.
 func (*RunnerAttach) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{83}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *RunnerAttach) GetRunner() *runnerpb.Runner {
@@ -7349,7 +7599,7 @@ type RunnerDetach struct {
 
 func (x *RunnerDetach) Reset() {
 	*x = RunnerDetach{}
-	mi := &file_api_commandpb_command_proto_msgTypes[84]
+	mi := &file_api_commandpb_command_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7361,7 +7611,7 @@ func (x *RunnerDetach) String() string {
 func (*RunnerDetach) ProtoMessage() {}
 
 func (x *RunnerDetach) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[84]
+	mi := &file_api_commandpb_command_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7374,7 +7624,7 @@ func (x *RunnerDetach) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunnerDetach.ProtoReflect.Descriptor instead.
 func (*RunnerDetach) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{84}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *RunnerDetach) GetId() string {
@@ -7424,7 +7674,7 @@ type SwarmSet struct {
 
 func (x *SwarmSet) Reset() {
 	*x = SwarmSet{}
-	mi := &file_api_commandpb_command_proto_msgTypes[85]
+	mi := &file_api_commandpb_command_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7436,7 +7686,7 @@ func (x *SwarmSet) String() string {
 func (*SwarmSet) ProtoMessage() {}
 
 func (x *SwarmSet) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[85]
+	mi := &file_api_commandpb_command_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7449,7 +7699,7 @@ func (x *SwarmSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SwarmSet.ProtoReflect.Descriptor instead.
 func (*SwarmSet) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{85}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *SwarmSet) GetFence() *deploymentpb.Fence {
@@ -7477,7 +7727,7 @@ type JobSubmit struct {
 
 func (x *JobSubmit) Reset() {
 	*x = JobSubmit{}
-	mi := &file_api_commandpb_command_proto_msgTypes[86]
+	mi := &file_api_commandpb_command_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7489,7 +7739,7 @@ func (x *JobSubmit) String() string {
 func (*JobSubmit) ProtoMessage() {}
 
 func (x *JobSubmit) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[86]
+	mi := &file_api_commandpb_command_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7502,7 +7752,7 @@ func (x *JobSubmit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobSubmit.ProtoReflect.Descriptor instead.
 func (*JobSubmit) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{86}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *JobSubmit) GetId() string {
@@ -7539,7 +7789,7 @@ type JobAssign struct {
 
 func (x *JobAssign) Reset() {
 	*x = JobAssign{}
-	mi := &file_api_commandpb_command_proto_msgTypes[87]
+	mi := &file_api_commandpb_command_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7551,7 +7801,7 @@ func (x *JobAssign) String() string {
 func (*JobAssign) ProtoMessage() {}
 
 func (x *JobAssign) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[87]
+	mi := &file_api_commandpb_command_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7564,7 +7814,7 @@ func (x *JobAssign) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobAssign.ProtoReflect.Descriptor instead.
 func (*JobAssign) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{87}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *JobAssign) GetId() string {
@@ -7598,7 +7848,7 @@ type JobStage struct {
 
 func (x *JobStage) Reset() {
 	*x = JobStage{}
-	mi := &file_api_commandpb_command_proto_msgTypes[88]
+	mi := &file_api_commandpb_command_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7610,7 +7860,7 @@ func (x *JobStage) String() string {
 func (*JobStage) ProtoMessage() {}
 
 func (x *JobStage) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[88]
+	mi := &file_api_commandpb_command_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7623,7 +7873,7 @@ func (x *JobStage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobStage.ProtoReflect.Descriptor instead.
 func (*JobStage) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{88}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *JobStage) GetFence() *deploymentpb.Fence {
@@ -7657,7 +7907,7 @@ type JobFinish struct {
 
 func (x *JobFinish) Reset() {
 	*x = JobFinish{}
-	mi := &file_api_commandpb_command_proto_msgTypes[89]
+	mi := &file_api_commandpb_command_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7669,7 +7919,7 @@ func (x *JobFinish) String() string {
 func (*JobFinish) ProtoMessage() {}
 
 func (x *JobFinish) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[89]
+	mi := &file_api_commandpb_command_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7682,7 +7932,7 @@ func (x *JobFinish) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobFinish.ProtoReflect.Descriptor instead.
 func (*JobFinish) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{89}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *JobFinish) GetFence() *deploymentpb.Fence {
@@ -7758,7 +8008,7 @@ type JobCancel struct {
 
 func (x *JobCancel) Reset() {
 	*x = JobCancel{}
-	mi := &file_api_commandpb_command_proto_msgTypes[90]
+	mi := &file_api_commandpb_command_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7770,7 +8020,7 @@ func (x *JobCancel) String() string {
 func (*JobCancel) ProtoMessage() {}
 
 func (x *JobCancel) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[90]
+	mi := &file_api_commandpb_command_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7783,7 +8033,7 @@ func (x *JobCancel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobCancel.ProtoReflect.Descriptor instead.
 func (*JobCancel) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{90}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *JobCancel) GetId() string {
@@ -7807,7 +8057,7 @@ type JobExpire struct {
 
 func (x *JobExpire) Reset() {
 	*x = JobExpire{}
-	mi := &file_api_commandpb_command_proto_msgTypes[91]
+	mi := &file_api_commandpb_command_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7819,7 +8069,7 @@ func (x *JobExpire) String() string {
 func (*JobExpire) ProtoMessage() {}
 
 func (x *JobExpire) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[91]
+	mi := &file_api_commandpb_command_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7832,7 +8082,7 @@ func (x *JobExpire) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobExpire.ProtoReflect.Descriptor instead.
 func (*JobExpire) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{91}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *JobExpire) GetFence() *deploymentpb.Fence {
@@ -7880,7 +8130,7 @@ type Prune struct {
 
 func (x *Prune) Reset() {
 	*x = Prune{}
-	mi := &file_api_commandpb_command_proto_msgTypes[92]
+	mi := &file_api_commandpb_command_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7892,7 +8142,7 @@ func (x *Prune) String() string {
 func (*Prune) ProtoMessage() {}
 
 func (x *Prune) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[92]
+	mi := &file_api_commandpb_command_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7905,7 +8155,7 @@ func (x *Prune) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Prune.ProtoReflect.Descriptor instead.
 func (*Prune) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{92}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *Prune) GetMax() uint32 {
@@ -7961,7 +8211,7 @@ type HostnameAdd struct {
 
 func (x *HostnameAdd) Reset() {
 	*x = HostnameAdd{}
-	mi := &file_api_commandpb_command_proto_msgTypes[93]
+	mi := &file_api_commandpb_command_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7973,7 +8223,7 @@ func (x *HostnameAdd) String() string {
 func (*HostnameAdd) ProtoMessage() {}
 
 func (x *HostnameAdd) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[93]
+	mi := &file_api_commandpb_command_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7986,7 +8236,7 @@ func (x *HostnameAdd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HostnameAdd.ProtoReflect.Descriptor instead.
 func (*HostnameAdd) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{93}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *HostnameAdd) GetHostname() *hostnamepb.Hostname {
@@ -8005,7 +8255,7 @@ type HostnameDelete struct {
 
 func (x *HostnameDelete) Reset() {
 	*x = HostnameDelete{}
-	mi := &file_api_commandpb_command_proto_msgTypes[94]
+	mi := &file_api_commandpb_command_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8017,7 +8267,7 @@ func (x *HostnameDelete) String() string {
 func (*HostnameDelete) ProtoMessage() {}
 
 func (x *HostnameDelete) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[94]
+	mi := &file_api_commandpb_command_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8030,7 +8280,7 @@ func (x *HostnameDelete) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HostnameDelete.ProtoReflect.Descriptor instead.
 func (*HostnameDelete) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{94}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *HostnameDelete) GetName() string {
@@ -8052,7 +8302,7 @@ type LabelsReserve struct {
 
 func (x *LabelsReserve) Reset() {
 	*x = LabelsReserve{}
-	mi := &file_api_commandpb_command_proto_msgTypes[95]
+	mi := &file_api_commandpb_command_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8064,7 +8314,7 @@ func (x *LabelsReserve) String() string {
 func (*LabelsReserve) ProtoMessage() {}
 
 func (x *LabelsReserve) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[95]
+	mi := &file_api_commandpb_command_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8077,7 +8327,7 @@ func (x *LabelsReserve) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LabelsReserve.ProtoReflect.Descriptor instead.
 func (*LabelsReserve) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{95}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *LabelsReserve) GetApp() *apppb.Ref {
@@ -8111,7 +8361,7 @@ type HostnameRedirect struct {
 
 func (x *HostnameRedirect) Reset() {
 	*x = HostnameRedirect{}
-	mi := &file_api_commandpb_command_proto_msgTypes[96]
+	mi := &file_api_commandpb_command_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8123,7 +8373,7 @@ func (x *HostnameRedirect) String() string {
 func (*HostnameRedirect) ProtoMessage() {}
 
 func (x *HostnameRedirect) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[96]
+	mi := &file_api_commandpb_command_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8136,7 +8386,7 @@ func (x *HostnameRedirect) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HostnameRedirect.ProtoReflect.Descriptor instead.
 func (*HostnameRedirect) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{96}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *HostnameRedirect) GetHostname() *hostnamepb.Hostname {
@@ -8158,7 +8408,7 @@ type PathAdd struct {
 
 func (x *PathAdd) Reset() {
 	*x = PathAdd{}
-	mi := &file_api_commandpb_command_proto_msgTypes[97]
+	mi := &file_api_commandpb_command_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8170,7 +8420,7 @@ func (x *PathAdd) String() string {
 func (*PathAdd) ProtoMessage() {}
 
 func (x *PathAdd) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[97]
+	mi := &file_api_commandpb_command_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8183,7 +8433,7 @@ func (x *PathAdd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PathAdd.ProtoReflect.Descriptor instead.
 func (*PathAdd) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{97}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *PathAdd) GetHost() string {
@@ -8217,7 +8467,7 @@ type PathDelete struct {
 
 func (x *PathDelete) Reset() {
 	*x = PathDelete{}
-	mi := &file_api_commandpb_command_proto_msgTypes[98]
+	mi := &file_api_commandpb_command_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8229,7 +8479,7 @@ func (x *PathDelete) String() string {
 func (*PathDelete) ProtoMessage() {}
 
 func (x *PathDelete) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[98]
+	mi := &file_api_commandpb_command_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8242,7 +8492,7 @@ func (x *PathDelete) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PathDelete.ProtoReflect.Descriptor instead.
 func (*PathDelete) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{98}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *PathDelete) GetHost() string {
@@ -8272,7 +8522,7 @@ type RulesSet struct {
 
 func (x *RulesSet) Reset() {
 	*x = RulesSet{}
-	mi := &file_api_commandpb_command_proto_msgTypes[99]
+	mi := &file_api_commandpb_command_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8284,7 +8534,7 @@ func (x *RulesSet) String() string {
 func (*RulesSet) ProtoMessage() {}
 
 func (x *RulesSet) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[99]
+	mi := &file_api_commandpb_command_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8297,7 +8547,7 @@ func (x *RulesSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RulesSet.ProtoReflect.Descriptor instead.
 func (*RulesSet) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{99}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *RulesSet) GetApp() *apppb.Ref {
@@ -8339,7 +8589,7 @@ type MaintenanceSet struct {
 
 func (x *MaintenanceSet) Reset() {
 	*x = MaintenanceSet{}
-	mi := &file_api_commandpb_command_proto_msgTypes[100]
+	mi := &file_api_commandpb_command_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8351,7 +8601,7 @@ func (x *MaintenanceSet) String() string {
 func (*MaintenanceSet) ProtoMessage() {}
 
 func (x *MaintenanceSet) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[100]
+	mi := &file_api_commandpb_command_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8364,7 +8614,7 @@ func (x *MaintenanceSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MaintenanceSet.ProtoReflect.Descriptor instead.
 func (*MaintenanceSet) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{100}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *MaintenanceSet) GetApp() *apppb.Ref {
@@ -8391,7 +8641,7 @@ type PortRangesChange struct {
 
 func (x *PortRangesChange) Reset() {
 	*x = PortRangesChange{}
-	mi := &file_api_commandpb_command_proto_msgTypes[101]
+	mi := &file_api_commandpb_command_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8403,7 +8653,7 @@ func (x *PortRangesChange) String() string {
 func (*PortRangesChange) ProtoMessage() {}
 
 func (x *PortRangesChange) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[101]
+	mi := &file_api_commandpb_command_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8416,7 +8666,7 @@ func (x *PortRangesChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PortRangesChange.ProtoReflect.Descriptor instead.
 func (*PortRangesChange) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{101}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *PortRangesChange) GetChange() *portpb.ChangeRangesRequest {
@@ -8437,7 +8687,7 @@ type PortsReport struct {
 
 func (x *PortsReport) Reset() {
 	*x = PortsReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[102]
+	mi := &file_api_commandpb_command_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8449,7 +8699,7 @@ func (x *PortsReport) String() string {
 func (*PortsReport) ProtoMessage() {}
 
 func (x *PortsReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[102]
+	mi := &file_api_commandpb_command_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8462,7 +8712,7 @@ func (x *PortsReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PortsReport.ProtoReflect.Descriptor instead.
 func (*PortsReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{102}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *PortsReport) GetNodeId() string {
@@ -8489,7 +8739,7 @@ type PortResult struct {
 
 func (x *PortResult) Reset() {
 	*x = PortResult{}
-	mi := &file_api_commandpb_command_proto_msgTypes[103]
+	mi := &file_api_commandpb_command_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8501,7 +8751,7 @@ func (x *PortResult) String() string {
 func (*PortResult) ProtoMessage() {}
 
 func (x *PortResult) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[103]
+	mi := &file_api_commandpb_command_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8514,7 +8764,7 @@ func (x *PortResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PortResult.ProtoReflect.Descriptor instead.
 func (*PortResult) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{103}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *PortResult) GetNumber() uint32 {
@@ -8546,7 +8796,7 @@ type ScheduleDue struct {
 
 func (x *ScheduleDue) Reset() {
 	*x = ScheduleDue{}
-	mi := &file_api_commandpb_command_proto_msgTypes[104]
+	mi := &file_api_commandpb_command_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8558,7 +8808,7 @@ func (x *ScheduleDue) String() string {
 func (*ScheduleDue) ProtoMessage() {}
 
 func (x *ScheduleDue) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[104]
+	mi := &file_api_commandpb_command_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8571,7 +8821,7 @@ func (x *ScheduleDue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleDue.ProtoReflect.Descriptor instead.
 func (*ScheduleDue) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{104}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *ScheduleDue) GetApp() *apppb.Ref {
@@ -8628,7 +8878,7 @@ type ScheduleStart struct {
 
 func (x *ScheduleStart) Reset() {
 	*x = ScheduleStart{}
-	mi := &file_api_commandpb_command_proto_msgTypes[105]
+	mi := &file_api_commandpb_command_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8640,7 +8890,7 @@ func (x *ScheduleStart) String() string {
 func (*ScheduleStart) ProtoMessage() {}
 
 func (x *ScheduleStart) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[105]
+	mi := &file_api_commandpb_command_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8653,7 +8903,7 @@ func (x *ScheduleStart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleStart.ProtoReflect.Descriptor instead.
 func (*ScheduleStart) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{105}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *ScheduleStart) GetApp() *apppb.Ref {
@@ -8688,7 +8938,7 @@ type ScheduleStop struct {
 
 func (x *ScheduleStop) Reset() {
 	*x = ScheduleStop{}
-	mi := &file_api_commandpb_command_proto_msgTypes[106]
+	mi := &file_api_commandpb_command_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8700,7 +8950,7 @@ func (x *ScheduleStop) String() string {
 func (*ScheduleStop) ProtoMessage() {}
 
 func (x *ScheduleStop) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[106]
+	mi := &file_api_commandpb_command_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8713,7 +8963,7 @@ func (x *ScheduleStop) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleStop.ProtoReflect.Descriptor instead.
 func (*ScheduleStop) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{106}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *ScheduleStop) GetApp() *apppb.Ref {
@@ -8742,7 +8992,7 @@ type ScheduleClaim struct {
 
 func (x *ScheduleClaim) Reset() {
 	*x = ScheduleClaim{}
-	mi := &file_api_commandpb_command_proto_msgTypes[107]
+	mi := &file_api_commandpb_command_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8754,7 +9004,7 @@ func (x *ScheduleClaim) String() string {
 func (*ScheduleClaim) ProtoMessage() {}
 
 func (x *ScheduleClaim) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[107]
+	mi := &file_api_commandpb_command_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8767,7 +9017,7 @@ func (x *ScheduleClaim) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleClaim.ProtoReflect.Descriptor instead.
 func (*ScheduleClaim) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{107}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *ScheduleClaim) GetId() string {
@@ -8807,7 +9057,7 @@ type ScheduleReport struct {
 
 func (x *ScheduleReport) Reset() {
 	*x = ScheduleReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[108]
+	mi := &file_api_commandpb_command_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8819,7 +9069,7 @@ func (x *ScheduleReport) String() string {
 func (*ScheduleReport) ProtoMessage() {}
 
 func (x *ScheduleReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[108]
+	mi := &file_api_commandpb_command_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8832,7 +9082,7 @@ func (x *ScheduleReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleReport.ProtoReflect.Descriptor instead.
 func (*ScheduleReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{108}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *ScheduleReport) GetId() string {
@@ -8886,7 +9136,7 @@ type URLSettingsSet struct {
 
 func (x *URLSettingsSet) Reset() {
 	*x = URLSettingsSet{}
-	mi := &file_api_commandpb_command_proto_msgTypes[109]
+	mi := &file_api_commandpb_command_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8898,7 +9148,7 @@ func (x *URLSettingsSet) String() string {
 func (*URLSettingsSet) ProtoMessage() {}
 
 func (x *URLSettingsSet) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[109]
+	mi := &file_api_commandpb_command_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8911,7 +9161,7 @@ func (x *URLSettingsSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use URLSettingsSet.ProtoReflect.Descriptor instead.
 func (*URLSettingsSet) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{109}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *URLSettingsSet) GetSettings() *hostnamepb.Settings {
@@ -8930,7 +9180,7 @@ type CertificatePut struct {
 
 func (x *CertificatePut) Reset() {
 	*x = CertificatePut{}
-	mi := &file_api_commandpb_command_proto_msgTypes[110]
+	mi := &file_api_commandpb_command_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8942,7 +9192,7 @@ func (x *CertificatePut) String() string {
 func (*CertificatePut) ProtoMessage() {}
 
 func (x *CertificatePut) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[110]
+	mi := &file_api_commandpb_command_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8955,7 +9205,7 @@ func (x *CertificatePut) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificatePut.ProtoReflect.Descriptor instead.
 func (*CertificatePut) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{110}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *CertificatePut) GetCertificate() *hostnamepb.Certificate {
@@ -8974,7 +9224,7 @@ type CertificateDelete struct {
 
 func (x *CertificateDelete) Reset() {
 	*x = CertificateDelete{}
-	mi := &file_api_commandpb_command_proto_msgTypes[111]
+	mi := &file_api_commandpb_command_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8986,7 +9236,7 @@ func (x *CertificateDelete) String() string {
 func (*CertificateDelete) ProtoMessage() {}
 
 func (x *CertificateDelete) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[111]
+	mi := &file_api_commandpb_command_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8999,7 +9249,7 @@ func (x *CertificateDelete) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificateDelete.ProtoReflect.Descriptor instead.
 func (*CertificateDelete) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{111}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *CertificateDelete) GetName() string {
@@ -9019,7 +9269,7 @@ type ChallengeSet struct {
 
 func (x *ChallengeSet) Reset() {
 	*x = ChallengeSet{}
-	mi := &file_api_commandpb_command_proto_msgTypes[112]
+	mi := &file_api_commandpb_command_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9031,7 +9281,7 @@ func (x *ChallengeSet) String() string {
 func (*ChallengeSet) ProtoMessage() {}
 
 func (x *ChallengeSet) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[112]
+	mi := &file_api_commandpb_command_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9044,7 +9294,7 @@ func (x *ChallengeSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChallengeSet.ProtoReflect.Descriptor instead.
 func (*ChallengeSet) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{112}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *ChallengeSet) GetChallenge() *hostnamepb.Challenge {
@@ -9064,7 +9314,7 @@ type NotifyAdd struct {
 
 func (x *NotifyAdd) Reset() {
 	*x = NotifyAdd{}
-	mi := &file_api_commandpb_command_proto_msgTypes[113]
+	mi := &file_api_commandpb_command_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9076,7 +9326,7 @@ func (x *NotifyAdd) String() string {
 func (*NotifyAdd) ProtoMessage() {}
 
 func (x *NotifyAdd) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[113]
+	mi := &file_api_commandpb_command_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9089,7 +9339,7 @@ func (x *NotifyAdd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotifyAdd.ProtoReflect.Descriptor instead.
 func (*NotifyAdd) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{113}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *NotifyAdd) GetTarget() *notifypb.Target {
@@ -9108,7 +9358,7 @@ type NotifyRemove struct {
 
 func (x *NotifyRemove) Reset() {
 	*x = NotifyRemove{}
-	mi := &file_api_commandpb_command_proto_msgTypes[114]
+	mi := &file_api_commandpb_command_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9120,7 +9370,7 @@ func (x *NotifyRemove) String() string {
 func (*NotifyRemove) ProtoMessage() {}
 
 func (x *NotifyRemove) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[114]
+	mi := &file_api_commandpb_command_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9133,7 +9383,7 @@ func (x *NotifyRemove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotifyRemove.ProtoReflect.Descriptor instead.
 func (*NotifyRemove) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{114}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *NotifyRemove) GetId() string {
@@ -9154,7 +9404,7 @@ type NotifyTest struct {
 
 func (x *NotifyTest) Reset() {
 	*x = NotifyTest{}
-	mi := &file_api_commandpb_command_proto_msgTypes[115]
+	mi := &file_api_commandpb_command_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9166,7 +9416,7 @@ func (x *NotifyTest) String() string {
 func (*NotifyTest) ProtoMessage() {}
 
 func (x *NotifyTest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[115]
+	mi := &file_api_commandpb_command_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9179,7 +9429,7 @@ func (x *NotifyTest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotifyTest.ProtoReflect.Descriptor instead.
 func (*NotifyTest) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{115}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{119}
 }
 
 func (x *NotifyTest) GetId() string {
@@ -9207,7 +9457,7 @@ type NotifyAlerts struct {
 
 func (x *NotifyAlerts) Reset() {
 	*x = NotifyAlerts{}
-	mi := &file_api_commandpb_command_proto_msgTypes[116]
+	mi := &file_api_commandpb_command_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9219,7 +9469,7 @@ func (x *NotifyAlerts) String() string {
 func (*NotifyAlerts) ProtoMessage() {}
 
 func (x *NotifyAlerts) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[116]
+	mi := &file_api_commandpb_command_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9232,7 +9482,7 @@ func (x *NotifyAlerts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotifyAlerts.ProtoReflect.Descriptor instead.
 func (*NotifyAlerts) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{116}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *NotifyAlerts) GetAlerts() []*notifypb.Alert {
@@ -9263,7 +9513,7 @@ type NotifyAttempt struct {
 
 func (x *NotifyAttempt) Reset() {
 	*x = NotifyAttempt{}
-	mi := &file_api_commandpb_command_proto_msgTypes[117]
+	mi := &file_api_commandpb_command_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9275,7 +9525,7 @@ func (x *NotifyAttempt) String() string {
 func (*NotifyAttempt) ProtoMessage() {}
 
 func (x *NotifyAttempt) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[117]
+	mi := &file_api_commandpb_command_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9288,7 +9538,7 @@ func (x *NotifyAttempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotifyAttempt.ProtoReflect.Descriptor instead.
 func (*NotifyAttempt) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{117}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *NotifyAttempt) GetId() string {
@@ -9333,7 +9583,7 @@ type NotifyReport struct {
 
 func (x *NotifyReport) Reset() {
 	*x = NotifyReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[118]
+	mi := &file_api_commandpb_command_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9345,7 +9595,7 @@ func (x *NotifyReport) String() string {
 func (*NotifyReport) ProtoMessage() {}
 
 func (x *NotifyReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[118]
+	mi := &file_api_commandpb_command_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9358,7 +9608,7 @@ func (x *NotifyReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotifyReport.ProtoReflect.Descriptor instead.
 func (*NotifyReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{118}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{122}
 }
 
 func (x *NotifyReport) GetId() string {
@@ -9407,7 +9657,7 @@ type PostAttempt struct {
 
 func (x *PostAttempt) Reset() {
 	*x = PostAttempt{}
-	mi := &file_api_commandpb_command_proto_msgTypes[119]
+	mi := &file_api_commandpb_command_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9419,7 +9669,7 @@ func (x *PostAttempt) String() string {
 func (*PostAttempt) ProtoMessage() {}
 
 func (x *PostAttempt) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[119]
+	mi := &file_api_commandpb_command_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9432,7 +9682,7 @@ func (x *PostAttempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PostAttempt.ProtoReflect.Descriptor instead.
 func (*PostAttempt) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{119}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{123}
 }
 
 func (x *PostAttempt) GetProject() string {
@@ -9465,7 +9715,7 @@ type PostReport struct {
 
 func (x *PostReport) Reset() {
 	*x = PostReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[120]
+	mi := &file_api_commandpb_command_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9477,7 +9727,7 @@ func (x *PostReport) String() string {
 func (*PostReport) ProtoMessage() {}
 
 func (x *PostReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[120]
+	mi := &file_api_commandpb_command_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9490,7 +9740,7 @@ func (x *PostReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PostReport.ProtoReflect.Descriptor instead.
 func (*PostReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{120}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{124}
 }
 
 func (x *PostReport) GetProject() string {
@@ -9552,7 +9802,7 @@ type LockTxn struct {
 
 func (x *LockTxn) Reset() {
 	*x = LockTxn{}
-	mi := &file_api_commandpb_command_proto_msgTypes[121]
+	mi := &file_api_commandpb_command_proto_msgTypes[125]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9564,7 +9814,7 @@ func (x *LockTxn) String() string {
 func (*LockTxn) ProtoMessage() {}
 
 func (x *LockTxn) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[121]
+	mi := &file_api_commandpb_command_proto_msgTypes[125]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9577,7 +9827,7 @@ func (x *LockTxn) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockTxn.ProtoReflect.Descriptor instead.
 func (*LockTxn) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{121}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{125}
 }
 
 func (x *LockTxn) GetTxn() *lockpb.TxnRequest {
@@ -9598,7 +9848,7 @@ type LockGrant struct {
 
 func (x *LockGrant) Reset() {
 	*x = LockGrant{}
-	mi := &file_api_commandpb_command_proto_msgTypes[122]
+	mi := &file_api_commandpb_command_proto_msgTypes[126]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9610,7 +9860,7 @@ func (x *LockGrant) String() string {
 func (*LockGrant) ProtoMessage() {}
 
 func (x *LockGrant) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[122]
+	mi := &file_api_commandpb_command_proto_msgTypes[126]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9623,7 +9873,7 @@ func (x *LockGrant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockGrant.ProtoReflect.Descriptor instead.
 func (*LockGrant) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{122}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{126}
 }
 
 func (x *LockGrant) GetId() int64 {
@@ -9650,7 +9900,7 @@ type LockRevoke struct {
 
 func (x *LockRevoke) Reset() {
 	*x = LockRevoke{}
-	mi := &file_api_commandpb_command_proto_msgTypes[123]
+	mi := &file_api_commandpb_command_proto_msgTypes[127]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9662,7 +9912,7 @@ func (x *LockRevoke) String() string {
 func (*LockRevoke) ProtoMessage() {}
 
 func (x *LockRevoke) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[123]
+	mi := &file_api_commandpb_command_proto_msgTypes[127]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9675,7 +9925,7 @@ func (x *LockRevoke) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockRevoke.ProtoReflect.Descriptor instead.
 func (*LockRevoke) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{123}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{127}
 }
 
 func (x *LockRevoke) GetId() int64 {
@@ -9695,7 +9945,7 @@ type LockExpire struct {
 
 func (x *LockExpire) Reset() {
 	*x = LockExpire{}
-	mi := &file_api_commandpb_command_proto_msgTypes[124]
+	mi := &file_api_commandpb_command_proto_msgTypes[128]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9707,7 +9957,7 @@ func (x *LockExpire) String() string {
 func (*LockExpire) ProtoMessage() {}
 
 func (x *LockExpire) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[124]
+	mi := &file_api_commandpb_command_proto_msgTypes[128]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9720,7 +9970,7 @@ func (x *LockExpire) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockExpire.ProtoReflect.Descriptor instead.
 func (*LockExpire) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{124}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{128}
 }
 
 func (x *LockExpire) GetLeases() []*lockpb.Lease {
@@ -9744,7 +9994,7 @@ type Request struct {
 
 func (x *Request) Reset() {
 	*x = Request{}
-	mi := &file_api_commandpb_command_proto_msgTypes[125]
+	mi := &file_api_commandpb_command_proto_msgTypes[129]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9756,7 +10006,7 @@ func (x *Request) String() string {
 func (*Request) ProtoMessage() {}
 
 func (x *Request) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[125]
+	mi := &file_api_commandpb_command_proto_msgTypes[129]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9769,7 +10019,7 @@ func (x *Request) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Request.ProtoReflect.Descriptor instead.
 func (*Request) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{125}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{129}
 }
 
 func (x *Request) GetTokenId() string {
@@ -9822,7 +10072,7 @@ type Meta struct {
 
 func (x *Meta) Reset() {
 	*x = Meta{}
-	mi := &file_api_commandpb_command_proto_msgTypes[126]
+	mi := &file_api_commandpb_command_proto_msgTypes[130]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9834,7 +10084,7 @@ func (x *Meta) String() string {
 func (*Meta) ProtoMessage() {}
 
 func (x *Meta) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[126]
+	mi := &file_api_commandpb_command_proto_msgTypes[130]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9847,7 +10097,7 @@ func (x *Meta) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Meta.ProtoReflect.Descriptor instead.
 func (*Meta) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{126}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{130}
 }
 
 func (x *Meta) GetClusterId() string {
@@ -9907,7 +10157,7 @@ type Counters struct {
 
 func (x *Counters) Reset() {
 	*x = Counters{}
-	mi := &file_api_commandpb_command_proto_msgTypes[127]
+	mi := &file_api_commandpb_command_proto_msgTypes[131]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9919,7 +10169,7 @@ func (x *Counters) String() string {
 func (*Counters) ProtoMessage() {}
 
 func (x *Counters) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[127]
+	mi := &file_api_commandpb_command_proto_msgTypes[131]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9932,7 +10182,7 @@ func (x *Counters) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Counters.ProtoReflect.Descriptor instead.
 func (*Counters) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{127}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{131}
 }
 
 func (x *Counters) GetApp() *apppb.Ref {
@@ -9987,7 +10237,7 @@ type SnapshotEnd struct {
 
 func (x *SnapshotEnd) Reset() {
 	*x = SnapshotEnd{}
-	mi := &file_api_commandpb_command_proto_msgTypes[128]
+	mi := &file_api_commandpb_command_proto_msgTypes[132]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9999,7 +10249,7 @@ func (x *SnapshotEnd) String() string {
 func (*SnapshotEnd) ProtoMessage() {}
 
 func (x *SnapshotEnd) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[128]
+	mi := &file_api_commandpb_command_proto_msgTypes[132]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10012,7 +10262,7 @@ func (x *SnapshotEnd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotEnd.ProtoReflect.Descriptor instead.
 func (*SnapshotEnd) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{128}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{132}
 }
 
 func (x *SnapshotEnd) GetTables() []*TableRows {
@@ -10032,7 +10282,7 @@ type TableRows struct {
 
 func (x *TableRows) Reset() {
 	*x = TableRows{}
-	mi := &file_api_commandpb_command_proto_msgTypes[129]
+	mi := &file_api_commandpb_command_proto_msgTypes[133]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10044,7 +10294,7 @@ func (x *TableRows) String() string {
 func (*TableRows) ProtoMessage() {}
 
 func (x *TableRows) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[129]
+	mi := &file_api_commandpb_command_proto_msgTypes[133]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10057,7 +10307,7 @@ func (x *TableRows) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TableRows.ProtoReflect.Descriptor instead.
 func (*TableRows) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{129}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{133}
 }
 
 func (x *TableRows) GetTable() string {
@@ -10084,7 +10334,7 @@ type MachineSettingsSet struct {
 
 func (x *MachineSettingsSet) Reset() {
 	*x = MachineSettingsSet{}
-	mi := &file_api_commandpb_command_proto_msgTypes[130]
+	mi := &file_api_commandpb_command_proto_msgTypes[134]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10096,7 +10346,7 @@ func (x *MachineSettingsSet) String() string {
 func (*MachineSettingsSet) ProtoMessage() {}
 
 func (x *MachineSettingsSet) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[130]
+	mi := &file_api_commandpb_command_proto_msgTypes[134]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10109,7 +10359,7 @@ func (x *MachineSettingsSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineSettingsSet.ProtoReflect.Descriptor instead.
 func (*MachineSettingsSet) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{130}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{134}
 }
 
 func (x *MachineSettingsSet) GetChange() *machinepb.SetSettingsRequest {
@@ -10131,7 +10381,7 @@ type MachineRegister struct {
 
 func (x *MachineRegister) Reset() {
 	*x = MachineRegister{}
-	mi := &file_api_commandpb_command_proto_msgTypes[131]
+	mi := &file_api_commandpb_command_proto_msgTypes[135]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10143,7 +10393,7 @@ func (x *MachineRegister) String() string {
 func (*MachineRegister) ProtoMessage() {}
 
 func (x *MachineRegister) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[131]
+	mi := &file_api_commandpb_command_proto_msgTypes[135]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10156,7 +10406,7 @@ func (x *MachineRegister) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineRegister.ProtoReflect.Descriptor instead.
 func (*MachineRegister) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{131}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{135}
 }
 
 func (x *MachineRegister) GetMachine() *machinepb.Machine {
@@ -10183,7 +10433,7 @@ type MachineRemove struct {
 
 func (x *MachineRemove) Reset() {
 	*x = MachineRemove{}
-	mi := &file_api_commandpb_command_proto_msgTypes[132]
+	mi := &file_api_commandpb_command_proto_msgTypes[136]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10195,7 +10445,7 @@ func (x *MachineRemove) String() string {
 func (*MachineRemove) ProtoMessage() {}
 
 func (x *MachineRemove) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[132]
+	mi := &file_api_commandpb_command_proto_msgTypes[136]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10208,7 +10458,7 @@ func (x *MachineRemove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineRemove.ProtoReflect.Descriptor instead.
 func (*MachineRemove) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{132}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{136}
 }
 
 func (x *MachineRemove) GetName() string {
@@ -10228,7 +10478,7 @@ type MachineLabel struct {
 
 func (x *MachineLabel) Reset() {
 	*x = MachineLabel{}
-	mi := &file_api_commandpb_command_proto_msgTypes[133]
+	mi := &file_api_commandpb_command_proto_msgTypes[137]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10240,7 +10490,7 @@ func (x *MachineLabel) String() string {
 func (*MachineLabel) ProtoMessage() {}
 
 func (x *MachineLabel) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[133]
+	mi := &file_api_commandpb_command_proto_msgTypes[137]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10253,7 +10503,7 @@ func (x *MachineLabel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineLabel.ProtoReflect.Descriptor instead.
 func (*MachineLabel) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{133}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{137}
 }
 
 func (x *MachineLabel) GetRequest() *machinepb.LabelRequest {
@@ -10275,7 +10525,7 @@ type MachineReport struct {
 
 func (x *MachineReport) Reset() {
 	*x = MachineReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[134]
+	mi := &file_api_commandpb_command_proto_msgTypes[138]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10287,7 +10537,7 @@ func (x *MachineReport) String() string {
 func (*MachineReport) ProtoMessage() {}
 
 func (x *MachineReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[134]
+	mi := &file_api_commandpb_command_proto_msgTypes[138]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10300,7 +10550,7 @@ func (x *MachineReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineReport.ProtoReflect.Descriptor instead.
 func (*MachineReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{134}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{138}
 }
 
 func (x *MachineReport) GetFacts() *machinepb.Facts {
@@ -10331,7 +10581,7 @@ type MachineDrain struct {
 
 func (x *MachineDrain) Reset() {
 	*x = MachineDrain{}
-	mi := &file_api_commandpb_command_proto_msgTypes[135]
+	mi := &file_api_commandpb_command_proto_msgTypes[139]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10343,7 +10593,7 @@ func (x *MachineDrain) String() string {
 func (*MachineDrain) ProtoMessage() {}
 
 func (x *MachineDrain) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[135]
+	mi := &file_api_commandpb_command_proto_msgTypes[139]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10356,7 +10606,7 @@ func (x *MachineDrain) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineDrain.ProtoReflect.Descriptor instead.
 func (*MachineDrain) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{135}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{139}
 }
 
 func (x *MachineDrain) GetName() string {
@@ -10397,7 +10647,7 @@ type MachineResume struct {
 
 func (x *MachineResume) Reset() {
 	*x = MachineResume{}
-	mi := &file_api_commandpb_command_proto_msgTypes[136]
+	mi := &file_api_commandpb_command_proto_msgTypes[140]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10409,7 +10659,7 @@ func (x *MachineResume) String() string {
 func (*MachineResume) ProtoMessage() {}
 
 func (x *MachineResume) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[136]
+	mi := &file_api_commandpb_command_proto_msgTypes[140]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10422,7 +10672,7 @@ func (x *MachineResume) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineResume.ProtoReflect.Descriptor instead.
 func (*MachineResume) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{136}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{140}
 }
 
 func (x *MachineResume) GetName() string {
@@ -10452,7 +10702,7 @@ type MachineProgress struct {
 
 func (x *MachineProgress) Reset() {
 	*x = MachineProgress{}
-	mi := &file_api_commandpb_command_proto_msgTypes[137]
+	mi := &file_api_commandpb_command_proto_msgTypes[141]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10464,7 +10714,7 @@ func (x *MachineProgress) String() string {
 func (*MachineProgress) ProtoMessage() {}
 
 func (x *MachineProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[137]
+	mi := &file_api_commandpb_command_proto_msgTypes[141]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10477,7 +10727,7 @@ func (x *MachineProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineProgress.ProtoReflect.Descriptor instead.
 func (*MachineProgress) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{137}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{141}
 }
 
 func (x *MachineProgress) GetName() string {
@@ -10541,7 +10791,7 @@ type CopiesProvide struct {
 
 func (x *CopiesProvide) Reset() {
 	*x = CopiesProvide{}
-	mi := &file_api_commandpb_command_proto_msgTypes[138]
+	mi := &file_api_commandpb_command_proto_msgTypes[142]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10553,7 +10803,7 @@ func (x *CopiesProvide) String() string {
 func (*CopiesProvide) ProtoMessage() {}
 
 func (x *CopiesProvide) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[138]
+	mi := &file_api_commandpb_command_proto_msgTypes[142]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10566,7 +10816,7 @@ func (x *CopiesProvide) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesProvide.ProtoReflect.Descriptor instead.
 func (*CopiesProvide) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{138}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{142}
 }
 
 func (x *CopiesProvide) GetRequest() *copiespb.ProvideRequest {
@@ -10593,7 +10843,7 @@ type CopiesReport struct {
 
 func (x *CopiesReport) Reset() {
 	*x = CopiesReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[139]
+	mi := &file_api_commandpb_command_proto_msgTypes[143]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10605,7 +10855,7 @@ func (x *CopiesReport) String() string {
 func (*CopiesReport) ProtoMessage() {}
 
 func (x *CopiesReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[139]
+	mi := &file_api_commandpb_command_proto_msgTypes[143]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10618,7 +10868,7 @@ func (x *CopiesReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesReport.ProtoReflect.Descriptor instead.
 func (*CopiesReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{139}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{143}
 }
 
 func (x *CopiesReport) GetRequest() *copiespb.ReportRequest {
@@ -10638,7 +10888,7 @@ type CopiesConfirmers struct {
 
 func (x *CopiesConfirmers) Reset() {
 	*x = CopiesConfirmers{}
-	mi := &file_api_commandpb_command_proto_msgTypes[140]
+	mi := &file_api_commandpb_command_proto_msgTypes[144]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10650,7 +10900,7 @@ func (x *CopiesConfirmers) String() string {
 func (*CopiesConfirmers) ProtoMessage() {}
 
 func (x *CopiesConfirmers) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[140]
+	mi := &file_api_commandpb_command_proto_msgTypes[144]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10663,7 +10913,7 @@ func (x *CopiesConfirmers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesConfirmers.ProtoReflect.Descriptor instead.
 func (*CopiesConfirmers) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{140}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{144}
 }
 
 func (x *CopiesConfirmers) GetRequest() *copiespb.SetConfirmersRequest {
@@ -10683,7 +10933,7 @@ type CopiesSnapshot struct {
 
 func (x *CopiesSnapshot) Reset() {
 	*x = CopiesSnapshot{}
-	mi := &file_api_commandpb_command_proto_msgTypes[141]
+	mi := &file_api_commandpb_command_proto_msgTypes[145]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10695,7 +10945,7 @@ func (x *CopiesSnapshot) String() string {
 func (*CopiesSnapshot) ProtoMessage() {}
 
 func (x *CopiesSnapshot) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[141]
+	mi := &file_api_commandpb_command_proto_msgTypes[145]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10708,7 +10958,7 @@ func (x *CopiesSnapshot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesSnapshot.ProtoReflect.Descriptor instead.
 func (*CopiesSnapshot) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{141}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{145}
 }
 
 func (x *CopiesSnapshot) GetRequest() *copiespb.TakeSnapshotRequest {
@@ -10728,7 +10978,7 @@ type CopiesPlaced struct {
 
 func (x *CopiesPlaced) Reset() {
 	*x = CopiesPlaced{}
-	mi := &file_api_commandpb_command_proto_msgTypes[142]
+	mi := &file_api_commandpb_command_proto_msgTypes[146]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10740,7 +10990,7 @@ func (x *CopiesPlaced) String() string {
 func (*CopiesPlaced) ProtoMessage() {}
 
 func (x *CopiesPlaced) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[142]
+	mi := &file_api_commandpb_command_proto_msgTypes[146]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10753,7 +11003,7 @@ func (x *CopiesPlaced) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesPlaced.ProtoReflect.Descriptor instead.
 func (*CopiesPlaced) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{142}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{146}
 }
 
 func (x *CopiesPlaced) GetRequest() *copiespb.PlacedRequest {
@@ -10773,7 +11023,7 @@ type CopiesMove struct {
 
 func (x *CopiesMove) Reset() {
 	*x = CopiesMove{}
-	mi := &file_api_commandpb_command_proto_msgTypes[143]
+	mi := &file_api_commandpb_command_proto_msgTypes[147]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10785,7 +11035,7 @@ func (x *CopiesMove) String() string {
 func (*CopiesMove) ProtoMessage() {}
 
 func (x *CopiesMove) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[143]
+	mi := &file_api_commandpb_command_proto_msgTypes[147]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10798,7 +11048,7 @@ func (x *CopiesMove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesMove.ProtoReflect.Descriptor instead.
 func (*CopiesMove) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{143}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{147}
 }
 
 func (x *CopiesMove) GetRequest() *copiespb.MoveRequest {
@@ -10820,7 +11070,7 @@ type CopiesRestore struct {
 
 func (x *CopiesRestore) Reset() {
 	*x = CopiesRestore{}
-	mi := &file_api_commandpb_command_proto_msgTypes[144]
+	mi := &file_api_commandpb_command_proto_msgTypes[148]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10832,7 +11082,7 @@ func (x *CopiesRestore) String() string {
 func (*CopiesRestore) ProtoMessage() {}
 
 func (x *CopiesRestore) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[144]
+	mi := &file_api_commandpb_command_proto_msgTypes[148]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10845,7 +11095,7 @@ func (x *CopiesRestore) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesRestore.ProtoReflect.Descriptor instead.
 func (*CopiesRestore) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{144}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{148}
 }
 
 func (x *CopiesRestore) GetRequest() *copiespb.RestoreRequest {
@@ -10876,7 +11126,7 @@ type CheckpointRecord struct {
 
 func (x *CheckpointRecord) Reset() {
 	*x = CheckpointRecord{}
-	mi := &file_api_commandpb_command_proto_msgTypes[145]
+	mi := &file_api_commandpb_command_proto_msgTypes[149]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10888,7 +11138,7 @@ func (x *CheckpointRecord) String() string {
 func (*CheckpointRecord) ProtoMessage() {}
 
 func (x *CheckpointRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[145]
+	mi := &file_api_commandpb_command_proto_msgTypes[149]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10901,7 +11151,7 @@ func (x *CheckpointRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckpointRecord.ProtoReflect.Descriptor instead.
 func (*CheckpointRecord) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{145}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{149}
 }
 
 func (x *CheckpointRecord) GetFence() *deploymentpb.Fence {
@@ -10935,7 +11185,7 @@ type CopiesDeleteSnapshots struct {
 
 func (x *CopiesDeleteSnapshots) Reset() {
 	*x = CopiesDeleteSnapshots{}
-	mi := &file_api_commandpb_command_proto_msgTypes[146]
+	mi := &file_api_commandpb_command_proto_msgTypes[150]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10947,7 +11197,7 @@ func (x *CopiesDeleteSnapshots) String() string {
 func (*CopiesDeleteSnapshots) ProtoMessage() {}
 
 func (x *CopiesDeleteSnapshots) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[146]
+	mi := &file_api_commandpb_command_proto_msgTypes[150]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10960,7 +11210,7 @@ func (x *CopiesDeleteSnapshots) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesDeleteSnapshots.ProtoReflect.Descriptor instead.
 func (*CopiesDeleteSnapshots) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{146}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{150}
 }
 
 func (x *CopiesDeleteSnapshots) GetRequest() *copiespb.DeleteSnapshotsRequest {
@@ -10980,7 +11230,7 @@ type CopiesRemove struct {
 
 func (x *CopiesRemove) Reset() {
 	*x = CopiesRemove{}
-	mi := &file_api_commandpb_command_proto_msgTypes[147]
+	mi := &file_api_commandpb_command_proto_msgTypes[151]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10992,7 +11242,7 @@ func (x *CopiesRemove) String() string {
 func (*CopiesRemove) ProtoMessage() {}
 
 func (x *CopiesRemove) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[147]
+	mi := &file_api_commandpb_command_proto_msgTypes[151]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11005,7 +11255,7 @@ func (x *CopiesRemove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesRemove.ProtoReflect.Descriptor instead.
 func (*CopiesRemove) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{147}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{151}
 }
 
 func (x *CopiesRemove) GetRequest() *copiespb.RemoveRequest {
@@ -11031,7 +11281,7 @@ type CopiesAdvance struct {
 
 func (x *CopiesAdvance) Reset() {
 	*x = CopiesAdvance{}
-	mi := &file_api_commandpb_command_proto_msgTypes[148]
+	mi := &file_api_commandpb_command_proto_msgTypes[152]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11043,7 +11293,7 @@ func (x *CopiesAdvance) String() string {
 func (*CopiesAdvance) ProtoMessage() {}
 
 func (x *CopiesAdvance) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[148]
+	mi := &file_api_commandpb_command_proto_msgTypes[152]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11056,7 +11306,7 @@ func (x *CopiesAdvance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesAdvance.ProtoReflect.Descriptor instead.
 func (*CopiesAdvance) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{148}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{152}
 }
 
 func (x *CopiesAdvance) GetProject() string {
@@ -11097,7 +11347,7 @@ type DeploymentsSleep_Deployment struct {
 
 func (x *DeploymentsSleep_Deployment) Reset() {
 	*x = DeploymentsSleep_Deployment{}
-	mi := &file_api_commandpb_command_proto_msgTypes[150]
+	mi := &file_api_commandpb_command_proto_msgTypes[154]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11109,7 +11359,7 @@ func (x *DeploymentsSleep_Deployment) String() string {
 func (*DeploymentsSleep_Deployment) ProtoMessage() {}
 
 func (x *DeploymentsSleep_Deployment) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[150]
+	mi := &file_api_commandpb_command_proto_msgTypes[154]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11122,7 +11372,7 @@ func (x *DeploymentsSleep_Deployment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeploymentsSleep_Deployment.ProtoReflect.Descriptor instead.
 func (*DeploymentsSleep_Deployment) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{78, 0}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{82, 0}
 }
 
 func (x *DeploymentsSleep_Deployment) GetId() string {
@@ -11150,7 +11400,7 @@ type RestartGrant_Instance struct {
 
 func (x *RestartGrant_Instance) Reset() {
 	*x = RestartGrant_Instance{}
-	mi := &file_api_commandpb_command_proto_msgTypes[151]
+	mi := &file_api_commandpb_command_proto_msgTypes[155]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11162,7 +11412,7 @@ func (x *RestartGrant_Instance) String() string {
 func (*RestartGrant_Instance) ProtoMessage() {}
 
 func (x *RestartGrant_Instance) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[151]
+	mi := &file_api_commandpb_command_proto_msgTypes[155]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11175,7 +11425,7 @@ func (x *RestartGrant_Instance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestartGrant_Instance.ProtoReflect.Descriptor instead.
 func (*RestartGrant_Instance) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{80, 0}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{84, 0}
 }
 
 func (x *RestartGrant_Instance) GetInstanceId() string {
@@ -11203,10 +11453,10 @@ var File_api_commandpb_command_proto protoreflect.FileDescriptor
 
 const file_api_commandpb_command_proto_rawDesc = "" +
 	"\n" +
-	"\x1bapi/commandpb/command.proto\x12\x10waypoint.command\x1a\x13api/apppb/app.proto\x1a\x15api/authpb/auth.proto\x1a\x19api/bucketpb/bucket.proto\x1a!api/checkpointpb/checkpoint.proto\x1a\x1bapi/clusterpb/cluster.proto\x1a\x19api/configpb/config.proto\x1a\x19api/copiespb/copies.proto\x1a\x1dapi/databasepb/database.proto\x1a!api/deploymentpb/deployment.proto\x1a\x13api/errpb/err.proto\x1a\x15api/execpb/exec.proto\x1a\x13api/gitpb/git.proto\x1a\x1dapi/hostnamepb/hostname.proto\x1a\x19api/hostnamepb/site.proto\x1a\x13api/jobpb/job.proto\x1a\x15api/lockpb/lock.proto\x1a\x1bapi/machinepb/machine.proto\x1a\x19api/notifypb/notify.proto\x1a\x15api/portpb/port.proto\x1a\x1bapi/previewpb/preview.proto\x1a\x1bapi/projectpb/project.proto\x1a\x19api/recipepb/recipe.proto\x1a\x19api/runnerpb/runner.proto\x1a\x1dapi/schedulepb/schedule.proto\x1a\x19api/volumepb/volume.proto\x1a\x1capi/volumepb/workspace.proto\x1a\x1dapi/workspacepb/restore.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"R\n" +
+	"\x1bapi/commandpb/command.proto\x12\x10waypoint.command\x1a\x13api/apppb/app.proto\x1a\x15api/authpb/auth.proto\x1a\x19api/bucketpb/bucket.proto\x1a\x1dapi/checkpointpb/backup.proto\x1a!api/checkpointpb/checkpoint.proto\x1a\x1bapi/clusterpb/cluster.proto\x1a\x19api/configpb/config.proto\x1a\x19api/copiespb/copies.proto\x1a\x1dapi/databasepb/database.proto\x1a!api/deploymentpb/deployment.proto\x1a\x13api/errpb/err.proto\x1a\x15api/execpb/exec.proto\x1a\x13api/gitpb/git.proto\x1a\x1dapi/hostnamepb/hostname.proto\x1a\x19api/hostnamepb/site.proto\x1a\x13api/jobpb/job.proto\x1a\x15api/lockpb/lock.proto\x1a\x1bapi/machinepb/machine.proto\x1a\x19api/notifypb/notify.proto\x1a\x15api/portpb/port.proto\x1a\x1bapi/previewpb/preview.proto\x1a\x1bapi/projectpb/project.proto\x1a\x19api/recipepb/recipe.proto\x1a\x19api/runnerpb/runner.proto\x1a\x1dapi/schedulepb/schedule.proto\x1a\x19api/volumepb/volume.proto\x1a\x1capi/volumepb/workspace.proto\x1a\x1dapi/workspacepb/restore.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"R\n" +
 	"\x05Entry\x12\x12\n" +
 	"\x04time\x18\x01 \x01(\x03R\x04time\x125\n" +
-	"\bcommands\x18\x02 \x03(\v2\x19.waypoint.command.CommandR\bcommands\"\xc4J\n" +
+	"\bcommands\x18\x02 \x03(\v2\x19.waypoint.command.CommandR\bcommands\"\xa2M\n" +
 	"\aCommand\x12\x1d\n" +
 	"\n" +
 	"request_id\x18\x01 \x01(\tR\trequestId\x12\x19\n" +
@@ -11367,11 +11617,24 @@ const file_api_commandpb_command_proto_rawDesc = "" +
 	"\x11checkpoint_record\x18\xd8\x04 \x01(\v2\".waypoint.command.CheckpointRecordH\x00R\x10checkpointRecord\x12=\n" +
 	"\n" +
 	"bucket_set\x18\xce\x04 \x01(\v2\x1b.waypoint.command.BucketSetH\x00R\tbucketSet\x12F\n" +
-	"\rproject_allow\x18\xc0\x02 \x01(\v2\x1e.waypoint.command.ProjectAllowH\x00R\fprojectAllow\x12F\n" +
+	"\rproject_allow\x18\xc0\x02 \x01(\v2\x1e.waypoint.command.ProjectAllowH\x00R\fprojectAllow\x12_\n" +
+	"\x16checkpoint_save_volume\x18\xe2\x04 \x01(\v2&.waypoint.command.CheckpointSaveVolumeH\x00R\x14checkpointSaveVolume\x12R\n" +
+	"\x11checkpoint_finish\x18\xe3\x04 \x01(\v2\".waypoint.command.CheckpointFinishH\x00R\x10checkpointFinish\x12U\n" +
+	"\x12checkpoints_forget\x18\xe4\x04 \x01(\v2#.waypoint.command.CheckpointsForgetH\x00R\x11checkpointsForget\x12P\n" +
+	"\x11volumes_leave_out\x18\xe5\x04 \x01(\v2!.waypoint.command.VolumesLeaveOutH\x00R\x0fvolumesLeaveOut\x12F\n" +
 	"\rmachine_label\x18\xc1\x02 \x01(\v2\x1e.waypoint.command.MachineLabelH\x00R\fmachineLabel\x12S\n" +
 	"\x12port_ranges_change\x18\xde\x02 \x01(\v2\".waypoint.command.PortRangesChangeH\x00R\x10portRangesChange\x12C\n" +
 	"\fports_report\x18\xdf\x02 \x01(\v2\x1d.waypoint.command.PortsReportH\x00R\vportsReportB\x06\n" +
-	"\x04kind\"B\n" +
+	"\x04kind\"}\n" +
+	"\x14CheckpointSaveVolume\x120\n" +
+	"\x05fence\x18\x01 \x01(\v2\x1a.waypoint.deployment.FenceR\x05fence\x123\n" +
+	"\x06volume\x18\x02 \x01(\v2\x1b.waypoint.checkpoint.VolumeR\x06volume\"P\n" +
+	"\x10CheckpointFinish\x12<\n" +
+	"\arequest\x18\x01 \x01(\v2\".waypoint.checkpoint.FinishRequestR\arequest\"%\n" +
+	"\x11CheckpointsForget\x12\x10\n" +
+	"\x03ids\x18\x01 \x03(\tR\x03ids\"Q\n" +
+	"\x0fVolumesLeaveOut\x12>\n" +
+	"\arequest\x18\x01 \x01(\v2$.waypoint.checkpoint.LeaveOutRequestR\arequest\"B\n" +
 	"\tBucketSet\x125\n" +
 	"\bsettings\x18\x01 \x01(\v2\x19.waypoint.bucket.SettingsR\bsettings\"\x9f\x02\n" +
 	"\x06Result\x12)\n" +
@@ -12019,562 +12282,577 @@ func file_api_commandpb_command_proto_rawDescGZIP() []byte {
 }
 
 var file_api_commandpb_command_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_api_commandpb_command_proto_msgTypes = make([]protoimpl.MessageInfo, 154)
+var file_api_commandpb_command_proto_msgTypes = make([]protoimpl.MessageInfo, 158)
 var file_api_commandpb_command_proto_goTypes = []any{
 	(AuthorityStep_Step)(0),                 // 0: waypoint.command.AuthorityStep.Step
 	(*Entry)(nil),                           // 1: waypoint.command.Entry
 	(*Command)(nil),                         // 2: waypoint.command.Command
-	(*BucketSet)(nil),                       // 3: waypoint.command.BucketSet
-	(*Result)(nil),                          // 4: waypoint.command.Result
-	(*Rows)(nil),                            // 5: waypoint.command.Rows
-	(*DatabaseApply)(nil),                   // 6: waypoint.command.DatabaseApply
-	(*DatabaseDelete)(nil),                  // 7: waypoint.command.DatabaseDelete
-	(*DatabaseReplace)(nil),                 // 8: waypoint.command.DatabaseReplace
-	(*DatabaseRequest)(nil),                 // 9: waypoint.command.DatabaseRequest
-	(*DatabaseReport)(nil),                  // 10: waypoint.command.DatabaseReport
-	(*DatabaseRelease)(nil),                 // 11: waypoint.command.DatabaseRelease
-	(*VolumeConfigure)(nil),                 // 12: waypoint.command.VolumeConfigure
-	(*VolumeSchedule)(nil),                  // 13: waypoint.command.VolumeSchedule
-	(*VolumeReport)(nil),                    // 14: waypoint.command.VolumeReport
-	(*VolumeFork)(nil),                      // 15: waypoint.command.VolumeFork
-	(*VolumesDrop)(nil),                     // 16: waypoint.command.VolumesDrop
-	(*VolumeObserve)(nil),                   // 17: waypoint.command.VolumeObserve
-	(*Bootstrap)(nil),                       // 18: waypoint.command.Bootstrap
-	(*Authority)(nil),                       // 19: waypoint.command.Authority
-	(*CA)(nil),                              // 20: waypoint.command.CA
-	(*AuthorityReplace)(nil),                // 21: waypoint.command.AuthorityReplace
-	(*AuthorityStep)(nil),                   // 22: waypoint.command.AuthorityStep
-	(*Secret)(nil),                          // 23: waypoint.command.Secret
-	(*RootKeyReplace)(nil),                  // 24: waypoint.command.RootKeyReplace
-	(*Reseal)(nil),                          // 25: waypoint.command.Reseal
-	(*Resealed)(nil),                        // 26: waypoint.command.Resealed
-	(*SecretReplace)(nil),                   // 27: waypoint.command.SecretReplace
-	(*Recover)(nil),                         // 28: waypoint.command.Recover
-	(*ManifestReport)(nil),                  // 29: waypoint.command.ManifestReport
-	(*RestoreEnd)(nil),                      // 30: waypoint.command.RestoreEnd
-	(*Restore)(nil),                         // 31: waypoint.command.Restore
-	(*Noop)(nil),                            // 32: waypoint.command.Noop
-	(*NodeUpsert)(nil),                      // 33: waypoint.command.NodeUpsert
-	(*NodeRemove)(nil),                      // 34: waypoint.command.NodeRemove
-	(*NodeVersionRaise)(nil),                // 35: waypoint.command.NodeVersionRaise
-	(*NodeLost)(nil),                        // 36: waypoint.command.NodeLost
-	(*NodeDrain)(nil),                       // 37: waypoint.command.NodeDrain
-	(*NodeURLReport)(nil),                   // 38: waypoint.command.NodeURLReport
-	(*TokenCreate)(nil),                     // 39: waypoint.command.TokenCreate
-	(*TokenRevoke)(nil),                     // 40: waypoint.command.TokenRevoke
-	(*SSOSet)(nil),                          // 41: waypoint.command.SSOSet
-	(*SSOLogin)(nil),                        // 42: waypoint.command.SSOLogin
-	(*JoinTokenUse)(nil),                    // 43: waypoint.command.JoinTokenUse
-	(*ProjectApply)(nil),                    // 44: waypoint.command.ProjectApply
-	(*SecretsUpdate)(nil),                   // 45: waypoint.command.SecretsUpdate
-	(*SecretsChange)(nil),                   // 46: waypoint.command.SecretsChange
-	(*ProjectAllow)(nil),                    // 47: waypoint.command.ProjectAllow
-	(*ProjectDestroy)(nil),                  // 48: waypoint.command.ProjectDestroy
-	(*AppDestroy)(nil),                      // 49: waypoint.command.AppDestroy
-	(*SourceReport)(nil),                    // 50: waypoint.command.SourceReport
-	(*SourceAsk)(nil),                       // 51: waypoint.command.SourceAsk
-	(*PreviewConfigure)(nil),                // 52: waypoint.command.PreviewConfigure
-	(*PreviewOpen)(nil),                     // 53: waypoint.command.PreviewOpen
-	(*PreviewDestroy)(nil),                  // 54: waypoint.command.PreviewDestroy
-	(*PreviewPrepared)(nil),                 // 55: waypoint.command.PreviewPrepared
-	(*PreviewReport)(nil),                   // 56: waypoint.command.PreviewReport
-	(*DeclinedPullRequests)(nil),            // 57: waypoint.command.DeclinedPullRequests
-	(*PreviewAdvance)(nil),                  // 58: waypoint.command.PreviewAdvance
-	(*ConfigSet)(nil),                       // 59: waypoint.command.ConfigSet
-	(*ConfigPolicySet)(nil),                 // 60: waypoint.command.ConfigPolicySet
-	(*RecipePut)(nil),                       // 61: waypoint.command.RecipePut
-	(*ForkBegin)(nil),                       // 62: waypoint.command.ForkBegin
-	(*ForkCopy)(nil),                        // 63: waypoint.command.ForkCopy
-	(*ArtifactCopy)(nil),                    // 64: waypoint.command.ArtifactCopy
-	(*ForkFinish)(nil),                      // 65: waypoint.command.ForkFinish
-	(*RestoreAdvance)(nil),                  // 66: waypoint.command.RestoreAdvance
-	(*WorkspaceForget)(nil),                 // 67: waypoint.command.WorkspaceForget
-	(*BuildCreate)(nil),                     // 68: waypoint.command.BuildCreate
-	(*BuildFinish)(nil),                     // 69: waypoint.command.BuildFinish
-	(*DeploymentCreate)(nil),                // 70: waypoint.command.DeploymentCreate
-	(*DeploymentFinish)(nil),                // 71: waypoint.command.DeploymentFinish
-	(*DeploymentDestroy)(nil),               // 72: waypoint.command.DeploymentDestroy
-	(*DeploymentRestart)(nil),               // 73: waypoint.command.DeploymentRestart
-	(*DeploymentScale)(nil),                 // 74: waypoint.command.DeploymentScale
-	(*ReleaseCreate)(nil),                   // 75: waypoint.command.ReleaseCreate
-	(*ReleaseFinish)(nil),                   // 76: waypoint.command.ReleaseFinish
-	(*InstanceAttach)(nil),                  // 77: waypoint.command.InstanceAttach
-	(*InstanceUpdate)(nil),                  // 78: waypoint.command.InstanceUpdate
-	(*DeploymentsSleep)(nil),                // 79: waypoint.command.DeploymentsSleep
-	(*DeploymentsWake)(nil),                 // 80: waypoint.command.DeploymentsWake
-	(*RestartGrant)(nil),                    // 81: waypoint.command.RestartGrant
-	(*ExecStart)(nil),                       // 82: waypoint.command.ExecStart
-	(*ExecEnd)(nil),                         // 83: waypoint.command.ExecEnd
-	(*RunnerAttach)(nil),                    // 84: waypoint.command.RunnerAttach
-	(*RunnerDetach)(nil),                    // 85: waypoint.command.RunnerDetach
-	(*SwarmSet)(nil),                        // 86: waypoint.command.SwarmSet
-	(*JobSubmit)(nil),                       // 87: waypoint.command.JobSubmit
-	(*JobAssign)(nil),                       // 88: waypoint.command.JobAssign
-	(*JobStage)(nil),                        // 89: waypoint.command.JobStage
-	(*JobFinish)(nil),                       // 90: waypoint.command.JobFinish
-	(*JobCancel)(nil),                       // 91: waypoint.command.JobCancel
-	(*JobExpire)(nil),                       // 92: waypoint.command.JobExpire
-	(*Prune)(nil),                           // 93: waypoint.command.Prune
-	(*HostnameAdd)(nil),                     // 94: waypoint.command.HostnameAdd
-	(*HostnameDelete)(nil),                  // 95: waypoint.command.HostnameDelete
-	(*LabelsReserve)(nil),                   // 96: waypoint.command.LabelsReserve
-	(*HostnameRedirect)(nil),                // 97: waypoint.command.HostnameRedirect
-	(*PathAdd)(nil),                         // 98: waypoint.command.PathAdd
-	(*PathDelete)(nil),                      // 99: waypoint.command.PathDelete
-	(*RulesSet)(nil),                        // 100: waypoint.command.RulesSet
-	(*MaintenanceSet)(nil),                  // 101: waypoint.command.MaintenanceSet
-	(*PortRangesChange)(nil),                // 102: waypoint.command.PortRangesChange
-	(*PortsReport)(nil),                     // 103: waypoint.command.PortsReport
-	(*PortResult)(nil),                      // 104: waypoint.command.PortResult
-	(*ScheduleDue)(nil),                     // 105: waypoint.command.ScheduleDue
-	(*ScheduleStart)(nil),                   // 106: waypoint.command.ScheduleStart
-	(*ScheduleStop)(nil),                    // 107: waypoint.command.ScheduleStop
-	(*ScheduleClaim)(nil),                   // 108: waypoint.command.ScheduleClaim
-	(*ScheduleReport)(nil),                  // 109: waypoint.command.ScheduleReport
-	(*URLSettingsSet)(nil),                  // 110: waypoint.command.URLSettingsSet
-	(*CertificatePut)(nil),                  // 111: waypoint.command.CertificatePut
-	(*CertificateDelete)(nil),               // 112: waypoint.command.CertificateDelete
-	(*ChallengeSet)(nil),                    // 113: waypoint.command.ChallengeSet
-	(*NotifyAdd)(nil),                       // 114: waypoint.command.NotifyAdd
-	(*NotifyRemove)(nil),                    // 115: waypoint.command.NotifyRemove
-	(*NotifyTest)(nil),                      // 116: waypoint.command.NotifyTest
-	(*NotifyAlerts)(nil),                    // 117: waypoint.command.NotifyAlerts
-	(*NotifyAttempt)(nil),                   // 118: waypoint.command.NotifyAttempt
-	(*NotifyReport)(nil),                    // 119: waypoint.command.NotifyReport
-	(*PostAttempt)(nil),                     // 120: waypoint.command.PostAttempt
-	(*PostReport)(nil),                      // 121: waypoint.command.PostReport
-	(*LockTxn)(nil),                         // 122: waypoint.command.LockTxn
-	(*LockGrant)(nil),                       // 123: waypoint.command.LockGrant
-	(*LockRevoke)(nil),                      // 124: waypoint.command.LockRevoke
-	(*LockExpire)(nil),                      // 125: waypoint.command.LockExpire
-	(*Request)(nil),                         // 126: waypoint.command.Request
-	(*Meta)(nil),                            // 127: waypoint.command.Meta
-	(*Counters)(nil),                        // 128: waypoint.command.Counters
-	(*SnapshotEnd)(nil),                     // 129: waypoint.command.SnapshotEnd
-	(*TableRows)(nil),                       // 130: waypoint.command.TableRows
-	(*MachineSettingsSet)(nil),              // 131: waypoint.command.MachineSettingsSet
-	(*MachineRegister)(nil),                 // 132: waypoint.command.MachineRegister
-	(*MachineRemove)(nil),                   // 133: waypoint.command.MachineRemove
-	(*MachineLabel)(nil),                    // 134: waypoint.command.MachineLabel
-	(*MachineReport)(nil),                   // 135: waypoint.command.MachineReport
-	(*MachineDrain)(nil),                    // 136: waypoint.command.MachineDrain
-	(*MachineResume)(nil),                   // 137: waypoint.command.MachineResume
-	(*MachineProgress)(nil),                 // 138: waypoint.command.MachineProgress
-	(*CopiesProvide)(nil),                   // 139: waypoint.command.CopiesProvide
-	(*CopiesReport)(nil),                    // 140: waypoint.command.CopiesReport
-	(*CopiesConfirmers)(nil),                // 141: waypoint.command.CopiesConfirmers
-	(*CopiesSnapshot)(nil),                  // 142: waypoint.command.CopiesSnapshot
-	(*CopiesPlaced)(nil),                    // 143: waypoint.command.CopiesPlaced
-	(*CopiesMove)(nil),                      // 144: waypoint.command.CopiesMove
-	(*CopiesRestore)(nil),                   // 145: waypoint.command.CopiesRestore
-	(*CheckpointRecord)(nil),                // 146: waypoint.command.CheckpointRecord
-	(*CopiesDeleteSnapshots)(nil),           // 147: waypoint.command.CopiesDeleteSnapshots
-	(*CopiesRemove)(nil),                    // 148: waypoint.command.CopiesRemove
-	(*CopiesAdvance)(nil),                   // 149: waypoint.command.CopiesAdvance
-	nil,                                     // 150: waypoint.command.SSOLogin.GenerationsEntry
-	(*DeploymentsSleep_Deployment)(nil),     // 151: waypoint.command.DeploymentsSleep.Deployment
-	(*RestartGrant_Instance)(nil),           // 152: waypoint.command.RestartGrant.Instance
-	nil,                                     // 153: waypoint.command.MachineReport.InstanceMemoryEntry
-	nil,                                     // 154: waypoint.command.CheckpointRecord.RoundsEntry
-	(*bucketpb.Settings)(nil),               // 155: waypoint.bucket.Settings
-	(*errpb.Error)(nil),                     // 156: waypoint.err.Error
-	(*lockpb.TxnResponse)(nil),              // 157: waypoint.lock.TxnResponse
-	(*authpb.Token)(nil),                    // 158: waypoint.auth.Token
-	(*projectpb.Project)(nil),               // 159: waypoint.project.Project
-	(*configpb.Variable)(nil),               // 160: waypoint.config.Variable
-	(*configpb.Policy)(nil),                 // 161: waypoint.config.Policy
-	(*deploymentpb.Build)(nil),              // 162: waypoint.deployment.Build
-	(*deploymentpb.Artifact)(nil),           // 163: waypoint.deployment.Artifact
-	(*deploymentpb.Deployment)(nil),         // 164: waypoint.deployment.Deployment
-	(*deploymentpb.Release)(nil),            // 165: waypoint.deployment.Release
-	(*jobpb.Job)(nil),                       // 166: waypoint.job.Job
-	(*hostnamepb.Hostname)(nil),             // 167: waypoint.hostname.Hostname
-	(*hostnamepb.Settings)(nil),             // 168: waypoint.hostname.Settings
-	(*databasepb.Backups)(nil),              // 169: waypoint.database.Backups
-	(*schedulepb.Run)(nil),                  // 170: waypoint.schedule.Run
-	(*notifypb.Target)(nil),                 // 171: waypoint.notify.Target
-	(*projectpb.Predecessor)(nil),           // 172: waypoint.project.Predecessor
-	(*machinepb.Machine)(nil),               // 173: waypoint.machine.Machine
-	(*machinepb.Settings)(nil),              // 174: waypoint.machine.Settings
-	(*copiespb.Volume)(nil),                 // 175: waypoint.copies.Volume
-	(*deploymentpb.Fence)(nil),              // 176: waypoint.deployment.Fence
-	(*databasepb.Database)(nil),             // 177: waypoint.database.Database
-	(*apppb.Ref)(nil),                       // 178: waypoint.app.Ref
-	(*volumepb.Schedule)(nil),               // 179: waypoint.volume.Schedule
-	(*volumepb.ReportRequest)(nil),          // 180: waypoint.volume.ReportRequest
-	(*volumepb.ForkRequest)(nil),            // 181: waypoint.volume.ForkRequest
-	(*volumepb.DropRequest)(nil),            // 182: waypoint.volume.DropRequest
-	(*volumepb.ObserveRequest)(nil),         // 183: waypoint.volume.ObserveRequest
-	(*clusterpb.Node)(nil),                  // 184: waypoint.cluster.Node
-	(*timestamppb.Timestamp)(nil),           // 185: google.protobuf.Timestamp
-	(*configpb.Change)(nil),                 // 186: waypoint.config.Change
-	(*hostnamepb.Certificate)(nil),          // 187: waypoint.hostname.Certificate
-	(*projectpb.GeneratedSecret)(nil),       // 188: waypoint.project.GeneratedSecret
-	(*projectpb.Variable)(nil),              // 189: waypoint.project.Variable
-	(*gitpb.Source)(nil),                    // 190: waypoint.git.Source
-	(*projectpb.StoredFiles)(nil),           // 191: waypoint.project.StoredFiles
-	(*projectpb.SecretUpdate)(nil),          // 192: waypoint.project.SecretUpdate
-	(*projectpb.ChangeSecretsRequest)(nil),  // 193: waypoint.project.ChangeSecretsRequest
-	(*projectpb.AllowRequest)(nil),          // 194: waypoint.project.AllowRequest
-	(*gitpb.Report)(nil),                    // 195: waypoint.git.Report
-	(*previewpb.Settings)(nil),              // 196: waypoint.preview.Settings
-	(*previewpb.PullRequest)(nil),           // 197: waypoint.preview.PullRequest
-	(*notifypb.Declined)(nil),               // 198: waypoint.notify.Declined
-	(*recipepb.Recipe)(nil),                 // 199: waypoint.recipe.Recipe
-	(*hostnamepb.Site)(nil),                 // 200: waypoint.hostname.Site
-	(*workspacepb.AdvanceRequest)(nil),      // 201: waypoint.workspace.AdvanceRequest
-	(*deploymentpb.Instance)(nil),           // 202: waypoint.deployment.Instance
-	(deploymentpb.InstanceState)(0),         // 203: waypoint.deployment.InstanceState
-	(deploymentpb.Phase)(0),                 // 204: waypoint.deployment.Phase
-	(*execpb.Session)(nil),                  // 205: waypoint.exec.Session
-	(*execpb.Exit)(nil),                     // 206: waypoint.exec.Exit
-	(*runnerpb.Runner)(nil),                 // 207: waypoint.runner.Runner
-	(*jobpb.Spec)(nil),                      // 208: waypoint.job.Spec
-	(*jobpb.Credential)(nil),                // 209: waypoint.job.Credential
-	(*jobpb.Stage)(nil),                     // 210: waypoint.job.Stage
-	(jobpb.State)(0),                        // 211: waypoint.job.State
-	(*jobpb.Report)(nil),                    // 212: waypoint.job.Report
-	(*durationpb.Duration)(nil),             // 213: google.protobuf.Duration
-	(*hostnamepb.Rules)(nil),                // 214: waypoint.hostname.Rules
-	(*portpb.ChangeRangesRequest)(nil),      // 215: waypoint.port.ChangeRangesRequest
-	(schedulepb.State)(0),                   // 216: waypoint.schedule.State
-	(*schedulepb.Output)(nil),               // 217: waypoint.schedule.Output
-	(*hostnamepb.Challenge)(nil),            // 218: waypoint.hostname.Challenge
-	(*notifypb.Event)(nil),                  // 219: waypoint.notify.Event
-	(*notifypb.Alert)(nil),                  // 220: waypoint.notify.Alert
-	(*lockpb.TxnRequest)(nil),               // 221: waypoint.lock.TxnRequest
-	(*lockpb.Lease)(nil),                    // 222: waypoint.lock.Lease
-	(*machinepb.SetSettingsRequest)(nil),    // 223: waypoint.machine.SetSettingsRequest
-	(*machinepb.LabelRequest)(nil),          // 224: waypoint.machine.LabelRequest
-	(*machinepb.Facts)(nil),                 // 225: waypoint.machine.Facts
-	(machinepb.Drain_Reason)(0),             // 226: waypoint.machine.Drain.Reason
-	(machinepb.Drain_Phase)(0),              // 227: waypoint.machine.Drain.Phase
-	(*copiespb.ProvideRequest)(nil),         // 228: waypoint.copies.ProvideRequest
-	(*copiespb.ReportRequest)(nil),          // 229: waypoint.copies.ReportRequest
-	(*copiespb.SetConfirmersRequest)(nil),   // 230: waypoint.copies.SetConfirmersRequest
-	(*copiespb.TakeSnapshotRequest)(nil),    // 231: waypoint.copies.TakeSnapshotRequest
-	(*copiespb.PlacedRequest)(nil),          // 232: waypoint.copies.PlacedRequest
-	(*copiespb.MoveRequest)(nil),            // 233: waypoint.copies.MoveRequest
-	(*copiespb.RestoreRequest)(nil),         // 234: waypoint.copies.RestoreRequest
-	(*checkpointpb.Checkpoint)(nil),         // 235: waypoint.checkpoint.Checkpoint
-	(*copiespb.DeleteSnapshotsRequest)(nil), // 236: waypoint.copies.DeleteSnapshotsRequest
-	(*copiespb.RemoveRequest)(nil),          // 237: waypoint.copies.RemoveRequest
-	(*copiespb.Round)(nil),                  // 238: waypoint.copies.Round
+	(*CheckpointSaveVolume)(nil),            // 3: waypoint.command.CheckpointSaveVolume
+	(*CheckpointFinish)(nil),                // 4: waypoint.command.CheckpointFinish
+	(*CheckpointsForget)(nil),               // 5: waypoint.command.CheckpointsForget
+	(*VolumesLeaveOut)(nil),                 // 6: waypoint.command.VolumesLeaveOut
+	(*BucketSet)(nil),                       // 7: waypoint.command.BucketSet
+	(*Result)(nil),                          // 8: waypoint.command.Result
+	(*Rows)(nil),                            // 9: waypoint.command.Rows
+	(*DatabaseApply)(nil),                   // 10: waypoint.command.DatabaseApply
+	(*DatabaseDelete)(nil),                  // 11: waypoint.command.DatabaseDelete
+	(*DatabaseReplace)(nil),                 // 12: waypoint.command.DatabaseReplace
+	(*DatabaseRequest)(nil),                 // 13: waypoint.command.DatabaseRequest
+	(*DatabaseReport)(nil),                  // 14: waypoint.command.DatabaseReport
+	(*DatabaseRelease)(nil),                 // 15: waypoint.command.DatabaseRelease
+	(*VolumeConfigure)(nil),                 // 16: waypoint.command.VolumeConfigure
+	(*VolumeSchedule)(nil),                  // 17: waypoint.command.VolumeSchedule
+	(*VolumeReport)(nil),                    // 18: waypoint.command.VolumeReport
+	(*VolumeFork)(nil),                      // 19: waypoint.command.VolumeFork
+	(*VolumesDrop)(nil),                     // 20: waypoint.command.VolumesDrop
+	(*VolumeObserve)(nil),                   // 21: waypoint.command.VolumeObserve
+	(*Bootstrap)(nil),                       // 22: waypoint.command.Bootstrap
+	(*Authority)(nil),                       // 23: waypoint.command.Authority
+	(*CA)(nil),                              // 24: waypoint.command.CA
+	(*AuthorityReplace)(nil),                // 25: waypoint.command.AuthorityReplace
+	(*AuthorityStep)(nil),                   // 26: waypoint.command.AuthorityStep
+	(*Secret)(nil),                          // 27: waypoint.command.Secret
+	(*RootKeyReplace)(nil),                  // 28: waypoint.command.RootKeyReplace
+	(*Reseal)(nil),                          // 29: waypoint.command.Reseal
+	(*Resealed)(nil),                        // 30: waypoint.command.Resealed
+	(*SecretReplace)(nil),                   // 31: waypoint.command.SecretReplace
+	(*Recover)(nil),                         // 32: waypoint.command.Recover
+	(*ManifestReport)(nil),                  // 33: waypoint.command.ManifestReport
+	(*RestoreEnd)(nil),                      // 34: waypoint.command.RestoreEnd
+	(*Restore)(nil),                         // 35: waypoint.command.Restore
+	(*Noop)(nil),                            // 36: waypoint.command.Noop
+	(*NodeUpsert)(nil),                      // 37: waypoint.command.NodeUpsert
+	(*NodeRemove)(nil),                      // 38: waypoint.command.NodeRemove
+	(*NodeVersionRaise)(nil),                // 39: waypoint.command.NodeVersionRaise
+	(*NodeLost)(nil),                        // 40: waypoint.command.NodeLost
+	(*NodeDrain)(nil),                       // 41: waypoint.command.NodeDrain
+	(*NodeURLReport)(nil),                   // 42: waypoint.command.NodeURLReport
+	(*TokenCreate)(nil),                     // 43: waypoint.command.TokenCreate
+	(*TokenRevoke)(nil),                     // 44: waypoint.command.TokenRevoke
+	(*SSOSet)(nil),                          // 45: waypoint.command.SSOSet
+	(*SSOLogin)(nil),                        // 46: waypoint.command.SSOLogin
+	(*JoinTokenUse)(nil),                    // 47: waypoint.command.JoinTokenUse
+	(*ProjectApply)(nil),                    // 48: waypoint.command.ProjectApply
+	(*SecretsUpdate)(nil),                   // 49: waypoint.command.SecretsUpdate
+	(*SecretsChange)(nil),                   // 50: waypoint.command.SecretsChange
+	(*ProjectAllow)(nil),                    // 51: waypoint.command.ProjectAllow
+	(*ProjectDestroy)(nil),                  // 52: waypoint.command.ProjectDestroy
+	(*AppDestroy)(nil),                      // 53: waypoint.command.AppDestroy
+	(*SourceReport)(nil),                    // 54: waypoint.command.SourceReport
+	(*SourceAsk)(nil),                       // 55: waypoint.command.SourceAsk
+	(*PreviewConfigure)(nil),                // 56: waypoint.command.PreviewConfigure
+	(*PreviewOpen)(nil),                     // 57: waypoint.command.PreviewOpen
+	(*PreviewDestroy)(nil),                  // 58: waypoint.command.PreviewDestroy
+	(*PreviewPrepared)(nil),                 // 59: waypoint.command.PreviewPrepared
+	(*PreviewReport)(nil),                   // 60: waypoint.command.PreviewReport
+	(*DeclinedPullRequests)(nil),            // 61: waypoint.command.DeclinedPullRequests
+	(*PreviewAdvance)(nil),                  // 62: waypoint.command.PreviewAdvance
+	(*ConfigSet)(nil),                       // 63: waypoint.command.ConfigSet
+	(*ConfigPolicySet)(nil),                 // 64: waypoint.command.ConfigPolicySet
+	(*RecipePut)(nil),                       // 65: waypoint.command.RecipePut
+	(*ForkBegin)(nil),                       // 66: waypoint.command.ForkBegin
+	(*ForkCopy)(nil),                        // 67: waypoint.command.ForkCopy
+	(*ArtifactCopy)(nil),                    // 68: waypoint.command.ArtifactCopy
+	(*ForkFinish)(nil),                      // 69: waypoint.command.ForkFinish
+	(*RestoreAdvance)(nil),                  // 70: waypoint.command.RestoreAdvance
+	(*WorkspaceForget)(nil),                 // 71: waypoint.command.WorkspaceForget
+	(*BuildCreate)(nil),                     // 72: waypoint.command.BuildCreate
+	(*BuildFinish)(nil),                     // 73: waypoint.command.BuildFinish
+	(*DeploymentCreate)(nil),                // 74: waypoint.command.DeploymentCreate
+	(*DeploymentFinish)(nil),                // 75: waypoint.command.DeploymentFinish
+	(*DeploymentDestroy)(nil),               // 76: waypoint.command.DeploymentDestroy
+	(*DeploymentRestart)(nil),               // 77: waypoint.command.DeploymentRestart
+	(*DeploymentScale)(nil),                 // 78: waypoint.command.DeploymentScale
+	(*ReleaseCreate)(nil),                   // 79: waypoint.command.ReleaseCreate
+	(*ReleaseFinish)(nil),                   // 80: waypoint.command.ReleaseFinish
+	(*InstanceAttach)(nil),                  // 81: waypoint.command.InstanceAttach
+	(*InstanceUpdate)(nil),                  // 82: waypoint.command.InstanceUpdate
+	(*DeploymentsSleep)(nil),                // 83: waypoint.command.DeploymentsSleep
+	(*DeploymentsWake)(nil),                 // 84: waypoint.command.DeploymentsWake
+	(*RestartGrant)(nil),                    // 85: waypoint.command.RestartGrant
+	(*ExecStart)(nil),                       // 86: waypoint.command.ExecStart
+	(*ExecEnd)(nil),                         // 87: waypoint.command.ExecEnd
+	(*RunnerAttach)(nil),                    // 88: waypoint.command.RunnerAttach
+	(*RunnerDetach)(nil),                    // 89: waypoint.command.RunnerDetach
+	(*SwarmSet)(nil),                        // 90: waypoint.command.SwarmSet
+	(*JobSubmit)(nil),                       // 91: waypoint.command.JobSubmit
+	(*JobAssign)(nil),                       // 92: waypoint.command.JobAssign
+	(*JobStage)(nil),                        // 93: waypoint.command.JobStage
+	(*JobFinish)(nil),                       // 94: waypoint.command.JobFinish
+	(*JobCancel)(nil),                       // 95: waypoint.command.JobCancel
+	(*JobExpire)(nil),                       // 96: waypoint.command.JobExpire
+	(*Prune)(nil),                           // 97: waypoint.command.Prune
+	(*HostnameAdd)(nil),                     // 98: waypoint.command.HostnameAdd
+	(*HostnameDelete)(nil),                  // 99: waypoint.command.HostnameDelete
+	(*LabelsReserve)(nil),                   // 100: waypoint.command.LabelsReserve
+	(*HostnameRedirect)(nil),                // 101: waypoint.command.HostnameRedirect
+	(*PathAdd)(nil),                         // 102: waypoint.command.PathAdd
+	(*PathDelete)(nil),                      // 103: waypoint.command.PathDelete
+	(*RulesSet)(nil),                        // 104: waypoint.command.RulesSet
+	(*MaintenanceSet)(nil),                  // 105: waypoint.command.MaintenanceSet
+	(*PortRangesChange)(nil),                // 106: waypoint.command.PortRangesChange
+	(*PortsReport)(nil),                     // 107: waypoint.command.PortsReport
+	(*PortResult)(nil),                      // 108: waypoint.command.PortResult
+	(*ScheduleDue)(nil),                     // 109: waypoint.command.ScheduleDue
+	(*ScheduleStart)(nil),                   // 110: waypoint.command.ScheduleStart
+	(*ScheduleStop)(nil),                    // 111: waypoint.command.ScheduleStop
+	(*ScheduleClaim)(nil),                   // 112: waypoint.command.ScheduleClaim
+	(*ScheduleReport)(nil),                  // 113: waypoint.command.ScheduleReport
+	(*URLSettingsSet)(nil),                  // 114: waypoint.command.URLSettingsSet
+	(*CertificatePut)(nil),                  // 115: waypoint.command.CertificatePut
+	(*CertificateDelete)(nil),               // 116: waypoint.command.CertificateDelete
+	(*ChallengeSet)(nil),                    // 117: waypoint.command.ChallengeSet
+	(*NotifyAdd)(nil),                       // 118: waypoint.command.NotifyAdd
+	(*NotifyRemove)(nil),                    // 119: waypoint.command.NotifyRemove
+	(*NotifyTest)(nil),                      // 120: waypoint.command.NotifyTest
+	(*NotifyAlerts)(nil),                    // 121: waypoint.command.NotifyAlerts
+	(*NotifyAttempt)(nil),                   // 122: waypoint.command.NotifyAttempt
+	(*NotifyReport)(nil),                    // 123: waypoint.command.NotifyReport
+	(*PostAttempt)(nil),                     // 124: waypoint.command.PostAttempt
+	(*PostReport)(nil),                      // 125: waypoint.command.PostReport
+	(*LockTxn)(nil),                         // 126: waypoint.command.LockTxn
+	(*LockGrant)(nil),                       // 127: waypoint.command.LockGrant
+	(*LockRevoke)(nil),                      // 128: waypoint.command.LockRevoke
+	(*LockExpire)(nil),                      // 129: waypoint.command.LockExpire
+	(*Request)(nil),                         // 130: waypoint.command.Request
+	(*Meta)(nil),                            // 131: waypoint.command.Meta
+	(*Counters)(nil),                        // 132: waypoint.command.Counters
+	(*SnapshotEnd)(nil),                     // 133: waypoint.command.SnapshotEnd
+	(*TableRows)(nil),                       // 134: waypoint.command.TableRows
+	(*MachineSettingsSet)(nil),              // 135: waypoint.command.MachineSettingsSet
+	(*MachineRegister)(nil),                 // 136: waypoint.command.MachineRegister
+	(*MachineRemove)(nil),                   // 137: waypoint.command.MachineRemove
+	(*MachineLabel)(nil),                    // 138: waypoint.command.MachineLabel
+	(*MachineReport)(nil),                   // 139: waypoint.command.MachineReport
+	(*MachineDrain)(nil),                    // 140: waypoint.command.MachineDrain
+	(*MachineResume)(nil),                   // 141: waypoint.command.MachineResume
+	(*MachineProgress)(nil),                 // 142: waypoint.command.MachineProgress
+	(*CopiesProvide)(nil),                   // 143: waypoint.command.CopiesProvide
+	(*CopiesReport)(nil),                    // 144: waypoint.command.CopiesReport
+	(*CopiesConfirmers)(nil),                // 145: waypoint.command.CopiesConfirmers
+	(*CopiesSnapshot)(nil),                  // 146: waypoint.command.CopiesSnapshot
+	(*CopiesPlaced)(nil),                    // 147: waypoint.command.CopiesPlaced
+	(*CopiesMove)(nil),                      // 148: waypoint.command.CopiesMove
+	(*CopiesRestore)(nil),                   // 149: waypoint.command.CopiesRestore
+	(*CheckpointRecord)(nil),                // 150: waypoint.command.CheckpointRecord
+	(*CopiesDeleteSnapshots)(nil),           // 151: waypoint.command.CopiesDeleteSnapshots
+	(*CopiesRemove)(nil),                    // 152: waypoint.command.CopiesRemove
+	(*CopiesAdvance)(nil),                   // 153: waypoint.command.CopiesAdvance
+	nil,                                     // 154: waypoint.command.SSOLogin.GenerationsEntry
+	(*DeploymentsSleep_Deployment)(nil),     // 155: waypoint.command.DeploymentsSleep.Deployment
+	(*RestartGrant_Instance)(nil),           // 156: waypoint.command.RestartGrant.Instance
+	nil,                                     // 157: waypoint.command.MachineReport.InstanceMemoryEntry
+	nil,                                     // 158: waypoint.command.CheckpointRecord.RoundsEntry
+	(*deploymentpb.Fence)(nil),              // 159: waypoint.deployment.Fence
+	(*checkpointpb.Volume)(nil),             // 160: waypoint.checkpoint.Volume
+	(*checkpointpb.FinishRequest)(nil),      // 161: waypoint.checkpoint.FinishRequest
+	(*checkpointpb.LeaveOutRequest)(nil),    // 162: waypoint.checkpoint.LeaveOutRequest
+	(*bucketpb.Settings)(nil),               // 163: waypoint.bucket.Settings
+	(*errpb.Error)(nil),                     // 164: waypoint.err.Error
+	(*lockpb.TxnResponse)(nil),              // 165: waypoint.lock.TxnResponse
+	(*authpb.Token)(nil),                    // 166: waypoint.auth.Token
+	(*projectpb.Project)(nil),               // 167: waypoint.project.Project
+	(*configpb.Variable)(nil),               // 168: waypoint.config.Variable
+	(*configpb.Policy)(nil),                 // 169: waypoint.config.Policy
+	(*deploymentpb.Build)(nil),              // 170: waypoint.deployment.Build
+	(*deploymentpb.Artifact)(nil),           // 171: waypoint.deployment.Artifact
+	(*deploymentpb.Deployment)(nil),         // 172: waypoint.deployment.Deployment
+	(*deploymentpb.Release)(nil),            // 173: waypoint.deployment.Release
+	(*jobpb.Job)(nil),                       // 174: waypoint.job.Job
+	(*hostnamepb.Hostname)(nil),             // 175: waypoint.hostname.Hostname
+	(*hostnamepb.Settings)(nil),             // 176: waypoint.hostname.Settings
+	(*databasepb.Backups)(nil),              // 177: waypoint.database.Backups
+	(*schedulepb.Run)(nil),                  // 178: waypoint.schedule.Run
+	(*notifypb.Target)(nil),                 // 179: waypoint.notify.Target
+	(*projectpb.Predecessor)(nil),           // 180: waypoint.project.Predecessor
+	(*machinepb.Machine)(nil),               // 181: waypoint.machine.Machine
+	(*machinepb.Settings)(nil),              // 182: waypoint.machine.Settings
+	(*copiespb.Volume)(nil),                 // 183: waypoint.copies.Volume
+	(*databasepb.Database)(nil),             // 184: waypoint.database.Database
+	(*apppb.Ref)(nil),                       // 185: waypoint.app.Ref
+	(*volumepb.Schedule)(nil),               // 186: waypoint.volume.Schedule
+	(*volumepb.ReportRequest)(nil),          // 187: waypoint.volume.ReportRequest
+	(*volumepb.ForkRequest)(nil),            // 188: waypoint.volume.ForkRequest
+	(*volumepb.DropRequest)(nil),            // 189: waypoint.volume.DropRequest
+	(*volumepb.ObserveRequest)(nil),         // 190: waypoint.volume.ObserveRequest
+	(*clusterpb.Node)(nil),                  // 191: waypoint.cluster.Node
+	(*timestamppb.Timestamp)(nil),           // 192: google.protobuf.Timestamp
+	(*configpb.Change)(nil),                 // 193: waypoint.config.Change
+	(*hostnamepb.Certificate)(nil),          // 194: waypoint.hostname.Certificate
+	(*projectpb.GeneratedSecret)(nil),       // 195: waypoint.project.GeneratedSecret
+	(*projectpb.Variable)(nil),              // 196: waypoint.project.Variable
+	(*gitpb.Source)(nil),                    // 197: waypoint.git.Source
+	(*projectpb.StoredFiles)(nil),           // 198: waypoint.project.StoredFiles
+	(*projectpb.SecretUpdate)(nil),          // 199: waypoint.project.SecretUpdate
+	(*projectpb.ChangeSecretsRequest)(nil),  // 200: waypoint.project.ChangeSecretsRequest
+	(*projectpb.AllowRequest)(nil),          // 201: waypoint.project.AllowRequest
+	(*gitpb.Report)(nil),                    // 202: waypoint.git.Report
+	(*previewpb.Settings)(nil),              // 203: waypoint.preview.Settings
+	(*previewpb.PullRequest)(nil),           // 204: waypoint.preview.PullRequest
+	(*notifypb.Declined)(nil),               // 205: waypoint.notify.Declined
+	(*recipepb.Recipe)(nil),                 // 206: waypoint.recipe.Recipe
+	(*hostnamepb.Site)(nil),                 // 207: waypoint.hostname.Site
+	(*workspacepb.AdvanceRequest)(nil),      // 208: waypoint.workspace.AdvanceRequest
+	(*deploymentpb.Instance)(nil),           // 209: waypoint.deployment.Instance
+	(deploymentpb.InstanceState)(0),         // 210: waypoint.deployment.InstanceState
+	(deploymentpb.Phase)(0),                 // 211: waypoint.deployment.Phase
+	(*execpb.Session)(nil),                  // 212: waypoint.exec.Session
+	(*execpb.Exit)(nil),                     // 213: waypoint.exec.Exit
+	(*runnerpb.Runner)(nil),                 // 214: waypoint.runner.Runner
+	(*jobpb.Spec)(nil),                      // 215: waypoint.job.Spec
+	(*jobpb.Credential)(nil),                // 216: waypoint.job.Credential
+	(*jobpb.Stage)(nil),                     // 217: waypoint.job.Stage
+	(jobpb.State)(0),                        // 218: waypoint.job.State
+	(*jobpb.Report)(nil),                    // 219: waypoint.job.Report
+	(*durationpb.Duration)(nil),             // 220: google.protobuf.Duration
+	(*hostnamepb.Rules)(nil),                // 221: waypoint.hostname.Rules
+	(*portpb.ChangeRangesRequest)(nil),      // 222: waypoint.port.ChangeRangesRequest
+	(schedulepb.State)(0),                   // 223: waypoint.schedule.State
+	(*schedulepb.Output)(nil),               // 224: waypoint.schedule.Output
+	(*hostnamepb.Challenge)(nil),            // 225: waypoint.hostname.Challenge
+	(*notifypb.Event)(nil),                  // 226: waypoint.notify.Event
+	(*notifypb.Alert)(nil),                  // 227: waypoint.notify.Alert
+	(*lockpb.TxnRequest)(nil),               // 228: waypoint.lock.TxnRequest
+	(*lockpb.Lease)(nil),                    // 229: waypoint.lock.Lease
+	(*machinepb.SetSettingsRequest)(nil),    // 230: waypoint.machine.SetSettingsRequest
+	(*machinepb.LabelRequest)(nil),          // 231: waypoint.machine.LabelRequest
+	(*machinepb.Facts)(nil),                 // 232: waypoint.machine.Facts
+	(machinepb.Drain_Reason)(0),             // 233: waypoint.machine.Drain.Reason
+	(machinepb.Drain_Phase)(0),              // 234: waypoint.machine.Drain.Phase
+	(*copiespb.ProvideRequest)(nil),         // 235: waypoint.copies.ProvideRequest
+	(*copiespb.ReportRequest)(nil),          // 236: waypoint.copies.ReportRequest
+	(*copiespb.SetConfirmersRequest)(nil),   // 237: waypoint.copies.SetConfirmersRequest
+	(*copiespb.TakeSnapshotRequest)(nil),    // 238: waypoint.copies.TakeSnapshotRequest
+	(*copiespb.PlacedRequest)(nil),          // 239: waypoint.copies.PlacedRequest
+	(*copiespb.MoveRequest)(nil),            // 240: waypoint.copies.MoveRequest
+	(*copiespb.RestoreRequest)(nil),         // 241: waypoint.copies.RestoreRequest
+	(*checkpointpb.Checkpoint)(nil),         // 242: waypoint.checkpoint.Checkpoint
+	(*copiespb.DeleteSnapshotsRequest)(nil), // 243: waypoint.copies.DeleteSnapshotsRequest
+	(*copiespb.RemoveRequest)(nil),          // 244: waypoint.copies.RemoveRequest
+	(*copiespb.Round)(nil),                  // 245: waypoint.copies.Round
 }
 var file_api_commandpb_command_proto_depIdxs = []int32{
 	2,   // 0: waypoint.command.Entry.commands:type_name -> waypoint.command.Command
-	18,  // 1: waypoint.command.Command.bootstrap:type_name -> waypoint.command.Bootstrap
-	32,  // 2: waypoint.command.Command.noop:type_name -> waypoint.command.Noop
-	33,  // 3: waypoint.command.Command.node_upsert:type_name -> waypoint.command.NodeUpsert
-	34,  // 4: waypoint.command.Command.node_remove:type_name -> waypoint.command.NodeRemove
-	35,  // 5: waypoint.command.Command.node_version_raise:type_name -> waypoint.command.NodeVersionRaise
-	36,  // 6: waypoint.command.Command.node_lost:type_name -> waypoint.command.NodeLost
-	37,  // 7: waypoint.command.Command.node_drain:type_name -> waypoint.command.NodeDrain
-	38,  // 8: waypoint.command.Command.node_url_report:type_name -> waypoint.command.NodeURLReport
-	28,  // 9: waypoint.command.Command.recover:type_name -> waypoint.command.Recover
-	31,  // 10: waypoint.command.Command.restore:type_name -> waypoint.command.Restore
-	27,  // 11: waypoint.command.Command.secret_replace:type_name -> waypoint.command.SecretReplace
-	24,  // 12: waypoint.command.Command.root_key_replace:type_name -> waypoint.command.RootKeyReplace
-	25,  // 13: waypoint.command.Command.reseal:type_name -> waypoint.command.Reseal
-	21,  // 14: waypoint.command.Command.authority_replace:type_name -> waypoint.command.AuthorityReplace
-	22,  // 15: waypoint.command.Command.authority_step:type_name -> waypoint.command.AuthorityStep
-	39,  // 16: waypoint.command.Command.token_create:type_name -> waypoint.command.TokenCreate
-	40,  // 17: waypoint.command.Command.token_revoke:type_name -> waypoint.command.TokenRevoke
-	43,  // 18: waypoint.command.Command.join_token_use:type_name -> waypoint.command.JoinTokenUse
-	41,  // 19: waypoint.command.Command.sso_set:type_name -> waypoint.command.SSOSet
-	42,  // 20: waypoint.command.Command.sso_login:type_name -> waypoint.command.SSOLogin
-	44,  // 21: waypoint.command.Command.project_apply:type_name -> waypoint.command.ProjectApply
-	48,  // 22: waypoint.command.Command.project_destroy:type_name -> waypoint.command.ProjectDestroy
-	49,  // 23: waypoint.command.Command.app_destroy:type_name -> waypoint.command.AppDestroy
-	45,  // 24: waypoint.command.Command.secrets_update:type_name -> waypoint.command.SecretsUpdate
-	46,  // 25: waypoint.command.Command.secrets_change:type_name -> waypoint.command.SecretsChange
-	61,  // 26: waypoint.command.Command.recipe_put:type_name -> waypoint.command.RecipePut
-	62,  // 27: waypoint.command.Command.fork_begin:type_name -> waypoint.command.ForkBegin
-	63,  // 28: waypoint.command.Command.fork_copy:type_name -> waypoint.command.ForkCopy
-	65,  // 29: waypoint.command.Command.fork_finish:type_name -> waypoint.command.ForkFinish
-	66,  // 30: waypoint.command.Command.restore_advance:type_name -> waypoint.command.RestoreAdvance
-	67,  // 31: waypoint.command.Command.workspace_forget:type_name -> waypoint.command.WorkspaceForget
-	50,  // 32: waypoint.command.Command.source_report:type_name -> waypoint.command.SourceReport
-	51,  // 33: waypoint.command.Command.source_ask:type_name -> waypoint.command.SourceAsk
-	52,  // 34: waypoint.command.Command.preview_configure:type_name -> waypoint.command.PreviewConfigure
-	53,  // 35: waypoint.command.Command.preview_open:type_name -> waypoint.command.PreviewOpen
-	54,  // 36: waypoint.command.Command.preview_destroy:type_name -> waypoint.command.PreviewDestroy
-	55,  // 37: waypoint.command.Command.preview_prepared:type_name -> waypoint.command.PreviewPrepared
-	56,  // 38: waypoint.command.Command.preview_report:type_name -> waypoint.command.PreviewReport
-	58,  // 39: waypoint.command.Command.preview_advance:type_name -> waypoint.command.PreviewAdvance
-	59,  // 40: waypoint.command.Command.config_set:type_name -> waypoint.command.ConfigSet
-	60,  // 41: waypoint.command.Command.config_policy_set:type_name -> waypoint.command.ConfigPolicySet
-	68,  // 42: waypoint.command.Command.build_create:type_name -> waypoint.command.BuildCreate
-	69,  // 43: waypoint.command.Command.build_finish:type_name -> waypoint.command.BuildFinish
-	70,  // 44: waypoint.command.Command.deployment_create:type_name -> waypoint.command.DeploymentCreate
-	71,  // 45: waypoint.command.Command.deployment_finish:type_name -> waypoint.command.DeploymentFinish
-	72,  // 46: waypoint.command.Command.deployment_destroy:type_name -> waypoint.command.DeploymentDestroy
-	75,  // 47: waypoint.command.Command.release_create:type_name -> waypoint.command.ReleaseCreate
-	76,  // 48: waypoint.command.Command.release_finish:type_name -> waypoint.command.ReleaseFinish
-	73,  // 49: waypoint.command.Command.deployment_restart:type_name -> waypoint.command.DeploymentRestart
-	74,  // 50: waypoint.command.Command.deployment_scale:type_name -> waypoint.command.DeploymentScale
-	79,  // 51: waypoint.command.Command.deployments_sleep:type_name -> waypoint.command.DeploymentsSleep
-	80,  // 52: waypoint.command.Command.deployments_wake:type_name -> waypoint.command.DeploymentsWake
-	77,  // 53: waypoint.command.Command.instance_attach:type_name -> waypoint.command.InstanceAttach
-	78,  // 54: waypoint.command.Command.instance_update:type_name -> waypoint.command.InstanceUpdate
-	81,  // 55: waypoint.command.Command.restart_grant:type_name -> waypoint.command.RestartGrant
-	82,  // 56: waypoint.command.Command.exec_start:type_name -> waypoint.command.ExecStart
-	83,  // 57: waypoint.command.Command.exec_end:type_name -> waypoint.command.ExecEnd
-	84,  // 58: waypoint.command.Command.runner_attach:type_name -> waypoint.command.RunnerAttach
-	85,  // 59: waypoint.command.Command.runner_detach:type_name -> waypoint.command.RunnerDetach
-	86,  // 60: waypoint.command.Command.swarm_set:type_name -> waypoint.command.SwarmSet
-	87,  // 61: waypoint.command.Command.job_submit:type_name -> waypoint.command.JobSubmit
-	88,  // 62: waypoint.command.Command.job_assign:type_name -> waypoint.command.JobAssign
-	89,  // 63: waypoint.command.Command.job_stage:type_name -> waypoint.command.JobStage
-	90,  // 64: waypoint.command.Command.job_finish:type_name -> waypoint.command.JobFinish
-	91,  // 65: waypoint.command.Command.job_cancel:type_name -> waypoint.command.JobCancel
-	92,  // 66: waypoint.command.Command.job_expire:type_name -> waypoint.command.JobExpire
-	93,  // 67: waypoint.command.Command.prune:type_name -> waypoint.command.Prune
-	94,  // 68: waypoint.command.Command.hostname_add:type_name -> waypoint.command.HostnameAdd
-	95,  // 69: waypoint.command.Command.hostname_delete:type_name -> waypoint.command.HostnameDelete
-	110, // 70: waypoint.command.Command.url_settings_set:type_name -> waypoint.command.URLSettingsSet
-	111, // 71: waypoint.command.Command.certificate_put:type_name -> waypoint.command.CertificatePut
-	112, // 72: waypoint.command.Command.certificate_delete:type_name -> waypoint.command.CertificateDelete
-	113, // 73: waypoint.command.Command.challenge_set:type_name -> waypoint.command.ChallengeSet
-	12,  // 74: waypoint.command.Command.volume_configure:type_name -> waypoint.command.VolumeConfigure
-	14,  // 75: waypoint.command.Command.volume_report:type_name -> waypoint.command.VolumeReport
-	17,  // 76: waypoint.command.Command.volume_observe:type_name -> waypoint.command.VolumeObserve
-	15,  // 77: waypoint.command.Command.volume_fork:type_name -> waypoint.command.VolumeFork
-	16,  // 78: waypoint.command.Command.volumes_drop:type_name -> waypoint.command.VolumesDrop
-	122, // 79: waypoint.command.Command.lock_txn:type_name -> waypoint.command.LockTxn
-	123, // 80: waypoint.command.Command.lock_grant:type_name -> waypoint.command.LockGrant
-	124, // 81: waypoint.command.Command.lock_revoke:type_name -> waypoint.command.LockRevoke
-	125, // 82: waypoint.command.Command.lock_expire:type_name -> waypoint.command.LockExpire
-	6,   // 83: waypoint.command.Command.database_apply:type_name -> waypoint.command.DatabaseApply
-	7,   // 84: waypoint.command.Command.database_delete:type_name -> waypoint.command.DatabaseDelete
-	9,   // 85: waypoint.command.Command.database_request:type_name -> waypoint.command.DatabaseRequest
-	10,  // 86: waypoint.command.Command.database_report:type_name -> waypoint.command.DatabaseReport
-	11,  // 87: waypoint.command.Command.database_release:type_name -> waypoint.command.DatabaseRelease
-	8,   // 88: waypoint.command.Command.database_replace:type_name -> waypoint.command.DatabaseReplace
-	97,  // 89: waypoint.command.Command.hostname_redirect:type_name -> waypoint.command.HostnameRedirect
-	98,  // 90: waypoint.command.Command.path_add:type_name -> waypoint.command.PathAdd
-	99,  // 91: waypoint.command.Command.path_delete:type_name -> waypoint.command.PathDelete
-	100, // 92: waypoint.command.Command.rules_set:type_name -> waypoint.command.RulesSet
-	101, // 93: waypoint.command.Command.maintenance_set:type_name -> waypoint.command.MaintenanceSet
-	96,  // 94: waypoint.command.Command.labels_reserve:type_name -> waypoint.command.LabelsReserve
-	105, // 95: waypoint.command.Command.schedule_due:type_name -> waypoint.command.ScheduleDue
-	106, // 96: waypoint.command.Command.schedule_start:type_name -> waypoint.command.ScheduleStart
-	107, // 97: waypoint.command.Command.schedule_stop:type_name -> waypoint.command.ScheduleStop
-	108, // 98: waypoint.command.Command.schedule_claim:type_name -> waypoint.command.ScheduleClaim
-	109, // 99: waypoint.command.Command.schedule_report:type_name -> waypoint.command.ScheduleReport
-	114, // 100: waypoint.command.Command.notify_add:type_name -> waypoint.command.NotifyAdd
-	115, // 101: waypoint.command.Command.notify_remove:type_name -> waypoint.command.NotifyRemove
-	116, // 102: waypoint.command.Command.notify_test:type_name -> waypoint.command.NotifyTest
-	117, // 103: waypoint.command.Command.notify_alerts:type_name -> waypoint.command.NotifyAlerts
-	118, // 104: waypoint.command.Command.notify_attempt:type_name -> waypoint.command.NotifyAttempt
-	119, // 105: waypoint.command.Command.notify_report:type_name -> waypoint.command.NotifyReport
-	120, // 106: waypoint.command.Command.post_attempt:type_name -> waypoint.command.PostAttempt
-	121, // 107: waypoint.command.Command.post_report:type_name -> waypoint.command.PostReport
-	131, // 108: waypoint.command.Command.machine_settings_set:type_name -> waypoint.command.MachineSettingsSet
-	29,  // 109: waypoint.command.Command.manifest_report:type_name -> waypoint.command.ManifestReport
-	30,  // 110: waypoint.command.Command.restore_end:type_name -> waypoint.command.RestoreEnd
-	132, // 111: waypoint.command.Command.machine_register:type_name -> waypoint.command.MachineRegister
-	133, // 112: waypoint.command.Command.machine_remove:type_name -> waypoint.command.MachineRemove
-	135, // 113: waypoint.command.Command.machine_report:type_name -> waypoint.command.MachineReport
-	136, // 114: waypoint.command.Command.machine_drain:type_name -> waypoint.command.MachineDrain
-	137, // 115: waypoint.command.Command.machine_resume:type_name -> waypoint.command.MachineResume
-	138, // 116: waypoint.command.Command.machine_progress:type_name -> waypoint.command.MachineProgress
-	139, // 117: waypoint.command.Command.copies_provide:type_name -> waypoint.command.CopiesProvide
-	140, // 118: waypoint.command.Command.copies_report:type_name -> waypoint.command.CopiesReport
-	141, // 119: waypoint.command.Command.copies_confirmers:type_name -> waypoint.command.CopiesConfirmers
-	142, // 120: waypoint.command.Command.copies_snapshot:type_name -> waypoint.command.CopiesSnapshot
-	143, // 121: waypoint.command.Command.copies_placed:type_name -> waypoint.command.CopiesPlaced
-	144, // 122: waypoint.command.Command.copies_move:type_name -> waypoint.command.CopiesMove
-	145, // 123: waypoint.command.Command.copies_restore:type_name -> waypoint.command.CopiesRestore
-	148, // 124: waypoint.command.Command.copies_remove:type_name -> waypoint.command.CopiesRemove
-	149, // 125: waypoint.command.Command.copies_advance:type_name -> waypoint.command.CopiesAdvance
-	147, // 126: waypoint.command.Command.copies_delete_snapshots:type_name -> waypoint.command.CopiesDeleteSnapshots
-	146, // 127: waypoint.command.Command.checkpoint_record:type_name -> waypoint.command.CheckpointRecord
-	3,   // 128: waypoint.command.Command.bucket_set:type_name -> waypoint.command.BucketSet
-	47,  // 129: waypoint.command.Command.project_allow:type_name -> waypoint.command.ProjectAllow
-	134, // 130: waypoint.command.Command.machine_label:type_name -> waypoint.command.MachineLabel
-	102, // 131: waypoint.command.Command.port_ranges_change:type_name -> waypoint.command.PortRangesChange
-	103, // 132: waypoint.command.Command.ports_report:type_name -> waypoint.command.PortsReport
-	155, // 133: waypoint.command.BucketSet.settings:type_name -> waypoint.bucket.Settings
-	156, // 134: waypoint.command.Result.error:type_name -> waypoint.err.Error
-	5,   // 135: waypoint.command.Result.rows:type_name -> waypoint.command.Rows
-	157, // 136: waypoint.command.Result.lock:type_name -> waypoint.lock.TxnResponse
-	158, // 137: waypoint.command.Rows.token:type_name -> waypoint.auth.Token
-	159, // 138: waypoint.command.Rows.project:type_name -> waypoint.project.Project
-	160, // 139: waypoint.command.Rows.variables:type_name -> waypoint.config.Variable
-	161, // 140: waypoint.command.Rows.policy:type_name -> waypoint.config.Policy
-	162, // 141: waypoint.command.Rows.build:type_name -> waypoint.deployment.Build
-	163, // 142: waypoint.command.Rows.artifact:type_name -> waypoint.deployment.Artifact
-	164, // 143: waypoint.command.Rows.deployment:type_name -> waypoint.deployment.Deployment
-	165, // 144: waypoint.command.Rows.release:type_name -> waypoint.deployment.Release
-	166, // 145: waypoint.command.Rows.job:type_name -> waypoint.job.Job
-	167, // 146: waypoint.command.Rows.hostname:type_name -> waypoint.hostname.Hostname
-	168, // 147: waypoint.command.Rows.url_settings:type_name -> waypoint.hostname.Settings
-	169, // 148: waypoint.command.Rows.database_backups:type_name -> waypoint.database.Backups
-	170, // 149: waypoint.command.Rows.schedule_run:type_name -> waypoint.schedule.Run
-	171, // 150: waypoint.command.Rows.notify_target:type_name -> waypoint.notify.Target
-	172, // 151: waypoint.command.Rows.predecessor:type_name -> waypoint.project.Predecessor
-	173, // 152: waypoint.command.Rows.machine:type_name -> waypoint.machine.Machine
-	174, // 153: waypoint.command.Rows.machine_settings:type_name -> waypoint.machine.Settings
-	175, // 154: waypoint.command.Rows.copies:type_name -> waypoint.copies.Volume
-	176, // 155: waypoint.command.DatabaseApply.fence:type_name -> waypoint.deployment.Fence
-	177, // 156: waypoint.command.DatabaseApply.database:type_name -> waypoint.database.Database
-	158, // 157: waypoint.command.DatabaseApply.entrypoint_token:type_name -> waypoint.auth.Token
-	158, // 158: waypoint.command.DatabaseApply.lock_token:type_name -> waypoint.auth.Token
-	176, // 159: waypoint.command.DatabaseDelete.fence:type_name -> waypoint.deployment.Fence
-	176, // 160: waypoint.command.DatabaseReplace.fence:type_name -> waypoint.deployment.Fence
-	178, // 161: waypoint.command.VolumeConfigure.app:type_name -> waypoint.app.Ref
-	176, // 162: waypoint.command.VolumeConfigure.fence:type_name -> waypoint.deployment.Fence
-	13,  // 163: waypoint.command.VolumeConfigure.schedules:type_name -> waypoint.command.VolumeSchedule
-	179, // 164: waypoint.command.VolumeSchedule.schedule:type_name -> waypoint.volume.Schedule
-	180, // 165: waypoint.command.VolumeReport.report:type_name -> waypoint.volume.ReportRequest
-	181, // 166: waypoint.command.VolumeFork.request:type_name -> waypoint.volume.ForkRequest
-	182, // 167: waypoint.command.VolumesDrop.request:type_name -> waypoint.volume.DropRequest
-	183, // 168: waypoint.command.VolumeObserve.observation:type_name -> waypoint.volume.ObserveRequest
-	184, // 169: waypoint.command.Bootstrap.node:type_name -> waypoint.cluster.Node
-	23,  // 170: waypoint.command.Bootstrap.secrets:type_name -> waypoint.command.Secret
-	158, // 171: waypoint.command.Bootstrap.token:type_name -> waypoint.auth.Token
-	20,  // 172: waypoint.command.Bootstrap.authority:type_name -> waypoint.command.CA
-	20,  // 173: waypoint.command.Authority.current:type_name -> waypoint.command.CA
-	20,  // 174: waypoint.command.Authority.next:type_name -> waypoint.command.CA
-	20,  // 175: waypoint.command.Authority.older:type_name -> waypoint.command.CA
-	185, // 176: waypoint.command.CA.since:type_name -> google.protobuf.Timestamp
-	0,   // 177: waypoint.command.AuthorityStep.step:type_name -> waypoint.command.AuthorityStep.Step
-	20,  // 178: waypoint.command.AuthorityStep.next:type_name -> waypoint.command.CA
-	26,  // 179: waypoint.command.Reseal.values:type_name -> waypoint.command.Resealed
-	184, // 180: waypoint.command.Recover.node:type_name -> waypoint.cluster.Node
-	185, // 181: waypoint.command.ManifestReport.taken_at:type_name -> google.protobuf.Timestamp
-	159, // 182: waypoint.command.Restore.projects:type_name -> waypoint.project.Project
-	168, // 183: waypoint.command.Restore.url_settings:type_name -> waypoint.hostname.Settings
-	167, // 184: waypoint.command.Restore.hostnames:type_name -> waypoint.hostname.Hostname
-	186, // 185: waypoint.command.Restore.variables:type_name -> waypoint.config.Change
-	187, // 186: waypoint.command.Restore.certificates:type_name -> waypoint.hostname.Certificate
-	128, // 187: waypoint.command.Restore.counters:type_name -> waypoint.command.Counters
-	162, // 188: waypoint.command.Restore.builds:type_name -> waypoint.deployment.Build
-	163, // 189: waypoint.command.Restore.artifacts:type_name -> waypoint.deployment.Artifact
-	188, // 190: waypoint.command.Restore.generated_secrets:type_name -> waypoint.project.GeneratedSecret
-	184, // 191: waypoint.command.NodeUpsert.node:type_name -> waypoint.cluster.Node
-	158, // 192: waypoint.command.TokenCreate.token:type_name -> waypoint.auth.Token
-	158, // 193: waypoint.command.SSOLogin.token:type_name -> waypoint.auth.Token
-	150, // 194: waypoint.command.SSOLogin.generations:type_name -> waypoint.command.SSOLogin.GenerationsEntry
-	184, // 195: waypoint.command.JoinTokenUse.node:type_name -> waypoint.cluster.Node
-	189, // 196: waypoint.command.ProjectApply.variables:type_name -> waypoint.project.Variable
-	189, // 197: waypoint.command.ProjectApply.preview_variables:type_name -> waypoint.project.Variable
-	190, // 198: waypoint.command.ProjectApply.source:type_name -> waypoint.git.Source
-	191, // 199: waypoint.command.ProjectApply.files:type_name -> waypoint.project.StoredFiles
-	192, // 200: waypoint.command.SecretsUpdate.updates:type_name -> waypoint.project.SecretUpdate
-	193, // 201: waypoint.command.SecretsChange.request:type_name -> waypoint.project.ChangeSecretsRequest
-	194, // 202: waypoint.command.ProjectAllow.request:type_name -> waypoint.project.AllowRequest
-	195, // 203: waypoint.command.SourceReport.report:type_name -> waypoint.git.Report
-	196, // 204: waypoint.command.PreviewConfigure.settings:type_name -> waypoint.preview.Settings
-	197, // 205: waypoint.command.PreviewOpen.pull_request:type_name -> waypoint.preview.PullRequest
-	197, // 206: waypoint.command.PreviewReport.open:type_name -> waypoint.preview.PullRequest
-	57,  // 207: waypoint.command.PreviewReport.declined:type_name -> waypoint.command.DeclinedPullRequests
-	198, // 208: waypoint.command.DeclinedPullRequests.all:type_name -> waypoint.notify.Declined
-	186, // 209: waypoint.command.ConfigSet.changes:type_name -> waypoint.config.Change
-	161, // 210: waypoint.command.ConfigPolicySet.policy:type_name -> waypoint.config.Policy
-	176, // 211: waypoint.command.RecipePut.fence:type_name -> waypoint.deployment.Fence
-	199, // 212: waypoint.command.RecipePut.recipe:type_name -> waypoint.recipe.Recipe
-	186, // 213: waypoint.command.ForkCopy.variables:type_name -> waypoint.config.Change
-	192, // 214: waypoint.command.ForkCopy.secrets:type_name -> waypoint.project.SecretUpdate
-	200, // 215: waypoint.command.ForkCopy.sites:type_name -> waypoint.hostname.Site
-	64,  // 216: waypoint.command.ForkCopy.artifacts:type_name -> waypoint.command.ArtifactCopy
-	201, // 217: waypoint.command.RestoreAdvance.request:type_name -> waypoint.workspace.AdvanceRequest
-	162, // 218: waypoint.command.BuildCreate.build:type_name -> waypoint.deployment.Build
-	176, // 219: waypoint.command.BuildFinish.fence:type_name -> waypoint.deployment.Fence
-	163, // 220: waypoint.command.BuildFinish.artifact:type_name -> waypoint.deployment.Artifact
-	164, // 221: waypoint.command.DeploymentCreate.deployment:type_name -> waypoint.deployment.Deployment
-	158, // 222: waypoint.command.DeploymentCreate.token:type_name -> waypoint.auth.Token
-	176, // 223: waypoint.command.DeploymentFinish.fence:type_name -> waypoint.deployment.Fence
-	176, // 224: waypoint.command.DeploymentDestroy.fence:type_name -> waypoint.deployment.Fence
-	176, // 225: waypoint.command.DeploymentScale.fence:type_name -> waypoint.deployment.Fence
-	165, // 226: waypoint.command.ReleaseCreate.release:type_name -> waypoint.deployment.Release
-	176, // 227: waypoint.command.ReleaseFinish.fence:type_name -> waypoint.deployment.Fence
-	202, // 228: waypoint.command.InstanceAttach.instance:type_name -> waypoint.deployment.Instance
-	203, // 229: waypoint.command.InstanceUpdate.state:type_name -> waypoint.deployment.InstanceState
-	204, // 230: waypoint.command.InstanceUpdate.phase:type_name -> waypoint.deployment.Phase
-	151, // 231: waypoint.command.DeploymentsSleep.deployments:type_name -> waypoint.command.DeploymentsSleep.Deployment
-	152, // 232: waypoint.command.RestartGrant.instances:type_name -> waypoint.command.RestartGrant.Instance
-	205, // 233: waypoint.command.ExecStart.session:type_name -> waypoint.exec.Session
-	185, // 234: waypoint.command.ExecEnd.ended_at:type_name -> google.protobuf.Timestamp
-	206, // 235: waypoint.command.ExecEnd.exit:type_name -> waypoint.exec.Exit
-	207, // 236: waypoint.command.RunnerAttach.runner:type_name -> waypoint.runner.Runner
-	176, // 237: waypoint.command.SwarmSet.fence:type_name -> waypoint.deployment.Fence
-	208, // 238: waypoint.command.JobSubmit.spec:type_name -> waypoint.job.Spec
-	209, // 239: waypoint.command.JobAssign.credential:type_name -> waypoint.job.Credential
-	176, // 240: waypoint.command.JobStage.fence:type_name -> waypoint.deployment.Fence
-	210, // 241: waypoint.command.JobStage.stage:type_name -> waypoint.job.Stage
-	176, // 242: waypoint.command.JobFinish.fence:type_name -> waypoint.deployment.Fence
-	211, // 243: waypoint.command.JobFinish.state:type_name -> waypoint.job.State
-	212, // 244: waypoint.command.JobFinish.report:type_name -> waypoint.job.Report
-	176, // 245: waypoint.command.JobExpire.fence:type_name -> waypoint.deployment.Fence
-	213, // 246: waypoint.command.Prune.instance_age:type_name -> google.protobuf.Duration
-	178, // 247: waypoint.command.Prune.apps:type_name -> waypoint.app.Ref
-	167, // 248: waypoint.command.HostnameAdd.hostname:type_name -> waypoint.hostname.Hostname
-	178, // 249: waypoint.command.LabelsReserve.app:type_name -> waypoint.app.Ref
-	176, // 250: waypoint.command.LabelsReserve.fence:type_name -> waypoint.deployment.Fence
-	167, // 251: waypoint.command.HostnameRedirect.hostname:type_name -> waypoint.hostname.Hostname
-	178, // 252: waypoint.command.PathAdd.app:type_name -> waypoint.app.Ref
-	178, // 253: waypoint.command.RulesSet.app:type_name -> waypoint.app.Ref
-	176, // 254: waypoint.command.RulesSet.fence:type_name -> waypoint.deployment.Fence
-	214, // 255: waypoint.command.RulesSet.rules:type_name -> waypoint.hostname.Rules
-	178, // 256: waypoint.command.MaintenanceSet.app:type_name -> waypoint.app.Ref
-	213, // 257: waypoint.command.MaintenanceSet.retry_after:type_name -> google.protobuf.Duration
-	215, // 258: waypoint.command.PortRangesChange.change:type_name -> waypoint.port.ChangeRangesRequest
-	104, // 259: waypoint.command.PortsReport.ports:type_name -> waypoint.command.PortResult
-	178, // 260: waypoint.command.ScheduleDue.app:type_name -> waypoint.app.Ref
-	185, // 261: waypoint.command.ScheduleDue.due_at:type_name -> google.protobuf.Timestamp
-	185, // 262: waypoint.command.ScheduleDue.until:type_name -> google.protobuf.Timestamp
-	178, // 263: waypoint.command.ScheduleStart.app:type_name -> waypoint.app.Ref
-	178, // 264: waypoint.command.ScheduleStop.app:type_name -> waypoint.app.Ref
-	216, // 265: waypoint.command.ScheduleReport.state:type_name -> waypoint.schedule.State
-	217, // 266: waypoint.command.ScheduleReport.output:type_name -> waypoint.schedule.Output
-	168, // 267: waypoint.command.URLSettingsSet.settings:type_name -> waypoint.hostname.Settings
-	187, // 268: waypoint.command.CertificatePut.certificate:type_name -> waypoint.hostname.Certificate
-	218, // 269: waypoint.command.ChallengeSet.challenge:type_name -> waypoint.hostname.Challenge
-	171, // 270: waypoint.command.NotifyAdd.target:type_name -> waypoint.notify.Target
-	219, // 271: waypoint.command.NotifyTest.event:type_name -> waypoint.notify.Event
-	220, // 272: waypoint.command.NotifyAlerts.alerts:type_name -> waypoint.notify.Alert
-	185, // 273: waypoint.command.NotifyAttempt.retry_at:type_name -> google.protobuf.Timestamp
-	185, // 274: waypoint.command.NotifyAttempt.paced_until:type_name -> google.protobuf.Timestamp
-	185, // 275: waypoint.command.NotifyReport.retry_at:type_name -> google.protobuf.Timestamp
-	185, // 276: waypoint.command.PostAttempt.retry_at:type_name -> google.protobuf.Timestamp
-	185, // 277: waypoint.command.PostReport.retry_at:type_name -> google.protobuf.Timestamp
-	185, // 278: waypoint.command.PostReport.post_retry_at:type_name -> google.protobuf.Timestamp
-	221, // 279: waypoint.command.LockTxn.txn:type_name -> waypoint.lock.TxnRequest
-	222, // 280: waypoint.command.LockExpire.leases:type_name -> waypoint.lock.Lease
-	4,   // 281: waypoint.command.Request.result:type_name -> waypoint.command.Result
-	185, // 282: waypoint.command.Request.at:type_name -> google.protobuf.Timestamp
-	178, // 283: waypoint.command.Counters.app:type_name -> waypoint.app.Ref
-	185, // 284: waypoint.command.Counters.active_at:type_name -> google.protobuf.Timestamp
-	185, // 285: waypoint.command.Counters.created_at:type_name -> google.protobuf.Timestamp
-	130, // 286: waypoint.command.SnapshotEnd.tables:type_name -> waypoint.command.TableRows
-	223, // 287: waypoint.command.MachineSettingsSet.change:type_name -> waypoint.machine.SetSettingsRequest
-	173, // 288: waypoint.command.MachineRegister.machine:type_name -> waypoint.machine.Machine
-	158, // 289: waypoint.command.MachineRegister.token:type_name -> waypoint.auth.Token
-	224, // 290: waypoint.command.MachineLabel.request:type_name -> waypoint.machine.LabelRequest
-	225, // 291: waypoint.command.MachineReport.facts:type_name -> waypoint.machine.Facts
-	153, // 292: waypoint.command.MachineReport.instance_memory:type_name -> waypoint.command.MachineReport.InstanceMemoryEntry
-	226, // 293: waypoint.command.MachineDrain.reason:type_name -> waypoint.machine.Drain.Reason
-	227, // 294: waypoint.command.MachineProgress.phase:type_name -> waypoint.machine.Drain.Phase
-	228, // 295: waypoint.command.CopiesProvide.request:type_name -> waypoint.copies.ProvideRequest
-	229, // 296: waypoint.command.CopiesReport.request:type_name -> waypoint.copies.ReportRequest
-	230, // 297: waypoint.command.CopiesConfirmers.request:type_name -> waypoint.copies.SetConfirmersRequest
-	231, // 298: waypoint.command.CopiesSnapshot.request:type_name -> waypoint.copies.TakeSnapshotRequest
-	232, // 299: waypoint.command.CopiesPlaced.request:type_name -> waypoint.copies.PlacedRequest
-	233, // 300: waypoint.command.CopiesMove.request:type_name -> waypoint.copies.MoveRequest
-	234, // 301: waypoint.command.CopiesRestore.request:type_name -> waypoint.copies.RestoreRequest
-	176, // 302: waypoint.command.CheckpointRecord.fence:type_name -> waypoint.deployment.Fence
-	235, // 303: waypoint.command.CheckpointRecord.checkpoint:type_name -> waypoint.checkpoint.Checkpoint
-	154, // 304: waypoint.command.CheckpointRecord.rounds:type_name -> waypoint.command.CheckpointRecord.RoundsEntry
-	236, // 305: waypoint.command.CopiesDeleteSnapshots.request:type_name -> waypoint.copies.DeleteSnapshotsRequest
-	237, // 306: waypoint.command.CopiesRemove.request:type_name -> waypoint.copies.RemoveRequest
-	238, // 307: waypoint.command.CheckpointRecord.RoundsEntry.value:type_name -> waypoint.copies.Round
-	308, // [308:308] is the sub-list for method output_type
-	308, // [308:308] is the sub-list for method input_type
-	308, // [308:308] is the sub-list for extension type_name
-	308, // [308:308] is the sub-list for extension extendee
-	0,   // [0:308] is the sub-list for field type_name
+	22,  // 1: waypoint.command.Command.bootstrap:type_name -> waypoint.command.Bootstrap
+	36,  // 2: waypoint.command.Command.noop:type_name -> waypoint.command.Noop
+	37,  // 3: waypoint.command.Command.node_upsert:type_name -> waypoint.command.NodeUpsert
+	38,  // 4: waypoint.command.Command.node_remove:type_name -> waypoint.command.NodeRemove
+	39,  // 5: waypoint.command.Command.node_version_raise:type_name -> waypoint.command.NodeVersionRaise
+	40,  // 6: waypoint.command.Command.node_lost:type_name -> waypoint.command.NodeLost
+	41,  // 7: waypoint.command.Command.node_drain:type_name -> waypoint.command.NodeDrain
+	42,  // 8: waypoint.command.Command.node_url_report:type_name -> waypoint.command.NodeURLReport
+	32,  // 9: waypoint.command.Command.recover:type_name -> waypoint.command.Recover
+	35,  // 10: waypoint.command.Command.restore:type_name -> waypoint.command.Restore
+	31,  // 11: waypoint.command.Command.secret_replace:type_name -> waypoint.command.SecretReplace
+	28,  // 12: waypoint.command.Command.root_key_replace:type_name -> waypoint.command.RootKeyReplace
+	29,  // 13: waypoint.command.Command.reseal:type_name -> waypoint.command.Reseal
+	25,  // 14: waypoint.command.Command.authority_replace:type_name -> waypoint.command.AuthorityReplace
+	26,  // 15: waypoint.command.Command.authority_step:type_name -> waypoint.command.AuthorityStep
+	43,  // 16: waypoint.command.Command.token_create:type_name -> waypoint.command.TokenCreate
+	44,  // 17: waypoint.command.Command.token_revoke:type_name -> waypoint.command.TokenRevoke
+	47,  // 18: waypoint.command.Command.join_token_use:type_name -> waypoint.command.JoinTokenUse
+	45,  // 19: waypoint.command.Command.sso_set:type_name -> waypoint.command.SSOSet
+	46,  // 20: waypoint.command.Command.sso_login:type_name -> waypoint.command.SSOLogin
+	48,  // 21: waypoint.command.Command.project_apply:type_name -> waypoint.command.ProjectApply
+	52,  // 22: waypoint.command.Command.project_destroy:type_name -> waypoint.command.ProjectDestroy
+	53,  // 23: waypoint.command.Command.app_destroy:type_name -> waypoint.command.AppDestroy
+	49,  // 24: waypoint.command.Command.secrets_update:type_name -> waypoint.command.SecretsUpdate
+	50,  // 25: waypoint.command.Command.secrets_change:type_name -> waypoint.command.SecretsChange
+	65,  // 26: waypoint.command.Command.recipe_put:type_name -> waypoint.command.RecipePut
+	66,  // 27: waypoint.command.Command.fork_begin:type_name -> waypoint.command.ForkBegin
+	67,  // 28: waypoint.command.Command.fork_copy:type_name -> waypoint.command.ForkCopy
+	69,  // 29: waypoint.command.Command.fork_finish:type_name -> waypoint.command.ForkFinish
+	70,  // 30: waypoint.command.Command.restore_advance:type_name -> waypoint.command.RestoreAdvance
+	71,  // 31: waypoint.command.Command.workspace_forget:type_name -> waypoint.command.WorkspaceForget
+	54,  // 32: waypoint.command.Command.source_report:type_name -> waypoint.command.SourceReport
+	55,  // 33: waypoint.command.Command.source_ask:type_name -> waypoint.command.SourceAsk
+	56,  // 34: waypoint.command.Command.preview_configure:type_name -> waypoint.command.PreviewConfigure
+	57,  // 35: waypoint.command.Command.preview_open:type_name -> waypoint.command.PreviewOpen
+	58,  // 36: waypoint.command.Command.preview_destroy:type_name -> waypoint.command.PreviewDestroy
+	59,  // 37: waypoint.command.Command.preview_prepared:type_name -> waypoint.command.PreviewPrepared
+	60,  // 38: waypoint.command.Command.preview_report:type_name -> waypoint.command.PreviewReport
+	62,  // 39: waypoint.command.Command.preview_advance:type_name -> waypoint.command.PreviewAdvance
+	63,  // 40: waypoint.command.Command.config_set:type_name -> waypoint.command.ConfigSet
+	64,  // 41: waypoint.command.Command.config_policy_set:type_name -> waypoint.command.ConfigPolicySet
+	72,  // 42: waypoint.command.Command.build_create:type_name -> waypoint.command.BuildCreate
+	73,  // 43: waypoint.command.Command.build_finish:type_name -> waypoint.command.BuildFinish
+	74,  // 44: waypoint.command.Command.deployment_create:type_name -> waypoint.command.DeploymentCreate
+	75,  // 45: waypoint.command.Command.deployment_finish:type_name -> waypoint.command.DeploymentFinish
+	76,  // 46: waypoint.command.Command.deployment_destroy:type_name -> waypoint.command.DeploymentDestroy
+	79,  // 47: waypoint.command.Command.release_create:type_name -> waypoint.command.ReleaseCreate
+	80,  // 48: waypoint.command.Command.release_finish:type_name -> waypoint.command.ReleaseFinish
+	77,  // 49: waypoint.command.Command.deployment_restart:type_name -> waypoint.command.DeploymentRestart
+	78,  // 50: waypoint.command.Command.deployment_scale:type_name -> waypoint.command.DeploymentScale
+	83,  // 51: waypoint.command.Command.deployments_sleep:type_name -> waypoint.command.DeploymentsSleep
+	84,  // 52: waypoint.command.Command.deployments_wake:type_name -> waypoint.command.DeploymentsWake
+	81,  // 53: waypoint.command.Command.instance_attach:type_name -> waypoint.command.InstanceAttach
+	82,  // 54: waypoint.command.Command.instance_update:type_name -> waypoint.command.InstanceUpdate
+	85,  // 55: waypoint.command.Command.restart_grant:type_name -> waypoint.command.RestartGrant
+	86,  // 56: waypoint.command.Command.exec_start:type_name -> waypoint.command.ExecStart
+	87,  // 57: waypoint.command.Command.exec_end:type_name -> waypoint.command.ExecEnd
+	88,  // 58: waypoint.command.Command.runner_attach:type_name -> waypoint.command.RunnerAttach
+	89,  // 59: waypoint.command.Command.runner_detach:type_name -> waypoint.command.RunnerDetach
+	90,  // 60: waypoint.command.Command.swarm_set:type_name -> waypoint.command.SwarmSet
+	91,  // 61: waypoint.command.Command.job_submit:type_name -> waypoint.command.JobSubmit
+	92,  // 62: waypoint.command.Command.job_assign:type_name -> waypoint.command.JobAssign
+	93,  // 63: waypoint.command.Command.job_stage:type_name -> waypoint.command.JobStage
+	94,  // 64: waypoint.command.Command.job_finish:type_name -> waypoint.command.JobFinish
+	95,  // 65: waypoint.command.Command.job_cancel:type_name -> waypoint.command.JobCancel
+	96,  // 66: waypoint.command.Command.job_expire:type_name -> waypoint.command.JobExpire
+	97,  // 67: waypoint.command.Command.prune:type_name -> waypoint.command.Prune
+	98,  // 68: waypoint.command.Command.hostname_add:type_name -> waypoint.command.HostnameAdd
+	99,  // 69: waypoint.command.Command.hostname_delete:type_name -> waypoint.command.HostnameDelete
+	114, // 70: waypoint.command.Command.url_settings_set:type_name -> waypoint.command.URLSettingsSet
+	115, // 71: waypoint.command.Command.certificate_put:type_name -> waypoint.command.CertificatePut
+	116, // 72: waypoint.command.Command.certificate_delete:type_name -> waypoint.command.CertificateDelete
+	117, // 73: waypoint.command.Command.challenge_set:type_name -> waypoint.command.ChallengeSet
+	16,  // 74: waypoint.command.Command.volume_configure:type_name -> waypoint.command.VolumeConfigure
+	18,  // 75: waypoint.command.Command.volume_report:type_name -> waypoint.command.VolumeReport
+	21,  // 76: waypoint.command.Command.volume_observe:type_name -> waypoint.command.VolumeObserve
+	19,  // 77: waypoint.command.Command.volume_fork:type_name -> waypoint.command.VolumeFork
+	20,  // 78: waypoint.command.Command.volumes_drop:type_name -> waypoint.command.VolumesDrop
+	126, // 79: waypoint.command.Command.lock_txn:type_name -> waypoint.command.LockTxn
+	127, // 80: waypoint.command.Command.lock_grant:type_name -> waypoint.command.LockGrant
+	128, // 81: waypoint.command.Command.lock_revoke:type_name -> waypoint.command.LockRevoke
+	129, // 82: waypoint.command.Command.lock_expire:type_name -> waypoint.command.LockExpire
+	10,  // 83: waypoint.command.Command.database_apply:type_name -> waypoint.command.DatabaseApply
+	11,  // 84: waypoint.command.Command.database_delete:type_name -> waypoint.command.DatabaseDelete
+	13,  // 85: waypoint.command.Command.database_request:type_name -> waypoint.command.DatabaseRequest
+	14,  // 86: waypoint.command.Command.database_report:type_name -> waypoint.command.DatabaseReport
+	15,  // 87: waypoint.command.Command.database_release:type_name -> waypoint.command.DatabaseRelease
+	12,  // 88: waypoint.command.Command.database_replace:type_name -> waypoint.command.DatabaseReplace
+	101, // 89: waypoint.command.Command.hostname_redirect:type_name -> waypoint.command.HostnameRedirect
+	102, // 90: waypoint.command.Command.path_add:type_name -> waypoint.command.PathAdd
+	103, // 91: waypoint.command.Command.path_delete:type_name -> waypoint.command.PathDelete
+	104, // 92: waypoint.command.Command.rules_set:type_name -> waypoint.command.RulesSet
+	105, // 93: waypoint.command.Command.maintenance_set:type_name -> waypoint.command.MaintenanceSet
+	100, // 94: waypoint.command.Command.labels_reserve:type_name -> waypoint.command.LabelsReserve
+	109, // 95: waypoint.command.Command.schedule_due:type_name -> waypoint.command.ScheduleDue
+	110, // 96: waypoint.command.Command.schedule_start:type_name -> waypoint.command.ScheduleStart
+	111, // 97: waypoint.command.Command.schedule_stop:type_name -> waypoint.command.ScheduleStop
+	112, // 98: waypoint.command.Command.schedule_claim:type_name -> waypoint.command.ScheduleClaim
+	113, // 99: waypoint.command.Command.schedule_report:type_name -> waypoint.command.ScheduleReport
+	118, // 100: waypoint.command.Command.notify_add:type_name -> waypoint.command.NotifyAdd
+	119, // 101: waypoint.command.Command.notify_remove:type_name -> waypoint.command.NotifyRemove
+	120, // 102: waypoint.command.Command.notify_test:type_name -> waypoint.command.NotifyTest
+	121, // 103: waypoint.command.Command.notify_alerts:type_name -> waypoint.command.NotifyAlerts
+	122, // 104: waypoint.command.Command.notify_attempt:type_name -> waypoint.command.NotifyAttempt
+	123, // 105: waypoint.command.Command.notify_report:type_name -> waypoint.command.NotifyReport
+	124, // 106: waypoint.command.Command.post_attempt:type_name -> waypoint.command.PostAttempt
+	125, // 107: waypoint.command.Command.post_report:type_name -> waypoint.command.PostReport
+	135, // 108: waypoint.command.Command.machine_settings_set:type_name -> waypoint.command.MachineSettingsSet
+	33,  // 109: waypoint.command.Command.manifest_report:type_name -> waypoint.command.ManifestReport
+	34,  // 110: waypoint.command.Command.restore_end:type_name -> waypoint.command.RestoreEnd
+	136, // 111: waypoint.command.Command.machine_register:type_name -> waypoint.command.MachineRegister
+	137, // 112: waypoint.command.Command.machine_remove:type_name -> waypoint.command.MachineRemove
+	139, // 113: waypoint.command.Command.machine_report:type_name -> waypoint.command.MachineReport
+	140, // 114: waypoint.command.Command.machine_drain:type_name -> waypoint.command.MachineDrain
+	141, // 115: waypoint.command.Command.machine_resume:type_name -> waypoint.command.MachineResume
+	142, // 116: waypoint.command.Command.machine_progress:type_name -> waypoint.command.MachineProgress
+	143, // 117: waypoint.command.Command.copies_provide:type_name -> waypoint.command.CopiesProvide
+	144, // 118: waypoint.command.Command.copies_report:type_name -> waypoint.command.CopiesReport
+	145, // 119: waypoint.command.Command.copies_confirmers:type_name -> waypoint.command.CopiesConfirmers
+	146, // 120: waypoint.command.Command.copies_snapshot:type_name -> waypoint.command.CopiesSnapshot
+	147, // 121: waypoint.command.Command.copies_placed:type_name -> waypoint.command.CopiesPlaced
+	148, // 122: waypoint.command.Command.copies_move:type_name -> waypoint.command.CopiesMove
+	149, // 123: waypoint.command.Command.copies_restore:type_name -> waypoint.command.CopiesRestore
+	152, // 124: waypoint.command.Command.copies_remove:type_name -> waypoint.command.CopiesRemove
+	153, // 125: waypoint.command.Command.copies_advance:type_name -> waypoint.command.CopiesAdvance
+	151, // 126: waypoint.command.Command.copies_delete_snapshots:type_name -> waypoint.command.CopiesDeleteSnapshots
+	150, // 127: waypoint.command.Command.checkpoint_record:type_name -> waypoint.command.CheckpointRecord
+	7,   // 128: waypoint.command.Command.bucket_set:type_name -> waypoint.command.BucketSet
+	51,  // 129: waypoint.command.Command.project_allow:type_name -> waypoint.command.ProjectAllow
+	3,   // 130: waypoint.command.Command.checkpoint_save_volume:type_name -> waypoint.command.CheckpointSaveVolume
+	4,   // 131: waypoint.command.Command.checkpoint_finish:type_name -> waypoint.command.CheckpointFinish
+	5,   // 132: waypoint.command.Command.checkpoints_forget:type_name -> waypoint.command.CheckpointsForget
+	6,   // 133: waypoint.command.Command.volumes_leave_out:type_name -> waypoint.command.VolumesLeaveOut
+	138, // 134: waypoint.command.Command.machine_label:type_name -> waypoint.command.MachineLabel
+	106, // 135: waypoint.command.Command.port_ranges_change:type_name -> waypoint.command.PortRangesChange
+	107, // 136: waypoint.command.Command.ports_report:type_name -> waypoint.command.PortsReport
+	159, // 137: waypoint.command.CheckpointSaveVolume.fence:type_name -> waypoint.deployment.Fence
+	160, // 138: waypoint.command.CheckpointSaveVolume.volume:type_name -> waypoint.checkpoint.Volume
+	161, // 139: waypoint.command.CheckpointFinish.request:type_name -> waypoint.checkpoint.FinishRequest
+	162, // 140: waypoint.command.VolumesLeaveOut.request:type_name -> waypoint.checkpoint.LeaveOutRequest
+	163, // 141: waypoint.command.BucketSet.settings:type_name -> waypoint.bucket.Settings
+	164, // 142: waypoint.command.Result.error:type_name -> waypoint.err.Error
+	9,   // 143: waypoint.command.Result.rows:type_name -> waypoint.command.Rows
+	165, // 144: waypoint.command.Result.lock:type_name -> waypoint.lock.TxnResponse
+	166, // 145: waypoint.command.Rows.token:type_name -> waypoint.auth.Token
+	167, // 146: waypoint.command.Rows.project:type_name -> waypoint.project.Project
+	168, // 147: waypoint.command.Rows.variables:type_name -> waypoint.config.Variable
+	169, // 148: waypoint.command.Rows.policy:type_name -> waypoint.config.Policy
+	170, // 149: waypoint.command.Rows.build:type_name -> waypoint.deployment.Build
+	171, // 150: waypoint.command.Rows.artifact:type_name -> waypoint.deployment.Artifact
+	172, // 151: waypoint.command.Rows.deployment:type_name -> waypoint.deployment.Deployment
+	173, // 152: waypoint.command.Rows.release:type_name -> waypoint.deployment.Release
+	174, // 153: waypoint.command.Rows.job:type_name -> waypoint.job.Job
+	175, // 154: waypoint.command.Rows.hostname:type_name -> waypoint.hostname.Hostname
+	176, // 155: waypoint.command.Rows.url_settings:type_name -> waypoint.hostname.Settings
+	177, // 156: waypoint.command.Rows.database_backups:type_name -> waypoint.database.Backups
+	178, // 157: waypoint.command.Rows.schedule_run:type_name -> waypoint.schedule.Run
+	179, // 158: waypoint.command.Rows.notify_target:type_name -> waypoint.notify.Target
+	180, // 159: waypoint.command.Rows.predecessor:type_name -> waypoint.project.Predecessor
+	181, // 160: waypoint.command.Rows.machine:type_name -> waypoint.machine.Machine
+	182, // 161: waypoint.command.Rows.machine_settings:type_name -> waypoint.machine.Settings
+	183, // 162: waypoint.command.Rows.copies:type_name -> waypoint.copies.Volume
+	159, // 163: waypoint.command.DatabaseApply.fence:type_name -> waypoint.deployment.Fence
+	184, // 164: waypoint.command.DatabaseApply.database:type_name -> waypoint.database.Database
+	166, // 165: waypoint.command.DatabaseApply.entrypoint_token:type_name -> waypoint.auth.Token
+	166, // 166: waypoint.command.DatabaseApply.lock_token:type_name -> waypoint.auth.Token
+	159, // 167: waypoint.command.DatabaseDelete.fence:type_name -> waypoint.deployment.Fence
+	159, // 168: waypoint.command.DatabaseReplace.fence:type_name -> waypoint.deployment.Fence
+	185, // 169: waypoint.command.VolumeConfigure.app:type_name -> waypoint.app.Ref
+	159, // 170: waypoint.command.VolumeConfigure.fence:type_name -> waypoint.deployment.Fence
+	17,  // 171: waypoint.command.VolumeConfigure.schedules:type_name -> waypoint.command.VolumeSchedule
+	186, // 172: waypoint.command.VolumeSchedule.schedule:type_name -> waypoint.volume.Schedule
+	187, // 173: waypoint.command.VolumeReport.report:type_name -> waypoint.volume.ReportRequest
+	188, // 174: waypoint.command.VolumeFork.request:type_name -> waypoint.volume.ForkRequest
+	189, // 175: waypoint.command.VolumesDrop.request:type_name -> waypoint.volume.DropRequest
+	190, // 176: waypoint.command.VolumeObserve.observation:type_name -> waypoint.volume.ObserveRequest
+	191, // 177: waypoint.command.Bootstrap.node:type_name -> waypoint.cluster.Node
+	27,  // 178: waypoint.command.Bootstrap.secrets:type_name -> waypoint.command.Secret
+	166, // 179: waypoint.command.Bootstrap.token:type_name -> waypoint.auth.Token
+	24,  // 180: waypoint.command.Bootstrap.authority:type_name -> waypoint.command.CA
+	24,  // 181: waypoint.command.Authority.current:type_name -> waypoint.command.CA
+	24,  // 182: waypoint.command.Authority.next:type_name -> waypoint.command.CA
+	24,  // 183: waypoint.command.Authority.older:type_name -> waypoint.command.CA
+	192, // 184: waypoint.command.CA.since:type_name -> google.protobuf.Timestamp
+	0,   // 185: waypoint.command.AuthorityStep.step:type_name -> waypoint.command.AuthorityStep.Step
+	24,  // 186: waypoint.command.AuthorityStep.next:type_name -> waypoint.command.CA
+	30,  // 187: waypoint.command.Reseal.values:type_name -> waypoint.command.Resealed
+	191, // 188: waypoint.command.Recover.node:type_name -> waypoint.cluster.Node
+	192, // 189: waypoint.command.ManifestReport.taken_at:type_name -> google.protobuf.Timestamp
+	167, // 190: waypoint.command.Restore.projects:type_name -> waypoint.project.Project
+	176, // 191: waypoint.command.Restore.url_settings:type_name -> waypoint.hostname.Settings
+	175, // 192: waypoint.command.Restore.hostnames:type_name -> waypoint.hostname.Hostname
+	193, // 193: waypoint.command.Restore.variables:type_name -> waypoint.config.Change
+	194, // 194: waypoint.command.Restore.certificates:type_name -> waypoint.hostname.Certificate
+	132, // 195: waypoint.command.Restore.counters:type_name -> waypoint.command.Counters
+	170, // 196: waypoint.command.Restore.builds:type_name -> waypoint.deployment.Build
+	171, // 197: waypoint.command.Restore.artifacts:type_name -> waypoint.deployment.Artifact
+	195, // 198: waypoint.command.Restore.generated_secrets:type_name -> waypoint.project.GeneratedSecret
+	191, // 199: waypoint.command.NodeUpsert.node:type_name -> waypoint.cluster.Node
+	166, // 200: waypoint.command.TokenCreate.token:type_name -> waypoint.auth.Token
+	166, // 201: waypoint.command.SSOLogin.token:type_name -> waypoint.auth.Token
+	154, // 202: waypoint.command.SSOLogin.generations:type_name -> waypoint.command.SSOLogin.GenerationsEntry
+	191, // 203: waypoint.command.JoinTokenUse.node:type_name -> waypoint.cluster.Node
+	196, // 204: waypoint.command.ProjectApply.variables:type_name -> waypoint.project.Variable
+	196, // 205: waypoint.command.ProjectApply.preview_variables:type_name -> waypoint.project.Variable
+	197, // 206: waypoint.command.ProjectApply.source:type_name -> waypoint.git.Source
+	198, // 207: waypoint.command.ProjectApply.files:type_name -> waypoint.project.StoredFiles
+	199, // 208: waypoint.command.SecretsUpdate.updates:type_name -> waypoint.project.SecretUpdate
+	200, // 209: waypoint.command.SecretsChange.request:type_name -> waypoint.project.ChangeSecretsRequest
+	201, // 210: waypoint.command.ProjectAllow.request:type_name -> waypoint.project.AllowRequest
+	202, // 211: waypoint.command.SourceReport.report:type_name -> waypoint.git.Report
+	203, // 212: waypoint.command.PreviewConfigure.settings:type_name -> waypoint.preview.Settings
+	204, // 213: waypoint.command.PreviewOpen.pull_request:type_name -> waypoint.preview.PullRequest
+	204, // 214: waypoint.command.PreviewReport.open:type_name -> waypoint.preview.PullRequest
+	61,  // 215: waypoint.command.PreviewReport.declined:type_name -> waypoint.command.DeclinedPullRequests
+	205, // 216: waypoint.command.DeclinedPullRequests.all:type_name -> waypoint.notify.Declined
+	193, // 217: waypoint.command.ConfigSet.changes:type_name -> waypoint.config.Change
+	169, // 218: waypoint.command.ConfigPolicySet.policy:type_name -> waypoint.config.Policy
+	159, // 219: waypoint.command.RecipePut.fence:type_name -> waypoint.deployment.Fence
+	206, // 220: waypoint.command.RecipePut.recipe:type_name -> waypoint.recipe.Recipe
+	193, // 221: waypoint.command.ForkCopy.variables:type_name -> waypoint.config.Change
+	199, // 222: waypoint.command.ForkCopy.secrets:type_name -> waypoint.project.SecretUpdate
+	207, // 223: waypoint.command.ForkCopy.sites:type_name -> waypoint.hostname.Site
+	68,  // 224: waypoint.command.ForkCopy.artifacts:type_name -> waypoint.command.ArtifactCopy
+	208, // 225: waypoint.command.RestoreAdvance.request:type_name -> waypoint.workspace.AdvanceRequest
+	170, // 226: waypoint.command.BuildCreate.build:type_name -> waypoint.deployment.Build
+	159, // 227: waypoint.command.BuildFinish.fence:type_name -> waypoint.deployment.Fence
+	171, // 228: waypoint.command.BuildFinish.artifact:type_name -> waypoint.deployment.Artifact
+	172, // 229: waypoint.command.DeploymentCreate.deployment:type_name -> waypoint.deployment.Deployment
+	166, // 230: waypoint.command.DeploymentCreate.token:type_name -> waypoint.auth.Token
+	159, // 231: waypoint.command.DeploymentFinish.fence:type_name -> waypoint.deployment.Fence
+	159, // 232: waypoint.command.DeploymentDestroy.fence:type_name -> waypoint.deployment.Fence
+	159, // 233: waypoint.command.DeploymentScale.fence:type_name -> waypoint.deployment.Fence
+	173, // 234: waypoint.command.ReleaseCreate.release:type_name -> waypoint.deployment.Release
+	159, // 235: waypoint.command.ReleaseFinish.fence:type_name -> waypoint.deployment.Fence
+	209, // 236: waypoint.command.InstanceAttach.instance:type_name -> waypoint.deployment.Instance
+	210, // 237: waypoint.command.InstanceUpdate.state:type_name -> waypoint.deployment.InstanceState
+	211, // 238: waypoint.command.InstanceUpdate.phase:type_name -> waypoint.deployment.Phase
+	155, // 239: waypoint.command.DeploymentsSleep.deployments:type_name -> waypoint.command.DeploymentsSleep.Deployment
+	156, // 240: waypoint.command.RestartGrant.instances:type_name -> waypoint.command.RestartGrant.Instance
+	212, // 241: waypoint.command.ExecStart.session:type_name -> waypoint.exec.Session
+	192, // 242: waypoint.command.ExecEnd.ended_at:type_name -> google.protobuf.Timestamp
+	213, // 243: waypoint.command.ExecEnd.exit:type_name -> waypoint.exec.Exit
+	214, // 244: waypoint.command.RunnerAttach.runner:type_name -> waypoint.runner.Runner
+	159, // 245: waypoint.command.SwarmSet.fence:type_name -> waypoint.deployment.Fence
+	215, // 246: waypoint.command.JobSubmit.spec:type_name -> waypoint.job.Spec
+	216, // 247: waypoint.command.JobAssign.credential:type_name -> waypoint.job.Credential
+	159, // 248: waypoint.command.JobStage.fence:type_name -> waypoint.deployment.Fence
+	217, // 249: waypoint.command.JobStage.stage:type_name -> waypoint.job.Stage
+	159, // 250: waypoint.command.JobFinish.fence:type_name -> waypoint.deployment.Fence
+	218, // 251: waypoint.command.JobFinish.state:type_name -> waypoint.job.State
+	219, // 252: waypoint.command.JobFinish.report:type_name -> waypoint.job.Report
+	159, // 253: waypoint.command.JobExpire.fence:type_name -> waypoint.deployment.Fence
+	220, // 254: waypoint.command.Prune.instance_age:type_name -> google.protobuf.Duration
+	185, // 255: waypoint.command.Prune.apps:type_name -> waypoint.app.Ref
+	175, // 256: waypoint.command.HostnameAdd.hostname:type_name -> waypoint.hostname.Hostname
+	185, // 257: waypoint.command.LabelsReserve.app:type_name -> waypoint.app.Ref
+	159, // 258: waypoint.command.LabelsReserve.fence:type_name -> waypoint.deployment.Fence
+	175, // 259: waypoint.command.HostnameRedirect.hostname:type_name -> waypoint.hostname.Hostname
+	185, // 260: waypoint.command.PathAdd.app:type_name -> waypoint.app.Ref
+	185, // 261: waypoint.command.RulesSet.app:type_name -> waypoint.app.Ref
+	159, // 262: waypoint.command.RulesSet.fence:type_name -> waypoint.deployment.Fence
+	221, // 263: waypoint.command.RulesSet.rules:type_name -> waypoint.hostname.Rules
+	185, // 264: waypoint.command.MaintenanceSet.app:type_name -> waypoint.app.Ref
+	220, // 265: waypoint.command.MaintenanceSet.retry_after:type_name -> google.protobuf.Duration
+	222, // 266: waypoint.command.PortRangesChange.change:type_name -> waypoint.port.ChangeRangesRequest
+	108, // 267: waypoint.command.PortsReport.ports:type_name -> waypoint.command.PortResult
+	185, // 268: waypoint.command.ScheduleDue.app:type_name -> waypoint.app.Ref
+	192, // 269: waypoint.command.ScheduleDue.due_at:type_name -> google.protobuf.Timestamp
+	192, // 270: waypoint.command.ScheduleDue.until:type_name -> google.protobuf.Timestamp
+	185, // 271: waypoint.command.ScheduleStart.app:type_name -> waypoint.app.Ref
+	185, // 272: waypoint.command.ScheduleStop.app:type_name -> waypoint.app.Ref
+	223, // 273: waypoint.command.ScheduleReport.state:type_name -> waypoint.schedule.State
+	224, // 274: waypoint.command.ScheduleReport.output:type_name -> waypoint.schedule.Output
+	176, // 275: waypoint.command.URLSettingsSet.settings:type_name -> waypoint.hostname.Settings
+	194, // 276: waypoint.command.CertificatePut.certificate:type_name -> waypoint.hostname.Certificate
+	225, // 277: waypoint.command.ChallengeSet.challenge:type_name -> waypoint.hostname.Challenge
+	179, // 278: waypoint.command.NotifyAdd.target:type_name -> waypoint.notify.Target
+	226, // 279: waypoint.command.NotifyTest.event:type_name -> waypoint.notify.Event
+	227, // 280: waypoint.command.NotifyAlerts.alerts:type_name -> waypoint.notify.Alert
+	192, // 281: waypoint.command.NotifyAttempt.retry_at:type_name -> google.protobuf.Timestamp
+	192, // 282: waypoint.command.NotifyAttempt.paced_until:type_name -> google.protobuf.Timestamp
+	192, // 283: waypoint.command.NotifyReport.retry_at:type_name -> google.protobuf.Timestamp
+	192, // 284: waypoint.command.PostAttempt.retry_at:type_name -> google.protobuf.Timestamp
+	192, // 285: waypoint.command.PostReport.retry_at:type_name -> google.protobuf.Timestamp
+	192, // 286: waypoint.command.PostReport.post_retry_at:type_name -> google.protobuf.Timestamp
+	228, // 287: waypoint.command.LockTxn.txn:type_name -> waypoint.lock.TxnRequest
+	229, // 288: waypoint.command.LockExpire.leases:type_name -> waypoint.lock.Lease
+	8,   // 289: waypoint.command.Request.result:type_name -> waypoint.command.Result
+	192, // 290: waypoint.command.Request.at:type_name -> google.protobuf.Timestamp
+	185, // 291: waypoint.command.Counters.app:type_name -> waypoint.app.Ref
+	192, // 292: waypoint.command.Counters.active_at:type_name -> google.protobuf.Timestamp
+	192, // 293: waypoint.command.Counters.created_at:type_name -> google.protobuf.Timestamp
+	134, // 294: waypoint.command.SnapshotEnd.tables:type_name -> waypoint.command.TableRows
+	230, // 295: waypoint.command.MachineSettingsSet.change:type_name -> waypoint.machine.SetSettingsRequest
+	181, // 296: waypoint.command.MachineRegister.machine:type_name -> waypoint.machine.Machine
+	166, // 297: waypoint.command.MachineRegister.token:type_name -> waypoint.auth.Token
+	231, // 298: waypoint.command.MachineLabel.request:type_name -> waypoint.machine.LabelRequest
+	232, // 299: waypoint.command.MachineReport.facts:type_name -> waypoint.machine.Facts
+	157, // 300: waypoint.command.MachineReport.instance_memory:type_name -> waypoint.command.MachineReport.InstanceMemoryEntry
+	233, // 301: waypoint.command.MachineDrain.reason:type_name -> waypoint.machine.Drain.Reason
+	234, // 302: waypoint.command.MachineProgress.phase:type_name -> waypoint.machine.Drain.Phase
+	235, // 303: waypoint.command.CopiesProvide.request:type_name -> waypoint.copies.ProvideRequest
+	236, // 304: waypoint.command.CopiesReport.request:type_name -> waypoint.copies.ReportRequest
+	237, // 305: waypoint.command.CopiesConfirmers.request:type_name -> waypoint.copies.SetConfirmersRequest
+	238, // 306: waypoint.command.CopiesSnapshot.request:type_name -> waypoint.copies.TakeSnapshotRequest
+	239, // 307: waypoint.command.CopiesPlaced.request:type_name -> waypoint.copies.PlacedRequest
+	240, // 308: waypoint.command.CopiesMove.request:type_name -> waypoint.copies.MoveRequest
+	241, // 309: waypoint.command.CopiesRestore.request:type_name -> waypoint.copies.RestoreRequest
+	159, // 310: waypoint.command.CheckpointRecord.fence:type_name -> waypoint.deployment.Fence
+	242, // 311: waypoint.command.CheckpointRecord.checkpoint:type_name -> waypoint.checkpoint.Checkpoint
+	158, // 312: waypoint.command.CheckpointRecord.rounds:type_name -> waypoint.command.CheckpointRecord.RoundsEntry
+	243, // 313: waypoint.command.CopiesDeleteSnapshots.request:type_name -> waypoint.copies.DeleteSnapshotsRequest
+	244, // 314: waypoint.command.CopiesRemove.request:type_name -> waypoint.copies.RemoveRequest
+	245, // 315: waypoint.command.CheckpointRecord.RoundsEntry.value:type_name -> waypoint.copies.Round
+	316, // [316:316] is the sub-list for method output_type
+	316, // [316:316] is the sub-list for method input_type
+	316, // [316:316] is the sub-list for extension type_name
+	316, // [316:316] is the sub-list for extension extendee
+	0,   // [0:316] is the sub-list for field type_name
 }
 
 func init() { file_api_commandpb_command_proto_init() }
@@ -12712,25 +12990,29 @@ func file_api_commandpb_command_proto_init() {
 		(*Command_CheckpointRecord)(nil),
 		(*Command_BucketSet)(nil),
 		(*Command_ProjectAllow)(nil),
+		(*Command_CheckpointSaveVolume)(nil),
+		(*Command_CheckpointFinish)(nil),
+		(*Command_CheckpointsForget)(nil),
+		(*Command_VolumesLeaveOut)(nil),
 		(*Command_MachineLabel)(nil),
 		(*Command_PortRangesChange)(nil),
 		(*Command_PortsReport)(nil),
 	}
-	file_api_commandpb_command_proto_msgTypes[43].OneofWrappers = []any{}
-	file_api_commandpb_command_proto_msgTypes[55].OneofWrappers = []any{
+	file_api_commandpb_command_proto_msgTypes[47].OneofWrappers = []any{}
+	file_api_commandpb_command_proto_msgTypes[59].OneofWrappers = []any{
 		(*PreviewReport_Open)(nil),
 		(*PreviewReport_Gone)(nil),
 		(*PreviewReport_Problem)(nil),
 		(*PreviewReport_Declined)(nil),
 	}
-	file_api_commandpb_command_proto_msgTypes[108].OneofWrappers = []any{}
+	file_api_commandpb_command_proto_msgTypes[112].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_commandpb_command_proto_rawDesc), len(file_api_commandpb_command_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   154,
+			NumMessages:   158,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

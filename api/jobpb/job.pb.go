@@ -753,6 +753,8 @@ type CheckpointWork struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// id may name a checkpoint of another workspace of the project. The job's workspace then becomes a fork.
 	Id string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	// save marks a part of a backup, which saves the checkpoint's files of its volume.
+	Save bool `protobuf:"varint,610,opt,name=save,proto3" json:"save,omitempty"`
 	// newest restores each database to the end of its archive, although the workspace has files too.
 	Newest bool `protobuf:"varint,2,opt,name=newest,proto3" json:"newest,omitempty"`
 	// isolated keeps the apps of the fork from reaching anything outside.
@@ -803,6 +805,13 @@ func (x *CheckpointWork) GetId() string {
 		return x.Id
 	}
 	return ""
+}
+
+func (x *CheckpointWork) GetSave() bool {
+	if x != nil {
+		return x.Save
+	}
+	return false
 }
 
 func (x *CheckpointWork) GetNewest() bool {
@@ -2370,9 +2379,10 @@ const file_api_jobpb_job_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1aB\n" +
 	"\x14SealedVariablesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\fR\x05value:\x028\x01\"\xc2\x02\n" +
+	"\x05value\x18\x02 \x01(\fR\x05value:\x028\x01\"\xd7\x02\n" +
 	"\x0eCheckpointWork\x12\x0e\n" +
-	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12\x13\n" +
+	"\x04save\x18\xe2\x04 \x01(\bR\x04save\x12\x16\n" +
 	"\x06newest\x18\x02 \x01(\bR\x06newest\x12\x1a\n" +
 	"\bisolated\x18\x03 \x01(\bR\bisolated\x12\x19\n" +
 	"\areplace\x18\xf6\x04 \x01(\bR\areplace\x12 \n" +

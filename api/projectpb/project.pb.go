@@ -89,17 +89,19 @@ func (Restore_Phase) EnumDescriptor() ([]byte, []int) {
 
 // Project is a named set of apps.
 type Project struct {
-	state               protoimpl.MessageState `protogen:"open.v1"`
-	Name                string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	Version             uint64                 `protobuf:"varint,2,opt,name=version,proto3" json:"version,omitempty"` // counts changes of this object from 1 up
-	CreatedAt           *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=created_at,json=createdAt,proto3" json:"created_at,omitempty"`
-	UpdatedAt           *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=updated_at,json=updatedAt,proto3" json:"updated_at,omitempty"`
-	Apps                []*App                 `protobuf:"bytes,5,rep,name=apps,proto3" json:"apps,omitempty"`                                                            // sorted by name
-	Variables           []*Variable            `protobuf:"bytes,6,rep,name=variables,proto3" json:"variables,omitempty"`                                                  // sorted by name
-	PreviewVariables    []*Variable            `protobuf:"bytes,450,rep,name=preview_variables,json=previewVariables,proto3" json:"preview_variables,omitempty"`          // values that only previews get, sorted by name; since node version 5
-	Source              *gitpb.Source          `protobuf:"bytes,7,opt,name=source,proto3" json:"source,omitempty"`                                                        // unset: users send the project's folder
-	Volumes             []*deploymentpb.Volume `protobuf:"bytes,8,rep,name=volumes,proto3" json:"volumes,omitempty"`                                                      // sorted by workspace and name
-	Backups             []*volumepb.Backups    `protobuf:"bytes,20,rep,name=backups,proto3" json:"backups,omitempty"`                                                     // of the volumes, only in the state
+	state            protoimpl.MessageState `protogen:"open.v1"`
+	Name             string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Version          uint64                 `protobuf:"varint,2,opt,name=version,proto3" json:"version,omitempty"` // counts changes of this object from 1 up
+	CreatedAt        *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=created_at,json=createdAt,proto3" json:"created_at,omitempty"`
+	UpdatedAt        *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=updated_at,json=updatedAt,proto3" json:"updated_at,omitempty"`
+	Apps             []*App                 `protobuf:"bytes,5,rep,name=apps,proto3" json:"apps,omitempty"`                                                   // sorted by name
+	Variables        []*Variable            `protobuf:"bytes,6,rep,name=variables,proto3" json:"variables,omitempty"`                                         // sorted by name
+	PreviewVariables []*Variable            `protobuf:"bytes,450,rep,name=preview_variables,json=previewVariables,proto3" json:"preview_variables,omitempty"` // values that only previews get, sorted by name; since node version 5
+	Source           *gitpb.Source          `protobuf:"bytes,7,opt,name=source,proto3" json:"source,omitempty"`                                               // unset: users send the project's folder
+	Volumes          []*deploymentpb.Volume `protobuf:"bytes,8,rep,name=volumes,proto3" json:"volumes,omitempty"`                                             // sorted by workspace and name
+	Backups          []*volumepb.Backups    `protobuf:"bytes,20,rep,name=backups,proto3" json:"backups,omitempty"`                                            // of the volumes, only in the state
+	// left_out_volumes say "backup = false". They have only a workspace and a name. Only in the state; since node version 6.
+	LeftOutVolumes      []*deploymentpb.Volume `protobuf:"bytes,610,rep,name=left_out_volumes,json=leftOutVolumes,proto3" json:"left_out_volumes,omitempty"`
 	Allowances          *Allowances            `protobuf:"bytes,280,opt,name=allowances,proto3" json:"allowances,omitempty"`                                              // unset: the project is older than node version 5, and no admin has changed them
 	SourceConfined      bool                   `protobuf:"varint,560,opt,name=source_confined,json=sourceConfined,proto3" json:"source_confined,omitempty"`               // a limited token has set source, so the jobs for its pushes are confined; since node version 6
 	Files               *StoredFiles           `protobuf:"bytes,290,opt,name=files,proto3" json:"files,omitempty"`                                                        // never together with source; since node version 5
@@ -207,6 +209,13 @@ func (x *Project) GetVolumes() []*deploymentpb.Volume {
 func (x *Project) GetBackups() []*volumepb.Backups {
 	if x != nil {
 		return x.Backups
+	}
+	return nil
+}
+
+func (x *Project) GetLeftOutVolumes() []*deploymentpb.Volume {
+	if x != nil {
+		return x.LeftOutVolumes
 	}
 	return nil
 }
@@ -2607,7 +2616,7 @@ var File_api_projectpb_project_proto protoreflect.FileDescriptor
 
 const file_api_projectpb_project_proto_rawDesc = "" +
 	"\n" +
-	"\x1bapi/projectpb/project.proto\x12\x10waypoint.project\x1a\x17api/actorpb/actor.proto\x1a\x19api/configpb/config.proto\x1a!api/deploymentpb/deployment.proto\x1a\x13api/gitpb/git.proto\x1a\x19api/policypb/policy.proto\x1a\x1bapi/previewpb/preview.proto\x1a\x19api/volumepb/volume.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xa3\a\n" +
+	"\x1bapi/projectpb/project.proto\x12\x10waypoint.project\x1a\x17api/actorpb/actor.proto\x1a\x19api/configpb/config.proto\x1a!api/deploymentpb/deployment.proto\x1a\x13api/gitpb/git.proto\x1a\x19api/policypb/policy.proto\x1a\x1bapi/previewpb/preview.proto\x1a\x19api/volumepb/volume.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xeb\a\n" +
 	"\aProject\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\x04R\aversion\x129\n" +
@@ -2620,7 +2629,8 @@ const file_api_projectpb_project_proto_rawDesc = "" +
 	"\x11preview_variables\x18\xc2\x03 \x03(\v2\x1a.waypoint.project.VariableR\x10previewVariables\x12,\n" +
 	"\x06source\x18\a \x01(\v2\x14.waypoint.git.SourceR\x06source\x125\n" +
 	"\avolumes\x18\b \x03(\v2\x1b.waypoint.deployment.VolumeR\avolumes\x122\n" +
-	"\abackups\x18\x14 \x03(\v2\x18.waypoint.volume.BackupsR\abackups\x12=\n" +
+	"\abackups\x18\x14 \x03(\v2\x18.waypoint.volume.BackupsR\abackups\x12F\n" +
+	"\x10left_out_volumes\x18\xe2\x04 \x03(\v2\x1b.waypoint.deployment.VolumeR\x0eleftOutVolumes\x12=\n" +
 	"\n" +
 	"allowances\x18\x98\x02 \x01(\v2\x1c.waypoint.project.AllowancesR\n" +
 	"allowances\x12(\n" +
@@ -2945,77 +2955,78 @@ var file_api_projectpb_project_proto_depIdxs = []int32{
 	42, // 5: waypoint.project.Project.source:type_name -> waypoint.git.Source
 	43, // 6: waypoint.project.Project.volumes:type_name -> waypoint.deployment.Volume
 	44, // 7: waypoint.project.Project.backups:type_name -> waypoint.volume.Backups
-	6,  // 8: waypoint.project.Project.allowances:type_name -> waypoint.project.Allowances
-	4,  // 9: waypoint.project.Project.files:type_name -> waypoint.project.StoredFiles
-	45, // 10: waypoint.project.Project.previews:type_name -> waypoint.preview.Settings
-	46, // 11: waypoint.project.Project.pull_requests:type_name -> waypoint.preview.Comparison
-	3,  // 12: waypoint.project.Project.abandoned_workspaces:type_name -> waypoint.project.AbandonedWorkspace
-	2,  // 13: waypoint.project.Project.restores:type_name -> waypoint.project.Restore
-	0,  // 14: waypoint.project.Restore.phase:type_name -> waypoint.project.Restore.Phase
-	41, // 15: waypoint.project.StoredFiles.updated_at:type_name -> google.protobuf.Timestamp
-	38, // 16: waypoint.project.Files.texts:type_name -> waypoint.project.Files.TextsEntry
-	41, // 17: waypoint.project.Variable.updated_at:type_name -> google.protobuf.Timestamp
-	41, // 18: waypoint.project.App.created_at:type_name -> google.protobuf.Timestamp
-	47, // 19: waypoint.project.App.config_policy:type_name -> waypoint.config.Policy
-	41, // 20: waypoint.project.Predecessor.created_at:type_name -> google.protobuf.Timestamp
-	41, // 21: waypoint.project.Predecessor.destroyed_at:type_name -> google.protobuf.Timestamp
-	48, // 22: waypoint.project.Predecessor.destroyed_by:type_name -> waypoint.actor.Actor
-	10, // 23: waypoint.project.Predecessor.inheritance:type_name -> waypoint.project.Inheritance
-	10, // 24: waypoint.project.Predecessor.former_inheritance:type_name -> waypoint.project.Inheritance
-	11, // 25: waypoint.project.Predecessor.volumes:type_name -> waypoint.project.LeftVolume
-	43, // 26: waypoint.project.LeftVolume.volume:type_name -> waypoint.deployment.Volume
-	13, // 27: waypoint.project.GeneratedSecret.values:type_name -> waypoint.project.SecretValue
-	41, // 28: waypoint.project.SecretValue.created_at:type_name -> google.protobuf.Timestamp
-	41, // 29: waypoint.project.Workspace.active_at:type_name -> google.protobuf.Timestamp
-	16, // 30: waypoint.project.Workspace.forks:type_name -> waypoint.project.Fork
-	41, // 31: waypoint.project.Fork.at:type_name -> google.protobuf.Timestamp
-	41, // 32: waypoint.project.Fork.created_at:type_name -> google.protobuf.Timestamp
-	39, // 33: waypoint.project.ApplyProjectRequest.variables:type_name -> waypoint.project.ApplyProjectRequest.VariablesEntry
-	40, // 34: waypoint.project.ApplyProjectRequest.preview_variables:type_name -> waypoint.project.ApplyProjectRequest.PreviewVariablesEntry
-	42, // 35: waypoint.project.ApplyProjectRequest.source:type_name -> waypoint.git.Source
-	5,  // 36: waypoint.project.ApplyProjectRequest.files:type_name -> waypoint.project.Files
-	1,  // 37: waypoint.project.ApplyProjectResponse.project:type_name -> waypoint.project.Project
-	9,  // 38: waypoint.project.ApplyProjectResponse.predecessor:type_name -> waypoint.project.Predecessor
-	1,  // 39: waypoint.project.GetProjectResponse.project:type_name -> waypoint.project.Project
-	9,  // 40: waypoint.project.GetProjectResponse.predecessor:type_name -> waypoint.project.Predecessor
-	5,  // 41: waypoint.project.GetFilesResponse.files:type_name -> waypoint.project.Files
-	1,  // 42: waypoint.project.GetFilesResponse.project:type_name -> waypoint.project.Project
-	1,  // 43: waypoint.project.ListProjectsResponse.projects:type_name -> waypoint.project.Project
-	9,  // 44: waypoint.project.DestroyProjectResponse.predecessor:type_name -> waypoint.project.Predecessor
-	1,  // 45: waypoint.project.AllowResponse.project:type_name -> waypoint.project.Project
-	49, // 46: waypoint.project.AllowResponse.exceeding:type_name -> waypoint.deployment.Deployment
-	15, // 47: waypoint.project.ListWorkspacesResponse.workspaces:type_name -> waypoint.project.Workspace
-	12, // 48: waypoint.project.GetSecretsResponse.secrets:type_name -> waypoint.project.GeneratedSecret
-	14, // 49: waypoint.project.UpdateSecretsRequest.updates:type_name -> waypoint.project.SecretUpdate
-	17, // 50: waypoint.project.ProjectService.ApplyProject:input_type -> waypoint.project.ApplyProjectRequest
-	19, // 51: waypoint.project.ProjectService.GetProject:input_type -> waypoint.project.GetProjectRequest
-	19, // 52: waypoint.project.ProjectService.GetFiles:input_type -> waypoint.project.GetProjectRequest
-	22, // 53: waypoint.project.ProjectService.ListProjects:input_type -> waypoint.project.ListProjectsRequest
-	24, // 54: waypoint.project.ProjectService.DestroyProject:input_type -> waypoint.project.DestroyProjectRequest
-	28, // 55: waypoint.project.ProjectService.DestroyApp:input_type -> waypoint.project.DestroyAppRequest
-	26, // 56: waypoint.project.ProjectService.Allow:input_type -> waypoint.project.AllowRequest
-	30, // 57: waypoint.project.ProjectService.ListWorkspaces:input_type -> waypoint.project.ListWorkspacesRequest
-	32, // 58: waypoint.project.ProjectService.ListSecrets:input_type -> waypoint.project.GetSecretsRequest
-	32, // 59: waypoint.project.ProjectService.GetSecrets:input_type -> waypoint.project.GetSecretsRequest
-	34, // 60: waypoint.project.ProjectService.UpdateSecrets:input_type -> waypoint.project.UpdateSecretsRequest
-	36, // 61: waypoint.project.ProjectService.ChangeSecrets:input_type -> waypoint.project.ChangeSecretsRequest
-	18, // 62: waypoint.project.ProjectService.ApplyProject:output_type -> waypoint.project.ApplyProjectResponse
-	20, // 63: waypoint.project.ProjectService.GetProject:output_type -> waypoint.project.GetProjectResponse
-	21, // 64: waypoint.project.ProjectService.GetFiles:output_type -> waypoint.project.GetFilesResponse
-	23, // 65: waypoint.project.ProjectService.ListProjects:output_type -> waypoint.project.ListProjectsResponse
-	25, // 66: waypoint.project.ProjectService.DestroyProject:output_type -> waypoint.project.DestroyProjectResponse
-	29, // 67: waypoint.project.ProjectService.DestroyApp:output_type -> waypoint.project.DestroyAppResponse
-	27, // 68: waypoint.project.ProjectService.Allow:output_type -> waypoint.project.AllowResponse
-	31, // 69: waypoint.project.ProjectService.ListWorkspaces:output_type -> waypoint.project.ListWorkspacesResponse
-	33, // 70: waypoint.project.ProjectService.ListSecrets:output_type -> waypoint.project.GetSecretsResponse
-	33, // 71: waypoint.project.ProjectService.GetSecrets:output_type -> waypoint.project.GetSecretsResponse
-	35, // 72: waypoint.project.ProjectService.UpdateSecrets:output_type -> waypoint.project.UpdateSecretsResponse
-	37, // 73: waypoint.project.ProjectService.ChangeSecrets:output_type -> waypoint.project.ChangeSecretsResponse
-	62, // [62:74] is the sub-list for method output_type
-	50, // [50:62] is the sub-list for method input_type
-	50, // [50:50] is the sub-list for extension type_name
-	50, // [50:50] is the sub-list for extension extendee
-	0,  // [0:50] is the sub-list for field type_name
+	43, // 8: waypoint.project.Project.left_out_volumes:type_name -> waypoint.deployment.Volume
+	6,  // 9: waypoint.project.Project.allowances:type_name -> waypoint.project.Allowances
+	4,  // 10: waypoint.project.Project.files:type_name -> waypoint.project.StoredFiles
+	45, // 11: waypoint.project.Project.previews:type_name -> waypoint.preview.Settings
+	46, // 12: waypoint.project.Project.pull_requests:type_name -> waypoint.preview.Comparison
+	3,  // 13: waypoint.project.Project.abandoned_workspaces:type_name -> waypoint.project.AbandonedWorkspace
+	2,  // 14: waypoint.project.Project.restores:type_name -> waypoint.project.Restore
+	0,  // 15: waypoint.project.Restore.phase:type_name -> waypoint.project.Restore.Phase
+	41, // 16: waypoint.project.StoredFiles.updated_at:type_name -> google.protobuf.Timestamp
+	38, // 17: waypoint.project.Files.texts:type_name -> waypoint.project.Files.TextsEntry
+	41, // 18: waypoint.project.Variable.updated_at:type_name -> google.protobuf.Timestamp
+	41, // 19: waypoint.project.App.created_at:type_name -> google.protobuf.Timestamp
+	47, // 20: waypoint.project.App.config_policy:type_name -> waypoint.config.Policy
+	41, // 21: waypoint.project.Predecessor.created_at:type_name -> google.protobuf.Timestamp
+	41, // 22: waypoint.project.Predecessor.destroyed_at:type_name -> google.protobuf.Timestamp
+	48, // 23: waypoint.project.Predecessor.destroyed_by:type_name -> waypoint.actor.Actor
+	10, // 24: waypoint.project.Predecessor.inheritance:type_name -> waypoint.project.Inheritance
+	10, // 25: waypoint.project.Predecessor.former_inheritance:type_name -> waypoint.project.Inheritance
+	11, // 26: waypoint.project.Predecessor.volumes:type_name -> waypoint.project.LeftVolume
+	43, // 27: waypoint.project.LeftVolume.volume:type_name -> waypoint.deployment.Volume
+	13, // 28: waypoint.project.GeneratedSecret.values:type_name -> waypoint.project.SecretValue
+	41, // 29: waypoint.project.SecretValue.created_at:type_name -> google.protobuf.Timestamp
+	41, // 30: waypoint.project.Workspace.active_at:type_name -> google.protobuf.Timestamp
+	16, // 31: waypoint.project.Workspace.forks:type_name -> waypoint.project.Fork
+	41, // 32: waypoint.project.Fork.at:type_name -> google.protobuf.Timestamp
+	41, // 33: waypoint.project.Fork.created_at:type_name -> google.protobuf.Timestamp
+	39, // 34: waypoint.project.ApplyProjectRequest.variables:type_name -> waypoint.project.ApplyProjectRequest.VariablesEntry
+	40, // 35: waypoint.project.ApplyProjectRequest.preview_variables:type_name -> waypoint.project.ApplyProjectRequest.PreviewVariablesEntry
+	42, // 36: waypoint.project.ApplyProjectRequest.source:type_name -> waypoint.git.Source
+	5,  // 37: waypoint.project.ApplyProjectRequest.files:type_name -> waypoint.project.Files
+	1,  // 38: waypoint.project.ApplyProjectResponse.project:type_name -> waypoint.project.Project
+	9,  // 39: waypoint.project.ApplyProjectResponse.predecessor:type_name -> waypoint.project.Predecessor
+	1,  // 40: waypoint.project.GetProjectResponse.project:type_name -> waypoint.project.Project
+	9,  // 41: waypoint.project.GetProjectResponse.predecessor:type_name -> waypoint.project.Predecessor
+	5,  // 42: waypoint.project.GetFilesResponse.files:type_name -> waypoint.project.Files
+	1,  // 43: waypoint.project.GetFilesResponse.project:type_name -> waypoint.project.Project
+	1,  // 44: waypoint.project.ListProjectsResponse.projects:type_name -> waypoint.project.Project
+	9,  // 45: waypoint.project.DestroyProjectResponse.predecessor:type_name -> waypoint.project.Predecessor
+	1,  // 46: waypoint.project.AllowResponse.project:type_name -> waypoint.project.Project
+	49, // 47: waypoint.project.AllowResponse.exceeding:type_name -> waypoint.deployment.Deployment
+	15, // 48: waypoint.project.ListWorkspacesResponse.workspaces:type_name -> waypoint.project.Workspace
+	12, // 49: waypoint.project.GetSecretsResponse.secrets:type_name -> waypoint.project.GeneratedSecret
+	14, // 50: waypoint.project.UpdateSecretsRequest.updates:type_name -> waypoint.project.SecretUpdate
+	17, // 51: waypoint.project.ProjectService.ApplyProject:input_type -> waypoint.project.ApplyProjectRequest
+	19, // 52: waypoint.project.ProjectService.GetProject:input_type -> waypoint.project.GetProjectRequest
+	19, // 53: waypoint.project.ProjectService.GetFiles:input_type -> waypoint.project.GetProjectRequest
+	22, // 54: waypoint.project.ProjectService.ListProjects:input_type -> waypoint.project.ListProjectsRequest
+	24, // 55: waypoint.project.ProjectService.DestroyProject:input_type -> waypoint.project.DestroyProjectRequest
+	28, // 56: waypoint.project.ProjectService.DestroyApp:input_type -> waypoint.project.DestroyAppRequest
+	26, // 57: waypoint.project.ProjectService.Allow:input_type -> waypoint.project.AllowRequest
+	30, // 58: waypoint.project.ProjectService.ListWorkspaces:input_type -> waypoint.project.ListWorkspacesRequest
+	32, // 59: waypoint.project.ProjectService.ListSecrets:input_type -> waypoint.project.GetSecretsRequest
+	32, // 60: waypoint.project.ProjectService.GetSecrets:input_type -> waypoint.project.GetSecretsRequest
+	34, // 61: waypoint.project.ProjectService.UpdateSecrets:input_type -> waypoint.project.UpdateSecretsRequest
+	36, // 62: waypoint.project.ProjectService.ChangeSecrets:input_type -> waypoint.project.ChangeSecretsRequest
+	18, // 63: waypoint.project.ProjectService.ApplyProject:output_type -> waypoint.project.ApplyProjectResponse
+	20, // 64: waypoint.project.ProjectService.GetProject:output_type -> waypoint.project.GetProjectResponse
+	21, // 65: waypoint.project.ProjectService.GetFiles:output_type -> waypoint.project.GetFilesResponse
+	23, // 66: waypoint.project.ProjectService.ListProjects:output_type -> waypoint.project.ListProjectsResponse
+	25, // 67: waypoint.project.ProjectService.DestroyProject:output_type -> waypoint.project.DestroyProjectResponse
+	29, // 68: waypoint.project.ProjectService.DestroyApp:output_type -> waypoint.project.DestroyAppResponse
+	27, // 69: waypoint.project.ProjectService.Allow:output_type -> waypoint.project.AllowResponse
+	31, // 70: waypoint.project.ProjectService.ListWorkspaces:output_type -> waypoint.project.ListWorkspacesResponse
+	33, // 71: waypoint.project.ProjectService.ListSecrets:output_type -> waypoint.project.GetSecretsResponse
+	33, // 72: waypoint.project.ProjectService.GetSecrets:output_type -> waypoint.project.GetSecretsResponse
+	35, // 73: waypoint.project.ProjectService.UpdateSecrets:output_type -> waypoint.project.UpdateSecretsResponse
+	37, // 74: waypoint.project.ProjectService.ChangeSecrets:output_type -> waypoint.project.ChangeSecretsResponse
+	63, // [63:75] is the sub-list for method output_type
+	51, // [51:63] is the sub-list for method input_type
+	51, // [51:51] is the sub-list for extension type_name
+	51, // [51:51] is the sub-list for extension extendee
+	0,  // [0:51] is the sub-list for field type_name
 }
 
 func init() { file_api_projectpb_project_proto_init() }

@@ -1988,6 +1988,7 @@ type Registration struct {
 	RecordsVolumes      bool                   `protobuf:"varint,3,opt,name=records_volumes,json=recordsVolumes,proto3" json:"records_volumes,omitempty"`                  // false: some server has release 0.1, which would forget them
 	RecordsVolumeIds    bool                   `protobuf:"varint,240,opt,name=records_volume_ids,json=recordsVolumeIds,proto3" json:"records_volume_ids,omitempty"`        // false: some server has a release before 0.3, which would not keep them up to date
 	BackedUp            []*apppb.Ref           `protobuf:"bytes,10,rep,name=backed_up,json=backedUp,proto3" json:"backed_up,omitempty"`                                    // apps whose volumes have schedules
+	LeftOutVolumes      []string               `protobuf:"bytes,610,rep,name=left_out_volumes,json=leftOutVolumes,proto3" json:"left_out_volumes,omitempty"`               // of the job's workspace that say "backup = false", sorted
 	Predecessor         *projectpb.Predecessor `protobuf:"bytes,250,opt,name=predecessor,proto3" json:"predecessor,omitempty"`                                             // unset: no project of this name was destroyed
 	WorkspaceGeneration uint32                 `protobuf:"varint,630,opt,name=workspace_generation,json=workspaceGeneration,proto3" json:"workspace_generation,omitempty"` // how many workspaces of this name were destroyed by force
 	ForeignVolumes      []string               `protobuf:"bytes,631,rep,name=foreign_volumes,json=foreignVolumes,proto3" json:"foreign_volumes,omitempty"`                 // the sources of others' plain volumes whose names begin like the workspace's
@@ -2069,6 +2070,13 @@ func (x *Registration) GetRecordsVolumeIds() bool {
 func (x *Registration) GetBackedUp() []*apppb.Ref {
 	if x != nil {
 		return x.BackedUp
+	}
+	return nil
+}
+
+func (x *Registration) GetLeftOutVolumes() []string {
+	if x != nil {
+		return x.LeftOutVolumes
 	}
 	return nil
 }
@@ -2728,14 +2736,15 @@ const file_api_runnerpb_runner_proto_rawDesc = "" +
 	"isTemplate\x1aC\n" +
 	"\x15ProjectVariablesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xf9\a\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xa4\b\n" +
 	"\fRegistration\x12\x12\n" +
 	"\x04apps\x18\x01 \x03(\tR\x04apps\x125\n" +
 	"\avolumes\x18\x02 \x03(\v2\x1b.waypoint.deployment.VolumeR\avolumes\x12'\n" +
 	"\x0frecords_volumes\x18\x03 \x01(\bR\x0erecordsVolumes\x12-\n" +
 	"\x12records_volume_ids\x18\xf0\x01 \x01(\bR\x10recordsVolumeIds\x12.\n" +
 	"\tbacked_up\x18\n" +
-	" \x03(\v2\x11.waypoint.app.RefR\bbackedUp\x12@\n" +
+	" \x03(\v2\x11.waypoint.app.RefR\bbackedUp\x12)\n" +
+	"\x10left_out_volumes\x18\xe2\x04 \x03(\tR\x0eleftOutVolumes\x12@\n" +
 	"\vpredecessor\x18\xfa\x01 \x01(\v2\x1d.waypoint.project.PredecessorR\vpredecessor\x122\n" +
 	"\x14workspace_generation\x18\xf6\x04 \x01(\rR\x13workspaceGeneration\x12(\n" +
 	"\x0fforeign_volumes\x18\xf7\x04 \x03(\tR\x0eforeignVolumes\x126\n" +

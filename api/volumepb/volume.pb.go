@@ -835,6 +835,7 @@ func (x *GetStoreResponse) GetStore() *backuppb.Store {
 
 type GetWorkRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
+	Name          string                 `protobuf:"bytes,610,opt,name=name,proto3" json:"name,omitempty"` // of the volume, if the job saves a checkpoint
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -869,13 +870,22 @@ func (*GetWorkRequest) Descriptor() ([]byte, []int) {
 	return file_api_volumepb_volume_proto_rawDescGZIP(), []int{13}
 }
 
+func (x *GetWorkRequest) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
 // GetWorkResponse is what a job needs for its volume.
 type GetWorkResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Volume        *deploymentpb.Volume   `protobuf:"bytes,1,opt,name=volume,proto3" json:"volume,omitempty"`
-	Backups       *Backups               `protobuf:"bytes,2,opt,name=backups,proto3" json:"backups,omitempty"`     // its store has the key
-	Passwords     []string               `protobuf:"bytes,3,rep,name=passwords,proto3" json:"passwords,omitempty"` // the current one first
-	Machines      []string               `protobuf:"bytes,4,rep,name=machines,proto3" json:"machines,omitempty"`   // hosts that can keep backups of the volume now, the best first
+	Backups       *Backups               `protobuf:"bytes,2,opt,name=backups,proto3" json:"backups,omitempty"`                     // its store has the key
+	Passwords     []string               `protobuf:"bytes,3,rep,name=passwords,proto3" json:"passwords,omitempty"`                 // the current one first
+	Machines      []string               `protobuf:"bytes,4,rep,name=machines,proto3" json:"machines,omitempty"`                   // hosts that can keep backups of the volume now, the best first
+	Saving        *Saving                `protobuf:"bytes,610,opt,name=saving,proto3" json:"saving,omitempty"`                     // for a job that saves a checkpoint; backups is then unset if the volume is left out
+	BackupId      string                 `protobuf:"bytes,611,opt,name=backup_id,json=backupId,proto3" json:"backup_id,omitempty"` // the only one of restic's snapshots that the job may restore; empty: any
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -938,6 +948,158 @@ func (x *GetWorkResponse) GetMachines() []string {
 	return nil
 }
 
+func (x *GetWorkResponse) GetSaving() *Saving {
+	if x != nil {
+		return x.Saving
+	}
+	return nil
+}
+
+func (x *GetWorkResponse) GetBackupId() string {
+	if x != nil {
+		return x.BackupId
+	}
+	return ""
+}
+
+// Saving is what a job needs to save a volume of a checkpoint.
+type Saving struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	SnapshotDir   string                 `protobuf:"bytes,1,opt,name=snapshot_dir,json=snapshotDir,proto3" json:"snapshot_dir,omitempty"` // on the writer; empty for a plain volume
+	TakenAt       *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=taken_at,json=takenAt,proto3" json:"taken_at,omitempty"`
+	Folder        string                 `protobuf:"bytes,3,opt,name=folder,proto3" json:"folder,omitempty"` // of the cluster in its bucket; restic's snapshots are tagged with it
+	Needed        []string               `protobuf:"bytes,4,rep,name=needed,proto3" json:"needed,omitempty"` // IDs of restic's snapshots that checkpoints name
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Saving) Reset() {
+	*x = Saving{}
+	mi := &file_api_volumepb_volume_proto_msgTypes[15]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Saving) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Saving) ProtoMessage() {}
+
+func (x *Saving) ProtoReflect() protoreflect.Message {
+	mi := &file_api_volumepb_volume_proto_msgTypes[15]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Saving.ProtoReflect.Descriptor instead.
+func (*Saving) Descriptor() ([]byte, []int) {
+	return file_api_volumepb_volume_proto_rawDescGZIP(), []int{15}
+}
+
+func (x *Saving) GetSnapshotDir() string {
+	if x != nil {
+		return x.SnapshotDir
+	}
+	return ""
+}
+
+func (x *Saving) GetTakenAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.TakenAt
+	}
+	return nil
+}
+
+func (x *Saving) GetFolder() string {
+	if x != nil {
+		return x.Folder
+	}
+	return ""
+}
+
+func (x *Saving) GetNeeded() []string {
+	if x != nil {
+		return x.Needed
+	}
+	return nil
+}
+
+// Saved is restic's snapshot of a volume of a checkpoint.
+type Saved struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Location      string                 `protobuf:"bytes,2,opt,name=location,proto3" json:"location,omitempty"` // of the repository
+	BackupId      string                 `protobuf:"bytes,3,opt,name=backup_id,json=backupId,proto3" json:"backup_id,omitempty"`
+	Bytes         uint64                 `protobuf:"varint,4,opt,name=bytes,proto3" json:"bytes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Saved) Reset() {
+	*x = Saved{}
+	mi := &file_api_volumepb_volume_proto_msgTypes[16]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Saved) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Saved) ProtoMessage() {}
+
+func (x *Saved) ProtoReflect() protoreflect.Message {
+	mi := &file_api_volumepb_volume_proto_msgTypes[16]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Saved.ProtoReflect.Descriptor instead.
+func (*Saved) Descriptor() ([]byte, []int) {
+	return file_api_volumepb_volume_proto_rawDescGZIP(), []int{16}
+}
+
+func (x *Saved) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *Saved) GetLocation() string {
+	if x != nil {
+		return x.Location
+	}
+	return ""
+}
+
+func (x *Saved) GetBackupId() string {
+	if x != nil {
+		return x.BackupId
+	}
+	return ""
+}
+
+func (x *Saved) GetBytes() uint64 {
+	if x != nil {
+		return x.Bytes
+	}
+	return 0
+}
+
 // ReportRequest records what a job has done. The cluster itself records that one has failed.
 type ReportRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -948,13 +1110,14 @@ type ReportRequest struct {
 	Host          string                 `protobuf:"bytes,5,opt,name=host,proto3" json:"host,omitempty"`                           // of a restore: name of the machine that has the volume now
 	Machine       string                 `protobuf:"bytes,6,opt,name=machine,proto3" json:"machine,omitempty"`                     // its ID for the platform
 	VolumeId      string                 `protobuf:"bytes,240,opt,name=volume_id,json=volumeId,proto3" json:"volume_id,omitempty"` // of a restore: the ID that the volume carries there; since node version 5
+	Saved         *Saved                 `protobuf:"bytes,610,opt,name=saved,proto3" json:"saved,omitempty"`                       // instead of all that, from a job that saves a checkpoint; since node version 6
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ReportRequest) Reset() {
 	*x = ReportRequest{}
-	mi := &file_api_volumepb_volume_proto_msgTypes[15]
+	mi := &file_api_volumepb_volume_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -966,7 +1129,7 @@ func (x *ReportRequest) String() string {
 func (*ReportRequest) ProtoMessage() {}
 
 func (x *ReportRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_volumepb_volume_proto_msgTypes[15]
+	mi := &file_api_volumepb_volume_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -979,7 +1142,7 @@ func (x *ReportRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportRequest.ProtoReflect.Descriptor instead.
 func (*ReportRequest) Descriptor() ([]byte, []int) {
-	return file_api_volumepb_volume_proto_rawDescGZIP(), []int{15}
+	return file_api_volumepb_volume_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *ReportRequest) GetFence() *deploymentpb.Fence {
@@ -1031,6 +1194,13 @@ func (x *ReportRequest) GetVolumeId() string {
 	return ""
 }
 
+func (x *ReportRequest) GetSaved() *Saved {
+	if x != nil {
+		return x.Saved
+	}
+	return nil
+}
+
 type ReportResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -1039,7 +1209,7 @@ type ReportResponse struct {
 
 func (x *ReportResponse) Reset() {
 	*x = ReportResponse{}
-	mi := &file_api_volumepb_volume_proto_msgTypes[16]
+	mi := &file_api_volumepb_volume_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1051,7 +1221,7 @@ func (x *ReportResponse) String() string {
 func (*ReportResponse) ProtoMessage() {}
 
 func (x *ReportResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_volumepb_volume_proto_msgTypes[16]
+	mi := &file_api_volumepb_volume_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1064,7 +1234,7 @@ func (x *ReportResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportResponse.ProtoReflect.Descriptor instead.
 func (*ReportResponse) Descriptor() ([]byte, []int) {
-	return file_api_volumepb_volume_proto_rawDescGZIP(), []int{16}
+	return file_api_volumepb_volume_proto_rawDescGZIP(), []int{18}
 }
 
 type ListOnHostRequest struct {
@@ -1078,7 +1248,7 @@ type ListOnHostRequest struct {
 
 func (x *ListOnHostRequest) Reset() {
 	*x = ListOnHostRequest{}
-	mi := &file_api_volumepb_volume_proto_msgTypes[17]
+	mi := &file_api_volumepb_volume_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1090,7 +1260,7 @@ func (x *ListOnHostRequest) String() string {
 func (*ListOnHostRequest) ProtoMessage() {}
 
 func (x *ListOnHostRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_volumepb_volume_proto_msgTypes[17]
+	mi := &file_api_volumepb_volume_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1103,7 +1273,7 @@ func (x *ListOnHostRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListOnHostRequest.ProtoReflect.Descriptor instead.
 func (*ListOnHostRequest) Descriptor() ([]byte, []int) {
-	return file_api_volumepb_volume_proto_rawDescGZIP(), []int{17}
+	return file_api_volumepb_volume_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *ListOnHostRequest) GetHost() string {
@@ -1139,7 +1309,7 @@ type ObserveRequest struct {
 
 func (x *ObserveRequest) Reset() {
 	*x = ObserveRequest{}
-	mi := &file_api_volumepb_volume_proto_msgTypes[18]
+	mi := &file_api_volumepb_volume_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1151,7 +1321,7 @@ func (x *ObserveRequest) String() string {
 func (*ObserveRequest) ProtoMessage() {}
 
 func (x *ObserveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_volumepb_volume_proto_msgTypes[18]
+	mi := &file_api_volumepb_volume_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1164,7 +1334,7 @@ func (x *ObserveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ObserveRequest.ProtoReflect.Descriptor instead.
 func (*ObserveRequest) Descriptor() ([]byte, []int) {
-	return file_api_volumepb_volume_proto_rawDescGZIP(), []int{18}
+	return file_api_volumepb_volume_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *ObserveRequest) GetProject() string {
@@ -1196,7 +1366,7 @@ type ObserveResponse struct {
 
 func (x *ObserveResponse) Reset() {
 	*x = ObserveResponse{}
-	mi := &file_api_volumepb_volume_proto_msgTypes[19]
+	mi := &file_api_volumepb_volume_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1208,7 +1378,7 @@ func (x *ObserveResponse) String() string {
 func (*ObserveResponse) ProtoMessage() {}
 
 func (x *ObserveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_volumepb_volume_proto_msgTypes[19]
+	mi := &file_api_volumepb_volume_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1221,7 +1391,7 @@ func (x *ObserveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ObserveResponse.ProtoReflect.Descriptor instead.
 func (*ObserveResponse) Descriptor() ([]byte, []int) {
-	return file_api_volumepb_volume_proto_rawDescGZIP(), []int{19}
+	return file_api_volumepb_volume_proto_rawDescGZIP(), []int{21}
 }
 
 // Chunk is a part of an HTTP connection from restic to the machine that keeps its repository.
@@ -1237,7 +1407,7 @@ type Chunk struct {
 
 func (x *Chunk) Reset() {
 	*x = Chunk{}
-	mi := &file_api_volumepb_volume_proto_msgTypes[20]
+	mi := &file_api_volumepb_volume_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1249,7 +1419,7 @@ func (x *Chunk) String() string {
 func (*Chunk) ProtoMessage() {}
 
 func (x *Chunk) ProtoReflect() protoreflect.Message {
-	mi := &file_api_volumepb_volume_proto_msgTypes[20]
+	mi := &file_api_volumepb_volume_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1262,7 +1432,7 @@ func (x *Chunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Chunk.ProtoReflect.Descriptor instead.
 func (*Chunk) Descriptor() ([]byte, []int) {
-	return file_api_volumepb_volume_proto_rawDescGZIP(), []int{20}
+	return file_api_volumepb_volume_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Chunk) GetHost() string {
@@ -1358,13 +1528,26 @@ const file_api_volumepb_volume_proto_rawDesc = "" +
 	"\x0fGetStoreRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\"@\n" +
 	"\x10GetStoreResponse\x12,\n" +
-	"\x05store\x18\x01 \x01(\v2\x16.waypoint.backup.StoreR\x05store\"\x10\n" +
-	"\x0eGetWorkRequest\"\xb4\x01\n" +
+	"\x05store\x18\x01 \x01(\v2\x16.waypoint.backup.StoreR\x05store\"%\n" +
+	"\x0eGetWorkRequest\x12\x13\n" +
+	"\x04name\x18\xe2\x04 \x01(\tR\x04name\"\x84\x02\n" +
 	"\x0fGetWorkResponse\x123\n" +
 	"\x06volume\x18\x01 \x01(\v2\x1b.waypoint.deployment.VolumeR\x06volume\x122\n" +
 	"\abackups\x18\x02 \x01(\v2\x18.waypoint.volume.BackupsR\abackups\x12\x1c\n" +
 	"\tpasswords\x18\x03 \x03(\tR\tpasswords\x12\x1a\n" +
-	"\bmachines\x18\x04 \x03(\tR\bmachines\"\x84\x02\n" +
+	"\bmachines\x18\x04 \x03(\tR\bmachines\x120\n" +
+	"\x06saving\x18\xe2\x04 \x01(\v2\x17.waypoint.volume.SavingR\x06saving\x12\x1c\n" +
+	"\tbackup_id\x18\xe3\x04 \x01(\tR\bbackupId\"\x92\x01\n" +
+	"\x06Saving\x12!\n" +
+	"\fsnapshot_dir\x18\x01 \x01(\tR\vsnapshotDir\x125\n" +
+	"\btaken_at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\atakenAt\x12\x16\n" +
+	"\x06folder\x18\x03 \x01(\tR\x06folder\x12\x16\n" +
+	"\x06needed\x18\x04 \x03(\tR\x06needed\"q\n" +
+	"\x05Saved\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12!\n" +
+	"\blocation\x18\x02 \x01(\tB\x05\xf8\xe0\x18\x80\x10R\blocation\x12\x1b\n" +
+	"\tbackup_id\x18\x03 \x01(\tR\bbackupId\x12\x14\n" +
+	"\x05bytes\x18\x04 \x01(\x04R\x05bytes\"\xb3\x02\n" +
 	"\rReportRequest\x120\n" +
 	"\x05fence\x18\x01 \x01(\v2\x1a.waypoint.deployment.FenceR\x05fence\x125\n" +
 	"\bcontents\x18\x02 \x01(\v2\x19.waypoint.volume.ContentsR\bcontents\x12\x1e\n" +
@@ -1372,7 +1555,8 @@ const file_api_volumepb_volume_proto_rawDesc = "" +
 	"\aemptied\x18\x04 \x03(\tB\x04\x80\xe1\x18@R\aemptied\x12\x12\n" +
 	"\x04host\x18\x05 \x01(\tR\x04host\x12\x18\n" +
 	"\amachine\x18\x06 \x01(\tR\amachine\x12\x1c\n" +
-	"\tvolume_id\x18\xf0\x01 \x01(\tR\bvolumeId\"\x10\n" +
+	"\tvolume_id\x18\xf0\x01 \x01(\tR\bvolumeId\x12-\n" +
+	"\x05saved\x18\xe2\x04 \x01(\v2\x16.waypoint.volume.SavedR\x05saved\"\x10\n" +
 	"\x0eReportResponse\"j\n" +
 	"\x11ListOnHostRequest\x12\x12\n" +
 	"\x04host\x18\x01 \x01(\tR\x04host\x12\x1b\n" +
@@ -1429,7 +1613,7 @@ func file_api_volumepb_volume_proto_rawDescGZIP() []byte {
 	return file_api_volumepb_volume_proto_rawDescData
 }
 
-var file_api_volumepb_volume_proto_msgTypes = make([]protoimpl.MessageInfo, 21)
+var file_api_volumepb_volume_proto_msgTypes = make([]protoimpl.MessageInfo, 23)
 var file_api_volumepb_volume_proto_goTypes = []any{
 	(*Schedule)(nil),              // 0: waypoint.volume.Schedule
 	(*Backups)(nil),               // 1: waypoint.volume.Backups
@@ -1446,73 +1630,78 @@ var file_api_volumepb_volume_proto_goTypes = []any{
 	(*GetStoreResponse)(nil),      // 12: waypoint.volume.GetStoreResponse
 	(*GetWorkRequest)(nil),        // 13: waypoint.volume.GetWorkRequest
 	(*GetWorkResponse)(nil),       // 14: waypoint.volume.GetWorkResponse
-	(*ReportRequest)(nil),         // 15: waypoint.volume.ReportRequest
-	(*ReportResponse)(nil),        // 16: waypoint.volume.ReportResponse
-	(*ListOnHostRequest)(nil),     // 17: waypoint.volume.ListOnHostRequest
-	(*ObserveRequest)(nil),        // 18: waypoint.volume.ObserveRequest
-	(*ObserveResponse)(nil),       // 19: waypoint.volume.ObserveResponse
-	(*Chunk)(nil),                 // 20: waypoint.volume.Chunk
-	(*backuppb.Store)(nil),        // 21: waypoint.backup.Store
-	(*durationpb.Duration)(nil),   // 22: google.protobuf.Duration
-	(*apppb.Ref)(nil),             // 23: waypoint.app.Ref
-	(*timestamppb.Timestamp)(nil), // 24: google.protobuf.Timestamp
-	(*backuppb.Status)(nil),       // 25: waypoint.backup.Status
-	(*deploymentpb.Volume)(nil),   // 26: waypoint.deployment.Volume
-	(*copiespb.Volume)(nil),       // 27: waypoint.copies.Volume
-	(*deploymentpb.Fence)(nil),    // 28: waypoint.deployment.Fence
+	(*Saving)(nil),                // 15: waypoint.volume.Saving
+	(*Saved)(nil),                 // 16: waypoint.volume.Saved
+	(*ReportRequest)(nil),         // 17: waypoint.volume.ReportRequest
+	(*ReportResponse)(nil),        // 18: waypoint.volume.ReportResponse
+	(*ListOnHostRequest)(nil),     // 19: waypoint.volume.ListOnHostRequest
+	(*ObserveRequest)(nil),        // 20: waypoint.volume.ObserveRequest
+	(*ObserveResponse)(nil),       // 21: waypoint.volume.ObserveResponse
+	(*Chunk)(nil),                 // 22: waypoint.volume.Chunk
+	(*backuppb.Store)(nil),        // 23: waypoint.backup.Store
+	(*durationpb.Duration)(nil),   // 24: google.protobuf.Duration
+	(*apppb.Ref)(nil),             // 25: waypoint.app.Ref
+	(*timestamppb.Timestamp)(nil), // 26: google.protobuf.Timestamp
+	(*backuppb.Status)(nil),       // 27: waypoint.backup.Status
+	(*deploymentpb.Volume)(nil),   // 28: waypoint.deployment.Volume
+	(*copiespb.Volume)(nil),       // 29: waypoint.copies.Volume
+	(*deploymentpb.Fence)(nil),    // 30: waypoint.deployment.Fence
 }
 var file_api_volumepb_volume_proto_depIdxs = []int32{
-	21, // 0: waypoint.volume.Schedule.store:type_name -> waypoint.backup.Store
-	22, // 1: waypoint.volume.Schedule.every:type_name -> google.protobuf.Duration
-	22, // 2: waypoint.volume.Schedule.keep:type_name -> google.protobuf.Duration
-	23, // 3: waypoint.volume.Backups.app:type_name -> waypoint.app.Ref
+	23, // 0: waypoint.volume.Schedule.store:type_name -> waypoint.backup.Store
+	24, // 1: waypoint.volume.Schedule.every:type_name -> google.protobuf.Duration
+	24, // 2: waypoint.volume.Schedule.keep:type_name -> google.protobuf.Duration
+	25, // 3: waypoint.volume.Backups.app:type_name -> waypoint.app.Ref
 	0,  // 4: waypoint.volume.Backups.schedule:type_name -> waypoint.volume.Schedule
-	24, // 5: waypoint.volume.Backups.changed_at:type_name -> google.protobuf.Timestamp
-	25, // 6: waypoint.volume.Backups.status:type_name -> waypoint.backup.Status
+	26, // 5: waypoint.volume.Backups.changed_at:type_name -> google.protobuf.Timestamp
+	27, // 6: waypoint.volume.Backups.status:type_name -> waypoint.backup.Status
 	2,  // 7: waypoint.volume.Backups.contents:type_name -> waypoint.volume.Contents
 	3,  // 8: waypoint.volume.Backups.keepers:type_name -> waypoint.volume.Keeper
-	24, // 9: waypoint.volume.Contents.oldest_at:type_name -> google.protobuf.Timestamp
-	24, // 10: waypoint.volume.Keeper.backed_up_at:type_name -> google.protobuf.Timestamp
-	26, // 11: waypoint.volume.Volume.volume:type_name -> waypoint.deployment.Volume
+	26, // 9: waypoint.volume.Contents.oldest_at:type_name -> google.protobuf.Timestamp
+	26, // 10: waypoint.volume.Keeper.backed_up_at:type_name -> google.protobuf.Timestamp
+	28, // 11: waypoint.volume.Volume.volume:type_name -> waypoint.deployment.Volume
 	1,  // 12: waypoint.volume.Volume.backups:type_name -> waypoint.volume.Backups
-	27, // 13: waypoint.volume.Volume.copies:type_name -> waypoint.copies.Volume
-	23, // 14: waypoint.volume.ListRequest.app:type_name -> waypoint.app.Ref
+	29, // 13: waypoint.volume.Volume.copies:type_name -> waypoint.copies.Volume
+	25, // 14: waypoint.volume.ListRequest.app:type_name -> waypoint.app.Ref
 	4,  // 15: waypoint.volume.ListResponse.volumes:type_name -> waypoint.volume.Volume
-	23, // 16: waypoint.volume.ConfigureRequest.app:type_name -> waypoint.app.Ref
-	28, // 17: waypoint.volume.ConfigureRequest.fence:type_name -> waypoint.deployment.Fence
+	25, // 16: waypoint.volume.ConfigureRequest.app:type_name -> waypoint.app.Ref
+	30, // 17: waypoint.volume.ConfigureRequest.fence:type_name -> waypoint.deployment.Fence
 	0,  // 18: waypoint.volume.ConfigureRequest.schedules:type_name -> waypoint.volume.Schedule
-	21, // 19: waypoint.volume.GetStoreResponse.store:type_name -> waypoint.backup.Store
-	26, // 20: waypoint.volume.GetWorkResponse.volume:type_name -> waypoint.deployment.Volume
+	23, // 19: waypoint.volume.GetStoreResponse.store:type_name -> waypoint.backup.Store
+	28, // 20: waypoint.volume.GetWorkResponse.volume:type_name -> waypoint.deployment.Volume
 	1,  // 21: waypoint.volume.GetWorkResponse.backups:type_name -> waypoint.volume.Backups
-	28, // 22: waypoint.volume.ReportRequest.fence:type_name -> waypoint.deployment.Fence
-	2,  // 23: waypoint.volume.ReportRequest.contents:type_name -> waypoint.volume.Contents
-	26, // 24: waypoint.volume.ObserveRequest.recorded:type_name -> waypoint.deployment.Volume
-	26, // 25: waypoint.volume.ObserveRequest.found:type_name -> waypoint.deployment.Volume
-	5,  // 26: waypoint.volume.VolumeService.List:input_type -> waypoint.volume.ListRequest
-	9,  // 27: waypoint.volume.VolumeService.GetPassword:input_type -> waypoint.volume.GetPasswordRequest
-	7,  // 28: waypoint.volume.VolumeService.Configure:input_type -> waypoint.volume.ConfigureRequest
-	11, // 29: waypoint.volume.VolumeService.GetStore:input_type -> waypoint.volume.GetStoreRequest
-	13, // 30: waypoint.volume.VolumeService.GetWork:input_type -> waypoint.volume.GetWorkRequest
-	15, // 31: waypoint.volume.VolumeService.Report:input_type -> waypoint.volume.ReportRequest
-	17, // 32: waypoint.volume.VolumeService.ListOnHost:input_type -> waypoint.volume.ListOnHostRequest
-	18, // 33: waypoint.volume.VolumeService.Observe:input_type -> waypoint.volume.ObserveRequest
-	20, // 34: waypoint.volume.VolumeService.Connect:input_type -> waypoint.volume.Chunk
-	20, // 35: waypoint.volume.VolumeService.Accept:input_type -> waypoint.volume.Chunk
-	6,  // 36: waypoint.volume.VolumeService.List:output_type -> waypoint.volume.ListResponse
-	10, // 37: waypoint.volume.VolumeService.GetPassword:output_type -> waypoint.volume.GetPasswordResponse
-	8,  // 38: waypoint.volume.VolumeService.Configure:output_type -> waypoint.volume.ConfigureResponse
-	12, // 39: waypoint.volume.VolumeService.GetStore:output_type -> waypoint.volume.GetStoreResponse
-	14, // 40: waypoint.volume.VolumeService.GetWork:output_type -> waypoint.volume.GetWorkResponse
-	16, // 41: waypoint.volume.VolumeService.Report:output_type -> waypoint.volume.ReportResponse
-	6,  // 42: waypoint.volume.VolumeService.ListOnHost:output_type -> waypoint.volume.ListResponse
-	19, // 43: waypoint.volume.VolumeService.Observe:output_type -> waypoint.volume.ObserveResponse
-	20, // 44: waypoint.volume.VolumeService.Connect:output_type -> waypoint.volume.Chunk
-	20, // 45: waypoint.volume.VolumeService.Accept:output_type -> waypoint.volume.Chunk
-	36, // [36:46] is the sub-list for method output_type
-	26, // [26:36] is the sub-list for method input_type
-	26, // [26:26] is the sub-list for extension type_name
-	26, // [26:26] is the sub-list for extension extendee
-	0,  // [0:26] is the sub-list for field type_name
+	15, // 22: waypoint.volume.GetWorkResponse.saving:type_name -> waypoint.volume.Saving
+	26, // 23: waypoint.volume.Saving.taken_at:type_name -> google.protobuf.Timestamp
+	30, // 24: waypoint.volume.ReportRequest.fence:type_name -> waypoint.deployment.Fence
+	2,  // 25: waypoint.volume.ReportRequest.contents:type_name -> waypoint.volume.Contents
+	16, // 26: waypoint.volume.ReportRequest.saved:type_name -> waypoint.volume.Saved
+	28, // 27: waypoint.volume.ObserveRequest.recorded:type_name -> waypoint.deployment.Volume
+	28, // 28: waypoint.volume.ObserveRequest.found:type_name -> waypoint.deployment.Volume
+	5,  // 29: waypoint.volume.VolumeService.List:input_type -> waypoint.volume.ListRequest
+	9,  // 30: waypoint.volume.VolumeService.GetPassword:input_type -> waypoint.volume.GetPasswordRequest
+	7,  // 31: waypoint.volume.VolumeService.Configure:input_type -> waypoint.volume.ConfigureRequest
+	11, // 32: waypoint.volume.VolumeService.GetStore:input_type -> waypoint.volume.GetStoreRequest
+	13, // 33: waypoint.volume.VolumeService.GetWork:input_type -> waypoint.volume.GetWorkRequest
+	17, // 34: waypoint.volume.VolumeService.Report:input_type -> waypoint.volume.ReportRequest
+	19, // 35: waypoint.volume.VolumeService.ListOnHost:input_type -> waypoint.volume.ListOnHostRequest
+	20, // 36: waypoint.volume.VolumeService.Observe:input_type -> waypoint.volume.ObserveRequest
+	22, // 37: waypoint.volume.VolumeService.Connect:input_type -> waypoint.volume.Chunk
+	22, // 38: waypoint.volume.VolumeService.Accept:input_type -> waypoint.volume.Chunk
+	6,  // 39: waypoint.volume.VolumeService.List:output_type -> waypoint.volume.ListResponse
+	10, // 40: waypoint.volume.VolumeService.GetPassword:output_type -> waypoint.volume.GetPasswordResponse
+	8,  // 41: waypoint.volume.VolumeService.Configure:output_type -> waypoint.volume.ConfigureResponse
+	12, // 42: waypoint.volume.VolumeService.GetStore:output_type -> waypoint.volume.GetStoreResponse
+	14, // 43: waypoint.volume.VolumeService.GetWork:output_type -> waypoint.volume.GetWorkResponse
+	18, // 44: waypoint.volume.VolumeService.Report:output_type -> waypoint.volume.ReportResponse
+	6,  // 45: waypoint.volume.VolumeService.ListOnHost:output_type -> waypoint.volume.ListResponse
+	21, // 46: waypoint.volume.VolumeService.Observe:output_type -> waypoint.volume.ObserveResponse
+	22, // 47: waypoint.volume.VolumeService.Connect:output_type -> waypoint.volume.Chunk
+	22, // 48: waypoint.volume.VolumeService.Accept:output_type -> waypoint.volume.Chunk
+	39, // [39:49] is the sub-list for method output_type
+	29, // [29:39] is the sub-list for method input_type
+	29, // [29:29] is the sub-list for extension type_name
+	29, // [29:29] is the sub-list for extension extendee
+	0,  // [0:29] is the sub-list for field type_name
 }
 
 func init() { file_api_volumepb_volume_proto_init() }
@@ -1526,7 +1715,7 @@ func file_api_volumepb_volume_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_volumepb_volume_proto_rawDesc), len(file_api_volumepb_volume_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   21,
+			NumMessages:   23,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -43,7 +43,7 @@ type VolumeServiceClient interface {
 	Configure(ctx context.Context, in *ConfigureRequest, opts ...grpc.CallOption) (*ConfigureResponse, error)
 	// GetStore is for jobs that deploy: they compare a new key with the stored one, and try changed settings with that.
 	GetStore(ctx context.Context, in *GetStoreRequest, opts ...grpc.CallOption) (*GetStoreResponse, error)
-	// GetWork is only for jobs about a volume, and so are Report and Connect.
+	// GetWork is only for jobs about a volume, and so are Report and Connect. The first two also serve to save checkpoints.
 	GetWork(ctx context.Context, in *GetWorkRequest, opts ...grpc.CallOption) (*GetWorkResponse, error)
 	Report(ctx context.Context, in *ReportRequest, opts ...grpc.CallOption) (*ReportResponse, error)
 	// ListOnHost lists the volumes that a machine should have, with the status of their backups.
@@ -179,7 +179,7 @@ type VolumeServiceServer interface {
 	Configure(context.Context, *ConfigureRequest) (*ConfigureResponse, error)
 	// GetStore is for jobs that deploy: they compare a new key with the stored one, and try changed settings with that.
 	GetStore(context.Context, *GetStoreRequest) (*GetStoreResponse, error)
-	// GetWork is only for jobs about a volume, and so are Report and Connect.
+	// GetWork is only for jobs about a volume, and so are Report and Connect. The first two also serve to save checkpoints.
 	GetWork(context.Context, *GetWorkRequest) (*GetWorkResponse, error)
 	Report(context.Context, *ReportRequest) (*ReportResponse, error)
 	// ListOnHost lists the volumes that a machine should have, with the status of their backups.
