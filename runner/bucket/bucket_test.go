@@ -11,6 +11,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"waypoint/api/backuppb"
+	remote "waypoint/internal/bucket"
 	"waypoint/runner/bucket"
 	"waypoint/runner/projectfile"
 	"waypoint/test/must"
@@ -122,7 +123,7 @@ func TestCheckFindsWhatResticWouldRetry(t *testing.T) {
 		f.store("gone"):             "does not accept",
 		f.store("key", unreachable): "cannot reach",
 	} {
-		if err := bucket.Check(t.Context(), store); (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
+		if err := remote.Check(t.Context(), store); (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
 			t.Errorf("%v: got %v, want %q", store, err, want)
 		}
 	}
@@ -141,7 +142,7 @@ func TestStoreAcceptsTheSignatures(t *testing.T) {
 	store.Ca = running.CA
 	_, err := update.Decide(t.Context())
 	must.NoError(t, err)
-	must.NoError(t, bucket.Check(t.Context(), store))
+	must.NoError(t, remote.Check(t.Context(), store))
 	store.AccessKeyId = "WRONG"
 	if _, err := update.Decide(t.Context()); err == nil || !strings.Contains(err.Error(), "does not accept the key ...RONG") {
 		t.Errorf("with a wrong key: %v", err)

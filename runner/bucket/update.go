@@ -1,14 +1,16 @@
+// Package bucket decides which key the cluster keeps for the store of a backup block. It must not know what is backed
+// up, nor how the cluster stores keys.
 package bucket
 
 import (
 	"context"
-	"errors"
 	"fmt"
 
 	"google.golang.org/protobuf/proto"
 
 	"waypoint/api/backuppb"
 	"waypoint/errs"
+	"waypoint/internal/bucket"
 	"waypoint/runner/projectfile"
 )
 
@@ -65,10 +67,10 @@ func (u Update) Decide(ctx context.Context) (Decision, error) {
 // describeChange tells users that the wanted key replaces the stored key.
 func (u Update) describeChange() string {
 	if !u.Stored.HasKey() {
-		return fmt.Sprintf("%s from %s replaces the stored one", describeKey(u.Wanted), u.keyOrigin())
+		return fmt.Sprintf("%s from %s replaces the stored one", bucket.DescribeKey(u.Wanted), u.keyOrigin())
 	}
 	return fmt.Sprintf("the key changes: %s from %s replaces %s",
-		describeKey(u.Wanted), u.keyOrigin(), describeKey(u.Stored))
+		bucket.DescribeKey(u.Wanted), u.keyOrigin(), bucket.DescribeKey(u.Stored))
 }
 
 // decideFirstKey decides for a store of which the cluster has no key.
@@ -109,9 +111,8 @@ func (u Update) tryStore(ctx context.Context, store *backuppb.Store) error {
 	if u.SkipCheck {
 		return nil
 	}
-	err := tryWrite(ctx, store, u.Folder)
-	var refused *refusal
-	if u.CreatesBucket && errors.As(err, &refused) && refused.noBucket() {
+	err := bucket.TryWrite(ctx, store, u.Folder)
+	if u.CreatesBucket && bucket.IsMissing(err) {
 		return nil
 	}
 	return err

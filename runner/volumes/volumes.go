@@ -20,7 +20,7 @@ import (
 	"waypoint/api/deploymentpb"
 	"waypoint/api/jobpb"
 	"waypoint/api/volumepb"
-	"waypoint/runner/bucket"
+	"waypoint/internal/bucket"
 	"waypoint/runner/plugin"
 	"waypoint/runner/volumes/dockervolume"
 	"waypoint/runner/volumes/keeper"

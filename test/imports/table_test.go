@@ -73,8 +73,8 @@ func libraries() []library {
 func bans() []ban {
 	const (
 		// features are the packages of internal that do I/O for one feature. The lowest layers may not use them.
-		features    = " internal/git internal/githost internal/sso internal/subprocess internal/upload "
-		notFeatures = " -internal/git -internal/githost -internal/sso -internal/subprocess -internal/upload "
+		features    = " internal/bucket internal/git internal/githost internal/sso internal/subprocess internal/upload "
+		notFeatures = " -internal/bucket -internal/git -internal/githost -internal/sso -internal/subprocess -internal/upload "
 		// aboveBase is the module without the packages that every layer may use.
 		aboveBase = "* -api -errs -internal -protocol -version" + features
 		// serverParts are the packages that package agent assembles, except for those that serve operators.

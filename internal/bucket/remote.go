@@ -32,13 +32,13 @@ const (
 	timeout   = 20 * time.Second // the limit for a whole request
 	maxAnswer = 16 << 10         // how many bytes of a store's error are read
 
-	// checkName and checkText are the name and the content of the object that tryWrite leaves in the store.
+	// checkName and checkText are the name and the content of the object that TryWrite leaves in the store.
 	checkName = "waypoint-check"
 	checkText = "Waypoint wrote this file to check that it can keep backups here. You can delete it.\n"
 )
 
-// tryWrite writes a small object into a folder of the bucket. Only a write shows that a key may do more than read.
-func tryWrite(ctx context.Context, store *backuppb.Store, folder string) error {
+// TryWrite writes a small object into a folder of the bucket. Only a write shows that a key may do more than read.
+func TryWrite(ctx context.Context, store *backuppb.Store, folder string) error {
 	return send(ctx, store, http.MethodPut, path.Join(folder, checkName), nil, checkText)
 }
 

@@ -2,6 +2,7 @@ package bucket
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"net/http"
 	"slices"
@@ -42,6 +43,12 @@ func (r *refusal) aboutKey() bool {
 
 func (r *refusal) noBucket() bool { return r.Code == "NoSuchBucket" }
 
+// IsMissing reports whether an error says that the store has no such bucket.
+func IsMissing(err error) bool {
+	refused, isRefusal := errors.AsType[*refusal](err)
+	return isRefusal && refused.noBucket()
+}
+
 func (r *refusal) Error() string {
 	answer := cmp.Or(r.Code, fmt.Sprintf("status %d", r.status))
 	if r.Message != "" {
@@ -52,7 +59,7 @@ func (r *refusal) Error() string {
 
 // meaning says what is wrong in the terms of the backup block.
 func (r *refusal) meaning() string {
-	key := describeKey(r.store)
+	key := DescribeKey(r.store)
 	switch {
 	case r.aboutRegion() && r.namesOtherRegion():
 		return fmt.Sprintf("the bucket is not in region %s: set region = %q in the backup block",
@@ -80,9 +87,9 @@ func printable(text string) string {
 	return string(runes[:min(len(runes), maxRunes)])
 }
 
-// describeKey names a key by the end of its ID, as the tools of AWS do. The whole ID stays hidden, because viewers
+// DescribeKey names a key by the end of its ID, as the tools of AWS do. The whole ID stays hidden, because viewers
 // can read the output of jobs.
-func describeKey(store *backuppb.Store) string {
+func DescribeKey(store *backuppb.Store) string {
 	const shown = 4
 	id := []rune(store.GetAccessKeyId())
 	return "the key ..." + printable(string(id[max(0, len(id)-shown):]))
