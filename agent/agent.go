@@ -31,6 +31,7 @@ import (
 	"waypoint/internal/logs/collect"
 	"waypoint/internal/task"
 	uploads "waypoint/internal/upload/store"
+	rpcbucket "waypoint/rpc/bucket"
 	"waypoint/rpc/diagnosis/vitals"
 	rpchostname "waypoint/rpc/hostname"
 	rpcimage "waypoint/rpc/image"
@@ -62,6 +63,7 @@ type Agent struct {
 	restarts       *notify.RestartCounter
 	silentMachines func() []string
 	lock           lockService
+	bucket         *rpcbucket.Access
 	audit          *logfile.Log       // nil if the audit log is off
 	appLogs        *collect.Collector // keeps the log lines of apps and sends them to log drains
 	urls           urlPorts

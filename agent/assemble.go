@@ -26,6 +26,7 @@ import (
 	"waypoint/internal/memlimit"
 	"waypoint/protocol"
 	rpcauth "waypoint/rpc/auth"
+	rpcbucket "waypoint/rpc/bucket"
 	"waypoint/rpc/call"
 	rpccluster "waypoint/rpc/cluster"
 	rpcconfig "waypoint/rpc/config"
@@ -68,6 +69,7 @@ type service interface {
 // assemble makes everything that works on top of the cluster.
 func (a *Agent) assemble(cfg Config, store *state.Store) (err error) {
 	c := a.cluster
+	a.bucket = newBucketAccess(a)
 	a.appLogs = newCollector(cfg, c, store, a.logger.Named("logs"))
 	a.lookAfterSleep(store)
 	a.newSessions(store)
@@ -125,7 +127,7 @@ func (a *Agent) newSessions(store *state.Store) {
 	a.instances = instance.New(instance.Config{
 		Node:         a.node,
 		Open:         keyring.Open,
-		MemberConfig: memberConfig(keyring.Open),
+		MemberConfig: memberConfig(keyring.Open, a.bucket.Grant),
 		Check:        checker.Check,
 		Collect:      a.appLogs.Add,
 		Quorum:       instance.Quorum{CaughtUp: c.Consensus.Clock.WhenSynced(), Lost: a.activity.QuorumLost},
@@ -263,6 +265,7 @@ func (a *Agent) stateServices(replicated *call.State, store *state.Store) []serv
 		}),
 		rpcrunner.New(rpcrunner.Config{Keyring: keyring, State: replicated, Runners: a.runners}),
 		rpcschedule.New(rpcschedule.Config{State: replicated, Now: now}),
+		rpcbucket.New(rpcbucket.Config{State: replicated, Access: a.bucket}),
 		rpcport.New(rpcport.Config{State: replicated}),
 		rpcpreview.New(rpcpreview.Config{State: replicated, URL: a.edge.ShownURL, Now: now, Restarts: a.restarts.Latest}),
 		rpcnotify.New(rpcnotify.Config{State: replicated, Sealer: keyring, ParseURL: send.Describe}),

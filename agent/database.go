@@ -20,9 +20,9 @@ func lockOf(tx *state.Tx) database.Lock {
 }
 
 // memberConfig returns the function that gives the members of databases their configuration.
-func memberConfig(open members.Open) func(*state.Tx, string) (*entrypointpb.Config, error) {
+func memberConfig(open members.Open, grant members.Grant) func(*state.Tx, string) (*entrypointpb.Config, error) {
 	return func(tx *state.Tx, id string) (*entrypointpb.Config, error) {
-		return members.Config(tx, tx.Database(id), open, lockOf(tx))
+		return members.Config(tx, tx.Database(id), open, grant, lockOf(tx))
 	}
 }
 

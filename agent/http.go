@@ -90,7 +90,7 @@ func (a *Agent) httpHandler(cfg HTTPConfig, store *state.Store) (http.Handler, e
 	routes.Handle("GET /metrics", handler)
 	a.lock.server.Register(routes)
 	routes.Handle("/", a.http.ui)
-	return routes, nil
+	return withGateway(routes, a.bucket, store), nil
 }
 
 // newUI makes the web UI.

@@ -92,10 +92,16 @@ func (a *Agent) lockCertificate(
 	store *state.Store, hello *tls.ClientHelloInfo, usual *tls.Certificate,
 ) *tls.Certificate {
 	addr := a.lock.addr
-	if !addr.IsValid() || !lock.NeedsIPCertificate(store.Read(), hello, usual.Leaf, addr.Addr()) {
+	tx := store.Read()
+	if !addr.IsValid() {
 		return usual
 	}
-	cert, err := a.cluster.Authority.ForAddress(addr.Addr())
+	// Unlike other clients, pgBackRest sends the address of the gateway as a name, and looks for that name.
+	asName := tx.Bucket() != nil && hello.ServerName == addr.Addr().String()
+	if !asName && !lock.NeedsIPCertificate(tx, hello, usual.Leaf, addr.Addr()) {
+		return usual
+	}
+	cert, err := a.cluster.Authority.ForAddress(addr.Addr(), asName)
 	if err != nil {
 		a.logger.Warn("members of databases cannot verify this node", "error", err)
 		return usual

@@ -106,3 +106,6 @@ func (s *Server) Stop(ctx context.Context) error {
 
 // Certificate returns the certificate that is presented now.
 func (s *Server) Certificate() *x509.Certificate { return s.certificate.get().Leaf }
+
+// Chain is Certificate with the certificates of the issuers.
+func (s *Server) Chain() *tls.Certificate { return s.certificate.get() }

@@ -80,8 +80,8 @@ func (a *Authority) Fingerprint() string {
 
 // ForAddress returns this node's certificate for an IP address; see pki.Identity.ForAddress.
 // The caller must not change the certificate.
-func (a *Authority) ForAddress(ip netip.Addr) (*tls.Certificate, error) {
-	return a.cfg.Certificate.forAddress(ip)
+func (a *Authority) ForAddress(ip netip.Addr, asName bool) (*tls.Certificate, error) {
+	return a.cfg.Certificate.forAddress(ip, asName)
 }
 
 // Status says which CAs this node uses.

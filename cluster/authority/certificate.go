@@ -35,7 +35,7 @@ type Certificate struct {
 	mu sync.Mutex  // held while the certificate changes, until everything uses the new one
 	ca *datadir.CA // the CA in the data directory, or nil if there is none
 
-	address atomic.Pointer[addressCertificate] // caches the last result of forAddress
+	address, addressAsName atomic.Pointer[addressCertificate] // cache the last results of forAddress
 }
 
 // addressCertificate is a certificate for an IP address, and the node's certificate that it was made from.
@@ -74,8 +74,12 @@ func (c *Certificate) Renew(now time.Time, certain bool) {
 
 // forAddress returns a certificate for the address. It signs a new one only if the address or the node's
 // certificate has changed.
-func (c *Certificate) forAddress(ip netip.Addr) (*tls.Certificate, error) {
-	if last := c.address.Load(); last != nil && last.ip == ip && last.node == c.identity.Certificate() {
+func (c *Certificate) forAddress(ip netip.Addr, asName bool) (*tls.Certificate, error) {
+	cache := &c.address
+	if asName {
+		cache = &c.addressAsName
+	}
+	if last := cache.Load(); last != nil && last.ip == ip && last.node == c.identity.Certificate() {
 		return last.cert, nil
 	}
 	c.mu.Lock()
@@ -84,9 +88,9 @@ func (c *Certificate) forAddress(ip netip.Addr) (*tls.Certificate, error) {
 	if err != nil {
 		return nil, err
 	}
-	cert, err := c.identity.ForAddress(ca, ip)
+	cert, err := c.identity.ForAddress(ca, ip, asName)
 	if err == nil {
-		c.address.Store(&addressCertificate{ip: ip, cert: cert, node: c.identity.Certificate()})
+		cache.Store(&addressCertificate{ip: ip, cert: cert, node: c.identity.Certificate()})
 	}
 	return cert, err
 }

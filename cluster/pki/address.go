@@ -12,7 +12,9 @@ import (
 // ForAddress returns a server certificate for clients that can only verify the IP address that they have dialed.
 // It has the key and the lifetime of the node's certificate, but does not identify a node. It changes only when
 // the node's certificate does, not with a restart, so that exceptions in browsers last.
-func (i *Identity) ForAddress(ca *CA, ip netip.Addr) (*tls.Certificate, error) {
+//
+// With asName, the address is also a DNS name, because pgBackRest 2.45 reads only those.
+func (i *Identity) ForAddress(ca *CA, ip netip.Addr, asName bool) (*tls.Certificate, error) {
 	own := i.Certificate().Leaf
 	template := &x509.Certificate{
 		SerialNumber: Serial(own.Raw, ip.AsSlice()),
@@ -21,8 +23,12 @@ func (i *Identity) ForAddress(ca *CA, ip netip.Addr) (*tls.Certificate, error) {
 		NotAfter:     own.NotAfter,
 		KeyUsage:     x509.KeyUsageDigitalSignature,
 		ExtKeyUsage:  []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth},
-		// There is no DNS name, because Debian's Patroni may lack the module that reads names.
+		// By default there is no DNS name, because Debian's Patroni may lack the module that reads names.
 		IPAddresses: []net.IP{ip.AsSlice()},
+	}
+	if asName {
+		template.DNSNames = []string{ip.String()}
+		template.SerialNumber = Serial(own.Raw, []byte(ip.String()))
 	}
 	// Without a source of randomness, the signature is deterministic (RFC 6979).
 	der, err := x509.CreateCertificate(nil, template, ca.cert, i.key.Public(), ca.key)

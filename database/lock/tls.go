@@ -25,10 +25,10 @@ func NameForMembers(tx *state.Tx) string {
 	return ServerName
 }
 
-// NeedsIPCertificate reports whether a client of the HTTPS port may be a member of a database, and must be
+// NeedsIPCertificate reports whether a client of the HTTPS port may be a member of a database or restic, and must be
 // shown the cluster's certificate for the node's IP address instead of the usual one.
 func NeedsIPCertificate(tx *state.Tx, hello *tls.ClientHelloInfo, usual *x509.Certificate, ip netip.Addr) bool {
-	if !tx.LockInUse() {
+	if !tx.LockInUse() && tx.Bucket() == nil {
 		return false
 	}
 	if hello.ServerName != "" {

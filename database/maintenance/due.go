@@ -64,7 +64,12 @@ func dueBackup(db *databasepb.Database, primary *databasepb.MemberStatus, now ti
 			report.Full = true
 			kind = "full"
 		}
-		return []work{{primary.GetInstanceId(), database.ActionBackup, []string{kind}, report}}
+		args := []string{kind}
+		if store := db.GetSpec().GetStore(); store.GetGateway() {
+			// A member that still has the files for its former store must not report a backup in this one.
+			args = append(args, store.GetPath())
+		}
+		return []work{{primary.GetInstanceId(), database.ActionBackup, args, report}}
 	case checkArchive && !lastBackupFailed:
 		return []work{{primary.GetInstanceId(), database.ActionArchiving, nil, &commandpb.DatabaseReport{}}}
 	}

@@ -10,6 +10,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"waypoint/api/backuppb"
 	"waypoint/api/databasepb"
 	"waypoint/api/entrypointpb"
 	"waypoint/database"
@@ -35,7 +36,9 @@ func Secrets(db *databasepb.Database, open Open) (*databasepb.Secrets, error) {
 }
 
 // Config returns what the entrypoints of a database's members get.
-func Config(tx *state.Tx, db *databasepb.Database, open Open, lock database.Lock) (*entrypointpb.Config, error) {
+func Config(
+	tx *state.Tx, db *databasepb.Database, open Open, grant Grant, lock database.Lock,
+) (*entrypointpb.Config, error) {
 	if db == nil {
 		return nil, errs.New(errs.NotFound, "the database has been destroyed")
 	}
@@ -48,7 +51,7 @@ func Config(tx *state.Tx, db *databasepb.Database, open Open, lock database.Lock
 		return nil, err
 	}
 	config := &entrypointpb.Config{Reload: entrypointpb.Reload_RELOAD_SIGNAL, Signal: int32(syscall.SIGHUP)}
-	files := engine.Files(db, secrets, lock)
+	files := engine.Files(withGateway(tx, db, grant), secrets, lock)
 	maps.Copy(files, engine.DrainFiles(db, Draining(tx, db).GetName()))
 	for _, name := range slices.Sorted(maps.Keys(files)) {
 		config.Files = append(config.Files, &entrypointpb.ConfigFile{
@@ -59,6 +62,28 @@ func Config(tx *state.Tx, db *databasepb.Database, open Open, lock database.Lock
 		})
 	}
 	return config, nil
+}
+
+// Grant adds a gateway, a key and a password to a store in the cluster's bucket. It returns other stores as they are.
+type Grant func(tx *state.Tx, store *backuppb.Store, readOnly bool) (*backuppb.Store, error)
+
+// withGateway returns a copy of a database whose stores in the cluster's bucket can be used. The origin can only be
+// read, and only until the database has its data.
+func withGateway(tx *state.Tx, db *databasepb.Database, grant Grant) *databasepb.Database {
+	usable := func(store *backuppb.Store, readOnly bool) *backuppb.Store {
+		granted, err := grant(tx, store, readOnly)
+		if err != nil {
+			// The members must run anyway. Their backups fail, which raises an alarm.
+			return &backuppb.Store{Gateway: true, Bucket: store.GetBucket(), Path: store.GetPath()}
+		}
+		return granted
+	}
+	db = proto.CloneOf(db)
+	db.Spec.Store = usable(db.GetSpec().GetStore(), false)
+	if origin := db.GetSpec().GetOrigin(); origin != nil && db.GetState() == databasepb.State_STATE_CREATING {
+		origin.Store = usable(origin.GetStore(), true)
+	}
+	return db
 }
 
 // Observe returns what the members of a database say about themselves, see database.Engine.

@@ -47,6 +47,7 @@ const pythonDir = "python"
 // Files implements database.Engine.
 func (e Engine) Files(db *databasepb.Database, secrets *databasepb.Secrets, lock database.Lock) map[string]string {
 	spec := db.GetSpec()
+	store := database.WithSecrets(spec.GetStore(), secrets)
 	files := map[string]string{
 		"member":          memberScript,
 		"sessions.sh":     sessionsScript,
@@ -63,15 +64,17 @@ func (e Engine) Files(db *databasepb.Database, secrets *databasepb.Secrets, lock
 		"async.json":      e.Settings(spec, false),
 		"lock-ca.pem":     lock.CA,
 		"lock-header":     "Authorization: " + secrets.GetLockToken() + "\n",
-		"pgbackrest.conf": pgBackRestConfig(spec, spec.GetStore(), secrets.GetStore(), database.BackupsDir),
-		"store-ca.pem":    database.ReachedStore(spec).GetCa(),
+		"pgbackrest.conf": pgBackRestConfig(spec, store, "store-ca.pem", database.BackupsDir),
+		"store-ca.pem":    store.GetCa(),
 	}
 	maps.Copy(files, legacy.PostgresFiles())
 	if lock.ServerName != "" {
 		files[pythonDir+"/sitecustomize.py"] = strings.Replace(pythonHook, "@SERVER_NAME@", lock.ServerName, 1)
 	}
 	if origin := spec.GetOrigin(); origin != nil && db.GetState() == databasepb.State_STATE_CREATING {
-		files["origin.conf"] = pgBackRestConfig(spec, origin.GetStore(), secrets.GetStore(), database.OriginDir)
+		from := database.WithSecrets(origin.GetStore(), secrets)
+		files["origin-ca.pem"] = from.GetCa()
+		files["origin.conf"] = pgBackRestConfig(spec, from, "origin-ca.pem", database.OriginDir)
 	}
 	return files
 }
@@ -136,7 +139,7 @@ func (e Engine) scriptSettings(db *databasepb.Database, secrets *databasepb.Secr
 
 // pgBackRestConfig returns the configuration for backups in a store, or in a directory if the store has no bucket.
 // Archiving is asynchronous, so that a store which does not answer delays nothing; the script limits the backlog.
-func pgBackRestConfig(spec *databasepb.Spec, store, secrets *backuppb.Store, dir string) string {
+func pgBackRestConfig(spec *databasepb.Spec, store *backuppb.Store, caFile, dir string) string {
 	const day = 24 * time.Hour
 	keepDays := max(1, int64((spec.GetBackupKeep().AsDuration()+day-1)/day)) // rounded up
 	lines := []string{
@@ -172,17 +175,17 @@ func pgBackRestConfig(spec *databasepb.Spec, store, secrets *backuppb.Store, dir
 		"repo1-s3-region="+store.GetRegion(),
 		"repo1-s3-endpoint="+endpoint.Hostname(),
 		"repo1-storage-port="+cmp.Or(endpoint.Port(), "443"),
-		"repo1-s3-key="+secrets.GetAccessKeyId(),
-		"repo1-s3-key-secret="+secrets.GetSecretAccessKey(),
+		"repo1-s3-key="+store.GetAccessKeyId(),
+		"repo1-s3-key-secret="+store.GetSecretAccessKey(),
 	)
 	// Certificates do not cover a bucket with a dot as a part of the host name.
 	if !strings.HasSuffix(endpoint.Hostname(), ".amazonaws.com") || strings.Contains(store.GetBucket(), ".") {
 		lines = append(lines, "repo1-s3-uri-style=path")
 	}
 	if store.GetCa() != "" {
-		lines = append(lines, "repo1-storage-ca-file="+database.ConfigDir+"/store-ca.pem")
+		lines = append(lines, "repo1-storage-ca-file="+database.ConfigDir+"/"+caFile)
 	}
-	if password := secrets.GetPassword(); password != "" {
+	if password := store.GetPassword(); password != "" {
 		lines = append(lines, "repo1-cipher-type=aes-256-cbc", "repo1-cipher-pass="+password)
 	}
 	return strings.Join(append(lines, ""), "\n")

@@ -241,7 +241,7 @@ backup)
 	# lower_limits in parameters.sh takes this lock too.
 	exec 6>>/tmp/backup.lock
 	flock 6
-	backup "$2" >&2 # newer versions of pgBackRest print mistakes in options to standard output, which is not reported
+	backup "${@:2}" >&2 # newer versions of pgBackRest print mistakes in options to standard output, which is not reported
 	;;
 test) test_backups >&2 ;;
 pgbackrest-push) archive "$2" ;;

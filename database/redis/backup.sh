@@ -2,11 +2,12 @@
 # these with rsync: two that wrote to copies of one repository would damage it.
 
 backups=/waypoint/backups
+store=store # the file with the key and the password
 
 # restic REPOSITORY ARG... keeps the store's keys from other programs. With $limit, it ends after so many seconds.
 restic() (
 	# shellcheck source=/dev/null
-	source $config/store
+	source "$config/$store"
 	exec ${limit:+timeout --foreground --kill-after=10 "$limit"} restic --repo="$1" --no-cache --quiet "${@:2}"
 )
 
@@ -17,7 +18,7 @@ reach() {
 	[[ $1 == s3:* ]] || return 0
 	said=$(limit=60 restic "$1" cat config --no-lock 2>&1 >/dev/null) || code=$?
 	((code != 124 && code != 137)) ||
-		fail "the store does not work; check \"endpoint\" and \"region\" in the backup block: $(grep -m1 -oP 'retrying after \S+ \K.*' <<<"$said" || echo 'no answer within 60 s')"
+		fail "the store does not work; check \"endpoint\" and \"region\" in the backup block, if there is one: $(grep -m1 -oP 'retrying after \S+ \K.*' <<<"$said" || echo 'no answer within 60 s')"
 }
 
 # must WHAT COMMAND... fails with the line in which restic says why.
@@ -26,8 +27,10 @@ must() {
 	{ said=$("${@:2}" 2>&1 >&3); } 3>&1 || fail "$1: $(grep -m1 -oP '^Fatal: \K.*' <<<"$said" || tail -n 3 <<<"$said")"
 }
 
+# backup [KIND [PATH]]
 backup() {
 	local repo=$repository said
+	[[ $repo == *"${2:-}" ]] || fail "$MEMBER has not learned of its new store yet"
 	exec 8>>/tmp/backup.lock
 	flock 8
 	if [[ -z $repo ]]; then
@@ -118,7 +121,7 @@ unpack() {
 # restore gives the first member of a new database the data of another one. Redis ignores dump.rdb if it is to keep an append-only
 # file, but takes a snapshot as the beginning of that.
 restore() {
-	local all chosen at snapshot repo
+	local all chosen at snapshot repo store=origin-store
 	if [[ $streamed == true ]]; then
 		await_received
 		mv $received/dump.rdb $data/appendonly.aof

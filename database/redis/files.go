@@ -70,8 +70,12 @@ func (e Engine) Files(db *databasepb.Database, secrets *databasepb.Secrets, lock
 		"forwarder.cfg": forwarderConfig,
 		"lock-ca.pem":   lock.CA,
 		"lock-header":   "Authorization: " + secrets.GetLockToken() + "\n",
-		"store":         storeSettings(database.ReachedStore(db.GetSpec()), secrets.GetStore()),
-		"store-ca.pem":  database.ReachedStore(db.GetSpec()).GetCa(),
+		"store":         storeSettings(database.WithSecrets(db.GetSpec().GetStore(), secrets), "store-ca.pem"),
+		"store-ca.pem":  db.GetSpec().GetStore().GetCa(),
+	}
+	if origin := db.GetSpec().GetOrigin(); origin != nil {
+		files["origin-store"] = storeSettings(database.WithSecrets(origin.GetStore(), secrets), "origin-ca.pem")
+		files["origin-ca.pem"] = origin.GetStore().GetCa()
 	}
 	maps.Copy(files, legacy.RedisFiles())
 	return files
@@ -134,15 +138,15 @@ func repository(store *backuppb.Store) string {
 
 // storeSettings returns what the script runs before restic. Old releases of restic take certificates only as an
 // argument.
-func storeSettings(store, secrets *backuppb.Store) string {
+func storeSettings(store *backuppb.Store, caFile string) string {
 	text := assignments("export ", map[string]string{
-		"RESTIC_PASSWORD":       cmp.Or(secrets.GetPassword(), noPassword),
+		"RESTIC_PASSWORD":       cmp.Or(store.GetPassword(), noPassword),
 		"AWS_DEFAULT_REGION":    store.GetRegion(),
-		"AWS_ACCESS_KEY_ID":     secrets.GetAccessKeyId(),
-		"AWS_SECRET_ACCESS_KEY": secrets.GetSecretAccessKey(),
+		"AWS_ACCESS_KEY_ID":     store.GetAccessKeyId(),
+		"AWS_SECRET_ACCESS_KEY": store.GetSecretAccessKey(),
 	})
 	if store.GetCa() != "" {
-		text += `set -- "$@" --cacert=` + database.ConfigDir + "/store-ca.pem\n"
+		text += `set -- "$@" --cacert=` + database.ConfigDir + "/" + caFile + "\n"
 	}
 	return text
 }

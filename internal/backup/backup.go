@@ -1,5 +1,5 @@
 // Package backup says when the backups of a volume or a database need attention, so that the command
-// line, the web UI and the metrics agree. It does not know how backups are made.
+// line, the web UI and the metrics agree. It also checks how users name stores. It does not know how backups are made.
 package backup
 
 import (

@@ -10,6 +10,7 @@ import (
 	"unicode"
 
 	"waypoint/api/backuppb"
+	"waypoint/errs"
 )
 
 // refusal is a store's answer that is no success. Its exported fields are decoded from the XML of S3's errors.
@@ -18,8 +19,30 @@ type refusal struct {
 	Message string
 	Region  string // the region of the bucket, if the store names it
 
-	store  *backuppb.Store
-	status int
+	store     *backuppb.Store
+	isOfBlock bool
+	method    string
+	status    int
+}
+
+// Refusal returns the HTTP status and the code with which a store has refused a request, or 0 for other errors.
+func Refusal(err error) (status int, code string) {
+	if refused, isRefusal := errors.AsType[*refusal](err); isRefusal {
+		return refused.status, refused.Code
+	}
+	return 0, ""
+}
+
+func (r *refusal) kind() errs.Kind {
+	switch {
+	case r.isOfBlock || r.noBucket():
+		return errs.Invalid
+	case r.status == http.StatusNotFound:
+		return errs.NotFound
+	case r.status >= http.StatusInternalServerError || r.status == http.StatusTooManyRequests:
+		return errs.Unavailable
+	}
+	return errs.Invalid
 }
 
 // namesOtherRegion reports whether the store has said that the bucket is in another region than the configured region.
@@ -57,10 +80,15 @@ func (r *refusal) Error() string {
 	return fmt.Sprintf("%s (%s)", r.meaning(), printable(answer))
 }
 
-// meaning says what is wrong in the terms of the backup block.
+// meaning says what is wrong in the terms of the backup block, or of the command that sets up the cluster's bucket.
 func (r *refusal) meaning() string {
 	key := DescribeKey(r.store)
 	switch {
+	case r.store.GetGateway():
+		return "the cluster's bucket does not work"
+	case !r.isOfBlock && r.aboutRegion():
+		return fmt.Sprintf(`the bucket is not in region %s: use "waypoint backup setup" with -region=%s`,
+			r.store.GetRegion(), cmp.Or(printable(r.Region), "REGION"))
 	case r.aboutRegion() && r.namesOtherRegion():
 		return fmt.Sprintf("the bucket is not in region %s: set region = %q in the backup block",
 			r.store.GetRegion(), printable(r.Region))
@@ -73,6 +101,10 @@ func (r *refusal) meaning() string {
 		return "the store has no bucket " + r.store.GetBucket()
 	case r.Code == "RequestTimeTooSkewed":
 		return "the clock of this machine differs too much from that of the store"
+	case r.kind() == errs.NotFound:
+		return "it is missing"
+	case r.status == http.StatusForbidden && r.method != http.MethodPut:
+		return key + " may not do that"
 	case r.status == http.StatusForbidden:
 		return key + " may not write there"
 	}

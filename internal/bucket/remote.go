@@ -1,8 +1,9 @@
-// Package bucket tries S3-compatible stores with signed requests, and decides which key the cluster keeps for one.
-// It must not know what is backed up, nor how the cluster stores keys.
+// Package bucket talks to S3-compatible stores. It sends signed requests, tries stores, and keeps encrypted objects in
+// the cluster's bucket. It must not know what is backed up, nor how the cluster stores keys.
 package bucket
 
 import (
+	"bytes"
 	"context"
 	"crypto/md5"
 	"crypto/sha256"
@@ -12,11 +13,11 @@ import (
 	"encoding/hex"
 	"encoding/xml"
 	"errors"
-	"fmt"
 	"io"
+	"maps"
+	"net"
 	"net/http"
 	"net/url"
-	"path"
 	"strings"
 	"time"
 
@@ -29,90 +30,146 @@ import (
 )
 
 const (
-	timeout   = 20 * time.Second // the limit for a whole request
-	maxAnswer = 16 << 10         // how many bytes of a store's error are read
+	connectTimeout = 10 * time.Second
+	stallTimeout   = time.Minute // ends a connection on which no byte moves
+	idleTimeout    = 10 * time.Second
+	maxIdleConns   = 16
+	maxAnswer      = 16 << 10 // how many bytes of a store's error are read
 
-	// checkName and checkText are the name and the content of the object that TryWrite leaves in the store.
-	checkName = "waypoint-check"
-	checkText = "Waypoint wrote this file to check that it can keep backups here. You can delete it.\n"
+	// PayloadHeader has the SHA-256 of a request's body in hex.
+	PayloadHeader = "X-Amz-Content-Sha256"
 )
 
-// TryWrite writes a small object into a folder of the bucket. Only a write shows that a key may do more than read.
-func TryWrite(ctx context.Context, store *backuppb.Store, folder string) error {
-	return send(ctx, store, http.MethodPut, path.Join(folder, checkName), nil, checkText)
+// Remote sends signed requests to a store. Like the programs that make the backups, it uses no proxy. It follows no
+// redirect. It is safe for concurrent use.
+type Remote struct {
+	store     *backuppb.Store
+	transport *http.Transport
+	isOfBlock bool // the store is that of a backup block, not the cluster's
 }
 
-// Check returns an error if a store does not answer, or refuses the region or the key. Newer releases of restic would
-// retry after these errors for a quarter of an hour. Other answers are left to restic, which creates a missing bucket,
-// for example.
-func Check(ctx context.Context, store *backuppb.Store) error {
-	listOne := url.Values{"list-type": {"2"}, "max-keys": {"1"}, "prefix": {store.GetPath()}}
-	err := send(ctx, store, http.MethodGet, "", listOne, "")
-	refused, isRefusal := errors.AsType[*refusal](err)
-	if isRefusal && !refused.aboutRegion() && !refused.aboutKey() {
-		return nil
-	}
-	return err
-}
-
-// send sends one signed request. Like the programs that make the backups, it uses no proxy. It follows no redirect.
-func send(ctx context.Context, store *backuppb.Store, method, object string, query url.Values, body string) error {
-	ctx, cancel := context.WithTimeoutCause(ctx, timeout, fmt.Errorf("no answer within %s", timeout))
-	defer cancel()
-	req, err := signedRequest(ctx, store, method, object, query, body)
-	if err != nil {
-		return errs.New(errs.Invalid, "make a request for %s: %w", store.GetEndpoint(), err)
-	}
+func newRemote(store *backuppb.Store) *Remote {
 	config := &tls.Config{}
 	if store.GetCa() != "" {
 		config.RootCAs = x509.NewCertPool()
 		config.RootCAs.AppendCertsFromPEM([]byte(store.GetCa()))
 	}
-	transport := &http.Transport{TLSClientConfig: config, DisableKeepAlives: true}
-	resp, err := transport.RoundTrip(req)
-	switch {
-	case errors.As(err, &x509.SystemRootsError{}):
-		return nil // This machine has no certificate authorities, but the image that makes the backups has its own.
-	case errors.As(err, &x509.UnknownAuthorityError{}):
-		return errs.New(errs.Invalid,
-			`the certificate of %s is from an unknown authority: set "ca" in the backup block`, req.URL.Host)
-	case err != nil:
-		return errs.New(errs.Unavailable, "cannot reach %s: %w", store.GetEndpoint(), err)
-	}
-	defer resp.Body.Close()
-	if resp.StatusCode == http.StatusOK {
-		return nil
-	}
-	refused := &refusal{store: store, status: resp.StatusCode, Region: resp.Header.Get("X-Amz-Bucket-Region")}
-	// A proxy in front of the store may answer with HTML. Then the refusal has only the status.
-	_ = xml.NewDecoder(io.LimitReader(resp.Body, maxAnswer)).Decode(refused)
-	return errs.New(errs.Invalid, "%w", refused)
+	return &Remote{store: store, transport: &http.Transport{
+		DialContext:         dial,
+		TLSClientConfig:     config,
+		TLSHandshakeTimeout: connectTimeout,
+		IdleConnTimeout:     idleTimeout,
+		MaxIdleConnsPerHost: maxIdleConns,
+		DisableCompression:  true,
+	}}
 }
 
-func signedRequest(
-	ctx context.Context, store *backuppb.Store, method, object string, query url.Values, body string,
-) (*http.Request, error) {
-	address, err := objectURL(store, object)
+func dial(ctx context.Context, network, addr string) (net.Conn, error) {
+	conn, err := (&net.Dialer{Timeout: connectTimeout}).DialContext(ctx, network, addr)
 	if err != nil {
 		return nil, err
 	}
-	address.RawQuery = query.Encode()
-	req, err := http.NewRequestWithContext(ctx, method, address.String(), strings.NewReader(body))
-	if err != nil {
-		return nil, err
-	}
-	if body != "" {
+	return stallConn{conn}, nil
+}
+
+// stallConn fails after stallTimeout without progress. A limit for whole requests would also limit their size.
+type stallConn struct{ net.Conn }
+
+func (c stallConn) Read(p []byte) (int, error) {
+	_ = c.SetDeadline(time.Now().Add(stallTimeout)) // The read reports a closed connection.
+	return c.Conn.Read(p)
+}
+
+func (c stallConn) Write(p []byte) (int, error) {
+	_ = c.SetDeadline(time.Now().Add(stallTimeout)) // The write reports a closed connection.
+	return c.Conn.Write(p)
+}
+
+// Request is a request to a store, before it is signed.
+type Request struct {
+	Method string
+	Object string // the whole path in the bucket, or "" for the bucket itself
+	Query  url.Values
+	Header http.Header // has at least PayloadHeader
+	Body   io.Reader
+	Length int64 // of Body, in bytes
+}
+
+// NewRequest returns a request with a body and its checksums.
+func NewRequest(method, object string, query url.Values, body []byte) Request {
+	payload := sha256.Sum256(body)
+	header := http.Header{PayloadHeader: {hex.EncodeToString(payload[:])}}
+	if len(body) > 0 {
 		// Buckets with Object Lock insist on this checksum.
-		sum := md5.Sum([]byte(body))
-		req.Header.Set("Content-MD5", base64.StdEncoding.EncodeToString(sum[:]))
+		sum := md5.Sum(body)
+		header.Set("Content-MD5", base64.StdEncoding.EncodeToString(sum[:]))
 	}
-	sum := sha256.Sum256([]byte(body))
-	payload := hex.EncodeToString(sum[:])
-	req.Header.Set("X-Amz-Content-Sha256", payload)
+	return Request{
+		Method: method,
+		Object: object,
+		Query:  query,
+		Header: header,
+		Body:   bytes.NewReader(body),
+		Length: int64(len(body)),
+	}
+}
+
+// Send sends a request once. An answer that is no success is an error, for which Refusal has the details.
+func (r *Remote) Send(ctx context.Context, request Request) (*http.Response, error) {
+	req, err := r.signed(ctx, request)
+	if err != nil {
+		return nil, errs.New(errs.Invalid, "make a request for %s: %w", r.store.GetEndpoint(), err)
+	}
+	resp, err := r.transport.RoundTrip(req)
+	switch {
+	case errors.As(err, &x509.UnknownAuthorityError{}):
+		advice := `name it with the flag -store-ca of "waypoint backup setup"`
+		if r.isOfBlock {
+			advice = `set "ca" in the backup block`
+		}
+		return nil, errs.New(errs.Invalid, "the certificate of %s is from an unknown authority: %s", req.URL.Host, advice)
+	case err != nil:
+		return nil, errs.New(errs.Unavailable, "cannot reach %s: %w", r.store.GetEndpoint(), err)
+	case resp.StatusCode < http.StatusMultipleChoices:
+		return resp, nil
+	}
+	defer resp.Body.Close()
+	refused := &refusal{
+		Region:    resp.Header.Get("X-Amz-Bucket-Region"),
+		store:     r.store,
+		isOfBlock: r.isOfBlock,
+		method:    request.Method,
+		status:    resp.StatusCode,
+	}
+	// A proxy in front of the store may answer with HTML. Then the refusal has only the status.
+	_ = xml.NewDecoder(io.LimitReader(resp.Body, maxAnswer)).Decode(refused)
+	return nil, errs.New(refused.kind(), "%w", refused)
+}
+
+func (r *Remote) signed(ctx context.Context, request Request) (*http.Request, error) {
+	address, err := objectURL(r.store, request.Object)
+	if err != nil {
+		return nil, err
+	}
+	address.RawQuery = request.Query.Encode()
+	if request.Length == 0 {
+		request.Body = http.NoBody
+	}
+	req, err := http.NewRequestWithContext(ctx, request.Method, address.String(), request.Body)
+	if err != nil {
+		return nil, err
+	}
+	req.ContentLength = request.Length
+	maps.Copy(req.Header, request.Header)
+	return req, Sign(req, r.store, time.Now())
+}
+
+// Sign signs a request and all its headers with the key and the region of a store.
+func Sign(req *http.Request, store *backuppb.Store, at time.Time) error {
 	// S3 escapes paths once, whereas other services of AWS escape them twice.
 	signer := v4.NewSigner(func(o *v4.SignerOptions) { o.DisableURIPathEscaping = true })
 	key := aws.Credentials{AccessKeyID: store.GetAccessKeyId(), SecretAccessKey: store.GetSecretAccessKey()}
-	return req, signer.SignHTTP(ctx, key, req, payload, "s3", store.GetRegion(), time.Now())
+	return signer.SignHTTP(req.Context(), key, req, req.Header.Get(PayloadHeader), "s3", store.GetRegion(), at)
 }
 
 // objectURL returns the URL of an object. The bucket is in the path, except at the providers for which restic puts it

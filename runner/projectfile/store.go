@@ -3,9 +3,6 @@ package projectfile
 import (
 	"cmp"
 	"crypto/x509"
-	"net/url"
-	"path"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -15,6 +12,7 @@ import (
 
 	"waypoint/api/backuppb"
 	"waypoint/internal/amount"
+	"waypoint/internal/backup"
 	"waypoint/internal/hclfile"
 )
 
@@ -86,12 +84,10 @@ const (
 )
 
 func (b *storeBlock) keySource(options Options) KeySource {
-	const temporaryPrefix = "ASIA" // The IDs that AWS STS gives out begin with these letters.
-	hasSessionToken := options.getenv("AWS_SESSION_TOKEN") != ""
 	switch {
 	case b.AccessKeyID != "":
 		return KeyInBlock
-	case hasSessionToken || strings.HasPrefix(options.getenv("AWS_ACCESS_KEY_ID"), temporaryPrefix):
+	case backup.HasTemporaryKey(options.getenv):
 		return KeyIsTemporary
 	}
 	return KeyInEnvironment
@@ -126,13 +122,6 @@ func (b *storeBlock) evaluate(l *loader, at hcl.Range) (Backup, hcl.Diagnostics)
 	return Backup{Store: store, KeySource: b.keySource(l.options), Every: every, Keep: keep}, diags
 }
 
-const maxBucketName = 255
-
-var (
-	bucketName = regexp.MustCompile(`^[a-zA-Z0-9][a-zA-Z0-9._-]*$`)
-	bucketPath = regexp.MustCompile(`^[a-zA-Z0-9._/=+@-]*$`)
-)
-
 // bucket sets the fields of a store that is an S3 bucket.
 func (b *storeBlock) bucket(l *loader, store *backuppb.Store, at hcl.Range) hcl.Diagnostics {
 	var diags hcl.Diagnostics
@@ -141,17 +130,15 @@ func (b *storeBlock) bucket(l *loader, store *backuppb.Store, at hcl.Range) hcl.
 			diags = append(diags, hclfile.Invalid(at, summary, detail))
 		}
 	}
-	rest, isS3 := strings.CutPrefix(b.To, "s3://")
-	store.Bucket, store.Path, _ = strings.Cut(strings.TrimRight(rest, "/"), "/")
-	validName := len(store.Bucket) <= maxBucketName && bucketName.MatchString(store.Bucket)
-	if !isS3 || !validName || !validBucketPath(store.Path) {
+	var isValid bool
+	store.Bucket, store.Path, isValid = backup.ParseLocation(b.To)
+	if !isValid {
 		refuse(b.To, b.ToRange, "Invalid store", `"to" must be like "s3://BUCKET/PATH", not `+strconv.Quote(b.To)+
 			`. The URL of a store other than Amazon S3 belongs in "endpoint".`)
 	}
 
-	store.Region = cmp.Or(b.Region, "us-east-1")
-	store.Endpoint = strings.TrimSuffix(cmp.Or(b.Endpoint, "https://s3."+store.Region+".amazonaws.com"), "/")
-	if !validEndpoint(store.Endpoint) {
+	backup.SetEndpoint(store, b.Endpoint, b.Region)
+	if !backup.ValidEndpoint(store.Endpoint) {
 		refuse(b.Endpoint, cmp.Or(b.EndpointRange, at), "Invalid endpoint",
 			`The endpoint must be like "https://HOST" or "https://HOST:PORT", without a bucket or a user.`)
 	}
@@ -172,22 +159,6 @@ func (b *storeBlock) bucket(l *loader, store *backuppb.Store, at hcl.Range) hcl.
 			`Set both "access_key_id" and "secret_access_key", or neither.`))
 	}
 	return diags
-}
-
-// validBucketPath reports whether a path in a bucket has only safe characters, and no parts such as "..".
-func validBucketPath(name string) bool {
-	isClean := path.Clean("/"+name) == "/"+name
-	return isClean && bucketPath.MatchString(name)
-}
-
-// validEndpoint reports whether a URL consists of only the scheme http or https, a host and perhaps a port.
-func validEndpoint(endpoint string) bool {
-	u, err := url.Parse(endpoint)
-	if err != nil || u.Hostname() == "" {
-		return false
-	}
-	isHTTP := u.Scheme == "https" || u.Scheme == "http"
-	return isHTTP && u.Scheme+"://"+u.Host == endpoint
 }
 
 // isPlaceholder reports whether a text may stand for a variable that has no value. See Options.Placeholders.

@@ -17,6 +17,7 @@ func libraries() []library {
 		{"github.com/johannesboyne/gofakes3", "an S3 store, in tests"},
 		{"github.com/aws/aws-sdk-go-v2", "only the signatures of requests to S3 stores"},
 		{"github.com/aws/smithy-go", "the escaping of paths that these signatures need"},
+		{"filippo.io/age", "encrypts objects in the cluster's bucket, in a format that a standard tool reads"},
 		{"github.com/miekg/dns", "the messages and the server of the cluster's zone"},
 		{"github.com/hanwen/go-fuse/v2", "file systems that fail on command, in tests"},
 		{"google.golang.org/grpc", "every call between processes"},

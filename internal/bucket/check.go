@@ -1,0 +1,101 @@
+package bucket
+
+import (
+	"context"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"path"
+	"strings"
+	"time"
+
+	"waypoint/api/backuppb"
+	"waypoint/api/bucketpb"
+	"waypoint/errs"
+)
+
+const (
+	checkTimeout = 20 * time.Second
+
+	// checkName and checkText are the name and the content of the object that a check leaves in the store.
+	checkName = "waypoint-check"
+	checkText = "Waypoint wrote this file to check that it can keep backups here. You can delete it.\n"
+)
+
+// TryWrite writes a small object into a folder of a backup block's bucket. Only a write shows that a key may do more
+// than read.
+func TryWrite(ctx context.Context, store *backuppb.Store, folder string) error {
+	return try(ctx, store, NewRequest(http.MethodPut, path.Join(folder, checkName), nil, []byte(checkText)))
+}
+
+// Check returns an error if a store does not answer, or refuses the region or the key. Newer releases of restic would
+// retry after these errors for a quarter of an hour. Other answers are left to restic, which creates a missing bucket,
+// for example. Through a gateway it can mend nothing, so each refusal of a gateway is an error.
+func Check(ctx context.Context, store *backuppb.Store) error {
+	prefix := store.GetPath()
+	if store.GetGateway() {
+		prefix += "/"
+	}
+	listOne := url.Values{"list-type": {"2"}, "max-keys": {"1"}, "prefix": {prefix}}
+	err := try(ctx, store, NewRequest(http.MethodGet, "", listOne, nil))
+	refused, isRefusal := errors.AsType[*refusal](err)
+	if isRefusal && !store.GetGateway() && !refused.aboutRegion() && !refused.aboutKey() {
+		return nil
+	}
+	return err
+}
+
+// try sends one request over a connection of its own.
+func try(ctx context.Context, store *backuppb.Store, request Request) error {
+	ctx, cancel := context.WithTimeoutCause(ctx, checkTimeout, fmt.Errorf("no answer within %s", checkTimeout))
+	defer cancel()
+	remote := newRemote(store)
+	remote.isOfBlock = !store.GetGateway()
+	remote.transport.DisableKeepAlives = true
+	resp, err := remote.Send(ctx, request)
+	if errors.As(err, &x509.SystemRootsError{}) {
+		return nil // This machine has no certificate authorities, but the image that makes the backups has its own.
+	}
+	if err != nil {
+		return err
+	}
+	return resp.Body.Close()
+}
+
+// Try writes, reads and deletes in the client's folder. One object stays, so that the folder exists.
+func (c *Client) Try(ctx context.Context) error {
+	name := path.Join(c.writeFolder, checkName)
+	if err := c.Put(ctx, name, strings.NewReader(checkText)); err != nil {
+		return err
+	}
+	object, err := c.Get(ctx, name)
+	if err != nil {
+		return err
+	}
+	defer object.Close()
+	text, err := io.ReadAll(io.LimitReader(object, maxAnswer))
+	if err != nil {
+		return err
+	}
+	if string(text) != checkText {
+		return errs.New(errs.Invalid, "the store returns other data than it was given")
+	}
+	// Stores check the right to delete before they look for the object.
+	return c.Delete(ctx, name+"-deleted")
+}
+
+// Versioning asks whether the bucket keeps what is deleted or overwritten.
+func (c *Client) Versioning(ctx context.Context) bucketpb.Versioning {
+	var answer struct{ Status string }
+	err := c.call(ctx, http.MethodGet, "", url.Values{"versioning": {""}}, nil, &answer)
+	switch {
+	case err != nil:
+		return bucketpb.Versioning_VERSIONING_UNSPECIFIED
+	case answer.Status == "Enabled":
+		return bucketpb.Versioning_VERSIONING_ON
+	}
+	return bucketpb.Versioning_VERSIONING_OFF
+}

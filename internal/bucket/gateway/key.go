@@ -1,0 +1,118 @@
+package gateway
+
+import (
+	"crypto/hmac"
+	"encoding/base64"
+	"net/http"
+	"regexp"
+	"strings"
+	"time"
+
+	"waypoint/api/backuppb"
+	"waypoint/api/bucketpb"
+	"waypoint/errs"
+	"waypoint/internal/bucket"
+)
+
+const (
+	// The ID of a key is one of these letters, followed by the path of its repository in Base64.
+	modeRead  = "R"
+	modeWrite = "W"
+
+	// region is what clients sign for, wherever the bucket is.
+	region    = "us-east-1"
+	algorithm = "AWS4-HMAC-SHA256"
+	maxSkew   = 15 * time.Minute
+)
+
+var authorization = regexp.MustCompile(`^` + algorithm +
+	` Credential=([\w-]+)/\d+/` + region + `/s3/aws4_request, ?SignedHeaders=([^,]+), ?Signature=(\w+)$`)
+
+// Bucket is the cluster's bucket with its secrets.
+type Bucket struct {
+	Settings *bucketpb.Settings
+	Secrets  *bucketpb.Secrets
+	Client   *bucket.Client
+}
+
+// Grant returns a repository's store with its password, and with a key that all gateways accept for only this
+// repository. The caller adds the endpoint and the certificate authority of a gateway.
+func (b *Bucket) Grant(store *backuppb.Store, readOnly bool) (*backuppb.Store, error) {
+	place, isKnown := b.Settings.PlaceOf(store)
+	if !isKnown {
+		return nil, errs.New(errs.NotFound, "%s is not among the cluster's backups in %s",
+			store.Location(), b.Settings.Location())
+	}
+	mode := modeWrite
+	if readOnly {
+		mode = modeRead
+	}
+	granted := b.key(mode + base64.RawURLEncoding.EncodeToString([]byte(store.GetPath())))
+	granted.Path = store.GetPath()
+	granted.Password = bucket.Password(b.Secrets, place)
+	return granted, nil
+}
+
+// key returns the key with an ID. It depends on the store's own key, so replacing that revokes all keys.
+func (b *Bucket) key(id string) *backuppb.Store {
+	purpose := strings.Join([]string{
+		"key", id, b.Settings.GetFolder(), b.Secrets.GetAccessKeyId(), b.Secrets.GetSecretAccessKey(),
+	}, " ")
+	return &backuppb.Store{
+		Gateway:         true,
+		Bucket:          b.Settings.GetStore().GetBucket(),
+		Region:          region,
+		AccessKeyId:     id,
+		SecretAccessKey: bucket.Derive(b.Secrets, purpose),
+	}
+}
+
+// authenticate checks the signature of a request, and returns what its key may do.
+func (b *Bucket) authenticate(r *http.Request) (owner, error) {
+	match := authorization.FindStringSubmatch(r.Header.Get("Authorization"))
+	at, err := time.Parse("20060102T150405Z", r.Header.Get("X-Amz-Date"))
+	if match == nil || err != nil {
+		return owner{}, denied("the signature is malformed")
+	}
+	id, signedHeaders, signature := match[1], match[2], match[3]
+	key := b.key(id)
+	if !hmac.Equal([]byte(signature), []byte(signatureOf(r, signedHeaders, key, at))) {
+		return owner{}, denied("the signature does not match")
+	}
+	if time.Since(at).Abs() > maxSkew {
+		return owner{}, denied("the clock of this machine differs too much from that of the server")
+	}
+	path, err := base64.RawURLEncoding.DecodeString(id[len(modeWrite):])
+	key.Path = string(path)
+	place, isKnown := b.Settings.PlaceOf(key)
+	if err != nil || !isKnown {
+		return owner{}, denied("the key is for a repository that the cluster does not have")
+	}
+	isWritable := b.Settings.Writable() && place.Folder == b.Settings.GetFolder()
+	return owner{
+		bucket:   key.GetBucket(),
+		prefix:   key.GetPath() + "/",
+		mayWrite: isWritable && strings.HasPrefix(id, modeWrite),
+	}, nil
+}
+
+// signatureOf signs a copy of a request that has only the named headers. It returns "" if that fails.
+func signatureOf(r *http.Request, signedHeaders string, key *backuppb.Store, at time.Time) string {
+	signed := r.Clone(r.Context())
+	signed.Header = http.Header{bucket.PayloadHeader: {r.Header.Get(bucket.PayloadHeader)}}
+	signed.ContentLength = 0
+	for name := range strings.SplitSeq(signedHeaders, ";") {
+		switch name {
+		case "host": // The signer always adds it.
+		case "content-length":
+			signed.ContentLength = r.ContentLength
+		default:
+			signed.Header[http.CanonicalHeaderKey(name)] = r.Header.Values(name)
+		}
+	}
+	if bucket.Sign(signed, key, at) != nil {
+		return ""
+	}
+	_, signature, _ := strings.Cut(signed.Header.Get("Authorization"), "Signature=")
+	return signature
+}
