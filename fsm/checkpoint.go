@@ -29,6 +29,9 @@ func checkpointRecord(o *op, c *commandpb.CheckpointRecord) (*commandpb.Result, 
 	case row.GetId() == "" || o.Checkpoint(row.GetId()) != nil:
 		return nil, errs.New(errs.AlreadyExists, "checkpoint id %q is empty or already in use", row.GetId())
 	}
+	if err := checkRestored(o, row.GetProject(), source); err != nil {
+		return nil, err
+	}
 	releaseCheckpointOf(o, job)
 	row.JobId = job.GetId()
 	for _, v := range row.GetVolumes() {

@@ -185,6 +185,13 @@ func checkRoomForCopies(o *op, v *copiespb.Volume) error {
 // checkTakesNoPlace refuses a new volume that would take the place of one with other data, unless the user has allowed
 // that.
 func checkTakesNoPlace(o *op, v *copiespb.Volume) error {
+	project, workspace := v.GetProject(), v.GetWorkspace()
+	if v.GetFill() != nil && o.RestoreMadeBy(o.caller.job).GetPhase() == projectpb.Restore_PHASE_INCOMPLETE {
+		return nil
+	}
+	if err := cmp.Or(checkRestored(o, project, workspace), checkNotLacking(o, project, workspace, v.GetName())); err != nil {
+		return err
+	}
 	spec := o.caller.job.GetSpec()
 	recorded := o.Project(v.GetProject()).Volume(v.GetWorkspace(), v.GetName())
 	restores := spec.GetOperation() == jobpb.Operation_OPERATION_VOLUME_RESTORE && spec.GetVolume() == v.GetName()

@@ -182,10 +182,12 @@ func endDeployment(o *op, deployment *deploymentpb.Deployment) {
 		state.Put(o.WriteTx, instance)
 	}
 	followBackend(o, row.GetApp())
-	stopBackups(o, row.GetApp())
 	syncSchedules(o, row.GetApp())
-	dropUnusedSite(o, row.GetApp())
-	releasePorts(o, row.GetApp())
+	if !awaitsRedeployment(o, row.GetApp()) {
+		stopBackups(o, row.GetApp())
+		dropUnusedSite(o, row.GetApp())
+		releasePorts(o, row.GetApp())
+	}
 	dropOldConfig(o, row)
 }
 

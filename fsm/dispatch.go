@@ -71,6 +71,7 @@ func addAppKinds(k kinds) {
 	add(k, nodeVersion5, forkBegin, aboutCallingJob)
 	add(k, nodeVersion5, forkCopy, aboutCallingJob)
 	add(k, nodeVersion5, forkFinish, aboutCallingJob)
+	add(k, nodeVersion6, restoreAdvance, aboutCallingJob)
 	add(k, nodeVersion5, workspaceForget, aboutCallingJob)
 	add(k, 1, sourceReport, aboutCluster)
 	add(k, 1, sourceAsk, aboutSource)

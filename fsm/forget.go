@@ -104,6 +104,11 @@ func dropRecords(o *op, ref *apppb.Ref) {
 		return isOther(c.GetApp().GetApp(), c.GetApp().GetWorkspace())
 	})
 	drop(o, counters)
+	if o.active(nodeVersion6) { // An unfinished restore keeps the ports of apps without deployments.
+		for _, c := range counters {
+			releasePorts(o, c.GetApp())
+		}
+	}
 	drop(o, o.AppRuns(ref))
 	drop(o, o.Hostnames(ref))
 	sites := slices.DeleteFunc(o.Sites(ref.GetProject()), func(s *hostnamepb.Site) bool {

@@ -111,8 +111,11 @@ func checkForkTarget(o *op, spec *jobpb.Spec) error {
 		spec.GetWorkspace(), strings.Join(contents.Describe(), "; "))
 }
 
-// checkForkComplete refuses to use a workspace that has only a part of its source's data.
+// checkForkComplete refuses to use a workspace that has only a part of the data of its source or of its backup.
 func checkForkComplete(o *op, project, workspace string) error {
+	if err := checkRestored(o, project, workspace); err != nil {
+		return err
+	}
 	if fork := o.Fork(project, workspace); fork != nil && !fork.GetComplete() {
 		return errUnfinishedFork(fork)
 	}
@@ -233,6 +236,8 @@ func checkDisposable(o *op, db *databasepb.Database) error {
 	case isDisposable && !(spec.GetDisposable() && isSmall):
 		return errs.New(errs.Conflict, "workspace %s is a fork or a preview, whose databases have one member "+
 			"and no backups: deploy with release 0.3 or newer", workspace)
+	case o.RestoreMadeBy(o.caller.job) != nil:
+		return nil
 	case o.caller.job.GetSpec().GetOperation() == jobpb.Operation_OPERATION_WORKSPACE_FORK:
 		return nil
 	}

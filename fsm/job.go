@@ -37,7 +37,7 @@ func submit(o *op, c *commandpb.JobSubmit, actor *actorpb.Actor) (*commandpb.Res
 	if err := cmp.Or(checkRunnersJob(o, c.GetSpec()), checkConfinedJob(o, c.GetSpec())); err != nil {
 		return nil, err
 	}
-	if err := checkJobStaysInside(o, c.GetSpec()); err != nil {
+	if err := cmp.Or(checkJobStaysInside(o, c.GetSpec()), checkJobAwaitsRestore(o, c.GetSpec())); err != nil {
 		return nil, err
 	}
 	if old := o.Job(c.GetId()); old != nil {
@@ -61,6 +61,9 @@ func submit(o *op, c *commandpb.JobSubmit, actor *actorpb.Actor) (*commandpb.Res
 		Actor:     actor,
 		Limited:   o.caller.isLimited(),
 		Confined:  isCausedByLimitedToken(o, c.GetSpec()),
+	}
+	if err := beginRestore(o, row); err != nil {
+		return nil, err
 	}
 	cancelForDestroy(o, row)
 	switch {

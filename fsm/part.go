@@ -26,8 +26,12 @@ func checkPart(o *op, spec *jobpb.Spec) error {
 		allowed.Fork = whole.GetFork()
 		allowed.Volume = spec.GetVolume()
 	}
+	if whole.RestoresWorkspace() && spec.GetVolume() != "" && o.active(nodeVersion6) {
+		allowed.Checkpoint = &jobpb.CheckpointWork{Id: whole.GetCheckpoint().GetId(), Step: spec.GetCheckpoint().GetStep()}
+		allowed.Volume = spec.GetVolume()
+	}
 	destroys := whole.GetOperation() == jobpb.Operation_OPERATION_WORKSPACE_DESTROY
-	if (!forks && !destroys) || !proto.Equal(spec, allowed) {
+	if (allowed.GetVolume() == "" && !destroys) || !proto.Equal(spec, allowed) {
 		return errs.New(errs.PermissionDenied, "only a job that forks or destroys a workspace submits parts of its work")
 	}
 	return o.checkFence(spec.GetPartOf())

@@ -166,6 +166,9 @@ func projectDestroy(o *op, c *commandpb.ProjectDestroy) (*commandpb.Result, erro
 			"the project has the database %q in workspace %q: remove it first with \"waypoint database destroy\"",
 			left[0].Name(), left[0].GetApp().GetWorkspace())
 	}
+	for _, checkpoint := range o.Checkpoints(c.GetName(), "") {
+		keepSettings(o, c.GetName(), checkpoint.GetWorkspace())
+	}
 	if err := forget(o, ref); err != nil {
 		return nil, err
 	}

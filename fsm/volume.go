@@ -40,6 +40,9 @@ func checkStorage(o *op, d *deploymentpb.Deployment) error {
 				"project %q has %d volumes and may have at most %d: use fewer names for them",
 				d.GetApp().GetProject(), len(own), maxVolumes)
 		}
+		if err := checkNotLacking(o, d.GetApp().GetProject(), d.GetApp().GetWorkspace(), v.GetName()); err != nil {
+			return err
+		}
 		if err := cmp.Or(checkNotMissing(o, d, v), checkNotLeft(o, d, v)); err != nil {
 			return err
 		}

@@ -44,22 +44,23 @@ func volumeFork(o *op, c *commandpb.VolumeFork) (*commandpb.Result, error) {
 		putCopies(o, unfinished)
 	}
 	if request.GetPlain() != nil {
-		return recordPlainFork(o, spec, request)
+		if err := checkNotRestoredMeanwhile(o, spec, name); err != nil {
+			return nil, err
+		}
+		return done(), recordPlainVolume(o, name, request.GetPlain())
 	}
 	return forkCopies(o, spec, o.CopiesOf(source), c)
 }
 
-func recordPlainFork(o *op, spec *jobpb.Spec, request *volumepb.ForkRequest) (*commandpb.Result, error) {
-	made := request.GetPlain()
+// recordPlainVolume gives the calling job's workspace a volume that the job has filled on its machine.
+func recordPlainVolume(o *op, name string, made *deploymentpb.Volume) error {
+	spec := o.caller.job.GetSpec()
 	if slices.Contains([]string{made.GetSource(), made.GetHost(), made.GetMachine(), made.GetId()}, "") {
-		return nil, errs.New(errs.Invalid, "the copy of a volume needs its source, ID, host and machine")
-	}
-	if err := checkNotRestoredMeanwhile(o, spec, request.GetName()); err != nil {
-		return nil, err
+		return errs.New(errs.Invalid, "the copy of a volume needs its source, ID, host and machine")
 	}
 	record := &deploymentpb.Volume{
 		Workspace: spec.GetWorkspace(),
-		Name:      request.GetName(),
+		Name:      name,
 		Source:    made.GetSource(),
 		Host:      made.GetHost(),
 		Machine:   made.GetMachine(),
@@ -72,13 +73,13 @@ func recordPlainFork(o *op, spec *jobpb.Spec, request *volumepb.ForkRequest) (*c
 		Storage: &deploymentpb.Storage{Volumes: []*deploymentpb.Volume{record}},
 	}
 	if err := checkStorage(o, user); err != nil {
-		return nil, err
+		return err
 	}
 	row := proto.CloneOf(o.Project(spec.GetProject()))
 	row.Volumes = append(row.Volumes, record)
 	sortVolumes(row.Volumes)
 	state.Put(o.WriteTx, row)
-	return done(), nil
+	return nil
 }
 
 // checkNotRestoredMeanwhile refuses the copy of a plain volume whose files a restore may have been replacing while the

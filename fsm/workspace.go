@@ -12,7 +12,6 @@ import (
 	"waypoint/api/jobpb"
 	"waypoint/api/notifypb"
 	"waypoint/api/projectpb"
-	"waypoint/api/workspacepb"
 	"waypoint/errs"
 	"waypoint/fsm/state"
 )
@@ -44,12 +43,14 @@ func workspaceForget(o *op, _ *commandpb.WorkspaceForget) (*commandpb.Result, er
 	}
 	project, workspace := spec.GetProject(), spec.GetWorkspace()
 	has := o.WorkspaceContents(project, workspace)
-	left := &workspacepb.Contents{Apps: has.GetApps(), Databases: has.GetDatabases(), Volumes: has.GetVolumes()}
+	left := has.AppsAndData()
 	if !left.IsEmpty() {
 		return nil, errs.New(errs.Conflict, "workspace %s still has %s: repeat the command when their machines are up",
 			workspace, strings.Join(left.Describe(), "; "))
 	}
 	ref := &apppb.Ref{Project: project, Workspace: workspace}
+	keepSettings(o, project, workspace)
+	dropRestore(o, project, workspace)
 	forgetJobs(o, o.caller.job)
 	handOverArtifacts(o, ref)
 	dropOrderedCertificates(o, ref)

@@ -25,6 +25,9 @@ func (x *Checkpoint) Database(name string) *Database {
 // WithoutSecrets returns a copy that lacks all sealed fields.
 func (x *Checkpoint) WithoutSecrets() *Checkpoint {
 	shown := proto.CloneOf(x)
+	if shown != nil {
+		shown.Settings = nil
+	}
 	for _, v := range shown.GetVolumes() {
 		if v.Repository != nil {
 			v.Repository.Sealed = nil

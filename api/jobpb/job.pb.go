@@ -762,10 +762,8 @@ type CheckpointWork struct {
 	// replace allows a restore in a workspace that has apps or data.
 	Replace bool `protobuf:"varint,630,opt,name=replace,proto3" json:"replace,omitempty"`
 	// start_empty lets apps start without the data that has no backup. Without an id, that is all data.
-	StartEmpty bool                `protobuf:"varint,631,opt,name=start_empty,json=startEmpty,proto3" json:"start_empty,omitempty"`
-	Step       CheckpointWork_Step `protobuf:"varint,632,opt,name=step,proto3,enum=waypoint.job.CheckpointWork_Step" json:"step,omitempty"`
-	// tool_image is the name by which such a part finds the image with restic.
-	ToolImage     string `protobuf:"bytes,633,opt,name=tool_image,json=toolImage,proto3" json:"tool_image,omitempty"`
+	StartEmpty    bool                `protobuf:"varint,631,opt,name=start_empty,json=startEmpty,proto3" json:"start_empty,omitempty"`
+	Step          CheckpointWork_Step `protobuf:"varint,632,opt,name=step,proto3,enum=waypoint.job.CheckpointWork_Step" json:"step,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -847,13 +845,6 @@ func (x *CheckpointWork) GetStep() CheckpointWork_Step {
 		return x.Step
 	}
 	return CheckpointWork_STEP_UNSPECIFIED
-}
-
-func (x *CheckpointWork) GetToolImage() string {
-	if x != nil {
-		return x.ToolImage
-	}
-	return ""
 }
 
 // ForkWork says what a job copies into its workspace.
@@ -2379,7 +2370,7 @@ const file_api_jobpb_job_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1aB\n" +
 	"\x14SealedVariablesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\fR\x05value:\x028\x01\"\xd7\x02\n" +
+	"\x05value\x18\x02 \x01(\fR\x05value:\x028\x01\"\xb0\x02\n" +
 	"\x0eCheckpointWork\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x13\n" +
 	"\x04save\x18\xe2\x04 \x01(\bR\x04save\x12\x16\n" +
@@ -2388,9 +2379,7 @@ const file_api_jobpb_job_proto_rawDesc = "" +
 	"\areplace\x18\xf6\x04 \x01(\bR\areplace\x12 \n" +
 	"\vstart_empty\x18\xf7\x04 \x01(\bR\n" +
 	"startEmpty\x126\n" +
-	"\x04step\x18\xf8\x04 \x01(\x0e2!.waypoint.job.CheckpointWork.StepR\x04step\x12%\n" +
-	"\n" +
-	"tool_image\x18\xf9\x04 \x01(\tB\x05\xf8\xe0\x18\x80\bR\ttoolImage\"P\n" +
+	"\x04step\x18\xf8\x04 \x01(\x0e2!.waypoint.job.CheckpointWork.StepR\x04step\"P\n" +
 	"\x04Step\x12\x14\n" +
 	"\x10STEP_UNSPECIFIED\x10\x00\x12\x0e\n" +
 	"\n" +

@@ -47,6 +47,7 @@ var operationTraits = map[Operation]traits{
 
 	Operation_OPERATION_WORKSPACE_FORK:    hasParts | repeatable,
 	Operation_OPERATION_WORKSPACE_DESTROY: hasParts | repeatable | letsAppsSleep,
+	Operation_OPERATION_WORKSPACE_RESTORE: hasParts | repeatable,
 	// The job that waits for a part has the workspace, and may have the last slot.
 	Operation_OPERATION_WORKSPACE_PART: leavesInstances | sharesWorkspace | needsNoSlot,
 }

@@ -26,8 +26,16 @@ func (x *Contents) Describe() (phrases []string) {
 	if from := x.GetFork().GetFrom(); from != "" {
 		phrases = append(phrases, "the record of its fork from "+from)
 	}
+	if x.GetRestore().IsUnfinished() {
+		phrases = append(phrases, "an unfinished restore")
+	}
 	return phrases
 }
 
 // IsEmpty reports whether the workspace has nothing, and so does not exist.
 func (x *Contents) IsEmpty() bool { return len(x.Describe()) == 0 }
+
+// AppsAndData returns only the apps, the databases and the volumes.
+func (x *Contents) AppsAndData() *Contents {
+	return &Contents{Apps: x.GetApps(), Databases: x.GetDatabases(), Volumes: x.GetVolumes()}
+}

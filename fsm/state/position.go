@@ -7,6 +7,7 @@ import (
 
 	"waypoint/api/apppb"
 	"waypoint/api/authpb"
+	"waypoint/api/checkpointpb"
 	"waypoint/api/configpb"
 	"waypoint/api/copiespb"
 	"waypoint/api/databasepb"
@@ -45,6 +46,8 @@ func Position(row any) string {
 		return string(key{}.str(r.GetName()).num(uint64(breadth(r))).scope(r.GetScope()))
 	case *runnerpb.Runner:
 		return string(key{}.str(r.GetName()).str(r.GetId()))
+	case *checkpointpb.Checkpoint:
+		return string(key{}.time(r.GetTakenAt()).str(r.GetId()))
 	case *copiespb.Volume:
 		return r.GetId()
 	case *authpb.Token:

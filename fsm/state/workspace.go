@@ -16,6 +16,7 @@ func (tx *Tx) WorkspaceContents(project, workspace string) *workspacepb.Contents
 	ref := &apppb.Ref{Project: project, Workspace: workspace}
 	c := &workspacepb.Contents{
 		Fork:       tx.Fork(project, workspace),
+		Restore:    tx.WorkspaceRestore(project, workspace),
 		HasHistory: len(tx.WorkspaceCounters(project, workspace)) > 0,
 	}
 	for _, d := range tx.AppDeployments(ref, false, 0) {

@@ -41,3 +41,34 @@ func (tx *Tx) RestoreMadeBy(job *jobpb.Job) *projectpb.Restore {
 func RepositoryAAD(checkpointID string) []byte {
 	return []byte("checkpoint-repository/" + checkpointID)
 }
+
+// IsOfFormerProject reports whether a checkpoint is of a destroyed project whose data the present one has not inherited.
+func (tx *Tx) IsOfFormerProject(c *checkpointpb.Checkpoint) bool {
+	return c.GetProjectGeneration() < tx.Predecessor(c.GetProject()).GetInheritance().GetVolumesSince()
+}
+
+// KeptSettings returns what a checkpoint's workspace had when it was destroyed next, or nil if it was not.
+func (tx *Tx) KeptSettings(c *checkpointpb.Checkpoint) *checkpointpb.Settings {
+	for _, later := range tx.Checkpoints(c.GetProject(), c.GetWorkspace()) {
+		isLater := !later.GetTakenAt().AsTime().Before(c.GetTakenAt().AsTime())
+		if isLater && later.GetSettings() != nil {
+			return later.GetSettings()
+		}
+	}
+	return nil
+}
+
+// eachSealedOfSettings is the part of eachSealed for the settings of a checkpoint.
+func eachSealedOfSettings(c *checkpointpb.Checkpoint, each func(sealed *[]byte, aad []byte)) {
+	for _, v := range c.GetSettings().GetVariables() {
+		each(&v.Sealed, ConfigAAD(v.GetScope(), v.GetName()))
+	}
+	for _, v := range c.GetSettings().GetProjectVariables() {
+		each(&v.Sealed, ProjectVariableAAD(c.GetProject(), v.GetName()))
+	}
+	for _, secret := range c.GetSettings().GetSecrets() {
+		for _, v := range secret.GetValues() {
+			each(&v.Sealed, GeneratedSecretAAD(c.GetProject(), c.GetWorkspace()))
+		}
+	}
+}

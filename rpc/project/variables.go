@@ -76,13 +76,14 @@ func (s *Service) sealList(
 func public(project *projectpb.Project) *projectpb.Project {
 	hasOrigin := project.GetSource() != nil || project.GetFiles() != nil
 	hasValues := len(project.GetVariables())+len(project.GetPreviewVariables()) > 0
-	if !hasValues && !hasOrigin && len(project.GetBackups()) == 0 {
+	if !hasValues && !hasOrigin && len(project.GetBackups())+len(project.GetRestores()) == 0 {
 		return project
 	}
 	project = proto.CloneOf(project)
 	project.Backups = nil
 	project.PullRequests = nil
 	project.AbandonedWorkspaces = nil
+	project.Restores = nil
 	if project.Files != nil {
 		project.Files.Sealed = nil
 	}

@@ -1,0 +1,234 @@
+package fsm
+
+import (
+	"slices"
+	"strings"
+
+	"google.golang.org/protobuf/proto"
+
+	"waypoint/api/apppb"
+	"waypoint/api/checkpointpb"
+	"waypoint/api/commandpb"
+	"waypoint/api/deploymentpb"
+	"waypoint/api/jobpb"
+	"waypoint/api/policypb"
+	"waypoint/api/projectpb"
+	"waypoint/errs"
+	"waypoint/fsm/state"
+)
+
+// This file records the restore of a workspace from a saved checkpoint. A restore begins when its job is submitted, so
+// that no later attempt of that job can begin it again.
+
+// markUnrestored keeps everything from starting in a workspace until it is restored.
+func markUnrestored(o *op, project, workspace string) {
+	putRestore(o, project, &projectpb.Restore{Workspace: workspace, Phase: projectpb.Restore_PHASE_INCOMPLETE})
+}
+
+func putRestore(o *op, project string, r *projectpb.Restore) {
+	dropRestore(o, project, r.GetWorkspace())
+	row := proto.CloneOf(o.Project(project))
+	row.Restores = append(row.Restores, r)
+	state.Put(o.WriteTx, row)
+}
+
+func dropRestore(o *op, project, workspace string) {
+	if o.WorkspaceRestore(project, workspace) == nil {
+		return
+	}
+	row := proto.CloneOf(o.Project(project))
+	row.Restores = slices.DeleteFunc(row.Restores, func(r *projectpb.Restore) bool { return r.GetWorkspace() == workspace })
+	state.Put(o.WriteTx, row)
+}
+
+// beginRestore begins the restore of a new job, or lets the job go on with an earlier restore of the same checkpoint.
+func beginRestore(o *op, job *jobpb.Job) error {
+	spec := job.GetSpec()
+	if !spec.RestoresWorkspace() || !o.active(nodeVersion6) {
+		return nil
+	}
+	project, workspace, work := spec.GetProject(), spec.GetWorkspace(), spec.GetCheckpoint()
+	if work.GetId() == "" {
+		return giveUpRestore(o, spec)
+	}
+	c := o.Checkpoint(work.GetId())
+	if err := checkMayRestore(o, spec, c); err != nil {
+		return err
+	}
+	isBeside := c.GetWorkspace() != workspace
+	for _, other := range o.UnfinishedJobs(project, workspace) {
+		restores := other.GetSpec().RestoresWorkspace()
+		switch {
+		case restores && !isBeside && proto.Equal(other.GetSpec().GetCheckpoint(), work):
+			return nil // The new job does what that one leaves.
+		case restores, isBeside, other.GetSpec().GetOperation() == jobpb.Operation_OPERATION_WORKSPACE_DESTROY:
+			return errs.New(errs.Conflict, `job %s works in workspace %s: wait for it, or run "waypoint job cancel %[1]s"`,
+				other.GetId(), workspace)
+		}
+	}
+	r := proto.CloneOf(o.WorkspaceRestore(project, workspace))
+	if isBeside {
+		if err := beginRestoreFork(o, job, c); err != nil {
+			return err
+		}
+	}
+	if !continuesRestore(r, work) {
+		var err error
+		if r, err = newRestore(o, job, c); err != nil {
+			return err
+		}
+	}
+	r.JobId = job.GetId()
+	if work.GetStartEmpty() {
+		giveUpLacking(o, project, r)
+	}
+	putRestore(o, project, r)
+	return nil
+}
+
+// giveUpRestore lets a workspace of a restored cluster start without any backup.
+func giveUpRestore(o *op, spec *jobpb.Spec) error {
+	project, workspace := spec.GetProject(), spec.GetWorkspace()
+	isUntouched := o.Unrestored(project, workspace) && o.WorkspaceRestore(project, workspace).GetCheckpointId() == ""
+	if !isUntouched || !spec.GetCheckpoint().GetStartEmpty() {
+		return errs.New(errs.Invalid, `a restore needs a backup: see "waypoint backup list"`)
+	}
+	putRestore(o, project, &projectpb.Restore{Workspace: workspace, Phase: projectpb.Restore_PHASE_DONE})
+	return nil
+}
+
+// checkMayRestore refuses a caller who could not fork the checkpoint's workspace. The checkpoint may be nil.
+func checkMayRestore(o *op, spec *jobpb.Spec, c *checkpointpb.Checkpoint) error {
+	name := "backup " + spec.GetCheckpoint().GetId()
+	if c.GetSavedAt() == nil || c.GetProject() != spec.GetProject() {
+		return notFound(name)
+	}
+	err := o.authorize([]subject{
+		{right: policypb.Right_RIGHT_READ_SECRETS, object: state.ObjectOf(c), row: name},
+		{right: policypb.Right_RIGHT_EXEC, object: state.ObjectOf(c), row: name},
+	})
+	switch {
+	case err != nil:
+		return err
+	case o.IsOfFormerProject(c) && o.caller.scope.Holds(policypb.Right_RIGHT_ADMINISTER) != nil:
+		return errs.New(errs.PermissionDenied, "%s is of a destroyed project: ask an admin to restore it", name)
+	case c.GetWorkspace() == spec.GetWorkspace() && o.IsDisposable(c.GetProject(), c.GetWorkspace()):
+		return errs.New(errs.Conflict, "workspace %s is now a fork or a preview: destroy it first, or add -as=NAME",
+			c.GetWorkspace())
+	}
+	return nil
+}
+
+// continuesRestore reports whether a job goes on with a restore, which may be nil or done, instead of replacing its data.
+func continuesRestore(r *projectpb.Restore, work *jobpb.CheckpointWork) bool {
+	if r.GetCheckpointId() != work.GetId() || work.GetReplace() {
+		return false
+	}
+	if r.GetPhase() == projectpb.Restore_PHASE_INCOMPLETE {
+		return r.GetNewest() || !work.GetNewest()
+	}
+	return r.GetPhase() != projectpb.Restore_PHASE_FETCHING
+}
+
+// beginRestoreFork makes the workspace of a job a fork of the checkpoint's workspace, unless it is that already.
+func beginRestoreFork(o *op, job *jobpb.Job, c *checkpointpb.Checkpoint) error {
+	project, workspace := job.GetSpec().GetProject(), job.GetSpec().GetWorkspace()
+	fork := proto.CloneOf(o.Fork(project, workspace))
+	if fork == nil || !continuesRestore(o.WorkspaceRestore(project, workspace), job.GetSpec().GetCheckpoint()) {
+		contents := o.WorkspaceContents(project, workspace)
+		contents.Variables = nil
+		if !contents.IsEmpty() || o.Preview(project, workspace) != nil {
+			return errs.New(errs.AlreadyExists, "workspace %s exists, and the backup of another one never replaces it: "+
+				`choose another name, or run "waypoint workspace destroy %[1]s"`, workspace)
+		}
+		fork = &projectpb.Fork{
+			Project:   project,
+			Workspace: workspace,
+			From:      c.GetWorkspace(),
+			At:        c.GetTakenAt(),
+			CreatedAt: o.now,
+			Isolated:  true,
+		}
+	}
+	fork.JobId = job.GetId()
+	state.Put(o.WriteTx, fork)
+	return nil
+}
+
+// newRestore returns the record with which a job begins, and brings back what was deleted with a destroyed workspace.
+func newRestore(o *op, job *jobpb.Job, c *checkpointpb.Checkpoint) (*projectpb.Restore, error) {
+	project, workspace, work := c.GetProject(), job.GetSpec().GetWorkspace(), job.GetSpec().GetCheckpoint()
+	r := &projectpb.Restore{
+		Workspace:    workspace,
+		Phase:        projectpb.Restore_PHASE_INCOMPLETE,
+		Id:           job.GetId(),
+		CheckpointId: c.GetId(),
+		Newest:       work.GetNewest() || hasOnlyLostDatabases(o, c),
+	}
+	noteLacking(o, r, c)
+	present := o.WorkspaceContents(project, workspace).AppsAndData()
+	switch {
+	case present.IsEmpty() || o.Unrestored(project, workspace):
+	case !work.GetReplace():
+		return nil, errs.New(errs.Conflict, `workspace %s has %s: to replace that, use "waypoint backup restore"`,
+			workspace, strings.Join(present.Describe(), "; "))
+	case r.Lacking() != "" && !work.GetStartEmpty():
+		return nil, errs.New(errs.Conflict, "neither the backup nor the workspace has %s: "+
+			"to start the apps without that data, add -start-empty", r.Lacking())
+	default:
+		r.Phase = projectpb.Restore_PHASE_FETCHING
+	}
+	// With the same ID, the job finds what an interrupted one has fetched.
+	old := o.WorkspaceRestore(project, workspace)
+	hasSameData := old.GetCheckpointId() == c.GetId() && !old.GetNewest() && !r.GetNewest()
+	if hasSameData && old.GetPhase() == projectpb.Restore_PHASE_FETCHING {
+		r.Id = old.GetId()
+	}
+	apps := &commandpb.ProjectApply{Name: project}
+	for _, app := range c.GetApps() {
+		apps.Apps = append(apps.Apps, app.GetName())
+	}
+	if _, err := projectApply(o, apps); err != nil {
+		return nil, err
+	}
+	if r.GetPhase() == projectpb.Restore_PHASE_FETCHING {
+		return r, nil
+	}
+	return r, returnSettings(o, c, workspace)
+}
+
+// hasOnlyLostDatabases reports whether a checkpoint is the last one of databases that no longer exist, and has no files
+// that their rows must match. All of their archives is then the best that is left.
+func hasOnlyLostDatabases(o *op, c *checkpointpb.Checkpoint) bool {
+	exists := func(db *checkpointpb.Database) bool { return o.Database(db.GetRecord().GetId()) != nil }
+	isSaved := func(v *checkpointpb.Volume) bool { return v.GetBackupId() != "" }
+	return lastSaved(o, c.GetProject(), c.GetWorkspace()) == c && len(c.GetDatabases()) > 0 &&
+		!slices.ContainsFunc(c.GetDatabases(), exists) && !slices.ContainsFunc(c.GetVolumes(), isSaved)
+}
+
+// noteLacking adds to a restore the data that was left out of the checkpoint, and that the workspace does not have.
+func noteLacking(o *op, r *projectpb.Restore, c *checkpointpb.Checkpoint) {
+	for _, v := range c.GetVolumes() {
+		record := o.Project(c.GetProject()).Volume(r.GetWorkspace(), v.GetName())
+		if v.GetBackupId() == "" && (record == nil || record.Missing()) {
+			r.LackingVolumes = append(r.LackingVolumes, v.GetName())
+		}
+	}
+	for _, db := range c.GetDatabases() {
+		ref := &apppb.Ref{Project: c.GetProject(), App: db.GetName(), Workspace: r.GetWorkspace()}
+		if db.GetRepository() == nil && len(o.Databases(ref)) == 0 {
+			r.LackingDatabases = append(r.LackingDatabases, db.GetName())
+		}
+	}
+}
+
+// giveUpLacking lets empty volumes and databases take the place of those that a restore lacks. It changes r.
+func giveUpLacking(o *op, project string, r *projectpb.Restore) {
+	row := proto.CloneOf(o.Project(project))
+	row.Volumes = slices.DeleteFunc(row.Volumes, func(v *deploymentpb.Volume) bool {
+		return v.GetWorkspace() == r.GetWorkspace() && v.Missing() && slices.Contains(r.GetLackingVolumes(), v.GetName())
+	})
+	state.Put(o.WriteTx, row)
+	r.LackingVolumes = nil
+	r.LackingDatabases = nil
+}

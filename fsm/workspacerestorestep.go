@@ -1,0 +1,144 @@
+package fsm
+
+import (
+	"slices"
+
+	"google.golang.org/protobuf/proto"
+
+	"waypoint/api/apppb"
+	"waypoint/api/checkpointpb"
+	"waypoint/api/commandpb"
+	"waypoint/api/deploymentpb"
+	"waypoint/api/jobpb"
+	"waypoint/api/projectpb"
+	"waypoint/errs"
+	"waypoint/fsm/state"
+)
+
+// This file records the steps of a workspace's restore, and keeps apps from starting before their data is back.
+
+// restoreAdvance records a restored volume, or the next phase. A phase that has passed changes nothing.
+func restoreAdvance(o *op, command *commandpb.RestoreAdvance) (*commandpb.Result, error) {
+	r := proto.CloneOf(o.RestoreMadeBy(o.caller.job))
+	c := o.Checkpoint(r.GetCheckpointId())
+	if c == nil {
+		return nil, errs.New(errs.PermissionDenied, "only a job that restores a workspace from a backup does this")
+	}
+	request := command.GetRequest()
+	var err error
+	switch phase := request.GetPhase(); {
+	case request.GetVolume() != nil:
+		err = recordVolumeOfRestore(o, r, c, request.GetVolume())
+	case phase <= r.GetPhase():
+		return unchanged(), nil
+	case phase != r.GetPhase()+1 || phase > projectpb.Restore_PHASE_DONE:
+		err = errs.New(errs.Invalid, "a restore cannot go from %s to %s", r.GetPhase(), phase)
+	default:
+		r.Phase = phase
+		err = enterPhase(o, r, c)
+	}
+	if err != nil {
+		return nil, err
+	}
+	putRestore(o, c.GetProject(), r)
+	return done(), nil
+}
+
+func enterPhase(o *op, r *projectpb.Restore, c *checkpointpb.Checkpoint) error {
+	switch r.GetPhase() {
+	case projectpb.Restore_PHASE_INCOMPLETE:
+		for _, job := range o.UnfinishedJobs(c.GetProject(), r.GetWorkspace()) {
+			if job.GetSpec().BesideApps() {
+				cancelJob(o, job, "job "+o.caller.job.GetId()+" restores its workspace")
+			}
+		}
+		return returnSettings(o, c, r.GetWorkspace())
+	case projectpb.Restore_PHASE_DEPLOYING:
+		if err := checkDataIsBack(o, r, c); err != nil {
+			return err
+		}
+		if fork := proto.CloneOf(o.Fork(c.GetProject(), r.GetWorkspace())); fork != nil {
+			fork.Complete = true
+			state.Put(o.WriteTx, fork)
+		}
+	}
+	return nil
+}
+
+func checkDataIsBack(o *op, r *projectpb.Restore, c *checkpointpb.Checkpoint) error {
+	if len(r.GetLackingDatabases()) > 0 { // Every app gets the URL of every database.
+		return errUnrestored(c.GetProject(), r)
+	}
+	for _, v := range c.GetVolumes() {
+		if v.GetBackupId() != "" && !slices.Contains(r.GetVolumes(), v.GetName()) {
+			return errs.New(errs.Conflict, "volume %s is not restored yet", v.GetName())
+		}
+	}
+	for _, saved := range c.GetDatabases() {
+		found := o.Databases(&apppb.Ref{Project: c.GetProject(), App: saved.GetName(), Workspace: r.GetWorkspace()})
+		isBack := len(found) == 1 && found[0].IsRestoredBy(r.GetId()) && !found[0].GetRename().GetPending()
+		if saved.GetRepository() != nil && !isBack {
+			return errs.New(errs.Conflict, "database %s is not restored yet", saved.GetName())
+		}
+	}
+	return nil
+}
+
+// recordVolumeOfRestore notes in r that a volume has its files. A plain volume takes the place of the one of its name.
+func recordVolumeOfRestore(o *op, r *projectpb.Restore, c *checkpointpb.Checkpoint, made *deploymentpb.Volume) error {
+	name := made.GetName()
+	isAwaited := c.Volume(name).GetBackupId() != "" && !slices.Contains(r.GetVolumes(), name)
+	hasCopies := o.CopiesOf(o.Project(c.GetProject()).Volume(r.GetWorkspace(), name)) != nil
+	if r.GetPhase() != projectpb.Restore_PHASE_INCOMPLETE || !isAwaited || hasCopies != made.GetHasCopies() {
+		return errs.New(errs.Conflict, "the restore does not wait for such a volume %q", name)
+	}
+	r.Volumes = append(r.Volumes, name)
+	if hasCopies {
+		return nil
+	}
+	row := proto.CloneOf(o.Project(c.GetProject()))
+	if at := volumeIndex(row.GetVolumes(), r.GetWorkspace(), name); at >= 0 {
+		row.Volumes = slices.Delete(row.Volumes, at, at+1)
+		state.Put(o.WriteTx, row)
+	}
+	return recordPlainVolume(o, name, made)
+}
+
+func errUnrestored(project string, r *projectpb.Restore) error {
+	return errs.New(errs.Conflict, "%s", r.Advice(project))
+}
+
+// checkRestored refuses to use a workspace that waits for its data.
+func checkRestored(o *op, project, workspace string) error {
+	if o.Unrestored(project, workspace) {
+		return errUnrestored(project, o.WorkspaceRestore(project, workspace))
+	}
+	return nil
+}
+
+// checkNotLacking refuses an empty volume in the place of one that a restore could not bring back.
+func checkNotLacking(o *op, project, workspace, volume string) error {
+	r := o.WorkspaceRestore(project, workspace)
+	if r.IsUnfinished() && slices.Contains(r.GetLackingVolumes(), volume) {
+		return errUnrestored(project, r)
+	}
+	return nil
+}
+
+// checkJobAwaitsRestore refuses a user's job that would start apps or back up files in a workspace that waits for its
+// data. Other such jobs fail when they record a deployment, a database or a volume.
+func checkJobAwaitsRestore(o *op, spec *jobpb.Spec) error {
+	usesData := spec.NeedsAppsAwake() || spec.AboutVolume()
+	helps := spec.RestoresWorkspace() || spec.GetOperation() == jobpb.Operation_OPERATION_DATABASE_DESTROY
+	if o.caller.token == nil || !usesData || helps {
+		return nil
+	}
+	return checkRestored(o, spec.GetProject(), spec.GetWorkspace())
+}
+
+// awaitsRedeployment reports whether the calling job restores an app, which therefore keeps its ports, the rules of its
+// URLs and the schedules of its backups while it has no deployment.
+func awaitsRedeployment(o *op, app *apppb.Ref) bool {
+	c := o.Checkpoint(o.RestoreMadeBy(o.caller.job).GetCheckpointId())
+	return slices.ContainsFunc(c.GetApps(), func(saved *checkpointpb.App) bool { return saved.GetName() == app.GetApp() })
+}
