@@ -45,6 +45,7 @@ import (
 	rpcport "waypoint/rpc/port"
 	rpcpreview "waypoint/rpc/preview"
 	rpcproject "waypoint/rpc/project"
+	rpcrecipe "waypoint/rpc/recipe"
 	rpcrunner "waypoint/rpc/runner"
 	rpcschedule "waypoint/rpc/schedule"
 	"waypoint/rpc/serve"
@@ -244,6 +245,7 @@ func (a *Agent) stateServices(replicated *call.State, store *state.Store) []serv
 		rpcauth.New(rpcauth.Config{State: replicated}),
 		a.newSSO(replicated),
 		rpcproject.New(rpcproject.Config{State: replicated, Sealer: keyring}),
+		rpcrecipe.New(rpcrecipe.Config{State: replicated, Keyring: keyring}),
 		rpcworkspace.New(rpcworkspace.Config{State: replicated, Keyring: keyring}),
 		rpcconfig.New(rpcconfig.Config{State: replicated, Sealer: keyring}),
 		rpcdeployment.New(rpcdeployment.Config{

@@ -84,7 +84,10 @@ func releaseCheckpointOf(o *op, job *jobpb.Job) {
 	}
 }
 
-// deleteCheckpoint deletes the row of a checkpoint.
+// deleteCheckpoint deletes the row of a checkpoint, and the recipes that only it has kept.
 func deleteCheckpoint(o *op, c *checkpointpb.Checkpoint) {
 	state.Delete(o.WriteTx, c)
+	for _, app := range c.GetApps() {
+		releaseRecipe(o, app.GetDeploymentId())
+	}
 }

@@ -55,7 +55,8 @@ func deploymentCreate(o *op, c *commandpb.DeploymentCreate) (*commandpb.Result, 
 	if o.active(nodeVersion6) {
 		row.FileFormat = deployment.GetFileFormat()
 	}
-	if o.active(nodeVersion6) && o.caller.isLimited() {
+	isLimited := o.caller.isLimited() || restoredRecipe(o, row.GetApp()).GetLimited()
+	if o.active(nodeVersion6) && isLimited {
 		row.OnlyMarkedValues = o.WithholdsShared(row.GetApp().GetProject(), row.GetApp().GetWorkspace())
 	}
 	if err := checkPorts(o, row); err != nil {
@@ -189,6 +190,7 @@ func endDeployment(o *op, deployment *deploymentpb.Deployment) {
 		releasePorts(o, row.GetApp())
 	}
 	dropOldConfig(o, row)
+	releaseRecipe(o, row.GetId())
 }
 
 // deploymentRestart requests a restart of the app in all instances. The request becomes part of
@@ -225,6 +227,7 @@ func deploymentScale(o *op, c *commandpb.DeploymentScale) (*commandpb.Result, er
 	row := proto.CloneOf(deployment)
 	row.Instances = c.GetInstances()
 	state.Put(o.WriteTx, row)
+	scaleRecipe(o, row)
 	followBackend(o, row.GetApp())
 	return &commandpb.Result{Ids: []string{c.GetId()}, Sequence: row.GetSequence()}, nil
 }

@@ -84,6 +84,7 @@ func addAppKinds(k kinds) {
 	add(k, 1, deploymentDestroy, aboutDeployment)
 	add(k, 1, deploymentRestart, aboutDeployment)
 	add(k, 1, deploymentScale, aboutDeployment)
+	add(k, nodeVersion6, recipePut, aboutDeployment)
 	add(k, nodeVersion5, deploymentsSleep, aboutCluster)
 	add(k, nodeVersion5, deploymentsWake, aboutCluster)
 	add(k, 1, releaseCreate, aboutNewRelease)

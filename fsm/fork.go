@@ -215,6 +215,7 @@ func forkFinish(o *op, _ *commandpb.ForkFinish) (*commandpb.Result, error) {
 	if err := checkForkSource(o, o.caller.job.GetSpec()); err != nil {
 		return nil, err
 	}
+	pinArtifacts(o, fork)
 	fork.Complete = true
 	state.Put(o.WriteTx, fork)
 	return done(fork.GetWorkspace()), nil

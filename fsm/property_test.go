@@ -24,6 +24,7 @@ import (
 	"waypoint/api/jobpb"
 	"waypoint/api/portpb"
 	"waypoint/api/projectpb"
+	"waypoint/api/recipepb"
 	"waypoint/api/runnerpb"
 	"waypoint/errs"
 	"waypoint/fsm/state"
@@ -364,7 +365,9 @@ func (d drawer) scope() *configpb.Scope {
 }
 
 func (d drawer) operation() proto.Message {
-	switch rapid.IntRange(0, 10).Draw(d.T, "operation") {
+	switch rapid.IntRange(0, 11).Draw(d.T, "operation") {
+	case 11:
+		return &commandpb.RecipePut{Id: d.id("d"), Fence: d.fence(), Recipe: &recipepb.Recipe{Image: d.id("i"), Sealed: []byte(d.id("v"))}}
 	case 9:
 		step := &commandpb.DeploymentsSleep_Deployment{Id: d.id("d"), Version: rapid.Uint64Max(1).Draw(d.T, "version")}
 		return &commandpb.DeploymentsSleep{Deployments: []*commandpb.DeploymentsSleep_Deployment{step}}

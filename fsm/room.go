@@ -71,7 +71,7 @@ func needOf(command *commandpb.Command) need {
 		}
 	case *commandpb.Command_ForkBegin, *commandpb.Command_ForkCopy:
 		return needsRoom
-	case *commandpb.Command_SecretsUpdate, *commandpb.Command_PreviewOpen:
+	case *commandpb.Command_SecretsUpdate, *commandpb.Command_PreviewOpen, *commandpb.Command_RecipePut:
 		return needsRoom
 	case *commandpb.Command_ScheduleReport:
 		if len(c.ScheduleReport.GetOutput().GetTail()) > 0 {

@@ -50,10 +50,12 @@ type Content struct {
 	DatabaseVariables map[string]string `protobuf:"bytes,17,rep,name=database_variables,json=databaseVariables,proto3" json:"database_variables,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	Overrides         *Overrides        `protobuf:"bytes,18,opt,name=overrides,proto3" json:"overrides,omitempty"`
 	// position counts the apps before this one in the project file.
-	Position      uint32   `protobuf:"varint,19,opt,name=position,proto3" json:"position,omitempty"`
-	Project       *Project `protobuf:"bytes,20,opt,name=project,proto3" json:"project,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Position uint32   `protobuf:"varint,19,opt,name=position,proto3" json:"position,omitempty"`
+	Project  *Project `protobuf:"bytes,20,opt,name=project,proto3" json:"project,omitempty"`
+	// artifact_values are what expressions read as artifact.NAME.
+	ArtifactValues map[string]string `protobuf:"bytes,21,rep,name=artifact_values,json=artifactValues,proto3" json:"artifact_values,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *Content) Reset() {
@@ -222,6 +224,13 @@ func (x *Content) GetPosition() uint32 {
 func (x *Content) GetProject() *Project {
 	if x != nil {
 		return x.Project
+	}
+	return nil
+}
+
+func (x *Content) GetArtifactValues() map[string]string {
+	if x != nil {
+		return x.ArtifactValues
 	}
 	return nil
 }
@@ -586,7 +595,7 @@ var File_api_recipepb_content_proto protoreflect.FileDescriptor
 
 const file_api_recipepb_content_proto_rawDesc = "" +
 	"\n" +
-	"\x1aapi/recipepb/content.proto\x12\x0fwaypoint.recipe\x1a!api/deploymentpb/deployment.proto\x1a\x19api/hostnamepb/site.proto\x1a\x1egoogle/protobuf/duration.proto\"\xc7\b\n" +
+	"\x1aapi/recipepb/content.proto\x12\x0fwaypoint.recipe\x1a!api/deploymentpb/deployment.proto\x1a\x19api/hostnamepb/site.proto\x1a\x1egoogle/protobuf/duration.proto\"\xe1\t\n" +
 	"\aContent\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\rR\aversion\x12\x1a\n" +
 	"\bplatform\x18\x02 \x01(\tR\bplatform\x12\x12\n" +
@@ -608,11 +617,15 @@ const file_api_recipepb_content_proto_rawDesc = "" +
 	"\x12database_variables\x18\x11 \x03(\v2/.waypoint.recipe.Content.DatabaseVariablesEntryR\x11databaseVariables\x128\n" +
 	"\toverrides\x18\x12 \x01(\v2\x1a.waypoint.recipe.OverridesR\toverrides\x12\x1a\n" +
 	"\bposition\x18\x13 \x01(\rR\bposition\x122\n" +
-	"\aproject\x18\x14 \x01(\v2\x18.waypoint.recipe.ProjectR\aproject\x1a6\n" +
+	"\aproject\x18\x14 \x01(\v2\x18.waypoint.recipe.ProjectR\aproject\x12U\n" +
+	"\x0fartifact_values\x18\x15 \x03(\v2,.waypoint.recipe.Content.ArtifactValuesEntryR\x0eartifactValues\x1a6\n" +
 	"\bEnvEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1aD\n" +
 	"\x16DatabaseVariablesEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1aA\n" +
+	"\x13ArtifactValuesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"r\n" +
 	"\x04File\x12\x12\n" +
@@ -664,7 +677,7 @@ func file_api_recipepb_content_proto_rawDescGZIP() []byte {
 	return file_api_recipepb_content_proto_rawDescData
 }
 
-var file_api_recipepb_content_proto_msgTypes = make([]protoimpl.MessageInfo, 11)
+var file_api_recipepb_content_proto_msgTypes = make([]protoimpl.MessageInfo, 12)
 var file_api_recipepb_content_proto_goTypes = []any{
 	(*Content)(nil),                   // 0: waypoint.recipe.Content
 	(*File)(nil),                      // 1: waypoint.recipe.File
@@ -674,40 +687,42 @@ var file_api_recipepb_content_proto_goTypes = []any{
 	(*Volume)(nil),                    // 5: waypoint.recipe.Volume
 	nil,                               // 6: waypoint.recipe.Content.EnvEntry
 	nil,                               // 7: waypoint.recipe.Content.DatabaseVariablesEntry
-	nil,                               // 8: waypoint.recipe.Overrides.ReplacedEntry
-	nil,                               // 9: waypoint.recipe.Project.UrlsEntry
-	nil,                               // 10: waypoint.recipe.Project.SecretsEntry
-	(*deploymentpb.Service)(nil),      // 11: waypoint.deployment.Service
-	(*hostnamepb.Rules)(nil),          // 12: waypoint.hostname.Rules
-	(*deploymentpb.ScheduleSpec)(nil), // 13: waypoint.deployment.ScheduleSpec
-	(*deploymentpb.PortSpec)(nil),     // 14: waypoint.deployment.PortSpec
-	(deploymentpb.Lifetime)(0),        // 15: waypoint.deployment.Lifetime
-	(*durationpb.Duration)(nil),       // 16: google.protobuf.Duration
-	(deploymentpb.FileFormat)(0),      // 17: waypoint.deployment.FileFormat
+	nil,                               // 8: waypoint.recipe.Content.ArtifactValuesEntry
+	nil,                               // 9: waypoint.recipe.Overrides.ReplacedEntry
+	nil,                               // 10: waypoint.recipe.Project.UrlsEntry
+	nil,                               // 11: waypoint.recipe.Project.SecretsEntry
+	(*deploymentpb.Service)(nil),      // 12: waypoint.deployment.Service
+	(*hostnamepb.Rules)(nil),          // 13: waypoint.hostname.Rules
+	(*deploymentpb.ScheduleSpec)(nil), // 14: waypoint.deployment.ScheduleSpec
+	(*deploymentpb.PortSpec)(nil),     // 15: waypoint.deployment.PortSpec
+	(deploymentpb.Lifetime)(0),        // 16: waypoint.deployment.Lifetime
+	(*durationpb.Duration)(nil),       // 17: google.protobuf.Duration
+	(deploymentpb.FileFormat)(0),      // 18: waypoint.deployment.FileFormat
 }
 var file_api_recipepb_content_proto_depIdxs = []int32{
 	6,  // 0: waypoint.recipe.Content.env:type_name -> waypoint.recipe.Content.EnvEntry
 	1,  // 1: waypoint.recipe.Content.files:type_name -> waypoint.recipe.File
-	11, // 2: waypoint.recipe.Content.service:type_name -> waypoint.deployment.Service
-	12, // 3: waypoint.recipe.Content.rules:type_name -> waypoint.hostname.Rules
-	13, // 4: waypoint.recipe.Content.schedules:type_name -> waypoint.deployment.ScheduleSpec
-	14, // 5: waypoint.recipe.Content.ports:type_name -> waypoint.deployment.PortSpec
-	15, // 6: waypoint.recipe.Content.lifetime:type_name -> waypoint.deployment.Lifetime
+	12, // 2: waypoint.recipe.Content.service:type_name -> waypoint.deployment.Service
+	13, // 3: waypoint.recipe.Content.rules:type_name -> waypoint.hostname.Rules
+	14, // 4: waypoint.recipe.Content.schedules:type_name -> waypoint.deployment.ScheduleSpec
+	15, // 5: waypoint.recipe.Content.ports:type_name -> waypoint.deployment.PortSpec
+	16, // 6: waypoint.recipe.Content.lifetime:type_name -> waypoint.deployment.Lifetime
 	2,  // 7: waypoint.recipe.Content.dependencies:type_name -> waypoint.recipe.Dependency
-	16, // 8: waypoint.recipe.Content.idle:type_name -> google.protobuf.Duration
+	17, // 8: waypoint.recipe.Content.idle:type_name -> google.protobuf.Duration
 	7,  // 9: waypoint.recipe.Content.database_variables:type_name -> waypoint.recipe.Content.DatabaseVariablesEntry
 	3,  // 10: waypoint.recipe.Content.overrides:type_name -> waypoint.recipe.Overrides
 	4,  // 11: waypoint.recipe.Content.project:type_name -> waypoint.recipe.Project
-	8,  // 12: waypoint.recipe.Overrides.replaced:type_name -> waypoint.recipe.Overrides.ReplacedEntry
-	17, // 13: waypoint.recipe.Project.format:type_name -> waypoint.deployment.FileFormat
-	5,  // 14: waypoint.recipe.Project.volumes:type_name -> waypoint.recipe.Volume
-	9,  // 15: waypoint.recipe.Project.urls:type_name -> waypoint.recipe.Project.UrlsEntry
-	10, // 16: waypoint.recipe.Project.secrets:type_name -> waypoint.recipe.Project.SecretsEntry
-	17, // [17:17] is the sub-list for method output_type
-	17, // [17:17] is the sub-list for method input_type
-	17, // [17:17] is the sub-list for extension type_name
-	17, // [17:17] is the sub-list for extension extendee
-	0,  // [0:17] is the sub-list for field type_name
+	8,  // 12: waypoint.recipe.Content.artifact_values:type_name -> waypoint.recipe.Content.ArtifactValuesEntry
+	9,  // 13: waypoint.recipe.Overrides.replaced:type_name -> waypoint.recipe.Overrides.ReplacedEntry
+	18, // 14: waypoint.recipe.Project.format:type_name -> waypoint.deployment.FileFormat
+	5,  // 15: waypoint.recipe.Project.volumes:type_name -> waypoint.recipe.Volume
+	10, // 16: waypoint.recipe.Project.urls:type_name -> waypoint.recipe.Project.UrlsEntry
+	11, // 17: waypoint.recipe.Project.secrets:type_name -> waypoint.recipe.Project.SecretsEntry
+	18, // [18:18] is the sub-list for method output_type
+	18, // [18:18] is the sub-list for method input_type
+	18, // [18:18] is the sub-list for extension type_name
+	18, // [18:18] is the sub-list for extension extendee
+	0,  // [0:18] is the sub-list for field type_name
 }
 
 func init() { file_api_recipepb_content_proto_init() }
@@ -721,7 +736,7 @@ func file_api_recipepb_content_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_recipepb_content_proto_rawDesc), len(file_api_recipepb_content_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   11,
+			NumMessages:   12,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

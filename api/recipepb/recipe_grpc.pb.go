@@ -31,7 +31,7 @@ const (
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 type RecipeServiceClient interface {
 	Put(ctx context.Context, in *PutRequest, opts ...grpc.CallOption) (*PutResponse, error)
-	// List answers the job that has taken the checkpoint, and a job whose spec names it.
+	// List answers the jobs in the workspace of the checkpoint, and a job that restores it.
 	List(ctx context.Context, in *ListRequest, opts ...grpc.CallOption) (*ListResponse, error)
 	// Open answers a job that restores a checkpoint with this recipe.
 	Open(ctx context.Context, in *OpenRequest, opts ...grpc.CallOption) (*OpenResponse, error)
@@ -80,7 +80,7 @@ func (c *recipeServiceClient) Open(ctx context.Context, in *OpenRequest, opts ..
 // for forward compatibility.
 type RecipeServiceServer interface {
 	Put(context.Context, *PutRequest) (*PutResponse, error)
-	// List answers the job that has taken the checkpoint, and a job whose spec names it.
+	// List answers the jobs in the workspace of the checkpoint, and a job that restores it.
 	List(context.Context, *ListRequest) (*ListResponse, error)
 	// Open answers a job that restores a checkpoint with this recipe.
 	Open(context.Context, *OpenRequest) (*OpenResponse, error)

@@ -21,6 +21,7 @@ import (
 	_ "waypoint/api/nodepb"
 	"waypoint/api/policypb"
 	_ "waypoint/api/projectpb"
+	_ "waypoint/api/recipepb"
 	_ "waypoint/api/runnerpb"
 	_ "waypoint/api/ssopb"
 	_ "waypoint/api/uploadpb"

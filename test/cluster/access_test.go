@@ -57,6 +57,10 @@ var admitted = map[string]string{
 	"waypoint.workspace.WorkspaceService/FinishFork":   "job",
 	"waypoint.workspace.WorkspaceService/Forget":       "job",
 
+	"waypoint.recipe.RecipeService/Put":  "job",
+	"waypoint.recipe.RecipeService/List": "job",
+	"waypoint.recipe.RecipeService/Open": "job",
+
 	"waypoint.config.Config/Set":       "user job",
 	"waypoint.config.Config/Get":       "user job",
 	"waypoint.config.Config/ListNames": "user job",

@@ -83,6 +83,9 @@ var confinements = []struct {
 	{"DeploymentService/CreateRelease", refuses, `$FENCE $APP plugin:"noop" deployment_id:"$DEPLOYMENT"`},
 	{"DeploymentService/FinishRelease", refuses, `$FENCE id:"$RELEASE"`},
 
+	{"RecipeService/Put", refuses, `$FENCE recipe:{id:"$DEPLOYMENT" image:"shop"} content:"x"`},
+	{"RecipeService/List", otherJobs, ``},
+	{"RecipeService/Open", otherJobs, ``},
 	{"InstanceService/Scale", refuses, `$FENCE deployment_id:"$DEPLOYMENT" instances:2`},
 	{"InstanceService/Restart", refuses, `deployment_id:"$DEPLOYMENT"`},
 

@@ -31,6 +31,7 @@ import (
 	_ "waypoint/api/portpb"
 	_ "waypoint/api/previewpb"
 	_ "waypoint/api/projectpb"
+	_ "waypoint/api/recipepb"
 	_ "waypoint/api/runnerpb"
 	_ "waypoint/api/schedulepb"
 	_ "waypoint/api/ssopb"

@@ -1,0 +1,123 @@
+package fsm
+
+import (
+	"cmp"
+	"slices"
+
+	"google.golang.org/protobuf/proto"
+
+	"waypoint/api/apppb"
+	"waypoint/api/checkpointpb"
+	"waypoint/api/commandpb"
+	"waypoint/api/deploymentpb"
+	"waypoint/api/projectpb"
+	"waypoint/api/recipepb"
+	"waypoint/errs"
+	"waypoint/fsm/state"
+)
+
+// This file keeps the recipes from which deployments can be made again without their projects' files.
+
+// recipePut stores or updates the recipe of a deployment.
+func recipePut(o *op, c *commandpb.RecipePut) (*commandpb.Result, error) {
+	if err := o.checkFence(c.GetFence()); err != nil {
+		return nil, err
+	}
+	d := o.Deployment(c.GetId())
+	given := c.GetRecipe()
+	switch {
+	case d.GetStatus() == deploymentpb.Status_STATUS_DESTROYED:
+		return nil, errs.New(errs.Conflict, "v%d is destroyed", d.GetSequence())
+	case given.GetImage() == "" || len(given.GetSealed()) == 0:
+		return nil, errs.New(errs.Invalid, "a recipe needs an image and a content")
+	}
+	old := o.Recipe(d.GetId())
+	origin := restoredRecipe(o, d.GetApp())
+	row := &recipepb.Recipe{
+		Id:          d.GetId(),
+		App:         d.GetApp(),
+		Host:        d.GetHost(),
+		Task:        d.IsTask(),
+		Image:       cmp.Or(old.GetImage(), given.GetImage()), // Checkpoints have saved the image under this name.
+		SourceImage: given.GetSourceImage(),
+		LeftOut:     given.GetLeftOut(),
+		Confined:    o.hasLimitedToken() || origin.GetConfined(),
+		Limited:     o.caller.isLimited() || origin.GetLimited(),
+		Sealed:      given.GetSealed(),
+	}
+	if old != nil && !old.GetConfined() && row.GetConfined() {
+		return unchanged(d.GetId()), nil // A limited token must not rewrite the backups of what others have deployed.
+	}
+	for _, v := range d.GetStorage().GetVolumes() {
+		row.Volumes = append(row.Volumes, v.GetName())
+	}
+	state.Put(o.WriteTx, row)
+	return done(d.GetId()), nil
+}
+
+// restoredRecipe returns the recipe from which the calling job deploys an app, or nil.
+func restoredRecipe(o *op, ref *apppb.Ref) *recipepb.Recipe {
+	checkpoint := o.Checkpoint(o.caller.job.GetSpec().GetCheckpoint().GetId())
+	return o.Recipe(deploymentIn(checkpoint, ref.GetApp()))
+}
+
+// deploymentIn returns the ID of the deployment that served an app at a checkpoint, or "".
+func deploymentIn(c *checkpointpb.Checkpoint, name string) string {
+	for _, app := range c.GetApps() {
+		if app.GetName() == name {
+			return app.GetDeploymentId()
+		}
+	}
+	return ""
+}
+
+// scaleRecipe notes a deployment's new number of instances in its recipe.
+func scaleRecipe(o *op, d *deploymentpb.Deployment) {
+	if row := proto.CloneOf(o.Recipe(d.GetId())); row != nil {
+		row.Scaled = true
+		row.Instances = d.GetInstances()
+		state.Put(o.WriteTx, row)
+	}
+}
+
+// releaseRecipe deletes a recipe, unless its deployment still exists or a checkpoint names it.
+func releaseRecipe(o *op, id string) {
+	row := o.Recipe(id)
+	d := o.Deployment(id)
+	isDeployed := d != nil && d.GetStatus() != deploymentpb.Status_STATUS_DESTROYED
+	if row == nil || isDeployed {
+		return
+	}
+	app := row.GetApp()
+	namesIt := func(c *checkpointpb.Checkpoint) bool { return deploymentIn(c, app.GetApp()) == id }
+	if !slices.ContainsFunc(o.Checkpoints(app.GetProject(), app.GetWorkspace()), namesIt) {
+		state.Delete(o.WriteTx, row)
+	}
+}
+
+// pinArtifacts makes the artifacts of a new fork name the very images that ran on the data that it has copied. A tag
+// may have moved since the source was deployed, and the source may have been deployed again during the fork.
+func pinArtifacts(o *op, fork *projectpb.Fork) {
+	if !o.active(nodeVersion6) || o.Preview(fork.GetProject(), fork.GetWorkspace()) != nil {
+		return
+	}
+	checkpoint := o.CheckpointOf(o.caller.job)
+	for _, counters := range o.WorkspaceCounters(fork.GetProject(), fork.GetFrom()) {
+		from := counters.GetApp()
+		d := cmp.Or(o.Deployment(deploymentIn(checkpoint, from.GetApp())), o.ServingDeployment(from))
+		copied := o.LatestArtifact(&apppb.Ref{Project: fork.GetProject(), App: from.GetApp(), Workspace: fork.GetWorkspace()})
+		row := proto.CloneOf(o.Artifact(d.GetArtifactId()))
+		if copied == nil || row == nil {
+			continue
+		}
+		row.Id = copied.GetId()
+		row.App = copied.GetApp()
+		row.BuildId = copied.GetBuildId()
+		running := recipepb.ImageNamed(o.Recipe(d.GetId()).GetImage())
+		if row.GetImage().GetDigest() == "" && running.GetDigest() != "" {
+			row.Image = running
+			row.Host = d.GetHost()
+		}
+		state.Put(o.WriteTx, row)
+	}
+}

@@ -1,0 +1,137 @@
+// Package recipe seals the recipes of deployments, and opens them for the jobs that restore checkpoints. It must not
+// know what is in a recipe.
+package recipe
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"slices"
+
+	"google.golang.org/grpc"
+	"google.golang.org/protobuf/proto"
+
+	"waypoint/api/checkpointpb"
+	"waypoint/api/commandpb"
+	"waypoint/api/jobpb"
+	"waypoint/api/recipepb"
+	"waypoint/errs"
+	"waypoint/fsm/state"
+	"waypoint/internal/access"
+	"waypoint/rpc/call"
+	"waypoint/rpc/names"
+)
+
+// Keyring seals values for the state and opens them; internal/seal has one.
+type Keyring interface {
+	Seal(plaintext, aad []byte, salt string) ([]byte, error)
+	Open(envelope, aad []byte) ([]byte, error)
+}
+
+// Config holds the dependencies of the service.
+type Config struct {
+	State   *call.State
+	Keyring Keyring
+}
+
+// Service answers for package waypoint.recipe.
+type Service struct {
+	recipepb.UnimplementedRecipeServiceServer
+	cfg Config
+}
+
+// New returns the service.
+func New(cfg Config) *Service { return &Service{cfg: cfg} }
+
+// Register adds the service to a server.
+func (s *Service) Register(r grpc.ServiceRegistrar) { recipepb.RegisterRecipeServiceServer(r, s) }
+
+// Put stores the recipe of a deployment. It writes nothing if the recipe has that content already.
+func (s *Service) Put(ctx context.Context, req *recipepb.PutRequest) (*recipepb.PutResponse, error) {
+	given := req.GetRecipe()
+	for _, text := range append([]string{given.GetImage(), given.GetSourceImage()}, given.GetLeftOut()...) {
+		if err := names.Text("the name of an image or a mount", text); err != nil {
+			return nil, err
+		}
+	}
+	tx, err := s.cfg.State.Read(ctx)
+	if err != nil {
+		return nil, err
+	}
+	aad := state.RecipeAAD(given.GetId())
+	if old := tx.Recipe(given.GetId()); old != nil {
+		content, err := s.cfg.Keyring.Open(old.GetSealed(), aad)
+		if err == nil && bytes.Equal(content, req.GetContent()) {
+			return &recipepb.PutResponse{}, nil
+		}
+	}
+	row := &recipepb.Recipe{Image: given.GetImage(), SourceImage: given.GetSourceImage(), LeftOut: given.GetLeftOut()}
+	row.Sealed, err = s.cfg.Keyring.Seal(req.GetContent(), aad, call.From(ctx).RequestID)
+	if err != nil {
+		return nil, fmt.Errorf("encrypt the recipe: %w", err)
+	}
+	put := &commandpb.RecipePut{Id: given.GetId(), Fence: req.GetFence(), Recipe: row}
+	_, err = s.cfg.State.Write(ctx, &commandpb.Command_RecipePut{RecipePut: put})
+	return &recipepb.PutResponse{}, err
+}
+
+// callingJob returns the calling job, and a view of all workspaces. The job's checkpoint may be of another workspace,
+// which its submitter was allowed to read.
+func (s *Service) callingJob(ctx context.Context) (*state.Tx, *jobpb.Job, error) {
+	tx, err := s.cfg.State.Read(ctx)
+	if err != nil {
+		return nil, nil, err
+	}
+	return tx.For(access.Everything()), tx.Job(call.From(ctx).Attempt.GetJobId()), nil
+}
+
+// restoredBy returns the checkpoint that a job restores, or nil.
+func restoredBy(tx *state.Tx, job *jobpb.Job) *checkpointpb.Checkpoint {
+	if job.GetSpec().GetOperation() != jobpb.Operation_OPERATION_WORKSPACE_RESTORE {
+		return nil
+	}
+	return tx.Checkpoint(job.GetSpec().GetCheckpoint().GetId())
+}
+
+// List returns the recipes of a checkpoint's apps, without their content.
+func (s *Service) List(ctx context.Context, req *recipepb.ListRequest) (*recipepb.ListResponse, error) {
+	tx, job, err := s.callingJob(ctx)
+	if err != nil {
+		return nil, err
+	}
+	c := tx.Checkpoint(req.GetCheckpointId())
+	spec := job.GetSpec()
+	isInWorkspace := c.GetProject() == spec.GetProject() && c.GetWorkspace() == spec.GetWorkspace()
+	if c == nil || (!isInWorkspace && c.GetId() != restoredBy(tx, job).GetId()) {
+		return nil, errs.New(errs.PermissionDenied, "only a job that saves or restores a checkpoint lists its recipes")
+	}
+	answer := &recipepb.ListResponse{}
+	for _, app := range c.GetApps() {
+		if row := proto.CloneOf(tx.Recipe(app.GetDeploymentId())); row != nil {
+			row.Sealed = nil
+			answer.Recipes = append(answer.Recipes, row)
+		}
+	}
+	return answer, nil
+}
+
+// Open returns the content of a recipe.
+func (s *Service) Open(ctx context.Context, req *recipepb.OpenRequest) (*recipepb.OpenResponse, error) {
+	tx, job, err := s.callingJob(ctx)
+	if err != nil {
+		return nil, err
+	}
+	hasRecipe := func(app *checkpointpb.App) bool { return app.GetDeploymentId() == req.GetId() }
+	if !slices.ContainsFunc(restoredBy(tx, job).GetApps(), hasRecipe) {
+		return nil, errs.New(errs.PermissionDenied, "only a job that restores a checkpoint opens its recipes")
+	}
+	row := tx.Recipe(req.GetId())
+	if row == nil {
+		return nil, errs.New(errs.NotFound, "deployment %s has no recipe", req.GetId())
+	}
+	content, err := s.cfg.Keyring.Open(row.GetSealed(), state.RecipeAAD(row.GetId()))
+	if err != nil {
+		return nil, fmt.Errorf("decrypt the recipe: %w", err)
+	}
+	return &recipepb.OpenResponse{Content: content}, nil
+}
