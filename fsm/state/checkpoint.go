@@ -74,7 +74,9 @@ func (tx *Tx) DraftCheckpoint(project, workspace string) *checkpointpb.Checkpoin
 	for _, counters := range tx.ProjectCounters(project) {
 		app := counters.GetApp()
 		if d := tx.ServingDeployment(app); d != nil && app.GetWorkspace() == workspace && !d.GetDatabase() {
-			c.Apps = append(c.Apps, &checkpointpb.App{Name: app.GetApp(), DeploymentId: d.GetId(), Version: d.GetSequence()})
+			c.Apps = append(c.Apps, &checkpointpb.App{
+				Name: app.GetApp(), DeploymentId: d.GetId(), Version: d.GetSequence(), HasRecipe: tx.Recipe(d.GetId()) != nil,
+			})
 		}
 	}
 	p := tx.Project(project)
