@@ -34,6 +34,9 @@ func checkpointRecord(o *op, c *commandpb.CheckpointRecord) (*commandpb.Result, 
 	}
 	releaseCheckpointOf(o, job)
 	row.JobId = job.GetId()
+	for _, app := range row.GetApps() {
+		app.HasRecipe = o.Recipe(app.GetDeploymentId()) != nil // The deployment may have been destroyed since the pause.
+	}
 	for _, v := range row.GetVolumes() {
 		if v.GetId() == "" {
 			continue

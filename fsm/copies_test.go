@@ -393,7 +393,7 @@ func (d drawer) copies() proto.Message {
 	v := d.m.copies(id)
 	fence := fenceOf("up", 1)
 	machines := pick(d, "machines", nil, []string{"m0"}, []string{"m1"})
-	switch pick(d, "copies", "provide", "provide", "report", "report", "confirmers", "advance", "snapshot", "placed", "move", "restore", "delete", "remove") {
+	switch pick(d, "copies", "provide", "provide", "report", "report", "confirmers", "advance", "snapshot", "placed", "move", "restore", "delete", "remove", "checkpoint") {
 	case "provide":
 		return &commandpb.CopiesProvide{Id: id, Request: &copiespb.ProvideRequest{
 			Fence: fence, Name: id, Options: &copiespb.Options{Copies: pick[uint32](d, "copies", 1, 2)},
@@ -415,6 +415,8 @@ func (d drawer) copies() proto.Message {
 	case "snapshot":
 		snapshot := &copiespb.Snapshot{Id: d.id("s"), Kind: pick[copiespb.Snapshot_Kind](d, "kind", 1, 2, 3), App: "web"}
 		return &commandpb.CopiesSnapshot{Request: &copiespb.TakeSnapshotRequest{Fence: fence, Id: id, Snapshot: snapshot}}
+	case "checkpoint":
+		return d.m.checkpointBy(pick(d, "job", "fork", "up"), d.id("c"), 1)
 	case "placed":
 		return &commandpb.CopiesPlaced{Request: &copiespb.PlacedRequest{Fence: fence, Id: id, Generation: v.GetGeneration(), Node: "node"}}
 	case "move":
@@ -434,6 +436,8 @@ func (d drawer) setCopiesCaller(command *commandpb.Command) {
 	switch command.GetKind().(type) {
 	case *commandpb.Command_CopiesProvide, *commandpb.Command_CopiesSnapshot, *commandpb.Command_CopiesPlaced:
 		command.TokenId = commandpb.JobTokenID("up", 1)
+	case *commandpb.Command_CheckpointRecord:
+		command.TokenId = commandpb.JobTokenID(command.GetCheckpointRecord().GetFence().GetJobId(), 1)
 	case *commandpb.Command_CopiesReport, *commandpb.Command_CopiesConfirmers:
 		command.TokenId = pick(d, "holder's token", "m-m0", "m-m1")
 	case *commandpb.Command_CopiesAdvance:

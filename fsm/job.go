@@ -124,6 +124,7 @@ func cancelQueued(o *op, job *jobpb.Job, reason string) {
 	row.CancelRequested = true
 	state.Put(o.WriteTx, row)
 	announceJob(o, row)
+	releaseCheckpointOf(o, row) // An earlier attempt may have taken one.
 }
 
 func checkSpec(o *op, c *commandpb.JobSubmit) error {
