@@ -33,7 +33,19 @@ func bucketSet(o *op, c *commandpb.BucketSet) (*commandpb.Result, error) {
 	row.SealedSecrets = given.GetSealedSecrets()
 	state.Put(o.WriteTx, row)
 	moveDatabaseBackups(o)
+	if isNew {
+		forgetSavedCheckpoints(o)
+	}
 	return done(row.GetFolder()), nil
+}
+
+// forgetSavedCheckpoints deletes the rows of backups that the cluster can no longer reach. Their folder keeps them.
+func forgetSavedCheckpoints(o *op) {
+	for _, c := range o.Checkpoints("", "") {
+		if c.GetSavedAt() != nil {
+			deleteCheckpoint(o, c)
+		}
+	}
 }
 
 // moveDatabaseBackups points the databases that have no bucket of their own at the cluster's present folder.

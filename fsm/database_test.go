@@ -35,7 +35,7 @@ func applyDatabase(id, name string, state databasepb.State) *commandpb.DatabaseA
 
 func (d drawer) database() proto.Message {
 	id := d.id("db")
-	switch rapid.IntRange(0, 7).Draw(d.T, "database") {
+	switch rapid.IntRange(0, 8).Draw(d.T, "database") {
 	case 0:
 		return &commandpb.DatabaseDelete{Id: id}
 	case 1:
@@ -46,6 +46,8 @@ func (d drawer) database() proto.Message {
 		return &commandpb.DatabaseRelease{Id: id, Lease: 1}
 	case 4:
 		return replaceDatabase(id, d.id("db"), d.id("name"))
+	case 5:
+		return bucketWithFolder(d.id("folder"))
 	}
 	return applyDatabase(id, d.id("name"), pick(d, "state", creating, ready, destroying))
 }

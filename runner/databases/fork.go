@@ -129,15 +129,16 @@ func (j *Job) planCopy(ctx context.Context, source original, at *timestamppb.Tim
 
 // readFromBackups lets a copy read the backups of its source, until finishCopy.
 func (t *target) readFromBackups(ctx context.Context, source original) error {
-	if !t.engine.Traits().Snapshots { // A new snapshot would be too late for any time in the past.
+	origin := t.db.GetSpec().GetOrigin()
+	onMachines := source.usesEarlierBackups(origin.GetAt())
+	if !onMachines && !t.engine.Traits().Snapshots { // A new snapshot would be too late for any time in the past.
 		if err := source.completeArchive(ctx, source.status); err != nil {
 			return err
 		}
 	}
-	origin := t.db.GetSpec().GetOrigin()
-	origin.Store = source.db.GetSpec().GetStore()
-	t.secrets.Store = source.secrets.GetStore()
-	if source.db.GetSpec().Location() != "" {
+	if !onMachines && source.db.GetSpec().Location() != "" {
+		origin.Store = source.db.GetSpec().GetStore()
+		t.secrets.Store = source.secrets.GetStore()
 		return nil
 	}
 	origin.Volume = source.containers().Volume(backupsVolume)

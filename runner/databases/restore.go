@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"waypoint/api/databasepb"
 	"waypoint/api/jobpb"
@@ -98,8 +99,12 @@ func (t *target) inherit(ctx context.Context, source *target, work *jobpb.Databa
 	if work.GetFrom() != "" {
 		err = setLocation(spec.Origin, work.GetFrom())
 	} else {
-		err = source.completeArchive(ctx, status)
-		if err == nil && from.Location() == "" { // the backups are on the machines of the source's members
+		onMachines := source.usesEarlierBackups(work.GetAt())
+		if !onMachines {
+			err = source.completeArchive(ctx, status)
+		}
+		if err == nil && (onMachines || from.Location() == "") {
+			spec.Origin.Store = nil
 			spec.Origin.Volume = source.containers().Volume(backupsVolume)
 			err = t.beginAt(source, status)
 		}
@@ -163,6 +168,22 @@ func setLocation(origin *databasepb.Origin, location string) error {
 	origin.Store.Bucket = bucket
 	origin.Store.Path = dir
 	return nil
+}
+
+// usesEarlierBackups reports whether a time lies before the database's first backup to the cluster's bucket, while its
+// machines still have the backups from before. It then tells the user. A nil time stands for the newest data.
+func (t *target) usesEarlierBackups(at *timestamppb.Timestamp) bool {
+	backups := t.db.GetBackups()
+	if backups.GetLocalUntil() == nil || !t.db.GetSpec().GetStore().GetGateway() {
+		return false
+	}
+	first := backups.GetFirstAt()
+	if first != nil && (at == nil || !at.AsTime().Before(first.AsTime())) {
+		return false
+	}
+	t.printf("the bucket has no such backup of %s: using those on its machines, which end at %s UTC",
+		t.db.Name(), backups.GetLocalUntil().AsTime().Format(time.DateTime))
+	return true
 }
 
 // completeArchive lets a database that still runs archive its newest changes. A database that does not run is

@@ -84,6 +84,10 @@ var admitted = map[string]string{
 	"waypoint.notify.NotifyService/RemoveTarget": "user",
 	"waypoint.notify.NotifyService/TestTarget":   "user",
 
+	"waypoint.bucket.BucketService/Setup":       "user",
+	"waypoint.bucket.BucketService/Get":         "user job",
+	"waypoint.bucket.BucketService/GetRecovery": "user",
+
 	"waypoint.port.PortService/List":         "user job",
 	"waypoint.port.PortService/Check":        "user job",
 	"waypoint.port.PortService/ChangeRanges": "user",

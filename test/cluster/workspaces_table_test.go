@@ -131,6 +131,7 @@ var confinements = []struct {
 	{"NotifyService/TestTarget", refuses, `id:"$TARGET"`},
 	{"NotifyService/RemoveTarget", refuses, `id:"$TARGET"`},
 
+	{"BucketService/Get", exempt, ofCluster},
 	{"PortService/List", exempt, byView},
 	{"PortService/Check", refuses, `$APP`},
 

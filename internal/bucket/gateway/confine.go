@@ -62,9 +62,12 @@ func (o owner) confine(r *http.Request, body io.Reader) (bucket.Request, error) 
 
 // allows reports whether a request is one of those that restic and pgBackRest need, and stays in the repository.
 func (o owner) allows(method, object string, query url.Values) bool {
-	for _, values := range query {
+	for name, values := range query {
+		if len(values) != 1 || strings.Contains(name, " ") {
+			return false
+		}
 		// Stores that keep files use the IDs of uploads and the tokens of lists as paths.
-		if len(values) != 1 || slices.Contains(strings.Split(values[0], "/"), "..") {
+		if slices.Contains(strings.Split(values[0], "/"), "..") {
 			return false
 		}
 	}

@@ -1,0 +1,265 @@
+package operator
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"os"
+	"time"
+
+	"github.com/posener/complete"
+	"google.golang.org/grpc"
+
+	"waypoint/api/backuppb"
+	"waypoint/api/bucketpb"
+	"waypoint/client"
+	"waypoint/command/cli"
+	"waypoint/command/output"
+	"waypoint/errs"
+	"waypoint/internal/backup"
+	"waypoint/internal/bucket"
+	"waypoint/internal/bucket/recovery"
+)
+
+const backupSetupHelp = `It tries a bucket of an S3-compatible store, sends the cluster's backups there from now on, and
+writes the recovery file. The store's key comes from AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY. Only the servers and
+the recovery file keep it.
+
+Repeat the command to replace the key or the endpoint. Without an argument, it only writes the recovery file again.
+It never overwrites a file.`
+
+// storeWait is how long a server may take to try a store.
+const storeWait = 20 * time.Second
+
+// BackupSetupCommand returns the command "backup setup".
+func BackupSetupCommand() *cli.Command {
+	f := cli.NewFlags()
+	setup := BackupFlags(f, "")
+	f.Bool(&setup.startOver, "start-over",
+		"begin anew, as in another bucket; the cluster forgets its backups so far, but does not delete them")
+	conn := cli.CallFlags(f)
+	return &cli.Command{
+		Synopsis: "Back up the whole cluster to a bucket",
+		Args:     "[s3://BUCKET/PATH]",
+		Help:     backupSetupHelp,
+		Examples: `waypoint backup setup s3://acme/waypoint -region=eu-west-1
+			waypoint backup setup s3://acme/waypoint -endpoint=https://s3.example.com
+			waypoint backup setup -recovery-file=second-copy.recovery`,
+		Flags: f,
+		Run: func(ctx context.Context, env *cli.Env, args []string) (err error) {
+			if len(args) > 0 {
+				if setup.Location, err = cli.OneArg(args, "bucket"); err != nil {
+					return err
+				}
+			}
+			if err := setup.Parse(env); err != nil {
+				return err
+			}
+			return conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
+				result, err := setup.Apply(ctx, cc)
+				if err != nil {
+					return err
+				}
+				if conn.JSON {
+					return output.Value(env.Stdout, result)
+				}
+				result.Show(env.Stdout)
+				return nil
+			})
+		},
+	}
+}
+
+// BackupSetup gives a cluster its bucket, and writes the recovery file.
+type BackupSetup struct {
+	Location string // "s3://BUCKET/PATH"; without it, only the file is written
+
+	endpoint, region, caFile, file string
+	startOver                      bool
+	request                        *bucketpb.SetupRequest
+}
+
+// BackupFlags adds the flags that describe the store, whose names begin with prefix, and -recovery-file.
+func BackupFlags(f *cli.Flags, prefix string) *BackupSetup {
+	b := &BackupSetup{}
+	f.String(&b.endpoint, prefix+"endpoint", "", complete.PredictAnything, "`URL` of the store; default: Amazon S3")
+	f.String(&b.region, prefix+"region", "", complete.PredictAnything, "`region` of the bucket; default: us-east-1")
+	f.String(&b.caFile, prefix+"store-ca", "", complete.PredictFiles("*"),
+		"PEM `file` with the authority of the store's certificate; default: the public authorities")
+	recoveryFileFlag(f, &b.file)
+	return b
+}
+
+func recoveryFileFlag(f *cli.Flags, p *string) {
+	f.String(p, "recovery-file", recovery.DefaultName, complete.PredictFiles("*"), "`path` of the recovery file")
+}
+
+// Parse checks the flags and reads the key. It needs no cluster.
+func (b *BackupSetup) Parse(env *cli.Env) error {
+	b.file = env.Path(b.file)
+	if b.Location == "" {
+		if b.endpoint+b.region+b.caFile != "" || b.startOver {
+			return cli.Usagef("the flags describe a store: name the bucket too, as s3://BUCKET/PATH")
+		}
+		return nil
+	}
+	store, err := b.store(env)
+	if err != nil {
+		return err
+	}
+	secrets := &bucketpb.Secrets{
+		AccessKeyId:     env.Getenv("AWS_ACCESS_KEY_ID"),
+		SecretAccessKey: env.Getenv("AWS_SECRET_ACCESS_KEY"),
+	}
+	switch {
+	case secrets.GetAccessKeyId() == "" || secrets.GetSecretAccessKey() == "":
+		return cli.Usagef("there is no key for %s: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY", store.Location())
+	case backup.HasTemporaryKey(env.Getenv):
+		return cli.Usagef("the key in the environment is temporary: set a lasting key, and unset AWS_SESSION_TOKEN")
+	}
+	secrets.Identity, err = bucket.NewIdentity()
+	b.request = &bucketpb.SetupRequest{Store: store, Secrets: secrets, StartOver: b.startOver}
+	return err
+}
+
+func (b *BackupSetup) store(env *cli.Env) (*backuppb.Store, error) {
+	name, dir, isValid := backup.ParseLocation(b.Location)
+	if !isValid {
+		return nil, cli.Usagef("the bucket must be like s3://BUCKET/PATH, not %q", b.Location)
+	}
+	store := &backuppb.Store{Bucket: name, Path: dir}
+	backup.SetEndpoint(store, b.endpoint, b.region)
+	if b.caFile != "" {
+		ca, err := os.ReadFile(env.Path(b.caFile))
+		if err != nil {
+			return nil, fmt.Errorf("read the store's certificate authority: %w", err)
+		}
+		store.Ca = string(ca)
+	}
+	if err := backup.CheckStore(store); err != nil {
+		return nil, cli.Usagef("%v", err)
+	}
+	return store, nil
+}
+
+// CheckFile returns an error if the recovery file could not be written. For a cluster that does not exist yet, cc is nil.
+func (b *BackupSetup) CheckFile(ctx context.Context, cc grpc.ClientConnInterface) error {
+	if cc == nil {
+		return recovery.CheckPath(b.file, "")
+	}
+	present, err := bucketpb.NewBucketServiceClient(cc).Get(ctx, &bucketpb.GetRequest{})
+	if errs.Is(err, errs.Unimplemented) {
+		return errs.New(errs.Unimplemented, "the cluster's bucket needs release 0.4 on all servers: upgrade them first")
+	}
+	if err != nil {
+		return fmt.Errorf("look up the cluster's bucket: %w", err)
+	}
+	return recovery.CheckPath(b.file, present.GetSettings().GetRecipient())
+}
+
+// Apply does what Parse has read. It can be repeated.
+func (b *BackupSetup) Apply(ctx context.Context, cc grpc.ClientConnInterface) (*BackupResult, error) {
+	if err := b.CheckFile(ctx, cc); err != nil {
+		return nil, err
+	}
+	api := bucketpb.NewBucketServiceClient(cc)
+	result := &BackupResult{RecoveryFile: b.file}
+	if b.request == nil {
+		return result, result.saveFile(ctx, api)
+	}
+	if b.startOver {
+		// Afterward the cluster no longer knows the way to its earlier backups.
+		if err := result.saveFile(ctx, api); err != nil && !errs.Is(err, errs.NotFound) {
+			return nil, err
+		}
+	}
+	answer, err := api.Setup(ctx, b.request, client.Waits(storeWait))
+	if err != nil {
+		return nil, fmt.Errorf("set up backups: %w", err)
+	}
+	result.Versioning = map[bucketpb.Versioning]string{
+		bucketpb.Versioning_VERSIONING_UNSPECIFIED: "unknown",
+		bucketpb.Versioning_VERSIONING_OFF:         "off",
+		bucketpb.Versioning_VERSIONING_ON:          "on",
+	}[answer.GetVersioning()]
+	if err := result.saveFile(ctx, api); err != nil {
+		return nil, fmt.Errorf("%w\nThe backups are set up, but a lost cluster cannot be restored without that file: "+
+			`run "waypoint backup setup -recovery-file=PATH" now`, err)
+	}
+	return result, nil
+}
+
+// BackupResult says what a BackupSetup has done.
+type BackupResult struct {
+	Location     string `json:"location"`
+	Versioning   string `json:"versioning,omitempty"` // "on", "off" or "unknown"; empty if the store was not tried
+	RecoveryFile string `json:"recovery_file"`
+	EarlierFile  string `json:"earlier_file,omitempty"` // the new name of the file that had this path
+}
+
+func (r *BackupResult) saveFile(ctx context.Context, api bucketpb.BucketServiceClient) error {
+	answer, err := api.GetRecovery(ctx, &bucketpb.GetRecoveryRequest{})
+	if err != nil {
+		return fmt.Errorf("get the recovery file: %w", err)
+	}
+	settings := answer.GetSettings()
+	r.Location = settings.Location()
+	file := &recovery.File{Store: settings.GetStore(), Secrets: answer.GetSecrets(), Folder: settings.GetFolder()}
+	if r.EarlierFile, err = file.Save(r.RecoveryFile); err != nil {
+		return fmt.Errorf("write the recovery file: %w", err)
+	}
+	return nil
+}
+
+// Show prints the result for people.
+func (r *BackupResult) Show(w io.Writer) {
+	w = output.Escaping(w)
+	fmt.Fprintf(w, "The cluster's backups go to %s. See them with \"waypoint backup status\".\n", r.Location)
+	switch r.Versioning {
+	case "on":
+		fmt.Fprintln(w, "The bucket keeps versions. Make sure that this key may not delete them.")
+	case "off":
+		fmt.Fprintln(w, "The bucket keeps no versions, so root on a machine can delete all backups. Turn versioning on.")
+	case "unknown":
+		fmt.Fprintln(w, "The store does not say whether the bucket keeps versions. If not, root on a machine can "+
+			"delete all backups.")
+	}
+	fmt.Fprintf(w, "\nThe recovery file is %s.\n", r.RecoveryFile)
+	fmt.Fprintln(w, "Move it to a safe place outside of the cluster and of this computer. Only this file opens the backups.")
+	if r.EarlierFile != "" {
+		fmt.Fprintf(w, "It has changed, so renew your copies. The earlier file is now %s.\n", r.EarlierFile)
+	}
+}
+
+// BackupPasswordCommand returns the command "backup password".
+func BackupPasswordCommand() *cli.Command {
+	f := cli.NewFlags()
+	var path string
+	recoveryFileFlag(f, &path)
+	return &cli.Command{
+		Synopsis: "Print the password of a repository in the bucket",
+		Args:     "s3://BUCKET/PATH",
+		Help: `With the password, restic or pgBackRest read the backups of a volume or a database by themselves. The command
+needs only the recovery file.`,
+		Examples: `waypoint backup password s3://acme/waypoint/FOLDER/databases/shop/default/db-ID`,
+		Flags:    f,
+		Run: func(_ context.Context, env *cli.Env, args []string) error {
+			location, err := cli.OneArg(args, "repository")
+			if err != nil {
+				return err
+			}
+			file, err := recovery.Read(env.Path(path))
+			if err != nil {
+				return err
+			}
+			_, dir, isValid := backup.ParseLocation(location)
+			place, isRepository := bucketpb.ParsePlace(file.Store.GetPath(), dir)
+			if !isValid || !isRepository {
+				return cli.Usagef("a repository is like %s/FOLDER/volumes/PROJECT/WORKSPACE/NAME-ID, or has "+
+					`"databases" in place of "volumes"`, file.Store.Location())
+			}
+			_, err = fmt.Fprintln(env.Stdout, bucket.Password(file.Secrets, place))
+			return err
+		},
+	}
+}

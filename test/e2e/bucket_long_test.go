@@ -1,0 +1,101 @@
+//go:build faults
+
+package e2e
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"waypoint/test/dockerd"
+	"waypoint/test/harness"
+	"waypoint/test/must"
+	"waypoint/test/s3"
+)
+
+func TestPostgresMovesToTheClustersBucket(t *testing.T) {
+	dockerd.NeedImage(t, dockerd.Patroni())
+	c := startCluster(t, 3, func(c *harness.Cluster) {
+		c.Host = func(harness.Role, int) harness.Host { return harness.Address(dockerd.Addr(t)) }
+	})
+	s := newPostgresShop(t, c)
+	s.write("db", "", "")
+	s.must("up")
+	s.awaitBackups("db")
+	s.answers("CREATE TABLE orders AS SELECT 1 AS id", "")
+	onMachine := time.Now().Format(time.RFC3339Nano)
+	s.answers("INSERT INTO orders VALUES (2)", "")
+	// This table is large enough for an upload in parts.
+	s.answers("CREATE TABLE large AS SELECT gen_random_uuid() FROM generate_series(1, 500000)", "")
+	s.must("database", "backup")
+
+	admin := newBucketAdmin(t, c)
+	admin.setsUp(0, "backups go to", "s3://backups/cluster")
+	status := s.awaitBackups("db")
+	if failure := status.GetDatabase().GetBackups().GetStatus().GetBackupFailure(); failure != nil {
+		t.Errorf("the first backup in the bucket has failed: %v", failure)
+	}
+	config := s.must("exec", "-app=db", "--", "cat", "/waypoint/config/pgbackrest.conf")
+	if strings.Contains(config, s3.SecretAccessKey) || !strings.Contains(config, "repo1-cipher-pass=") {
+		t.Errorf("the member has\n%s", config)
+	}
+
+	admin.store.SetReachable(false)
+	s.answers("INSERT INTO orders VALUES (3)", "")
+	admin.store.SetReachable(true)
+	admin.keyID = s3.SecondKeyID
+	admin.setsUp(0, "renew your copies", "s3://backups/cluster")
+	s.must("operator", "ca", "rotate")
+	s.must("operator", "keyring", "rotate")
+
+	instances, err := c.Instances(t.Context())
+	must.NoError(t, err)
+	for _, instance := range instances {
+		if instance.GetDeploymentId() == status.GetDatabase().GetId() {
+			home, err := harness.NodeByID(t.Context(), c, instance.GetNodeId())
+			must.NoError(t, err)
+			home.Kill()
+		}
+	}
+	must.NoError(t, harness.Until(t.Context(), 2*time.Minute, func() error {
+		_, err := s.run(t.Context(), "database", "backup")
+		return err
+	}))
+
+	s.must("database", "restore", "db", "-as=newest")
+	s.must("database", "restore", "db", "-as=early", "-at="+onMachine)
+	for name, want := range map[string]string{"newest": "3", "early": "1"} {
+		got := s.must("database", "connect", name, "--", "--tuples-only", "--command=SELECT max(id) FROM orders")
+		if strings.TrimSpace(got) != want {
+			t.Errorf("%s has %q, want %s", name, got, want)
+		}
+	}
+	s.destroy("db", "newest", "early")
+}
+
+func TestRedisMovesToTheClustersBucket(t *testing.T) {
+	dockerd.NeedImage(t, dockerd.Redis)
+	c := startForContainers(t)
+	must.NoError(t, harness.WriteRedisProject(c, 1, ""))
+	sees := func(want string, args ...string) {
+		t.Helper()
+		harness.Prints(t, c.Command(t.Context(), args...), 0, want)
+	}
+	sees("cache-1: primary", "up")
+	sees("OK", "database", "connect", "--", "SET", "color", "green")
+	sees("Backed up cache", "database", "backup")
+	onMachine := time.Now().Format(time.RFC3339Nano)
+	sees("OK", "database", "connect", "--", "SET", "color", "purple")
+
+	newBucketAdmin(t, c).setsUp(0, "backups go to", "s3://backups")
+	must.NoError(t, harness.Until(t.Context(), 2*time.Minute, func() error { return restoreIsTested(t, c) }))
+	sees("the newest", "database", "restore", "cache", "-as=newest")
+	sees("purple", "database", "connect", "newest", "--", "GET", "color")
+	sees("on its machines", "database", "restore", "cache", "-as=early", "-at="+onMachine)
+	sees("green", "database", "connect", "early", "--", "GET", "color")
+
+	mustRun(t, c, t.Context(), "destroy", "-auto-approve")
+	for _, name := range []string{"cache", "newest", "early"} {
+		sees("its backups stay in s3://backups/", "database", "destroy", name, "-confirm="+name)
+	}
+}
