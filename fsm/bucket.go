@@ -67,7 +67,8 @@ func withDefaultStore(o *op, db *databasepb.Database) *databasepb.Spec {
 	if spec == nil || !o.active(nodeVersion6) {
 		return spec
 	}
-	if spec.GetStore().GetGateway() {
+	// The bucket of a backup block still belongs to the cluster beside which a trial runs.
+	if spec.GetStore().GetGateway() || o.Bucket().Trial() {
 		spec.Store = &backuppb.Store{}
 	}
 	needsStore := spec.Location() == "" && !spec.GetDisposable() && !spec.GetLeftOut()

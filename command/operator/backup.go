@@ -193,8 +193,8 @@ func (b *BackupSetup) Apply(ctx context.Context, cc grpc.ClientConnInterface) (*
 type BackupResult struct {
 	Location     string `json:"location"`
 	Versioning   string `json:"versioning,omitempty"` // "on", "off" or "unknown"; empty if the store was not tried
-	RecoveryFile string `json:"recovery_file"`
-	EarlierFile  string `json:"earlier_file,omitempty"` // the new name of the file that had this path
+	RecoveryFile string `json:"recoveryFile"`
+	EarlierFile  string `json:"earlierFile,omitempty"` // the new name of the file that had this path
 }
 
 func (r *BackupResult) saveFile(ctx context.Context, api bucketpb.BucketServiceClient) error {
@@ -225,7 +225,7 @@ func (r *BackupResult) Show(w io.Writer) {
 			"delete all backups.")
 	}
 	fmt.Fprintf(w, "\nThe recovery file is %s.\n", r.RecoveryFile)
-	fmt.Fprintln(w, "Move it to a safe place outside of the cluster and of this computer. Only this file opens the backups.")
+	fmt.Fprintln(w, "Only this file opens the backups. Move it to a safe place, and keep it out of Git and of builds.")
 	if r.EarlierFile != "" {
 		fmt.Fprintf(w, "It has changed, so renew your copies. The earlier file is now %s.\n", r.EarlierFile)
 	}

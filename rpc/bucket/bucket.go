@@ -41,7 +41,15 @@ func (s *Service) Get(ctx context.Context, _ *bucketpb.GetRequest) (*bucketpb.Ge
 	if err != nil {
 		return nil, err
 	}
-	return &bucketpb.GetResponse{Settings: tx.Bucket().Public()}, nil
+	settings := tx.Bucket().Public()
+	if settings != nil && !call.From(ctx).Scope.All() {
+		// These fields can name other projects.
+		settings.Manifests = nil
+		if restore := settings.GetRestore(); restore != nil {
+			restore.Sites = nil
+		}
+	}
+	return &bucketpb.GetResponse{Settings: settings}, nil
 }
 
 // GetRecovery returns the content of the recovery file.
