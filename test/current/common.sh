@@ -26,6 +26,8 @@ inside() {
 
 conda() { micromamba create --yes --quiet --override-channels --channel=conda-forge "$@"; }
 
+seaweedfs() { conda --prefix="$1" seaweedfs=4; }
+
 install_packages() { inside "$1" apt-get install --yes --no-install-recommends "${@:2}"; }
 
 # provide FUNCTION PATH [FUNCTION...] calls a function to make a path in the cache. The other functions make what it is made from.

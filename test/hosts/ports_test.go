@@ -33,7 +33,7 @@ func TestGiteaTakesPushesBySSH(t *testing.T) {
 	b.Run("ufw allow 22/tcp && ufw --force enable")
 	l.Init()
 	l.Waypoint("port", "open", "2222")
-	repo := deployGitea(l)
+	repo := deployGitea(l, giteaCompose)
 	servers := []string{"a", "b", "c"}
 	writer := awaitVolumes(l, "gitea", isWhole).GetWriter()
 	for _, name := range servers {
@@ -71,10 +71,10 @@ func TestGiteaTakesPushesBySSH(t *testing.T) {
 }
 
 // deployGitea deploys Gitea with a user who has the laptop's key, and returns a clone of that user's empty repository.
-func deployGitea(l *Lab) *giteaClone {
+func deployGitea(l *Lab, compose string) *giteaClone {
 	importImage(l, "gitea.tar", "gitea/gitea:1.25", `["run-gitea", "web"]`)
 
-	printed := upIn(l, "gitea", map[string]string{"compose.yaml": giteaCompose}, "-host=a")
+	printed := upIn(l, "gitea", map[string]string{"compose.yaml": compose}, "-host=a")
 	wantAll(l.t, printed, "gitea."+Domain+":2222")
 	l.Waypoint("exec", "-project=gitea", "-app=gitea", "--", "run-gitea", "admin", "user", "create",
 		"--username=ann", "--password=example-password", "--email=ann@example.com", "--must-change-password=false")

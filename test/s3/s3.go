@@ -63,9 +63,15 @@ func StartInMemory(t testing.TB, addr string) *Store {
 func Serve(t testing.TB, listener net.Listener) *Store {
 	t.Helper()
 	if os.Getenv(envCurrent) != "" {
-		return serve(t, listener, startSeaweedFS(t))
+		return ServeSeaweedFS(t, listener, "weed")
 	}
 	return serveMemory(t, listener)
+}
+
+// ServeSeaweedFS is Serve for a test that always needs SeaweedFS, and knows its program.
+func ServeSeaweedFS(t testing.TB, listener net.Listener, program string) *Store {
+	t.Helper()
+	return serve(t, listener, startSeaweedFS(t, program))
 }
 
 func serveMemory(t testing.TB, listener net.Listener) *Store {

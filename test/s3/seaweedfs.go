@@ -23,7 +23,7 @@ import (
 const envCurrent = "WAYPOINT_TEST_CURRENT"
 
 // startSeaweedFS runs SeaweedFS with the key and the bucket until the test ends, and returns a handler that passes requests on to it.
-func startSeaweedFS(t testing.TB) http.Handler {
+func startSeaweedFS(t testing.TB, program string) http.Handler {
 	t.Helper()
 	dir := t.TempDir()
 	identities := fmt.Sprintf(`{"identities": [{"name": "test", "actions": ["Admin"],
@@ -37,7 +37,7 @@ func startSeaweedFS(t testing.TB) http.Handler {
 	// Its parts talk through sockets in /tmp that are named after those ports, so it gets a /tmp of its own too.
 	const inOwnTmp = `mount -t tmpfs tmpfs /tmp && cd /tmp && printf %s "$0" >s3.json && exec "$@"`
 	cmd := exec.Command("unshare", "--mount", "sh", "-c", inOwnTmp, identities,
-		"weed", "server", "-dir=.", "-ip="+ip, "-ip.bind="+ip, "-master.peers=none", "-master.telemetry=false",
+		program, "server", "-dir=.", "-ip="+ip, "-ip.bind="+ip, "-master.peers=none", "-master.telemetry=false",
 		"-master.volumeSizeLimitMB=256", "-volume.max=100", "-filer.localSocket=filer.sock",
 		"-s3", "-s3.config=s3.json", "-s3.localSocket=s3.sock", "-s3.port.iceberg=0")
 	cmd.Stdout, cmd.Stderr = output, output
