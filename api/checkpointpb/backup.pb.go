@@ -27,9 +27,11 @@ const (
 
 // FinishRequest says that the buckets have all parts of the calling job's checkpoint.
 type FinishRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Fence         *deploymentpb.Fence    `protobuf:"bytes,1,opt,name=fence,proto3" json:"fence,omitempty"`
-	Images        []*Image               `protobuf:"bytes,2,rep,name=images,proto3" json:"images,omitempty"`
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Fence  *deploymentpb.Fence    `protobuf:"bytes,1,opt,name=fence,proto3" json:"fence,omitempty"`
+	Images []*Image               `protobuf:"bytes,2,rep,name=images,proto3" json:"images,omitempty"`
+	// missing_images says for display which images the job could not read.
+	MissingImages []string `protobuf:"bytes,3,rep,name=missing_images,json=missingImages,proto3" json:"missing_images,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -74,6 +76,13 @@ func (x *FinishRequest) GetFence() *deploymentpb.Fence {
 func (x *FinishRequest) GetImages() []*Image {
 	if x != nil {
 		return x.Images
+	}
+	return nil
+}
+
+func (x *FinishRequest) GetMissingImages() []string {
+	if x != nil {
+		return x.MissingImages
 	}
 	return nil
 }
@@ -560,10 +569,12 @@ var File_api_checkpointpb_backup_proto protoreflect.FileDescriptor
 
 const file_api_checkpointpb_backup_proto_rawDesc = "" +
 	"\n" +
-	"\x1dapi/checkpointpb/backup.proto\x12\x13waypoint.checkpoint\x1a\x19api/backuppb/backup.proto\x1a!api/checkpointpb/checkpoint.proto\x1a!api/deploymentpb/deployment.proto\x1a\x19api/policypb/policy.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"|\n" +
+	"\x1dapi/checkpointpb/backup.proto\x12\x13waypoint.checkpoint\x1a\x19api/backuppb/backup.proto\x1a!api/checkpointpb/checkpoint.proto\x1a!api/deploymentpb/deployment.proto\x1a\x19api/policypb/policy.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xaf\x01\n" +
 	"\rFinishRequest\x120\n" +
 	"\x05fence\x18\x01 \x01(\v2\x1a.waypoint.deployment.FenceR\x05fence\x129\n" +
-	"\x06images\x18\x02 \x03(\v2\x1a.waypoint.checkpoint.ImageB\x05\x80\xe1\x18\x80\bR\x06images\"+\n" +
+	"\x06images\x18\x02 \x03(\v2\x1a.waypoint.checkpoint.ImageB\x05\x80\xe1\x18\x80\bR\x06images\x121\n" +
+	"\x0emissing_images\x18\x03 \x03(\tB\n" +
+	"\xf8\xe0\x18\x80\b\x80\xe1\x18\x80\x02R\rmissingImages\"+\n" +
 	"\x0eFinishResponse\x12\x19\n" +
 	"\bleft_out\x18\x01 \x03(\tR\aleftOut\"d\n" +
 	"\x0fLeaveOutRequest\x120\n" +

@@ -56,6 +56,8 @@ type Checkpoint struct {
 	Images []*Image `protobuf:"bytes,13,rep,name=images,proto3" json:"images,omitempty"`
 	// left_out says for display what a restore cannot bring back.
 	LeftOut []string `protobuf:"bytes,14,rep,name=left_out,json=leftOut,proto3" json:"left_out,omitempty"`
+	// lacks_images is true if left_out names images, which a restore must get from their registries.
+	LacksImages bool `protobuf:"varint,610,opt,name=lacks_images,json=lacksImages,proto3" json:"lacks_images,omitempty"`
 	// inexact says for display why the data is not all of one instant. It is empty if the data is.
 	Inexact []string `protobuf:"bytes,600,rep,name=inexact,proto3" json:"inexact,omitempty"`
 	// settings is set on the newest saved checkpoint when its workspace is destroyed. It is not in answers.
@@ -190,6 +192,13 @@ func (x *Checkpoint) GetLeftOut() []string {
 		return x.LeftOut
 	}
 	return nil
+}
+
+func (x *Checkpoint) GetLacksImages() bool {
+	if x != nil {
+		return x.LacksImages
+	}
+	return false
 }
 
 func (x *Checkpoint) GetInexact() []string {
@@ -667,7 +676,7 @@ var File_api_checkpointpb_checkpoint_proto protoreflect.FileDescriptor
 
 const file_api_checkpointpb_checkpoint_proto_rawDesc = "" +
 	"\n" +
-	"!api/checkpointpb/checkpoint.proto\x12\x13waypoint.checkpoint\x1a\x19api/backuppb/backup.proto\x1a\x19api/configpb/config.proto\x1a\x19api/copiespb/copies.proto\x1a\x1dapi/databasepb/database.proto\x1a\x1dapi/hostnamepb/hostname.proto\x1a\x19api/policypb/policy.proto\x1a\x1bapi/projectpb/project.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xcd\x05\n" +
+	"!api/checkpointpb/checkpoint.proto\x12\x13waypoint.checkpoint\x1a\x19api/backuppb/backup.proto\x1a\x19api/configpb/config.proto\x1a\x19api/copiespb/copies.proto\x1a\x1dapi/databasepb/database.proto\x1a\x1dapi/hostnamepb/hostname.proto\x1a\x19api/policypb/policy.proto\x1a\x1bapi/projectpb/project.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xf1\x05\n" +
 	"\n" +
 	"Checkpoint\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
@@ -685,7 +694,8 @@ const file_api_checkpointpb_checkpoint_proto_rawDesc = "" +
 	"\x06folder\x18\f \x01(\tR\x06folder\x129\n" +
 	"\x06images\x18\r \x03(\v2\x1a.waypoint.checkpoint.ImageB\x05\x80\xe1\x18\x80\bR\x06images\x12%\n" +
 	"\bleft_out\x18\x0e \x03(\tB\n" +
-	"\xf8\xe0\x18\x80\b\x80\xe1\x18\x80\bR\aleftOut\x12%\n" +
+	"\xf8\xe0\x18\x80\b\x80\xe1\x18\x80\bR\aleftOut\x12\"\n" +
+	"\flacks_images\x18\xe2\x04 \x01(\bR\vlacksImages\x12%\n" +
 	"\ainexact\x18\xd8\x04 \x03(\tB\n" +
 	"\xf8\xe0\x18\x80\b\x80\xe1\x18\x80\bR\ainexact\x12:\n" +
 	"\bsettings\x18\xf6\x04 \x01(\v2\x1d.waypoint.checkpoint.SettingsR\bsettings\"\x84\x02\n" +
