@@ -67,13 +67,7 @@ func shop(app string) *apppb.Ref { return &apppb.Ref{Project: "shop", App: app, 
 
 func in(d time.Duration) *timestamppb.Timestamp { return timestamppb.New(time.Now().Add(d)) }
 
-func put[M state.Row](w *world, row M) {
-	entry := w.Store.Begin()
-	change := entry.Command()
-	state.Put(change, row)
-	change.Commit()
-	entry.Commit(w.Store.Meta().Index, time.Now())
-}
+func put[M state.Row](w *world, row M) { rpctest.Put(w.Fixture, row) }
 
 // edit changes a copy of a row, and stores it.
 func edit[M state.Row](w *world, row M, change func(M)) {
