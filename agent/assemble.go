@@ -12,6 +12,7 @@ import (
 	"waypoint/agent/leader"
 	"waypoint/agent/leader/backups"
 	"waypoint/agent/leader/jobs"
+	"waypoint/agent/leader/layers"
 	"waypoint/agent/leader/notify"
 	"waypoint/agent/leader/notify/send"
 	"waypoint/agent/leader/poll"
@@ -47,6 +48,7 @@ import (
 	rpcproject "waypoint/rpc/project"
 	rpcrecipe "waypoint/rpc/recipe"
 	rpcrunner "waypoint/rpc/runner"
+	rpcsavedimage "waypoint/rpc/savedimage"
 	rpcschedule "waypoint/rpc/schedule"
 	"waypoint/rpc/serve"
 	"waypoint/rpc/session/attach"
@@ -194,6 +196,9 @@ func (a *Agent) newLeaderTasks(cfg Config, store *state.Store) {
 	backupScheduler := backups.Scheduler{Store: store, Now: now, Logger: a.logger.Named("volumes")}
 	a.whileLeader("volumes", backupScheduler.Run)
 
+	pruner := layers.Pruner{Store: store, Client: a.bucket.Client, Logger: a.logger.Named("layers")}
+	a.whileLeader("layers", pruner.Run)
+
 	a.lookAfterCopies(store)
 
 	scheduler := schedules.Scheduler{Store: store, Now: now, Logger: a.logger.Named("schedules")}
@@ -268,6 +273,7 @@ func (a *Agent) stateServices(replicated *call.State, store *state.Store) []serv
 		rpcrunner.New(rpcrunner.Config{Keyring: keyring, State: replicated, Runners: a.runners}),
 		rpcschedule.New(rpcschedule.Config{State: replicated, Now: now}),
 		rpcbucket.New(rpcbucket.Config{State: replicated, Access: a.bucket}),
+		rpcsavedimage.New(rpcsavedimage.Config{State: replicated, Client: a.bucket.Client}),
 		rpcport.New(rpcport.Config{State: replicated}),
 		rpcpreview.New(rpcpreview.Config{State: replicated, URL: a.edge.ShownURL, Now: now, Restarts: a.restarts.Latest}),
 		rpcnotify.New(rpcnotify.Config{State: replicated, Sealer: keyring, ParseURL: send.Describe}),

@@ -57,6 +57,10 @@ var admitted = map[string]string{
 	"waypoint.workspace.WorkspaceService/FinishFork":   "job",
 	"waypoint.workspace.WorkspaceService/Forget":       "job",
 
+	"waypoint.checkpoint.SavedImageService/FindImage": "job",
+	"waypoint.checkpoint.SavedImageService/PutBlob":   "job",
+	"waypoint.checkpoint.SavedImageService/GetBlob":   "job",
+
 	"waypoint.recipe.RecipeService/Put":  "job",
 	"waypoint.recipe.RecipeService/List": "job",
 	"waypoint.recipe.RecipeService/Open": "job",

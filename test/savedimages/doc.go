@@ -1,0 +1,2 @@
+// Package savedimages sends images from a job through a server to a bucket, and back.
+package savedimages
