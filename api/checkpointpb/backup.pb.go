@@ -371,7 +371,9 @@ type WorkspaceStatus struct {
 	// problem says why the backups need attention.
 	Problem string `protobuf:"bytes,9,opt,name=problem,proto3" json:"problem,omitempty"`
 	// host is where the workspace's backup must run. It is empty if any runner will do.
-	Host          string `protobuf:"bytes,10,opt,name=host,proto3" json:"host,omitempty"`
+	Host string `protobuf:"bytes,10,opt,name=host,proto3" json:"host,omitempty"`
+	// test_obstacle says why a restore test that is due cannot run.
+	TestObstacle  string `protobuf:"bytes,650,opt,name=test_obstacle,json=testObstacle,proto3" json:"test_obstacle,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -472,6 +474,13 @@ func (x *WorkspaceStatus) GetProblem() string {
 func (x *WorkspaceStatus) GetHost() string {
 	if x != nil {
 		return x.Host
+	}
+	return ""
+}
+
+func (x *WorkspaceStatus) GetTestObstacle() string {
+	if x != nil {
+		return x.TestObstacle
 	}
 	return ""
 }
@@ -592,7 +601,7 @@ const file_api_checkpointpb_backup_proto_rawDesc = "" +
 	"\aproblem\x18\x04 \x01(\tR\aproblem\x12D\n" +
 	"\n" +
 	"workspaces\x18\x05 \x03(\v2$.waypoint.checkpoint.WorkspaceStatusR\n" +
-	"workspaces\"\xdd\x02\n" +
+	"workspaces\"\x83\x03\n" +
 	"\x0fWorkspaceStatus\x12\x18\n" +
 	"\aproject\x18\x01 \x01(\tR\aproject\x12\x1c\n" +
 	"\tworkspace\x18\x02 \x01(\tR\tworkspace\x12\x18\n" +
@@ -604,7 +613,8 @@ const file_api_checkpointpb_backup_proto_rawDesc = "" +
 	"\ainexact\x18\b \x03(\tR\ainexact\x12\x18\n" +
 	"\aproblem\x18\t \x01(\tR\aproblem\x12\x12\n" +
 	"\x04host\x18\n" +
-	" \x01(\tR\x04host\"(\n" +
+	" \x01(\tR\x04host\x12$\n" +
+	"\rtest_obstacle\x18\x8a\x05 \x01(\tR\ftestObstacle\"(\n" +
 	"\rForgetRequest\x12\x17\n" +
 	"\x03ids\x18\x01 \x03(\tB\x05\x80\xe1\x18\x80\bR\x03ids\"(\n" +
 	"\x0eForgetResponse\x12\x16\n" +

@@ -757,7 +757,7 @@ type CheckpointWork struct {
 	Save bool `protobuf:"varint,610,opt,name=save,proto3" json:"save,omitempty"`
 	// newest restores each database to the end of its archive, although the workspace has files too.
 	Newest bool `protobuf:"varint,2,opt,name=newest,proto3" json:"newest,omitempty"`
-	// isolated keeps the apps of the fork from reaching anything outside.
+	// isolated makes the restore a test: the apps of its fork reach nothing outside, and the fork is removed afterward.
 	Isolated bool `protobuf:"varint,3,opt,name=isolated,proto3" json:"isolated,omitempty"`
 	// replace allows a restore in a workspace that has apps or data.
 	Replace bool `protobuf:"varint,630,opt,name=replace,proto3" json:"replace,omitempty"`

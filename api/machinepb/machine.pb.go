@@ -623,6 +623,8 @@ type Facts struct {
 	Addrs []string `protobuf:"bytes,56,rep,name=addrs,proto3" json:"addrs,omitempty"`
 	// confines is true while the firewall has the rules for confined containers.
 	Confines bool `protobuf:"varint,57,opt,name=confines,proto3" json:"confines,omitempty"`
+	// keeps_offline is true while the firewall takes new containers for offline ones.
+	KeepsOffline bool `protobuf:"varint,650,opt,name=keeps_offline,json=keepsOffline,proto3" json:"keeps_offline,omitempty"`
 	// incidents are those of the last hour, the oldest first. A restart of the machine service forgets them.
 	Incidents []*Incident `protobuf:"bytes,58,rep,name=incidents,proto3" json:"incidents,omitempty"`
 	// limits is unset if the machine service does not look after them, as in release 0.3.
@@ -797,6 +799,13 @@ func (x *Facts) GetAddrs() []string {
 func (x *Facts) GetConfines() bool {
 	if x != nil {
 		return x.Confines
+	}
+	return false
+}
+
+func (x *Facts) GetKeepsOffline() bool {
+	if x != nil {
+		return x.KeepsOffline
 	}
 	return false
 }
@@ -2795,6 +2804,8 @@ type WatchResponse struct {
 	MachineAddrs []string `protobuf:"bytes,57,rep,name=machine_addrs,json=machineAddrs,proto3" json:"machine_addrs,omitempty"`
 	// server_ports are the sorted TCP ports of the servers, which confined containers may reach.
 	ServerPorts []uint32 `protobuf:"varint,58,rep,packed,name=server_ports,json=serverPorts,proto3" json:"server_ports,omitempty"`
+	// keep_offline says that containers may start which must reach nothing outside, from their first packet on.
+	KeepOffline bool `protobuf:"varint,650,opt,name=keep_offline,json=keepOffline,proto3" json:"keep_offline,omitempty"`
 	// largest_bytes has the values of all machines' Limits that are not 0. These containers may move to this machine.
 	LargestBytes  []uint64 `protobuf:"varint,69,rep,packed,name=largest_bytes,json=largestBytes,proto3" json:"largest_bytes,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -2906,6 +2917,13 @@ func (x *WatchResponse) GetServerPorts() []uint32 {
 		return x.ServerPorts
 	}
 	return nil
+}
+
+func (x *WatchResponse) GetKeepOffline() bool {
+	if x != nil {
+		return x.KeepOffline
+	}
+	return false
 }
 
 func (x *WatchResponse) GetLargestBytes() []uint64 {
@@ -3037,7 +3055,7 @@ const file_api_machinepb_machine_proto_rawDesc = "" +
 	"\n" +
 	"down_since\x18\x0e \x01(\v2\x1a.google.protobuf.TimestampR\tdownSince\x12\x12\n" +
 	"\x04lost\x18\x0f \x01(\bR\x04lost\x120\n" +
-	"\x14planned_memory_bytes\x18\x14 \x01(\x04R\x12plannedMemoryBytes\"\xc7\x06\n" +
+	"\x14planned_memory_bytes\x18\x14 \x01(\x04R\x12plannedMemoryBytes\"\xed\x06\n" +
 	"\x05Facts\x12\x17\n" +
 	"\aboot_id\x18\x01 \x01(\tR\x06bootId\x127\n" +
 	"\tbooted_at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\bbootedAt\x12-\n" +
@@ -3063,7 +3081,8 @@ const file_api_machinepb_machine_proto_rawDesc = "" +
 	"cpuPercent\x88\x01\x01\x12!\n" +
 	"\tssh_ports\x187 \x03(\rB\x04\x80\xe1\x18\x10R\bsshPorts\x12\x1a\n" +
 	"\x05addrs\x188 \x03(\tB\x04\x80\xe1\x18@R\x05addrs\x12\x1a\n" +
-	"\bconfines\x189 \x01(\bR\bconfines\x12>\n" +
+	"\bconfines\x189 \x01(\bR\bconfines\x12$\n" +
+	"\rkeeps_offline\x18\x8a\x05 \x01(\bR\fkeepsOffline\x12>\n" +
 	"\tincidents\x18: \x03(\v2\x1a.waypoint.machine.IncidentB\x04\x80\xe1\x18 R\tincidents\x120\n" +
 	"\x06limits\x18; \x01(\v2\x18.waypoint.machine.LimitsR\x06limitsB\x0e\n" +
 	"\f_cpu_percent\"\x94\x01\n" +
@@ -3249,7 +3268,7 @@ const file_api_machinepb_machine_proto_rawDesc = "" +
 	"\rReportRequest\x12-\n" +
 	"\x05facts\x18\x01 \x01(\v2\x17.waypoint.machine.FactsR\x05facts\"\x10\n" +
 	"\x0eReportResponse\"\x0e\n" +
-	"\fWatchRequest\"\xfd\x03\n" +
+	"\fWatchRequest\"\xa1\x04\n" +
 	"\rWatchResponse\x123\n" +
 	"\amachine\x18\x01 \x01(\v2\x19.waypoint.machine.MachineR\amachine\x126\n" +
 	"\bsettings\x18\x02 \x01(\v2\x1a.waypoint.machine.SettingsR\bsettings\x12,\n" +
@@ -3261,7 +3280,8 @@ const file_api_machinepb_machine_proto_rawDesc = "" +
 	"\x0eopen_tcp_ports\x187 \x03(\rR\fopenTcpPorts\x12(\n" +
 	"\x10closed_udp_ports\x188 \x03(\rR\x0eclosedUdpPorts\x12#\n" +
 	"\rmachine_addrs\x189 \x03(\tR\fmachineAddrs\x12!\n" +
-	"\fserver_ports\x18: \x03(\rR\vserverPorts\x12#\n" +
+	"\fserver_ports\x18: \x03(\rR\vserverPorts\x12\"\n" +
+	"\fkeep_offline\x18\x8a\x05 \x01(\bR\vkeepOffline\x12#\n" +
 	"\rlargest_bytes\x18E \x03(\x04R\flargestBytes\"\xb5\x01\n" +
 	"\x04Peer\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +

@@ -17,6 +17,7 @@ import (
 	sync "sync"
 	unsafe "unsafe"
 	actorpb "waypoint/api/actorpb"
+	backuppb "waypoint/api/backuppb"
 	configpb "waypoint/api/configpb"
 	deploymentpb "waypoint/api/deploymentpb"
 	gitpb "waypoint/api/gitpb"
@@ -109,6 +110,7 @@ type Project struct {
 	PullRequests        *previewpb.Comparison  `protobuf:"bytes,440,opt,name=pull_requests,json=pullRequests,proto3" json:"pull_requests,omitempty"`                      // only in the state; since node version 5
 	AbandonedWorkspaces []*AbandonedWorkspace  `protobuf:"bytes,630,rep,name=abandoned_workspaces,json=abandonedWorkspaces,proto3" json:"abandoned_workspaces,omitempty"` // oldest first; only in the state; since node version 6
 	Restores            []*Restore             `protobuf:"bytes,631,rep,name=restores,proto3" json:"restores,omitempty"`                                                  // only in the state; since node version 6
+	RestoreTests        []*RestoreTest         `protobuf:"bytes,650,rep,name=restore_tests,json=restoreTests,proto3" json:"restore_tests,omitempty"`                      // only in the state; since node version 6
 	unknownFields       protoimpl.UnknownFields
 	sizeCache           protoimpl.SizeCache
 }
@@ -269,6 +271,13 @@ func (x *Project) GetRestores() []*Restore {
 	return nil
 }
 
+func (x *Project) GetRestoreTests() []*RestoreTest {
+	if x != nil {
+		return x.RestoreTests
+	}
+	return nil
+}
+
 // Restore records how far the newest restore of a workspace has come.
 type Restore struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
@@ -382,6 +391,67 @@ func (x *Restore) GetLackingDatabases() []string {
 	return nil
 }
 
+// RestoreTest has the results of restoring the backups of a workspace into offline forks.
+type RestoreTest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Workspace     string                 `protobuf:"bytes,1,opt,name=workspace,proto3" json:"workspace,omitempty"`
+	PassedAt      *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=passed_at,json=passedAt,proto3" json:"passed_at,omitempty"`
+	Failure       *backuppb.Failure      `protobuf:"bytes,3,opt,name=failure,proto3" json:"failure,omitempty"` // unset if a test has passed since
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RestoreTest) Reset() {
+	*x = RestoreTest{}
+	mi := &file_api_projectpb_project_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RestoreTest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RestoreTest) ProtoMessage() {}
+
+func (x *RestoreTest) ProtoReflect() protoreflect.Message {
+	mi := &file_api_projectpb_project_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RestoreTest.ProtoReflect.Descriptor instead.
+func (*RestoreTest) Descriptor() ([]byte, []int) {
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *RestoreTest) GetWorkspace() string {
+	if x != nil {
+		return x.Workspace
+	}
+	return ""
+}
+
+func (x *RestoreTest) GetPassedAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.PassedAt
+	}
+	return nil
+}
+
+func (x *RestoreTest) GetFailure() *backuppb.Failure {
+	if x != nil {
+		return x.Failure
+	}
+	return nil
+}
+
 // AbandonedWorkspace counts the workspaces of one name that were destroyed by force. Machines may still have their files.
 type AbandonedWorkspace struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -393,7 +463,7 @@ type AbandonedWorkspace struct {
 
 func (x *AbandonedWorkspace) Reset() {
 	*x = AbandonedWorkspace{}
-	mi := &file_api_projectpb_project_proto_msgTypes[2]
+	mi := &file_api_projectpb_project_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -405,7 +475,7 @@ func (x *AbandonedWorkspace) String() string {
 func (*AbandonedWorkspace) ProtoMessage() {}
 
 func (x *AbandonedWorkspace) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[2]
+	mi := &file_api_projectpb_project_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -418,7 +488,7 @@ func (x *AbandonedWorkspace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AbandonedWorkspace.ProtoReflect.Descriptor instead.
 func (*AbandonedWorkspace) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{2}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *AbandonedWorkspace) GetName() string {
@@ -449,7 +519,7 @@ type StoredFiles struct {
 
 func (x *StoredFiles) Reset() {
 	*x = StoredFiles{}
-	mi := &file_api_projectpb_project_proto_msgTypes[3]
+	mi := &file_api_projectpb_project_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -461,7 +531,7 @@ func (x *StoredFiles) String() string {
 func (*StoredFiles) ProtoMessage() {}
 
 func (x *StoredFiles) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[3]
+	mi := &file_api_projectpb_project_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -474,7 +544,7 @@ func (x *StoredFiles) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoredFiles.ProtoReflect.Descriptor instead.
 func (*StoredFiles) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{3}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *StoredFiles) GetNames() []string {
@@ -522,7 +592,7 @@ type Files struct {
 
 func (x *Files) Reset() {
 	*x = Files{}
-	mi := &file_api_projectpb_project_proto_msgTypes[4]
+	mi := &file_api_projectpb_project_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -534,7 +604,7 @@ func (x *Files) String() string {
 func (*Files) ProtoMessage() {}
 
 func (x *Files) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[4]
+	mi := &file_api_projectpb_project_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -547,7 +617,7 @@ func (x *Files) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Files.ProtoReflect.Descriptor instead.
 func (*Files) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{4}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Files) GetTexts() map[string]string {
@@ -570,7 +640,7 @@ type Allowances struct {
 
 func (x *Allowances) Reset() {
 	*x = Allowances{}
-	mi := &file_api_projectpb_project_proto_msgTypes[5]
+	mi := &file_api_projectpb_project_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -582,7 +652,7 @@ func (x *Allowances) String() string {
 func (*Allowances) ProtoMessage() {}
 
 func (x *Allowances) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[5]
+	mi := &file_api_projectpb_project_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -595,7 +665,7 @@ func (x *Allowances) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Allowances.ProtoReflect.Descriptor instead.
 func (*Allowances) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{5}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Allowances) GetNames() []string {
@@ -625,7 +695,7 @@ type Variable struct {
 
 func (x *Variable) Reset() {
 	*x = Variable{}
-	mi := &file_api_projectpb_project_proto_msgTypes[6]
+	mi := &file_api_projectpb_project_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -637,7 +707,7 @@ func (x *Variable) String() string {
 func (*Variable) ProtoMessage() {}
 
 func (x *Variable) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[6]
+	mi := &file_api_projectpb_project_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -650,7 +720,7 @@ func (x *Variable) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Variable.ProtoReflect.Descriptor instead.
 func (*Variable) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{6}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Variable) GetName() string {
@@ -694,7 +764,7 @@ type App struct {
 
 func (x *App) Reset() {
 	*x = App{}
-	mi := &file_api_projectpb_project_proto_msgTypes[7]
+	mi := &file_api_projectpb_project_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -706,7 +776,7 @@ func (x *App) String() string {
 func (*App) ProtoMessage() {}
 
 func (x *App) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[7]
+	mi := &file_api_projectpb_project_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -719,7 +789,7 @@ func (x *App) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use App.ProtoReflect.Descriptor instead.
 func (*App) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{7}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *App) GetName() string {
@@ -771,7 +841,7 @@ type Predecessor struct {
 
 func (x *Predecessor) Reset() {
 	*x = Predecessor{}
-	mi := &file_api_projectpb_project_proto_msgTypes[8]
+	mi := &file_api_projectpb_project_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -783,7 +853,7 @@ func (x *Predecessor) String() string {
 func (*Predecessor) ProtoMessage() {}
 
 func (x *Predecessor) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[8]
+	mi := &file_api_projectpb_project_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -796,7 +866,7 @@ func (x *Predecessor) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Predecessor.ProtoReflect.Descriptor instead.
 func (*Predecessor) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{8}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Predecessor) GetName() string {
@@ -887,7 +957,7 @@ type Inheritance struct {
 
 func (x *Inheritance) Reset() {
 	*x = Inheritance{}
-	mi := &file_api_projectpb_project_proto_msgTypes[9]
+	mi := &file_api_projectpb_project_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -899,7 +969,7 @@ func (x *Inheritance) String() string {
 func (*Inheritance) ProtoMessage() {}
 
 func (x *Inheritance) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[9]
+	mi := &file_api_projectpb_project_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -912,7 +982,7 @@ func (x *Inheritance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Inheritance.ProtoReflect.Descriptor instead.
 func (*Inheritance) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{9}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Inheritance) GetTokensSince() uint32 {
@@ -940,7 +1010,7 @@ type LeftVolume struct {
 
 func (x *LeftVolume) Reset() {
 	*x = LeftVolume{}
-	mi := &file_api_projectpb_project_proto_msgTypes[10]
+	mi := &file_api_projectpb_project_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -952,7 +1022,7 @@ func (x *LeftVolume) String() string {
 func (*LeftVolume) ProtoMessage() {}
 
 func (x *LeftVolume) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[10]
+	mi := &file_api_projectpb_project_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -965,7 +1035,7 @@ func (x *LeftVolume) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeftVolume.ProtoReflect.Descriptor instead.
 func (*LeftVolume) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{10}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *LeftVolume) GetVolume() *deploymentpb.Volume {
@@ -999,7 +1069,7 @@ type GeneratedSecret struct {
 
 func (x *GeneratedSecret) Reset() {
 	*x = GeneratedSecret{}
-	mi := &file_api_projectpb_project_proto_msgTypes[11]
+	mi := &file_api_projectpb_project_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1011,7 +1081,7 @@ func (x *GeneratedSecret) String() string {
 func (*GeneratedSecret) ProtoMessage() {}
 
 func (x *GeneratedSecret) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[11]
+	mi := &file_api_projectpb_project_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1024,7 +1094,7 @@ func (x *GeneratedSecret) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GeneratedSecret.ProtoReflect.Descriptor instead.
 func (*GeneratedSecret) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{11}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *GeneratedSecret) GetProject() string {
@@ -1090,7 +1160,7 @@ type SecretValue struct {
 
 func (x *SecretValue) Reset() {
 	*x = SecretValue{}
-	mi := &file_api_projectpb_project_proto_msgTypes[12]
+	mi := &file_api_projectpb_project_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1102,7 +1172,7 @@ func (x *SecretValue) String() string {
 func (*SecretValue) ProtoMessage() {}
 
 func (x *SecretValue) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[12]
+	mi := &file_api_projectpb_project_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1115,7 +1185,7 @@ func (x *SecretValue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SecretValue.ProtoReflect.Descriptor instead.
 func (*SecretValue) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{12}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *SecretValue) GetNumber() uint32 {
@@ -1167,7 +1237,7 @@ type SecretUpdate struct {
 
 func (x *SecretUpdate) Reset() {
 	*x = SecretUpdate{}
-	mi := &file_api_projectpb_project_proto_msgTypes[13]
+	mi := &file_api_projectpb_project_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1179,7 +1249,7 @@ func (x *SecretUpdate) String() string {
 func (*SecretUpdate) ProtoMessage() {}
 
 func (x *SecretUpdate) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[13]
+	mi := &file_api_projectpb_project_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1192,7 +1262,7 @@ func (x *SecretUpdate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SecretUpdate.ProtoReflect.Descriptor instead.
 func (*SecretUpdate) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{13}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *SecretUpdate) GetName() string {
@@ -1243,7 +1313,7 @@ type Workspace struct {
 
 func (x *Workspace) Reset() {
 	*x = Workspace{}
-	mi := &file_api_projectpb_project_proto_msgTypes[14]
+	mi := &file_api_projectpb_project_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1255,7 +1325,7 @@ func (x *Workspace) String() string {
 func (*Workspace) ProtoMessage() {}
 
 func (x *Workspace) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[14]
+	mi := &file_api_projectpb_project_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1268,7 +1338,7 @@ func (x *Workspace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Workspace.ProtoReflect.Descriptor instead.
 func (*Workspace) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{14}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Workspace) GetName() string {
@@ -1308,16 +1378,17 @@ type Fork struct {
 	At            *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=at,proto3" json:"at,omitempty"`              // the time that the user has asked for; unset: when it was made
 	Complete      bool                   `protobuf:"varint,5,opt,name=complete,proto3" json:"complete,omitempty"` // all data is copied; until then, nothing is deployed
 	CreatedAt     *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=created_at,json=createdAt,proto3" json:"created_at,omitempty"`
-	JobId         string                 `protobuf:"bytes,7,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"` // of the newest job that has copied into it
-	Isolated      bool                   `protobuf:"varint,620,opt,name=isolated,proto3" json:"isolated,omitempty"`     // made since node version 6: see waypoint.runner.Isolation
-	Withheld      []string               `protobuf:"bytes,621,rep,name=withheld,proto3" json:"withheld,omitempty"`      // sorted names of the source's configuration variables that lead to outside databases
+	JobId         string                 `protobuf:"bytes,7,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`       // of the newest job that has copied into it
+	Isolated      bool                   `protobuf:"varint,620,opt,name=isolated,proto3" json:"isolated,omitempty"`           // made since node version 6: see waypoint.runner.Isolation
+	Withheld      []string               `protobuf:"bytes,621,rep,name=withheld,proto3" json:"withheld,omitempty"`            // sorted names of the source's configuration variables that lead to outside databases
+	IsTest        bool                   `protobuf:"varint,650,opt,name=is_test,json=isTest,proto3" json:"is_test,omitempty"` // it tests a backup: its apps are offline, and the leader removes it; since node version 6
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Fork) Reset() {
 	*x = Fork{}
-	mi := &file_api_projectpb_project_proto_msgTypes[15]
+	mi := &file_api_projectpb_project_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1329,7 +1400,7 @@ func (x *Fork) String() string {
 func (*Fork) ProtoMessage() {}
 
 func (x *Fork) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[15]
+	mi := &file_api_projectpb_project_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1342,7 +1413,7 @@ func (x *Fork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Fork.ProtoReflect.Descriptor instead.
 func (*Fork) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{15}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Fork) GetProject() string {
@@ -1408,6 +1479,13 @@ func (x *Fork) GetWithheld() []string {
 	return nil
 }
 
+func (x *Fork) GetIsTest() bool {
+	if x != nil {
+		return x.IsTest
+	}
+	return false
+}
+
 type ApplyProjectRequest struct {
 	state           protoimpl.MessageState `protogen:"open.v1"`
 	Name            string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
@@ -1436,7 +1514,7 @@ type ApplyProjectRequest struct {
 
 func (x *ApplyProjectRequest) Reset() {
 	*x = ApplyProjectRequest{}
-	mi := &file_api_projectpb_project_proto_msgTypes[16]
+	mi := &file_api_projectpb_project_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1448,7 +1526,7 @@ func (x *ApplyProjectRequest) String() string {
 func (*ApplyProjectRequest) ProtoMessage() {}
 
 func (x *ApplyProjectRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[16]
+	mi := &file_api_projectpb_project_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1461,7 +1539,7 @@ func (x *ApplyProjectRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ApplyProjectRequest.ProtoReflect.Descriptor instead.
 func (*ApplyProjectRequest) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{16}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *ApplyProjectRequest) GetName() string {
@@ -1573,7 +1651,7 @@ type ApplyProjectResponse struct {
 
 func (x *ApplyProjectResponse) Reset() {
 	*x = ApplyProjectResponse{}
-	mi := &file_api_projectpb_project_proto_msgTypes[17]
+	mi := &file_api_projectpb_project_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1585,7 +1663,7 @@ func (x *ApplyProjectResponse) String() string {
 func (*ApplyProjectResponse) ProtoMessage() {}
 
 func (x *ApplyProjectResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[17]
+	mi := &file_api_projectpb_project_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1598,7 +1676,7 @@ func (x *ApplyProjectResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ApplyProjectResponse.ProtoReflect.Descriptor instead.
 func (*ApplyProjectResponse) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{17}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *ApplyProjectResponse) GetProject() *Project {
@@ -1631,7 +1709,7 @@ type GetProjectRequest struct {
 
 func (x *GetProjectRequest) Reset() {
 	*x = GetProjectRequest{}
-	mi := &file_api_projectpb_project_proto_msgTypes[18]
+	mi := &file_api_projectpb_project_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1643,7 +1721,7 @@ func (x *GetProjectRequest) String() string {
 func (*GetProjectRequest) ProtoMessage() {}
 
 func (x *GetProjectRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[18]
+	mi := &file_api_projectpb_project_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1656,7 +1734,7 @@ func (x *GetProjectRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetProjectRequest.ProtoReflect.Descriptor instead.
 func (*GetProjectRequest) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{18}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *GetProjectRequest) GetName() string {
@@ -1676,7 +1754,7 @@ type GetProjectResponse struct {
 
 func (x *GetProjectResponse) Reset() {
 	*x = GetProjectResponse{}
-	mi := &file_api_projectpb_project_proto_msgTypes[19]
+	mi := &file_api_projectpb_project_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1688,7 +1766,7 @@ func (x *GetProjectResponse) String() string {
 func (*GetProjectResponse) ProtoMessage() {}
 
 func (x *GetProjectResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[19]
+	mi := &file_api_projectpb_project_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1701,7 +1779,7 @@ func (x *GetProjectResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetProjectResponse.ProtoReflect.Descriptor instead.
 func (*GetProjectResponse) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{19}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *GetProjectResponse) GetProject() *Project {
@@ -1728,7 +1806,7 @@ type GetFilesResponse struct {
 
 func (x *GetFilesResponse) Reset() {
 	*x = GetFilesResponse{}
-	mi := &file_api_projectpb_project_proto_msgTypes[20]
+	mi := &file_api_projectpb_project_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1740,7 +1818,7 @@ func (x *GetFilesResponse) String() string {
 func (*GetFilesResponse) ProtoMessage() {}
 
 func (x *GetFilesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[20]
+	mi := &file_api_projectpb_project_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1753,7 +1831,7 @@ func (x *GetFilesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetFilesResponse.ProtoReflect.Descriptor instead.
 func (*GetFilesResponse) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{20}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *GetFilesResponse) GetFiles() *Files {
@@ -1780,7 +1858,7 @@ type ListProjectsRequest struct {
 
 func (x *ListProjectsRequest) Reset() {
 	*x = ListProjectsRequest{}
-	mi := &file_api_projectpb_project_proto_msgTypes[21]
+	mi := &file_api_projectpb_project_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1792,7 +1870,7 @@ func (x *ListProjectsRequest) String() string {
 func (*ListProjectsRequest) ProtoMessage() {}
 
 func (x *ListProjectsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[21]
+	mi := &file_api_projectpb_project_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1805,7 +1883,7 @@ func (x *ListProjectsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListProjectsRequest.ProtoReflect.Descriptor instead.
 func (*ListProjectsRequest) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{21}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *ListProjectsRequest) GetPageSize() uint32 {
@@ -1832,7 +1910,7 @@ type ListProjectsResponse struct {
 
 func (x *ListProjectsResponse) Reset() {
 	*x = ListProjectsResponse{}
-	mi := &file_api_projectpb_project_proto_msgTypes[22]
+	mi := &file_api_projectpb_project_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1844,7 +1922,7 @@ func (x *ListProjectsResponse) String() string {
 func (*ListProjectsResponse) ProtoMessage() {}
 
 func (x *ListProjectsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[22]
+	mi := &file_api_projectpb_project_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1857,7 +1935,7 @@ func (x *ListProjectsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListProjectsResponse.ProtoReflect.Descriptor instead.
 func (*ListProjectsResponse) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{22}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *ListProjectsResponse) GetProjects() []*Project {
@@ -1883,7 +1961,7 @@ type DestroyProjectRequest struct {
 
 func (x *DestroyProjectRequest) Reset() {
 	*x = DestroyProjectRequest{}
-	mi := &file_api_projectpb_project_proto_msgTypes[23]
+	mi := &file_api_projectpb_project_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1895,7 +1973,7 @@ func (x *DestroyProjectRequest) String() string {
 func (*DestroyProjectRequest) ProtoMessage() {}
 
 func (x *DestroyProjectRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[23]
+	mi := &file_api_projectpb_project_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1908,7 +1986,7 @@ func (x *DestroyProjectRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DestroyProjectRequest.ProtoReflect.Descriptor instead.
 func (*DestroyProjectRequest) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{23}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *DestroyProjectRequest) GetName() string {
@@ -1927,7 +2005,7 @@ type DestroyProjectResponse struct {
 
 func (x *DestroyProjectResponse) Reset() {
 	*x = DestroyProjectResponse{}
-	mi := &file_api_projectpb_project_proto_msgTypes[24]
+	mi := &file_api_projectpb_project_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1939,7 +2017,7 @@ func (x *DestroyProjectResponse) String() string {
 func (*DestroyProjectResponse) ProtoMessage() {}
 
 func (x *DestroyProjectResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[24]
+	mi := &file_api_projectpb_project_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1952,7 +2030,7 @@ func (x *DestroyProjectResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DestroyProjectResponse.ProtoReflect.Descriptor instead.
 func (*DestroyProjectResponse) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{24}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *DestroyProjectResponse) GetPredecessor() *Predecessor {
@@ -1973,7 +2051,7 @@ type AllowRequest struct {
 
 func (x *AllowRequest) Reset() {
 	*x = AllowRequest{}
-	mi := &file_api_projectpb_project_proto_msgTypes[25]
+	mi := &file_api_projectpb_project_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1985,7 +2063,7 @@ func (x *AllowRequest) String() string {
 func (*AllowRequest) ProtoMessage() {}
 
 func (x *AllowRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[25]
+	mi := &file_api_projectpb_project_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1998,7 +2076,7 @@ func (x *AllowRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AllowRequest.ProtoReflect.Descriptor instead.
 func (*AllowRequest) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{25}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *AllowRequest) GetProject() string {
@@ -2033,7 +2111,7 @@ type AllowResponse struct {
 
 func (x *AllowResponse) Reset() {
 	*x = AllowResponse{}
-	mi := &file_api_projectpb_project_proto_msgTypes[26]
+	mi := &file_api_projectpb_project_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2045,7 +2123,7 @@ func (x *AllowResponse) String() string {
 func (*AllowResponse) ProtoMessage() {}
 
 func (x *AllowResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[26]
+	mi := &file_api_projectpb_project_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2058,7 +2136,7 @@ func (x *AllowResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AllowResponse.ProtoReflect.Descriptor instead.
 func (*AllowResponse) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{26}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *AllowResponse) GetProject() *Project {
@@ -2085,7 +2163,7 @@ type DestroyAppRequest struct {
 
 func (x *DestroyAppRequest) Reset() {
 	*x = DestroyAppRequest{}
-	mi := &file_api_projectpb_project_proto_msgTypes[27]
+	mi := &file_api_projectpb_project_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2097,7 +2175,7 @@ func (x *DestroyAppRequest) String() string {
 func (*DestroyAppRequest) ProtoMessage() {}
 
 func (x *DestroyAppRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[27]
+	mi := &file_api_projectpb_project_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2110,7 +2188,7 @@ func (x *DestroyAppRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DestroyAppRequest.ProtoReflect.Descriptor instead.
 func (*DestroyAppRequest) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{27}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *DestroyAppRequest) GetProject() string {
@@ -2135,7 +2213,7 @@ type DestroyAppResponse struct {
 
 func (x *DestroyAppResponse) Reset() {
 	*x = DestroyAppResponse{}
-	mi := &file_api_projectpb_project_proto_msgTypes[28]
+	mi := &file_api_projectpb_project_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2147,7 +2225,7 @@ func (x *DestroyAppResponse) String() string {
 func (*DestroyAppResponse) ProtoMessage() {}
 
 func (x *DestroyAppResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[28]
+	mi := &file_api_projectpb_project_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2160,7 +2238,7 @@ func (x *DestroyAppResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DestroyAppResponse.ProtoReflect.Descriptor instead.
 func (*DestroyAppResponse) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{28}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{29}
 }
 
 type ListWorkspacesRequest struct {
@@ -2174,7 +2252,7 @@ type ListWorkspacesRequest struct {
 
 func (x *ListWorkspacesRequest) Reset() {
 	*x = ListWorkspacesRequest{}
-	mi := &file_api_projectpb_project_proto_msgTypes[29]
+	mi := &file_api_projectpb_project_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2186,7 +2264,7 @@ func (x *ListWorkspacesRequest) String() string {
 func (*ListWorkspacesRequest) ProtoMessage() {}
 
 func (x *ListWorkspacesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[29]
+	mi := &file_api_projectpb_project_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2199,7 +2277,7 @@ func (x *ListWorkspacesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListWorkspacesRequest.ProtoReflect.Descriptor instead.
 func (*ListWorkspacesRequest) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{29}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *ListWorkspacesRequest) GetProject() string {
@@ -2233,7 +2311,7 @@ type ListWorkspacesResponse struct {
 
 func (x *ListWorkspacesResponse) Reset() {
 	*x = ListWorkspacesResponse{}
-	mi := &file_api_projectpb_project_proto_msgTypes[30]
+	mi := &file_api_projectpb_project_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2245,7 +2323,7 @@ func (x *ListWorkspacesResponse) String() string {
 func (*ListWorkspacesResponse) ProtoMessage() {}
 
 func (x *ListWorkspacesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[30]
+	mi := &file_api_projectpb_project_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2258,7 +2336,7 @@ func (x *ListWorkspacesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListWorkspacesResponse.ProtoReflect.Descriptor instead.
 func (*ListWorkspacesResponse) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{30}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *ListWorkspacesResponse) GetWorkspaces() []*Workspace {
@@ -2286,7 +2364,7 @@ type GetSecretsRequest struct {
 
 func (x *GetSecretsRequest) Reset() {
 	*x = GetSecretsRequest{}
-	mi := &file_api_projectpb_project_proto_msgTypes[31]
+	mi := &file_api_projectpb_project_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2298,7 +2376,7 @@ func (x *GetSecretsRequest) String() string {
 func (*GetSecretsRequest) ProtoMessage() {}
 
 func (x *GetSecretsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[31]
+	mi := &file_api_projectpb_project_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2311,7 +2389,7 @@ func (x *GetSecretsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSecretsRequest.ProtoReflect.Descriptor instead.
 func (*GetSecretsRequest) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{31}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *GetSecretsRequest) GetProject() string {
@@ -2346,7 +2424,7 @@ type GetSecretsResponse struct {
 
 func (x *GetSecretsResponse) Reset() {
 	*x = GetSecretsResponse{}
-	mi := &file_api_projectpb_project_proto_msgTypes[32]
+	mi := &file_api_projectpb_project_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2358,7 +2436,7 @@ func (x *GetSecretsResponse) String() string {
 func (*GetSecretsResponse) ProtoMessage() {}
 
 func (x *GetSecretsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[32]
+	mi := &file_api_projectpb_project_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2371,7 +2449,7 @@ func (x *GetSecretsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSecretsResponse.ProtoReflect.Descriptor instead.
 func (*GetSecretsResponse) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{32}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *GetSecretsResponse) GetSecrets() []*GeneratedSecret {
@@ -2406,7 +2484,7 @@ type UpdateSecretsRequest struct {
 
 func (x *UpdateSecretsRequest) Reset() {
 	*x = UpdateSecretsRequest{}
-	mi := &file_api_projectpb_project_proto_msgTypes[33]
+	mi := &file_api_projectpb_project_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2418,7 +2496,7 @@ func (x *UpdateSecretsRequest) String() string {
 func (*UpdateSecretsRequest) ProtoMessage() {}
 
 func (x *UpdateSecretsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[33]
+	mi := &file_api_projectpb_project_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2431,7 +2509,7 @@ func (x *UpdateSecretsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateSecretsRequest.ProtoReflect.Descriptor instead.
 func (*UpdateSecretsRequest) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{33}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *UpdateSecretsRequest) GetProject() string {
@@ -2463,7 +2541,7 @@ type UpdateSecretsResponse struct {
 
 func (x *UpdateSecretsResponse) Reset() {
 	*x = UpdateSecretsResponse{}
-	mi := &file_api_projectpb_project_proto_msgTypes[34]
+	mi := &file_api_projectpb_project_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2475,7 +2553,7 @@ func (x *UpdateSecretsResponse) String() string {
 func (*UpdateSecretsResponse) ProtoMessage() {}
 
 func (x *UpdateSecretsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[34]
+	mi := &file_api_projectpb_project_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2488,7 +2566,7 @@ func (x *UpdateSecretsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateSecretsResponse.ProtoReflect.Descriptor instead.
 func (*UpdateSecretsResponse) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{34}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{35}
 }
 
 // ChangeSecretsRequest has exactly one of renew, delete and rename_to.
@@ -2506,7 +2584,7 @@ type ChangeSecretsRequest struct {
 
 func (x *ChangeSecretsRequest) Reset() {
 	*x = ChangeSecretsRequest{}
-	mi := &file_api_projectpb_project_proto_msgTypes[35]
+	mi := &file_api_projectpb_project_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2518,7 +2596,7 @@ func (x *ChangeSecretsRequest) String() string {
 func (*ChangeSecretsRequest) ProtoMessage() {}
 
 func (x *ChangeSecretsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[35]
+	mi := &file_api_projectpb_project_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2531,7 +2609,7 @@ func (x *ChangeSecretsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeSecretsRequest.ProtoReflect.Descriptor instead.
 func (*ChangeSecretsRequest) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{35}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *ChangeSecretsRequest) GetProject() string {
@@ -2584,7 +2662,7 @@ type ChangeSecretsResponse struct {
 
 func (x *ChangeSecretsResponse) Reset() {
 	*x = ChangeSecretsResponse{}
-	mi := &file_api_projectpb_project_proto_msgTypes[36]
+	mi := &file_api_projectpb_project_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2596,7 +2674,7 @@ func (x *ChangeSecretsResponse) String() string {
 func (*ChangeSecretsResponse) ProtoMessage() {}
 
 func (x *ChangeSecretsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_projectpb_project_proto_msgTypes[36]
+	mi := &file_api_projectpb_project_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2609,14 +2687,14 @@ func (x *ChangeSecretsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeSecretsResponse.ProtoReflect.Descriptor instead.
 func (*ChangeSecretsResponse) Descriptor() ([]byte, []int) {
-	return file_api_projectpb_project_proto_rawDescGZIP(), []int{36}
+	return file_api_projectpb_project_proto_rawDescGZIP(), []int{37}
 }
 
 var File_api_projectpb_project_proto protoreflect.FileDescriptor
 
 const file_api_projectpb_project_proto_rawDesc = "" +
 	"\n" +
-	"\x1bapi/projectpb/project.proto\x12\x10waypoint.project\x1a\x17api/actorpb/actor.proto\x1a\x19api/configpb/config.proto\x1a!api/deploymentpb/deployment.proto\x1a\x13api/gitpb/git.proto\x1a\x19api/policypb/policy.proto\x1a\x1bapi/previewpb/preview.proto\x1a\x19api/volumepb/volume.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xeb\a\n" +
+	"\x1bapi/projectpb/project.proto\x12\x10waypoint.project\x1a\x17api/actorpb/actor.proto\x1a\x19api/backuppb/backup.proto\x1a\x19api/configpb/config.proto\x1a!api/deploymentpb/deployment.proto\x1a\x13api/gitpb/git.proto\x1a\x19api/policypb/policy.proto\x1a\x1bapi/previewpb/preview.proto\x1a\x19api/volumepb/volume.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xb0\b\n" +
 	"\aProject\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\x04R\aversion\x129\n" +
@@ -2639,7 +2717,8 @@ const file_api_projectpb_project_proto_rawDesc = "" +
 	"\bpreviews\x18\xac\x02 \x01(\v2\x1a.waypoint.preview.SettingsR\bpreviews\x12B\n" +
 	"\rpull_requests\x18\xb8\x03 \x01(\v2\x1c.waypoint.preview.ComparisonR\fpullRequests\x12X\n" +
 	"\x14abandoned_workspaces\x18\xf6\x04 \x03(\v2$.waypoint.project.AbandonedWorkspaceR\x13abandonedWorkspaces\x126\n" +
-	"\brestores\x18\xf7\x04 \x03(\v2\x19.waypoint.project.RestoreR\brestores\"\xa1\x03\n" +
+	"\brestores\x18\xf7\x04 \x03(\v2\x19.waypoint.project.RestoreR\brestores\x12C\n" +
+	"\rrestore_tests\x18\x8a\x05 \x03(\v2\x1d.waypoint.project.RestoreTestR\frestoreTests\"\xa1\x03\n" +
 	"\aRestore\x12\x1c\n" +
 	"\tworkspace\x18\x01 \x01(\tR\tworkspace\x125\n" +
 	"\x05phase\x18\x02 \x01(\x0e2\x1f.waypoint.project.Restore.PhaseR\x05phase\x12\x0e\n" +
@@ -2656,7 +2735,11 @@ const file_api_projectpb_project_proto_rawDesc = "" +
 	"\x10PHASE_INCOMPLETE\x10\x02\x12\x13\n" +
 	"\x0fPHASE_DEPLOYING\x10\x03\x12\x0e\n" +
 	"\n" +
-	"PHASE_DONE\x10\x04\">\n" +
+	"PHASE_DONE\x10\x04\"\x98\x01\n" +
+	"\vRestoreTest\x12\x1c\n" +
+	"\tworkspace\x18\x01 \x01(\tR\tworkspace\x127\n" +
+	"\tpassed_at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\bpassedAt\x122\n" +
+	"\afailure\x18\x03 \x01(\v2\x18.waypoint.backup.FailureR\afailure\">\n" +
 	"\x12AbandonedWorkspace\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05count\x18\x02 \x01(\rR\x05count\"\xb1\x01\n" +
@@ -2745,7 +2828,7 @@ const file_api_projectpb_project_proto_rawDesc = "" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1a\n" +
 	"\bprojects\x18\x02 \x03(\tR\bprojects\x127\n" +
 	"\tactive_at\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\bactiveAt\x12-\n" +
-	"\x05forks\x18\xa4\x03 \x03(\v2\x16.waypoint.project.ForkR\x05forks\"\xa6\x02\n" +
+	"\x05forks\x18\xa4\x03 \x03(\v2\x16.waypoint.project.ForkR\x05forks\"\xc0\x02\n" +
 	"\x04Fork\x12\x18\n" +
 	"\aproject\x18\x01 \x01(\tR\aproject\x12\x1c\n" +
 	"\tworkspace\x18\x02 \x01(\tR\tworkspace\x12\x12\n" +
@@ -2756,7 +2839,8 @@ const file_api_projectpb_project_proto_rawDesc = "" +
 	"created_at\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\tcreatedAt\x12\x15\n" +
 	"\x06job_id\x18\a \x01(\tR\x05jobId\x12\x1b\n" +
 	"\bisolated\x18\xec\x04 \x01(\bR\bisolated\x12\x1b\n" +
-	"\bwithheld\x18\xed\x04 \x03(\tR\bwithheld\"\xe9\x06\n" +
+	"\bwithheld\x18\xed\x04 \x03(\tR\bwithheld\x12\x18\n" +
+	"\ais_test\x18\x8a\x05 \x01(\bR\x06isTest\"\xe9\x06\n" +
 	"\x13ApplyProjectRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x19\n" +
 	"\x04apps\x18\x02 \x03(\tB\x05\x80\xe1\x18\x80\x02R\x04apps\x12_\n" +
@@ -2893,140 +2977,145 @@ func file_api_projectpb_project_proto_rawDescGZIP() []byte {
 }
 
 var file_api_projectpb_project_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_api_projectpb_project_proto_msgTypes = make([]protoimpl.MessageInfo, 40)
+var file_api_projectpb_project_proto_msgTypes = make([]protoimpl.MessageInfo, 41)
 var file_api_projectpb_project_proto_goTypes = []any{
 	(Restore_Phase)(0),              // 0: waypoint.project.Restore.Phase
 	(*Project)(nil),                 // 1: waypoint.project.Project
 	(*Restore)(nil),                 // 2: waypoint.project.Restore
-	(*AbandonedWorkspace)(nil),      // 3: waypoint.project.AbandonedWorkspace
-	(*StoredFiles)(nil),             // 4: waypoint.project.StoredFiles
-	(*Files)(nil),                   // 5: waypoint.project.Files
-	(*Allowances)(nil),              // 6: waypoint.project.Allowances
-	(*Variable)(nil),                // 7: waypoint.project.Variable
-	(*App)(nil),                     // 8: waypoint.project.App
-	(*Predecessor)(nil),             // 9: waypoint.project.Predecessor
-	(*Inheritance)(nil),             // 10: waypoint.project.Inheritance
-	(*LeftVolume)(nil),              // 11: waypoint.project.LeftVolume
-	(*GeneratedSecret)(nil),         // 12: waypoint.project.GeneratedSecret
-	(*SecretValue)(nil),             // 13: waypoint.project.SecretValue
-	(*SecretUpdate)(nil),            // 14: waypoint.project.SecretUpdate
-	(*Workspace)(nil),               // 15: waypoint.project.Workspace
-	(*Fork)(nil),                    // 16: waypoint.project.Fork
-	(*ApplyProjectRequest)(nil),     // 17: waypoint.project.ApplyProjectRequest
-	(*ApplyProjectResponse)(nil),    // 18: waypoint.project.ApplyProjectResponse
-	(*GetProjectRequest)(nil),       // 19: waypoint.project.GetProjectRequest
-	(*GetProjectResponse)(nil),      // 20: waypoint.project.GetProjectResponse
-	(*GetFilesResponse)(nil),        // 21: waypoint.project.GetFilesResponse
-	(*ListProjectsRequest)(nil),     // 22: waypoint.project.ListProjectsRequest
-	(*ListProjectsResponse)(nil),    // 23: waypoint.project.ListProjectsResponse
-	(*DestroyProjectRequest)(nil),   // 24: waypoint.project.DestroyProjectRequest
-	(*DestroyProjectResponse)(nil),  // 25: waypoint.project.DestroyProjectResponse
-	(*AllowRequest)(nil),            // 26: waypoint.project.AllowRequest
-	(*AllowResponse)(nil),           // 27: waypoint.project.AllowResponse
-	(*DestroyAppRequest)(nil),       // 28: waypoint.project.DestroyAppRequest
-	(*DestroyAppResponse)(nil),      // 29: waypoint.project.DestroyAppResponse
-	(*ListWorkspacesRequest)(nil),   // 30: waypoint.project.ListWorkspacesRequest
-	(*ListWorkspacesResponse)(nil),  // 31: waypoint.project.ListWorkspacesResponse
-	(*GetSecretsRequest)(nil),       // 32: waypoint.project.GetSecretsRequest
-	(*GetSecretsResponse)(nil),      // 33: waypoint.project.GetSecretsResponse
-	(*UpdateSecretsRequest)(nil),    // 34: waypoint.project.UpdateSecretsRequest
-	(*UpdateSecretsResponse)(nil),   // 35: waypoint.project.UpdateSecretsResponse
-	(*ChangeSecretsRequest)(nil),    // 36: waypoint.project.ChangeSecretsRequest
-	(*ChangeSecretsResponse)(nil),   // 37: waypoint.project.ChangeSecretsResponse
-	nil,                             // 38: waypoint.project.Files.TextsEntry
-	nil,                             // 39: waypoint.project.ApplyProjectRequest.VariablesEntry
-	nil,                             // 40: waypoint.project.ApplyProjectRequest.PreviewVariablesEntry
-	(*timestamppb.Timestamp)(nil),   // 41: google.protobuf.Timestamp
-	(*gitpb.Source)(nil),            // 42: waypoint.git.Source
-	(*deploymentpb.Volume)(nil),     // 43: waypoint.deployment.Volume
-	(*volumepb.Backups)(nil),        // 44: waypoint.volume.Backups
-	(*previewpb.Settings)(nil),      // 45: waypoint.preview.Settings
-	(*previewpb.Comparison)(nil),    // 46: waypoint.preview.Comparison
-	(*configpb.Policy)(nil),         // 47: waypoint.config.Policy
-	(*actorpb.Actor)(nil),           // 48: waypoint.actor.Actor
-	(*deploymentpb.Deployment)(nil), // 49: waypoint.deployment.Deployment
+	(*RestoreTest)(nil),             // 3: waypoint.project.RestoreTest
+	(*AbandonedWorkspace)(nil),      // 4: waypoint.project.AbandonedWorkspace
+	(*StoredFiles)(nil),             // 5: waypoint.project.StoredFiles
+	(*Files)(nil),                   // 6: waypoint.project.Files
+	(*Allowances)(nil),              // 7: waypoint.project.Allowances
+	(*Variable)(nil),                // 8: waypoint.project.Variable
+	(*App)(nil),                     // 9: waypoint.project.App
+	(*Predecessor)(nil),             // 10: waypoint.project.Predecessor
+	(*Inheritance)(nil),             // 11: waypoint.project.Inheritance
+	(*LeftVolume)(nil),              // 12: waypoint.project.LeftVolume
+	(*GeneratedSecret)(nil),         // 13: waypoint.project.GeneratedSecret
+	(*SecretValue)(nil),             // 14: waypoint.project.SecretValue
+	(*SecretUpdate)(nil),            // 15: waypoint.project.SecretUpdate
+	(*Workspace)(nil),               // 16: waypoint.project.Workspace
+	(*Fork)(nil),                    // 17: waypoint.project.Fork
+	(*ApplyProjectRequest)(nil),     // 18: waypoint.project.ApplyProjectRequest
+	(*ApplyProjectResponse)(nil),    // 19: waypoint.project.ApplyProjectResponse
+	(*GetProjectRequest)(nil),       // 20: waypoint.project.GetProjectRequest
+	(*GetProjectResponse)(nil),      // 21: waypoint.project.GetProjectResponse
+	(*GetFilesResponse)(nil),        // 22: waypoint.project.GetFilesResponse
+	(*ListProjectsRequest)(nil),     // 23: waypoint.project.ListProjectsRequest
+	(*ListProjectsResponse)(nil),    // 24: waypoint.project.ListProjectsResponse
+	(*DestroyProjectRequest)(nil),   // 25: waypoint.project.DestroyProjectRequest
+	(*DestroyProjectResponse)(nil),  // 26: waypoint.project.DestroyProjectResponse
+	(*AllowRequest)(nil),            // 27: waypoint.project.AllowRequest
+	(*AllowResponse)(nil),           // 28: waypoint.project.AllowResponse
+	(*DestroyAppRequest)(nil),       // 29: waypoint.project.DestroyAppRequest
+	(*DestroyAppResponse)(nil),      // 30: waypoint.project.DestroyAppResponse
+	(*ListWorkspacesRequest)(nil),   // 31: waypoint.project.ListWorkspacesRequest
+	(*ListWorkspacesResponse)(nil),  // 32: waypoint.project.ListWorkspacesResponse
+	(*GetSecretsRequest)(nil),       // 33: waypoint.project.GetSecretsRequest
+	(*GetSecretsResponse)(nil),      // 34: waypoint.project.GetSecretsResponse
+	(*UpdateSecretsRequest)(nil),    // 35: waypoint.project.UpdateSecretsRequest
+	(*UpdateSecretsResponse)(nil),   // 36: waypoint.project.UpdateSecretsResponse
+	(*ChangeSecretsRequest)(nil),    // 37: waypoint.project.ChangeSecretsRequest
+	(*ChangeSecretsResponse)(nil),   // 38: waypoint.project.ChangeSecretsResponse
+	nil,                             // 39: waypoint.project.Files.TextsEntry
+	nil,                             // 40: waypoint.project.ApplyProjectRequest.VariablesEntry
+	nil,                             // 41: waypoint.project.ApplyProjectRequest.PreviewVariablesEntry
+	(*timestamppb.Timestamp)(nil),   // 42: google.protobuf.Timestamp
+	(*gitpb.Source)(nil),            // 43: waypoint.git.Source
+	(*deploymentpb.Volume)(nil),     // 44: waypoint.deployment.Volume
+	(*volumepb.Backups)(nil),        // 45: waypoint.volume.Backups
+	(*previewpb.Settings)(nil),      // 46: waypoint.preview.Settings
+	(*previewpb.Comparison)(nil),    // 47: waypoint.preview.Comparison
+	(*backuppb.Failure)(nil),        // 48: waypoint.backup.Failure
+	(*configpb.Policy)(nil),         // 49: waypoint.config.Policy
+	(*actorpb.Actor)(nil),           // 50: waypoint.actor.Actor
+	(*deploymentpb.Deployment)(nil), // 51: waypoint.deployment.Deployment
 }
 var file_api_projectpb_project_proto_depIdxs = []int32{
-	41, // 0: waypoint.project.Project.created_at:type_name -> google.protobuf.Timestamp
-	41, // 1: waypoint.project.Project.updated_at:type_name -> google.protobuf.Timestamp
-	8,  // 2: waypoint.project.Project.apps:type_name -> waypoint.project.App
-	7,  // 3: waypoint.project.Project.variables:type_name -> waypoint.project.Variable
-	7,  // 4: waypoint.project.Project.preview_variables:type_name -> waypoint.project.Variable
-	42, // 5: waypoint.project.Project.source:type_name -> waypoint.git.Source
-	43, // 6: waypoint.project.Project.volumes:type_name -> waypoint.deployment.Volume
-	44, // 7: waypoint.project.Project.backups:type_name -> waypoint.volume.Backups
-	43, // 8: waypoint.project.Project.left_out_volumes:type_name -> waypoint.deployment.Volume
-	6,  // 9: waypoint.project.Project.allowances:type_name -> waypoint.project.Allowances
-	4,  // 10: waypoint.project.Project.files:type_name -> waypoint.project.StoredFiles
-	45, // 11: waypoint.project.Project.previews:type_name -> waypoint.preview.Settings
-	46, // 12: waypoint.project.Project.pull_requests:type_name -> waypoint.preview.Comparison
-	3,  // 13: waypoint.project.Project.abandoned_workspaces:type_name -> waypoint.project.AbandonedWorkspace
+	42, // 0: waypoint.project.Project.created_at:type_name -> google.protobuf.Timestamp
+	42, // 1: waypoint.project.Project.updated_at:type_name -> google.protobuf.Timestamp
+	9,  // 2: waypoint.project.Project.apps:type_name -> waypoint.project.App
+	8,  // 3: waypoint.project.Project.variables:type_name -> waypoint.project.Variable
+	8,  // 4: waypoint.project.Project.preview_variables:type_name -> waypoint.project.Variable
+	43, // 5: waypoint.project.Project.source:type_name -> waypoint.git.Source
+	44, // 6: waypoint.project.Project.volumes:type_name -> waypoint.deployment.Volume
+	45, // 7: waypoint.project.Project.backups:type_name -> waypoint.volume.Backups
+	44, // 8: waypoint.project.Project.left_out_volumes:type_name -> waypoint.deployment.Volume
+	7,  // 9: waypoint.project.Project.allowances:type_name -> waypoint.project.Allowances
+	5,  // 10: waypoint.project.Project.files:type_name -> waypoint.project.StoredFiles
+	46, // 11: waypoint.project.Project.previews:type_name -> waypoint.preview.Settings
+	47, // 12: waypoint.project.Project.pull_requests:type_name -> waypoint.preview.Comparison
+	4,  // 13: waypoint.project.Project.abandoned_workspaces:type_name -> waypoint.project.AbandonedWorkspace
 	2,  // 14: waypoint.project.Project.restores:type_name -> waypoint.project.Restore
-	0,  // 15: waypoint.project.Restore.phase:type_name -> waypoint.project.Restore.Phase
-	41, // 16: waypoint.project.StoredFiles.updated_at:type_name -> google.protobuf.Timestamp
-	38, // 17: waypoint.project.Files.texts:type_name -> waypoint.project.Files.TextsEntry
-	41, // 18: waypoint.project.Variable.updated_at:type_name -> google.protobuf.Timestamp
-	41, // 19: waypoint.project.App.created_at:type_name -> google.protobuf.Timestamp
-	47, // 20: waypoint.project.App.config_policy:type_name -> waypoint.config.Policy
-	41, // 21: waypoint.project.Predecessor.created_at:type_name -> google.protobuf.Timestamp
-	41, // 22: waypoint.project.Predecessor.destroyed_at:type_name -> google.protobuf.Timestamp
-	48, // 23: waypoint.project.Predecessor.destroyed_by:type_name -> waypoint.actor.Actor
-	10, // 24: waypoint.project.Predecessor.inheritance:type_name -> waypoint.project.Inheritance
-	10, // 25: waypoint.project.Predecessor.former_inheritance:type_name -> waypoint.project.Inheritance
-	11, // 26: waypoint.project.Predecessor.volumes:type_name -> waypoint.project.LeftVolume
-	43, // 27: waypoint.project.LeftVolume.volume:type_name -> waypoint.deployment.Volume
-	13, // 28: waypoint.project.GeneratedSecret.values:type_name -> waypoint.project.SecretValue
-	41, // 29: waypoint.project.SecretValue.created_at:type_name -> google.protobuf.Timestamp
-	41, // 30: waypoint.project.Workspace.active_at:type_name -> google.protobuf.Timestamp
-	16, // 31: waypoint.project.Workspace.forks:type_name -> waypoint.project.Fork
-	41, // 32: waypoint.project.Fork.at:type_name -> google.protobuf.Timestamp
-	41, // 33: waypoint.project.Fork.created_at:type_name -> google.protobuf.Timestamp
-	39, // 34: waypoint.project.ApplyProjectRequest.variables:type_name -> waypoint.project.ApplyProjectRequest.VariablesEntry
-	40, // 35: waypoint.project.ApplyProjectRequest.preview_variables:type_name -> waypoint.project.ApplyProjectRequest.PreviewVariablesEntry
-	42, // 36: waypoint.project.ApplyProjectRequest.source:type_name -> waypoint.git.Source
-	5,  // 37: waypoint.project.ApplyProjectRequest.files:type_name -> waypoint.project.Files
-	1,  // 38: waypoint.project.ApplyProjectResponse.project:type_name -> waypoint.project.Project
-	9,  // 39: waypoint.project.ApplyProjectResponse.predecessor:type_name -> waypoint.project.Predecessor
-	1,  // 40: waypoint.project.GetProjectResponse.project:type_name -> waypoint.project.Project
-	9,  // 41: waypoint.project.GetProjectResponse.predecessor:type_name -> waypoint.project.Predecessor
-	5,  // 42: waypoint.project.GetFilesResponse.files:type_name -> waypoint.project.Files
-	1,  // 43: waypoint.project.GetFilesResponse.project:type_name -> waypoint.project.Project
-	1,  // 44: waypoint.project.ListProjectsResponse.projects:type_name -> waypoint.project.Project
-	9,  // 45: waypoint.project.DestroyProjectResponse.predecessor:type_name -> waypoint.project.Predecessor
-	1,  // 46: waypoint.project.AllowResponse.project:type_name -> waypoint.project.Project
-	49, // 47: waypoint.project.AllowResponse.exceeding:type_name -> waypoint.deployment.Deployment
-	15, // 48: waypoint.project.ListWorkspacesResponse.workspaces:type_name -> waypoint.project.Workspace
-	12, // 49: waypoint.project.GetSecretsResponse.secrets:type_name -> waypoint.project.GeneratedSecret
-	14, // 50: waypoint.project.UpdateSecretsRequest.updates:type_name -> waypoint.project.SecretUpdate
-	17, // 51: waypoint.project.ProjectService.ApplyProject:input_type -> waypoint.project.ApplyProjectRequest
-	19, // 52: waypoint.project.ProjectService.GetProject:input_type -> waypoint.project.GetProjectRequest
-	19, // 53: waypoint.project.ProjectService.GetFiles:input_type -> waypoint.project.GetProjectRequest
-	22, // 54: waypoint.project.ProjectService.ListProjects:input_type -> waypoint.project.ListProjectsRequest
-	24, // 55: waypoint.project.ProjectService.DestroyProject:input_type -> waypoint.project.DestroyProjectRequest
-	28, // 56: waypoint.project.ProjectService.DestroyApp:input_type -> waypoint.project.DestroyAppRequest
-	26, // 57: waypoint.project.ProjectService.Allow:input_type -> waypoint.project.AllowRequest
-	30, // 58: waypoint.project.ProjectService.ListWorkspaces:input_type -> waypoint.project.ListWorkspacesRequest
-	32, // 59: waypoint.project.ProjectService.ListSecrets:input_type -> waypoint.project.GetSecretsRequest
-	32, // 60: waypoint.project.ProjectService.GetSecrets:input_type -> waypoint.project.GetSecretsRequest
-	34, // 61: waypoint.project.ProjectService.UpdateSecrets:input_type -> waypoint.project.UpdateSecretsRequest
-	36, // 62: waypoint.project.ProjectService.ChangeSecrets:input_type -> waypoint.project.ChangeSecretsRequest
-	18, // 63: waypoint.project.ProjectService.ApplyProject:output_type -> waypoint.project.ApplyProjectResponse
-	20, // 64: waypoint.project.ProjectService.GetProject:output_type -> waypoint.project.GetProjectResponse
-	21, // 65: waypoint.project.ProjectService.GetFiles:output_type -> waypoint.project.GetFilesResponse
-	23, // 66: waypoint.project.ProjectService.ListProjects:output_type -> waypoint.project.ListProjectsResponse
-	25, // 67: waypoint.project.ProjectService.DestroyProject:output_type -> waypoint.project.DestroyProjectResponse
-	29, // 68: waypoint.project.ProjectService.DestroyApp:output_type -> waypoint.project.DestroyAppResponse
-	27, // 69: waypoint.project.ProjectService.Allow:output_type -> waypoint.project.AllowResponse
-	31, // 70: waypoint.project.ProjectService.ListWorkspaces:output_type -> waypoint.project.ListWorkspacesResponse
-	33, // 71: waypoint.project.ProjectService.ListSecrets:output_type -> waypoint.project.GetSecretsResponse
-	33, // 72: waypoint.project.ProjectService.GetSecrets:output_type -> waypoint.project.GetSecretsResponse
-	35, // 73: waypoint.project.ProjectService.UpdateSecrets:output_type -> waypoint.project.UpdateSecretsResponse
-	37, // 74: waypoint.project.ProjectService.ChangeSecrets:output_type -> waypoint.project.ChangeSecretsResponse
-	63, // [63:75] is the sub-list for method output_type
-	51, // [51:63] is the sub-list for method input_type
-	51, // [51:51] is the sub-list for extension type_name
-	51, // [51:51] is the sub-list for extension extendee
-	0,  // [0:51] is the sub-list for field type_name
+	3,  // 15: waypoint.project.Project.restore_tests:type_name -> waypoint.project.RestoreTest
+	0,  // 16: waypoint.project.Restore.phase:type_name -> waypoint.project.Restore.Phase
+	42, // 17: waypoint.project.RestoreTest.passed_at:type_name -> google.protobuf.Timestamp
+	48, // 18: waypoint.project.RestoreTest.failure:type_name -> waypoint.backup.Failure
+	42, // 19: waypoint.project.StoredFiles.updated_at:type_name -> google.protobuf.Timestamp
+	39, // 20: waypoint.project.Files.texts:type_name -> waypoint.project.Files.TextsEntry
+	42, // 21: waypoint.project.Variable.updated_at:type_name -> google.protobuf.Timestamp
+	42, // 22: waypoint.project.App.created_at:type_name -> google.protobuf.Timestamp
+	49, // 23: waypoint.project.App.config_policy:type_name -> waypoint.config.Policy
+	42, // 24: waypoint.project.Predecessor.created_at:type_name -> google.protobuf.Timestamp
+	42, // 25: waypoint.project.Predecessor.destroyed_at:type_name -> google.protobuf.Timestamp
+	50, // 26: waypoint.project.Predecessor.destroyed_by:type_name -> waypoint.actor.Actor
+	11, // 27: waypoint.project.Predecessor.inheritance:type_name -> waypoint.project.Inheritance
+	11, // 28: waypoint.project.Predecessor.former_inheritance:type_name -> waypoint.project.Inheritance
+	12, // 29: waypoint.project.Predecessor.volumes:type_name -> waypoint.project.LeftVolume
+	44, // 30: waypoint.project.LeftVolume.volume:type_name -> waypoint.deployment.Volume
+	14, // 31: waypoint.project.GeneratedSecret.values:type_name -> waypoint.project.SecretValue
+	42, // 32: waypoint.project.SecretValue.created_at:type_name -> google.protobuf.Timestamp
+	42, // 33: waypoint.project.Workspace.active_at:type_name -> google.protobuf.Timestamp
+	17, // 34: waypoint.project.Workspace.forks:type_name -> waypoint.project.Fork
+	42, // 35: waypoint.project.Fork.at:type_name -> google.protobuf.Timestamp
+	42, // 36: waypoint.project.Fork.created_at:type_name -> google.protobuf.Timestamp
+	40, // 37: waypoint.project.ApplyProjectRequest.variables:type_name -> waypoint.project.ApplyProjectRequest.VariablesEntry
+	41, // 38: waypoint.project.ApplyProjectRequest.preview_variables:type_name -> waypoint.project.ApplyProjectRequest.PreviewVariablesEntry
+	43, // 39: waypoint.project.ApplyProjectRequest.source:type_name -> waypoint.git.Source
+	6,  // 40: waypoint.project.ApplyProjectRequest.files:type_name -> waypoint.project.Files
+	1,  // 41: waypoint.project.ApplyProjectResponse.project:type_name -> waypoint.project.Project
+	10, // 42: waypoint.project.ApplyProjectResponse.predecessor:type_name -> waypoint.project.Predecessor
+	1,  // 43: waypoint.project.GetProjectResponse.project:type_name -> waypoint.project.Project
+	10, // 44: waypoint.project.GetProjectResponse.predecessor:type_name -> waypoint.project.Predecessor
+	6,  // 45: waypoint.project.GetFilesResponse.files:type_name -> waypoint.project.Files
+	1,  // 46: waypoint.project.GetFilesResponse.project:type_name -> waypoint.project.Project
+	1,  // 47: waypoint.project.ListProjectsResponse.projects:type_name -> waypoint.project.Project
+	10, // 48: waypoint.project.DestroyProjectResponse.predecessor:type_name -> waypoint.project.Predecessor
+	1,  // 49: waypoint.project.AllowResponse.project:type_name -> waypoint.project.Project
+	51, // 50: waypoint.project.AllowResponse.exceeding:type_name -> waypoint.deployment.Deployment
+	16, // 51: waypoint.project.ListWorkspacesResponse.workspaces:type_name -> waypoint.project.Workspace
+	13, // 52: waypoint.project.GetSecretsResponse.secrets:type_name -> waypoint.project.GeneratedSecret
+	15, // 53: waypoint.project.UpdateSecretsRequest.updates:type_name -> waypoint.project.SecretUpdate
+	18, // 54: waypoint.project.ProjectService.ApplyProject:input_type -> waypoint.project.ApplyProjectRequest
+	20, // 55: waypoint.project.ProjectService.GetProject:input_type -> waypoint.project.GetProjectRequest
+	20, // 56: waypoint.project.ProjectService.GetFiles:input_type -> waypoint.project.GetProjectRequest
+	23, // 57: waypoint.project.ProjectService.ListProjects:input_type -> waypoint.project.ListProjectsRequest
+	25, // 58: waypoint.project.ProjectService.DestroyProject:input_type -> waypoint.project.DestroyProjectRequest
+	29, // 59: waypoint.project.ProjectService.DestroyApp:input_type -> waypoint.project.DestroyAppRequest
+	27, // 60: waypoint.project.ProjectService.Allow:input_type -> waypoint.project.AllowRequest
+	31, // 61: waypoint.project.ProjectService.ListWorkspaces:input_type -> waypoint.project.ListWorkspacesRequest
+	33, // 62: waypoint.project.ProjectService.ListSecrets:input_type -> waypoint.project.GetSecretsRequest
+	33, // 63: waypoint.project.ProjectService.GetSecrets:input_type -> waypoint.project.GetSecretsRequest
+	35, // 64: waypoint.project.ProjectService.UpdateSecrets:input_type -> waypoint.project.UpdateSecretsRequest
+	37, // 65: waypoint.project.ProjectService.ChangeSecrets:input_type -> waypoint.project.ChangeSecretsRequest
+	19, // 66: waypoint.project.ProjectService.ApplyProject:output_type -> waypoint.project.ApplyProjectResponse
+	21, // 67: waypoint.project.ProjectService.GetProject:output_type -> waypoint.project.GetProjectResponse
+	22, // 68: waypoint.project.ProjectService.GetFiles:output_type -> waypoint.project.GetFilesResponse
+	24, // 69: waypoint.project.ProjectService.ListProjects:output_type -> waypoint.project.ListProjectsResponse
+	26, // 70: waypoint.project.ProjectService.DestroyProject:output_type -> waypoint.project.DestroyProjectResponse
+	30, // 71: waypoint.project.ProjectService.DestroyApp:output_type -> waypoint.project.DestroyAppResponse
+	28, // 72: waypoint.project.ProjectService.Allow:output_type -> waypoint.project.AllowResponse
+	32, // 73: waypoint.project.ProjectService.ListWorkspaces:output_type -> waypoint.project.ListWorkspacesResponse
+	34, // 74: waypoint.project.ProjectService.ListSecrets:output_type -> waypoint.project.GetSecretsResponse
+	34, // 75: waypoint.project.ProjectService.GetSecrets:output_type -> waypoint.project.GetSecretsResponse
+	36, // 76: waypoint.project.ProjectService.UpdateSecrets:output_type -> waypoint.project.UpdateSecretsResponse
+	38, // 77: waypoint.project.ProjectService.ChangeSecrets:output_type -> waypoint.project.ChangeSecretsResponse
+	66, // [66:78] is the sub-list for method output_type
+	54, // [54:66] is the sub-list for method input_type
+	54, // [54:54] is the sub-list for extension type_name
+	54, // [54:54] is the sub-list for extension extendee
+	0,  // [0:54] is the sub-list for field type_name
 }
 
 func init() { file_api_projectpb_project_proto_init() }
@@ -3034,14 +3123,14 @@ func file_api_projectpb_project_proto_init() {
 	if File_api_projectpb_project_proto != nil {
 		return
 	}
-	file_api_projectpb_project_proto_msgTypes[16].OneofWrappers = []any{}
+	file_api_projectpb_project_proto_msgTypes[17].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_projectpb_project_proto_rawDesc), len(file_api_projectpb_project_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   40,
+			NumMessages:   41,
 			NumExtensions: 0,
 			NumServices:   1,
 		},
