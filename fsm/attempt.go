@@ -121,6 +121,7 @@ func endJob(o *op, row *jobpb.Job, to jobpb.State, failure string) {
 	state.Put(o.WriteTx, row)
 	announceJob(o, row)
 	dropSnapshotsOf(o, row)
+	dropEarlierBackups(o, row)
 	releaseCheckpointOf(o, row)
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"waypoint/api/checkpointpb"
 	"waypoint/api/clusterpb"
 	"waypoint/api/commandpb"
 	"waypoint/api/copiespb"
@@ -393,7 +394,7 @@ func (d drawer) copies() proto.Message {
 	v := d.m.copies(id)
 	fence := fenceOf("up", 1)
 	machines := pick(d, "machines", nil, []string{"m0"}, []string{"m1"})
-	switch pick(d, "copies", "provide", "provide", "report", "report", "confirmers", "advance", "snapshot", "placed", "move", "restore", "delete", "remove", "checkpoint") {
+	switch pick(d, "copies", "provide", "provide", "report", "report", "confirmers", "advance", "snapshot", "placed", "move", "restore", "delete", "remove", "checkpoint", "backup") {
 	case "provide":
 		return &commandpb.CopiesProvide{Id: id, Request: &copiespb.ProvideRequest{
 			Fence: fence, Name: id, Options: &copiespb.Options{Copies: pick[uint32](d, "copies", 1, 2)},
@@ -417,6 +418,12 @@ func (d drawer) copies() proto.Message {
 		return &commandpb.CopiesSnapshot{Request: &copiespb.TakeSnapshotRequest{Fence: fence, Id: id, Snapshot: snapshot}}
 	case "checkpoint":
 		return d.m.checkpointBy(pick(d, "job", "fork", "up"), d.id("c"), 1)
+	case "backup":
+		return pick[proto.Message](d, "step",
+			&commandpb.CheckpointSaveVolume{Fence: fence, Volume: &checkpointpb.Volume{Name: id}},
+			&commandpb.CheckpointFinish{Request: &checkpointpb.FinishRequest{Fence: fence}},
+			&commandpb.CheckpointsForget{Ids: []string{d.id("c")}},
+			&commandpb.VolumesLeaveOut{Request: &checkpointpb.LeaveOutRequest{Fence: fence, Volumes: []string{id}}})
 	case "placed":
 		return &commandpb.CopiesPlaced{Request: &copiespb.PlacedRequest{Fence: fence, Id: id, Generation: v.GetGeneration(), Node: "node"}}
 	case "move":
@@ -434,7 +441,8 @@ func (d drawer) copies() proto.Message {
 
 func (d drawer) setCopiesCaller(command *commandpb.Command) {
 	switch command.GetKind().(type) {
-	case *commandpb.Command_CopiesProvide, *commandpb.Command_CopiesSnapshot, *commandpb.Command_CopiesPlaced:
+	case *commandpb.Command_CopiesProvide, *commandpb.Command_CopiesSnapshot, *commandpb.Command_CopiesPlaced,
+		*commandpb.Command_CheckpointSaveVolume, *commandpb.Command_CheckpointFinish, *commandpb.Command_VolumesLeaveOut:
 		command.TokenId = commandpb.JobTokenID("up", 1)
 	case *commandpb.Command_CheckpointRecord:
 		command.TokenId = commandpb.JobTokenID(command.GetCheckpointRecord().GetFence().GetJobId(), 1)

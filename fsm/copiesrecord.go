@@ -97,7 +97,11 @@ func dropRecord(o *op, v *copiespb.Volume) {
 	}
 	row := proto.CloneOf(o.Project(v.GetProject()))
 	at := recordIndex(row, v)
-	if at >= 0 && row.Volumes[at].GetPlainSource() == "" && row.BackupsOf(v.GetWorkspace(), v.GetName()) == nil {
+	if at < 0 {
+		return
+	}
+	isInCheckpoint := len(o.CheckpointsWith(row.GetName(), row.Volumes[at])) > 0
+	if row.Volumes[at].GetPlainSource() == "" && row.BackupsOf(v.GetWorkspace(), v.GetName()) == nil && !isInCheckpoint {
 		row.Volumes = slices.Delete(row.Volumes, at, at+1)
 		state.Put(o.WriteTx, row)
 	}

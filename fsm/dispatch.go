@@ -193,6 +193,10 @@ func addCopiesKinds(k kinds) {
 	add(k, nodeVersion5, copiesAdvance, aboutCluster)
 	add(k, nodeVersion6, copiesDeleteSnapshots, aboutDeletedSnapshots)
 	add(k, nodeVersion6, checkpointRecord, aboutCallingJob)
+	add(k, nodeVersion6, checkpointSaveVolume, aboutCallingJob)
+	add(k, nodeVersion6, checkpointFinish, aboutCallingJob)
+	add(k, nodeVersion6, checkpointsForget, aboutCluster)
+	add(k, nodeVersion6, volumesLeaveOut, aboutCallingJob)
 }
 
 // add registers the functions for the kind of command whose message is of type M.

@@ -70,13 +70,15 @@ func forget(o *op, ref *apppb.Ref) error {
 	jobs := o.JobsOfProject(ref.GetProject())
 	for _, job := range jobs {
 		app := job.GetSpec().GetApp()
-		if !state.JobEnded(job) && (app == "" || !isOtherApp(app)) {
+		// A backup can begin at any time, so it is no obstacle. Its runner stops when the job is gone.
+		if !state.JobEnded(job) && !job.GetSpec().SavesCheckpoint() && (app == "" || !isOtherApp(app)) {
 			return errs.New(errs.Conflict, "job %s of project %q has not ended: cancel it first",
 				job.GetId(), ref.GetProject())
 		}
 	}
 	for _, job := range jobs {
 		if !isOtherApp(job.GetSpec().GetApp()) {
+			releaseCheckpointOf(o, job)
 			deleteJob(o, job)
 		}
 	}

@@ -153,6 +153,9 @@ func checkSpec(o *op, c *commandpb.JobSubmit) error {
 	if spec.IsPart() && o.active(nodeVersion5) {
 		return checkPart(o, spec)
 	}
+	if spec.BacksUpWorkspace() && o.active(nodeVersion6) {
+		return checkBackupJob(o, spec)
+	}
 	if spec.PlacesVolumes() && o.active(nodeVersion5) {
 		return o.leaderOnly()
 	}
@@ -249,7 +252,7 @@ func checkRunner(o *op, id string, job *jobpb.Job) error {
 	case !matchesTarget(runner, job.GetSpec().GetTarget()) && !(o.active(nodeVersion3) && o.RestoresHere(runner, job)):
 		return errs.New(errs.Conflict, "the job is not for runner %s", id)
 	case !job.GetSpec().NeedsSlot() && o.active(nodeVersion5):
-	case runner.GetSlots() > 0 && len(o.JobsWorkedOn(id)) >= int(runner.GetSlots()):
+	case runner.GetSlots() > 0 && o.SlotsInUse(id) >= int(runner.GetSlots()):
 		return errs.New(errs.Conflict, "runner %s has all the work it can take", id)
 	}
 	return nil

@@ -14,6 +14,9 @@ import (
 // checkPart refuses a part that the calling job could not do itself.
 func checkPart(o *op, spec *jobpb.Spec) error {
 	whole := o.caller.job.GetSpec()
+	if whole.BacksUpWorkspace() {
+		return checkSavingPart(o, spec)
+	}
 	allowed := &jobpb.Spec{
 		Operation: spec.GetOperation(),
 		Project:   whole.GetProject(),

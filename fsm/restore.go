@@ -111,6 +111,7 @@ func restoredProject(saved, current *projectpb.Project) *projectpb.Project {
 	row.AbandonedWorkspaces = current.GetAbandonedWorkspaces()
 	// The settings of backups come with deployments, and the store may have a newer password by now.
 	row.Backups = current.GetBackups()
+	row.LeftOutVolumes = current.GetLeftOutVolumes()
 	// As with tokens, nobody regains what an admin has taken away.
 	row.Allowances = current.GetAllowances()
 	// An older preview block might copy data without the command that anonymizes it.

@@ -154,10 +154,13 @@ func stopBackups(o *op, app *apppb.Ref) {
 // checkVolumeJob refuses a job about a volume without backups. Before node protocol 4, the job service
 // refuses all jobs about volumes.
 func checkVolumeJob(o *op, spec *jobpb.Spec) error {
-	switch {
-	case !spec.AboutVolume() || !o.active(nodeVersion4):
+	if !spec.AboutVolume() || !o.active(nodeVersion4) {
 		return nil
-	case o.Project(spec.GetProject()).BackupsOf(spec.GetWorkspace(), spec.GetVolume()) == nil:
+	}
+	switch b := o.VolumeBackups(spec.GetProject(), spec.GetWorkspace(), spec.GetVolume()); {
+	case b.IsDefault() && spec.GetOperation() == jobpb.Operation_OPERATION_VOLUME_BACKUP:
+		return errs.New(errs.Conflict, `volume %s is backed up with its workspace: run "waypoint backup now"`, spec.GetVolume())
+	case b == nil:
 		return errs.New(errs.NotFound,
 			"project %s has no backups of a volume %q in workspace %s: see \"waypoint volume list\"",
 			spec.GetProject(), spec.GetVolume(), spec.GetWorkspace())
@@ -177,8 +180,12 @@ func volumeReport(o *op, c *commandpb.VolumeReport) (*commandpb.Result, error) {
 	spec := job.GetSpec()
 	row := proto.CloneOf(o.Project(spec.GetProject()))
 	b := row.BackupsOf(spec.GetWorkspace(), spec.GetVolume())
-	if !spec.AboutVolume() || b == nil {
+	isDefault := o.VolumeBackups(spec.GetProject(), spec.GetWorkspace(), spec.GetVolume()).IsDefault()
+	if !spec.AboutVolume() || (b == nil && !isDefault) {
 		return nil, errs.New(errs.PermissionDenied, "only a job about a volume may do this")
+	}
+	if spec.BesideApps() && isDefault {
+		return unchanged(), nil // Checkpoints and the tests of whole sites make the status of these backups.
 	}
 	if spec.BesideApps() && b.GetStatus().GetSince().AsTime().After(job.GetAssignedAt().AsTime()) {
 		return unchanged(), nil // The settings have changed since the job began, so it may have used another store.

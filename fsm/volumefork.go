@@ -160,6 +160,7 @@ func volumesDrop(o *op, c *commandpb.VolumesDrop) (*commandpb.Result, error) {
 		row.Backups = slices.DeleteFunc(row.Backups, func(b *volumepb.Backups) bool {
 			return b.GetApp().GetWorkspace() == workspace
 		})
+		row.SetLeftOut(workspace, nil)
 		if spec.GetForce() && o.active(nodeVersion6) {
 			recordAbandoned(row, workspace)
 		}

@@ -32,3 +32,11 @@ func (x *Store) HasKey() bool { return x.GetAccessKeyId() != "" && x.GetSecretAc
 func MissingKey(store *Store) error {
 	return fmt.Errorf("there is no key for %s: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY where the job runs, or access_key_id and secret_access_key in the backup block", store.Location())
 }
+
+// UnresolvedFailure returns the failure of the last backup, or nil if a backup has succeeded since.
+func (x *Status) UnresolvedFailure() *Failure {
+	if x.GetBackupFailure().GetAt().AsTime().After(x.GetBackedUpAt().AsTime()) {
+		return x.GetBackupFailure()
+	}
+	return nil
+}

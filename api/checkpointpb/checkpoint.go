@@ -1,6 +1,10 @@
 package checkpointpb
 
-import "google.golang.org/protobuf/proto"
+import (
+	"google.golang.org/protobuf/proto"
+
+	"waypoint/api/backuppb"
+)
 
 // Volume returns the volume with a name, or nil.
 func (x *Checkpoint) Volume(name string) *Volume {
@@ -20,6 +24,21 @@ func (x *Checkpoint) Database(name string) *Database {
 		}
 	}
 	return nil
+}
+
+// Stores returns the repositories that have the checkpoint's volumes and databases.
+func (x *Checkpoint) Stores() (stores []*backuppb.Store) {
+	for _, v := range x.GetVolumes() {
+		if v.GetRepository() != nil {
+			stores = append(stores, v.GetRepository().GetStore())
+		}
+	}
+	for _, db := range x.GetDatabases() {
+		if db.GetRepository() != nil {
+			stores = append(stores, db.GetRepository().GetStore())
+		}
+	}
+	return stores
 }
 
 // WithoutSecrets returns a copy that lacks all sealed fields.

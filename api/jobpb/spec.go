@@ -50,6 +50,16 @@ func (x *Spec) HasParts() bool { return x.has(hasParts) }
 // IsPart reports whether the job does, on one machine, a part of a job that forks or destroys a workspace.
 func (x *Spec) IsPart() bool { return x.GetOperation() == Operation_OPERATION_WORKSPACE_PART }
 
+// BacksUpWorkspace reports whether the job takes a checkpoint of its workspace, and saves it in the cluster's bucket.
+func (x *Spec) BacksUpWorkspace() bool {
+	return x.GetOperation() == Operation_OPERATION_WORKSPACE_BACKUP
+}
+
+// SavesCheckpoint reports whether the job is such a backup, or a part of one. It then occupies no slot of its runner.
+func (x *Spec) SavesCheckpoint() bool {
+	return x.BacksUpWorkspace() || (x.IsPart() && x.GetCheckpoint().GetSave())
+}
+
 // AboutMachine reports whether the job moves the swarm's instances off a machine or onto it.
 func (x *Spec) AboutMachine() bool { return x.GetOperation() == Operation_OPERATION_MACHINE }
 

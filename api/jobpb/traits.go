@@ -48,6 +48,8 @@ var operationTraits = map[Operation]traits{
 	Operation_OPERATION_WORKSPACE_FORK:    hasParts | repeatable,
 	Operation_OPERATION_WORKSPACE_DESTROY: hasParts | repeatable | letsAppsSleep,
 	Operation_OPERATION_WORKSPACE_RESTORE: hasParts | repeatable,
+	// Deployments must not wait for a backup. It only excludes the jobs that use the same repositories.
+	Operation_OPERATION_WORKSPACE_BACKUP: hasParts | leavesInstances | needsNoSlot,
 	// The job that waits for a part has the workspace, and may have the last slot.
 	Operation_OPERATION_WORKSPACE_PART: leavesInstances | sharesWorkspace | needsNoSlot,
 }

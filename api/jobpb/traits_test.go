@@ -28,15 +28,15 @@ func TestReleasedOperationsKeepTheirTraits(t *testing.T) {
 		{"ReadsProjectFile", (*Spec).ReadsProjectFile, true, "build, deploy, release, up, init"},
 		{"IsRepeatable", (*Spec).IsRepeatable, true, "noop, build, workspace fork, workspace destroy"},
 		{"IsExclusive", (*Spec).IsExclusive, false, "noop, volume place, init, workspace part"},
-		{"NeedsSlot", (*Spec).NeedsSlot, false, "volume place, workspace part"},
+		{"NeedsSlot", (*Spec).NeedsSlot, false, "volume place, workspace part, workspace backup"},
 		{"ChangesInstances", (*Spec).ChangesInstances, false,
-			"noop, build, volume backup, volume test, volume place, init, workspace part"},
+			"noop, build, volume backup, volume test, volume place, init, workspace part, workspace backup"},
 		{"NeedsAppsAwake", (*Spec).NeedsAppsAwake, false,
-			"noop, build, destroy, volume backup, volume test, database repair, volume place, init, workspace destroy, workspace part"},
+			"noop, build, destroy, volume backup, volume test, database repair, volume place, init, workspace destroy, workspace part, workspace backup"},
 		{"AboutDatabase", (*Spec).AboutDatabase, true, "database restore, database destroy, database replace, database repair"},
 		{"AboutVolume", (*Spec).AboutVolume, true, "volume backup, volume test, volume restore"},
 		{"BesideApps", (*Spec).BesideApps, true, "volume backup, volume test"},
-		{"HasParts", (*Spec).HasParts, true, "workspace fork, workspace destroy"},
+		{"HasParts", (*Spec).HasParts, true, "workspace fork, workspace destroy, workspace backup"},
 	} {
 		var verbs []string
 		for _, number := range slices.Sorted(maps.Keys(Operation_name)) {

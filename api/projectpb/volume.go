@@ -1,6 +1,8 @@
 package projectpb
 
 import (
+	"slices"
+
 	"waypoint/api/deploymentpb"
 	"waypoint/api/volumepb"
 )
@@ -23,4 +25,29 @@ func (x *Project) BackupsOf(workspace, name string) *volumepb.Backups {
 		}
 	}
 	return nil
+}
+
+// LeftOut returns the names of a workspace's volumes that say "backup = false".
+func (x *Project) LeftOut(workspace string) (names []string) {
+	for _, v := range x.GetLeftOutVolumes() {
+		if v.GetWorkspace() == workspace {
+			names = append(names, v.GetName())
+		}
+	}
+	return names
+}
+
+// LeavesOut reports whether a volume says "backup = false".
+func (x *Project) LeavesOut(workspace, name string) bool {
+	return slices.Contains(x.LeftOut(workspace), name)
+}
+
+// SetLeftOut replaces what LeftOut returns for a workspace.
+func (x *Project) SetLeftOut(workspace string, names []string) {
+	x.LeftOutVolumes = slices.DeleteFunc(x.LeftOutVolumes, func(v *deploymentpb.Volume) bool {
+		return v.GetWorkspace() == workspace
+	})
+	for _, name := range names {
+		x.LeftOutVolumes = append(x.LeftOutVolumes, &deploymentpb.Volume{Workspace: workspace, Name: name})
+	}
 }

@@ -7,6 +7,7 @@ import (
 	"waypoint/api/checkpointpb"
 	"waypoint/api/databasepb"
 	"waypoint/api/jobpb"
+	"waypoint/fsm/state/handover"
 )
 
 func checkpointTable() *table[*checkpointpb.Checkpoint] {
@@ -52,6 +53,23 @@ func (tx *Tx) CheckpointOf(job *jobpb.Job) *checkpointpb.Checkpoint {
 	return nil
 }
 
+// CheckpointSavedBy returns the checkpoint that a backup, or a part of one, is still saving. It returns nil for other jobs.
+func (tx *Tx) CheckpointSavedBy(job *jobpb.Job) *checkpointpb.Checkpoint {
+	c := tx.CheckpointOf(job)
+	if job.GetSpec().IsPart() {
+		c = tx.Checkpoint(job.GetSpec().GetCheckpoint().GetId())
+	}
+	if !tx.WholeOf(job).BacksUpWorkspace() || c.GetSavedAt() != nil {
+		return nil
+	}
+	return c
+}
+
+// HasSnapshotOf reports whether a volume with copies still has the snapshot that a checkpoint names.
+func (tx *Tx) HasSnapshotOf(v *checkpointpb.Volume) bool {
+	return handover.FindSnapshot(tx.Copies(v.GetId()), v.GetSnapshotId()).GetRound() != nil
+}
+
 // CheckpointSource returns the workspace of which a job may take checkpoints, or "".
 func CheckpointSource(spec *jobpb.Spec) string {
 	switch spec.GetOperation() {
@@ -93,4 +111,19 @@ func (tx *Tx) DraftCheckpoint(project, workspace string) *checkpointpb.Checkpoin
 		}
 	}
 	return c
+}
+
+// eachSealedOfCheckpoint is the part of eachSealed for a checkpoint.
+func eachSealedOfCheckpoint(c *checkpointpb.Checkpoint, each func(sealed *[]byte, aad []byte)) {
+	for _, v := range c.GetVolumes() {
+		if repository := v.GetRepository(); repository != nil {
+			each(&repository.Sealed, RepositoryAAD(c.GetId()))
+		}
+	}
+	for _, db := range c.GetDatabases() {
+		if record := db.GetRecord(); record != nil {
+			each(&record.Sealed, DatabaseAAD(record.GetId()))
+		}
+	}
+	eachSealedOfSettings(c, each)
 }

@@ -89,10 +89,18 @@ func (k key) operation(spec *jobpb.Spec, state jobpb.State) key {
 
 // excludes reports whether two jobs of one project and workspace have an app or a volume in common.
 func excludes(a, b *jobpb.Spec) bool {
+	if a.BacksUpWorkspace() || b.BacksUpWorkspace() {
+		return usesRepositories(a) && usesRepositories(b)
+	}
 	if a.BesideApps() || b.BesideApps() {
 		return a.AboutVolume() && b.AboutVolume() && a.GetVolume() == b.GetVolume()
 	}
 	return a.GetApp() == "" || b.GetApp() == "" || a.GetApp() == b.GetApp()
+}
+
+// usesRepositories reports whether a job reads or writes the backups of its workspace's volumes.
+func usesRepositories(spec *jobpb.Spec) bool {
+	return spec.BacksUpWorkspace() || spec.RestoresWorkspace() || spec.AboutVolume()
 }
 
 // JobFilter selects jobs. Unset fields match all.
@@ -216,6 +224,11 @@ func (tx *Tx) JobsOfProject(project string) []*jobpb.Job {
 // JobsWorkedOn lists the running jobs of a runner.
 func (tx *Tx) JobsWorkedOn(runnerID string) []*jobpb.Job {
 	return slices.Collect(tx.tables.jobs.ascend(tx, "working", key{}.str(runnerID)))
+}
+
+// SlotsInUse returns how many slots of a runner its running jobs occupy.
+func (tx *Tx) SlotsInUse(runnerID string) int {
+	return len(slices.DeleteFunc(tx.JobsWorkedOn(runnerID), func(j *jobpb.Job) bool { return j.GetSpec().SavesCheckpoint() }))
 }
 
 // JobsEndedBeyond skips the keep jobs that ended last, and lists at most limit of the jobs that ended earlier.

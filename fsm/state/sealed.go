@@ -8,6 +8,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"waypoint/api/bucketpb"
+	"waypoint/api/checkpointpb"
 	"waypoint/api/commandpb"
 	"waypoint/api/configpb"
 	"waypoint/api/databasepb"
@@ -30,7 +31,7 @@ func (tx *Tx) Sealed() iter.Seq2[[]byte, []byte] {
 		t := tx.tables
 		withSealedValues := []rows{
 			t.secrets, t.authority, t.projects, t.config, t.jobs, t.outputs, t.recipes, t.bucket,
-			t.certificates, t.urlSettings, t.databases, t.sites, t.targets, t.generated,
+			t.certificates, t.urlSettings, t.databases, t.sites, t.targets, t.generated, t.checkpoints,
 		}
 		for _, table := range withSealedValues {
 			for row := range table.every(tx) {
@@ -63,6 +64,7 @@ func (w *WriteTx) Reseal(values map[string][]byte) {
 	reseal(w, w.tables.sites, values)
 	reseal(w, w.tables.targets, values)
 	reseal(w, w.tables.generated, values)
+	reseal(w, w.tables.checkpoints, values)
 }
 
 func reseal[M Row](w *WriteTx, t *table[M], values map[string][]byte) {
@@ -139,6 +141,8 @@ func eachSealed(row proto.Message, fn func(aad, sealed []byte) []byte) {
 		for _, v := range row.GetValues() {
 			each(&v.Sealed, GeneratedSecretAAD(row.GetProject(), row.GetWorkspace()))
 		}
+	case *checkpointpb.Checkpoint:
+		eachSealedOfCheckpoint(row, each)
 	case *recipepb.Recipe:
 		each(&row.Sealed, RecipeAAD(row.GetId()))
 	case *jobpb.Output:

@@ -52,6 +52,8 @@ func Understands(runner *runnerpb.Runner, spec *jobpb.Spec) bool {
 // FirstRelease returns the first release whose runners can run a job, such as "0.2".
 func FirstRelease(spec *jobpb.Spec) string {
 	switch {
+	case spec.GetOperation() >= jobpb.Operation_OPERATION_WORKSPACE_BACKUP, spec.GetCheckpoint() != nil:
+		return "0.4"
 	case spec.GetSkipBuild(), spec.GetFilesVersion() != 0:
 		return "0.3"
 	case spec.GetOperation() <= jobpb.Operation_OPERATION_SWARM:
@@ -161,7 +163,7 @@ func (tx *Tx) MissingProblem(p *projectpb.Project, v *deploymentpb.Volume) strin
 	for _, app := range p.GetApps() {
 		ref := &apppb.Ref{Project: p.GetName(), App: app.GetName(), Workspace: v.GetWorkspace()}
 		if slices.ContainsFunc(tx.Deployments(ref, false, 0), writes) {
-			return missingText(v, p.BackupsOf(v.GetWorkspace(), v.GetName()))
+			return missingText(v, tx.VolumeBackups(p.GetName(), v.GetWorkspace(), v.GetName()))
 		}
 	}
 	return ""

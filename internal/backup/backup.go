@@ -1,5 +1,6 @@
 // Package backup says when the backups of a volume or a database need attention, so that the command
-// line, the web UI and the metrics agree. It also checks how users name stores. It does not know how backups are made.
+// line, the web UI and the metrics agree. It also checks how users name stores, and says which checkpoints
+// are kept. It does not know how backups are made.
 package backup
 
 import (
@@ -13,6 +14,10 @@ import (
 )
 
 const (
+	// Every is the time between the backups of a workspace to the cluster's bucket, and between manifests.
+	Every = time.Hour
+	// EveryWithoutData is that time for a workspace that only has apps.
+	EveryWithoutData = day
 	// TestEvery is the time between restore tests. The first test follows the first backup.
 	TestEvery = 7 * day
 

@@ -28,12 +28,14 @@ type capacity struct {
 func freeSlots(tx *state.Tx, running []*jobpb.Job, assigning map[string]assignment) capacity {
 	busy := make(map[string]int)
 	for _, job := range running {
-		if assigning[job.GetId()].job == nil {
+		if assigning[job.GetId()].job == nil && !job.GetSpec().SavesCheckpoint() {
 			busy[job.GetRunnerId()]++
 		}
 	}
 	for _, a := range assigning {
-		busy[a.runner]++
+		if !a.job.GetSpec().SavesCheckpoint() {
+			busy[a.runner]++
+		}
 	}
 	c := capacity{tx: tx, free: make(map[string]int)}
 	c.expectsParts = slices.ContainsFunc(running, func(job *jobpb.Job) bool { return job.GetSpec().HasParts() })
@@ -83,11 +85,11 @@ func assign(
 // assignWithoutSlots selects runners for the queued jobs that need no free slot. A runner is passed over if its
 // machine or its server's is down, although it is still attached.
 func assignWithoutSlots(c capacity, assigning map[string]assignment) (selected []assignment) {
-	if !c.tx.HasCopies() && !c.expectsParts {
+	if !c.tx.HasCopies() && !c.expectsParts && c.tx.Bucket() == nil {
 		return nil
 	}
 	for job := range c.tx.QueuedJobs() {
-		if job.GetSpec().NeedsSlot() || assigning[job.GetId()].job != nil {
+		if job.GetSpec().NeedsSlot() || assigning[job.GetId()].job != nil || isBlocked(c.tx, job) {
 			continue
 		}
 		able := slices.DeleteFunc(slices.Clone(c.runners), func(r *runnerpb.Runner) bool {
@@ -100,6 +102,14 @@ func assignWithoutSlots(c capacity, assigning map[string]assignment) (selected [
 		}
 	}
 	return selected
+}
+
+// isBlocked reports whether a job must wait for one that runs.
+func isBlocked(tx *state.Tx, job *jobpb.Job) bool {
+	for range tx.Blocking(job.GetSpec()) {
+		return true
+	}
+	return false
 }
 
 // isCutOff reports whether the machine of a runner, or that of its home node, is down.

@@ -35,6 +35,12 @@ func (ops operations) add(spec *jobpb.Spec) bool {
 	}
 	apps := scope{project: spec.GetProject(), workspace: spec.GetWorkspace()}
 	volumes := scope{project: spec.GetProject(), workspace: spec.GetWorkspace(), volumes: true}
+	if spec.BacksUpWorkspace() {
+		return ops.take(volumes, "")
+	}
+	if spec.RestoresWorkspace() && ops[volumes][""] {
+		return false // A backup of the workspace runs.
+	}
 	// The job takes its app even if its volume is not free, so that newer jobs do not overtake it.
 	volumeFree := !spec.AboutVolume() || ops.take(volumes, spec.GetVolume())
 	appFree := spec.BesideApps() || ops.take(apps, spec.GetApp())

@@ -111,7 +111,7 @@ func waitingForRunner(tx *state.Tx, job *jobpb.Job) string {
 func waitingForSlot(tx *state.Tx, runners []*runnerpb.Runner, job *jobpb.Job) string {
 	hasReserved := false
 	for _, r := range runners {
-		free := slots(r) - len(tx.JobsWorkedOn(r.GetId()))
+		free := slots(r) - tx.SlotsInUse(r.GetId())
 		if free > reservedSlots(tx, r, job) {
 			return ""
 		}

@@ -1,0 +1,28 @@
+package jobs_test
+
+import (
+	"testing"
+
+	"waypoint/api/apppb"
+	"waypoint/api/bucketpb"
+	"waypoint/api/commandpb"
+	"waypoint/api/jobpb"
+	"waypoint/api/runnerpb"
+	"waypoint/rpc/rpctest"
+	"waypoint/version"
+)
+
+func TestABackupKeepsOnlyOtherBackupsWaiting(t *testing.T) {
+	b := newShop(t)
+	rpctest.Put(b.Fixture, &bucketpb.Settings{Folder: "f"})
+	rpctest.Put(b.Fixture, &commandpb.Counters{App: &apppb.Ref{Project: "shop", App: "web", Workspace: "default"}})
+	b.attach("only", func(r *runnerpb.Runner) { r.Slots, r.Build = 1, version.Build() })
+	b.term(nil)
+	backup := &jobpb.Spec{Operation: jobpb.Operation_OPERATION_WORKSPACE_BACKUP, Project: "shop", Workspace: "default"}
+	first := b.running(b.submitSpec(backup))
+	second := b.submitSpec(backup)
+	b.running(b.submitSpec(operation("", nil)))
+	b.mustBeQueued(second)
+	b.finish(first)
+	b.running(second)
+}

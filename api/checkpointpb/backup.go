@@ -1,0 +1,22 @@
+package checkpointpb
+
+import "strings"
+
+// Trouble says why users cannot rely on the backups of the workspace, or returns "".
+func (x *WorkspaceStatus) Trouble() string {
+	if x.GetProblem() == "" && x.GetCovered() && x.GetRestorableTo() == nil {
+		return "it has no complete backup yet"
+	}
+	return x.GetProblem()
+}
+
+// Notes returns sentences about the limits of the workspace's backups.
+func (x *WorkspaceStatus) Notes() (notes []string) {
+	if len(x.GetLeftOut()) > 0 {
+		notes = append(notes, "Left out: "+strings.Join(x.GetLeftOut(), "; ")+".")
+	}
+	if len(x.GetInexact()) > 0 {
+		notes = append(notes, "Not of one instant: "+strings.Join(x.GetInexact(), "; ")+".")
+	}
+	return notes
+}

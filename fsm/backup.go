@@ -1,0 +1,222 @@
+package fsm
+
+import (
+	"cmp"
+	"slices"
+
+	"google.golang.org/protobuf/proto"
+
+	"waypoint/api/checkpointpb"
+	"waypoint/api/commandpb"
+	"waypoint/api/jobpb"
+	"waypoint/errs"
+	"waypoint/fsm/state"
+	"waypoint/internal/backup"
+)
+
+// This file has the state machine's part in saving checkpoints in the cluster's bucket.
+
+// checkBackupJob refuses the backup of a workspace that cannot have one now.
+func checkBackupJob(o *op, spec *jobpb.Spec) error {
+	if spec.GetApp() != "" || spec.GetVolume() != "" || spec.GetCheckpoint() != nil {
+		return errs.New(errs.Invalid, "a backup is of a whole workspace: leave out the app, the volume and the checkpoint")
+	}
+	// A restore runs the images of a checkpoint as root, and the job's key can delete the volumes' backups.
+	if o.hasLimitedToken() && spec.GetTarget().GetRunnerId() != "" {
+		return errs.New(errs.PermissionDenied, "a limited token cannot back up a workspace on a runner of its choice: "+
+			`ask an admin to start "waypoint runner agent"`)
+	}
+	if obstacle := o.SavingObstacle(spec.GetProject(), spec.GetWorkspace()); obstacle != "" {
+		return errs.New(errs.Conflict, "%s", obstacle)
+	}
+	if o.WorkspaceContents(spec.GetProject(), spec.GetWorkspace()).IsEmpty() {
+		return errs.New(errs.NotFound, `project %s has no workspace %s: see "waypoint workspace list"`,
+			spec.GetProject(), spec.GetWorkspace())
+	}
+	return nil
+}
+
+// checkSavingPart refuses a part of a backup, unless it saves a volume of the calling job's checkpoint.
+func checkSavingPart(o *op, spec *jobpb.Spec) error {
+	c := o.CheckpointSavedBy(o.caller.job)
+	allowed := &jobpb.Spec{
+		Operation:  spec.GetOperation(),
+		Project:    c.GetProject(),
+		Workspace:  c.GetWorkspace(),
+		Target:     spec.GetTarget(),
+		PartOf:     spec.GetPartOf(),
+		Volume:     spec.GetVolume(),
+		Checkpoint: &jobpb.CheckpointWork{Id: c.GetId(), Save: true},
+	}
+	if c.Volume(spec.GetVolume()) == nil || !proto.Equal(spec, allowed) {
+		return errs.New(errs.PermissionDenied, "a part of a backup only saves a volume of that backup's checkpoint")
+	}
+	return o.checkFence(spec.GetPartOf())
+}
+
+// checkpointSaveVolume records restic's snapshot of a volume.
+func checkpointSaveVolume(o *op, c *commandpb.CheckpointSaveVolume) (*commandpb.Result, error) {
+	if err := o.checkFence(c.GetFence()); err != nil {
+		return nil, err
+	}
+	saved := c.GetVolume()
+	row := proto.CloneOf(o.CheckpointSavedBy(o.caller.job))
+	v := row.Volume(saved.GetName())
+	if v == nil {
+		return nil, errs.New(errs.Conflict, "the job saves no checkpoint with a volume %q", saved.GetName())
+	}
+	if v.GetId() != "" && !o.HasSnapshotOf(v) {
+		return nil, errs.New(errs.Conflict, "volume %s has lost its snapshot during the backup: try again", v.GetName())
+	}
+	v.Repository = saved.GetRepository()
+	v.BackupId = saved.GetBackupId()
+	v.Bytes = saved.GetBytes()
+	v.ToolImage = saved.GetToolImage()
+	state.Put(o.WriteTx, row)
+	return done(row.GetId()), nil
+}
+
+// checkpointFinish marks the calling job's checkpoint as saved, unless it lacks a part.
+func checkpointFinish(o *op, c *commandpb.CheckpointFinish) (*commandpb.Result, error) {
+	spec, err := o.callingJob(jobpb.Operation_OPERATION_WORKSPACE_BACKUP)
+	if err != nil {
+		return nil, err
+	}
+	if err := cmp.Or(o.checkFence(c.GetRequest().GetFence()), checkBackupJob(o, spec)); err != nil {
+		return nil, err
+	}
+	row := proto.CloneOf(o.CheckpointSavedBy(o.caller.job))
+	switch {
+	case row == nil:
+		return nil, errs.New(errs.Conflict, "the job has no checkpoint to save")
+	case o.Bucket().GetCreatedAt().AsTime().After(o.caller.job.GetAssignedAt().AsTime()):
+		return nil, errs.New(errs.Conflict, "the cluster has got another bucket during the backup: try again")
+	}
+	row.LeftOut = append(o.LeftOut(row), c.GetRequest().GetMissingImages()...)
+	row.LacksImages = len(c.GetRequest().GetMissingImages()) > 0
+	if err := cmp.Or(finishVolumes(o, row), finishDatabases(o, row)); err != nil {
+		return nil, err
+	}
+	row.Images = c.GetRequest().GetImages()
+	row.Folder = o.Bucket().GetFolder()
+	row.SavedAt = o.now
+	state.Put(o.WriteTx, row)
+	thinCheckpoints(o, row.GetProject(), row.GetWorkspace())
+	return done(row.GetId()), nil
+}
+
+// finishVolumes refuses a checkpoint that lacks the files of a volume. It drops the unused volumes that were out of reach.
+func finishVolumes(o *op, row *checkpointpb.Checkpoint) error {
+	var kept []*checkpointpb.Volume
+	for _, v := range row.GetVolumes() {
+		switch {
+		case v.GetBackupId() != "" || o.Project(row.GetProject()).LeavesOut(row.GetWorkspace(), v.GetName()):
+			kept = append(kept, v)
+		case o.IsUnusedPlain(row, v.GetName()):
+			row.LeftOut = append(row.LeftOut, "volume "+v.GetName()+" (no app writes to it, and its machine has no runner)")
+		default:
+			return errs.New(errs.Conflict, "volume %s was not saved: try again", v.GetName())
+		}
+	}
+	row.Volumes = kept
+	return nil
+}
+
+// finishDatabases notes the repositories of a checkpoint's databases. Each must have had a full backup at the time.
+func finishDatabases(o *op, row *checkpointpb.Checkpoint) error {
+	for _, db := range row.GetDatabases() {
+		spec := db.GetRecord().GetSpec()
+		switch {
+		case spec.GetLeftOut():
+			continue
+		case spec.Location() == "" || db.GetRecord().GetBackups().GetFullAt() == nil:
+			return errs.New(errs.Conflict, "database %s had no full backup in a bucket yet: try again", db.GetName())
+		case spec.Location() != o.Database(db.GetRecord().GetId()).GetSpec().Location():
+			return errs.New(errs.Conflict, "the backups of database %s have moved meanwhile: try again", db.GetName())
+		}
+		db.Repository = &checkpointpb.Repository{Store: spec.GetStore()}
+	}
+	return nil
+}
+
+// thinCheckpoints deletes the surplus checkpoints of a workspace. Later backups delete restic's snapshots of them.
+func thinCheckpoints(o *op, project, workspace string) {
+	saved := slices.DeleteFunc(o.Checkpoints(project, workspace), func(c *checkpointpb.Checkpoint) bool {
+		return c.GetSavedAt() == nil
+	})
+	for _, c := range backup.Thin(saved, o.Bucket().GetManifestCheckpoints(), o.CheckpointRetention(project, workspace)) {
+		if !o.RestoreNeeds(c) {
+			deleteCheckpoint(o, c)
+		}
+	}
+}
+
+// checkpointsForget deletes saved checkpoints at a user's request.
+func checkpointsForget(o *op, c *commandpb.CheckpointsForget) (*commandpb.Result, error) {
+	for _, id := range c.GetIds() {
+		if err := checkForgettable(o, id, c.GetIds()); err != nil {
+			return nil, err
+		}
+	}
+	for _, id := range slices.Compact(slices.Sorted(slices.Values(c.GetIds()))) {
+		deleteCheckpoint(o, o.Checkpoint(id))
+	}
+	return done(), nil
+}
+
+// checkForgettable refuses to forget a checkpoint that is needed. All has the IDs that are forgotten with it.
+func checkForgettable(o *op, id string, all []string) error {
+	c := o.Checkpoint(id)
+	if c.GetSavedAt() == nil {
+		return errs.New(errs.NotFound, `there is no backup %q: see "waypoint backup list"`, id)
+	}
+	b := o.WorkspaceBackup(c.GetProject(), c.GetWorkspace())
+	staysBehind := func(other *checkpointpb.Checkpoint) bool {
+		return other.GetTakenAt().AsTime().Before(c.GetTakenAt().AsTime()) && !slices.Contains(all, other.GetId())
+	}
+	switch {
+	case o.RestoreNeeds(c):
+		return errs.New(errs.Conflict, "a restore needs backup %s: finish that first", id)
+	case b.Covered && (c == b.Saved || c == b.Restorable):
+		return errs.New(errs.Conflict, `backup %s is the newest of its workspace: run "waypoint backup now" first`, id)
+	case c.GetSettings() != nil && slices.ContainsFunc(o.Checkpoints(c.GetProject(), c.GetWorkspace()), staysBehind):
+		return errs.New(errs.Conflict, "backup %s has the secrets of a destroyed workspace, "+
+			"which its older backups need: forget those too", id)
+	}
+	return nil
+}
+
+// volumesLeaveOut records which volumes of the calling job's workspace say "backup = false".
+func volumesLeaveOut(o *op, c *commandpb.VolumesLeaveOut) (*commandpb.Result, error) {
+	spec := o.caller.job.GetSpec()
+	if err := o.checkFence(c.GetRequest().GetFence()); err != nil {
+		return nil, err
+	}
+	if !spec.Deploys() {
+		return nil, errs.New(errs.PermissionDenied, "only a job that deploys leaves volumes out of the backups")
+	}
+	row := proto.CloneOf(o.Project(spec.GetProject()))
+	row.SetLeftOut(spec.GetWorkspace(), c.GetRequest().GetVolumes())
+	if len(row.GetLeftOutVolumes()) > maxVolumes {
+		return nil, errs.New(errs.Exhausted, "project %q may leave out at most %d volumes", row.GetName(), maxVolumes)
+	}
+	state.Put(o.WriteTx, row)
+	return done(), nil
+}
+
+// dropEarlierBackups keeps hourly backups from filling the list of jobs. When a backup has ended, it deletes the earlier
+// scheduled ones of the workspace, and all parts but those that explain its failure.
+func dropEarlierBackups(o *op, ended *jobpb.Job) {
+	if !ended.GetSpec().BacksUpWorkspace() {
+		return
+	}
+	for _, job := range o.JobsOfProject(ended.GetSpec().GetProject()) {
+		spec := job.GetSpec()
+		isRoutine := spec.SavesCheckpoint() && (spec.IsPart() || job.GetCreatedBy() == "")
+		isOwnFailure := spec.GetPartOf().GetJobId() == ended.GetId() && job.GetState() == jobpb.State_STATE_FAILED
+		isEarlier := spec.GetWorkspace() == ended.GetSpec().GetWorkspace() && job.GetId() != ended.GetId()
+		if isRoutine && isEarlier && !isOwnFailure && state.JobEnded(job) {
+			deleteJob(o, job)
+		}
+	}
+}

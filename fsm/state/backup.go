@@ -1,0 +1,258 @@
+package state
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"waypoint/api/apppb"
+	"waypoint/api/backuppb"
+	"waypoint/api/checkpointpb"
+	"waypoint/api/jobpb"
+	"waypoint/api/runnerpb"
+	"waypoint/internal/backup"
+)
+
+// This file derives from checkpoints and jobs how the backups of workspaces to the cluster's bucket are going.
+
+// WorkspaceBackup is the state of a workspace's backups.
+type WorkspaceBackup struct {
+	Draft      *checkpointpb.Checkpoint // what the workspace has now
+	Saved      *checkpointpb.Checkpoint // its newest saved checkpoint, or nil
+	Restorable *checkpointpb.Checkpoint // the checkpoint that the newest manifest names, or nil
+	Status     *backuppb.Status         // about Saved
+	Every      time.Duration
+	Covered    bool // the workspace has something that a backup saves
+	Changed    bool // it has releases or data that Saved lacks
+}
+
+// WorkspaceBackups lists the workspaces of a project, or of all projects for "", without forks and previews.
+func (tx *Tx) WorkspaceBackups(project string) (list []*WorkspaceBackup) {
+	for _, p := range tx.Projects() {
+		if project != "" && p.GetName() != project {
+			continue
+		}
+		var workspaces []string
+		for _, counters := range tx.ProjectCounters(p.GetName()) {
+			workspaces = append(workspaces, counters.GetApp().GetWorkspace())
+		}
+		for _, v := range p.GetVolumes() {
+			workspaces = append(workspaces, v.GetWorkspace())
+		}
+		for _, db := range tx.Databases(&apppb.Ref{Project: p.GetName()}) {
+			workspaces = append(workspaces, db.GetApp().GetWorkspace())
+		}
+		slices.Sort(workspaces)
+		for _, workspace := range slices.Compact(workspaces) {
+			if tx.SeesWorkspace(p.GetName(), workspace) && !tx.IsDisposable(p.GetName(), workspace) {
+				list = append(list, tx.WorkspaceBackup(p.GetName(), workspace))
+			}
+		}
+	}
+	return list
+}
+
+// WorkspaceBackup returns the state of one workspace's backups.
+func (tx *Tx) WorkspaceBackup(project, workspace string) *WorkspaceBackup {
+	b := &WorkspaceBackup{Draft: tx.DraftCheckpoint(project, workspace), Every: backup.Every}
+	for _, c := range tx.OwnCheckpoints(project, workspace) {
+		b.Saved = c
+		if slices.Contains(tx.Bucket().GetManifestCheckpoints(), c.GetId()) {
+			b.Restorable = c
+		}
+	}
+	created := tx.creationOfData(b.Draft)
+	if len(created) == 0 {
+		b.Every = backup.EveryWithoutData
+		for _, app := range b.Draft.GetApps() {
+			if app.GetHasRecipe() {
+				created = append(created, tx.Deployment(app.GetDeploymentId()).GetCreatedAt().AsTime())
+			}
+		}
+	}
+	b.Covered = len(created) > 0
+	b.Changed = b.Covered && tx.hasUnsaved(b.Draft, b.Saved)
+	b.Status = &backuppb.Status{Since: tx.backupsBegan(), BackedUpAt: b.Saved.GetTakenAt()}
+	slices.SortFunc(created, time.Time.Compare)
+	if b.Covered && created[0].After(b.Status.GetSince().AsTime()) {
+		b.Status.Since = timestamppb.New(created[0])
+	}
+	if tx.Bucket() != nil {
+		b.Status.BackupFailure = tx.lastBackupFailure(project, workspace)
+	}
+	return b
+}
+
+// OwnCheckpoints lists the saved checkpoints of a workspace, oldest first, without those of a destroyed workspace or
+// project of the same name.
+func (tx *Tx) OwnCheckpoints(project, workspace string) (list []*checkpointpb.Checkpoint) {
+	generation := tx.Predecessor(project).NextGeneration()
+	for _, c := range tx.Checkpoints(project, workspace) {
+		switch {
+		case c.GetSettings() != nil:
+			list = nil
+		case c.GetSavedAt() != nil && c.GetProjectGeneration() == generation:
+			list = append(list, c)
+		}
+	}
+	return list
+}
+
+// backupsBegan returns since when the cluster writes to its folder in the bucket.
+func (tx *Tx) backupsBegan() *timestamppb.Timestamp {
+	return cmp.Or(tx.Bucket().GetRestore().GetEndedAt(), tx.Bucket().GetCreatedAt())
+}
+
+// creationOfData returns when each volume and database of a draft was made, unless it is left out.
+func (tx *Tx) creationOfData(draft *checkpointpb.Checkpoint) (times []time.Time) {
+	p := tx.Project(draft.GetProject())
+	for _, v := range draft.GetVolumes() {
+		if !p.LeavesOut(draft.GetWorkspace(), v.GetName()) {
+			times = append(times, p.Volume(draft.GetWorkspace(), v.GetName()).GetCreatedAt().AsTime())
+		}
+	}
+	for _, db := range draft.GetDatabases() {
+		if !db.GetRecord().GetSpec().GetLeftOut() {
+			times = append(times, db.GetRecord().GetCreatedAt().AsTime())
+		}
+	}
+	return times
+}
+
+// hasUnsaved reports whether a draft has releases or data that the cluster's folder lacks. New volumes come with
+// releases.
+func (tx *Tx) hasUnsaved(draft, saved *checkpointpb.Checkpoint) bool {
+	isNewRelease := func(app *checkpointpb.App) bool {
+		return !slices.ContainsFunc(saved.GetApps(), func(old *checkpointpb.App) bool { return proto.Equal(old, app) })
+	}
+	isNewDatabase := func(db *checkpointpb.Database) bool {
+		old := saved.Database(db.GetName()).GetRecord()
+		return old.GetId() != db.GetRecord().GetId() || old.GetSpec().Location() != db.GetRecord().GetSpec().Location()
+	}
+	isNoLongerLeftOut := func(v *checkpointpb.Volume) bool {
+		return v.GetRepository() == nil && !tx.Project(draft.GetProject()).LeavesOut(draft.GetWorkspace(), v.GetName())
+	}
+	return saved.GetFolder() != tx.Bucket().GetFolder() ||
+		slices.ContainsFunc(draft.GetApps(), isNewRelease) ||
+		slices.ContainsFunc(draft.GetDatabases(), isNewDatabase) ||
+		slices.ContainsFunc(saved.GetVolumes(), isNoLongerLeftOut)
+}
+
+// lastBackupFailure returns why the last backup of a workspace has not succeeded, or nil.
+func (tx *Tx) lastBackupFailure(project, workspace string) *backuppb.Failure {
+	var last *jobpb.Job
+	for _, job := range tx.JobsOfProject(project) {
+		isBackup := job.GetSpec().BacksUpWorkspace() && job.GetSpec().GetWorkspace() == workspace
+		if isBackup && job.GetEndedAt().AsTime().After(last.GetEndedAt().AsTime()) {
+			last = job
+		}
+	}
+	if last == nil || last.GetState() == jobpb.State_STATE_SUCCEEDED {
+		return nil
+	}
+	return &backuppb.Failure{At: last.GetEndedAt(), Error: cmp.Or(last.GetError(), "the job was canceled")}
+}
+
+// LeftOut says for display what a restore of a checkpoint, or of a draft, cannot bring back.
+func (tx *Tx) LeftOut(c *checkpointpb.Checkpoint) (list []string) {
+	for _, app := range c.GetApps() {
+		switch plugin := tx.Deployment(app.GetDeploymentId()).GetPlugin(); {
+		case app.GetHasRecipe():
+		case plugin == "docker":
+			list = append(list, fmt.Sprintf(`app %s (it has no recipe until the next "waypoint up")`, app.GetName()))
+		default:
+			list = append(list, fmt.Sprintf("app %s (it does not run in Docker)", app.GetName()))
+		}
+		for _, mount := range tx.Recipe(app.GetDeploymentId()).GetLeftOut() {
+			list = append(list, fmt.Sprintf("%s (app %s)", mount, app.GetName()))
+		}
+	}
+	for _, v := range c.GetVolumes() {
+		if v.GetRepository() == nil && tx.Project(c.GetProject()).LeavesOut(c.GetWorkspace(), v.GetName()) {
+			list = append(list, "volume "+v.GetName()+" (backup = false)")
+		}
+	}
+	for _, db := range c.GetDatabases() {
+		if db.GetRecord().GetSpec().GetLeftOut() {
+			list = append(list, "database "+db.GetName()+" (backup = false)")
+		}
+	}
+	return list
+}
+
+// BucketObstacle says why the cluster writes no backups to a bucket, or returns "".
+func (tx *Tx) BucketObstacle() string {
+	switch bucket := tx.Bucket(); {
+	case bucket == nil:
+		return `the cluster has no bucket for backups: run "waypoint backup setup s3://BUCKET/PATH"`
+	case bucket.Trial():
+		return "the cluster is a trial, which only reads " + bucket.Location()
+	case bucket.Restoring():
+		return `backups wait until the cluster is restored: repeat "waypoint machine init -restore" if it has stopped`
+	}
+	return ""
+}
+
+// SavingObstacle says why a workspace must not be backed up now, or returns "".
+func (tx *Tx) SavingObstacle(project, workspace string) string {
+	if tx.IsDisposable(project, workspace) {
+		return "workspace " + workspace + " is a fork or a preview, which has no backups"
+	}
+	// A checkpoint would lack what is not back yet, and would take the place of the complete one in the manifest.
+	if restore := tx.WorkspaceRestore(project, workspace); restore.IsUnfinished() {
+		return restore.Advice(project)
+	}
+	return tx.BucketObstacle()
+}
+
+// HasBackupRunner reports whether a permanent runner can save checkpoints on a host or, for "", anywhere.
+func (tx *Tx) HasBackupRunner(host string) bool {
+	spec := &jobpb.Spec{Operation: jobpb.Operation_OPERATION_WORKSPACE_BACKUP}
+	return slices.ContainsFunc(tx.VolumeAgents(), func(r *runnerpb.Runner) bool {
+		return Understands(r, spec) && (host == "" || host == r.GetHost())
+	})
+}
+
+// WorkspaceBackupProblem says why the backups of a workspace need attention, or returns "". It leaves out what
+// BucketObstacle and ManifestProblem say for all workspaces.
+func (tx *Tx) WorkspaceBackupProblem(b *WorkspaceBackup, now time.Time) string {
+	project, workspace := b.Draft.GetProject(), b.Draft.GetWorkspace()
+	if tx.BucketObstacle() != "" {
+		return ""
+	}
+	if obstacle := tx.SavingObstacle(project, workspace); obstacle != "" || !b.Covered {
+		return obstacle
+	}
+	alarm := backup.Check(b.Status, b.Every, now).Message
+	if failure := b.Status.GetBackupFailure(); alarm == "" && failure != nil && b.Changed {
+		alarm = "the backup of its newest release failed: " + failure.GetError()
+	}
+	if host := tx.WorkspaceHost(project, workspace); (alarm != "" || b.Changed) && !tx.HasBackupRunner(host) {
+		return fmt.Sprintf(`%s; scheduled backups need "waypoint runner agent" (release 0.4 or newer) on %s`,
+			cmp.Or(alarm, "its newest release has no backup"), cmp.Or(host, "a machine"))
+	}
+	if alarm == "" && b.Saved.GetLacksImages() {
+		return fmt.Sprintf(`its newest backup lacks an image: see "waypoint job watch %s"`, b.Saved.GetJobId())
+	}
+	return alarm
+}
+
+// ManifestProblem says why the cluster's state does not reach its bucket, or returns "".
+func (tx *Tx) ManifestProblem(now time.Time) string {
+	if tx.BucketObstacle() != "" {
+		return ""
+	}
+	written := tx.Bucket().GetManifests()
+	if failure := written.UnresolvedFailure(); failure != nil {
+		return "the manifest cannot be written: " + failure.GetError()
+	}
+	status := &backuppb.Status{Since: tx.backupsBegan(), BackedUpAt: written.GetBackedUpAt()}
+	if alarm := backup.Check(status, backup.Every, now); alarm.BackupLate {
+		return "the manifest is late: " + alarm.Message
+	}
+	return ""
+}
