@@ -49,6 +49,8 @@ func addClusterKinds(k kinds) {
 	add(k, nodeVersion4, nodeURLReport, aboutCluster)
 	add(k, 1, recoverCluster, aboutCluster)
 	add(k, nodeVersion2, restore, aboutCluster)
+	add(k, nodeVersion6, manifestReport, aboutCluster)
+	add(k, nodeVersion6, restoreEnd, aboutCluster)
 	add(k, nodeVersion2, secretReplace, aboutCluster)
 	add(k, nodeVersion2, rootKeyReplace, aboutCluster)
 	add(k, nodeVersion2, reseal, aboutCluster)

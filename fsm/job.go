@@ -31,7 +31,7 @@ func jobSubmit(o *op, c *commandpb.JobSubmit) (*commandpb.Result, error) {
 }
 
 func submit(o *op, c *commandpb.JobSubmit, actor *actorpb.Actor) (*commandpb.Result, error) {
-	if err := checkSpec(o, c); err != nil {
+	if err := cmp.Or(checkSpec(o, c), checkTrialOnlyReads(o, c.GetSpec())); err != nil {
 		return nil, err
 	}
 	if err := cmp.Or(checkRunnersJob(o, c.GetSpec()), checkConfinedJob(o, c.GetSpec())); err != nil {

@@ -130,7 +130,7 @@ func (d drawer) command(earlier []*commandpb.Command) *commandpb.Command {
 		command.TokenId = pick(d, "database's token", "t-db0", "t-db0", "t-db1", userToken)
 	case *commandpb.Command_NotifyAlerts, *commandpb.Command_NotifyAttempt, *commandpb.Command_NotifyReport:
 		command.Term = term
-	case *commandpb.Command_PostAttempt, *commandpb.Command_PostReport:
+	case *commandpb.Command_PostAttempt, *commandpb.Command_PostReport, *commandpb.Command_ManifestReport, *commandpb.Command_RestoreEnd:
 		command.Term = term
 	case *commandpb.Command_SsoLogin, *commandpb.Command_ScheduleClaim, *commandpb.Command_ScheduleReport:
 		command.TokenId = pick(d, "node's token", node1, node1, node1, userToken)
@@ -268,7 +268,8 @@ func (d drawer) administration() proto.Message {
 		return &commandpb.Prune{Max: uint32(rapid.IntRange(0, 3).Draw(d.T, "max")), InstanceAge: durationpb.New(time.Minute), JobsKeep: 1, ExecSessionsKeep: 2,
 			Apps: []*apppb.Ref{shopRef(), d.ref()}, OperationsKeep: 1}
 	case 9:
-		return bootstrapCommand()
+		report := &commandpb.ManifestReport{Folder: d.id("f"), CheckpointIds: []string{d.id("c")}, Error: d.failure()}
+		return pick[proto.Message](d, "of the cluster", bootstrapCommand(), bucketWithFolder(d.id("f")), report, &commandpb.RestoreEnd{})
 	case 10:
 		if rapid.Bool().Draw(d.T, "report") {
 			return &commandpb.NodeURLReport{Id: pick(d, "node", "n1", "n0"), BootId: pick(d, "boot", "", "b1"), Down: rapid.Bool().Draw(d.T, "down")}
