@@ -61,7 +61,6 @@ func (s databaseStage) run(ctx context.Context) error {
 func (s databaseStage) provide(ctx context.Context, p *pipeline) error {
 	job := s.job()
 	variables := databases.Variables(p.project.Databases)
-	p.hosts = map[string]string{}
 	if err := s.checkBlocks(ctx, p); err != nil {
 		return err
 	}
@@ -74,17 +73,9 @@ func (s databaseStage) provide(ctx context.Context, p *pipeline) error {
 		if err != nil {
 			return err
 		}
-		db := status.GetDatabase()
-		address, err := job.URL(ctx, db)
+		address, err := s.connect(ctx, p, status.GetDatabase())
 		if err != nil {
-			return fmt.Errorf("get the URL of database %s: %w", block.Name, err)
-		}
-		if u, err := url.Parse(address); err == nil {
-			password, _ := u.User.Password()
-			p.project.Secrets["database."+block.Name] = databases.Hideable(password)
-		}
-		if ip := db.GetSpec().GetPlacement().GetProxyIp(); ip != "" {
-			p.hosts[block.Name] = ip
+			return err
 		}
 		variable := variables[block.Name]
 		for _, app := range p.project.Apps {
@@ -95,6 +86,27 @@ func (s databaseStage) provide(ctx context.Context, p *pipeline) error {
 	}
 	s.setSecrets(p.project.Secrets)
 	return nil
+}
+
+// connect returns the URL of a database, and notes its address and its password for the apps of a pipeline.
+func (s databaseStage) connect(ctx context.Context, p *pipeline, db *databasepb.Database) (string, error) {
+	address, err := s.job().URL(ctx, db)
+	if err != nil {
+		return "", fmt.Errorf("get the URL of database %s: %w", db.Name(), err)
+	}
+	if u, err := url.Parse(address); err == nil {
+		password, _ := u.User.Password()
+		p.project.Secrets["database."+db.Name()] = databases.Hideable(password)
+	}
+	if p.databases == nil {
+		p.databases = map[string]string{}
+		p.hosts = map[string]string{}
+	}
+	p.databases[address] = db.Name()
+	if ip := db.GetSpec().GetPlacement().GetProxyIp(); ip != "" {
+		p.hosts[db.Name()] = ip
+	}
+	return address, nil
 }
 
 // applyOrFind makes a database what its block says. A job for one app may not change databases, so it only checks that

@@ -241,6 +241,7 @@ func (s *deployStage) startInstances(
 		return "", err
 	}
 	s.member.noteStarted()
+	s.storeRecipe(ctx, platform, req, d) // The instances start meanwhile.
 	s.replaced = deployed.Replaced
 	if s.replaced {
 		for _, run := range runs {

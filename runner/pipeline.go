@@ -33,7 +33,9 @@ type pipeline struct {
 	buckets map[string]bucket.Decision        // the buckets for the backups of volumes, by the volumes' names
 	built   map[string]*deploymentpb.Artifact // the artifacts by app, if buildAll has built them ahead
 
-	previews map[string]*plugin.Preview // by app; empty unless the workspace is a preview
+	previews  map[string]*plugin.Preview // by app; empty unless the workspace is a preview
+	databases map[string]string          // the names of the databases by their URLs
+	replay    *replay                    // nil unless the project comes from recipes
 }
 
 // run gets and evaluates the project file, and runs the job's operation with it.
@@ -158,6 +160,7 @@ func (p *pipeline) deployApps(ctx context.Context, apps []*projectfile.App) erro
 // startApps runs the stages of apps that are deployed, each when its dependencies allow.
 func (p *pipeline) startApps(ctx context.Context, apps []*projectfile.App) error {
 	group := newStartGroup(apps)
+	group.goesOn = p.replay != nil
 	label := p.labeler(apps)
 	deploy := func(m *member) error {
 		return label(m.app, func(own appPipeline) error {
@@ -240,6 +243,9 @@ func (p *pipeline) register(ctx context.Context) error {
 	predecessor := registration.GetPredecessor()
 	copies := p.copies(p.appRef(""))
 	copies.Blocks = p.project.Volumes
+	if slices.ContainsFunc(p.project.Names(), p.replay.isConfined) {
+		copies.Confined = slices.Contains(allowance.Forbidden(registration.GetAllowances()), allowance.Directories)
+	}
 	p.known = plugin.KnownVolumes{
 		Copies:        copies,
 		ProjectDir:    p.project.Dir,
@@ -273,6 +279,9 @@ type appPipeline struct {
 }
 
 func (p appPipeline) run(ctx context.Context) error {
+	if p.replay != nil {
+		return deployRecipe(ctx, p)
+	}
 	switch p.spec.GetOperation() {
 	case jobpb.Operation_OPERATION_BUILD:
 		if p.app.Build == nil {
@@ -319,21 +328,29 @@ func (p appPipeline) up(ctx context.Context) error {
 	if p.app.Deploy == nil {
 		return nil
 	}
+	_, err := p.deployAndRelease(ctx, artifact)
+	return err
+}
+
+// deployAndRelease returns the new deployment of an artifact, or nil if the serving one stays.
+func (p appPipeline) deployAndRelease(
+	ctx context.Context, artifact *deploymentpb.Artifact,
+) (*deploymentpb.Deployment, error) {
 	deploy := &deployStage{appPipeline: p}
 	d, err := deploy.run(ctx, artifact)
 	if err != nil || d == nil {
-		return err
+		return nil, err
 	}
 	if err := p.member.awaitSuccess(); err != nil {
 		_ = p.skip("release", err.Error()) // It returns nil.
 		deploy.discard(ctx, d)
-		return fmt.Errorf("release %s: %w", p.app.Name, err)
+		return nil, fmt.Errorf("release %s: %w", p.app.Name, err)
 	}
 	err = releaseStage{p}.run(ctx, d)
 	if err != nil {
 		deploy.discardUnreleased(ctx, d)
 	}
-	return err
+	return d, err
 }
 
 // skip reports a skipped stage.
@@ -371,6 +388,9 @@ func (p appPipeline) pluginApp() plugin.App {
 	app.Preview = p.previews[p.app.Name]
 	app.PreviewLimits = previewLimits(p.attempt.registration)
 	app.Sandbox = p.sandbox
+	if p.replay.isConfined(app.Name) {
+		app.Forbidden = allowance.Forbidden(p.attempt.registration.GetAllowances())
+	}
 	if app.Forbids(allowance.RunnerUser) {
 		app.CheckPath = p.project.CheckPath
 	}

@@ -30,6 +30,9 @@ func (s *deployStage) setRules(ctx context.Context) error {
 	if !s.hadRules && proto.Size(s.app.Rules) == 0 {
 		return nil
 	}
+	if s.hadRules && s.replay != nil {
+		return nil // A restore must not bring back a password that has been changed since.
+	}
 	sites := hostnamepb.NewSiteServiceClient(s.config.Client.Conn())
 	_, err := sites.SetRules(ctx, &hostnamepb.SetRulesRequest{App: s.ref(), Fence: s.fence, Rules: s.app.Rules})
 	if errs.Is(err, errs.Unimplemented) {

@@ -16,7 +16,6 @@ func (s scaleStage) run(ctx context.Context) error {
 	return s.stage("scale", s.spec.GetApp(), func() (string, error) { return s.scale(ctx) })
 }
 
-// scale changes the number of instances, records it, and waits until the instances are ready.
 func (s scaleStage) scale(ctx context.Context) (string, error) {
 	ids := s.spec.GetDeploymentIds()
 	if len(ids) != 1 {
@@ -26,6 +25,11 @@ func (s scaleStage) scale(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", err
 	}
+	return s.resize(ctx, d, s.spec.GetInstances())
+}
+
+// resize changes the number of instances, records it, and waits until the instances are ready.
+func (s scaleStage) resize(ctx context.Context, d *deploymentpb.Deployment, wanted uint32) (string, error) {
 	platform, err := s.config.Plugins.Platform(d.GetPlugin())
 	if err != nil {
 		return "", err
@@ -41,7 +45,6 @@ func (s scaleStage) scale(ctx context.Context) (string, error) {
 	if err := s.checkSharing(ctx, platform, d); err != nil {
 		return "", err
 	}
-	wanted := s.spec.GetInstances()
 	if wanted > d.GetInstances() {
 		if err := s.deployment(d).checkAllowed(); err != nil {
 			return "", err

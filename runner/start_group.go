@@ -18,6 +18,7 @@ type startGroup struct {
 	order   []*member
 	members map[string]*member
 	turn    chan struct{} // has a value while it is a member's turn
+	goesOn  bool          // a failure never stops the members that do not depend on the failed one
 
 	mu       sync.Mutex
 	starting int // how many members are on their way to being ready
@@ -66,7 +67,7 @@ func newStartGroup(apps []*projectfile.App) *startGroup {
 func (g *startGroup) runInOrder(ctx context.Context, deploy func(*member) error) error {
 	for _, m := range g.order {
 		m.run(ctx, deploy)
-		if m.err != nil && !m.isDispensable {
+		if m.err != nil && !m.isDispensable && !g.goesOn {
 			break
 		}
 	}

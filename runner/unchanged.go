@@ -18,9 +18,9 @@ import (
 
 // unchanged returns the serving deployment if a new deployment of the artifact would be the same, and the platform
 // would have to stop the serving deployment for it. Otherwise it returns nil. It also returns nil after an error, which
-// the new deployment then meets again and reports.
+// the new deployment then meets again and reports. It brings the recipe of the returned deployment up to date.
 func (s *deployStage) unchanged(ctx context.Context, record *deploymentpb.Artifact) *deploymentpb.Deployment {
-	if s.spec.GetForce() || s.app.Task {
+	if s.spec.GetForce() || s.app.Task || s.replay != nil {
 		return nil
 	}
 	answer, err := s.deployments.Status(ctx, &deploymentpb.StatusRequest{App: s.ref()})
@@ -73,6 +73,7 @@ func (s *deployStage) unchanged(ctx context.Context, record *deploymentpb.Artifa
 	if same, err := comparer.Unchanged(ctx, serving.describe(), req); err != nil || !same {
 		return nil
 	}
+	s.storeRecipe(ctx, platform, req, d)
 	return d
 }
 

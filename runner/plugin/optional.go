@@ -129,3 +129,27 @@ type DestroyReleaseRequest struct {
 	Data   []byte
 	Output io.Writer
 }
+
+// Recorder is a Platform whose deployments can be made again without the project's files.
+type Recorder interface {
+	// Record describes a deployment that Deploy has started with the request, or that a Comparer has found unchanged.
+	Record(ctx context.Context, current *Deployment, req *DeployRequest) (*Recipe, error)
+}
+
+// Recipe is the platform's part of what is needed to make a deployment again.
+type Recipe struct {
+	// Body is the decoded body as JSON. It works in an empty, temporary directory.
+	Body []byte
+	// Image is the image that the instances run, by its digest or ID if possible.
+	Image string
+	// Files are the project's files that the body no longer mounts. The entrypoint has to write them.
+	Files []File
+	// LeftOut describes the mounts that are neither in the recipe nor volumes of the project.
+	LeftOut []string
+}
+
+// File is a text file in an instance.
+type File struct {
+	Path, Content string
+	Mode          uint32
+}

@@ -22,6 +22,9 @@ import (
 // lists and maps, whose values are unknown. It returns the names of the attributes that are therefore incomplete,
 // without the names of the blocks around them. Call Check first.
 func (u *Use) DecodeKnown(target any, unknown eval.Unknown) (incomplete []string, err error) {
+	if u.isEvaluated() {
+		return nil, u.decodeEvaluated(target)
+	}
 	scope, restore := u.evaluator.ScopeWithout(u.scope, unknown)
 	defer restore()
 	d := &knownDecoder{scope: scope}

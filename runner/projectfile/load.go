@@ -247,12 +247,13 @@ func (l *loader) app(root *rootBlock, header appHeader, scope *hcl.EvalContext) 
 
 func newApp(name, dir string) *App {
 	return &App{
-		Name:    name,
-		Dir:     dir,
-		Env:     map[string]string{},
-		Service: &deploymentpb.Service{},
-		dynamic: map[string]hclfile.Mistake{},
-		Own:     map[string]bool{},
+		Name:     name,
+		Dir:      dir,
+		Env:      map[string]string{},
+		Service:  &deploymentpb.Service{},
+		dynamic:  map[string]hclfile.Mistake{},
+		Own:      map[string]bool{},
+		Replaced: map[string]string{},
 	}
 }
 

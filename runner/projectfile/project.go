@@ -65,7 +65,10 @@ type Project struct {
 	Inputs    []Input
 	// Translation is nil unless the project was read from Compose files.
 	Translation *compose.Translation
+	// URLs are those that the cluster has provided for variables, by the names of their apps.
+	URLs map[string]string
 
+	format    deploymentpb.FileFormat // is set only by Evaluated
 	evaluator *eval.Evaluator
 }
 
@@ -104,6 +107,8 @@ type App struct {
 	dynamic map[string]hclfile.Mistake
 	// Own has the names of the variables and files that a block for the selected workspace sets.
 	Own map[string]bool
+	// Replaced has the values that those variables have without such blocks.
+	Replaced map[string]string
 
 	// Stages that the file omits are nil.
 	Build    *Stage
@@ -169,7 +174,7 @@ func (p *Project) Format() deploymentpb.FileFormat {
 	if p.Translation != nil {
 		return deploymentpb.FileFormat_FILE_FORMAT_COMPOSE
 	}
-	return deploymentpb.FileFormat_FILE_FORMAT_HCL
+	return cmp.Or(p.format, deploymentpb.FileFormat_FILE_FORMAT_HCL)
 }
 
 // Names returns the names of all apps in the file's order.

@@ -59,6 +59,7 @@ func (l *loader) provideURLs(root *rootBlock, texts map[string]string) hcl.Diagn
 		if err != nil {
 			return hcl.Diagnostics{open[0].invalid("Cannot get the URL of an app", err)}
 		}
+		l.project.URLs = urls
 	}
 	for _, block := range open {
 		text, isKnown := urls[block.addressedApp()]

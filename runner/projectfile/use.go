@@ -21,6 +21,7 @@ type Use struct {
 	Range  hcl.Range // the position of the plugin's name
 
 	body      hcl.Body
+	evaluated []byte // takes the place of body: see EvaluatedUse
 	dir       string // the project's directory, to which positions are relative
 	scope     *hcl.EvalContext
 	evaluator *eval.Evaluator
@@ -44,6 +45,9 @@ func (l *loader) newUse(block *useBlock, body hcl.Body, scope *hcl.EvalContext) 
 // body's expressions can use objects: objects["artifact"]["path"] is artifact.path.
 // Errors are like those of LoadProject.
 func (u *Use) Decode(target any, objects map[string]map[string]string) error {
+	if u.isEvaluated() {
+		return u.decodeEvaluated(target)
+	}
 	variables := make(map[string]cty.Value, len(objects))
 	for name, attrs := range objects {
 		values := make(map[string]cty.Value, len(attrs))
@@ -126,4 +130,9 @@ func checkReferences(expr hcl.Expression, scope *hcl.EvalContext) hcl.Diagnostic
 }
 
 // Position returns the position of the block in the file, for messages.
-func (u *Use) Position() string { return hclfile.PositionOf(u.Range, u.dir).String() }
+func (u *Use) Position() string {
+	if u.isEvaluated() {
+		return "the recipe"
+	}
+	return hclfile.PositionOf(u.Range, u.dir).String()
+}

@@ -56,7 +56,7 @@ func (a *App) hosts() map[string]bool {
 // staticEnvironment returns the variables that the app's platform sets, as far as they are known. It is never nil.
 func (a *App) staticEnvironment() map[string]string {
 	var body struct {
-		Variables map[string]string `hcl:"static_environment,optional"`
+		Variables map[string]string `hcl:"static_environment,optional" json:"StaticEnvironment"`
 	}
 	if a.Deploy != nil && a.Deploy.Use != nil {
 		later := eval.Unknown{Objects: []string{"artifact", "entrypoint"}}

@@ -18,9 +18,9 @@ import (
 // trialName matches the usual names of workspaces that are not for production, such as "staging" and "qa-2".
 var trialName = regexp.MustCompile(`^(staging|stage|test|testing|qa|uat|dev|development|demo|sandbox)([-_\d]|$)`)
 
-// mayBeProduction reports whether the blocks of a workspace may have live settings. Those of other workspaces replace
+// MayBeProduction reports whether the blocks of a workspace may have live settings. Those of other workspaces replace
 // live settings with harmless ones.
-func mayBeProduction(workspace string) bool { return !trialName.MatchString(workspace) }
+func MayBeProduction(workspace string) bool { return !trialName.MatchString(workspace) }
 
 // workspaceBlocks decides which workspace blocks apply, and in which order.
 type workspaceBlocks struct {
@@ -35,7 +35,7 @@ func (w *workspaceBlocks) rank(workspace string) int {
 	switch {
 	case workspace == w.selected:
 		return len(w.sources)
-	case mayBeProduction(workspace):
+	case MayBeProduction(workspace):
 		return -1
 	}
 	return slices.Index(w.sources, workspace)
@@ -55,6 +55,9 @@ func (w *workspaceBlocks) preferOwn(app *App, env map[string]string, files []Fil
 		return slices.DeleteFunc(files, func(file File) bool { return app.Own[file.Name] })
 	}
 	for name := range env {
+		if general, isSet := app.Env[name]; isSet && w.inOwnBlock() && !app.Own[name] {
+			app.Replaced[name] = general
+		}
 		app.Own[name] = w.inOwnBlock()
 	}
 	for _, file := range files {
@@ -126,7 +129,7 @@ func (l *loader) compareWithSource(src []byte) {
 		case readsWorkspaceName(node):
 			note(node.Range(), "this may differ from workspace %q, because workspace.name is %q", sources[len(sources)-1])
 		case !isWorkspaceBlock || !slices.Contains(sources, block.Labels[0]):
-		case mayBeProduction(block.Labels[0]):
+		case MayBeProduction(block.Labels[0]):
 			note(block.TypeRange, "the block for workspace %q does not apply to its copy %s", block.Labels[0])
 		default:
 			note(block.TypeRange, "the block for workspace %q also applies to its copy %s", block.Labels[0])

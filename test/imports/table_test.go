@@ -202,6 +202,7 @@ func manyFields() map[string]string {
 		"entrypoint/child.Config":     "the command, and each channel and function that connects its supervisor",
 		"runner/plugin/docker.Body":   "a field for each attribute of its block",
 		"runner/plugin.DeployRequest": "all that a platform knows, because it may ask nobody",
+		"runner/projectfile.App":      "a field for each block of an app, and for what its workspace overrides",
 		"runner/projectfile.Project":  "a field for each kind of block, and for each finding about the file",
 	}
 }

@@ -36,6 +36,7 @@ var (
 	_ plugin.Suspender      = Platform{}
 	_ plugin.Sharer         = Platform{}
 	_ plugin.Comparer       = Platform{}
+	_ plugin.Recorder       = Platform{}
 	_ plugin.Placer         = Platform{}
 )
 
@@ -84,6 +85,8 @@ type instances interface {
 	String() string
 	// allLabels returns the labels of the service, or of the first container.
 	allLabels() map[string]string
+	// image returns the name of the service's image, or the ID of the containers' image.
+	image() string
 	status(ctx context.Context) ([]plugin.InstanceStatus, error)
 	// mounts returns the mounts that each instance has.
 	mounts(ctx context.Context) ([]mount.Mount, error)

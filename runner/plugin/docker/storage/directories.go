@@ -293,6 +293,9 @@ func (p *directoryPlanner) use(ctx context.Context, root, inner string, b projec
 	v, exists := p.volumes[root]
 	at := slices.IndexFunc(p.used, func(used usedVolume) bool { return used.ID == v.ID })
 	if !exists {
+		if err := p.checkNotPlain(root); err != nil {
+			return "", err
+		}
 		v, err = p.createDirectory(ctx, root)
 		if err != nil {
 			return "", err
@@ -307,6 +310,19 @@ func (p *directoryPlanner) use(ctx context.Context, root, inner string, b projec
 	}
 	p.used[at].written = p.used[at].written || !b.readOnly
 	return p.result.addCopies(v, inner), nil
+}
+
+// checkNotPlain refuses a new volume for a directory whose files a restore has put into a plain volume.
+func (p *directoryPlanner) checkNotPlain(root string) error {
+	for dir := root; dir != "."; dir = path.Dir(dir) {
+		name := directoryVolume(dir)
+		isPlain := func(v plugin.Volume) bool { return v.Name == name && !v.HasCopies() && !v.Missing }
+		if slices.ContainsFunc(p.req.Known.Volumes, isPlain) {
+			return errs.New(errs.Conflict, "the files of ./%s are in the plain volume %s, and the app would start "+
+				"without them: mount that volume by its name", root, name)
+		}
+	}
+	return nil
 }
 
 // shareDirectories records that w shares the volumes of directories with the other apps of the project file, which get

@@ -1,0 +1,97 @@
+package runner
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"waypoint/api/checkpointpb"
+	"waypoint/api/deploymentpb"
+	"waypoint/api/recipepb"
+	"waypoint/errs"
+	"waypoint/runner/plugin"
+	"waypoint/runner/recipe"
+)
+
+// This file stores the recipes of deployments in the cluster, and reads them.
+
+func recipeAPI(o *operation) recipepb.RecipeServiceClient {
+	return recipepb.NewRecipeServiceClient(o.config.Client.Conn())
+}
+
+// storeRecipe stores the recipe of a deployment, if its platform and the servers have recipes. A failure is only a
+// warning, because the app works without one.
+func (s *deployStage) storeRecipe(
+	ctx context.Context, platform plugin.Platform, req *plugin.DeployRequest, d *deploymentpb.Deployment,
+) {
+	recorder, ok := platform.(plugin.Recorder)
+	if !ok {
+		return
+	}
+	recorded, err := recorder.Record(ctx, s.deployment(d).describe(), req)
+	if err == nil {
+		err = s.putRecipe(ctx, d.GetId(), req.Artifact, recorded)
+	}
+	if err != nil && !errs.Is(err, errs.Unimplemented) && ctx.Err() == nil {
+		s.printf("Warning: the recipe of v%d is not stored, so a restore needs the project's files: %v\n",
+			d.GetSequence(), err)
+	}
+}
+
+func (s *deployStage) putRecipe(ctx context.Context, id string, artifact *plugin.Artifact, part *plugin.Recipe) error {
+	source := recipe.Source{Project: s.project, App: s.app, Artifact: artifact, Platform: part, Databases: s.databases}
+	content, err := recipe.Encode(source.Content())
+	if err != nil {
+		return err
+	}
+	row := &recipepb.Recipe{Id: id, Image: part.Image, SourceImage: artifact.Description}
+	for _, text := range part.LeftOut {
+		row.LeftOut = append(row.LeftOut, s.attempt.output.Text(text))
+	}
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	_, err = recipeAPI(s.operation).Put(ctx, &recipepb.PutRequest{Fence: s.fence, Recipe: row, Content: content})
+	return err
+}
+
+// listRecipes returns the recipes of a checkpoint's apps, without their content.
+func listRecipes(ctx context.Context, o *operation, c *checkpointpb.Checkpoint) ([]*recipepb.Recipe, error) {
+	answer, err := recipeAPI(o).List(ctx, &recipepb.ListRequest{CheckpointId: c.GetId()})
+	if err != nil {
+		return nil, fmt.Errorf("list the recipes: %w", err)
+	}
+	return answer.GetRecipes(), nil
+}
+
+// openRecipes returns the recipes of the checkpoint that the job restores, by app. With an error, it returns those that
+// it could read.
+func openRecipes(ctx context.Context, o *operation, c *checkpointpb.Checkpoint) (map[string]recipe.Opened, error) {
+	rows, err := listRecipes(ctx, o, c)
+	if err != nil {
+		return nil, err
+	}
+	opened := map[string]recipe.Opened{}
+	isListed := map[string]bool{}
+	var failures []error
+	for _, row := range rows {
+		app := row.GetApp().GetApp()
+		isListed[app] = true
+		answer, err := recipeAPI(o).Open(ctx, &recipepb.OpenRequest{Id: row.GetId()})
+		if err != nil {
+			return nil, fmt.Errorf("get the recipe of %s: %w", app, err)
+		}
+		content, err := recipe.Decode(answer.GetContent())
+		if err != nil {
+			failures = append(failures, fmt.Errorf("app %s: %w", app, err))
+			continue
+		}
+		opened[app] = recipe.Opened{Recipe: row, Content: content}
+	}
+	for _, app := range c.GetApps() {
+		if !isListed[app.GetName()] {
+			failures = append(failures, errs.New(errs.NotFound, "v%d of %s has no recipe: deploy it from the project's "+
+				`files with "waypoint up -workspace=%s"`, app.GetVersion(), app.GetName(), o.spec.GetWorkspace()))
+		}
+	}
+	return opened, errors.Join(failures...)
+}

@@ -1,0 +1,126 @@
+package runner
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+
+	"waypoint/api/deploymentpb"
+	"waypoint/api/recipepb"
+	"waypoint/errs"
+	"waypoint/internal/allowance"
+	"waypoint/runner/plugin"
+	"waypoint/runner/plugin/docker"
+	"waypoint/runner/recipe"
+)
+
+// recipeBuilder stands for the builder in the records of an image that comes from a recipe.
+const recipeBuilder = "recipe"
+
+// deployRecipe deploys and releases one app of a replay.
+func deployRecipe(ctx context.Context, p appPipeline) error {
+	r := p.replay.recipes[p.app.Name]
+	if r.GetScaled() && r.GetInstances() == 0 {
+		return p.skip("deploy", `it was scaled to 0 instances; "waypoint up" deploys it`)
+	}
+	if p.pluginApp().Forbids(allowance.RunnerUser) {
+		ctx = plugin.WithoutLogins(ctx, p.project.Name)
+	}
+	var artifact *deploymentpb.Artifact
+	err := p.stage("recipe", p.app.Name, func() (_ string, err error) {
+		if err := checkRestored(p, r); err != nil {
+			return "", err
+		}
+		artifact, err = recordImage(ctx, p, r)
+		if err != nil {
+			return "", err
+		}
+		return r.GetSourceImage(), relaxPlacement(ctx, p, artifact)
+	})
+	if err != nil {
+		return err
+	}
+	d, err := p.deployAndRelease(ctx, artifact)
+	if err != nil || !r.GetScaled() || r.GetInstances() == d.GetInstances() {
+		return err
+	}
+	return p.stage("scale", p.app.Name, func() (string, error) {
+		return scaleStage{p.operation}.resize(ctx, d, r.GetInstances())
+	})
+}
+
+// checkRestored refuses to start an app without its data. The caller of deployRecipes decides about the volumes that
+// the checkpoint has left out on purpose.
+func checkRestored(p appPipeline, r recipe.Opened) error {
+	for variable, database := range r.Content.GetDatabaseVariables() {
+		if p.app.Env[variable] == "" {
+			return errs.New(errs.Conflict, `its database %s does not run: see "waypoint database list"`, database)
+		}
+	}
+	for _, name := range r.GetVolumes() {
+		saved := p.replay.checkpoint.Volume(name)
+		mayBeEmpty := p.spec.GetCheckpoint().GetStartEmpty() || (saved != nil && saved.GetBackupId() == "")
+		exists := slices.ContainsFunc(p.known.Volumes, func(v plugin.Volume) bool { return v.Name == name })
+		if !exists && !mayBeEmpty {
+			return errs.New(errs.Conflict, "its volume %s is not restored: "+
+				"restore another backup, or add -start-empty to go on without that data", name)
+		}
+	}
+	return nil
+}
+
+// recordImage records a build whose artifact is the image of a recipe.
+func recordImage(ctx context.Context, p appPipeline, r recipe.Opened) (*deploymentpb.Artifact, error) {
+	values := maps.Clone(r.Content.GetArtifactValues())
+	delete(values, "archive") // That file was on the runner that has built the image.
+	data, err := json.Marshal(values)
+	if err != nil {
+		return nil, errs.New(errs.Internal, "encode the artifact: %w", err)
+	}
+	image := recipepb.ImageNamed(cmp.Or(p.replay.images[r.GetImage()], r.GetImage()))
+	// Otherwise a swarm pushes the image under the new deployment's ID, which keeps it in the runners' registries.
+	image.Entrypoint = r.Content.GetImageHasEntrypoint() && image.GetName() == r.GetImage()
+	artifact := &deploymentpb.Artifact{Plugin: recipeBuilder, Description: r.GetSourceImage(), Data: data, Image: image}
+	if !image.GetPushed() {
+		artifact.Host = p.config.Host
+	}
+	create := &deploymentpb.CreateBuildRequest{App: p.ref(), Fence: p.fence, Plugin: recipeBuilder}
+	created, err := p.deployments.CreateBuild(ctx, create)
+	if err != nil {
+		return nil, fmt.Errorf("record the build: %w", err)
+	}
+	finish := &deploymentpb.FinishBuildRequest{Id: created.GetBuild().GetId(), Fence: p.fence, Artifact: artifact}
+	finished, err := p.deployments.FinishBuild(ctx, finish)
+	if err != nil {
+		return nil, fmt.Errorf("record the build: %w", err)
+	}
+	return finished.GetArtifact(), nil
+}
+
+// relaxPlacement drops the app's placement if no machine matches it, or if the app's data was restored elsewhere. New
+// machines have neither the names nor the labels of the lost ones.
+func relaxPlacement(ctx context.Context, p appPipeline, artifact *deploymentpb.Artifact) error {
+	var body docker.Body
+	if err := p.app.Deploy.Use.Decode(&body, nil); err != nil || len(body.Placement) == 0 {
+		return err
+	}
+	plan := func() error {
+		_, _, _, err := (&deployStage{appPipeline: p}).plan(ctx, artifact, true)
+		return err
+	}
+	unmatched := docker.Platform{}.CheckPlacement(ctx, body.Demands(p.pluginApp()), machineLabels(p.config))
+	conflict := cmp.Or(unmatched, plan())
+	if !errs.Is(conflict, errs.Conflict) {
+		return nil // The deployment meets any other error again.
+	}
+	p.replay.unplaced.Store(p.app.Name, true)
+	if unmatched == nil && plan() != nil {
+		p.replay.unplaced.Delete(p.app.Name) // The placement was not the cause.
+		return nil
+	}
+	p.printf("Warning: %s runs without its placement until it is deployed again: %v\n", p.app.Name, conflict)
+	return nil
+}

@@ -1,0 +1,162 @@
+package runner
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+
+	"waypoint/api/checkpointpb"
+	"waypoint/api/databasepb"
+	"waypoint/api/deploymentpb"
+	"waypoint/api/projectpb"
+	"waypoint/errs"
+	"waypoint/internal/statedir"
+	"waypoint/runner/plugin/docker"
+	"waypoint/runner/projectfile"
+	"waypoint/runner/recipe"
+)
+
+// This file prepares a pipeline whose project comes from recipes, and recipe_deploy.go deploys each of its apps.
+
+// replay is what a pipeline has in the place of a project's files.
+type replay struct {
+	checkpoint *checkpointpb.Checkpoint
+	recipes    map[string]recipe.Opened // by app
+	images     map[string]string        // the names of images that replace those in the recipes
+	unplaced   sync.Map                 // has the names of the apps that go without their placement
+}
+
+// isConfined reports whether a limited token has written the recipe of an app. The replay may be nil.
+func (r *replay) isConfined(app string) bool { return r != nil && r.recipes[app].GetConfined() }
+
+// deployRecipes deploys and releases the apps of a checkpoint in the job's workspace, which must have their volumes and
+// databases. It runs no builds, tasks or hooks. An app that fails holds up only those that depend on it.
+func deployRecipes(ctx context.Context, o *operation, c *checkpointpb.Checkpoint, images map[string]string) error {
+	recipes, unreadable := openRecipes(ctx, o, c)
+	if len(recipes) == 0 {
+		return unreadable
+	}
+	dir, err := statedir.NewTemp("recipes")
+	if err != nil {
+		return errs.New(errs.Internal, "create a directory for the job: %w", err)
+	}
+	defer func() { _ = dir.Remove() }() // The next job removes what is left.
+	own := *o                           // The stages change their operation.
+	p := &pipeline{
+		operation: &own,
+		folder:    &projectFolder{path: dir.Path, temp: dir},
+		project:   recipe.Project(slices.Collect(maps.Values(recipes)), o.spec.GetWorkspace(), dir.Path),
+		replay:    &replay{checkpoint: c, recipes: recipes, images: images},
+	}
+	for _, step := range []func(context.Context, *pipeline) error{findVolumes, adaptRecipes, findDatabases} {
+		if err := step(ctx, p); err != nil {
+			return err
+		}
+	}
+	apps := slices.DeleteFunc(slices.Clone(p.project.Apps), func(app *projectfile.App) bool {
+		isApp := func(wanted *checkpointpb.App) bool { return wanted.GetName() == app.Name }
+		return app.Task || !slices.ContainsFunc(c.GetApps(), isApp)
+	})
+	defer p.warnOfPorts(ctx, p.appRef(""))
+	return errors.Join(p.startApps(ctx, apps), unreadable)
+}
+
+// findVolumes notes the volumes of the workspace, which the job has restored since its assignment.
+func findVolumes(ctx context.Context, p *pipeline) error {
+	answer, err := p.projects.GetProject(ctx, &projectpb.GetProjectRequest{Name: p.project.Name})
+	if err != nil {
+		return fmt.Errorf("list the volumes: %w", err)
+	}
+	known := p.attempt.registration
+	known.Volumes = answer.GetProject().GetVolumes()
+	for i, block := range p.project.Volumes {
+		hasCopies := slices.ContainsFunc(known.GetVolumes(), func(v *deploymentpb.Volume) bool {
+			return v.GetWorkspace() == p.project.Workspace && v.GetName() == block.Name && v.GetHasCopies()
+		})
+		if block.Copies > 1 && (!hasCopies || known.GetVolumeCopies() <= 1) {
+			p.project.Volumes[i].Copies = 0 // The cluster may have fewer machines than the block asks for.
+		}
+	}
+	return p.register(ctx)
+}
+
+// adaptRecipes gives the apps the URLs of the job's workspace, and applies the rules of forks and of limited tokens.
+func adaptRecipes(ctx context.Context, p *pipeline) (err error) {
+	if len(p.project.URLs) > 0 {
+		wanted := slices.Sorted(maps.Keys(p.project.URLs))
+		all := slices.Concat(wanted, p.project.Names())
+		slices.Sort(all)
+		p.project.URLs, err = valueProvider{ctx, p.operation}.URLs(slices.Compact(all), wanted)
+		if err != nil {
+			return fmt.Errorf("get the URLs of the apps: %w", err)
+		}
+	}
+	for _, app := range p.project.Apps {
+		content := p.replay.recipes[app.Name].Content
+		p.hide(slices.Collect(maps.Values(content.GetProject().GetSecrets()))...)
+		if p.replay.checkpoint.GetWorkspace() != p.project.Workspace {
+			leaveSource(p, app)
+		}
+		recipe.ReplaceURLs(app, content.GetProject().GetUrls(), p.project.URLs)
+		recipe.ChangeBody(app, func(body *docker.Body) {
+			if _, isUnplaced := p.replay.unplaced.Load(app.Name); isUnplaced {
+				body.Placement = nil
+			}
+			// A directory that the machine lacks has lost its data.
+			if body.Container != nil && !p.spec.GetCheckpoint().GetStartEmpty() {
+				body.Container.CreateBinds = false
+			}
+		})
+	}
+	if err := isolate(p); err != nil {
+		return err
+	}
+	adaptToDisposable(p)
+	return p.confineProject()
+}
+
+// leaveSource treats the blocks for the checkpoint's workspace as those of a fork's source. Apps that reach nothing
+// outside keep their live settings, so that a test shows whether they start with these.
+func leaveSource(p *pipeline, app *projectfile.App) {
+	source := p.replay.checkpoint.GetWorkspace()
+	if projectfile.MayBeProduction(source) && !p.spec.GetCheckpoint().GetIsolated() {
+		if names := recipe.DropOverrides(app); len(names) > 0 {
+			p.printf("Warning: in a fork, %s does not get what the blocks for workspace %q set: %s.\n",
+				app.Name, source, strings.Join(names, ", "))
+		}
+	}
+	clear(app.Own)
+	app.Deploy.IsOwn = false
+}
+
+// findDatabases tells the apps how to reach the databases of the job's workspace.
+func findDatabases(ctx context.Context, p *pipeline) error {
+	stage := databaseStage{p.operation}
+	for _, saved := range p.replay.checkpoint.GetDatabases() {
+		status, err := stage.job().Find(ctx, saved.GetName())
+		if err != nil {
+			return fmt.Errorf("find database %s: %w", saved.GetName(), err)
+		}
+		if status.GetDatabase().GetState() != databasepb.State_STATE_READY {
+			continue // The apps that need it fail.
+		}
+		address, err := stage.connect(ctx, p, status.GetDatabase())
+		if err != nil {
+			return err
+		}
+		p.project.Databases = append(p.project.Databases, &projectfile.Database{Name: saved.GetName()})
+		for _, app := range p.project.Apps {
+			for variable, database := range p.replay.recipes[app.Name].Content.GetDatabaseVariables() {
+				if database == saved.GetName() {
+					app.Env[variable] = address
+				}
+			}
+		}
+	}
+	p.setSecrets(p.project.Secrets)
+	return nil
+}
