@@ -35,7 +35,7 @@ func restoreAdvance(o *op, command *commandpb.RestoreAdvance) (*commandpb.Result
 		err = errs.New(errs.Invalid, "a restore cannot go from %s to %s", r.GetPhase(), phase)
 	default:
 		r.Phase = phase
-		err = enterPhase(o, r, c)
+		err = enterRestorePhase(o, r, c)
 	}
 	if err != nil {
 		return nil, err
@@ -44,7 +44,7 @@ func restoreAdvance(o *op, command *commandpb.RestoreAdvance) (*commandpb.Result
 	return done(), nil
 }
 
-func enterPhase(o *op, r *projectpb.Restore, c *checkpointpb.Checkpoint) error {
+func enterRestorePhase(o *op, r *projectpb.Restore, c *checkpointpb.Checkpoint) error {
 	switch r.GetPhase() {
 	case projectpb.Restore_PHASE_INCOMPLETE:
 		for _, job := range o.UnfinishedJobs(c.GetProject(), r.GetWorkspace()) {
