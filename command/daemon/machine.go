@@ -21,6 +21,7 @@ import (
 	"waypoint/machine/btrfs"
 	"waypoint/machine/copies"
 	"waypoint/machine/docker"
+	"waypoint/machine/pause"
 )
 
 // defaultStoreDir is not in the service's data directory, which "waypoint machine remove" deletes.
@@ -145,6 +146,7 @@ func (s *machineSettings) newCopies(env *cli.Env, cluster *client.Client, logger
 		Links:      copiespb.Dir,
 		API:        copiespb.NewCopiesServiceClient(cluster.Conn()),
 		Engine:     docker.Engine{},
+		Pauser:     pause.New(docker.Engine{}, filepath.Join(env.Path(s.dataDir), "checkpoint"), logger),
 		// Behind NAT, the address at which the others reach the machine is none of its own.
 		Listen: func() (net.Listener, error) { return net.Listen("tcp", fmt.Sprintf(":%d", link.Port)) },
 		Logger: logger,

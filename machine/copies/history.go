@@ -18,8 +18,9 @@ type history struct {
 	generation uint64
 	volume     func() *copiespb.Volume // returns the volume with its present holders and snapshots
 
-	// taking is held while a round is taken. It guards the next two fields.
+	// taking is held while a round is taken. It guards the next three fields.
 	taking   sync.Mutex
+	isClosed bool
 	lookedAt time.Time // when the files were last compared with the newest round
 	looked   ticket    // the newest ticket at that time
 
@@ -49,6 +50,9 @@ func newHistory(files *btrfs.Volume, generation uint64, stored rounds, volume fu
 func (h *history) take(t ticket) (r round, release func(), err error) {
 	h.taking.Lock()
 	defer h.taking.Unlock()
+	if h.isClosed {
+		return round{}, nil, errWriterEnded
+	}
 	r = h.all().newestIn(h.generation)
 	if now := time.Now(); h.looked < t || now.Sub(h.lookedAt) > pollInterval/2 {
 		r, err = takeRound(h.files, h.generation, h.all())
@@ -68,6 +72,14 @@ func (h *history) take(t ticket) (r round, release func(), err error) {
 	}
 	h.stored = h.stored.with(r)
 	return r, h.use(r), nil
+}
+
+// close waits for a round that a checkpoint is taking, and refuses further ones. Otherwise a round could follow the one
+// that a handover takes for the last.
+func (h *history) close() {
+	h.taking.Lock()
+	defer h.taking.Unlock()
+	h.isClosed = true
 }
 
 // use keeps some rounds until the returned function is called. The caller holds mu.

@@ -31,6 +31,12 @@ func (p paths) add(id, snapshotID, target string) error {
 	return nil
 }
 
+// has reports whether a snapshot has its link.
+func (p paths) has(id, snapshotID string) bool {
+	_, err := os.Lstat(filepath.Join(string(p), id+"."+snapshotID))
+	return err == nil
+}
+
 // hide removes a volume's own link, so that no app can start. The links of its subpaths follow by themselves.
 func (p paths) hide(id string) error {
 	if err := os.Remove(filepath.Join(string(p), id)); err != nil && !errors.Is(err, fs.ErrNotExist) {

@@ -37,11 +37,7 @@ func (s server) Confirm(ctx context.Context, ref *linkpb.Ref) (*linkpb.ConfirmRe
 		return nil, errs.New(errs.Conflict, "the machine has restarted, and may have lost the write")
 	}
 	for {
-		var w *writer
-		err := s.await(ctx, ref, func(c *cluster) bool {
-			w = c.writers[ref.GetId()]
-			return w != nil && w.generation == ref.GetGeneration() && !w.hasEnded()
-		})
+		w, err := s.writer(ctx, ref)
 		if err == nil {
 			err = w.confirm(ctx)
 		}
@@ -49,6 +45,15 @@ func (s server) Confirm(ctx context.Context, ref *linkpb.Ref) (*linkpb.ConfirmRe
 			return &linkpb.ConfirmResponse{}, errs.ToStatus(err)
 		}
 	}
+}
+
+// writer waits until this machine writes to a volume in the caller's generation.
+func (s server) writer(ctx context.Context, ref *linkpb.Ref) (w *writer, err error) {
+	err = s.await(ctx, ref, func(c *cluster) bool {
+		w = c.writers[ref.GetId()]
+		return w != nil && w.generation == ref.GetGeneration() && !w.hasEnded()
+	})
+	return w, err
 }
 
 // Rounds implements linkpb.LinkServiceServer.

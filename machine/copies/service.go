@@ -26,6 +26,7 @@ import (
 	"waypoint/internal/link"
 	"waypoint/internal/task"
 	"waypoint/machine/btrfs"
+	"waypoint/machine/pause"
 )
 
 // Config is what a Service needs.
@@ -44,6 +45,8 @@ type Config struct {
 	// API calls with the machine's token.
 	API    copiespb.CopiesServiceClient
 	Engine Engine
+	// Pauser pauses apps for checkpoints. The service runs it.
+	Pauser *pause.Pauser
 	// Listen opens link.Port. It is called again after a failure.
 	Listen func() (net.Listener, error)
 	Logger hclog.Logger
@@ -70,6 +73,8 @@ type Service struct {
 
 	health    *healthFile
 	comparing chan struct{} // has a value while a volume is compared with a copy
+
+	checkpoints sync.Map // by project and workspace: a channel that is closed when the next checkpoint may begin
 
 	opening sync.Mutex // held while the store is opened
 	own     shared[own]
@@ -108,7 +113,8 @@ func (s *Service) Follow(wish *machinepb.WatchResponse) {
 // Run keeps the volumes until ctx ends. No failure ends it. Apps keep their files when it returns.
 func (s *Service) Run(ctx context.Context) error {
 	defer s.pool.Close()
-	err := task.Run(ctx, s.serve, s.runHolders, s.runStore, s.watchRoom, s.checkStore, s.evictSnapshots)
+	err := task.Run(ctx, s.serve, s.runHolders, s.runStore, s.watchRoom, s.checkStore, s.evictSnapshots,
+		s.cfg.Pauser.Run)
 	if store := s.own.get().store; store != nil {
 		err = errors.Join(err, store.Close())
 	}

@@ -74,6 +74,7 @@ func (h *holder) write(ctx context.Context, files *btrfs.Volume, v *copiespb.Vol
 	h.resetReport(&copiespb.Holding{Generation: w.generation, Writing: true, Subpaths: w.subpaths.show()})
 	h.service.setWriter(h.id, w)
 	defer h.service.setWriter(h.id, nil)
+	defer w.history.close()
 	h.logger.Info("this machine writes to the volume", "generation", w.generation)
 	sizes := &sizeKeeper{writer: w}
 	return task.Run(ctx, w.watch, w.runSenders, w.keepConfirmers, w.confirmAlone, sizes.run, snapshotKeeper{w}.run,
@@ -272,9 +273,15 @@ func (w *writer) propose(ctx context.Context, set []string) {
 	}
 }
 
-func (w *writer) canTakeRounds() bool {
+// roundOfNow returns a round with all that was written before the call. The round is kept until release is called.
+func (w *writer) roundOfNow() (r round, release func(), err error) {
 	w.note(func(l *ledger) { l.issued++ })
-	_, _, release, err := w.look()
+	_, r, release, err = w.look()
+	return r, release, err
+}
+
+func (w *writer) canTakeRounds() bool {
+	_, release, err := w.roundOfNow()
 	if err == nil {
 		release()
 	}

@@ -25,6 +25,8 @@ import (
 	"waypoint/internal/wait"
 	"waypoint/machine/btrfs/btrfstest"
 	"waypoint/machine/copies"
+	"waypoint/machine/docker"
+	"waypoint/machine/pause"
 	"waypoint/test/must"
 	"waypoint/test/testcert"
 )
@@ -92,6 +94,8 @@ func newCluster(t *testing.T) *cluster {
 			HealthFile: filepath.Join(dir, "health"),
 			BootID:     bootID, API: m, Engine: m, Logger: hclog.New(&hclog.LoggerOptions{Name: name, Output: t.Output()}),
 		}
+		noEngine := docker.Engine{Host: "unix://" + filepath.Join(dir, "none")}
+		m.config.Pauser = pause.New(noEngine, filepath.Join(dir, "paused"), m.config.Logger)
 		c.machines = append(c.machines, m)
 	}
 	c.volume = &copiespb.Volume{Id: volumeID, Writer: "a", Options: &copiespb.Options{Copies: 3}}
