@@ -309,6 +309,7 @@ func (a *Agent) forwardingServices(replicated *call.State, store *state.Store) [
 	return []service{
 		a.hostnames,
 		a.images,
+		newCheckpointService(a, replicated),
 		rpcjob.New(rpcjob.Config{
 			Sealer:  keyring,
 			State:   replicated,

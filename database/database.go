@@ -68,6 +68,18 @@ const (
 	ActionImport = "import"
 )
 
+// These actions of Script are for checkpoints. An engine with Traits.Snapshots lacks them.
+const (
+	// ActionPosition is Prepared on the primary, and prints its LSN. When its input ends, it makes sure that a recovery
+	// can stop there.
+	ActionPosition = "position"
+	// ActionChanges is Prepared on the primary, and prints all changes since it became ready.
+	ActionChanges = "changes"
+	// ActionReplay takes the output of ActionChanges, before the "end" of ActionReceive. The member will apply the
+	// changes up to the LSN that is the action's argument.
+	ActionReplay = "replay"
+)
+
 // Command returns the command line for an action.
 func Command(action string, args ...string) []string {
 	return append([]string{"bash", Script, action}, args...)

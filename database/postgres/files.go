@@ -24,6 +24,8 @@ var (
 	sessionsScript string
 	//go:embed backup.sh
 	backupScript string
+	//go:embed checkpoint.sh
+	checkpointScript string
 	//go:embed import.sh
 	importScript string
 	//go:embed import.sql
@@ -52,6 +54,7 @@ func (e Engine) Files(db *databasepb.Database, secrets *databasepb.Secrets, lock
 		"member":          memberScript,
 		"sessions.sh":     sessionsScript,
 		"backup.sh":       backupScript,
+		"checkpoint.sh":   checkpointScript,
 		"replica.sh":      replicaScript,
 		"import.sh":       importScript,
 		"transfer.sh":     database.TransferScript,

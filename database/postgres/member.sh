@@ -235,6 +235,10 @@ shell() {
 
 case $1 in
 start | maintain | configure | switchover | alone | shell | archiving | flush | restore | import | receive) "$@" ;;
+position | changes | replay)
+	source $config/checkpoint.sh
+	"$@"
+	;;
 export) export_data | gzip --fast ;;
 backup)
 	# A backup goes on when the server that has started it is drained or lost, so the next one may have to wait for it.

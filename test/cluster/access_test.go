@@ -179,6 +179,9 @@ var admitted = map[string]string{
 	"waypoint.machine.MachineService/Report":      "machine",
 	"waypoint.machine.MachineService/Watch":       "machine",
 
+	"waypoint.checkpoint.CheckpointService/Get":  "user job",
+	"waypoint.checkpoint.CheckpointService/Take": "job",
+
 	"waypoint.copies.CopiesService/Get":             "user job",
 	"waypoint.copies.CopiesService/List":            "user job",
 	"waypoint.copies.CopiesService/PlanSpread":      "user",

@@ -37,6 +37,9 @@ var confinements = []struct {
 	{"Auth/RevokeToken", refuses, `id:"$TOKEN"`},
 	{"Auth/WhoAmI", exempt, ofCaller},
 
+	{"CheckpointService/Get", exempt, "it needs a checkpoint, and package rpc/checkpoint tests who gets one"},
+	{"CheckpointService/Take", otherJobs, `$FENCE`},
+
 	{"Cluster/Members", exempt, ofCluster},
 
 	{"Config/Get", hides, `scope{project:"shop"} include_narrower:true`},

@@ -1,0 +1,49 @@
+# What a primary does for the checkpoint of a workspace, and how a copy gets there. See database.Prepared for the input and
+# the output of "position" and "changes".
+
+# ask QUERY runs a query in the session of the coprocess, and leaves its only row in REPLY.
+ask() {
+	echo "$1;" >&"${COPROC[1]}"
+	read -r <&"${COPROC[0]}"
+}
+
+# position connects beforehand and commits afterward, so that paused apps wait for one query only. Recovery fails unless a
+# record follows the position at which it is to stop.
+position() {
+	coproc sql
+	ask 'SELECT pg_walfile_name(pg_current_wal_lsn())'
+	echo "${REPLY:0:8}"
+	read -r
+	ask 'SELECT pg_current_wal_insert_lsn()'
+	echo "$REPLY"
+	read -r || true
+	ask "SET synchronous_commit = local; SELECT pg_logical_emit_message(true, 'waypoint', 'checkpoint')"
+}
+
+# changes prints a compressed tar archive of WAL segments. A slot keeps them for as long as this script runs.
+changes() {
+	local first last
+	coproc sql
+	ask "SELECT pg_walfile_name(pg_current_wal_lsn()) FROM pg_create_physical_replication_slot('changes_$$', true, true)"
+	first=$REPLY
+	echo "${first:0:8}"
+	read -r
+	last=$(sql --command='SELECT pg_walfile_name(pg_switch_wal() - 1)')
+	sql --command="SELECT name FROM pg_ls_waldir() WHERE length(name) = 24 AND name COLLATE \"C\" BETWEEN '$first' AND '$last' ORDER BY 1" |
+		tar --create --directory="$data/pg_wal" --files-from=- | gzip --fast
+	[[ $(sql --command="SELECT wal_status <> 'lost' FROM pg_replication_slots WHERE slot_name = 'changes_$$'") == t ]] ||
+		fail "the primary has restarted during the copy, or has dropped its changes so that the disk does not fill: try again"
+}
+
+# replay LSN lets the received data recover up to that position. PostgreSQL reads pg_wal when the restore_command fails.
+replay() {
+	gzip --decompress | unpack $received.part/pg_wal
+	cat >>$received.part/postgresql.auto.conf <<-EOS
+		restore_command = 'false'
+		recovery_target_lsn = '$1'
+		recovery_target_inclusive = off
+		recovery_target_timeline = 'current'
+		recovery_target_action = 'promote'
+	EOS
+	touch $received.part/recovery.signal
+}

@@ -1,0 +1,136 @@
+// Package checkpoint takes the checkpoints of workspaces for jobs. The server that gets the call pauses the apps through
+// the machine services, has the volumes' writers take snapshots, notes the position of each PostgreSQL, and resumes the
+// apps. All connections and sessions are opened before the pause, and Raft records the result after it.
+//
+// It must not know what a checkpoint is taken for.
+package checkpoint
+
+import (
+	"context"
+	"errors"
+	"io"
+	"time"
+
+	"google.golang.org/grpc"
+
+	"waypoint/api/checkpointpb"
+	"waypoint/api/commandpb"
+	"waypoint/api/execpb"
+	"waypoint/api/jobpb"
+	"waypoint/api/linkpb"
+	"waypoint/api/machinepb"
+	"waypoint/errs"
+	"waypoint/fsm/state"
+	"waypoint/fsm/state/handover"
+	"waypoint/internal/access"
+	"waypoint/internal/task"
+	"waypoint/rpc/call"
+)
+
+const (
+	// maxAttempts is how often a void checkpoint is taken. The last one is recorded as inexact.
+	maxAttempts = 3
+	// retryPause lets the apps answer the requests that have waited.
+	retryPause = time.Second
+	// snapshotLimit is how long writers may take for the snapshots that they are asked for through Raft.
+	snapshotLimit = 2 * time.Minute
+)
+
+// Config holds the dependencies of the service.
+type Config struct {
+	State *call.State
+	// Link returns a client for the service of a machine.
+	Link func(*machinepb.Machine) (linkpb.LinkServiceClient, error)
+	// Exec runs a command in an instance at any node. It fails unless the command exits with 0.
+	Exec func(ctx context.Context, open *execpb.Open, stdin io.Reader, stdout io.Writer) error
+	// Now is the cluster's time.
+	Now func() time.Time
+}
+
+// Service answers for waypoint.checkpoint.CheckpointService.
+type Service struct {
+	checkpointpb.UnimplementedCheckpointServiceServer
+	cfg Config
+}
+
+// New returns the service.
+func New(cfg Config) *Service { return &Service{cfg: cfg} }
+
+// Register adds the service to a server.
+func (s *Service) Register(r grpc.ServiceRegistrar) {
+	checkpointpb.RegisterCheckpointServiceServer(r, s)
+}
+
+// Get returns a checkpoint to those who may read its workspace, and to the jobs that work on it.
+func (s *Service) Get(ctx context.Context, req *checkpointpb.GetRequest) (*checkpointpb.CheckpointResponse, error) {
+	tx, err := s.cfg.State.Read(ctx)
+	if err != nil {
+		return nil, err
+	}
+	c := tx.For(access.Everything()).Checkpoint(req.GetId())
+	job := tx.Job(call.From(ctx).Attempt.GetJobId())
+	whole := tx.WholeOf(job)
+	restores := whole.GetOperation() == jobpb.Operation_OPERATION_WORKSPACE_RESTORE &&
+		whole.GetProject() == c.GetProject() && whole.GetCheckpoint().GetId() == c.GetId()
+	hasTaken := job != nil && job.GetId() == c.GetJobId()
+	if c == nil || (tx.Checkpoint(req.GetId()) == nil && !restores && !hasTaken) {
+		return nil, errs.New(errs.NotFound, "there is no checkpoint %q", req.GetId())
+	}
+	return &checkpointpb.CheckpointResponse{Checkpoint: c.WithoutSecrets()}, nil
+}
+
+// Take takes a checkpoint for the calling job.
+func (s *Service) Take(ctx context.Context, req *checkpointpb.TakeRequest) (*checkpointpb.CheckpointResponse, error) {
+	id := call.ID(ctx, 0)
+	for number := 1; ; number++ {
+		tx, err := s.cfg.State.Read(ctx)
+		if err != nil {
+			return nil, err
+		}
+		tx = tx.For(access.Everything())
+		spec := tx.Job(call.From(ctx).Attempt.GetJobId()).GetSpec()
+		workspace := state.CheckpointSource(spec)
+		switch {
+		case workspace == "":
+			return nil, errs.New(errs.Invalid, "only a running job that backs up or forks a workspace can do this")
+		case tx.Checkpoint(id) != nil: // The last attempt has recorded it, or another server before the call was repeated.
+			return s.awaitSnapshots(ctx, tx.Checkpoint(id))
+		case number > maxAttempts:
+			return nil, errs.New(errs.Conflict, "the job's checkpoint has been replaced by a newer one")
+		}
+		a := &attempt{cfg: s.cfg, tx: tx, isLast: number == maxAttempts}
+		a.command = &commandpb.CheckpointRecord{
+			Fence:      req.GetFence(),
+			Checkpoint: tx.DraftCheckpoint(spec.GetProject(), workspace),
+		}
+		a.command.Checkpoint.Id = id
+		err = a.run(ctx)
+		if errors.Is(err, errVoid) {
+			err = task.Sleep(ctx, retryPause)
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+}
+
+// awaitSnapshots returns a recorded checkpoint when all of its snapshots have rounds.
+func (s *Service) awaitSnapshots(ctx context.Context, c *checkpointpb.Checkpoint) (*checkpointpb.CheckpointResponse, error) {
+	ctx, cancel := context.WithTimeout(ctx, snapshotLimit)
+	defer cancel()
+	for _, volume := range c.GetVolumes() {
+		for volume.GetSnapshotId() != "" {
+			changes := state.NewWatchSet()
+			v := s.cfg.State.ReadLocal(ctx).For(access.Everything()).Watch(changes).Copies(volume.GetId())
+			snapshot := handover.FindSnapshot(v, volume.GetSnapshotId())
+			if snapshot.GetRound() != nil {
+				break
+			}
+			if snapshot == nil || changes.Wait(ctx) != nil {
+				return nil, errs.New(errs.Conflict,
+					`the writer of volume %s has not taken its snapshot: see "waypoint volume list"`, volume.GetName())
+			}
+		}
+	}
+	return &checkpointpb.CheckpointResponse{Checkpoint: c.WithoutSecrets()}, nil
+}
