@@ -39,10 +39,7 @@ func (s workspaceStage) fork(ctx context.Context) error {
 	if err := leftoverStage(s).removeStrays(ctx); err != nil {
 		return err
 	}
-	if err := s.forkDatabases(ctx); err != nil {
-		return err
-	}
-	if err := s.forkVolumes(ctx); err != nil {
+	if err := s.forkData(ctx); err != nil {
 		return err
 	}
 	_, err := s.api().FinishFork(ctx, &workspacepb.FinishForkRequest{})
@@ -72,31 +69,6 @@ func (s workspaceStage) copySettings(ctx context.Context) (string, error) {
 	variables := amount.Count(len(answer.GetContents().GetVariables()), "variable")
 	secrets := amount.Count(len(answer.GetContents().GetSecrets()), "generated secret")
 	return variables + ", " + secrets, err
-}
-
-// forkDatabases asks for the sources again after each copy, because a primary may have changed in the meantime.
-func (s workspaceStage) forkDatabases(ctx context.Context) error {
-	copied := map[string]bool{}
-	isLeft := func(source *workspacepb.Source) bool { return !copied[source.GetStatus().GetDatabase().Name()] }
-	for {
-		answer, err := s.api().GetSources(ctx, &workspacepb.GetSourcesRequest{})
-		if err != nil {
-			return fmt.Errorf("list the databases of workspace %s: %w", s.spec.GetFork().GetFrom(), err)
-		}
-		next := slices.IndexFunc(answer.GetSources(), isLeft)
-		if next < 0 {
-			return nil
-		}
-		source := answer.GetSources()[next]
-		name := source.GetStatus().GetDatabase().Name()
-		err = s.stage("copy database", name, func() (string, error) {
-			return databaseStage(s).job().Fork(ctx, source, s.spec.GetFork().GetAt())
-		})
-		if err != nil {
-			return err
-		}
-		copied[name] = true
-	}
 }
 
 // destroy removes all that the workspace has. The records go last, so that the next job finds what this one has left.

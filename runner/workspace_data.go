@@ -2,16 +2,110 @@ package runner
 
 import (
 	"context"
+	"fmt"
+	"maps"
+	"slices"
 
+	"waypoint/api/checkpointpb"
+	"waypoint/api/copiespb"
 	"waypoint/api/jobpb"
+	"waypoint/api/workspacepb"
+	"waypoint/runner/databases"
 	"waypoint/runner/volumes"
 )
 
-// forkVolumes gives the job's workspace a copy of each volume of the forked workspace, unless it has one already.
-func (s workspaceStage) forkVolumes(ctx context.Context) error {
+// pendingCopies are the copies of databases that wait for a checkpoint, by their names.
+type pendingCopies map[string]*databases.PendingCopy
+
+// forkData gives the job's workspace the databases and volumes of the forked workspace that it does not have yet.
+func (s workspaceStage) forkData(ctx context.Context) error {
+	pending := pendingCopies{}
+	defer func() {
+		for _, c := range pending {
+			c.Close(ctx)
+		}
+	}()
+	needsCheckpoint, err := s.forkDatabases(ctx, pending)
+	if err != nil {
+		return err
+	}
+	if !needsCheckpoint {
+		return s.forkVolumes(ctx, nil)
+	}
+	checkpoint, err := takeCheckpoint(ctx, s.operation)
+	if err != nil {
+		return err
+	}
+	for _, db := range checkpoint.GetDatabases() {
+		if db.GetLsn() != "" && pending[db.GetName()] == nil {
+			s.warnOfEarlierCopy("database " + db.GetName())
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(pending)) {
+		err := s.stage("start database", name, func() (string, error) {
+			return pending[name].Finish(ctx, checkpoint.Database(name))
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return s.forkVolumes(ctx, checkpoint)
+}
+
+func (s workspaceStage) warnOfEarlierCopy(what string) {
+	s.printf("Warning: the data is not all of one instant: an interrupted job has copied %s. "+
+		"If that matters, destroy the fork and make it again.\n", what)
+}
+
+// forkDatabases copies the databases, and adds to pending. It asks for the sources again after each copy, because a
+// primary may have changed in the meantime.
+func (s workspaceStage) forkDatabases(ctx context.Context, pending pendingCopies) (needsCheckpoint bool, _ error) {
+	copied := map[string]bool{}
+	isLeft := func(source *workspacepb.Source) bool { return !copied[source.GetStatus().GetDatabase().Name()] }
+	for {
+		answer, err := s.api().GetSources(ctx, &workspacepb.GetSourcesRequest{})
+		if err != nil {
+			return false, fmt.Errorf("list the databases of workspace %s: %w", s.spec.GetFork().GetFrom(), err)
+		}
+		needsCheckpoint = needsCheckpoint || answer.GetNeedsCheckpoint()
+		next := slices.IndexFunc(answer.GetSources(), isLeft)
+		if next < 0 {
+			return needsCheckpoint, nil
+		}
+		source := answer.GetSources()[next]
+		name := source.GetStatus().GetDatabase().Name()
+		err = s.stage("copy database", name, func() (string, error) {
+			if !needsCheckpoint {
+				return databaseStage(s).job().Fork(ctx, source, s.spec.GetFork().GetAt())
+			}
+			c, message, err := databaseStage(s).job().ForkForCheckpoint(ctx, source)
+			if c != nil {
+				pending[name] = c
+			}
+			return message, err
+		})
+		if err != nil {
+			return false, err
+		}
+		copied[name] = true
+	}
+}
+
+// forkVolumes copies each volume that the job's workspace does not have yet. The checkpoint may be nil.
+func (s workspaceStage) forkVolumes(ctx context.Context, checkpoint *checkpointpb.Checkpoint) error {
 	sources, err := volumeFork(s.operation, "").Sources(ctx)
 	if err != nil {
 		return err
+	}
+	for _, v := range checkpoint.GetVolumes() {
+		at := slices.IndexFunc(sources, func(source volumes.Source) bool { return source.Name() == v.GetName() })
+		switch {
+		case v.GetSnapshotId() == "":
+		case at < 0:
+			s.warnOfEarlierCopy("volume " + v.GetName())
+		default:
+			sources[at].Snapshot = &copiespb.Snapshot{Id: v.GetSnapshotId(), Kind: copiespb.Snapshot_KIND_BACKUP}
+		}
 	}
 	for _, source := range sources {
 		name := "volume " + source.Name()

@@ -14,11 +14,12 @@ import (
 )
 
 // forkSource returns the member of a database that a job reads for a fork, or nil if the session is about anything
-// else. Such a job may run one command in the databases of its source, and that command changes no data.
+// else. Such a job may run only the commands that copy the databases of its source, and these change no data.
 func (s *Service) forkSource(ctx context.Context, open *execpb.Open) *deploymentpb.Instance {
 	isExport := slices.Equal(open.GetArgv(), database.Command(database.ActionExport))
 	isFlush := slices.Equal(open.GetArgv(), database.Command(database.ActionFlush))
-	if !isExport && !isFlush || open.GetStdin() || open.GetTty() {
+	isChanges := slices.Equal(open.GetArgv(), database.Command(database.ActionChanges))
+	if !(isExport || isFlush || isChanges) || open.GetStdin() != isChanges || open.GetTty() {
 		return nil
 	}
 	tx, err := s.view(ctx)

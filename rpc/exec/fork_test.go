@@ -51,6 +51,8 @@ func TestForkOnlyExportsTheDatabasesOfItsSource(t *testing.T) {
 	export := database.Command(database.ActionExport)
 	step(&commandpb.Command_ForkBegin{ForkBegin: &commandpb.ForkBegin{}})
 	check(true, &execpb.Open{InstanceId: "staging", Argv: export})
+	check(true, &execpb.Open{InstanceId: "staging", Argv: database.Command(database.ActionChanges), Stdin: true})
+	check(false, &execpb.Open{InstanceId: "staging", Argv: database.Command(database.ActionReplay, "0/0"), Stdin: true})
 	check(false, &execpb.Open{InstanceId: "default", Argv: export})
 	check(false, &execpb.Open{InstanceId: "staging", Argv: database.Command(database.ActionShell, "admin")})
 	check(false, &execpb.Open{InstanceId: "staging", Argv: database.Command(database.ActionFlush)})

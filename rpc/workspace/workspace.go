@@ -113,7 +113,11 @@ func (s *Service) GetSources(
 	if err != nil {
 		return nil, err
 	}
-	answer := &workspacepb.GetSourcesResponse{}
+	data := tx.DraftCheckpoint(fork.GetProject(), fork.GetFrom())
+	hasSeveral := len(data.GetVolumes())+len(data.GetDatabases()) > 1
+	answer := &workspacepb.GetSourcesResponse{
+		NeedsCheckpoint: hasSeveral && fork.GetAt() == nil && tx.Meta().NodeVersion >= 6,
+	}
 	for _, db := range tx.Databases(&apppb.Ref{Project: fork.GetProject(), Workspace: fork.GetFrom()}) {
 		if db.GetState() == databasepb.State_STATE_DESTROYING {
 			continue

@@ -24,37 +24,15 @@ import (
 // backups. Without a time, the data comes from the running primary, and otherwise from the backups. A copy that an
 // earlier job has completed stays. Fork returns a message for users.
 func (j *Job) Fork(ctx context.Context, from *workspacepb.Source, at *timestamppb.Timestamp) (string, error) {
-	t, err := j.open(ctx, from.GetStatus().GetDatabase().Name())
-	if err == nil {
-		err = t.checkReach()
-	}
-	switch {
-	case errs.Is(err, errs.NotFound):
-	case err != nil:
-		return "", err
-	case t.db.GetState() == databasepb.State_STATE_READY:
-		j.printf("it was copied at %s", t.db.GetCreatedAt().AsTime().Format(time.RFC3339))
-		return t.finishCopy(ctx)
-	default:
-		j.printf("remove what an interrupted job has copied")
-		if err := t.destroy(ctx); err != nil {
-			return "", err
-		}
-	}
-
-	source, err := j.openSource(ctx, from)
+	t, source, err := j.beginCopy(ctx, from, at)
 	if err != nil {
 		return "", err
 	}
-	if t, err = j.planCopy(ctx, source, at); err != nil {
-		return "", err
-	}
-	if err := t.record(ctx, true); err != nil {
-		return "", err
-	}
-	if at == nil {
+	switch {
+	case t.db.GetState() == databasepb.State_STATE_READY:
+	case at == nil:
 		err = t.receive(ctx, source)
-	} else {
+	default:
 		err = t.bootstrap(ctx)
 	}
 	if err != nil {
@@ -64,10 +42,46 @@ func (j *Job) Fork(ctx context.Context, from *workspacepb.Source, at *timestampp
 	return t.finishCopy(ctx)
 }
 
+// beginCopy records a copy that has no data yet. If an earlier job has completed one, it returns only that.
+func (j *Job) beginCopy(
+	ctx context.Context, from *workspacepb.Source, at *timestamppb.Timestamp,
+) (t *target, source original, err error) {
+	t, err = j.open(ctx, from.GetStatus().GetDatabase().Name())
+	if err == nil {
+		err = t.checkReach()
+	}
+	switch {
+	case errs.Is(err, errs.NotFound):
+	case err != nil:
+		return nil, source, err
+	case t.db.GetState() == databasepb.State_STATE_READY:
+		j.printf("it was copied at %s", t.db.GetCreatedAt().AsTime().Format(time.RFC3339))
+		return t, source, nil
+	default:
+		j.printf("remove what an interrupted job has copied")
+		if err := t.destroy(ctx); err != nil {
+			return nil, source, err
+		}
+	}
+
+	if source, err = j.openSource(ctx, from); err != nil {
+		return nil, source, err
+	}
+	if t, err = j.planCopy(ctx, source, at); err != nil {
+		return nil, source, err
+	}
+	return t, source, t.record(ctx, true)
+}
+
 // original is a database of another workspace. Of its secrets, the job has at most those of the store.
 type original struct {
 	*target
 	status *databasepb.Status
+}
+
+// primary returns the ID of the primary's instance, or "".
+func (o original) primary() string {
+	return o.status.With(databasepb.Role_ROLE_PRIMARY).GetInstanceId()
 }
 
 func (j *Job) openSource(ctx context.Context, from *workspacepb.Source) (source original, err error) {
@@ -114,7 +128,7 @@ func (j *Job) planCopy(ctx context.Context, source original, at *timestamppb.Tim
 	t.db.Spec = spec
 	if at != nil {
 		err = t.readFromBackups(ctx, source)
-	} else if source.status.With(databasepb.Role_ROLE_PRIMARY).GetInstanceId() == "" {
+	} else if source.primary() == "" {
 		err = errs.New(errs.Unavailable, "%s cannot be copied now (%s): repeat the command when it runs",
 			name, source.status.GetSummary())
 	}
@@ -163,53 +177,71 @@ func (t *target) finishCopy(ctx context.Context) (string, error) {
 
 // receive is bootstrap for a copy whose data comes from the primary of its source.
 func (t *target) receive(ctx context.Context, source original) error {
-	member := t.db.GetSpec().GetPlacement().GetMembers()[0]
-	started := []string{member.GetName()}
-	t.printf("start %s on %s", member.GetName(), member.GetHost())
-	if err := t.containers().Start(ctx, t.describe(member)); err != nil {
+	r := receiver{target: t}
+	if err := r.fill(ctx, source); err != nil {
 		return err
 	}
-	var instance string
-	send := func(step string, input io.Reader, output io.Writer) error {
-		return t.execIn(ctx, instance, database.Command(database.ActionReceive, step), input, output, output)
+	return r.serve(ctx)
+}
+
+// receiver is a copy whose only member gets its data from the job.
+type receiver struct {
+	*target
+	member   string
+	instance string
+}
+
+// fill starts the member, and gives it all data of the source's primary.
+func (r *receiver) fill(ctx context.Context, source original) error {
+	member := r.db.GetSpec().GetPlacement().GetMembers()[0]
+	r.member = member.GetName()
+	r.printf("start %s on %s", r.member, member.GetHost())
+	if err := r.containers().Start(ctx, r.describe(member)); err != nil {
+		return err
 	}
-	_, err := t.await(ctx, member.GetName()+" can take the data", started, func(s *databasepb.Status) bool {
-		instance = s.Member(member.GetName()).GetInstanceId()
-		return instance != "" && send("ready", nil, io.Discard) == nil
+	ready := database.Command(database.ActionReceive, "ready")
+	_, err := r.await(ctx, r.member+" can take the data", []string{r.member}, func(s *databasepb.Status) bool {
+		r.instance = s.Member(r.member).GetInstanceId()
+		return r.instance != "" && r.execIn(ctx, r.instance, ready, nil, io.Discard, io.Discard) == nil
 	})
 	if err != nil {
 		return err
 	}
-	if err := source.export(ctx, func(data io.Reader) error { return send("data", data, t.Output) }); err != nil {
-		return err
+	export := func(ctx context.Context, to io.Writer) error {
+		return source.execIn(ctx, source.primary(), database.Command(database.ActionExport), nil, to, r.Output)
 	}
-	if err := send("end", nil, t.Output); err != nil {
+	return r.transfer(ctx, export, database.Command(database.ActionReceive, "data"))
+}
+
+// serve tells the member that its data is complete, and waits until it serves.
+func (r *receiver) serve(ctx context.Context) error {
+	end := database.Command(database.ActionReceive, "end")
+	if err := r.execIn(ctx, r.instance, end, nil, r.Output, r.Output); err != nil {
 		return fmt.Errorf("store the data: %w", err)
 	}
-	_, err = t.await(ctx, member.GetName()+" can serve", started, func(s *databasepb.Status) bool {
-		return hasRole(s.Member(member.GetName()))
+	_, err := r.await(ctx, r.member+" can serve", []string{r.member}, func(s *databasepb.Status) bool {
+		return hasRole(s.Member(r.member))
 	})
 	if err == nil {
-		t.db.State = databasepb.State_STATE_READY
+		r.db.State = databasepb.State_STATE_READY
 	}
 	return err
 }
 
-// export passes all data of the primary to store.
-func (o original) export(ctx context.Context, store func(io.Reader) error) error {
+// transfer runs a command in the member, whose input is what read gets from the source.
+func (r *receiver) transfer(ctx context.Context, read func(context.Context, io.Writer) error, store []string) error {
 	reader, writer := io.Pipe()
-	progress := &progressWriter{to: writer, printf: o.printf, shownAt: time.Now()}
+	progress := &progressWriter{to: writer, printf: r.printf, shownAt: time.Now()}
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
 	var reading task.WaitGroup
 	reading.Go(func() {
 		defer writer.Close()
-		primary := o.status.With(databasepb.Role_ROLE_PRIMARY).GetInstanceId()
-		if err := o.execIn(ctx, primary, database.Command(database.ActionExport), nil, progress, o.Output); err != nil {
-			fail(fmt.Errorf("read the data in workspace %s: %w", o.db.GetApp().GetWorkspace(), err))
+		if err := read(ctx, progress); err != nil {
+			fail(fmt.Errorf("read the data of %s: %w", r.db.GetSpec().GetOrigin().GetName(), err))
 		}
 	})
-	if err := store(reader); err != nil {
+	if err := r.execIn(ctx, r.instance, store, reader, r.Output, r.Output); err != nil {
 		fail(fmt.Errorf("store the data: %w", err))
 	}
 	reader.Close()

@@ -21,7 +21,7 @@ const handoverLimit = time.Minute
 // Source is a volume of the forked workspace, with what its copy is made from.
 type Source struct {
 	*volumepb.Volume
-	// Snapshot is the newest one up to the time that the user has asked for, or nil.
+	// Snapshot is that of the job's checkpoint, or the newest one up to the time that the user has asked for, or nil.
 	Snapshot *copiespb.Snapshot
 	// TriesBackups is true if there may be a backup up to that time which is newer than Snapshot.
 	TriesBackups bool
@@ -126,7 +126,7 @@ func (j Fork) beginFork(ctx context.Context, s Source) error {
 }
 
 func describeSnapshot(s *copiespb.Snapshot) string {
-	if s == nil {
+	if s == nil || s.GetKind() == copiespb.Snapshot_KIND_BACKUP {
 		return "a snapshot of its present files"
 	}
 	occasion := "a restore"

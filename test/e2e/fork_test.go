@@ -125,6 +125,12 @@ func TestForkHasItsOwnCopyAndOutlivesItsSource(t *testing.T) {
 
 	t.Log(s.must("workspace", "fork", "default", "try"))
 	s.hasColor("try", "green")
+	if history := s.inMember("try", "db", "cat /waypoint/data/postgres/pg_wal/*.history"); !strings.Contains(history, "before LSN") {
+		t.Errorf("the copy has not stopped at the checkpoint: %s", history)
+	}
+	if slots := s.sql("default", "SELECT slot_name FROM pg_replication_slots"); slots != "" {
+		t.Errorf("the source keeps its WAL for %s", slots)
+	}
 	s.paint("try", "red")
 	s.hasColor("default", "green")
 	want := "sandbox dark " + strings.TrimSpace(s.must("secret", "get", "key")) + " red"

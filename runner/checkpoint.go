@@ -1,0 +1,51 @@
+package runner
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"waypoint/api/checkpointpb"
+	"waypoint/client"
+	"waypoint/errs"
+	"waypoint/internal/task"
+)
+
+const (
+	// failoverLimit is how long a checkpoint waits for a volume to get a writer, or for a database to get a primary.
+	failoverLimit = time.Minute
+	failoverPoll  = 3 * time.Second
+	// checkpointLimit covers all attempts that a server makes in one call.
+	checkpointLimit = 10 * time.Minute
+)
+
+// takeCheckpoint is the stage that takes a checkpoint of the workspace which a job backs up or forks.
+func takeCheckpoint(ctx context.Context, o *operation) (c *checkpointpb.Checkpoint, err error) {
+	err = o.stage("take checkpoint", "", func() (string, error) {
+		c, err = askForCheckpoint(ctx, o)
+		if err != nil {
+			return "", err
+		}
+		for _, reason := range c.GetInexact() {
+			o.printf("Warning: the data is not all of one instant: %s.\n", reason)
+		}
+		if c.GetPause() == nil {
+			return "no app was paused", nil
+		}
+		return fmt.Sprintf("the apps were paused for %s", c.GetPause().AsDuration().Round(time.Millisecond)), nil
+	})
+	return c, err
+}
+
+func askForCheckpoint(ctx context.Context, o *operation) (*checkpointpb.Checkpoint, error) {
+	ctx, cancel := context.WithTimeout(ctx, checkpointLimit)
+	defer cancel()
+	api := checkpointpb.NewCheckpointServiceClient(o.config.Client.Conn())
+	deadline := time.Now().Add(failoverLimit)
+	for {
+		answer, err := api.Take(ctx, &checkpointpb.TakeRequest{Fence: o.fence}, client.Waits(checkpointLimit))
+		if !errs.Is(err, errs.Conflict) || time.Now().After(deadline) || task.Sleep(ctx, failoverPoll) != nil {
+			return answer.GetCheckpoint(), err
+		}
+	}
+}
