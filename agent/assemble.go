@@ -27,6 +27,7 @@ import (
 	"waypoint/internal/memlimit"
 	"waypoint/protocol"
 	rpcauth "waypoint/rpc/auth"
+	rpcbackup "waypoint/rpc/backup"
 	rpcbucket "waypoint/rpc/bucket"
 	"waypoint/rpc/call"
 	rpccluster "waypoint/rpc/cluster"
@@ -326,6 +327,7 @@ func (a *Agent) forwardingServices(replicated *call.State, store *state.Store) [
 			Peer:    peer,
 			Logger:  a.logger.Named("upload"),
 		}),
+		rpcbackup.New(rpcbackup.Config{State: replicated, Now: now}),
 		rpcvolume.New(rpcvolume.Config{
 			State:   replicated,
 			Keyring: keyring,
@@ -333,6 +335,7 @@ func (a *Agent) forwardingServices(replicated *call.State, store *state.Store) [
 			NodeID:  nodeID,
 			Peer:    peer,
 			Send:    a.runners.Send,
+			Grant:   a.bucket.Grant,
 		}),
 		rpclogs.New(rpclogs.Config{
 			State:   replicated,

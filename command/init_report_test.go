@@ -36,7 +36,7 @@ What it survives:
   files: a crash and a reboot, but not the loss of the one machine that has the data.
   db: a database in a single container, without failover. For PostgreSQL and Redis, remove waypoint.hcl and run "waypoint init -databases".
 Backups:
-  /srv/files, rows: no backup. Add a backup block to the app for each volume (see docs/guides/volumes.md).
+  /srv/files, rows: no backup block. "waypoint backup setup" backs up all volumes, but no directory of a machine.
 What "waypoint up" refuses:
   app files asks for the Docker socket through its bind of /var/run/docker.sock. That gives power over the machine: an admin can allow that with "waypoint project allow -project=shop docker-socket".
 Registered project shop with no apps. Next: get the allowances, then waypoint up

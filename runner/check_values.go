@@ -38,7 +38,7 @@ func CheckValues(
 
 			KeepsDirectories: options.KeepsDirectories,
 		}
-		c := &valueCheck{unknown: unknown, req: plugin.CheckRequest{App: described, FinalFiles: !unknown.Files}}
+		c := &valueCheck{unknown: unknown, req: plugin.CheckRequest{App: described, ProjectDir: project.Dir, FinalFiles: !unknown.Files}}
 		c.checkApp(app, table, options.Operation)
 		found = append(found, c.found...)
 	}

@@ -136,3 +136,13 @@ func TestAVolumeBlockMustNameAVolumeOfAnApp(t *testing.T) {
 		}
 	}
 }
+
+func TestADirectoryOfTheProjectCanHaveABackupBlock(t *testing.T) {
+	app := stage("build", "docker", "") + stage("deploy", "docker", `binds = ["./files/new:/new"]; volumes = ["seed:/seed:ro"]`)
+	options := runner.CheckOptions{Operation: jobpb.Operation_OPERATION_UP}
+	for name, isValid := range map[string]bool{"dir-files-new": true, "dir-other": false, "seed": false} {
+		if err := checkValues(t, app+`backup { volume = "`+name+`" }`, options); (err == nil) != isValid {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+}

@@ -88,6 +88,8 @@ func (o *operation) run(ctx context.Context) error {
 		return restoreStage{o}.run(ctx)
 	case jobpb.Operation_OPERATION_WORKSPACE_PART:
 		return partStage{o}.run(ctx)
+	case jobpb.Operation_OPERATION_WORKSPACE_BACKUP:
+		return saveStage{o}.run(ctx)
 	case jobpb.Operation_OPERATION_SWARM:
 		return swarmStage{o}.run(ctx)
 	case jobpb.Operation_OPERATION_WORKSPACE_FORK:

@@ -59,11 +59,11 @@ func outlookOf(
 			toDatabases),
 	)
 	o.Backups = slices.Concat(
-		about(o.NoBackup, "no backup. Add a backup block to the app for each volume (see docs/guides/volumes.md)."),
-		about(withoutBucket, `backups only on the machines of the database. Set "to" in its backup block.`),
+		about(o.NoBackup, `no backup block. "waypoint backup setup" backs up all volumes, but no directory of a machine.`),
+		about(withoutBucket, `backups only on the machines of the database, unless you run "waypoint backup setup".`),
 	)
 	if project.Translation != nil && len(o.NoBackup) == 0 {
-		o.Backups = append(o.Backups, "What an image keeps in a VOLUME that the files do not name has no backup.")
+		o.Backups = append(o.Backups, `What an image keeps in a VOLUME has no backup, unless you run "waypoint backup setup".`)
 	}
 	return o
 }

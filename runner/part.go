@@ -19,6 +19,9 @@ const partStartLimit = time.Minute
 type partStage struct{ *operation }
 
 func (s partStage) run(ctx context.Context) error {
+	if s.spec.SavesCheckpoint() {
+		return saveStage(s).runPart(ctx)
+	}
 	if s.spec.GetVolume() == "" {
 		return leftoverStage(s).runPart(ctx)
 	}
@@ -41,6 +44,12 @@ func (s partStage) runOn(
 		Volume:    volume,
 		Fork:      s.spec.GetFork(),
 	}
+	return s.follow(ctx, spec, progress)
+}
+
+// follow submits any part, and waits for it as runOn does.
+func (s partStage) follow(ctx context.Context, spec *jobpb.Spec, progress func(string)) (string, error) {
+	target := spec.GetTarget()
 	id := ids.New()
 	if _, err := s.jobs.Submit(ctx, &jobpb.SubmitRequest{Id: id, Spec: spec}); err != nil {
 		return "", fmt.Errorf("queue a job for %s: %w", target.GetHost(), err)

@@ -136,6 +136,9 @@ func (p *pipeline) deployApps(ctx context.Context, apps []*projectfile.App) erro
 	if err := p.chooseBackupKeys(ctx, apps); err != nil {
 		return err
 	}
+	if err := (saveStage{p.operation}).leaveOut(ctx, p.project.Volumes); err != nil {
+		return err
+	}
 	if err := (leftoverStage{p.operation}).removeStrays(ctx); err != nil {
 		return err
 	}

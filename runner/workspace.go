@@ -155,7 +155,7 @@ func (s workspaceStage) awaitBackups(ctx context.Context) error {
 		Workspace: s.spec.GetWorkspace(),
 		States:    []jobpb.State{jobpb.State_STATE_RUNNING},
 	}
-	readsVolume := func(job *jobpb.Job) bool { return job.GetSpec().BesideApps() }
+	readsVolume := func(job *jobpb.Job) bool { return job.GetSpec().BesideApps() || job.GetSpec().SavesCheckpoint() }
 	haveEnded := func() bool {
 		answer, err := s.jobs.List(ctx, request)
 		return err == nil && !slices.ContainsFunc(answer.GetJobs(), readsVolume)

@@ -55,9 +55,26 @@ func (h Hosts) VolumeBackup(v *volumepb.Volume, operation jobpb.Operation) (*job
 			`volume %s is on %s, where no runner is connected: start "waypoint runner agent" there, `+
 				`or run "waypoint volume backup" there`, v.GetVolume().GetName(), host)
 	}
+	if v.GetBackups().IsDefault() && operation == jobpb.Operation_OPERATION_VOLUME_BACKUP {
+		if !v.GetBackups().On() {
+			return nil, errs.New(errs.Conflict, `volume %s is left out of the backups: see "waypoint backup status"`,
+				v.GetVolume().GetName())
+		}
+		return WorkspaceBackup(v.GetProject(), v.GetVolume().GetWorkspace(), host), nil
+	}
 	spec := volumeJob(v, operation, host)
 	spec.App = v.GetBackups().GetApp().GetApp()
 	return spec, nil
+}
+
+// WorkspaceBackup returns the job that saves a workspace in the cluster's bucket. The host may be empty.
+func WorkspaceBackup(project, workspace, host string) *jobpb.Spec {
+	return &jobpb.Spec{
+		Operation: jobpb.Operation_OPERATION_WORKSPACE_BACKUP,
+		Project:   project,
+		Workspace: workspace,
+		Target:    &jobpb.Target{Host: host},
+	}
 }
 
 // VolumeRestore returns the job that restores a volume's last backup until a time. If until is nil, the job takes the
@@ -81,7 +98,8 @@ func (h Hosts) VolumeRestore(v *volumepb.Volume, host string, until *timestamppb
 func HasWriter(v *volumepb.Volume) bool { return v.GetCopies() != nil && !v.GetVolume().Missing() }
 
 // BackupRemedy is a format that says how the volume with a name gets backups.
-const BackupRemedy = `add backup { volume = "%s" } to its app in the project file, and run "waypoint up"`
+const BackupRemedy = `run "waypoint backup setup" for the whole cluster, ` +
+	`or add backup { volume = "%s" } to its app in the project file and run "waypoint up"`
 
 // CheckBackups refuses a volume that has never had backups.
 func CheckBackups(v *volumepb.Volume) error {

@@ -76,11 +76,12 @@ func (s *Service) sealList(
 func public(project *projectpb.Project) *projectpb.Project {
 	hasOrigin := project.GetSource() != nil || project.GetFiles() != nil
 	hasValues := len(project.GetVariables())+len(project.GetPreviewVariables()) > 0
-	if !hasValues && !hasOrigin && len(project.GetBackups())+len(project.GetRestores()) == 0 {
+	if !hasValues && !hasOrigin && len(project.GetBackups())+len(project.GetLeftOutVolumes())+len(project.GetRestores()) == 0 {
 		return project
 	}
 	project = proto.CloneOf(project)
 	project.Backups = nil
+	project.LeftOutVolumes = nil
 	project.PullRequests = nil
 	project.AbandonedWorkspaces = nil
 	project.Restores = nil

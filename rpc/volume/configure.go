@@ -56,6 +56,8 @@ func checkBackupSchedule(s *volumepb.Schedule) error {
 	switch {
 	case every < time.Minute || s.GetKeep().AsDuration() < every:
 		return errs.New(errs.Invalid, "backups need at least a minute between them, and must be kept at least as long")
+	case s.GetStore().GetGateway():
+		return errs.New(errs.Invalid, "only the servers choose the folders in the cluster's bucket: leave out gateway")
 	case s.GetImage() == "" || lacksEndpoint:
 		return errs.New(errs.Invalid, "backups need an image, and a bucket needs an endpoint")
 	}

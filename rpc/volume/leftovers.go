@@ -30,7 +30,9 @@ func (s workspaceService) GetLeftovers(
 		for _, v := range p.GetVolumes() {
 			switch {
 			case p.GetName() == ref.GetProject() && v.GetWorkspace() == ref.GetWorkspace():
-				left.Volumes = append(left.Volumes, describe(tx, p, v, s.cfg.Now()))
+				record := describe(tx, p, v, s.cfg.Now())
+				record.Backups = p.BackupsOf(v.GetWorkspace(), v.GetName()).Public() // Only a block has keepers.
+				left.Volumes = append(left.Volumes, record)
 			case strings.HasPrefix(v.GetSource(), ref.GetProject()) && !v.Missing():
 				left.ForeignVolumes = append(left.ForeignVolumes, v.GetSource())
 			}

@@ -20,7 +20,7 @@ func (s *Service) ListOnHost(ctx context.Context, req *volumepb.ListOnHostReques
 			if v.Agent() != req.GetHost() || v.GetHasCopies() {
 				continue
 			}
-			status := p.BackupsOf(v.GetWorkspace(), v.GetName()).GetStatus()
+			status := tx.VolumeBackups(p.GetName(), v.GetWorkspace(), v.GetName()).GetStatus()
 			list = append(list, &volumepb.Volume{
 				Project: p.GetName(),
 				Volume:  v,

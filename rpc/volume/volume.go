@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"path"
 	"slices"
 	"sync"
 	"time"
@@ -13,6 +14,7 @@ import (
 	"google.golang.org/grpc"
 
 	"waypoint/api/apppb"
+	"waypoint/api/backuppb"
 	"waypoint/api/commandpb"
 	"waypoint/api/deploymentpb"
 	"waypoint/api/policypb"
@@ -39,6 +41,8 @@ type Config struct {
 	Keyring Keyring
 	Now     func() time.Time // the cluster's time
 	NodeID  string
+	// Grant returns a repository in the cluster's bucket with a gateway's endpoint, a key for it and its password.
+	Grant func(tx *state.Tx, store *backuppb.Store, readOnly bool) (*backuppb.Store, error)
 	// Peer returns a connection to another node.
 	Peer func(nodeID string) (grpc.ClientConnInterface, error)
 	// Send queues a message for a runner. It reports false if the runner is not attached here or its queue is full.
@@ -92,7 +96,7 @@ func describe(tx *state.Tx, p *projectpb.Project, v *deploymentpb.Volume, now ti
 	return &volumepb.Volume{
 		Project: p.GetName(),
 		Volume:  v,
-		Backups: p.BackupsOf(v.GetWorkspace(), v.GetName()).Public(),
+		Backups: tx.VolumeBackups(p.GetName(), v.GetWorkspace(), v.GetName()).Public(),
 		Copies:  tx.CopiesOf(v),
 		Problem: tx.VolumeProblem(p, v, now),
 	}
@@ -134,11 +138,18 @@ func (s *Service) GetPassword(
 	if err != nil {
 		return nil, err
 	}
-	b := tx.Project(req.GetProject()).BackupsOf(workspace, req.GetName())
+	// The password of a former block comes first, because the recovery file does not have it.
+	block := tx.Project(req.GetProject()).BackupsOf(workspace, req.GetName())
+	b := cmp.Or(block, tx.VolumeBackups(req.GetProject(), workspace, req.GetName()))
 	if b == nil {
 		return nil, errs.New(errs.NotFound,
 			"project %s has no backups of a volume %q in workspace %s: see \"waypoint volume list\"",
 			req.GetProject(), req.GetName(), workspace)
+	}
+	if b.IsDefault() {
+		store, err := s.cfg.Grant(tx, b.Repository(), true)
+		repository := "s3:" + tx.Bucket().GetStore().GetEndpoint() + "/" + path.Join(store.GetBucket(), store.GetPath())
+		return &volumepb.GetPasswordResponse{Password: store.GetPassword(), Repository: repository}, err
 	}
 	passwords, err := s.passwords(b)
 	if err != nil {
@@ -164,16 +175,35 @@ func (s *Service) passwords(b *volumepb.Backups) ([]string, error) {
 }
 
 // GetWork returns what the calling job needs for its volume.
-func (s *Service) GetWork(ctx context.Context, _ *volumepb.GetWorkRequest) (*volumepb.GetWorkResponse, error) {
+func (s *Service) GetWork(ctx context.Context, req *volumepb.GetWorkRequest) (*volumepb.GetWorkResponse, error) {
 	tx, err := s.cfg.State.Read(ctx)
 	if err != nil {
 		return nil, err
+	}
+	job := tx.Job(call.From(ctx).Attempt.GetJobId())
+	if job.GetSpec().SavesCheckpoint() {
+		return s.savingWork(tx, job, req.GetName())
 	}
 	v, b, err := volumeOfJob(ctx, tx)
 	if err != nil {
 		return nil, err
 	}
-	work := &volumepb.GetWorkResponse{Volume: v, Backups: b.Public(), Machines: tx.Keepers(v, b)}
+	if b.IsDefault() {
+		return s.restoringWork(tx, job.GetSpec(), v, b)
+	}
+	return s.workWith(tx, v, b, false)
+}
+
+// workWith returns a volume and its backups with their secrets. Only a key for the cluster's bucket can be read-only.
+func (s *Service) workWith(
+	tx *state.Tx, v *deploymentpb.Volume, b *volumepb.Backups, readOnly bool,
+) (work *volumepb.GetWorkResponse, err error) {
+	work = &volumepb.GetWorkResponse{Volume: v, Backups: b.Public(), Machines: tx.Keepers(v, b)}
+	if b.IsDefault() {
+		work.Backups.Schedule.Store, err = s.cfg.Grant(tx, b.Repository(), readOnly)
+		work.Passwords = []string{work.GetBackups().GetSchedule().GetStore().GetPassword()}
+		return work, err
+	}
 	work.Passwords, err = s.passwords(b)
 	if err != nil {
 		return nil, err
@@ -194,7 +224,7 @@ func volumeOfJob(ctx context.Context, tx *state.Tx) (*deploymentpb.Volume, *volu
 		tx = tx.For(access.Everything())
 	}
 	p := tx.Project(spec.GetProject())
-	b := p.BackupsOf(workspace, spec.GetVolume())
+	b := tx.VolumeBackups(spec.GetProject(), workspace, spec.GetVolume())
 	if (!spec.AboutVolume() && !forksBackup) || b == nil {
 		return nil, nil, errs.New(errs.Invalid, "only a job about a volume can do this")
 	}
@@ -205,6 +235,9 @@ func volumeOfJob(ctx context.Context, tx *state.Tx) (*deploymentpb.Volume, *volu
 func (s *Service) Report(ctx context.Context, req *volumepb.ReportRequest) (*volumepb.ReportResponse, error) {
 	if req.GetFence() == nil {
 		return nil, errs.New(errs.Invalid, "a report needs the attempt of its job")
+	}
+	if req.GetSaved() != nil {
+		return &volumepb.ReportResponse{}, s.reportSaved(ctx, req.GetFence(), req.GetSaved())
 	}
 	command := &commandpb.Command_VolumeReport{VolumeReport: &commandpb.VolumeReport{Report: req}}
 	_, err := s.cfg.State.Write(ctx, command)

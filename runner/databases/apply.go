@@ -41,6 +41,7 @@ func Describe(block *projectfile.Database) (database.Engine, *databasepb.Spec, e
 		Store:       store,
 		BackupEvery: durationpb.New(block.Backup.Every),
 		BackupKeep:  durationpb.New(block.Backup.Keep),
+		LeftOut:     block.NoBackup,
 	}
 	err = engine.Describe(body, spec)
 	if err == nil {

@@ -33,6 +33,8 @@ const (
 // CheckRequest is the input of Checker.
 type CheckRequest struct {
 	App App
+	// ProjectDir is the directory of the project file.
+	ProjectDir string
 	// Incomplete names the attributes, of the body or any block in it, whose values are not or not wholly known yet.
 	Incomplete []string
 	// FinalFiles says that the stage will find the files that exist now. If it is false, Check must not look at files.

@@ -49,8 +49,11 @@ type databaseBlock struct {
 	// FormerVolumes names the volumes in which a container kept this data before there was a `database` block. While
 	// one of them exists, or a container of Docker Compose for a service of this name, the database is created only
 	// with `-switch-database`. There are none by default.
-	FormerVolumes []string             `hcl:"former_volumes,optional"`
-	Backup        *databaseBackupBlock `hcl:"backup,block"`
+	FormerVolumes []string `hcl:"former_volumes,optional"`
+	// BackedUp, if false, keeps the database's backups out of the [cluster's bucket](../operations/backups.md). They
+	// stay on the machines of its members. The default is true.
+	BackedUp *bool                `hcl:"backup,optional"`
+	Backup   *databaseBackupBlock `hcl:"backup,block"`
 }
 
 // databaseBackupBlock says where and how often a database is backed up. A database without the block is backed up
@@ -70,6 +73,7 @@ type Database struct {
 	Members   int    // 0 for the default
 	Resources map[string]string
 	Backup    Backup
+	NoBackup  bool // it is left out of the cluster's bucket
 	// FormerVolumes are the volumes that may have data which the database is to take over.
 	FormerVolumes []string
 }
@@ -100,6 +104,11 @@ func (l *loader) addDatabase(header databaseHeader, scope *hcl.EvalContext) hcl.
 		diags = append(diags, hclfile.Invalid(block.Backup.Store.PasswordRange, "Missing bucket",
 			`Only backups in a bucket are encrypted: set "to", or remove the password.`))
 	}
+	noBackup := block.BackedUp != nil && !*block.BackedUp
+	if noBackup && block.Backup.Store.To != "" {
+		diags = append(diags, hclfile.Invalid(block.Backup.Range, "Conflicting backup",
+			`This block names a bucket: remove "to", or "backup = false".`))
+	}
 	if block.Variable != "" && !variableName.MatchString(block.Variable) {
 		diags = append(diags, hclfile.Invalid(block.VariableRange, "Invalid name",
 			"This must be the name of an environment variable, such as \"DATABASE_URL\"."))
@@ -115,6 +124,7 @@ func (l *loader) addDatabase(header databaseHeader, scope *hcl.EvalContext) hcl.
 		Members:   block.Members,
 		Resources: block.Resources,
 		Backup:    backup,
+		NoBackup:  noBackup,
 
 		FormerVolumes: block.FormerVolumes,
 	})

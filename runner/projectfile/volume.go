@@ -9,6 +9,7 @@ import (
 	"github.com/hashicorp/hcl/v2"
 	"github.com/hashicorp/hcl/v2/gohcl"
 
+	"waypoint/api/volumepb"
 	"waypoint/internal/hclfile"
 )
 
@@ -48,6 +49,9 @@ type volumeBlock struct {
 	// reaches the reserve of its machine's store.
 	Size      *string   `hcl:"size,optional"`
 	SizeRange hcl.Range `hcl:"size,attr_value_range"`
+	// Backup, if false, leaves the volume out of the backups in the [cluster's bucket](../operations/backups.md). The
+	// default is true.
+	Backup *bool `hcl:"backup,optional"`
 }
 
 // Volume is an evaluated volume block.
@@ -56,6 +60,7 @@ type Volume struct {
 	Copies       int // 0 for the default
 	Asynchronous bool
 	Shared       bool
+	NoBackup     bool
 	Size         uint64           // in bytes; 0 for no limit
 	Position     hclfile.Position // the position of the name
 }
@@ -74,7 +79,12 @@ func (l *loader) addVolume(header volumeHeader, scope *hcl.EvalContext) hcl.Diag
 		Name:         header.Name,
 		Asynchronous: block.Synchronous != nil && !*block.Synchronous,
 		Shared:       block.Shared,
+		NoBackup:     block.Backup != nil && !*block.Backup,
 		Position:     hclfile.PositionOf(header.NameRange, l.dir),
+	}
+	if app := l.project.backingUp(v.Name); app != nil && v.NoBackup {
+		return hcl.Diagnostics{hclfile.Invalid(header.NameRange, "Conflicting backup",
+			"The app "+strconv.Quote(app.Name)+` has a backup block for this volume: remove that, or "backup = false".`)}
 	}
 	if block.Copies != nil {
 		v.Copies = *block.Copies
@@ -95,14 +105,12 @@ func (l *loader) addVolume(header volumeHeader, scope *hcl.EvalContext) hcl.Diag
 	return nil
 }
 
-// defaultResticImage is the official image of restic.
-const defaultResticImage = "restic/restic:0.18.1"
-
 // volumeBackupBlock backs up one of the app's volumes at regular intervals, with restic. An app has one such block for
 // each volume that is backed up. Without `to`, the backups go to up to two other machines of the cluster that run
 // `waypoint runner agent`. See [backups of volumes](../guides/volumes.md).
 type volumeBackupBlock struct {
-	// Volume is the name of the volume, as in `volumes` of the deploy stage.
+	// Volume is the name of the volume, as in `volumes` of the deploy stage. For a directory of the project or a `VOLUME`
+	// of the image, it is the name that `waypoint volume list` shows, such as `"dir-uploads"`.
 	Volume      string     `hcl:"volume"`
 	VolumeRange hcl.Range  `hcl:"volume,attr_value_range"`
 	Store       storeBlock `hcl:",remain"`
@@ -141,7 +149,7 @@ func (l *loader) applyBackups(app *App, blocks []volumeBackupBlock) hcl.Diagnost
 		app.Backups = append(app.Backups, VolumeBackup{
 			Backup:   common,
 			Volume:   block.Volume,
-			Image:    cmp.Or(block.Image, defaultResticImage),
+			Image:    cmp.Or(block.Image, volumepb.DefaultImage),
 			Position: hclfile.PositionOf(block.VolumeRange, l.dir),
 		})
 	}

@@ -90,3 +90,23 @@ func TestBackupBlocksKnowWhereTheirKeyIsFrom(t *testing.T) {
 		}
 	}
 }
+
+func TestDataCanBeLeftOutUnlessABlockBacksItUp(t *testing.T) {
+	const leftOut = `
+		}
+		volume "cache" { backup = false }
+		database "db" {
+			use "redis" {}
+			backup = false
+	`
+	p, err := loadBackups(t, leftOut+`backup { every = "2h" }`, projectfile.Options{})
+	must.NoError(t, err)
+	if db := p.Databases[0]; !p.Volumes[0].NoBackup || !db.NoBackup || db.Backup.Every != 2*time.Hour {
+		t.Errorf("got %+v and %+v", p.Volumes[0], db)
+	}
+	for _, body := range []string{`backup { volume = "cache" }` + leftOut, leftOut + `backup { to = "s3://acme" }`} {
+		if _, err := loadBackups(t, body, projectfile.Options{}); err == nil || !strings.Contains(err.Error(), "Conflicting backup") {
+			t.Errorf("%s: %v", body, err)
+		}
+	}
+}

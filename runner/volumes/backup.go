@@ -91,6 +91,7 @@ func (j *openJob) backupTo(
 	if err != nil {
 		return err
 	}
+	snapshots = slices.DeleteFunc(snapshots, restic.Snapshot.IsOfCheckpoint)
 	isFirstBackup := j.backups.GetStatus().GetBackedUpAt() == nil
 	if isFirstBackup && len(snapshots) > 0 {
 		newest := snapshots[len(snapshots)-1].Time.UTC().Format(time.RFC3339)

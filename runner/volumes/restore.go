@@ -51,7 +51,7 @@ func (j *openJob) testPlace(ctx context.Context, place string) (size uint64, err
 	defer toolbox.Close(ctx)
 	err = j.withRepository(ctx, place, toolbox, restoreCache, func(ctx context.Context, repo *restic.Repository) error {
 		progress := j.startProgress("from " + place)
-		snapshots, err := repo.Open(ctx, false)
+		snapshots, err := j.allowedSnapshots(ctx, repo)
 		if err != nil {
 			return err
 		}
@@ -64,9 +64,23 @@ func (j *openJob) testPlace(ctx context.Context, place string) (size uint64, err
 		if err != nil {
 			return err
 		}
-		return repo.Check(ctx)
+		return repo.Check(ctx, j.backups.IsDefault())
 	})
 	return size, err
+}
+
+// allowedSnapshots opens a repository for reading, and returns the snapshots that the job may restore, oldest first.
+func (j *openJob) allowedSnapshots(ctx context.Context, repo *restic.Repository) ([]restic.Snapshot, error) {
+	snapshots, err := repo.Open(ctx, false)
+	only := j.work.GetBackupId()
+	if err != nil || only == "" {
+		return snapshots, err
+	}
+	snapshots = slices.DeleteFunc(snapshots, func(s restic.Snapshot) bool { return s.ID != only })
+	if len(snapshots) == 0 {
+		return nil, errs.New(errs.NotFound, "restic's snapshot %s is missing: choose an earlier backup with -at", only)
+	}
+	return snapshots, nil
 }
 
 func (j *openJob) errNoBackup() error {
@@ -269,7 +283,7 @@ func (j *openJob) listCopies(ctx context.Context, toolbox *dockervolume.Toolbox)
 	var failures []error
 	for _, place := range j.places(keepers) {
 		list := func(ctx context.Context, repo *restic.Repository) error {
-			snapshots, err := repo.Open(ctx, false)
+			snapshots, err := j.allowedSnapshots(ctx, repo)
 			for _, s := range snapshots {
 				all = append(all, backupCopy{Snapshot: s, place: place})
 			}

@@ -74,7 +74,7 @@ type openJob struct {
 // run opens the job and calls fn with it.
 func (j *Job) run(ctx context.Context, fn func(*openJob, context.Context) (string, error)) (string, error) {
 	api := volumepb.NewVolumeServiceClient(j.Conn)
-	work, err := api.GetWork(ctx, &volumepb.GetWorkRequest{})
+	work, err := api.GetWork(ctx, &volumepb.GetWorkRequest{Name: j.Spec.GetVolume()})
 	if err != nil {
 		return "", err
 	}

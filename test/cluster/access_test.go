@@ -108,6 +108,11 @@ var admitted = map[string]string{
 	"waypoint.schedule.ScheduleService/Start":    "user",
 	"waypoint.schedule.ScheduleService/Stop":     "user",
 
+	"waypoint.checkpoint.BackupService/Status":   "user",
+	"waypoint.checkpoint.BackupService/Finish":   "job",
+	"waypoint.checkpoint.BackupService/LeaveOut": "job",
+	"waypoint.checkpoint.BackupService/Forget":   "user",
+
 	"waypoint.volume.VolumeService/List":        "user job",
 	"waypoint.volume.VolumeService/GetPassword": "user",
 	"waypoint.volume.VolumeService/Configure":   "user job",

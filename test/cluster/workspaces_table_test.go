@@ -40,6 +40,10 @@ var confinements = []struct {
 	{"CheckpointService/Get", exempt, "it needs a checkpoint, and package rpc/checkpoint tests who gets one"},
 	{"CheckpointService/Take", otherJobs, `$FENCE`},
 
+	{"BackupService/Status", hides, `project:"shop"`},
+	{"BackupService/Finish", exempt, ofJob},
+	{"BackupService/LeaveOut", exempt, ofJob},
+
 	{"Cluster/Members", exempt, ofCluster},
 
 	{"Config/Get", hides, `scope{project:"shop"} include_narrower:true`},

@@ -1,4 +1,4 @@
-// Package backups queues the jobs that back up volumes and test their backups when these are due, as a task of
+// Package backups queues the jobs that back up volumes and workspaces, and that test volumes' backups, as a task of
 // the leader. All that it needs is in the state, so a new leader goes on where the previous leader stopped.
 //
 // It must not know how commands reach the cluster, nor how backups are made.
@@ -39,11 +39,10 @@ const (
 // Run works as the leader until ctx ends. Without backups it only watches the projects.
 func (s Scheduler) Run(ctx context.Context, term leader.Term) error {
 	return leader.Loop(s).Run(ctx, term, func(tx *state.Tx, now time.Time) ([]commandpb.Kind, time.Duration) {
-		kind, wait := next(tx, now)
-		if kind == nil {
-			return nil, wait
-		}
-		return []commandpb.Kind{kind}, 0
+		ofVolume, volumeWait := next(tx, now)
+		ofWorkspace, workspaceWait := nextOfWorkspaces(tx, now)
+		due := slices.DeleteFunc([]commandpb.Kind{ofVolume, ofWorkspace}, func(k commandpb.Kind) bool { return k == nil })
+		return due, min(volumeWait, workspaceWait)
 	})
 }
 
@@ -162,6 +161,11 @@ func due(
 		// The settings have changed since the failure and may have corrected it, so the job is due at once.
 		return failedAt
 	}
+	return retryAt(regular, failedAt, longestRetry)
+}
+
+// retryAt returns when a job that was due at a regular time is repeated after a failure.
+func retryAt(regular, failedAt time.Time, longestRetry time.Duration) time.Time {
 	overdue := failedAt.Sub(regular).Abs()
 	return failedAt.Add(min(max(overdue/2, minRetry), longestRetry))
 }

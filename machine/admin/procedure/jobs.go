@@ -9,6 +9,7 @@ import (
 	"waypoint/api/databasepb"
 	"waypoint/api/jobpb"
 	"waypoint/api/machinepb"
+	"waypoint/client/prepare"
 	"waypoint/errs"
 	"waypoint/machine/admin/lifecycle"
 )
@@ -80,6 +81,9 @@ func (s *Session) moveVolume(ctx context.Context, move lifecycle.Move) error {
 	if move.BackupAt == nil {
 		backup := newSpec(jobpb.Operation_OPERATION_VOLUME_BACKUP)
 		backup.App = move.Volume.GetBackups().GetApp().GetApp()
+		if move.Volume.GetBackups().IsDefault() {
+			backup = prepare.WorkspaceBackup(ref.GetProject(), ref.GetWorkspace(), "")
+		}
 		if err := s.jobOn(ctx, move.Volume.GetVolume().Agent(), backup); err != nil {
 			return err
 		}

@@ -113,6 +113,7 @@ func registration(tx *state.Tx, name, workspace string) *runnerpb.Registration {
 	}
 	known.WorkspaceGeneration = state.WorkspaceGeneration(project, workspace)
 	known.ForeignVolumes = state.ForeignVolumes(tx, name, workspace)
+	known.LeftOutVolumes = project.LeftOut(workspace)
 	for _, app := range project.GetApps() {
 		if app.IsIn(workspace) {
 			known.Apps = append(known.Apps, app.GetName())

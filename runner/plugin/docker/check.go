@@ -22,9 +22,11 @@ func (b *Body) Check(req *plugin.CheckRequest) error {
 	}
 	for _, name := range req.BackedUp {
 		writes := func(text string) bool { return strings.HasPrefix(text, name+":") && !strings.HasSuffix(text, ":ro") }
-		if !slices.ContainsFunc(b.Volumes, writes) {
+		names := func(text string) bool { return strings.HasPrefix(text, name+":") }
+		isDerived := !slices.ContainsFunc(b.Volumes, names) && b.MayMount(req, req.ProjectDir, name)
+		if !slices.ContainsFunc(b.Volumes, writes) && !isDerived {
 			return errs.New(errs.Invalid, `use "docker": app %s writes to no volume %q: `+
-				`name one of "volumes" in its backup block`, req.App.Name, name)
+				`name one of "volumes" in its backup block, or a directory's volume such as "dir-data" for ./data`, req.App.Name, name)
 		}
 	}
 	return nil

@@ -52,8 +52,8 @@ func (t *translator) writeVolume(w *writer, name string, settings any, path ...s
 	w.block("volume "+quote(name), func() {
 		for _, key := range slices.Sorted(maps.Keys(values)) {
 			w.at = t.files.find(append(slices.Clone(path), key)...)
-			if !slices.Contains([]string{"copies", "synchronous", "shared", "size"}, key) {
-				t.refuseAt("", w.at, "volume "+name+" has no setting "+key+": use copies, synchronous, shared or size")
+			if !slices.Contains([]string{"copies", "synchronous", "shared", "size", "backup"}, key) {
+				t.refuseAt("", w.at, "volume "+name+" has no setting "+key+": use copies, synchronous, shared, size or backup")
 				continue
 			}
 			w.set(key, t.scalar(values[key]))

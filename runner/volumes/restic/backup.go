@@ -14,6 +14,7 @@ import (
 
 // Summary describes a new backup.
 type Summary struct {
+	ID    string `json:"snapshot_id"` // release 0.14 prints only its beginning
 	Files uint64 `json:"total_files_processed"`
 	Bytes uint64 `json:"total_bytes_processed"`
 	Added uint64 `json:"data_added"` // bytes that no earlier backup has
@@ -31,20 +32,23 @@ func progressWriter(progress func(percent int), summary any) io.Writer {
 		case "status":
 			progress(int(100 * message.Done))
 		case "summary":
-			_ = json.Unmarshal(line, summary) // The summary is only shown to users.
+			_ = json.Unmarshal(line, summary) // A caller that needs the summary notices an empty one.
 		}
 	}}
 }
 
-// Backup backs up a directory, as a snapshot with the given time.
+// Backup backs up a directory, as a snapshot with the given time and tags.
 func (r *Repository) Backup(
-	ctx context.Context, dir string, at time.Time, progress func(percent int),
+	ctx context.Context, dir string, at time.Time, progress func(percent int), tags ...string,
 ) (Summary, error) {
 	args := []string{
 		"backup", "--json", "--cleanup-cache",
 		"--host=" + snapshotHost,
 		"--time=" + at.UTC().Format(time.DateTime),
 		dir,
+	}
+	for _, tag := range tags {
+		args = append(args, "--tag="+tag)
 	}
 	if used, known := r.usedSpace(ctx, dir); known {
 		args = append(args, fmt.Sprint("--tag=", usedTag, used))
@@ -100,9 +104,9 @@ func (r *Repository) Forget(ctx context.Context, list []Snapshot) error {
 	return nil
 }
 
-// Check checks that the repository has all that its snapshots refer to.
-func (r *Repository) Check(ctx context.Context) error {
-	if err := r.run(ctx, io.Discard, nil, "check"); err != nil {
+// Check checks that the repository has all that its snapshots refer to. With a key that only reads, it takes no lock.
+func (r *Repository) Check(ctx context.Context, readOnly bool) error {
+	if err := r.run(ctx, io.Discard, nil, "check", fmt.Sprint("--no-lock=", readOnly)); err != nil {
 		return fmt.Errorf("check the repository: %w", err)
 	}
 	return nil

@@ -1,0 +1,148 @@
+// Package backup serves the backups of workspaces in the cluster's bucket: it records that a checkpoint is saved, and
+// says what can be restored. It must not reach the bucket itself, nor know how checkpoints are taken or saved.
+package backup
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+
+	"google.golang.org/grpc"
+
+	"waypoint/api/checkpointpb"
+	"waypoint/api/commandpb"
+	"waypoint/fsm/state"
+	"waypoint/rpc/call"
+	"waypoint/rpc/names"
+)
+
+// Config holds the dependencies of the service.
+type Config struct {
+	State *call.State
+	Now   func() time.Time // the cluster's time
+}
+
+// Service implements checkpointpb.BackupServiceServer.
+type Service struct {
+	checkpointpb.UnimplementedBackupServiceServer
+	cfg Config
+}
+
+// New returns the service.
+func New(cfg Config) *Service { return &Service{cfg: cfg} }
+
+// Register adds the service to a server.
+func (s *Service) Register(r grpc.ServiceRegistrar) { checkpointpb.RegisterBackupServiceServer(r, s) }
+
+// Status says for each workspace what would come back after the loss of all machines.
+func (s *Service) Status(ctx context.Context, req *checkpointpb.StatusRequest) (*checkpointpb.StatusResponse, error) {
+	err := cmp.Or(names.Optional("project", req.GetProject()), names.Optional("workspace", req.GetWorkspace()))
+	if err != nil {
+		return nil, err
+	}
+	tx, err := s.cfg.State.Read(ctx)
+	if err != nil {
+		return nil, err
+	}
+	now := s.cfg.Now()
+	answer := &checkpointpb.StatusResponse{
+		Location:        tx.Bucket().Location(),
+		ManifestAt:      tx.Bucket().GetManifests().GetBackedUpAt(),
+		ManifestFailure: tx.Bucket().GetManifests().UnresolvedFailure(),
+		Problem:         cmp.Or(tx.BucketObstacle(), tx.ManifestProblem(now)),
+	}
+	for _, b := range tx.WorkspaceBackups(req.GetProject()) {
+		w := describe(tx, b, now)
+		isEmpty := !w.GetCovered() && len(w.GetLeftOut()) == 0 && w.GetProblem() == ""
+		if !isEmpty && (req.GetWorkspace() == "" || req.GetWorkspace() == w.GetWorkspace()) {
+			answer.Workspaces = append(answer.Workspaces, w)
+		}
+	}
+	return answer, nil
+}
+
+func describe(tx *state.Tx, b *state.WorkspaceBackup, now time.Time) *checkpointpb.WorkspaceStatus {
+	leftOut := slices.Concat(tx.LeftOut(b.Draft), b.Restorable.GetLeftOut())
+	slices.Sort(leftOut)
+	return &checkpointpb.WorkspaceStatus{
+		Project:      b.Draft.GetProject(),
+		Workspace:    b.Draft.GetWorkspace(),
+		Covered:      b.Covered,
+		CheckpointId: b.Restorable.GetId(),
+		RestorableTo: b.Restorable.GetTakenAt(),
+		Status:       b.Status,
+		LeftOut:      slices.Compact(leftOut),
+		Inexact:      b.Restorable.GetInexact(),
+		Problem:      tx.WorkspaceBackupProblem(b, now),
+		Host:         tx.WorkspaceHost(b.Draft.GetProject(), b.Draft.GetWorkspace()),
+	}
+}
+
+// Finish marks the calling job's checkpoint as saved.
+func (s *Service) Finish(ctx context.Context, req *checkpointpb.FinishRequest) (*checkpointpb.FinishResponse, error) {
+	command := &commandpb.Command_CheckpointFinish{CheckpointFinish: &commandpb.CheckpointFinish{Request: req}}
+	if _, err := s.cfg.State.Write(ctx, command); err != nil {
+		return nil, err
+	}
+	tx, err := s.cfg.State.Read(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return &checkpointpb.FinishResponse{LeftOut: tx.CheckpointOf(tx.Job(req.GetFence().GetJobId())).GetLeftOut()}, nil
+}
+
+// LeaveOut records which volumes of the calling job's workspace are not backed up.
+func (s *Service) LeaveOut(ctx context.Context, req *checkpointpb.LeaveOutRequest) (*checkpointpb.LeaveOutResponse, error) {
+	command := &commandpb.Command_VolumesLeaveOut{VolumesLeaveOut: &commandpb.VolumesLeaveOut{Request: req}}
+	_, err := s.cfg.State.Write(ctx, command)
+	return &checkpointpb.LeaveOutResponse{}, err
+}
+
+// Forget deletes the records of saved checkpoints.
+func (s *Service) Forget(ctx context.Context, req *checkpointpb.ForgetRequest) (*checkpointpb.ForgetResponse, error) {
+	before, err := s.cfg.State.Read(ctx)
+	if err != nil {
+		return nil, err
+	}
+	command := &commandpb.Command_CheckpointsForget{CheckpointsForget: &commandpb.CheckpointsForget{Ids: req.GetIds()}}
+	if _, err := s.cfg.State.Write(ctx, command); err != nil {
+		return nil, err
+	}
+	after, err := s.cfg.State.Read(ctx)
+	if err != nil {
+		return nil, err
+	}
+	used := usedRepositories(after)
+	var unused []string
+	for _, id := range req.GetIds() {
+		for _, store := range before.Checkpoint(id).Stores() {
+			// The cluster of an earlier folder may still be alive.
+			place, isInBucket := after.Bucket().PlaceOf(store)
+			if isInBucket && place.Folder == after.Bucket().GetFolder() && !used[store.Location()] {
+				unused = append(unused, store.Location())
+			}
+		}
+	}
+	slices.Sort(unused)
+	return &checkpointpb.ForgetResponse{Unused: slices.Compact(unused)}, nil
+}
+
+// usedRepositories returns the locations that checkpoints, databases and volumes need.
+func usedRepositories(tx *state.Tx) map[string]bool {
+	used := map[string]bool{}
+	for _, c := range tx.Checkpoints("", "") {
+		for _, store := range c.Stores() {
+			used[store.Location()] = true
+		}
+	}
+	for _, db := range tx.Databases(nil) {
+		used[db.GetSpec().Location()] = true
+	}
+	for _, p := range tx.Projects() {
+		for _, v := range p.GetVolumes() {
+			used[tx.DefaultBackups(p, v).Repository().Location()] = true
+		}
+	}
+	return used
+}

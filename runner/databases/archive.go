@@ -1,0 +1,103 @@
+package databases
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"strings"
+	"time"
+
+	"waypoint/api/checkpointpb"
+	"waypoint/api/databasepb"
+	"waypoint/database"
+	"waypoint/errs"
+	"waypoint/internal/shorten"
+	"waypoint/internal/task"
+)
+
+// This file makes sure that the backups of databases reach a checkpoint.
+
+const (
+	// baseBackupLimit is how long a job waits for a backup. The next job goes on waiting for a large one.
+	baseBackupLimit = 15 * time.Minute
+	// maxComplaint is how many bytes of a member's error are quoted.
+	maxComplaint = 500
+)
+
+// AwaitBaseBackups waits until each database has a backup from which its archive leads to the present. The servers make
+// one by themselves for a new database or bucket, after a failover, and after a failure.
+func (j *Job) AwaitBaseBackups(ctx context.Context) error {
+	list, err := j.list(ctx)
+	if err != nil {
+		return err
+	}
+	for _, status := range list {
+		if err := j.awaitBaseBackup(ctx, status); err != nil {
+			return fmt.Errorf("database %s: %w", status.GetDatabase().Name(), err)
+		}
+	}
+	return nil
+}
+
+func (j *Job) awaitBaseBackup(ctx context.Context, status *databasepb.Status) (err error) {
+	name := status.GetDatabase().Name()
+	knownFailure := status.GetDatabase().GetBackups().GetStatus().GetBackupFailure().GetAt().AsTime()
+	if lacksBaseBackup(status) {
+		j.printf("waiting for a backup of database %s", name)
+	}
+	for began := time.Now(); lacksBaseBackup(status); {
+		failure := status.GetDatabase().GetBackups().GetStatus().UnresolvedFailure()
+		switch {
+		case failure.GetAt().AsTime().After(knownFailure):
+			return errs.New(errs.Unavailable, "its backup has failed: %s", failure.GetError())
+		case status.With(databasepb.Role_ROLE_PRIMARY) == nil:
+			return errs.New(errs.Unavailable, "%s", status.GetSummary())
+		case time.Since(began) > baseBackupLimit:
+			return errs.New(errs.Unavailable, `its backup has not ended yet: see "waypoint database status"`)
+		}
+		if err := task.Sleep(ctx, pollEvery); err != nil {
+			return err
+		}
+		if status, err = j.Find(ctx, name); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func lacksBaseBackup(status *databasepb.Status) bool {
+	db := status.GetDatabase()
+	isCovered := db.GetState() == databasepb.State_STATE_READY && !db.GetSpec().GetLeftOut()
+	return isCovered && !isUnbroken(db.GetBackups(), status)
+}
+
+// isUnbroken reports whether there is a backup after which neither a failover nor a failure may have left a gap.
+func isUnbroken(backups *databasepb.Backups, status *databasepb.Status) bool {
+	failedOver := status.With(databasepb.Role_ROLE_PRIMARY).GetTimeline() > backups.GetTimeline()
+	return backups.GetFullAt() != nil && backups.GetStatus().UnresolvedFailure() == nil && !failedOver
+}
+
+// Archive returns a message for users once the backups of a database have all that it had at a checkpoint.
+func (j *Job) Archive(ctx context.Context, taken *checkpointpb.Database) (string, error) {
+	record := taken.GetRecord()
+	if record.GetSpec().GetLeftOut() {
+		return "left out", nil
+	}
+	status, err := j.Find(ctx, taken.GetName())
+	if err != nil {
+		return "", err
+	}
+	primary := status.With(databasepb.Role_ROLE_PRIMARY).GetInstanceId()
+	if status.GetDatabase().GetId() != record.GetId() || primary == "" || !isUnbroken(record.GetBackups(), status) {
+		return "", errs.New(errs.Conflict, "it has changed its primary or its backups around the checkpoint: try again")
+	}
+	t := &target{Job: j, db: record}
+	// The second action notices changes that were dropped while the store was away.
+	for _, action := range []string{database.ActionFlush, database.ActionArchiving} {
+		var said strings.Builder
+		if err := t.execIn(ctx, primary, database.Command(action), nil, io.Discard, &said); err != nil {
+			return "", fmt.Errorf("archive its newest changes: %w: %s", err, shorten.Line(said.String(), maxComplaint))
+		}
+	}
+	return "in " + record.GetSpec().Location(), nil
+}

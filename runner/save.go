@@ -1,0 +1,125 @@
+package runner
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"waypoint/api/checkpointpb"
+	"waypoint/api/jobpb"
+	"waypoint/api/volumepb"
+	"waypoint/internal/amount"
+	"waypoint/runner/projectfile"
+	"waypoint/runner/volumes"
+)
+
+// saveStage takes a checkpoint of a workspace, and saves it in the cluster's bucket.
+type saveStage struct{ *operation }
+
+func (s saveStage) api() checkpointpb.BackupServiceClient {
+	return checkpointpb.NewBackupServiceClient(s.config.Client.Conn())
+}
+
+func (s saveStage) run(ctx context.Context) error {
+	databases := databaseStage(s).job()
+	if err := databases.AwaitBaseBackups(ctx); err != nil {
+		return err
+	}
+	c, err := takeCheckpoint(ctx, s.operation)
+	if err != nil {
+		return err
+	}
+	for _, db := range c.GetDatabases() {
+		archive := func() (string, error) { return databases.Archive(ctx, db) }
+		if err := s.stage("database "+db.GetName(), "", archive); err != nil {
+			return err
+		}
+	}
+	for _, v := range c.GetVolumes() {
+		save := func() (string, error) { return s.saveVolume(ctx, c.GetId(), v) }
+		if err := s.stage("volume "+v.GetName(), "", save); err != nil {
+			return err
+		}
+	}
+	return s.stage("save", "", func() (string, error) { return s.finish(ctx, c) })
+}
+
+// saveVolume saves a volume on its machine, and notes in v which image has done that.
+func (s saveStage) saveVolume(ctx context.Context, checkpointID string, v *checkpointpb.Volume) (string, error) {
+	api := volumepb.NewVolumeServiceClient(s.config.Client.Conn())
+	work, err := api.GetWork(ctx, &volumepb.GetWorkRequest{Name: v.GetName()})
+	if err != nil {
+		return "", err
+	}
+	if work.GetBackups() == nil {
+		return "left out", nil
+	}
+	v.ToolImage = work.GetBackups().GetSchedule().GetImage()
+	stage := "volume " + v.GetName()
+	part := &jobpb.Spec{
+		Operation:  jobpb.Operation_OPERATION_WORKSPACE_PART,
+		Project:    s.spec.GetProject(),
+		Workspace:  s.spec.GetWorkspace(),
+		Target:     &jobpb.Target{Host: work.GetVolume().Agent()},
+		PartOf:     s.fence,
+		Volume:     v.GetName(),
+		Checkpoint: &jobpb.CheckpointWork{Id: checkpointID, Save: true},
+	}
+	if part.GetTarget().GetHost() != s.config.Host {
+		return partStage(s).follow(ctx, part, progressOf(s.operation, stage))
+	}
+	job := volumeJob(s.operation, stage)
+	job.Spec = part
+	return job.Save(ctx, s.provideTool)
+}
+
+func (s saveStage) provideTool(ctx context.Context, image string) (string, error) {
+	return toolImage(ctx, s.operation, image)
+}
+
+// runPart saves a volume of this machine for a backup that runs on another one.
+func (s saveStage) runPart(ctx context.Context) error {
+	name := "volume " + s.spec.GetVolume()
+	err := s.stage(name, "", func() (string, error) { return volumeJob(s.operation, name).Save(ctx, s.provideTool) })
+	return errors.Unwrap(err) // The waiting job has a stage of the same name.
+}
+
+// finish saves the images, and records that the checkpoint is complete.
+func (s saveStage) finish(ctx context.Context, c *checkpointpb.Checkpoint) (string, error) {
+	recipes, err := listRecipes(ctx, s.operation, c)
+	if err != nil {
+		return "", err
+	}
+	images, err := saveImages(ctx, s.operation, c, recipes)
+	if err != nil {
+		return "", err
+	}
+	answer, err := s.api().Finish(ctx, &checkpointpb.FinishRequest{Fence: s.fence, Images: images, MissingImages: c.GetLeftOut()})
+	if err != nil {
+		return "", err
+	}
+	for _, text := range answer.GetLeftOut() {
+		s.printf("left out: %s\n", text)
+	}
+	return fmt.Sprintf("checkpoint %s of %s, with %s",
+		c.GetId(), volumes.TimeText(c.GetTakenAt().AsTime()), amount.Count(len(images), "image")), nil
+}
+
+// leaveOut tells the cluster which volumes say "backup = false", unless it knows that.
+func (s saveStage) leaveOut(ctx context.Context, blocks []projectfile.Volume) error {
+	var names []string
+	for _, v := range blocks {
+		if v.NoBackup {
+			names = append(names, v.Name)
+		}
+	}
+	slices.Sort(names)
+	if s.attempt.isDisposable() || slices.Equal(names, s.attempt.registration.GetLeftOutVolumes()) {
+		return nil
+	}
+	if _, err := s.api().LeaveOut(ctx, &checkpointpb.LeaveOutRequest{Fence: s.fence, Volumes: names}); err != nil {
+		return fmt.Errorf(`record the volumes with "backup = false": %w`, err)
+	}
+	return nil
+}
