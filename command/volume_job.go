@@ -30,8 +30,8 @@ func volumeBackupCommand() *cli.Command {
 	return &cli.Command{
 		Synopsis: "Back up volumes now",
 		Args:     "[VOLUME...]",
-		Help: `A volume needs a backup block in the project file, which says where its backups go. The default
-is all that have one. Their apps keep running.
+		Help: `A volume with a backup block goes where that block says. Any other is saved in the cluster's bucket,
+together with its whole workspace. The default is all volumes that have backups. Their apps keep running.
 
 ` + volumeJobHelp,
 		Examples: `waypoint volume backup
@@ -44,12 +44,17 @@ is all that have one. Their apps keep running.
 			if test {
 				operations = append(operations, jobpb.Operation_OPERATION_VOLUME_TEST)
 			}
+			workspaceSaved := false
 			run := func(ctx context.Context, jobs *volumeJobs, v *volumepb.Volume) error {
 				for _, operation := range operations {
 					spec, err := jobs.hosts.VolumeBackup(v, operation)
 					if err != nil {
 						return err
 					}
+					if spec.BacksUpWorkspace() && workspaceSaved {
+						continue
+					}
+					workspaceSaved = workspaceSaved || spec.BacksUpWorkspace()
 					if err := jobs.run(ctx, spec); err != nil {
 						return err
 					}
@@ -203,7 +208,8 @@ func agentHostNames(ctx context.Context, cc cli.Conn, _ *apppb.Ref) []string {
 // this command.
 func (j *volumeJobs) run(ctx context.Context, spec *jobpb.Spec) error {
 	opts := *j.flags
-	opts.remote = slices.Contains(j.hosts.Agents, spec.GetTarget().GetHost())
+	host := spec.GetTarget().GetHost()
+	opts.remote = slices.Contains(j.hosts.Agents, host) || (host == "" && len(j.hosts.Agents) > 0)
 	sel := &cli.Selection{Project: spec.GetProject(), Workspace: spec.GetWorkspace()}
 	return opts.submit(ctx, j.env, j.cc, sel, spec)
 }

@@ -11,10 +11,12 @@ import (
 
 	"waypoint/agent/edge/zone"
 	zonecheck "waypoint/agent/edge/zone/check"
+	"waypoint/api/checkpointpb"
 	"waypoint/api/clusterpb"
 	"waypoint/api/machinepb"
 	"waypoint/command/cli"
 	"waypoint/command/operator"
+	"waypoint/errs"
 	"waypoint/rpc/diagnosis/check"
 )
 
@@ -30,7 +32,13 @@ func addOutsideView(ctx context.Context, cc cli.Conn, resolvers []string, result
 	if err != nil {
 		return fmt.Errorf("list members: %w", err)
 	}
-	if finding := checkSnapshots(members.GetMembers()); finding != nil {
+	backups, err := checkpointpb.NewBackupServiceClient(cc).Status(ctx, &checkpointpb.StatusRequest{})
+	if err != nil && !errs.Is(err, errs.Unimplemented) { // Servers before release 0.4 have no bucket.
+		return fmt.Errorf("get the status of the backups: %w", err)
+	}
+	if backups.GetLocation() != "" {
+		result.Findings = append(result.Findings, checkBucket(backups)...)
+	} else if finding := checkSnapshots(members.GetMembers()); finding != nil {
 		result.Findings = append(result.Findings, finding)
 	}
 	machines, err := machinepb.NewMachineServiceClient(cc).List(ctx, &machinepb.ListRequest{})
@@ -51,10 +59,28 @@ func addOutsideView(ctx context.Context, cc cli.Conn, resolvers []string, result
 	return ctx.Err()
 }
 
+// checkBucket returns notes on what does not reach the cluster's bucket.
+func checkBucket(status *checkpointpb.StatusResponse) (notes []*machinepb.Finding) {
+	add := func(text string) {
+		notes = append(notes, &machinepb.Finding{
+			Effect: machinepb.Finding_EFFECT_NOTE, Kind: check.BackupProblem, Text: text, Remedy: `see "waypoint backup status"`,
+		})
+	}
+	if status.GetProblem() != "" {
+		add(status.GetProblem())
+	}
+	for _, w := range status.GetWorkspaces() {
+		if w.Trouble() != "" {
+			add(fmt.Sprintf("workspace %s of project %s: %s", w.GetWorkspace(), w.GetProject(), w.Trouble()))
+		}
+	}
+	return notes
+}
+
 // checkSnapshots returns a note unless a server has handed a snapshot to its archive command.
 func checkSnapshots(members []*clusterpb.Member) *machinepb.Finding {
 	text := "no server saves snapshots of the cluster's state"
-	remedy := "set archive_dir and archive_command in /etc/waypoint/server.hcl"
+	remedy := `run "waypoint backup setup s3://BUCKET/PATH"`
 	for _, m := range members {
 		archives := m.GetArchives()
 		if archives.GetHasCommand() && archives.GetCompletedAt() != nil && archives.GetError() == "" {

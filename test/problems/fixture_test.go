@@ -103,6 +103,7 @@ func (w *world) deploy(app, volume string) {
 	w.project(func(p *projectpb.Project) {
 		p.Apps = append(p.Apps, &projectpb.App{Name: app})
 		p.Volumes = append(p.Volumes, record)
+		p.LeftOutVolumes = append(p.LeftOutVolumes, record) // Otherwise the lack of a bucket would be a problem.
 	})
 	copies := &copiespb.Volume{
 		Id: volume, Name: volume, Project: "shop", Workspace: "default", Options: &copiespb.Options{Copies: 3},

@@ -16,6 +16,7 @@ import (
 
 	"waypoint/api/actorpb"
 	"waypoint/api/backuppb"
+	"waypoint/api/bucketpb"
 	"waypoint/api/clusterpb"
 	"waypoint/api/commandpb"
 	"waypoint/api/copiespb"
@@ -51,6 +52,7 @@ func examples() map[problems.Kind]example {
 	maps.Copy(all, incidentExamples())
 	maps.Copy(all, projectExamples())
 	maps.Copy(all, dataExamples())
+	maps.Copy(all, bucketExamples())
 	return all
 }
 
@@ -159,6 +161,23 @@ func (w *world) addDatabase() {
 	placement := &databasepb.Placement{Members: []*databasepb.Member{{Name: "db-1", Host: "a"}, {Name: "db-2", Host: "b"}}}
 	spec := &databasepb.Spec{Engine: "postgres", Placement: placement, Disposable: true}
 	put(w, &databasepb.Database{Id: "db", App: shop("db"), State: databasepb.State_STATE_READY, Spec: spec})
+}
+
+func bucketExamples() map[problems.Kind]example {
+	needBackups := func(w *world) { w.project(func(p *projectpb.Project) { p.LeftOutVolumes = nil }) }
+	setUp := func(w *world, manifests *backuppb.Status) {
+		needBackups(w)
+		put(w, &bucketpb.Settings{Folder: "f", Store: &backuppb.Store{Bucket: "b"}, CreatedAt: in(-day), Manifests: manifests})
+	}
+	return map[problems.Kind]example{
+		problems.NoOutsideBackup: {"backup/outside/", "Data has no backup outside the cluster", needBackups},
+		problems.ManifestFailing: {"backup/manifest/", "the quota is used up", func(w *world) {
+			setUp(w, &backuppb.Status{BackupFailure: &backuppb.Failure{At: in(0), Error: "the quota is used up"}})
+		}},
+		problems.SiteBackupFailing: {"backup/workspace/shop/default/", "(due every 1h)", func(w *world) {
+			setUp(w, &backuppb.Status{BackedUpAt: in(0)})
+		}},
+	}
 }
 
 func dataExamples() map[problems.Kind]example {

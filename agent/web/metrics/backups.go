@@ -9,10 +9,10 @@ import (
 	"waypoint/internal/backup"
 )
 
-// backedUp is a volume or a database with regular backups.
+// backedUp is a volume, a database, a workspace or the cluster's state, with regular backups.
 type backedUp struct {
 	project, workspace string
-	kind               string // "volume" or "database"
+	kind               string // "volume", "database", "workspace" or "cluster"
 	name               string // the name in the project file
 	status             *backuppb.Status
 	alarm              backup.Alarm
@@ -48,6 +48,28 @@ func backedUpIn(tx *state.Tx, now time.Time) []backedUp {
 			status:    db.GetBackups().GetStatus(),
 			alarm:     members.Alarm(db, now),
 		})
+	}
+	return append(all, backedUpInBucket(tx, now)...)
+}
+
+// backedUpInBucket lists the cluster's state and the workspaces, if they go to the cluster's bucket.
+func backedUpInBucket(tx *state.Tx, now time.Time) []backedUp {
+	if tx.BucketObstacle() != "" {
+		return nil
+	}
+	manifestAlarm := backup.Alarm{BackupLate: tx.ManifestProblem(now) != ""}
+	all := []backedUp{{kind: "cluster", status: tx.Bucket().GetManifests(), alarm: manifestAlarm}}
+	for _, b := range tx.WorkspaceBackups("") {
+		if b.Covered {
+			all = append(all, backedUp{
+				project:   b.Draft.GetProject(),
+				workspace: b.Draft.GetWorkspace(),
+				kind:      "workspace",
+				name:      b.Draft.GetWorkspace(),
+				status:    b.Status,
+				alarm:     backup.Check(b.Status, b.Every, now),
+			})
+		}
 	}
 	return all
 }

@@ -6,13 +6,32 @@ import (
 	"strings"
 	"time"
 
+	"waypoint/api/checkpointpb"
 	"waypoint/api/databasepb"
 	"waypoint/api/volumepb"
+	"waypoint/errs"
 	"waypoint/internal/amount"
 )
 
 // dataPage is the page of the projects' databases and volumes, and of their backups.
-type dataPage struct{ Projects []*projectData }
+type dataPage struct {
+	Projects []*projectData
+	Bucket   *checkpointpb.StatusResponse // nil if the server is older than release 0.4
+}
+
+// BucketState says what is wrong with the backups of the whole cluster.
+func (d *dataPage) BucketState() state { return warning(capital(d.Bucket.GetProblem()) + ".") }
+
+// SiteState says how the backups of a workspace are going.
+func (d *dataPage) SiteState(w *checkpointpb.WorkspaceStatus) state {
+	switch {
+	case w.Trouble() != "":
+		return warning(capital(w.Trouble()))
+	case !w.GetCovered():
+		return usual("Not backed up")
+	}
+	return usual("OK")
+}
 
 // projectData is what a project stores.
 type projectData struct {
@@ -53,6 +72,10 @@ func loadData(v *view) (any, error) {
 		return nil, err
 	}
 	page := &dataPage{}
+	page.Bucket, err = checkpointpb.NewBackupServiceClient(v.conn).Status(v.ctx, &checkpointpb.StatusRequest{})
+	if err != nil && !errs.Is(err, errs.Unimplemented) {
+		return nil, err
+	}
 	for _, status := range databases {
 		p := page.project(status.GetDatabase().GetApp().GetProject())
 		p.Databases = append(p.Databases, databaseRow{status, databaseState(status), databaseBackups(status)})

@@ -12,7 +12,7 @@ import (
 )
 
 const (
-	useBucket   = `give it a backup block with to = "s3://BUCKET" in the project file`
+	useBucket   = `run "waypoint backup setup s3://BUCKET/PATH"`
 	growMembers = `it gets three members at the next "waypoint up" in a swarm of three machines`
 	awaitMember = `wait for its other members, or repair them: see "waypoint database status"`
 )
@@ -104,7 +104,7 @@ func backupPlace(volume inventory.Volume) string {
 
 // checkBackup notes what makes backups useless when all machines are lost.
 func (k *checker) checkBackup(name string, ref *apppb.Ref, backup inventory.Backup) {
-	if backup.Bucket == "" {
+	if backup.Bucket == "" && !backup.LeftOut {
 		k.addGeneral(note(NoOutsideBackup, ref, name+" has no backup outside the cluster", useBucket))
 	}
 	if backup.Problem != "" {

@@ -284,6 +284,11 @@ func (g *gatherer) addVolumes(project *projectpb.Project) {
 		backup := Backup{
 			At:      timeOf(backups.GetStatus().GetBackedUpAt()),
 			Problem: g.tx.BackupProblem(v, backups, g.cluster.Now),
+			LeftOut: project.LeavesOut(v.GetWorkspace(), v.GetName()) || g.tx.IsDisposable(project.GetName(), v.GetWorkspace()),
+		}
+		if inBucket := g.tx.DefaultBackups(project, v); inBucket.On() && !backups.GoesToBucket() {
+			backups = inBucket
+			backup.At = timeOf(backups.GetStatus().GetBackedUpAt())
 		}
 		if backups.URL() != "" {
 			backup.Bucket = backups.Location()
@@ -340,6 +345,7 @@ func (g *gatherer) addDatabase(row *databasepb.Database) {
 			At:      timeOf(row.GetBackups().GetStatus().GetBackedUpAt()),
 			Bucket:  row.GetSpec().Location(),
 			Problem: status.GetBackupAlarm(),
+			LeftOut: row.GetSpec().GetLeftOut() || row.GetSpec().GetDisposable(),
 		},
 	}
 	for _, m := range status.GetMembers() {

@@ -253,6 +253,7 @@ type Backup struct {
 	Bucket  string    // "s3://acme/shop"; empty if the backups are on the cluster's machines
 	Keepers []string  // the machines that have the newest backup of a volume
 	Problem string    // why the backups need attention
+	LeftOut bool      // the cluster's bucket is not meant to have the data
 }
 
 // Title names an app, a database or a volume, as in "app shop/web" or "volume shop/data in workspace staging".

@@ -24,7 +24,11 @@ func (s *scan) checkDatabases() {
 		status := members.Status(s.State, db, s.Now)
 		s.checkDatabase(status)
 		newestBackup := db.GetBackups().GetStatus().GetBackedUpAt()
-		s.checkBackups(inProject("database", db.GetApp()), status.GetBackupAlarm(), newestBackup)
+		var cause string
+		if db.GetSpec().GetStore().GetGateway() {
+			cause = manifestKey()
+		}
+		s.checkBackups(inProject("database", db.GetApp()), status.GetBackupAlarm(), cause, newestBackup)
 	}
 }
 
@@ -65,8 +69,8 @@ func (s *scan) checkDatabase(status *databasepb.Status) {
 	s.add(p)
 }
 
-// checkBackups checks the backups of a volume or a database.
-func (s *scan) checkBackups(subject *deploymentpb.Subject, problem string, newest *timestamppb.Timestamp) {
+// checkBackups checks the backups of a volume or a database. Cause is the key of a problem that would explain theirs.
+func (s *scan) checkBackups(subject *deploymentpb.Subject, problem, cause string, newest *timestamppb.Timestamp) {
 	ref := workspaceOf(subject.GetApp())
 	kind := subject.GetKind()
 	name := subject.GetApp().GetApp()
@@ -89,7 +93,7 @@ func (s *scan) checkBackups(subject *deploymentpb.Subject, problem string, newes
 		Detail:  problem,
 		Impact:  impact,
 		Remedy:  commandLine(next, ref),
-		Cause:   s.causeAmong(missingKey(subject)),
+		Cause:   s.causeAmong(cause),
 		Hold:    SlowGrace,
 	})
 }

@@ -34,8 +34,8 @@ func (s *scan) checkJobs() {
 	newer := map[string][]*jobpb.Job{} // by project and workspace
 	for _, job := range s.State.Jobs(state.JobFilter{Project: s.Only.GetProject(), Limit: jobsChecked}) {
 		spec := job.GetSpec()
-		if spec.BesideApps() {
-			continue // The status of the job's volume says whether its result matters.
+		if spec.BesideApps() || spec.SavesCheckpoint() {
+			continue // The status of the job's volume or workspace says whether its result matters.
 		}
 		if spec.GetOperation() == jobpb.Operation_OPERATION_INIT {
 			continue // A check changes nothing, so it neither breaks an app nor mends one.

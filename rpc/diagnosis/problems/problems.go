@@ -112,6 +112,7 @@ func Find(in Input) *Report {
 	s.checkTargets()
 	s.checkJobs()
 	s.checkRepositories()
+	s.checkBucket()
 	s.checkDatabases()
 	s.checkVolumes()
 	s.checkApps()

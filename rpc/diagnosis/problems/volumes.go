@@ -68,7 +68,7 @@ func (s *scan) checkVolumes() {
 			ref.App = backups.GetSchedule().GetVolume()
 			subject := &deploymentpb.Subject{Kind: "volume", App: ref, Name: backups.GetApp().GetApp()}
 			problem := s.State.BackupProblem(project.Volume(ref.GetWorkspace(), ref.GetApp()), backups, s.Now)
-			s.checkBackups(subject, problem, backups.GetStatus().GetBackedUpAt())
+			s.checkBackups(subject, problem, missingKey(subject), backups.GetStatus().GetBackedUpAt())
 		}
 	}
 }

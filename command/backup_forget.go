@@ -1,0 +1,49 @@
+package command
+
+import (
+	"context"
+	"fmt"
+	"io"
+
+	"waypoint/api/checkpointpb"
+	"waypoint/command/cli"
+	"waypoint/command/output"
+	"waypoint/internal/amount"
+)
+
+func backupForgetCommand() *cli.Command {
+	f := cli.NewFlags()
+	approve := cli.ApprovalFlag(f)
+	conn := cli.CallFlags(f)
+	return &cli.Command{
+		Synopsis: "Give up backups that are no longer needed",
+		Args:     "ID...",
+		Help: `Old backups thin out by themselves, except for those of a destroyed workspace or an earlier cluster, and the
+last one with each app, volume and database. "waypoint backup list" shows their IDs.
+
+The command names the folders of the bucket that only these backups needed. Delete them with the tools of your store.`,
+		Examples: `waypoint backup forget 01JN3Q8Z5T2W7C9XKD4M6RBVEA`,
+		Flags:    f,
+		Run: func(ctx context.Context, env *cli.Env, ids []string) error {
+			if len(ids) == 0 {
+				return cli.Usagef(`the ID of a backup is missing: see "waypoint backup list"`)
+			}
+			count := amount.Count(len(ids), "backup")
+			if err := approve.Confirm(env, "A forgotten backup cannot be restored. Forget "+count+"?"); err != nil {
+				return err
+			}
+			return conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
+				reply, err := checkpointpb.NewBackupServiceClient(cc).Forget(ctx, &checkpointpb.ForgetRequest{Ids: ids})
+				if err != nil {
+					return fmt.Errorf("forget %s: %w", count, err)
+				}
+				return conn.Show(env, reply, func(w io.Writer) error {
+					for _, location := range reply.GetUnused() {
+						fmt.Fprintf(w, "No longer needed: %s\n", output.Escape(location))
+					}
+					return output.Linef("Forgot %s.", count)(w)
+				})
+			})
+		},
+	}
+}

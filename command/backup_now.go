@@ -1,0 +1,121 @@
+package command
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"waypoint/api/apppb"
+	"waypoint/api/checkpointpb"
+	"waypoint/client/prepare"
+	"waypoint/command/cli"
+	"waypoint/command/output"
+	"waypoint/errs"
+	"waypoint/internal/backoff"
+)
+
+// manifestLimit is how long "backup now" waits for the manifest, which the leader begins within seconds.
+const manifestLimit = 10 * time.Minute
+
+func backupNowCommand() *cli.Command {
+	f := cli.NewFlags()
+	opts := &jobFlags{scope: backupScopeFlags(f), log: cli.LogFlags(f, "error"), conn: cli.CallFlags(f)}
+	return &cli.Command{
+		Synopsis: "Back up workspaces to the cluster's bucket now",
+		Help: `The cluster does this by itself every hour and after each release. Without -project, the command backs up
+the project in this directory, or else all projects. Their apps keep running.
+
+The command waits until the bucket can restore the new backups without the cluster. It ends with the output and the exit
+code of "waypoint backup status".`,
+		Examples: `waypoint backup now
+			waypoint backup now -project=shop -workspace=staging`,
+		Flags:   f,
+		Signals: true,
+		Run: func(ctx context.Context, env *cli.Env, args []string) error {
+			list := &listFlags{scope: opts.scope, conn: opts.conn}
+			return list.filtered(ctx, env, args, func(ctx context.Context, cc cli.Conn, ref *apppb.Ref) error {
+				if err := backUpWorkspaces(ctx, &volumeJobs{flags: opts, env: env, cc: cc}, ref); err != nil {
+					return err
+				}
+				ctx, stop := env.Interruptible(ctx, jobSignals()...)
+				defer stop()
+				status, err := awaitManifest(ctx, cc, ref)
+				if err != nil {
+					return interruptedOr(ctx, err)
+				}
+				return reportBackups(env, opts.conn, status)
+			})
+		},
+	}
+}
+
+// backUpWorkspaces runs a job for each selected workspace. One that fails does not keep back the others.
+func backUpWorkspaces(ctx context.Context, jobs *volumeJobs, ref *apppb.Ref) error {
+	status, err := backupStatus(ctx, jobs.cc, ref)
+	if err != nil {
+		return err
+	}
+	if status.GetLocation() == "" {
+		return errs.New(errs.Conflict, "%s", status.GetProblem())
+	}
+	jobs.hosts.Own = jobs.env.Host
+	if jobs.hosts.Agents, err = prepare.AgentHosts(ctx, jobs.cc); err != nil {
+		return err
+	}
+	var failures []error
+	for _, w := range status.GetWorkspaces() {
+		if !w.GetCovered() {
+			continue
+		}
+		name := inWorkspace(w.GetProject(), w.GetWorkspace())
+		fmt.Fprintf(jobs.env.Stderr, "Backing up %s.\n", output.Escape(name))
+		err := jobs.hosts.Check(w.GetHost())
+		if err == nil {
+			err = jobs.run(ctx, prepare.WorkspaceBackup(w.GetProject(), w.GetWorkspace(), w.GetHost()))
+		}
+		if errs.Is(err, errs.Canceled) || errors.Is(err, cli.ErrInterrupted) {
+			return err
+		}
+		if err != nil {
+			failures = append(failures, fmt.Errorf("%s: %w", name, err))
+		}
+	}
+	return errors.Join(failures...)
+}
+
+// awaitManifest returns the status once a manifest names the newest saved checkpoint of each selected workspace.
+func awaitManifest(ctx context.Context, cc cli.Conn, ref *apppb.Ref) (*checkpointpb.StatusResponse, error) {
+	first, err := backupStatus(ctx, cc, ref)
+	if err != nil {
+		return nil, err
+	}
+	savedAt := map[[2]string]time.Time{}
+	for _, w := range first.GetWorkspaces() {
+		savedAt[[2]string{w.GetProject(), w.GetWorkspace()}] = w.GetStatus().GetBackedUpAt().AsTime()
+	}
+	isBehind := func(w *checkpointpb.WorkspaceStatus) bool {
+		return w.GetCovered() && w.GetRestorableTo().AsTime().Before(savedAt[[2]string{w.GetProject(), w.GetWorkspace()}])
+	}
+	const notYet = "the new backups cannot be restored without the cluster yet"
+	began := time.Now()
+	pause := backoff.New(50*time.Millisecond, time.Second)
+	status := first
+	for status.GetManifestAt() == nil || slices.ContainsFunc(status.GetWorkspaces(), isBehind) {
+		failure := status.GetManifestFailure()
+		switch {
+		case failure.GetAt().AsTime().After(first.GetManifestFailure().GetAt().AsTime()):
+			return nil, errs.New(errs.Conflict, "%s: write the manifest: %s", notYet, failure.GetError())
+		case time.Since(began) > manifestLimit:
+			return nil, errs.New(errs.Conflict, `%s, because no manifest names them: see "waypoint backup status"`, notYet)
+		}
+		if err := pause.Wait(ctx); err != nil {
+			return nil, err
+		}
+		if status, err = backupStatus(ctx, cc, ref); err != nil {
+			return nil, err
+		}
+	}
+	return status, nil
+}

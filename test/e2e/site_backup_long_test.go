@@ -1,0 +1,34 @@
+//go:build faults
+
+package e2e
+
+import (
+	"testing"
+	"time"
+)
+
+func TestABlocksBucketWinsAndStillRestoresWithoutTheBlock(t *testing.T) {
+	u := newVolumeUser(t)
+	u.write(u.store.Attributes("shop"))
+	u.sees(true, "", "up")
+	u.shell(`echo early >file`)
+	u.sees(true, "", "volume", "backup")
+	admin := newBucketAdmin(t, u.cluster)
+	admin.setsUp(0, "backups go to", "s3://backups/cluster")
+	inBlock := u.backsUp("to s3://backups/shop")
+	early := time.Now().Add(-time.Second).Format(time.RFC3339)
+	u.sees(true, "", "operator", "keyring", "rotate")
+
+	u.write()
+	u.sees(true, "turned off", "up")
+	u.shell(`echo late >file`)
+	u.backsUp("to the cluster's bucket")
+	u.sees(true, "restored and verified", "volume", "backup", "-test")
+	u.restores("early", "-at="+early)
+	u.restores("late")
+	u.sees(true, "Forgot 1 backup", "backup", "forget", "-auto-approve", inBlock)
+
+	admin.store.SetReachable(false)
+	u.sees(false, "the cluster's bucket", "backup", "now")
+	u.sees(true, "", "up")
+}
