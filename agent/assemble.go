@@ -175,14 +175,14 @@ func (a *Agent) newLeaderTasks(cfg Config, store *state.Store) {
 		Now:     now,
 		Logger:  a.logger.Named("certs"),
 	})
-	a.whileLeader("certificates", certificates.Run)
+	a.afterRestore("certificates", certificates.Run)
 
 	polls := poll.New(poll.Config{Store: store, Open: keyring.Open, Logger: a.logger.Named("git")})
-	a.whileLeader("repositories", polls.Run)
+	a.afterRestore("repositories", polls.Run)
 
 	previewTasks := previews.Tasks{Store: store, Open: keyring.Open, Now: now, Logger: a.logger.Named("previews")}
-	a.whileLeader("pull requests", previewTasks.Compare)
-	a.whileLeader("previews", previewTasks.Advance)
+	a.afterRestore("pull requests", previewTasks.Compare)
+	a.afterRestore("previews", previewTasks.Advance)
 
 	restarts := rollout.New(rollout.Config{
 		Timing: cfg.Restarts,
@@ -195,17 +195,18 @@ func (a *Agent) newLeaderTasks(cfg Config, store *state.Store) {
 	a.lock = a.newLock(cfg.HTTP, store)
 
 	backupScheduler := backups.Scheduler{Store: store, Now: now, Logger: a.logger.Named("volumes")}
-	a.whileLeader("volumes", backupScheduler.Run)
+	a.afterRestore("volumes", backupScheduler.Run)
 
 	pruner := layers.Pruner{Store: store, Client: a.bucket.Client, Logger: a.logger.Named("layers")}
 	a.whileLeader("layers", pruner.Run)
 
 	a.lookAfterCopies(store)
+	a.lookAfterManifests(store)
 
 	scheduler := schedules.Scheduler{Store: store, Now: now, Logger: a.logger.Named("schedules")}
-	a.whileLeader("schedules", scheduler.Run)
+	a.afterRestore("schedules", scheduler.Run)
 
-	a.whileLeader("notifications", a.newNotifier(store).Run)
+	a.afterRestore("notifications", a.newNotifier(store).Run)
 }
 
 // whileLeader registers a task that runs in each term in which this node leads.

@@ -1,0 +1,156 @@
+// Package manifests saves the cluster's state and keyring in its bucket, as a task of the leader. In a cluster that
+// is being restored from there, the task first waits for the end of the restore, and records it.
+//
+// It must not know how commands reach the cluster, nor how checkpoints are saved.
+package manifests
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"waypoint/agent/leader"
+	"waypoint/api/checkpointpb"
+	"waypoint/api/commandpb"
+	"waypoint/fsm/state"
+	"waypoint/internal/bucket"
+	"waypoint/internal/bucket/manifest"
+	"waypoint/internal/ids"
+	"waypoint/internal/task"
+)
+
+const (
+	// every is the longest time between two manifests.
+	every = time.Hour
+	// The pause after a failure doubles between these bounds.
+	minRetry = 2 * time.Second
+	maxRetry = time.Minute
+	// debounce is the shortest time between two looks at the state.
+	debounce = time.Second
+	// attemptLimit ends an attempt at a store that has stopped answering.
+	attemptLimit = 15 * time.Minute
+)
+
+// Task has what the task needs of its node.
+type Task struct {
+	Store   *state.Store
+	Client  func(*state.Tx) (*bucket.Client, error)
+	Archive func(io.Writer, *state.Snapshot) error
+	Keyring func() ([]byte, error)
+	Now     func() time.Time // the cluster's time
+	Logger  hclog.Logger
+}
+
+// Run works as the leader until ctx ends. Each term begins with a manifest.
+func (t Task) Run(ctx context.Context, term leader.Term) error {
+	var attempted string
+	var due time.Time
+	retry := minRetry
+	for ctx.Err() == nil {
+		watch := state.NewWatchSet()
+		tx := t.Store.Read().Watch(watch)
+		switch {
+		case !tx.Bucket().Writable(), tx.Bucket().Restoring() && !tx.RestoreIsOver():
+			_ = watch.Wait(ctx)
+		case tx.Bucket().Restoring():
+			if t.apply(ctx, term, &commandpb.Command_RestoreEnd{RestoreEnd: &commandpb.RestoreEnd{}}) {
+				continue
+			}
+		case essentials(tx) == attempted && time.Now().Before(due):
+			watch.WaitTimeout(ctx, time.Until(due))
+		default:
+			attempted = essentials(tx)
+			if t.save(ctx, term) {
+				due, retry = time.Now().Add(every), minRetry
+			} else {
+				due, retry = time.Now().Add(retry), min(2*retry, maxRetry)
+			}
+		}
+		_ = task.Sleep(ctx, debounce)
+	}
+	return ctx.Err()
+}
+
+// essentials returns a text that changes when a new manifest must not wait: with the bucket, the keys, the addresses
+// at which a restore looks for a living cluster, the workspaces, and their saved checkpoints.
+func essentials(tx *state.Tx) string {
+	parts := []any{
+		tx.Bucket().GetFolder(), tx.Bucket().GetSealedSecrets(),
+		tx.Secret(state.RootKeySecret), tx.Authority().GetCurrent().GetCertificate(),
+	}
+	for _, node := range tx.Nodes() {
+		parts = append(parts, node.GetAddr())
+	}
+	for _, site := range tx.SitesToRestore() {
+		parts = append(parts, site.Name(), site.GetCheckpointId(), site.GetHasVolumes(), site.GetHasDatabases())
+	}
+	return fmt.Sprintln(parts...)
+}
+
+// save writes a manifest, records the outcome, and thins the older manifests. It reports whether the manifest is
+// written and recorded.
+func (t Task) save(ctx context.Context, term leader.Term) bool {
+	snapshot := t.Store.Snapshot()
+	tx, now := snapshot.Tx(), t.Now()
+	m := &checkpointpb.Manifest{Id: ids.At(now), ClusterId: tx.Meta().ClusterID, TakenAt: timestamppb.New(now)}
+	report := &commandpb.ManifestReport{Folder: tx.Bucket().GetFolder(), TakenAt: m.GetTakenAt()}
+	for _, site := range tx.SitesToRestore() {
+		if id := site.GetCheckpointId(); id != "" {
+			m.Checkpoints = append(m.Checkpoints, tx.Checkpoint(id).WithoutSecrets())
+			report.CheckpointIds = append(report.CheckpointIds, id)
+		}
+	}
+	attempt, cancel := context.WithTimeout(ctx, attemptLimit)
+	defer cancel()
+	client, err := t.Client(tx)
+	if err == nil {
+		err = t.write(attempt, client, m, snapshot)
+	}
+	if ctx.Err() != nil {
+		return false
+	}
+	if err != nil {
+		t.Logger.Warn("cannot save the cluster's state in its bucket, retrying", "error", err)
+		report.Error = strings.ToValidUTF8(err.Error(), "")
+	}
+	isRecorded := t.apply(ctx, term, &commandpb.Command_ManifestReport{ManifestReport: report})
+	if err != nil || !isRecorded {
+		return false
+	}
+	if err := manifest.Thin(attempt, client, report.GetFolder()); err != nil && ctx.Err() == nil {
+		t.Logger.Warn("cannot delete old manifests, retrying after the next one", "error", err)
+	}
+	return true
+}
+
+func (t Task) write(ctx context.Context, c *bucket.Client, m *checkpointpb.Manifest, snapshot *state.Snapshot) error {
+	// A keyring only gains keys, so one that is read after the snapshot opens all of it.
+	keyring, err := t.Keyring()
+	if err != nil {
+		return fmt.Errorf("encode the root keyring: %w", err)
+	}
+	folder := snapshot.Tx().Bucket().GetFolder()
+	archive, w := io.Pipe()
+	var writing sync.WaitGroup
+	defer writing.Wait()
+	defer archive.Close()
+	writing.Go(func() {
+		w.CloseWithError(task.Protect(func() error { return t.Archive(w, snapshot) }))
+	})
+	return manifest.Write(ctx, c, folder, m, archive, keyring)
+}
+
+// apply reports whether a command was applied.
+func (t Task) apply(ctx context.Context, term leader.Term, kind commandpb.Kind) bool {
+	_, err := term.Apply(ctx, &commandpb.Command{Kind: kind})
+	if err != nil && ctx.Err() == nil {
+		t.Logger.Warn("cannot update the record of the cluster's bucket, retrying", "error", err)
+	}
+	return err == nil
+}
