@@ -25,6 +25,9 @@ network for its containers, and logs you in.
 After an interrupt or a failure, the same command goes on. Machines that were set up by hand are adopted with their
 data and settings: name all of them.
 
+With -restore, it brings back a lost cluster on empty machines, and ends with the age of each site's data and the DNS
+records to change. It exits with code 3 if a site has no backup or was skipped.
+
 With -network=mesh, it moves an adopted swarm into the private network. That keeps all data, but stops the apps until
 you have deployed them again. The command then prints how, and exits with code 3.`
 
@@ -52,6 +55,7 @@ func InitCommand() *cli.Command {
 	f.String(&contextName, "context", "", cli.PredictContexts(),
 		"`name` of the context to save; default: the one of this cluster, or else a free name")
 	machines, apply := addFlags(f), newApplyFlags(f)
+	lost := newRestoreFlags(f)
 	cli.JSONFlag(f, &asJSON)
 	return &cli.Command{
 		Synopsis: "Turn machines into a cluster",
@@ -59,9 +63,13 @@ func InitCommand() *cli.Command {
 		Help:     initHelp,
 		Examples: `waypoint machine init root@a root@b ubuntu@c -domain=apps.example.com -acme-email=ops@example.com
 			waypoint machine init root@10.0.0.1 root@10.0.0.2 root@10.0.0.3 -network=none -plan
+			waypoint machine init root@d root@e root@f -restore=waypoint.recovery
 			waypoint machine init a b c -from=waypoint_0.3.0_linux_arm64.tar.gz -auto-approve`,
 		Flags: f,
 		Run: func(ctx context.Context, env *cli.Env, args []string) error {
+			if err := lost.check(); err != nil {
+				return err
+			}
 			options, err := machines.options(env, args)
 			if err != nil {
 				return err
@@ -74,6 +82,9 @@ func InitCommand() *cli.Command {
 				return err
 			}
 			options.Logins = logins
+			if lost.file != "" {
+				return lost.run(ctx, env, options, logins, apply, asJSON)
+			}
 			s, err := setup.Look(ctx, options)
 			if err != nil {
 				return err

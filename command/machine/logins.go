@@ -16,6 +16,10 @@ type savedLogins struct {
 	store *contexts.Store
 	// name is the context that Save writes. If the user has named none, the first Save chooses it.
 	name string
+	// isTrial keeps the selected context, which is probably that of the living cluster.
+	isTrial bool
+	// replacesAddrs drops the addresses that the context has, because they are those of lost machines.
+	replacesAddrs bool
 }
 
 func newSavedLogins(env *cli.Env, name string) (*savedLogins, error) {
@@ -75,21 +79,28 @@ func (l *savedLogins) Save(login setup.Login) error {
 			l.name = name
 		}
 	}
+	first, numbered := "default", "cluster-%d"
+	if l.isTrial {
+		first, numbered = "trial", "trial-%d"
+	}
 	for n := 1; l.name == ""; n++ {
-		name := "default"
+		name := first
 		if n > 1 {
-			name = fmt.Sprintf("cluster-%d", n)
+			name = fmt.Sprintf(numbered, n)
 		}
 		if !slices.Contains(names, name) {
 			l.name = name
 		}
 	}
 	context := &contexts.Context{Addrs: login.Addrs, CA: login.CA, Token: login.Token}
-	if old := saved[l.name]; old != nil {
+	if old := saved[l.name]; old != nil && !l.replacesAddrs {
 		context.Addrs = procedure.AddAddrs(login.Addrs...)(old.Addrs)
 	}
 	if err := l.store.Put(l.name, context); err != nil {
 		return err
+	}
+	if l.isTrial && len(names) > 0 {
+		return nil
 	}
 	return l.store.Use(l.name)
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"net/netip"
 	"strings"
 
 	"waypoint/agent/edge/zone"
@@ -15,6 +16,10 @@ import (
 
 // noteWidth is the width to which sentences are wrapped.
 const noteWidth = 100
+
+// unreachableWarning takes the addresses of the servers.
+const unreachableWarning = "Warning: this computer cannot reach %s, which all other commands need. " +
+	"Allow that in the firewall of your provider."
 
 // showPlan prints what a setup will do.
 func showPlan(w io.Writer, plan *setup.Plan) {
@@ -71,15 +76,29 @@ func dnsRecords(result *setup.Result) []dnsRecord {
 		servers = []zone.NameServer{{Host: "*." + domain, Addrs: zone.PublicAddrs(result.Nodes...)}}
 	}
 	for _, server := range servers {
-		for _, addr := range server.Addrs {
-			kind := "A"
-			if addr.Is6() {
-				kind = "AAAA"
-			}
-			records = append(records, dnsRecord{server.Host, kind, addr.String()})
-		}
+		records = append(records, addressRecords(server.Host, server.Addrs)...)
 	}
 	return records
+}
+
+func addressRecords(host string, addrs []netip.Addr) (records []dnsRecord) {
+	for _, addr := range addrs {
+		kind := "A"
+		if addr.Is6() {
+			kind = "AAAA"
+		}
+		records = append(records, dnsRecord{host, kind, addr.String()})
+	}
+	return records
+}
+
+func showRecords(w io.Writer, records []dnsRecord) {
+	table := output.NewTable("NAME", "TYPE", "VALUE")
+	for _, record := range records {
+		table.Row(record.Name, record.Type, record.Value)
+	}
+	fmt.Fprintln(w)
+	_ = table.Write(w) // The other lines ignore errors too.
 }
 
 // uiURL returns the address of the web UI for this computer, or "" if no server of the plan has one.
@@ -124,21 +143,15 @@ func showResult(w io.Writer, result *setup.Result) {
 		fmt.Fprintf(w, "\n  %s\n", result.Keyring)
 	}
 	if !result.Reachable {
-		paragraph("Warning: this computer cannot reach %s, which all other commands need. "+
-			"Allow that in the firewall of your provider.", strings.Join(result.Addrs, ", "))
+		paragraph(unreachableWarning, strings.Join(result.Addrs, ", "))
 	}
 	fmt.Fprint(w, todoText(result.Plan.Todo))
 	if !hasServer || result.Plan.AwaitsUpgrade || result.Plan.MovesSwarm {
 		return
 	}
-	records := output.NewTable("NAME", "TYPE", "VALUE")
-	for _, record := range dnsRecords(result) {
-		records.Row(record.Name, record.Type, record.Value)
-	}
-	if records.Len() > 0 {
+	if records := dnsRecords(result); len(records) > 0 {
 		paragraph(`Create these records at your DNS provider, and check them with "waypoint operator url check":`)
-		fmt.Fprintln(w)
-		_ = records.Write(w) // The other lines ignore errors too.
+		showRecords(w, records)
 	} else if !result.URLs.GetOff() {
 		paragraph(`To give apps names that visitors find, run "waypoint operator url -domain=apps.example.com".`)
 	}
@@ -158,18 +171,22 @@ type setupOutput struct {
 	URL        string      `json:"url,omitempty"`
 }
 
+func newSetupOutput(result *setup.Result, savedContext string) setupOutput {
+	return setupOutput{
+		Plan:       result.Plan,
+		Context:    savedContext,
+		Addrs:      result.Addrs,
+		Reachable:  result.Reachable,
+		Keyring:    result.Keyring,
+		DNSRecords: dnsRecords(result),
+		URL:        uiURL(result),
+	}
+}
+
 // reportSetup prints a result. savedContext is "" unless the command has selected a context.
 func reportSetup(env *cli.Env, result *setup.Result, savedContext string, asJSON bool) (err error) {
 	if asJSON {
-		err = output.Value(env.Stdout, setupOutput{
-			Plan:       result.Plan,
-			Context:    savedContext,
-			Addrs:      result.Addrs,
-			Reachable:  result.Reachable,
-			Keyring:    result.Keyring,
-			DNSRecords: dnsRecords(result),
-			URL:        uiURL(result),
-		})
+		err = output.Value(env.Stdout, newSetupOutput(result, savedContext))
 	} else {
 		if savedContext != "" {
 			fmt.Fprintf(env.Stdout, "\nLogged in as an admin. Selected context %q.\n", savedContext)

@@ -15,7 +15,8 @@ while [ -f "$5" ] && [ "$(systemctl show -p SubState waypoint-server)" = SubStat
 	sleep 1
 	tries=$((tries + 1))
 done
-sed -n -e 's/^WAYPOINT_BOOTSTRAP=.*/firstStart=bootstrap/p' -e 's/^WAYPOINT_JOIN_TOKEN=.*/firstStart=join/p' "$5"
+sed -n -e 's/^WAYPOINT_BOOTSTRAP=.*/firstStart=bootstrap/p' -e 's/^WAYPOINT_RESTORE=.*/firstStart=bootstrap/p' \
+	-e 's/^WAYPOINT_JOIN_TOKEN=.*/firstStart=join/p' "$5"
 
 uname -s | show kernel
 uname -m | show cpu

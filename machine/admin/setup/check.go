@@ -61,7 +61,8 @@ func checkSystem(f *facts) (problems Problems) {
 func checkData(f *facts) (problems Problems) {
 	add := func(format string, args ...any) { problems.addf(f.label(), format, args...) }
 	isData := func(name string) bool { return name != "lock" && name != "lost+found" && name[0] != '.' }
-	resumable := f.data.pending == bootstrap || f.data.pending == join
+	isOwnRestore := f.data.pending == "restore" && f.firstStart == bootstrap
+	resumable := f.data.pending == bootstrap || f.data.pending == join || isOwnRestore
 	switch {
 	case f.data.pending != "" && !resumable:
 		add(`%s holds a %s that did not finish: finish it, or move the directory away`, f.DataDir, f.data.pending)

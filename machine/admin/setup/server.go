@@ -43,6 +43,9 @@ func (p *Plan) serverConfigOf(m *Machine) string {
 func (s *Setup) createCluster(ctx context.Context) error {
 	founders := filter(s.Plan.Machines, func(m *Machine) bool { return m.firstStart == bootstrap })
 	return onEach(founders, func(m *Machine) error {
+		if s.restore != nil {
+			return s.restoreCluster(ctx, m)
+		}
 		s.options.Progress(m.Name, "creating the cluster")
 		return s.startFirst(ctx, m, "WAYPOINT_BOOTSTRAP=true\n")
 	})

@@ -47,6 +47,8 @@ type Options struct {
 type Wishes struct {
 	// Add is true if the machines are to join a cluster whose machines are registered.
 	Add bool
+	// Restores is true if the cluster comes from a saved state. Unless it exists already, the caller calls PlanRestore.
+	Restores bool
 	// Replaces names a machine that the caller removes between Look and Apply.
 	Replaces string
 	Network  machinepb.Network
@@ -114,6 +116,7 @@ type Setup struct {
 	// links has the connections to the machines that were given, and to the other machines of the cluster.
 	links   map[*facts]*link
 	session *session // It is nil while there is no cluster.
+	restore *Restore // It is nil unless the cluster is to be created from a saved state.
 }
 
 // Look inspects the machines and makes a plan. If anything is in the way, the error wraps Problems. Look changes

@@ -1,0 +1,158 @@
+package machine
+
+import (
+	"context"
+	"fmt"
+	"net"
+
+	"github.com/posener/complete"
+
+	"waypoint/api/bucketpb"
+	"waypoint/command/cli"
+	"waypoint/command/machine/restore"
+	"waypoint/errs"
+	"waypoint/internal/bucket/recovery"
+	"waypoint/machine/admin/setup"
+)
+
+// restoreFlags are the flags with which "machine init" brings back a lost cluster.
+type restoreFlags struct {
+	file string
+	restore.Options
+}
+
+func newRestoreFlags(f *cli.Flags) *restoreFlags {
+	r := &restoreFlags{}
+	f.String(&r.file, "restore", "", complete.PredictFiles("*"),
+		"bring back a lost cluster with all its sites, from the bucket in this recovery `file`")
+	f.Bool(&r.Trial, "trial",
+		"with -restore: make a copy beside the living cluster, which only reads the bucket and reaches nothing outside")
+	f.Bool(&r.Newest, "newest", "with -restore: give databases their newest changes, even if the site's files are older")
+	f.String(&r.Manifest, "manifest", "", complete.PredictAnything,
+		"with -restore: `ID` of the manifest that names the saved state; default: the newest")
+	f.List(&r.Skip, "skip", complete.PredictAnything,
+		"with -restore: leave this `project` or project/workspace for later; may be repeated")
+	return r
+}
+
+func (r *restoreFlags) check() error {
+	if r.file == "" && (r.Trial || r.Newest || r.Manifest != "" || len(r.Skip) > 0) {
+		return cli.Usagef("-trial, -newest, -manifest and -skip need -restore")
+	}
+	return nil
+}
+
+// run sets up the machines from the saved state, unless an earlier run has, and then restores the sites.
+func (r *restoreFlags) run(
+	ctx context.Context, env *cli.Env, options setup.Options, logins *savedLogins, apply *applyFlags, asJSON bool,
+) error {
+	bucket, err := r.openBucket(ctx, env)
+	if err != nil {
+		return err
+	}
+	options.Restores = true
+	s, err := setup.Look(ctx, options)
+	if err != nil {
+		return err
+	}
+	defer s.Close(ctx)
+	logins.isTrial, logins.replacesAddrs = r.Trial, true
+	if s.Conn() == nil {
+		options.Progress("", "checking the backups")
+		backup, err := bucket.Load(ctx, r.Options)
+		if err != nil {
+			return err
+		}
+		defer backup.Close()
+		if err := r.plan(ctx, s, backup); err != nil {
+			return err
+		}
+	} else if err := r.planRest(ctx, s, bucket); err != nil {
+		return err
+	}
+	if err := logins.check(s.Plan); err != nil {
+		return err
+	}
+	result, err := apply.apply(ctx, env, s, asJSON)
+	if result == nil {
+		return err
+	}
+	report := restoreOutput{setupOutput: newSetupOutput(result, logins.name), Trial: r.Trial}
+	cluster := restore.Cluster{Conn: s.Conn(), Options: r.Options, Progress: options.Progress}
+	report.Sites, err = cluster.RestoreSites(ctx)
+	if err == nil {
+		err = report.addDomains(ctx, s.Conn(), result)
+	}
+	if err != nil {
+		return fmt.Errorf("%w\nRun the same command again to go on from here", err)
+	}
+	return report.print(env, result, asJSON)
+}
+
+// openBucket uses the key in the recovery file. That may have been revoked, so it also tries one in the environment.
+func (r *restoreFlags) openBucket(ctx context.Context, env *cli.Env) (*restore.Bucket, error) {
+	file, err := recovery.Read(env.Path(r.file))
+	if err != nil {
+		return nil, err
+	}
+	bucket, err := restore.Open(ctx, file)
+	if !errs.Is(err, errs.Invalid) {
+		return bucket, err
+	}
+	id, secret := env.Getenv("AWS_ACCESS_KEY_ID"), env.Getenv("AWS_SECRET_ACCESS_KEY")
+	if id == "" || secret == "" {
+		return nil, fmt.Errorf("%w\nIf the store has a new key, set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY", err)
+	}
+	file.Secrets.AccessKeyId, file.Secrets.SecretAccessKey = id, secret
+	return restore.Open(ctx, file)
+}
+
+// plan checks a backup against the bucket and the machines, and adds it to the plan.
+func (r *restoreFlags) plan(ctx context.Context, s *setup.Setup, backup *restore.Backup) error {
+	direct := func(ctx context.Context, addr string) (net.Conn, error) {
+		return (&net.Dialer{}).DialContext(ctx, "tcp", addr)
+	}
+	problems := backup.Check(ctx, direct, s.Dial)
+	state, err := backup.Rebuild()
+	if err != nil {
+		return err
+	}
+	problems = append(problems, s.PlanRestore(ctx, state)...)
+	switch {
+	case ctx.Err() != nil:
+		return context.Cause(ctx)
+	case len(problems) > 0:
+		return errs.New(errs.Conflict, "%w", problems)
+	}
+	describeRestore(s.Plan, backup.Restore)
+	return nil
+}
+
+// planRest is plan for machines that have a cluster. It must be the one that the same command has begun.
+func (r *restoreFlags) planRest(ctx context.Context, s *setup.Setup, bucket *restore.Bucket) error {
+	settings, err := restore.Cluster{Conn: s.Conn()}.Settings(ctx)
+	if err != nil && !errs.Is(err, errs.Unimplemented) {
+		return err
+	}
+	if !bucket.Has(settings.GetEarlierFolders()) {
+		return errs.New(errs.Conflict, "the machines run a cluster that was not restored from this recovery file: "+
+			`use empty machines, or bring back single workspaces with "waypoint backup restore"`)
+	}
+	s.Plan.Steps = append(s.Plan.Steps, "restore the sites that are not back yet")
+	return r.checkSame(settings.GetRestore())
+}
+
+// checkSame refuses flags that contradict the restore that has begun.
+func (r *restoreFlags) checkSame(begun *bucketpb.Restore) error {
+	switch {
+	case begun.GetTrial() && !r.Trial:
+		return errs.New(errs.Conflict, "the machines run a trial, which cannot become the real cluster: "+
+			"pass -trial to go on with it, or use empty machines")
+	case !begun.GetTrial() && r.Trial:
+		return errs.New(errs.Conflict, "the machines run the real cluster: use empty machines for a trial")
+	case r.Manifest != "" && r.Manifest != begun.GetManifestId():
+		return errs.New(errs.Conflict, "the machines were restored from the manifest %s: "+
+			"leave out -manifest to go on with it, or use empty machines", begun.GetManifestId())
+	}
+	return nil
+}

@@ -1,0 +1,225 @@
+package restore
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"google.golang.org/grpc"
+
+	"waypoint/api/bucketpb"
+	"waypoint/api/jobpb"
+	"waypoint/api/projectpb"
+	"waypoint/api/workspacepb"
+	"waypoint/command/output"
+	"waypoint/errs"
+	"waypoint/internal/ids"
+	"waypoint/internal/task"
+	"waypoint/machine/admin/setup"
+)
+
+const (
+	pollInterval = 500 * time.Millisecond
+	// patience is how long the cluster may fail to answer, and may take to begin its regular work.
+	patience = 90 * time.Second
+)
+
+// The states of a site.
+const (
+	Restored = "restored"
+	Omitted  = "omitted"
+	Failed   = "failed"
+)
+
+// Site is the outcome for one workspace.
+type Site struct {
+	Project   string `json:"project"`
+	Workspace string `json:"workspace"`
+	State     string `json:"state"`
+	// DataAt is the time of the checkpoint. With NewestChanges, the databases also have all later changes in the bucket.
+	DataAt        time.Time `json:"dataAt,omitzero"`
+	NewestChanges bool      `json:"newestChanges"`
+	// Problem says why the site is not restored, and what to do.
+	Problem string   `json:"problem,omitempty"`
+	LeftOut []string `json:"leftOut,omitempty"`
+	JobID   string   `json:"jobId,omitempty"`
+}
+
+// Cluster is a cluster that was made from a backup.
+type Cluster struct {
+	Conn     grpc.ClientConnInterface // an admin's
+	Options  Options
+	Progress setup.Progress
+}
+
+// Settings returns the cluster's record of its bucket, which may be nil.
+func (c Cluster) Settings(ctx context.Context) (*bucketpb.Settings, error) {
+	reply, err := bucketpb.NewBucketServiceClient(c.Conn).Get(ctx, &bucketpb.GetRequest{})
+	if err != nil {
+		return nil, fmt.Errorf("get the cluster's bucket: %w", err)
+	}
+	return reply.GetSettings(), nil
+}
+
+// RestoreSites restores all sites that are not back yet, at the same time. The failure of a site is no error. The
+// jobs go on after ctx has ended, and the next call waits for them.
+func (c Cluster) RestoreSites(ctx context.Context) ([]*Site, error) {
+	settings, err := c.Settings(ctx)
+	if err != nil {
+		return nil, err
+	}
+	outcomes := []*Site{}
+	var restoring sync.WaitGroup
+	for _, site := range settings.GetRestore().GetSites() {
+		outcome := &Site{Project: site.GetProject(), Workspace: site.GetWorkspace(), LeftOut: site.GetLeftOut()}
+		outcomes = append(outcomes, outcome)
+		restoring.Go(func() {
+			if err := c.restoreSite(ctx, site, outcome); err != nil {
+				outcome.State, outcome.Problem = Failed, err.Error()
+			}
+			if ctx.Err() == nil {
+				c.Progress(site.Name(), outcome.State)
+			}
+		})
+	}
+	restoring.Wait()
+	if ctx.Err() != nil {
+		return nil, context.Cause(ctx)
+	}
+	hasFailed := slices.ContainsFunc(outcomes, func(s *Site) bool { return s.State == Failed })
+	if settings.Trial() || hasFailed {
+		return outcomes, nil
+	}
+	return outcomes, c.awaitEnd(ctx)
+}
+
+func (c Cluster) restoreSite(ctx context.Context, site *bucketpb.Site, outcome *Site) error {
+	progress, err := c.progressOf(ctx, site)
+	if err != nil {
+		return err
+	}
+	if progress.IsUnfinished() && c.Options.whyNot(site) == "" {
+		if outcome.JobID, err = c.ensureJob(ctx, site, progress); err != nil {
+			return err
+		}
+		if err := c.awaitJob(ctx, site, outcome.JobID); err != nil {
+			return err
+		}
+		if progress, err = c.progressOf(ctx, site); err != nil {
+			return err
+		}
+		if progress.IsUnfinished() {
+			return errs.New(errs.Conflict, "%s", progress.Advice(site.GetProject()))
+		}
+	}
+	if progress == nil || progress.IsUnfinished() || site.GetCheckpointId() == "" {
+		outcome.State, outcome.Problem = Omitted, c.explainOmission(site, progress)
+		return nil
+	}
+	outcome.State = Restored
+	if progress.GetCheckpointId() == site.GetCheckpointId() { // Otherwise the user has chosen another one since.
+		outcome.DataAt = site.GetTakenAt().AsTime()
+		outcome.NewestChanges = site.GetHasDatabases() && progress.GetNewest()
+	}
+	return nil
+}
+
+func (c Cluster) explainOmission(site *bucketpb.Site, progress *projectpb.Restore) string {
+	reason := c.Options.whyNot(site)
+	command := fmt.Sprintf("waypoint backup restore -project=%s -workspace=%s", site.GetProject(), site.GetWorkspace())
+	switch {
+	case site.GetCheckpointId() != "" && progress == nil:
+		return "it has been destroyed since"
+	case site.GetCheckpointId() != "":
+		return fmt.Sprintf(`%s: restore it with "%s"`, reason, command)
+	case progress.IsUnfinished():
+		return fmt.Sprintf(`%s: to let it begin without its data, run "%s -start-empty"`, reason, command)
+	}
+	return reason + `: deploy it with "waypoint up"`
+}
+
+// progressOf returns how far a site is restored. It returns nil for one that waits for no data, or was destroyed.
+func (c Cluster) progressOf(ctx context.Context, site *bucketpb.Site) (*projectpb.Restore, error) {
+	request := &workspacepb.InspectRequest{Project: site.GetProject(), Workspace: site.GetWorkspace()}
+	reply, err := workspacepb.NewWorkspaceServiceClient(c.Conn).Inspect(ctx, request)
+	if err != nil && !errs.Is(err, errs.NotFound) {
+		return nil, fmt.Errorf("inspect the workspace: %w", err)
+	}
+	return reply.GetContents().GetRestore(), nil
+}
+
+// ensureJob returns the ID of the job that restores a site. It submits one unless an earlier one is still at work.
+func (c Cluster) ensureJob(ctx context.Context, site *bucketpb.Site, progress *projectpb.Restore) (string, error) {
+	jobs := jobpb.NewJobServiceClient(c.Conn)
+	work := &jobpb.CheckpointWork{Id: site.GetCheckpointId(), Newest: c.Options.Newest}
+	if id := progress.GetJobId(); id != "" {
+		reply, err := jobs.Get(ctx, &jobpb.GetRequest{Id: id})
+		if err == nil && reply.GetJob().GetEndedAt() == nil {
+			return id, nil
+		}
+		work.Id = cmp.Or(progress.GetCheckpointId(), work.GetId())
+	}
+	reply, err := jobs.Submit(ctx, &jobpb.SubmitRequest{Id: ids.New(), Spec: &jobpb.Spec{
+		Operation:  jobpb.Operation_OPERATION_WORKSPACE_RESTORE,
+		Project:    site.GetProject(),
+		Workspace:  site.GetWorkspace(),
+		Checkpoint: work,
+	}})
+	if err != nil {
+		return "", fmt.Errorf("submit a job: %w", err)
+	}
+	return reply.GetJob().GetId(), nil
+}
+
+// awaitJob reports the stages of a job until it has ended.
+func (c Cluster) awaitJob(ctx context.Context, site *bucketpb.Site, id string) error {
+	shown := map[string]bool{"": true}
+	show := func(text string) {
+		if !shown[text] {
+			shown[text] = true
+			c.Progress(site.Name(), text)
+		}
+	}
+	show("restoring in job " + id)
+	answeredAt := time.Now()
+	for {
+		reply, err := jobpb.NewJobServiceClient(c.Conn).Get(ctx, &jobpb.GetRequest{Id: id})
+		if err == nil {
+			answeredAt = time.Now()
+		}
+		job := reply.GetJob()
+		show(job.GetWaiting())
+		for _, stage := range job.GetStages() {
+			show(output.StageTitle(stage))
+		}
+		switch {
+		case time.Since(answeredAt) > patience:
+			return fmt.Errorf("get job %s: %w", id, err)
+		case job.GetState() == jobpb.State_STATE_SUCCEEDED:
+			return nil
+		case job.GetEndedAt() != nil:
+			return fmt.Errorf(`%s (see "waypoint job watch %s")`, cmp.Or(job.GetError(), "its job was canceled"), id)
+		}
+		if err := task.Sleep(ctx, pollInterval); err != nil {
+			return err
+		}
+	}
+}
+
+// awaitEnd waits until the leader has let the cluster begin its regular work.
+func (c Cluster) awaitEnd(ctx context.Context) error {
+	for deadline := time.Now().Add(patience); time.Now().Before(deadline); {
+		settings, err := c.Settings(ctx)
+		if err != nil || !settings.Restoring() {
+			return err
+		}
+		if err := task.Sleep(ctx, pollInterval); err != nil {
+			return err
+		}
+	}
+	return errs.New(errs.Deadline, "the cluster runs no schedules and makes no backups yet, "+
+		`because it still waits for the restore of a site: see "waypoint job list -all"`)
+}
