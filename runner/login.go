@@ -11,6 +11,12 @@ func (s *deployStage) setLogin(artifact *plugin.Artifact) {
 	if artifact.Image == nil || !artifact.Image.Pushed {
 		return
 	}
+	if s.replay != nil {
+		if r := s.replay.recipes[s.app.Name]; r.GetImage() == artifact.Image.Name {
+			artifact.Image.Login = r.Login()
+		}
+		return
+	}
 	login, err := findLogin(s.app.Registry, s.config.Plugins.Registry, artifact)
 	if login == "" && err == nil {
 		login, err = findLogin(s.app.Build, s.config.Plugins.Builder, artifact)

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 
 	"waypoint/api/checkpointpb"
 	"waypoint/api/deploymentpb"
@@ -63,6 +65,16 @@ func listRecipes(ctx context.Context, o *operation, c *checkpointpb.Checkpoint) 
 	return answer.GetRecipes(), nil
 }
 
+func openRecipe(ctx context.Context, o *operation, row *recipepb.Recipe) (recipe.Opened, error) {
+	answer, err := recipeAPI(o).Open(ctx, &recipepb.OpenRequest{Id: row.GetId()})
+	if err != nil {
+		return recipe.Opened{}, fmt.Errorf("get the recipe: %w", err)
+	}
+	content, err := recipe.Decode(answer.GetContent())
+	o.hide(slices.Collect(maps.Values(content.GetProject().GetSecrets()))...)
+	return recipe.Opened{Recipe: row, Content: content}, err
+}
+
 // openRecipes returns the recipes of the checkpoint that the job restores, by app. With an error, it returns those that
 // it could read.
 func openRecipes(ctx context.Context, o *operation, c *checkpointpb.Checkpoint) (map[string]recipe.Opened, error) {
@@ -76,16 +88,12 @@ func openRecipes(ctx context.Context, o *operation, c *checkpointpb.Checkpoint) 
 	for _, row := range rows {
 		app := row.GetApp().GetApp()
 		isListed[app] = true
-		answer, err := recipeAPI(o).Open(ctx, &recipepb.OpenRequest{Id: row.GetId()})
-		if err != nil {
-			return nil, fmt.Errorf("get the recipe of %s: %w", app, err)
-		}
-		content, err := recipe.Decode(answer.GetContent())
+		r, err := openRecipe(ctx, o, row)
 		if err != nil {
 			failures = append(failures, fmt.Errorf("app %s: %w", app, err))
 			continue
 		}
-		opened[app] = recipe.Opened{Recipe: row, Content: content}
+		opened[app] = r
 	}
 	for _, app := range c.GetApps() {
 		if !isListed[app.GetName()] {

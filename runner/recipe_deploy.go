@@ -5,7 +5,6 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"maps"
 	"slices"
 
 	"waypoint/api/deploymentpb"
@@ -74,9 +73,7 @@ func checkRestored(p appPipeline, r recipe.Opened) error {
 
 // recordImage records a build whose artifact is the image of a recipe.
 func recordImage(ctx context.Context, p appPipeline, r recipe.Opened) (*deploymentpb.Artifact, error) {
-	values := maps.Clone(r.Content.GetArtifactValues())
-	delete(values, "archive") // That file was on the runner that has built the image.
-	data, err := json.Marshal(values)
+	data, err := json.Marshal(r.ArtifactValues())
 	if err != nil {
 		return nil, errs.New(errs.Internal, "encode the artifact: %w", err)
 	}

@@ -97,7 +97,6 @@ func adaptRecipes(ctx context.Context, p *pipeline) (err error) {
 	}
 	for _, app := range p.project.Apps {
 		content := p.replay.recipes[app.Name].Content
-		p.hide(slices.Collect(maps.Values(content.GetProject().GetSecrets()))...)
 		if p.replay.checkpoint.GetWorkspace() != p.project.Workspace {
 			leaveSource(p, app)
 		}

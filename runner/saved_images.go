@@ -116,8 +116,16 @@ func exportImage(ctx context.Context, o *operation, needed neededImage, dir stri
 		ctx = plugin.WithoutLogins(ctx, o.spec.GetProject())
 	}
 	hasDigest := strings.Contains(needed.name, "@")
+	var login string
+	var values map[string]string
+	if hasDigest && needed.recipe != nil {
+		opened, _ := openRecipe(ctx, o, needed.recipe) // Most images can be read without the project file's login.
+		login = opened.Login()
+		values = opened.ArtifactValues()
+	}
 	export := func(fromRegistry bool) (v1.Image, error) {
-		artifact := &plugin.Artifact{Description: needed.name, Image: &plugin.Image{Name: needed.name, Pushed: fromRegistry}}
+		named := &plugin.Image{Name: needed.name, Pushed: fromRegistry, Login: login}
+		artifact := &plugin.Artifact{Description: needed.name, Image: named, Values: values}
 		return registry.Push{Engine: engine.Images{}}.Export(ctx, artifact, dir)
 	}
 	image, err := export(hasDigest)

@@ -33,7 +33,7 @@ type RecipeServiceClient interface {
 	Put(ctx context.Context, in *PutRequest, opts ...grpc.CallOption) (*PutResponse, error)
 	// List answers the jobs in the workspace of the checkpoint, and a job that restores it.
 	List(ctx context.Context, in *ListRequest, opts ...grpc.CallOption) (*ListResponse, error)
-	// Open answers a job that restores a checkpoint with this recipe.
+	// Open answers a job that saves or restores a checkpoint with this recipe.
 	Open(ctx context.Context, in *OpenRequest, opts ...grpc.CallOption) (*OpenResponse, error)
 }
 
@@ -82,7 +82,7 @@ type RecipeServiceServer interface {
 	Put(context.Context, *PutRequest) (*PutResponse, error)
 	// List answers the jobs in the workspace of the checkpoint, and a job that restores it.
 	List(context.Context, *ListRequest) (*ListResponse, error)
-	// Open answers a job that restores a checkpoint with this recipe.
+	// Open answers a job that saves or restores a checkpoint with this recipe.
 	Open(context.Context, *OpenRequest) (*OpenResponse, error)
 	mustEmbedUnimplementedRecipeServiceServer()
 }

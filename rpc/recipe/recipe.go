@@ -1,5 +1,5 @@
-// Package recipe seals the recipes of deployments, and opens them for the jobs that restore checkpoints. It must not
-// know what is in a recipe.
+// Package recipe seals the recipes of deployments, and opens them for the jobs that save or restore checkpoints. It
+// must not know what is in a recipe.
 package recipe
 
 import (
@@ -121,13 +121,22 @@ func (s *Service) Open(ctx context.Context, req *recipepb.OpenRequest) (*recipep
 	if err != nil {
 		return nil, err
 	}
+	c := restoredBy(tx, job)
+	if job.GetSpec().BacksUpWorkspace() {
+		c = tx.CheckpointOf(job)
+	}
 	hasRecipe := func(app *checkpointpb.App) bool { return app.GetDeploymentId() == req.GetId() }
-	if !slices.ContainsFunc(restoredBy(tx, job).GetApps(), hasRecipe) {
-		return nil, errs.New(errs.PermissionDenied, "only a job that restores a checkpoint opens its recipes")
+	if !slices.ContainsFunc(c.GetApps(), hasRecipe) {
+		return nil, errs.New(errs.PermissionDenied, "only a job that saves or restores a checkpoint opens its recipes")
 	}
 	row := tx.Recipe(req.GetId())
 	if row == nil {
 		return nil, errs.New(errs.NotFound, "deployment %s has no recipe", req.GetId())
+	}
+	// The content can have secrets of the whole project that no instance gets, such as the login to a registry.
+	if job.GetLimited() && !row.GetLimited() && tx.Runner(job.GetRunnerId()).GetLocal() {
+		return nil, errs.New(errs.PermissionDenied, "a token that is limited to workspaces cannot read the recipes of "+
+			"other tokens on its own computer: add -remote")
 	}
 	content, err := s.cfg.Keyring.Open(row.GetSealed(), state.RecipeAAD(row.GetId()))
 	if err != nil {

@@ -9,8 +9,12 @@ import (
 
 	"waypoint/api/recipepb"
 	"waypoint/runner/plugin"
+	"waypoint/runner/plugin/registry"
 	"waypoint/runner/projectfile"
 )
+
+// loginSecret is the name of the registry's login among the secrets of a recipe.
+const loginSecret = "image login"
 
 // Source is what a job knows about a deployment.
 type Source struct {
@@ -91,10 +95,16 @@ func (s Source) project(c *recipepb.Content) *recipepb.Project {
 		Format:   s.Project.Format(),
 		Parallel: s.Project.Parallel,
 		Urls:     s.Project.URLs,
-		Secrets:  maps.Clone(s.Project.Secrets),
+		Secrets:  map[string]string{},
 	}
+	maps.Copy(p.Secrets, s.Project.Secrets)
 	// The other secrets, such as the logins of builds, stay out of the cluster.
 	maps.DeleteFunc(p.Secrets, func(_, secret string) bool { return !mentions(c, secret) })
+	image := s.Platform.Image
+	isInOutsideRegistry := strings.Contains(image, "@") && !strings.HasPrefix(image, registry.LoopbackAddr+"/")
+	if isInOutsideRegistry && s.Artifact.Image != nil && s.Artifact.Image.Login != "" {
+		p.Secrets[loginSecret] = s.Artifact.Image.Login
+	}
 	for _, v := range s.Project.Volumes {
 		p.Volumes = append(p.Volumes, &recipepb.Volume{
 			Name: v.Name, Copies: uint32(v.Copies), Asynchronous: v.Asynchronous, Shared: v.Shared, Size: v.Size,

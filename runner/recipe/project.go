@@ -16,6 +16,16 @@ type Opened struct {
 	Content *recipepb.Content
 }
 
+// Login returns the project file's login to the registry from which the machines pull the image, as in plugin.Image.
+func (r Opened) Login() string { return r.Content.GetProject().GetSecrets()[loginSecret] }
+
+// ArtifactValues returns the values of the artifact, without its file on the runner that has built it.
+func (r Opened) ArtifactValues() map[string]string {
+	values := maps.Clone(r.Content.GetArtifactValues())
+	delete(values, "archive")
+	return values
+}
+
 // Project returns a project with the apps of one or more recipes, which lack the URLs of their databases. Dir is an
 // empty directory. Where the recipes are from different versions of the project file, the newest one counts.
 func Project(recipes []Opened, workspace, dir string) *projectfile.Project {
