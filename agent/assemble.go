@@ -253,7 +253,7 @@ func (a *Agent) stateServices(replicated *call.State, store *state.Store) []serv
 		a.newSSO(replicated),
 		rpcproject.New(rpcproject.Config{State: replicated, Sealer: keyring}),
 		rpcrecipe.New(rpcrecipe.Config{State: replicated, Keyring: keyring}),
-		rpcworkspace.New(rpcworkspace.Config{State: replicated, Keyring: keyring}),
+		rpcworkspace.New(rpcworkspace.Config{State: replicated, Keyring: keyring, Grant: a.bucket.Grant}),
 		rpcconfig.New(rpcconfig.Config{State: replicated, Sealer: keyring}),
 		rpcdeployment.New(rpcdeployment.Config{
 			State:         replicated,

@@ -194,6 +194,8 @@ func clusterCommands() cli.Table {
 		{Name: "backup status", New: backupStatusCommand},
 		{Name: "backup now", New: backupNowCommand},
 		{Name: "backup forget", New: backupForgetCommand},
+		{Name: "backup list", New: backupListCommand},
+		{Name: "backup restore", New: backupRestoreCommand},
 		{Name: "backup password", New: operator.BackupPasswordCommand},
 		group(headingCluster, "notify", "Be told of problems in a chat, by email or a webhook", "waypoint notify list"),
 		{Name: "notify add", New: notifyAddCommand},

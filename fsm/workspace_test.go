@@ -66,7 +66,8 @@ func (d drawer) workspace() proto.Message {
 		Plain: pick(d, "plain", nil, &deploymentpb.Volume{Source: "copy", Host: "m0", Machine: "m0", Id: "copy"}),
 	}}
 	drop := &commandpb.VolumesDrop{Request: &volumepb.DropRequest{Fence: fenceOf("destroy", 1), Forget: pick(d, "forget", false, true)}}
-	return pick[proto.Message](d, "step", &commandpb.ForkBegin{}, copied, volume, drop, &commandpb.ForkFinish{}, &commandpb.WorkspaceForget{})
+	advance := advanceTo(pick(d, "phase", incomplete, deploying, restored))
+	return pick[proto.Message](d, "step", advance, &commandpb.ForkBegin{}, copied, volume, drop, &commandpb.ForkFinish{}, &commandpb.WorkspaceForget{})
 }
 
 func setWorkspaceCaller(command *commandpb.Command) {

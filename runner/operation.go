@@ -96,6 +96,8 @@ func (o *operation) run(ctx context.Context) error {
 		return workspaceStage{o}.fork(ctx)
 	case jobpb.Operation_OPERATION_WORKSPACE_DESTROY:
 		return workspaceStage{o}.destroy(ctx)
+	case jobpb.Operation_OPERATION_WORKSPACE_RESTORE:
+		return (&recoveryStage{operation: o}).run(ctx)
 	case jobpb.Operation_OPERATION_MACHINE:
 		return machineStage{o}.run(ctx)
 	case jobpb.Operation_OPERATION_VOLUME_PLACE:

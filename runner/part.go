@@ -26,7 +26,12 @@ func (s partStage) run(ctx context.Context) error {
 		return leftoverStage(s).runPart(ctx)
 	}
 	name := "volume " + s.spec.GetVolume()
-	err := s.stage(name, "", func() (string, error) { return volumeFork(s.operation, name).Here(ctx) })
+	err := s.stage(name, "", func() (string, error) {
+		if s.spec.GetCheckpoint().GetStep() != jobpb.CheckpointWork_STEP_UNSPECIFIED {
+			return (&recoveryStage{operation: s.operation}).runPart(ctx, name)
+		}
+		return volumeFork(s.operation, name).Here(ctx)
+	})
 	return errors.Unwrap(err) // The waiting job has a stage of the same name.
 }
 

@@ -78,13 +78,27 @@ restore() {
 		mv --no-target-directory $received "$data"
 		return
 	fi
-	local options=(--config="$config/origin.conf")
-	[[ -z $restore_target ]] || options+=(--type=time --target="$restore_target" --target-action=promote)
+	local timeline options=(--config="$config/origin.conf")
+	if [[ -n $restore_lsn ]]; then
+		timeline=$(target_timeline "${options[0]}")
+		options+=(--type=lsn --target="$restore_lsn" --target-exclusive --target-timeline="$timeline" --target-action=promote)
+	elif [[ -n $restore_target ]]; then
+		options+=(--type=time --target="$restore_target" --target-action=promote)
+	fi
 	pgbackrest restore "${options[@]}"
 	[[ -n $restore_target ]] || repository 'archive.max' "${options[0]}" >/tmp/restore.last
 }
 
-# repository archive.max|backup.info.size [OPTION] prints something about the newest archive or backup.
+# target_timeline OPTION prints the timeline on which $restore_lsn lies, since a failover can give that LSN to other changes.
+# PostgreSQL refuses a timeline without its history file. Such a timeline began before the archive, and so is that of the backup.
+target_timeline() {
+	local archive history
+	archive=$(repository archive.id "$1") || return
+	history=$(pgbackrest repo-ls "$1" --filter="^$(printf %08X "$restore_timeline").history" "archive/db/$archive") || return
+	if [[ -n $history ]]; then echo "$restore_timeline"; else echo current; fi
+}
+
+# repository archive.id|archive.max|backup.info.size [OPTION] prints something about the newest archive or backup.
 repository() {
 	pgbackrest info --output=json "${@:2}" | python3 -c '
 import json, sys

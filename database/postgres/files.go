@@ -132,6 +132,8 @@ func (e Engine) scriptSettings(db *databasepb.Database, secrets *databasepb.Secr
 		{"members", strings.Join(members, " ")},
 		{"bucket", spec.GetStore().GetBucket()},
 		{"restore_target", target},
+		{"restore_lsn", spec.GetOrigin().GetLsn()},
+		{"restore_timeline", strconv.FormatUint(spec.GetOrigin().GetTimeline(), 10)},
 		{"streamed", strconv.FormatBool(spec.GetOrigin().GetStreamed())},
 		{"creates", creates},
 	} {

@@ -8,7 +8,7 @@ data=$volume/postgres
 renewals=$config/renewals
 supervisor=/.waypoint/waypoint-member
 # The servers set these variables: see scriptSettings in files.go.
-declare listen port api_port members creates bucket restore_target streamed app_password admin_password replication_password
+declare listen port api_port members creates bucket restore_target restore_lsn restore_timeline streamed app_password admin_password replication_password
 declare app_user app_database app_rights
 # shellcheck source=/dev/null
 source $config/settings

@@ -38,7 +38,7 @@ func checkSpec(ctx context.Context, given *jobpb.Spec) (*jobpb.Spec, error) {
 	if size := proto.Size(given); size > maxSpec {
 		return nil, errs.New(errs.Exhausted, "the job's spec has %d bytes and may have at most %d", size, maxSpec)
 	}
-	if err := checkWorkspaceJob(given); err != nil {
+	if err := cmp.Or(checkWorkspaceJob(given), checkCheckpoint(given)); err != nil {
 		return nil, err
 	}
 	spec := proto.CloneOf(given)
@@ -162,4 +162,20 @@ func checkWorkspaceJob(spec *jobpb.Spec) error {
 		return errs.New(errs.Invalid, "the time of the fork is out of range")
 	}
 	return names.Check("workspace", work.GetFrom())
+}
+
+// checkCheckpoint lets only a restore name a checkpoint, since a job may read the one that it names. The state machine
+// checks the rights to that checkpoint, and compares a part with its job.
+func checkCheckpoint(spec *jobpb.Spec) error {
+	work := spec.GetCheckpoint()
+	isForParts := work.GetSave() || work.GetStep() != jobpb.CheckpointWork_STEP_UNSPECIFIED || spec.GetVolume() != ""
+	switch {
+	case spec.IsPart() || work == nil && !spec.RestoresWorkspace():
+		return nil
+	case !spec.RestoresWorkspace():
+		return errs.New(errs.Invalid, "a job %q has no checkpoint: leave it out", spec.Verb())
+	case spec.GetWorkspace() == "" || spec.GetApp() != "" || spec.GetFork() != nil || isForParts:
+		return errs.New(errs.Invalid, "a restore needs a workspace, and no app, fork, volume or step")
+	}
+	return nil
 }

@@ -99,7 +99,8 @@ func (s *Service) Submit(ctx context.Context, req *jobpb.SubmitRequest) (*jobpb.
 		return nil, errs.New(errs.Unimplemented,
 			`%q needs release 0.3 on all servers: see "waypoint operator upgrade check"`, spec.Verb())
 	}
-	if spec.BacksUpWorkspace() && s.cfg.State.ReadLocal(ctx).Meta().NodeVersion < 6 {
+	usesBackups := spec.BacksUpWorkspace() || spec.RestoresWorkspace()
+	if usesBackups && s.cfg.State.ReadLocal(ctx).Meta().NodeVersion < 6 {
 		return nil, errs.New(errs.Unimplemented,
 			`backups of workspaces need release 0.4 on all servers: see "waypoint operator upgrade check"`)
 	}

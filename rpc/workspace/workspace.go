@@ -1,5 +1,5 @@
-// Package workspace serves the jobs that fork and destroy workspaces. A job's own rights end at its workspace, so this
-// service reads the source of a fork on the job's behalf. It must not know how data is copied.
+// Package workspace serves the jobs that fork, restore and destroy workspaces. A job's own rights end at its workspace,
+// so this service reads the source of a fork on the job's behalf. It must not know how data is copied.
 package workspace
 
 import (
@@ -9,6 +9,7 @@ import (
 	"google.golang.org/grpc"
 
 	"waypoint/api/apppb"
+	"waypoint/api/backuppb"
 	"waypoint/api/commandpb"
 	"waypoint/api/databasepb"
 	"waypoint/api/policypb"
@@ -32,6 +33,8 @@ type Keyring interface {
 type Config struct {
 	State   *call.State
 	Keyring Keyring
+	// Grant adds a gateway, a key and a password to a store in the cluster's bucket.
+	Grant func(tx *state.Tx, store *backuppb.Store, readOnly bool) (*backuppb.Store, error)
 }
 
 // Service answers for package waypoint.workspace.
@@ -44,7 +47,10 @@ type Service struct {
 func New(cfg Config) *Service { return &Service{cfg: cfg} }
 
 // Register adds the service to a server.
-func (s *Service) Register(r grpc.ServiceRegistrar) { workspacepb.RegisterWorkspaceServiceServer(r, s) }
+func (s *Service) Register(r grpc.ServiceRegistrar) {
+	workspacepb.RegisterWorkspaceServiceServer(r, s)
+	workspacepb.RegisterRestoreServiceServer(r, restoreService{cfg: s.cfg})
+}
 
 // Inspect says what a workspace has.
 func (s *Service) Inspect(ctx context.Context, req *workspacepb.InspectRequest) (*workspacepb.InspectResponse, error) {

@@ -344,11 +344,12 @@ func (c *Copies) Snapshot(ctx context.Context, volumeIDs []string, app string, v
 	return nil
 }
 
-// takeSnapshot gives a snapshot an ID, and waits until the volume's writer has taken it and a copy has confirmed it.
+// takeSnapshot gives a snapshot an ID unless it has one, and waits until the volume's writer has taken it and a copy
+// has confirmed it.
 func (c *Copies) takeSnapshot(
 	ctx context.Context, id string, snapshot *copiespb.Snapshot, limit time.Duration,
 ) (*copiespb.Volume, error) {
-	snapshot.Id = ids.New()
+	snapshot.Id = cmp.Or(snapshot.GetId(), ids.New())
 	req := &copiespb.TakeSnapshotRequest{Fence: c.Fence, Id: id, Snapshot: snapshot}
 	if _, err := c.API.TakeSnapshot(ctx, req); err != nil {
 		return nil, fmt.Errorf("take a snapshot of a volume: %w", err)

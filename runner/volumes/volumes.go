@@ -11,12 +11,14 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"path"
 	"strings"
 	"time"
 
 	"google.golang.org/grpc"
 
 	"waypoint/api/apppb"
+	"waypoint/api/backuppb"
 	"waypoint/api/deploymentpb"
 	"waypoint/api/jobpb"
 	"waypoint/api/volumepb"
@@ -104,7 +106,7 @@ func (j *openJob) isHere() bool { return j.volume.Is(ForPlugin(j.work.GetVolume(
 func (j *openJob) image() string { return j.backups.GetSchedule().GetImage() }
 
 // startProgress shows what the job is doing now. The returned function adds how far that has come.
-func (j *openJob) startProgress(doing string) func(percent int) {
+func (j *Job) startProgress(doing string) func(percent int) {
 	j.Progress(doing)
 	shownAt := time.Now()
 	return func(percent int) {
@@ -149,7 +151,7 @@ func (j *openJob) withRepository(
 	repo := &restic.Repository{Shell: shell, Passwords: j.work.GetPasswords(), Cache: cache, Output: j.Output}
 	var err error
 	if j.hasBucket() {
-		err = j.inBucket(ctx, repo, fn)
+		err = inBucket(ctx, j.backups.Repository(), repo, fn)
 	} else {
 		remote := keeper.Remote{API: j.api, Host: place}
 		err = remote.Use(ctx, func(ctx context.Context, url string) error {
@@ -163,10 +165,9 @@ func (j *openJob) withRepository(
 	return nil
 }
 
-// inBucket points repo at the bucket of the backups, and calls fn if the store answers.
-func (j *openJob) inBucket(ctx context.Context, repo *restic.Repository, fn repositoryFunc) error {
-	store := j.backups.GetSchedule().GetStore()
-	repo.URL = j.backups.URL()
+// inBucket points repo at the path of a store, and calls fn if the store answers.
+func inBucket(ctx context.Context, store *backuppb.Store, repo *restic.Repository, fn repositoryFunc) error {
+	repo.URL = "s3:" + store.GetEndpoint() + "/" + path.Join(store.GetBucket(), store.GetPath())
 	repo.CA = store.GetCa()
 	repo.Env = []string{
 		"AWS_ACCESS_KEY_ID=" + store.GetAccessKeyId(),

@@ -56,6 +56,9 @@ var admitted = map[string]string{
 	"waypoint.workspace.WorkspaceService/GetSources":   "job",
 	"waypoint.workspace.WorkspaceService/FinishFork":   "job",
 	"waypoint.workspace.WorkspaceService/Forget":       "job",
+	"waypoint.workspace.RestoreService/ListBackups":    "user",
+	"waypoint.workspace.RestoreService/GetWork":        "job",
+	"waypoint.workspace.RestoreService/Advance":        "job",
 
 	"waypoint.checkpoint.SavedImageService/FindImage": "job",
 	"waypoint.checkpoint.SavedImageService/PutBlob":   "job",

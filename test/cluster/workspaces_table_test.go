@@ -199,6 +199,9 @@ var confinements = []struct {
 	{"WorkspaceService/GetSources", otherJobs, ``},
 	{"WorkspaceService/FinishFork", otherJobs, ``},
 	{"WorkspaceService/Forget", otherJobs, ``},
+	{"RestoreService/ListBackups", hides, `project:"shop" workspace:"default"`},
+	{"RestoreService/GetWork", otherJobs, ``},
+	{"RestoreService/Advance", otherJobs, ``},
 
 	{"WorkspaceVolumeService/ListSources", otherJobs, ``},
 	{"WorkspaceVolumeService/Fork", otherJobs, `$FENCE name:"pictures"`},

@@ -14,6 +14,20 @@ import (
 // lengths of the files, which can be far greater for sparse files.
 const usedTag = "disk-usage="
 
+// Find opens the repository, and returns the snapshot whose ID begins with the given one.
+func (r *Repository) Find(ctx context.Context, id string) (Snapshot, error) {
+	list, err := r.Open(ctx, false)
+	if err != nil {
+		return Snapshot{}, err
+	}
+	for _, s := range list {
+		if strings.HasPrefix(s.ID, id) {
+			return s, nil
+		}
+	}
+	return Snapshot{}, errs.New(errs.NotFound, "the object snapshots/%s is missing or damaged: restore another backup", id)
+}
+
 // Restore writes the files of a snapshot into a directory, verifies them, and returns their size. It first checks that
 // the disk has room for the given number of copies. It takes no lock, so that it works in spite of a lock that a lost
 // machine has left.

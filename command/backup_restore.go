@@ -1,0 +1,215 @@
+package command
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/posener/complete"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"waypoint/api/checkpointpb"
+	"waypoint/api/deploymentpb"
+	"waypoint/api/jobpb"
+	"waypoint/api/projectpb"
+	"waypoint/api/workspacepb"
+	"waypoint/command/cli"
+	"waypoint/command/output"
+	"waypoint/errs"
+)
+
+// backupRestore is a run of "waypoint backup restore".
+type backupRestore struct {
+	id, as             string
+	until              *timestamppb.Timestamp
+	newest, startEmpty bool
+	approval           *cli.Approval
+	opts               *jobFlags
+}
+
+func backupRestoreCommand() *cli.Command {
+	f := cli.NewFlags()
+	r := &backupRestore{}
+	var at string
+	atFlag(f, &at, "use the last backup until this `time`")
+	f.String(&r.as, "as", "", complete.PredictNothing, "restore into a new fork with this `name`, and change nothing else")
+	f.Bool(&r.newest, "newest", "give databases all saved changes, although rows may then lack their files")
+	f.Bool(&r.startEmpty, "start-empty", "let apps start without the data that has no backup")
+	r.approval = cli.ApprovalFlag(f)
+	r.opts = newDatabaseJobFlags(f)
+	return &cli.Command{
+		Synopsis: "Restore a workspace with its data and apps",
+		Args:     "[ID]",
+		Help: `It brings back the databases, the volumes and the releases of one backup: by default the newest that has apps.
+It needs no project file and no registry, and also restores a workspace or a project that was destroyed.
+
+If the workspace has apps or data, the command says what it replaces, and asks. The apps serve until all backups are
+read and verified. The present databases are kept under other names, and the present files as snapshots or volumes.
+
+No app starts before its data is back. If the command is interrupted, repeat it: it goes on with the same backup.`,
+		Examples: `waypoint backup restore -project=shop -at=10:30
+			waypoint backup restore -project=shop -at=24h -as=yesterday`,
+		Flags:   f,
+		Signals: true,
+		Run: func(ctx context.Context, env *cli.Env, args []string) (err error) {
+			// An empty value, as from an unset variable in a script, must not replace a workspace by its newest backup.
+			hasEmptyValue := slices.Contains(args, "") || f.IsSet("as") && r.as == "" || f.IsSet("at") && at == ""
+			if hasEmptyValue {
+				return cli.Usagef("the ID, -at and -as cannot be empty")
+			}
+			if len(args) > 1 || len(args) == 1 && at != "" {
+				return cli.Usagef(`name one backup, by its ID or with -at: see "waypoint backup list"`)
+			}
+			r.id = cmp.Or(args...)
+			if r.until, err = parseBackupTime(at, env.Now()); err != nil {
+				return err
+			}
+			sel, err := r.opts.scope.Select(env)
+			if err != nil {
+				return err
+			}
+			from := cmp.Or(sel.Workspace, "default")
+			if r.as == from {
+				return cli.Usagef("-as needs the name of a new workspace")
+			}
+			into := &cli.Selection{Project: sel.Project, Workspace: cmp.Or(r.as, from)}
+			return r.opts.connect(ctx, env, func(ctx context.Context, cc cli.Conn) error {
+				return r.run(ctx, env, cc, from, into)
+			})
+		},
+	}
+}
+
+func (r *backupRestore) run(ctx context.Context, env *cli.Env, cc cli.Conn, from string, into *cli.Selection) error {
+	inspect := &workspacepb.InspectRequest{Project: into.Project, Workspace: into.Workspace}
+	target, err := workspacepb.NewWorkspaceServiceClient(cc).Inspect(ctx, inspect)
+	lacksProject := errs.Is(err, errs.NotFound)
+	if err != nil && !lacksProject {
+		return fmt.Errorf("look up workspace %s: %w", into.Workspace, err)
+	}
+	present := target.GetContents()
+	if present.GetRestore().IsUnfinished() && r.as == "" {
+		from = cmp.Or(present.GetFork().GetFrom(), from)
+	}
+	saved, err := listBackups(ctx, cc, into.Project, from)
+	if err != nil {
+		return err
+	}
+	c, err := r.choose(saved.GetCheckpoints(), from, present.GetRestore())
+	if err != nil {
+		return err
+	}
+	work := &jobpb.CheckpointWork{Id: c.GetId(), Newest: r.newest, StartEmpty: r.startEmpty}
+	goesOn := present.GetRestore().IsUnfinished() && present.GetRestore().GetCheckpointId() == c.GetId()
+	work.Replace = from == into.Workspace && !goesOn && !present.AppsAndData().IsEmpty()
+	if c != nil {
+		showBackup(env, c)
+	}
+	if work.Replace {
+		warnOfChangedSecrets(ctx, env, cc, into.Ref(), c.GetTakenAt().AsTime())
+		if err := r.confirm(env, into, present); err != nil {
+			return err
+		}
+	}
+	if lacksProject {
+		create := &projectpb.ApplyProjectRequest{Name: into.Project}
+		if _, err := projectpb.NewProjectServiceClient(cc).ApplyProject(ctx, create); err != nil {
+			return fmt.Errorf("create project %s: %w", into.Project, err)
+		}
+	}
+	spec := &jobpb.Spec{Operation: jobpb.Operation_OPERATION_WORKSPACE_RESTORE, Checkpoint: work}
+	if err := r.opts.onHost(env, target.GetHost()).submitForWorkspace(ctx, env, cc, into, spec); err != nil {
+		return err
+	}
+	if r.opts.conn.JSON || r.opts.detach {
+		return nil
+	}
+	return showRestored(ctx, env, cc, into, c)
+}
+
+// choose returns the backup to restore from a list that has the oldest first. It returns nil if the workspace has none,
+// and is to start empty. Earlier is the last restore of the target, or nil.
+func (r *backupRestore) choose(
+	saved []*checkpointpb.Checkpoint, workspace string, earlier *projectpb.Restore,
+) (*checkpointpb.Checkpoint, error) {
+	id := r.id
+	if id == "" && r.until == nil && earlier.IsUnfinished() {
+		id = earlier.GetCheckpointId()
+	}
+	var withoutApps *checkpointpb.Checkpoint // Such backups are taken while a project is destroyed step by step.
+	for _, c := range slices.Backward(saved) {
+		isTooNew := r.until != nil && c.GetTakenAt().AsTime().After(r.until.AsTime())
+		switch {
+		case strings.EqualFold(c.GetId(), id):
+			return c, nil
+		case id != "" || isTooNew:
+		case len(c.GetApps()) > 0:
+			return c, nil
+		default:
+			withoutApps = cmp.Or(withoutApps, c)
+		}
+	}
+	switch {
+	case withoutApps != nil:
+		return withoutApps, nil
+	case len(saved) > 0 || id != "":
+		return nil, errs.New(errs.NotFound, `workspace %s has no such backup: see "waypoint backup list"`, workspace)
+	case !earlier.IsUnfinished():
+		return nil, errs.New(errs.NotFound, `workspace %s has no backups: see "waypoint backup status"`, workspace)
+	case !r.startEmpty:
+		return nil, errs.New(errs.NotFound, "workspace %s has no backups: to deploy it without its data, "+
+			`add -start-empty, and then run "waypoint up"`, workspace)
+	}
+	return nil, nil
+}
+
+// showBackup says what a backup brings back, and what it does not.
+func showBackup(env *cli.Env, c *checkpointpb.Checkpoint) {
+	w := output.Escaping(env.Stderr)
+	fmt.Fprintf(w, "Backup %s was taken %s (%s):\n", c.GetId(), takenAt(env, c), output.Ago(env.Now(), c.GetTakenAt()))
+	fmt.Fprintf(w, "  apps: %s\n  data: %s\n", cmp.Or(savedApps(c), "none"), cmp.Or(savedData(c), "none"))
+	for _, what := range c.GetLeftOut() {
+		fmt.Fprintf(w, "  left out: %s\n", what)
+	}
+	for _, why := range c.GetInexact() {
+		fmt.Fprintf(w, "  not of that instant: %s\n", why)
+	}
+	for _, app := range c.GetApps() {
+		if !app.GetHasRecipe() {
+			fmt.Fprintf(w, "  %s has no recipe, and stays down until \"waypoint up\"\n", app.GetName())
+		}
+	}
+}
+
+func (r *backupRestore) confirm(env *cli.Env, into *cli.Selection, present *workspacepb.Contents) error {
+	w := output.Escaping(env.Stderr)
+	fmt.Fprintf(w, "Workspace %s of project %s has now:\n", into.Workspace, into.Project)
+	for _, phrase := range present.AppsAndData().Describe() {
+		fmt.Fprintf(w, "  %s\n", phrase)
+	}
+	fmt.Fprintln(w, "All of its deployments are destroyed, and the apps of the backup start on the data of the backup.")
+	fmt.Fprintln(w, "The databases and files that this replaces are kept, and the job says where.")
+	return r.approval.Confirm(env, "Restore it?")
+}
+
+// showRestored ends the output of a restore. The checkpoint is nil if the workspace starts empty.
+func showRestored(ctx context.Context, env *cli.Env, cc cli.Conn, into *cli.Selection, c *checkpointpb.Checkpoint) error {
+	text := fmt.Sprintf("Workspace %s is restored from the backup of %s.", into.Workspace, takenAt(env, c))
+	switch {
+	case c == nil:
+		text = fmt.Sprintf(`Workspace %s starts empty. Deploy it with "waypoint up".`, into.Workspace)
+	case c.GetWorkspace() != into.Workspace:
+		text += fmt.Sprintf(` It is a fork: remove it with "waypoint workspace destroy %s".`, into.Workspace)
+	}
+	if err := output.Linef("%s", text)(env.Stdout); err != nil {
+		return err
+	}
+	status, err := deploymentpb.NewDeploymentServiceClient(cc).Status(ctx, &deploymentpb.StatusRequest{App: into.Ref()})
+	if err != nil {
+		fmt.Fprintf(env.Stderr, "Warning: cannot look up the URLs: %v\n", err)
+		return nil // The job itself has succeeded.
+	}
+	return showURLs(env.Stdout, status.GetApps())
+}

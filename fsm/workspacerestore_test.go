@@ -1,0 +1,158 @@
+package fsm_test
+
+import (
+	"strings"
+	"testing"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
+	"pgregory.net/rapid"
+
+	"waypoint/api/authpb"
+	"waypoint/api/checkpointpb"
+	"waypoint/api/commandpb"
+	"waypoint/api/configpb"
+	"waypoint/api/deploymentpb"
+	"waypoint/api/jobpb"
+	"waypoint/api/projectpb"
+	"waypoint/api/workspacepb"
+	"waypoint/errs"
+	"waypoint/fsm/state"
+	"waypoint/internal/ids"
+)
+
+const (
+	incomplete = projectpb.Restore_PHASE_INCOMPLETE
+	deploying  = projectpb.Restore_PHASE_DEPLOYING
+	restored   = projectpb.Restore_PHASE_DONE
+)
+
+// withSavedCheckpoint adds the checkpoint "saved" of the default workspace, with the volume "files" and these others.
+func (m *machine) withSavedCheckpoint(volumes ...*checkpointpb.Volume) *machine {
+	entry := m.store.Begin()
+	state.Put(entry.Command(), &checkpointpb.Checkpoint{
+		Id: "saved", Project: "shop", Workspace: "default", TakenAt: timestamppb.New(m.now), SavedAt: timestamppb.New(m.now),
+		Apps:    []*checkpointpb.App{{Name: "web"}},
+		Volumes: append(volumes, &checkpointpb.Volume{Name: "files", BackupId: "b"}),
+	})
+	entry.Commit(m.index, m.now)
+	return m
+}
+
+func restoreInto(workspace string) *jobpb.Spec {
+	return &jobpb.Spec{
+		Operation: jobpb.Operation_OPERATION_WORKSPACE_RESTORE, Project: "shop", Workspace: workspace,
+		Checkpoint: &jobpb.CheckpointWork{Id: "saved"},
+	}
+}
+
+func advanceTo(phase projectpb.Restore_Phase) *commandpb.RestoreAdvance {
+	return &commandpb.RestoreAdvance{Request: &workspacepb.AdvanceRequest{Phase: phase}}
+}
+
+func restoredFiles() *commandpb.RestoreAdvance {
+	v := &deploymentpb.Volume{Name: "files", Source: "shop_files", Host: "a", Machine: "a", Id: ids.New()}
+	return &commandpb.RestoreAdvance{Request: &workspacepb.AdvanceRequest{Volume: v}}
+}
+
+func TestInterruptedRestoresGiveAppsTheirDataExactlyOnce(t *testing.T) {
+	rapid.Check(t, func(r *rapid.T) {
+		m := newShop(t).withSavedCheckpoint()
+		workspace := rapid.SampledFrom([]string{"default", "beside"}).Draw(r, "workspace")
+		id := ids.New()
+		job := m.startAlone(id, restoreInto(workspace))
+		installs := 0
+		for _, step := range rapid.SliceOfN(rapid.IntRange(0, 5), 0, 12).Draw(r, "steps") {
+			switch step {
+			case 0:
+				m.failJob(id)
+				id = ids.New()
+				job = m.startAlone(id, restoreInto(workspace))
+			case 1:
+				if m.as(job, restoredFiles()).GetError() == nil {
+					installs++
+				}
+			default:
+				m.as(job, advanceTo(projectpb.Restore_Phase(step)))
+			}
+			starts := m.do(deployIn(workspace, ids.New(), "")).GetError() == nil
+			if installs > 1 || starts && installs == 0 {
+				r.Fatalf("the files were installed %d times, and an app starts: %v", installs, starts)
+			}
+		}
+		m.as(job, restoredFiles())
+		m.as(job, advanceTo(deploying))
+		m.ok(m.do(deployIn(workspace, "last", "")))
+	})
+}
+
+func TestRestoreReplacesAServingWorkspaceOnlyOnRequest(t *testing.T) {
+	m := newShop(t).withSavedCheckpoint()
+	m.deployed("d")
+	spec := restoreInto("default")
+	m.refused(errs.Conflict, m.do(&commandpb.JobSubmit{Id: "j", Spec: spec}))
+	spec.Checkpoint.Replace = true
+	job := m.startAlone("j", spec)
+	m.refused(errs.Conflict, m.as(job, restoredFiles()))
+	up := &jobpb.Spec{Operation: jobpb.Operation_OPERATION_UP, Project: "shop", Workspace: "default"}
+	m.ok(m.do(&commandpb.JobSubmit{Id: "early", Spec: up}))
+
+	m.ok(m.as(job, advanceTo(incomplete)))
+	m.refused(errs.Conflict, m.do(&commandpb.JobSubmit{Id: "late", Spec: up}))
+	m.refused(errs.Conflict, m.do(applyDatabase("db", "db", creating)))
+	m.refused(errs.Conflict, m.as(m.startAlone("fork", forkSpec("default", "try")), &commandpb.ForkBegin{}))
+}
+
+func TestAppOfALeftOutVolumeWaitsForTheUsersWord(t *testing.T) {
+	m := newShop(t).withSavedCheckpoint(&checkpointpb.Volume{Name: "cache"})
+	spec := restoreInto("default")
+	job := m.startAlone("first", spec)
+	m.ok(m.as(job, restoredFiles()))
+	m.ok(m.as(job, advanceTo(deploying)))
+	m.ok(m.do(deployIn("default", "without", "")))
+	with := deployIn("default", "with", "")
+	with.Deployment.Storage = &deploymentpb.Storage{Volumes: []*deploymentpb.Volume{{Name: "cache", Source: "shop_cache"}}}
+	if refusal := m.do(with).GetError().String(); !strings.Contains(refusal, "-start-empty") {
+		t.Errorf("the deployment gets %s", refusal)
+	}
+	m.failJob("first")
+	spec.Checkpoint.StartEmpty = true
+	m.startAlone("second", spec)
+	m.ok(m.do(with))
+}
+
+func TestRestoreBesideNeedsRightsInItsSourceAndANewWorkspace(t *testing.T) {
+	m := newShop(t).withSavedCheckpoint()
+	m.ok(m.do(&commandpb.TokenCreate{Token: &authpb.Token{
+		Id: "dev", Kind: authpb.TokenKind_TOKEN_KIND_USER, Role: authpb.Role_ROLE_DEVELOPER,
+		Projects: []string{"shop"}, Workspaces: []string{"try"},
+	}}))
+	m.refused(errs.NotFound, m.as("dev", &commandpb.JobSubmit{Id: "j", Spec: restoreInto("try")}))
+	m.ok(m.do(deployIn("staging", "s", "")))
+	spec := restoreInto("staging")
+	spec.Checkpoint.Replace = true
+	m.refused(errs.AlreadyExists, m.do(&commandpb.JobSubmit{Id: "j", Spec: spec}))
+}
+
+func TestOnlyAnAdminRestoresADestroyedProjectAndItsSettings(t *testing.T) {
+	m := newShop(t).withSavedCheckpoint()
+	scope := &configpb.Scope{Project: "shop", App: "web"}
+	m.ok(m.do(&commandpb.ConfigSet{Changes: []*configpb.Change{{Scope: scope, Name: "MAIL", Sealed: []byte("v")}}}))
+	generate := func(value string) {
+		update := &projectpb.SecretUpdate{Name: "key", Sealed: []byte(value)}
+		m.ok(m.do(&commandpb.SecretsUpdate{Project: "shop", Workspace: "default", Updates: []*projectpb.SecretUpdate{update}}))
+	}
+	generate("old")
+	m.ok(m.do(&commandpb.ProjectDestroy{Name: "shop"}))
+	m.ok(m.do(&commandpb.ProjectApply{Name: "shop"}))
+	generate("new")
+	m.ok(m.do(&commandpb.TokenCreate{Token: &authpb.Token{
+		Id: "dev", Kind: authpb.TokenKind_TOKEN_KIND_USER, Role: authpb.Role_ROLE_DEVELOPER,
+	}}))
+	submit := &commandpb.JobSubmit{Id: "j", Spec: restoreInto("default")}
+	m.refused(errs.PermissionDenied, m.as("dev", submit))
+	m.ok(m.do(submit))
+	secrets, _ := m.store.Read().GeneratedSecrets("shop", "default")
+	if string(secrets[0].Current().GetSealed()) != "old" || m.store.Read().Variable(scope, "MAIL") == nil {
+		t.Errorf("the variable has not returned, or the secret is %v", secrets)
+	}
+}

@@ -1,0 +1,35 @@
+package dockervolume
+
+import (
+	"context"
+
+	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/api/types/mount"
+
+	"waypoint/internal/ids"
+	"waypoint/runner/engine"
+)
+
+// This file is for a spare volume: one that holds the files of a backup before any app can find it.
+
+// AsScratch is like Scratch, but the toolbox has this volume at ScratchDir + DataDir, so restored files outlive the
+// toolbox. The engine creates the volume if it does not exist.
+func (v *Volume) AsScratch(ctx context.Context, image string) (*Toolbox, error) {
+	labels := engine.VolumeLabels(v.app)
+	labels[engine.LabelVolumeID] = ids.New()
+	files := engine.VolumeAt(v.name, ScratchDir+DataDir, labels)
+	return v.startToolbox(ctx, image, container.HostConfig{Mounts: []mount.Mount{files}})
+}
+
+// Remove deletes the volume if it exists, with the toolboxes that a lost job has left on it. It fails if any other
+// container has the volume.
+func (v *Volume) Remove(ctx context.Context) error {
+	toolboxes, err := v.engine.Containers(ctx, map[string]string{labelToolbox: v.name})
+	if err != nil {
+		return err
+	}
+	if err := v.engine.RemoveContainers(ctx, toolboxes); err != nil {
+		return err
+	}
+	return engine.RemoveVolume(ctx, v.engine, v.name)
+}
