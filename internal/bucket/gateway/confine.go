@@ -147,6 +147,7 @@ func verified(body io.Reader, length int64, payload string) (io.Reader, error) {
 }
 
 // verifier withholds the last bytes of a body whose hash is wrong, so that the store never gets a whole request.
+// SeaweedFS refuses a request that breaks off only by its Content-MD5, which restic and pgBackRest send.
 type verifier struct {
 	body io.Reader
 	left int64

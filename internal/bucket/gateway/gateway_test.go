@@ -126,7 +126,9 @@ func TestABodyThatDiffersFromItsHashIsNotStored(t *testing.T) {
 	key := f.grant("new", false)
 	for _, size := range []int{1, 1 << 20} {
 		req := f.request(key, "PUT", strings.Repeat("a", size))
-		req.Body = io.NopCloser(strings.NewReader(strings.Repeat("b", size)))
+		other := bucket.NewRequest("PUT", "", nil, []byte(strings.Repeat("b", size)))
+		req.Body = io.NopCloser(other.Body)
+		copyHeaders(req.Header, other.Header, "Content-MD5")
 		f.answers(http.StatusForbidden, req)
 		f.answers(http.StatusNotFound, f.request(key, "GET", ""))
 	}
