@@ -56,6 +56,7 @@ func InitCommand() *cli.Command {
 		"`name` of the context to save; default: the one of this cluster, or else a free name")
 	machines, apply := addFlags(f), newApplyFlags(f)
 	lost := newRestoreFlags(f)
+	backups := newBackupFlags(f)
 	cli.JSONFlag(f, &asJSON)
 	return &cli.Command{
 		Synopsis: "Turn machines into a cluster",
@@ -67,7 +68,7 @@ func InitCommand() *cli.Command {
 			waypoint machine init a b c -from=waypoint_0.3.0_linux_arm64.tar.gz -auto-approve`,
 		Flags: f,
 		Run: func(ctx context.Context, env *cli.Env, args []string) error {
-			if err := lost.check(); err != nil {
+			if err := cmp.Or(lost.check(), backups.parse(env, lost.file != "")); err != nil {
 				return err
 			}
 			options, err := machines.options(env, args)
@@ -90,14 +91,15 @@ func InitCommand() *cli.Command {
 				return err
 			}
 			defer s.Close(ctx)
-			if err := logins.check(s.Plan); err != nil {
+			if err := cmp.Or(logins.check(s.Plan), backups.check(ctx, s)); err != nil {
 				return err
 			}
 			result, err := apply.apply(ctx, env, s, asJSON)
 			if result == nil {
 				return err
 			}
-			return reportSetup(env, result, logins.name, asJSON)
+			reportErr := reportSetup(env, result, logins.name, asJSON)
+			return cmp.Or(backups.apply(ctx, env, s, asJSON), reportErr)
 		},
 	}
 }
