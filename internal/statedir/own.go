@@ -5,7 +5,11 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 )
+
+// RecoveryFile is the default name of the file that opens a cluster's backups. Users may write it inside a project.
+const RecoveryFile = "waypoint.recovery"
 
 // Own are the directories that belong to Waypoint itself, even where they lie inside a project, as when the project
 // is the home directory. They hold tokens and copies of the project.
@@ -37,10 +41,10 @@ func FindOwn(more ...string) Own {
 }
 
 // Has reports whether an entry of a directory is one of Waypoint's own directories, by whatever path it was
-// reached.
+// reached, or a recovery file.
 func (o Own) Has(entry fs.DirEntry) bool {
 	if !entry.IsDir() {
-		return false
+		return strings.HasPrefix(entry.Name(), RecoveryFile)
 	}
 	info, err := entry.Info()
 	return err == nil && slices.ContainsFunc(o, func(own fs.FileInfo) bool { return os.SameFile(own, info) })

@@ -15,9 +15,7 @@ import (
 
 func TestPostgresMovesToTheClustersBucket(t *testing.T) {
 	dockerd.NeedImage(t, dockerd.Patroni())
-	c := startCluster(t, 3, func(c *harness.Cluster) {
-		c.Host = func(harness.Role, int) harness.Host { return harness.Address(dockerd.Addr(t)) }
-	})
+	c := startCluster(t, 3)
 	s := newPostgresShop(t, c)
 	s.write("db", "", "")
 	s.must("up")

@@ -19,11 +19,12 @@ import (
 	"waypoint/errs"
 	"waypoint/internal/atomicfile"
 	"waypoint/internal/bucket"
+	"waypoint/internal/statedir"
 )
 
 const (
 	// DefaultName is the name of the file unless the user chooses another.
-	DefaultName = "waypoint.recovery"
+	DefaultName = statedir.RecoveryFile
 
 	format  = 1
 	maxSize = 1 << 20 // bytes

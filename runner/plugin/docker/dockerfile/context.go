@@ -79,7 +79,7 @@ func (b *Body) warnOfOwnFolders(dir string, output io.Writer) {
 	}
 	text, _ := textfile.ReadRegular(file, maxIgnoreFile) // A file that cannot be read leaves nothing out.
 	rules := ignore.ParseDocker(string(text))
-	for _, own := range statedir.OwnPaths() {
+	for _, own := range append(statedir.OwnPaths(), filepath.Join(context, statedir.RecoveryFile)) {
 		relative, err := filepath.Rel(withoutLinks(context), withoutLinks(own))
 		inContext := err == nil && filepath.IsLocal(relative) && mayExist(own)
 		if inContext && rules.Match(filepath.ToSlash(relative), true) != ignore.Ignored {
