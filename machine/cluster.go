@@ -137,7 +137,8 @@ func hasNews(before, now *machinepb.Facts) bool {
 	isSameMesh := before.GetMesh() == now.GetMesh() &&
 		slices.Equal(before.GetPublicKey(), now.GetPublicKey()) &&
 		slices.Equal(before.GetMeshPeers(), now.GetMeshPeers())
-	isSameConfinement := before.GetConfines() == now.GetConfines() && slices.Equal(before.GetAddrs(), now.GetAddrs())
+	isSameConfinement := before.GetConfines() == now.GetConfines() && before.GetKeepsOffline() == now.GetKeepsOffline() &&
+		slices.Equal(before.GetAddrs(), now.GetAddrs())
 	isSameIncident := func(a, b *machinepb.Incident) bool { return proto.Equal(a, b) }
 	isSameUse := proto.Equal(before.GetLimits(), now.GetLimits()) &&
 		slices.EqualFunc(before.GetIncidents(), now.GetIncidents(), isSameIncident)

@@ -18,7 +18,7 @@ var dockerInterface = regexp.MustCompile(`^(docker|veth|br-[0-9a-f]{12}$)`)
 
 // confinementFor returns what confined containers must not reach. It is nil if no server has said that.
 func confinementFor(wish *machinepb.WatchResponse) *firewall.Confinement {
-	c := &firewall.Confinement{ServerPorts: validPorts(wish.GetServerPorts())}
+	c := &firewall.Confinement{ServerPorts: validPorts(wish.GetServerPorts()), NewAreOffline: wish.GetKeepOffline()}
 	if len(c.ServerPorts) == 0 {
 		return nil
 	}

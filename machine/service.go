@@ -269,6 +269,7 @@ func (s *Service) repair(ctx context.Context) time.Duration {
 		facts.PublicKey = public[:]
 	}
 	facts.Confines = confines
+	facts.KeepsOffline = confines && k.wish.GetKeepOffline()
 	facts.Mesh = status.Kind
 	facts.MeshPeers = status.Reached
 	facts.Store = s.cfg.Volumes.Facts()

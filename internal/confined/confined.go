@@ -3,10 +3,12 @@
 package confined
 
 const (
-	// Label is on each confined container. Its value is Container or Build.
+	// Label is on each confined container. Its value is Container, Offline or Build.
 	Label = "waypoint.confined"
 	// Container confines only the container that has the label.
 	Container = "container"
+	// Offline also keeps the container from everything but its own networks and the servers.
+	Offline = "offline"
 	// Build also confines the steps of Dockerfiles that start while the container runs. BuildKit gives these steps
 	// neither labels nor a network of the caller's choice.
 	Build = "build"

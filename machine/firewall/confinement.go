@@ -15,6 +15,8 @@ const (
 	GroupNew      = 0
 	GroupConfined = 9701
 	GroupFree     = 9702
+	// GroupOffline is confined, and reaches nothing outside either.
+	GroupOffline = 9703
 )
 
 const (
@@ -34,6 +36,8 @@ type Confinement struct {
 	Machines []netip.Addr
 	// ServerPorts are the TCP ports that stay open on the machines. There is at least one.
 	ServerPorts []uint16
+	// NewAreOffline treats GroupNew like GroupOffline. It must be set before an offline container starts.
+	NewAreOffline bool
 }
 
 func (Confinement) name() string { return "bridge waypoint" }
@@ -44,7 +48,7 @@ func (c Confinement) script() string {
 	const chains = `
 	chain prerouting {
 		type filter hook prerouting priority filter; policy accept;
-		iifname "veth*" iifgroup { %[1]d, %[2]d } meta mark set meta mark | %#[3]x
+		iifname "veth*" iifgroup { %[1]d, %[2]d, %[5]d } meta mark set meta mark | %#[3]x
 	}
 	chain forward {
 		type filter hook forward priority filter; policy accept;
@@ -55,8 +59,8 @@ func (c Confinement) script() string {
 		ip6 daddr @machines6 counter drop
 	}
 `
-	body := fmt.Sprintf(chains, GroupNew, GroupConfined, confinedMark, linkLocal4)
-	return fmt.Sprintf("table %s {\n%s%s}\n", c.name(), c.sets(), body)
+	body := fmt.Sprintf(chains, GroupNew, GroupConfined, confinedMark, linkLocal4, GroupOffline)
+	return fmt.Sprintf("table %s {\n%s%s}\n", c.name(), c.sets(), body+c.offlineMarks())
 }
 
 func (c Confinement) sets() string {
@@ -102,7 +106,7 @@ func (c Confinement) filter() string {
 	}
 `
 	body := fmt.Sprintf(chains, confinedMark, linkLocal4, linkLocal6, portList(c.ServerPorts))
-	return fmt.Sprintf("table %s {\n%s%s}\n", table, c.sets(), body)
+	return fmt.Sprintf("table %s {\n%s%s}\n", table, c.sets(), body+c.offlineFilter())
 }
 
 const downloadsTable = "inet waypoint_downloads"

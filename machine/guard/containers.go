@@ -17,6 +17,7 @@ import (
 // containers is what an engine says about its running containers.
 type containers struct {
 	confined []string // the paths of the network namespaces of the confined containers
+	offline  []string // those of them that are offline
 	builds   []string // the sorted IDs of the containers that stand for confined builds
 	// besideBuilds are the paths of the network namespaces of the containers on the bridge that builds use. It is set
 	// only if there are confined builds.
@@ -40,7 +41,10 @@ func findContainers(ctx context.Context, e docker.Engine, onlyBuilds bool) (cont
 	}
 	err = eachRunning(ctx, engine, client.Filters{}.Add("label", label), func(c container.InspectResponse) {
 		found.confined = append(found.confined, c.NetworkSettings.SandboxKey)
-		if c.Config.Labels[confined.Label] == confined.Build {
+		switch c.Config.Labels[confined.Label] {
+		case confined.Offline:
+			found.offline = append(found.offline, c.NetworkSettings.SandboxKey)
+		case confined.Build:
 			found.builds = append(found.builds, c.ID)
 		}
 	})

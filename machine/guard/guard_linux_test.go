@@ -131,3 +131,28 @@ func TestOnlyConfinedContainersAndBuildsAreKeptFromTheMachines(t *testing.T) {
 		must.NoError(t, build(t.Context(), download+"\nRUN "+isFree))
 	})
 }
+
+func TestOfflineContainersReachOnlyTheServersAndTheirNeighbors(t *testing.T) {
+	setUp(t)
+	const (
+		inside  = "192.0.2.1:9701 192.0.2.2:9701 neighbor:80"
+		outside = "192.0.2.3:80 192.0.2.3:53 192.0.2.3:9701 192.0.2.1:53 192.0.2.2:53 169.254.77.7:53 " + closed
+		offline = "--label=" + confined.Label + "=" + confined.Offline
+	)
+	c := &firewall.Confinement{
+		Machines: []netip.Addr{netip.MustParseAddr("192.0.2.2")}, ServerPorts: []uint16{80, 9701}, NewAreOffline: true,
+	}
+	must.NoError(t, new(firewall.Table).Apply(t.Context(), c))
+	must.NoError(t, new(firewall.Table).Apply(t.Context(), firewall.Rules{Confinement: c}))
+	dockerd.Docker(t, "network", "create", "copy")
+	dockerd.Docker(t, "run", "--detach", "--name=neighbor", "--network=copy", offline, "busybox", "httpd", "-f")
+	isOffline := func(t *testing.T) { dockerd.Docker(t, "exec", "neighbor", "sh", "-c", probe(inside, outside)) }
+	t.Run("before the guard has seen them", func(t *testing.T) {
+		dockerd.Docker(t, "run", "--network=copy", offline, "busybox", "sh", "-c", probe(inside, outside))
+	})
+	startGuard(t)
+	t.Run("other containers get out", func(t *testing.T) { dockerd.Docker(t, "run", "busybox", "sh", "-c", probe(outside, "")) })
+	c.NewAreOffline = false
+	must.NoError(t, new(firewall.Table).Apply(t.Context(), c))
+	t.Run("by their own group", isOffline)
+}

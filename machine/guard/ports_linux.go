@@ -91,6 +91,9 @@ func assignGroups(ports []port, found containers) error {
 
 // groupOf returns the group for a port that leads from a bridge to a namespace, which is empty unless c has its path.
 func (c containers) groupOf(bridge, namespace string) int {
+	if slices.Contains(c.offline, namespace) {
+		return firewall.GroupOffline
+	}
 	isStep := len(c.builds) > 0 && bridge == buildBridge && !slices.Contains(c.besideBuilds, namespace)
 	if isStep || slices.Contains(c.confined, namespace) {
 		return firewall.GroupConfined
