@@ -25,6 +25,7 @@ func (s databaseStage) job() *databases.Job {
 		Project:        s.spec.GetProject(),
 		Workspace:      s.spec.GetWorkspace(),
 		Forbidden:      s.attempt.registration.GetForbidden(),
+		Offline:        s.attempt.registration.GetOffline(),
 		Hide:           s.hide,
 		Host:           s.config.Host,
 		Servers:        s.attempt.runner.serverAddrs(),

@@ -24,14 +24,14 @@ func (a *attempt) checkForkComplete() error {
 	return nil
 }
 
-// isolate keeps the apps of a fork or a preview away from the data of other workspaces.
+// isolate keeps the apps of a fork, a preview or a trial away from the data of other workspaces.
 func isolate(p *pipeline) error {
 	known := p.attempt.registration
+	if known.GetPreview() == nil && (known.GetIsolation() != nil || known.GetOffline()) {
+		confine.Fork(p.project, known, p.folder.temp != nil, p.output())
+	}
 	if known.GetIsolation() == nil {
 		return nil
-	}
-	if known.GetPreview() == nil {
-		confine.Fork(p.project, known, p.folder.temp != nil, p.output())
 	}
 	values := confine.Values{Known: known, Stored: p.attempt.stored, Given: p.spec.GetVariables(), Output: p.output()}
 	return values.Apply(p.project)

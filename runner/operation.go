@@ -174,6 +174,7 @@ func (o *operation) appOf(ref *apppb.Ref) plugin.App {
 		WorkspaceGeneration: o.attempt.registration.GetWorkspaceGeneration(),
 
 		Forbidden: o.attempt.registration.GetForbidden(),
+		Offline:   o.attempt.registration.GetOffline(),
 	}
 }
 

@@ -33,6 +33,7 @@ type Job struct {
 	Servers            []string                // the servers' addresses for entrypoints
 	Hide               func(secrets ...string) // keeps secrets out of Output and out of errors
 	Forbidden          []string                // as in plugin.App
+	Offline            bool                    // as in plugin.App
 	PreviewLimits      *plugin.Limits          // as in plugin.App
 	Programs           containers.Programs
 	Output             io.Writer
@@ -186,12 +187,15 @@ func (t *target) isHere() bool {
 
 // containers returns the parts of the database in the Docker engine.
 func (t *target) containers() *containers.Database {
+	origin := t.db.GetSpec().GetOrigin().GetStore()
+	readsOwnBucket := origin.GetBucket() != "" && !origin.GetGateway()
 	return &containers.Database{
 		App: plugin.App{
 			Project:       t.Project,
 			Name:          t.db.Name(),
 			Workspace:     t.Workspace,
 			Forbidden:     t.Forbidden,
+			Offline:       t.Offline && !readsOwnBucket,
 			PreviewLimits: t.PreviewLimits,
 		},
 		FirstName: t.db.FirstName(),

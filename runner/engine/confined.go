@@ -2,6 +2,7 @@ package engine
 
 import (
 	"maps"
+	"net/netip"
 	"slices"
 	"strings"
 
@@ -21,6 +22,20 @@ func WithConfinement(app plugin.App, labels map[string]string) map[string]string
 	}
 	return all
 }
+
+// WithInstanceConfinement is WithConfinement for the containers of deployments and databases. Unlike builds, these are
+// offline if their app is.
+func WithInstanceConfinement(app plugin.App, labels map[string]string) map[string]string {
+	all := WithConfinement(app, labels)
+	if app.Offline {
+		all[confined.Label] = confined.Offline
+	}
+	return all
+}
+
+// OfflineNameserver returns the name server for offline containers. Without one, the engine may forward their queries
+// from the machine's own network, past the firewall. This one is inside the container, so lookups fail at once.
+func OfflineNameserver() netip.Addr { return netip.AddrFrom4([4]byte{127, 0, 0, 1}) }
 
 // IsConfined reports whether a container with these labels must stay away from the machines.
 func IsConfined(labels map[string]string) bool { return labels[confined.Label] != "" }

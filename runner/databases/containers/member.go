@@ -132,7 +132,7 @@ func (d *Database) Start(ctx context.Context, m *Member) error {
 		Image:       m.Image,
 		Cmd:         m.Command,
 		Hostname:    m.Name,
-		Labels:      engine.WithConfinement(d.App, labels),
+		Labels:      engine.WithInstanceConfinement(d.App, labels),
 		StopTimeout: &timeout,
 		Env:         []string{"MEMBER=" + m.Name, plugin.OOMScoreVariable(class)},
 	}
@@ -145,6 +145,9 @@ func (d *Database) Start(ctx context.Context, m *Member) error {
 		NetworkMode:   container.NetworkMode(net),
 		LogConfig:     engine.LogLimits(settings),
 		RestartPolicy: container.RestartPolicy{Name: container.RestartPolicyUnlessStopped},
+	}
+	if d.App.Offline {
+		host.DNS = append(host.DNS, engine.OfflineNameserver())
 	}
 	if d.Swarm {
 		return d.startService(ctx, e, m, config, host)
@@ -197,6 +200,9 @@ func (d *Database) startService(
 		Mounts:          append(host.Mounts, engine.ServersMount()),
 		StopGracePeriod: &grace,
 	})
+	if len(host.DNS) > 0 {
+		spec.TaskTemplate.ContainerSpec.DNSConfig = &swarm.DNSConfig{Nameservers: host.DNS}
+	}
 	spec.Mode.Replicated = &swarm.ReplicatedService{Replicas: &one}
 	spec.TaskTemplate.Placement = &swarm.Placement{Constraints: engine.PinnedTo(m.Machine)}
 	limits := engine.TaskLimits(host.Resources)
@@ -212,7 +218,7 @@ func (d *Database) serviceSpec(
 	part string, labels map[string]string, logs container.LogConfig, c *swarm.ContainerSpec,
 ) *swarm.ServiceSpec {
 	delay := engine.RestartDelay
-	c.Labels = engine.WithConfinement(d.App, labels)
+	c.Labels = engine.WithInstanceConfinement(d.App, labels)
 	c.Healthcheck = engine.NoHealthcheck()
 	spec := &swarm.ServiceSpec{
 		Annotations:  swarm.Annotations{Name: d.name(part), Labels: labels},

@@ -102,6 +102,9 @@ func decodeBody(req *plugin.DeployRequest) (*Body, error) {
 	if err := req.Body.Decode(body, map[string]map[string]string{"artifact": req.Artifact.Values}); err != nil {
 		return nil, err
 	}
+	if err := keepOffline(req, body); err != nil {
+		return nil, err
+	}
 	return body, body.complete(req.App, req.Port)
 }
 

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"slices"
 
+	"waypoint/errs"
 	"waypoint/internal/allowance"
 	"waypoint/runner/engine"
 	"waypoint/runner/plugin"
@@ -31,6 +32,23 @@ func (b *Body) Confine(app plugin.App) error {
 	err := spec.Confine(app)
 	b.Volumes, b.ExternalVolumes, b.Binds = spec.Volumes, spec.ExternalVolumes, spec.Binds
 	return err
+}
+
+// keepOffline takes the name servers from the body of an offline app. It refuses what the firewall cannot hold back,
+// most of which Confine has removed.
+func keepOffline(req *plugin.DeployRequest, b *Body) error {
+	if !req.App.Offline {
+		return nil
+	}
+	if b.access().HostNetwork || b.access().Privileged || len(b.Networks) > 0 || req.Entrypoint.Loopback() {
+		return errs.New(errs.Conflict, "the app must reach nothing outside, but would share a network with its machine "+
+			"or with other containers, so it cannot run here")
+	}
+	if b.access().NetworkOf == "" { // Otherwise it has the name servers of that app.
+		b.Container = b.tuning()
+		b.Container.DNS = []string{engine.OfflineNameserver().String()}
+	}
+	return nil
 }
 
 // Environments implements plugin.EnvironmentSetter.

@@ -228,7 +228,7 @@ func environment(req *plugin.DeployRequest, body *Body, port int, defaults map[s
 
 // instanceLabels returns the labels that all instances of a deployment have: the body's labels, and Waypoint's own.
 func instanceLabels(req *plugin.DeployRequest, body *Body) map[string]string {
-	all := engine.WithConfinement(req.App, body.Labels)
+	all := engine.WithInstanceConfinement(req.App, body.Labels)
 	maps.Copy(all, engine.AppLabels(req.App))
 	all[engine.LabelDeployment] = req.ID
 	all[engine.LabelVersion] = strconv.FormatUint(req.Sequence, 10)

@@ -44,7 +44,8 @@ func relayCommand(ofInstances, servers []string) []string {
 // relayNetwork returns the network of a deployment's relay. The relay runs the app's image, so it must be confined with
 // the app, which is impossible in the machine's network.
 func relayNetwork(req *plugin.DeployRequest) string {
-	if req.App.Forbids(allowance.MachineAddresses) && !req.Entrypoint.Loopback() {
+	isConfined := req.App.Offline || req.App.Forbids(allowance.MachineAddresses)
+	if isConfined && !req.Entrypoint.Loopback() {
 		return network.NetworkBridge
 	}
 	return network.NetworkHost
@@ -63,7 +64,7 @@ func (r relay) create(ctx context.Context, req *plugin.DeployRequest, t *templat
 		Config: &container.Config{
 			Image:       t.config.Image,
 			Entrypoint:  relayCommand(slices.Concat(t.config.Entrypoint, t.config.Cmd), req.Entrypoint.ServerAddrs),
-			Labels:      engine.WithConfinement(req.App, r.labels()),
+			Labels:      engine.WithInstanceConfinement(req.App, r.labels()),
 			Env:         []string{engine.ServersVariable},
 			User:        "0",
 			StopSignal:  "SIGTERM",

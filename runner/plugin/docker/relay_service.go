@@ -35,7 +35,7 @@ func (r relay) createService(
 			ContainerSpec: &swarm.ContainerSpec{
 				Image:          instance.Image,
 				Command:        relayCommand(slices.Concat(instance.Command, instance.Args), req.Entrypoint.ServerAddrs),
-				Labels:         engine.WithConfinement(req.App, nil),
+				Labels:         engine.WithInstanceConfinement(req.App, nil),
 				User:           "0",
 				StopSignal:     "SIGTERM",
 				Healthcheck:    engine.NoHealthcheck(),

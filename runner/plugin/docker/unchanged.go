@@ -43,7 +43,7 @@ func (Platform) Unchanged(ctx context.Context, current *plugin.Deployment, req *
 	}
 	labels := found.allLabels()
 	isConfined := engine.IsConfined(labels)
-	wantsConfined := req.App.Forbids(allowance.MachineAddresses) || (isConfined && req.KeepConfined)
+	wantsConfined := req.App.Offline || req.App.Forbids(allowance.MachineAddresses) || (isConfined && req.KeepConfined)
 	if isConfined != wantsConfined {
 		return false, nil
 	}
