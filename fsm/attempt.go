@@ -122,6 +122,7 @@ func endJob(o *op, row *jobpb.Job, to jobpb.State, failure string) {
 	announceJob(o, row)
 	dropSnapshotsOf(o, row)
 	dropEarlierBackups(o, row)
+	recordRestoreTest(o, row)
 	releaseCheckpointOf(o, row)
 }
 

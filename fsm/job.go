@@ -46,6 +46,9 @@ func submit(o *op, c *commandpb.JobSubmit, actor *actorpb.Actor) (*commandpb.Res
 		}
 		return unchanged(c.GetId()), nil
 	}
+	if err := checkJobBesideTest(o, c.GetSpec()); err != nil {
+		return nil, err
+	}
 	if err := admitToPreview(o, c); err != nil {
 		return nil, err
 	}
@@ -124,6 +127,7 @@ func cancelQueued(o *op, job *jobpb.Job, reason string) {
 	row.CancelRequested = true
 	state.Put(o.WriteTx, row)
 	announceJob(o, row)
+	recordRestoreTest(o, row)
 	releaseCheckpointOf(o, row) // An earlier attempt may have taken one.
 }
 

@@ -51,6 +51,7 @@ func workspaceForget(o *op, _ *commandpb.WorkspaceForget) (*commandpb.Result, er
 	ref := &apppb.Ref{Project: project, Workspace: workspace}
 	keepSettings(o, project, workspace)
 	dropRestore(o, project, workspace)
+	dropRestoreTest(o, project, workspace)
 	forgetJobs(o, o.caller.job)
 	handOverArtifacts(o, ref)
 	dropOrderedCertificates(o, ref)
@@ -83,7 +84,8 @@ func forgetJobs(o *op, destroy *jobpb.Job) {
 	cancelForDestroy(o, destroy)
 	for _, job := range o.JobsOfProject(destroy.GetSpec().GetProject()) {
 		endedBefore := state.JobEnded(job) && job.GetEndedAt().AsTime().Before(destroy.GetCreatedAt().AsTime())
-		if endedBefore && job.GetSpec().GetWorkspace() == destroy.GetSpec().GetWorkspace() {
+		// The output of a test is all that is left of it.
+		if endedBefore && !job.GetSpec().TestsRestore() && job.GetSpec().GetWorkspace() == destroy.GetSpec().GetWorkspace() {
 			deleteJob(o, job)
 		}
 	}

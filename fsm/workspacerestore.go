@@ -55,6 +55,9 @@ func beginRestore(o *op, job *jobpb.Job) error {
 	if err := checkMayRestore(o, spec, c); err != nil {
 		return err
 	}
+	if err := checkTestMayBegin(o, spec, c); err != nil {
+		return err
+	}
 	isBeside := c.GetWorkspace() != workspace
 	for _, other := range o.UnfinishedJobs(project, workspace) {
 		restores := other.GetSpec().RestoresWorkspace()
@@ -148,6 +151,7 @@ func beginRestoreFork(o *op, job *jobpb.Job, c *checkpointpb.Checkpoint) error {
 			At:        c.GetTakenAt(),
 			CreatedAt: o.now,
 			Isolated:  true,
+			IsTest:    job.GetSpec().TestsRestore(),
 		}
 	}
 	fork.JobId = job.GetId()

@@ -96,7 +96,7 @@ func (e *Edge) findRoute(name string) *route {
 	tx := e.cfg.Store.Read().Watch(r.changed)
 	hostname, sequence := tx.FindHost(host)
 	ref := appAt(hostname, r.path)
-	if ref == nil {
+	if ref == nil || tx.IsTest(ref.GetProject(), ref.GetWorkspace()) {
 		r.problem = unknownHost(name)
 		return r
 	}

@@ -87,5 +87,8 @@ func (tx *Tx) HasHost(ref *apppb.Ref) bool {
 }
 
 func (tx *Tx) serves(h *hostnamepb.Hostname) bool {
+	if tx.IsTest(h.GetApp().GetProject(), h.GetApp().GetWorkspace()) {
+		return false
+	}
 	return tx.HostOf(h) != "" && h.GetRedirect() == "" && tx.ServingDeployment(h.GetApp()) != nil
 }

@@ -14,6 +14,7 @@ import (
 	"waypoint/api/checkpointpb"
 	"waypoint/api/jobpb"
 	"waypoint/api/runnerpb"
+	"waypoint/internal/access"
 	"waypoint/internal/backup"
 )
 
@@ -77,6 +78,9 @@ func (tx *Tx) WorkspaceBackup(project, workspace string) *WorkspaceBackup {
 	b.Covered = len(created) > 0
 	b.Changed = b.Covered && tx.hasUnsaved(b.Draft, b.Saved)
 	b.Status = &backuppb.Status{Since: tx.backupsBegan(), BackedUpAt: b.Saved.GetTakenAt()}
+	test := tx.RestoreTest(project, workspace)
+	b.Status.TestedAt = test.GetPassedAt()
+	b.Status.TestFailure = test.GetFailure()
 	slices.SortFunc(created, time.Time.Compare)
 	if b.Covered && created[0].After(b.Status.GetSince().AsTime()) {
 		b.Status.Since = timestamppb.New(created[0])
@@ -217,6 +221,21 @@ func (tx *Tx) HasBackupRunner(host string) bool {
 	})
 }
 
+// WorkspaceAlarm says whether the backups of a workspace or their tests are late.
+func (tx *Tx) WorkspaceAlarm(b *WorkspaceBackup, now time.Time) backup.Alarm {
+	alarm := backup.Check(b.Status, b.Every, now)
+	if alarm.BackupLate || !alarm.TestLate {
+		return alarm
+	}
+	if len(tx.For(access.Everything()).Machines()) == 0 {
+		return backup.Alarm{} // A cluster that was set up by hand has no tests, which its status says.
+	}
+	if obstacle := tx.DueTestObstacle(b, now); obstacle != "" && b.Status.GetTestFailure() == nil {
+		alarm.Message += ": " + obstacle
+	}
+	return alarm
+}
+
 // WorkspaceBackupProblem says why the backups of a workspace need attention, or returns "". It leaves out what
 // BucketObstacle and ManifestProblem say for all workspaces.
 func (tx *Tx) WorkspaceBackupProblem(b *WorkspaceBackup, now time.Time) string {
@@ -227,7 +246,7 @@ func (tx *Tx) WorkspaceBackupProblem(b *WorkspaceBackup, now time.Time) string {
 	if obstacle := tx.SavingObstacle(project, workspace); obstacle != "" || !b.Covered {
 		return obstacle
 	}
-	alarm := backup.Check(b.Status, b.Every, now).Message
+	alarm := tx.WorkspaceAlarm(b, now).Message
 	if failure := b.Status.GetBackupFailure(); alarm == "" && failure != nil && b.Changed {
 		alarm = "the backup of its newest release failed: " + failure.GetError()
 	}

@@ -63,6 +63,9 @@ func (tx *Tx) DefaultBackups(p *projectpb.Project, v *deploymentpb.Volume) *volu
 	if saved := tx.CheckpointsWith(project, v); len(saved) > 0 {
 		newest := saved[len(saved)-1]
 		b.Status.BackedUpAt = newest.GetTakenAt()
+		if passed := tx.RestoreTest(project, workspace).GetPassedAt(); passed.AsTime().After(saved[0].GetSavedAt().AsTime()) {
+			b.Status.TestedAt = passed
+		}
 		b.Contents = &volumepb.Contents{
 			Bytes:    newest.Volume(v.GetName()).GetBytes(),
 			Count:    uint32(len(saved)),

@@ -101,6 +101,7 @@ func (s *Service) wanted(tx *state.Tx, tokenID string) (*machinepb.WatchResponse
 	response.ClosedUdpPorts = closedUDPPorts(tx.For(access.Everything()))
 	response.MachineAddrs = machineAddrs(tx)
 	response.ServerPorts = serverPorts(tx, response.GetServerAddrs())
+	response.KeepOffline = tx.For(access.Everything()).HasOffline()
 	var deposed []string
 	// A machine service sees no project, but it sees the volumes that its machine holds.
 	for _, v := range tx.For(access.Everything()).AllCopies() {

@@ -85,6 +85,7 @@ func public(project *projectpb.Project) *projectpb.Project {
 	project.PullRequests = nil
 	project.AbandonedWorkspaces = nil
 	project.Restores = nil
+	project.RestoreTests = nil
 	if project.Files != nil {
 		project.Files.Sealed = nil
 	}

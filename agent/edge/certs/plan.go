@@ -96,6 +96,9 @@ func wanted(tx *state.Tx) (names []string) {
 		names = append(names, "*."+zone)
 	}
 	for _, h := range tx.Hostnames(nil) {
+		if tx.IsTest(h.GetApp().GetProject(), h.GetApp().GetWorkspace()) {
+			continue // It has no visitors.
+		}
 		if host := tx.HostOf(h); host != "" {
 			names = append(names, host)
 		}

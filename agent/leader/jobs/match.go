@@ -141,9 +141,10 @@ func (c capacity) best(job *jobpb.Job) (best string) {
 	return best
 }
 
-// confines reports whether a runner's release can confine a job as far as the job needs that.
+// confines reports whether a runner can confine a job as far as the job needs that.
 func (c capacity) confines(runner *runnerpb.Runner, job *jobpb.Job) bool {
-	return c.tx.Confines(runner, job.GetSpec()) && c.tx.Enforces(runner, job)
+	return c.tx.Confines(runner, job.GetSpec()) && c.tx.Enforces(runner, job) &&
+		!c.tx.AwaitsOfflineRules(runner, job.GetSpec())
 }
 
 // candidates returns the runners among which best chooses. In a swarm, a job that replaces plain containers goes to

@@ -93,6 +93,10 @@ func waitingForRunner(tx *state.Tx, job *jobpb.Job) string {
 	if !job.GetSpec().NeedsSlot() {
 		return ""
 	}
+	attached = slices.DeleteFunc(attached, func(r *runnerpb.Runner) bool { return tx.AwaitsOfflineRules(r, job.GetSpec()) })
+	if len(attached) == 0 {
+		return `waiting for the firewalls of all machines to keep its apps offline: see "waypoint machine list"`
+	}
 	enforces := func(r *runnerpb.Runner) bool { return tx.Enforces(r, job) }
 	if candidates := (capacity{tx: tx, runners: attached}).candidates(job); !slices.ContainsFunc(candidates, enforces) {
 		return waitingForUpgrade(candidates[0])

@@ -37,6 +37,9 @@ func (s *scan) checkJobs() {
 		if spec.BesideApps() || spec.SavesCheckpoint() {
 			continue // The status of the job's volume or workspace says whether its result matters.
 		}
+		if spec.TestsRestore() {
+			continue // The status of the backups has its result.
+		}
 		if spec.GetOperation() == jobpb.Operation_OPERATION_INIT {
 			continue // A check changes nothing, so it neither breaks an app nor mends one.
 		}

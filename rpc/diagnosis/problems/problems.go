@@ -192,6 +192,9 @@ func (s *scan) add(p *Problem) {
 	}
 	p.Severity = max(p.Severity, warning)
 	ref := p.Subject.GetApp()
+	if s.State.IsTest(ref.GetProject(), ref.GetWorkspace()) {
+		return // The result of the test is a problem of the workspace that it tests.
+	}
 	if s.State.IsDisposable(ref.GetProject(), ref.GetWorkspace()) {
 		p.Severity = min(p.Severity, failure) // No visitor depends on a preview or a fork.
 	}

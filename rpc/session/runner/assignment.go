@@ -39,6 +39,7 @@ func (r *Registry) assignment(tx *state.Tx, job *jobpb.Job) (*runnerpb.Assign, e
 		assign.Registration.OnlyMarkedValues = true
 		assign.Registration.WithheldConfig = withheldConfig(view, spec.GetProject(), spec.GetWorkspace())
 	}
+	assign.Registration.Offline = tx.IsOffline(job.GetSpec().GetProject(), job.GetSpec().GetWorkspace())
 	assign.Registration.Deployed = deployed(tx, job.GetSpec())
 	if len(assign.GetRegistration().GetForbidden()) > 0 {
 		assign.Registration.UnguardedHosts = unguardedHosts(tx)

@@ -1,0 +1,133 @@
+package fsm
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"google.golang.org/protobuf/proto"
+
+	"waypoint/api/apppb"
+	"waypoint/api/authpb"
+	"waypoint/api/backuppb"
+	"waypoint/api/checkpointpb"
+	"waypoint/api/jobpb"
+	"waypoint/api/projectpb"
+	"waypoint/errs"
+	"waypoint/fsm/state"
+)
+
+// This file admits the tests that restore whole workspaces, and records their results.
+
+// checkTestMayBegin refuses a test that could harm anything else. Its workspace is destroyed afterward, so that must be
+// new.
+func checkTestMayBegin(o *op, spec *jobpb.Spec, c *checkpointpb.Checkpoint) error {
+	if !spec.TestsRestore() {
+		return nil
+	}
+	project, workspace := spec.GetProject(), spec.GetWorkspace()
+	isNew := o.WorkspaceContents(project, workspace).IsEmpty() && len(o.Checkpoints(project, workspace)) == 0
+	if !isNew || !strings.HasPrefix(workspace, jobpb.TestPrefix) {
+		return errs.New(errs.Invalid, "a test needs a new workspace whose name begins with %q", jobpb.TestPrefix)
+	}
+	if obstacle := o.TestObstacle(c); obstacle != "" {
+		return errs.New(errs.Conflict, "the test cannot run: %s", obstacle)
+	}
+	return nil
+}
+
+// checkJobBesideTest keeps users' work out of the fork of a test, and the leader's removal out of users' workspaces.
+func checkJobBesideTest(o *op, spec *jobpb.Spec) error {
+	project, workspace := spec.GetProject(), spec.GetWorkspace()
+	destroys := spec.GetOperation() == jobpb.Operation_OPERATION_WORKSPACE_DESTROY
+	isTest := o.IsTest(project, workspace)
+	isRemoval := destroys && o.command.GetTokenId() == "" && strings.HasPrefix(workspace, jobpb.TestPrefix)
+	switch {
+	case isRemoval && !isTest && o.Preview(project, workspace) == nil && o.active(nodeVersion6):
+		return errs.New(errs.Conflict, "workspace %s is not that of a test", workspace)
+	case isTest && !destroys && o.caller.kind() == authpb.TokenKind_TOKEN_KIND_USER:
+		return errs.New(errs.Conflict, "workspace %s tests a backup, and is removed afterward: "+
+			`for a copy that stays, use "waypoint backup restore -as=NAME"`, workspace)
+	}
+	return nil
+}
+
+// checkStaysOffline refuses to start anything in an offline workspace that could reach outside.
+func checkStaysOffline(o *op, ref *apppb.Ref, inDocker bool) error {
+	if !o.IsOffline(ref.GetProject(), ref.GetWorkspace()) {
+		return nil
+	}
+	obstacle := o.OfflineStartObstacle(o.Runner(o.caller.job.GetRunnerId()))
+	if !inDocker {
+		obstacle = "only apps in Docker can be kept offline"
+	}
+	if obstacle != "" {
+		return errs.New(errs.Conflict, "%s cannot run in a test or a trial: %s", ref.GetApp(), obstacle)
+	}
+	return nil
+}
+
+// recordRestoreTest notes the result of a job that has ended, if it is the test of a workspace that still exists.
+func recordRestoreTest(o *op, job *jobpb.Job) {
+	spec := job.GetSpec()
+	c := o.Checkpoint(spec.GetCheckpoint().GetId())
+	isCalledOff := job.GetState() == jobpb.State_STATE_CANCELED && job.GetCreatedBy() != ""
+	if !spec.TestsRestore() || c == nil || isCalledOff {
+		return
+	}
+	project, workspace := c.GetProject(), c.GetWorkspace()
+	if !slices.Contains(o.OwnCheckpoints(project, workspace), c) {
+		return
+	}
+	result := &projectpb.RestoreTest{Workspace: workspace, PassedAt: o.RestoreTest(project, workspace).GetPassedAt()}
+	isRestored := o.WorkspaceRestore(project, spec.GetWorkspace()).GetPhase() == projectpb.Restore_PHASE_DONE
+	if job.GetState() == jobpb.State_STATE_SUCCEEDED && isRestored {
+		result.PassedAt = o.now
+		creditParts(o, c)
+	} else {
+		why := cmp.Or(job.GetError(), "the restore has not ended")
+		text := fmt.Sprintf(`%.200s (see "waypoint job watch %s")`, why, job.GetId())
+		result.Failure = &backuppb.Failure{At: o.now, Error: text}
+	}
+	dropRestoreTest(o, project, workspace)
+	row := proto.CloneOf(o.Project(project))
+	row.RestoreTests = append(row.RestoreTests, result)
+	state.Put(o.WriteTx, row)
+}
+
+// creditParts counts a passed test for the volumes and databases whose present repositories it has read, which puts off
+// their own tests. One whose own test has failed must pass that again.
+func creditParts(o *op, c *checkpointpb.Checkpoint) {
+	credit := func(s *backuppb.Status) {
+		fails := s.GetTestFailure().GetAt().AsTime().After(s.GetTestedAt().AsTime())
+		if s != nil && !fails && !s.GetSince().AsTime().After(c.GetTakenAt().AsTime()) {
+			s.TestedAt = o.now
+		}
+	}
+	for _, saved := range c.GetDatabases() {
+		row := proto.CloneOf(o.Database(saved.GetRecord().GetId()))
+		if row != nil && saved.GetRepository() != nil && row.GetSpec().Location() == saved.GetRecord().GetSpec().Location() {
+			credit(row.GetBackups().GetStatus())
+			state.Put(o.WriteTx, row)
+		}
+	}
+	project := proto.CloneOf(o.Project(c.GetProject()))
+	for _, v := range c.GetVolumes() {
+		if store := v.GetRepository().GetStore(); store != nil && !store.GetGateway() {
+			credit(project.BackupsOf(c.GetWorkspace(), v.GetName()).GetStatus())
+		}
+	}
+	state.Put(o.WriteTx, project)
+}
+
+func dropRestoreTest(o *op, project, workspace string) {
+	if o.RestoreTest(project, workspace) == nil {
+		return
+	}
+	row := proto.CloneOf(o.Project(project))
+	row.RestoreTests = slices.DeleteFunc(row.RestoreTests, func(t *projectpb.RestoreTest) bool {
+		return t.GetWorkspace() == workspace
+	})
+	state.Put(o.WriteTx, row)
+}

@@ -1,0 +1,107 @@
+package state
+
+import (
+	"cmp"
+	"fmt"
+	"time"
+
+	"waypoint/api/checkpointpb"
+	"waypoint/api/projectpb"
+	"waypoint/fsm/state/handover"
+	"waypoint/internal/access"
+	"waypoint/internal/amount"
+	"waypoint/internal/backup"
+)
+
+// This file has the queries about the tests that restore whole workspaces.
+
+const (
+	// A test leaves this much of a machine's memory and disk to others.
+	testSpareMemory = 256 << 20
+	testSpareDisk   = 2 << 30
+	// testDatabaseMemory is what the member of a restored database counts as.
+	testDatabaseMemory = 256 << 20
+)
+
+// IsTest reports whether a workspace exists only to test a backup.
+func (tx *Tx) IsTest(project, workspace string) bool { return tx.Fork(project, workspace).GetIsTest() }
+
+// TestFork returns the fork in which a backup is tested, or nil. A cluster has at most one.
+func (tx *Tx) TestFork() *projectpb.Fork {
+	for _, fork := range tx.Forks("") {
+		if fork.GetIsTest() {
+			return fork
+		}
+	}
+	return nil
+}
+
+// RestoreTest returns the results of a workspace's tests, or nil.
+func (tx *Tx) RestoreTest(project, workspace string) *projectpb.RestoreTest {
+	for _, test := range tx.Project(project).GetRestoreTests() {
+		if test.GetWorkspace() == workspace {
+			return test
+		}
+	}
+	return nil
+}
+
+// TestObstacle says why a saved checkpoint cannot be tested now, or returns "". It names nothing of other projects.
+func (tx *Tx) TestObstacle(c *checkpointpb.Checkpoint) string {
+	tx = tx.For(access.Everything())
+	if obstacle := cmp.Or(tx.SavingObstacle(c.GetProject(), c.GetWorkspace()), tx.OfflineObstacle()); obstacle != "" {
+		return obstacle
+	}
+	if fork := tx.TestFork(); fork != nil {
+		return "the test in workspace " + fork.GetWorkspace() + " must end and be removed first"
+	}
+	for _, m := range tx.Machines() {
+		if m.GetDownSince() != nil || tx.Drained(m.GetName()) || !tx.HasBackupRunner(m.GetName()) {
+			return "machine " + m.GetName() + " takes no work, so the others have no room to spare"
+		}
+	}
+	return tx.lackOfRoom(c)
+}
+
+// lackOfRoom says what the machines lack for a copy of a workspace, or returns "". Any of them may get all of it.
+func (tx *Tx) lackOfRoom(c *checkpointpb.Checkpoint) string {
+	var memory, disk, files uint64 = testSpareMemory, testSpareDisk, 0
+	for _, app := range c.GetApps() {
+		d := tx.Deployment(app.GetDeploymentId())
+		memory += uint64(instanceMemory(d)) * uint64(max(d.GetInstances(), 1))
+	}
+	for _, db := range c.GetDatabases() {
+		memory += testDatabaseMemory
+		disk += db.GetBytes()
+	}
+	for _, v := range c.GetVolumes() {
+		files += v.GetBytes()
+	}
+	for _, image := range c.GetImages() {
+		disk += image.GetBytes()
+	}
+	disk += 2 * files // They are fetched first, and then copied into their volumes.
+	for _, m := range tx.Machines() {
+		lacks := func(bytes uint64, what string) string {
+			return fmt.Sprintf("it needs %s of %s, and machine %s has less", amount.Bytes(bytes), what, m.GetName())
+		}
+		switch facts := m.GetFacts(); {
+		case facts.GetMemoryAvailableBytes() < memory:
+			return lacks(memory, "free memory")
+		case facts.GetDiskFreeBytes() < disk:
+			return lacks(disk, "free disk space")
+		case storeSpace(facts).Free < handover.Bounded(2*files):
+			return lacks(2*files, "room in the store of volumes")
+		}
+	}
+	return ""
+}
+
+// DueTestObstacle says why a workspace whose backups are not proven cannot be tested now, or returns "".
+func (tx *Tx) DueTestObstacle(b *WorkspaceBackup, now time.Time) string {
+	isProven := b.Status.GetTestFailure() == nil && now.Sub(b.Status.GetTestedAt().AsTime()) < backup.TestEvery
+	if isProven || !b.Covered || b.Restorable == nil {
+		return ""
+	}
+	return tx.TestObstacle(b.Restorable)
+}
