@@ -193,6 +193,7 @@ func clusterCommands() cli.Table {
 		{Name: "backup setup", New: operator.BackupSetupCommand},
 		{Name: "backup status", New: backupStatusCommand},
 		{Name: "backup now", New: backupNowCommand},
+		{Name: "backup test", New: backupTestCommand},
 		{Name: "backup forget", New: backupForgetCommand},
 		{Name: "backup list", New: backupListCommand},
 		{Name: "backup restore", New: backupRestoreCommand},

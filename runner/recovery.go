@@ -126,6 +126,9 @@ func (s *recoveryStage) deploy(ctx context.Context) error {
 		return err
 	}
 	isLacking := func(volume string) bool { return slices.Contains(restore.GetLackingVolumes(), volume) }
+	if s.spec.TestsRestore() { // The status of the backups names these apps as left out.
+		c.Apps = slices.DeleteFunc(c.Apps, func(app *checkpointpb.App) bool { return !app.GetHasRecipe() })
+	}
 	wanted := len(c.GetApps())
 	c.Apps = slices.DeleteFunc(c.Apps, func(app *checkpointpb.App) bool {
 		return slices.ContainsFunc(recipes, func(r *recipepb.Recipe) bool {

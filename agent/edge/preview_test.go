@@ -10,7 +10,9 @@ import (
 	"waypoint/api/deploymentpb"
 	"waypoint/api/hostnamepb"
 	"waypoint/api/jobpb"
+	"waypoint/api/projectpb"
 	"waypoint/internal/ids"
+	"waypoint/rpc/rpctest"
 	"waypoint/test/must"
 )
 
@@ -92,4 +94,12 @@ func TestAPullRequestCannotOpenItsPreview(t *testing.T) {
 
 	c.Do(&commandpb.Command_DeploymentDestroy{DeploymentDestroy: &commandpb.DeploymentDestroy{Id: "d1"}})
 	isGuarded()
+}
+
+func TestTheForkOfARestoreTestHasNoVisitors(t *testing.T) {
+	c := newCluster(t, nil)
+	c.serveIn("copy", "web")
+	rpctest.Put(c.Fixture, &projectpb.Fork{Project: "shop", Workspace: "copy", Complete: true, IsTest: true})
+	c.answers("404", "web-copy.localhost", "/")
+	c.answers("404", "web-copy--v1.localhost", "/")
 }

@@ -18,5 +18,8 @@ func (x *WorkspaceStatus) Notes() (notes []string) {
 	if len(x.GetInexact()) > 0 {
 		notes = append(notes, "Not of one instant: "+strings.Join(x.GetInexact(), "; ")+".")
 	}
+	if x.GetTestObstacle() != "" {
+		notes = append(notes, "No test can begin: "+x.GetTestObstacle()+".")
+	}
 	return notes
 }

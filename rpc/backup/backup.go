@@ -74,6 +74,7 @@ func describe(tx *state.Tx, b *state.WorkspaceBackup, now time.Time) *checkpoint
 		Status:       b.Status,
 		LeftOut:      slices.Compact(leftOut),
 		Inexact:      b.Restorable.GetInexact(),
+		TestObstacle: tx.DueTestObstacle(b, now),
 		Problem:      tx.WorkspaceBackupProblem(b, now),
 		Host:         tx.WorkspaceHost(b.Draft.GetProject(), b.Draft.GetWorkspace()),
 	}

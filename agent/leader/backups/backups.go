@@ -1,4 +1,4 @@
-// Package backups queues the jobs that back up volumes and workspaces, and that test volumes' backups, as a task of
+// Package backups queues the jobs that back up volumes and workspaces, and that test their backups, as a task of
 // the leader. All that it needs is in the state, so a new leader goes on where the previous leader stopped.
 //
 // It must not know how commands reach the cluster, nor how backups are made.
@@ -41,8 +41,10 @@ func (s Scheduler) Run(ctx context.Context, term leader.Term) error {
 	return leader.Loop(s).Run(ctx, term, func(tx *state.Tx, now time.Time) ([]commandpb.Kind, time.Duration) {
 		ofVolume, volumeWait := next(tx, now)
 		ofWorkspace, workspaceWait := nextOfWorkspaces(tx, now)
-		due := slices.DeleteFunc([]commandpb.Kind{ofVolume, ofWorkspace}, func(k commandpb.Kind) bool { return k == nil })
-		return due, min(volumeWait, workspaceWait)
+		ofTest, testWait := nextOfTests(tx, now)
+		due := []commandpb.Kind{ofVolume, ofWorkspace, ofTest}
+		due = slices.DeleteFunc(due, func(k commandpb.Kind) bool { return k == nil })
+		return due, min(volumeWait, workspaceWait, testWait)
 	})
 }
 

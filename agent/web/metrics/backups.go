@@ -67,7 +67,7 @@ func backedUpInBucket(tx *state.Tx, now time.Time) []backedUp {
 				kind:      "workspace",
 				name:      b.Draft.GetWorkspace(),
 				status:    b.Status,
-				alarm:     backup.Check(b.Status, b.Every, now),
+				alarm:     tx.WorkspaceAlarm(b, now),
 			})
 		}
 	}

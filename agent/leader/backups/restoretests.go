@@ -1,0 +1,101 @@
+package backups
+
+import (
+	"time"
+
+	"waypoint/api/commandpb"
+	"waypoint/api/jobpb"
+	"waypoint/api/projectpb"
+	"waypoint/fsm/state"
+	"waypoint/internal/backup"
+	"waypoint/internal/ids"
+)
+
+const (
+	// firstTestAfter leaves a new workspace, or a cluster that was just restored, time to settle.
+	firstTestAfter = time.Hour
+	// testLead lets the test of a workspace pass before those of its volumes and databases are due.
+	testLead = 6 * time.Hour
+	// A job of a test is canceled if it has not started or not ended in these times, because it holds up all others.
+	testStartLimit = time.Hour
+	testLimit      = 12 * time.Hour
+	// removalRetry is the time after which a failed removal is repeated.
+	removalRetry = 5 * time.Minute
+)
+
+// nextOfTests is like next, for the tests that restore whole workspaces.
+func nextOfTests(tx *state.Tx, now time.Time) (commandpb.Kind, time.Duration) {
+	if tx.Bucket() == nil {
+		return nil, maxWait
+	}
+	if fork := tx.TestFork(); fork != nil {
+		return endTest(tx, fork, now)
+	}
+	var first *state.WorkspaceBackup
+	wait := maxWait
+	for _, b := range tx.WorkspaceBackups("") {
+		switch due := testDue(b); {
+		case !b.Covered || b.Restorable == nil:
+		case due.After(now):
+			wait = min(wait, due.Sub(now))
+		case (first == nil || due.Before(testDue(first))) && tx.TestObstacle(b.Restorable) == "":
+			first = b
+		}
+	}
+	if first == nil {
+		return nil, wait
+	}
+	spec := jobpb.NewRestoreTest(first.Restorable.GetProject(), first.Restorable.GetId())
+	return &commandpb.Command_JobSubmit{JobSubmit: &commandpb.JobSubmit{Id: ids.New(), Spec: spec}}, 0
+}
+
+// testDue returns when the next test of a workspace is due.
+func testDue(b *state.WorkspaceBackup) time.Time {
+	if failure := b.Status.GetTestFailure(); failure != nil {
+		return failure.GetAt().AsTime().Add(maxTestRetry)
+	}
+	since, passed := b.Status.GetSince().AsTime(), b.Status.GetTestedAt().AsTime()
+	if passed.Before(since) {
+		return since.Add(firstTestAfter)
+	}
+	return passed.Add(backup.TestEvery - testLead)
+}
+
+// endTest removes the fork of a test once its job has ended, whoever has begun it.
+func endTest(tx *state.Tx, fork *projectpb.Fork, now time.Time) (commandpb.Kind, time.Duration) {
+	var wait time.Duration
+	for _, job := range tx.JobsOfProject(fork.GetProject()) {
+		spec := job.GetSpec()
+		removes := spec.GetOperation() == jobpb.Operation_OPERATION_WORKSPACE_DESTROY
+		switch {
+		case spec.GetWorkspace() != fork.GetWorkspace() || !(removes || spec.TestsRestore()):
+		case !state.JobEnded(job):
+			return cancelIfLate(job, now)
+		case removes:
+			wait = max(wait, job.GetEndedAt().AsTime().Add(removalRetry).Sub(now))
+		}
+	}
+	if wait > 0 {
+		return nil, wait
+	}
+	spec := &jobpb.Spec{
+		Operation: jobpb.Operation_OPERATION_WORKSPACE_DESTROY,
+		Project:   fork.GetProject(),
+		Workspace: fork.GetWorkspace(),
+	}
+	return &commandpb.Command_JobSubmit{JobSubmit: &commandpb.JobSubmit{Id: ids.New(), Spec: spec}}, 0
+}
+
+func cancelIfLate(job *jobpb.Job, now time.Time) (commandpb.Kind, time.Duration) {
+	if job.GetCancelRequested() {
+		return nil, maxWait
+	}
+	limit := testLimit
+	if job.GetAttempt() == 0 {
+		limit = testStartLimit
+	}
+	if wait := job.GetCreatedAt().AsTime().Add(limit).Sub(now); wait > 0 {
+		return nil, min(wait, maxWait)
+	}
+	return &commandpb.Command_JobCancel{JobCancel: &commandpb.JobCancel{Id: job.GetId()}}, 0
+}

@@ -1,0 +1,113 @@
+package command
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"waypoint/api/apppb"
+	"waypoint/api/checkpointpb"
+	"waypoint/api/jobpb"
+	"waypoint/api/workspacepb"
+	"waypoint/command/cli"
+	"waypoint/command/output"
+	"waypoint/errs"
+	"waypoint/internal/backoff"
+)
+
+// testRemovalLimit is how long "backup test" waits for the cluster to remove the fork of a test.
+const testRemovalLimit = 5 * time.Minute
+
+func backupTestCommand() *cli.Command {
+	f := cli.NewFlags()
+	opts := &jobFlags{scope: backupScopeFlags(f), log: cli.LogFlags(f, "error"), conn: cli.CallFlags(f)}
+	opts.remote = true
+	return &cli.Command{
+		Synopsis: "Test that whole workspaces come back from the cluster's bucket",
+		Help: `A test restores the newest backup into a fork, waits until its apps pass their health checks, and removes it.
+These apps have no visitors and reach nothing outside. The cluster tests each workspace by itself every week.
+
+Without -project, the command tests the project in this directory, or else all projects. The exit code is 0 only if all
+tests have run and passed.`,
+		Examples: `waypoint backup test
+			waypoint backup test -project=shop -workspace=staging`,
+		Flags:   f,
+		Signals: true,
+		Run: func(ctx context.Context, env *cli.Env, args []string) error {
+			list := &listFlags{scope: opts.scope, conn: opts.conn}
+			return list.filtered(ctx, env, args, func(ctx context.Context, cc cli.Conn, ref *apppb.Ref) error {
+				return testWorkspaces(ctx, env, cc, opts, ref)
+			})
+		},
+	}
+}
+
+// testWorkspaces tests the selected workspaces one after another. One that fails does not keep back the others.
+func testWorkspaces(ctx context.Context, env *cli.Env, cc cli.Conn, opts *jobFlags, ref *apppb.Ref) error {
+	status, err := backupStatus(ctx, cc, ref)
+	if err != nil {
+		return err
+	}
+	covered := slices.DeleteFunc(status.GetWorkspaces(), func(w *checkpointpb.WorkspaceStatus) bool { return !w.GetCovered() })
+	switch {
+	case status.GetLocation() == "":
+		return errs.New(errs.Conflict, "%s", status.GetProblem())
+	case len(covered) == 0:
+		return errs.New(errs.NotFound, `there are no backups to test: see "waypoint backup status"`)
+	}
+	var failures []error
+	for _, w := range covered {
+		name := inWorkspace(w.GetProject(), w.GetWorkspace())
+		fmt.Fprintf(env.Stderr, "Testing the backup of %s.\n", output.Escape(name))
+		switch err := testWorkspace(ctx, env, cc, opts, w); {
+		case errs.Is(err, errs.Canceled) || errors.Is(err, cli.ErrInterrupted):
+			return err
+		case err != nil:
+			failures = append(failures, fmt.Errorf("%s: %w", name, err))
+		case !opts.conn.JSON:
+			fmt.Fprintf(env.Stdout, "The test of %s has passed.\n", output.Escape(name))
+		}
+	}
+	return errors.Join(failures...)
+}
+
+func testWorkspace(ctx context.Context, env *cli.Env, cc cli.Conn, opts *jobFlags, w *checkpointpb.WorkspaceStatus) error {
+	if w.GetCheckpointId() == "" {
+		return errs.New(errs.NotFound, `it has no complete backup yet: run "waypoint backup now"`)
+	}
+	spec := jobpb.NewRestoreTest(w.GetProject(), w.GetCheckpointId())
+	fork := &cli.Selection{Project: spec.GetProject(), Workspace: spec.GetWorkspace()}
+	result := opts.submit(ctx, env, cc, fork, spec)
+	if errs.Is(result, errs.Canceled) || errors.Is(result, cli.ErrInterrupted) {
+		return result
+	}
+	ctx, stop := env.Interruptible(ctx, jobSignals()...)
+	defer stop()
+	err := awaitRemoval(ctx, cc, fork)
+	if ctx.Err() != nil {
+		return interruptedOr(ctx, ctx.Err())
+	}
+	if err != nil && result == nil {
+		fmt.Fprintf(env.Stderr, "Warning: workspace %s is not removed yet: see \"waypoint job list\".\n", fork.Workspace)
+	}
+	return result
+}
+
+// awaitRemoval returns when the fork of a test is gone, so that the next test can begin.
+func awaitRemoval(ctx context.Context, cc cli.Conn, fork *cli.Selection) error {
+	ctx, cancel := context.WithTimeout(ctx, testRemovalLimit)
+	defer cancel()
+	request := &workspacepb.InspectRequest{Project: fork.Project, Workspace: fork.Workspace}
+	pause := backoff.New(100*time.Millisecond, time.Second)
+	for {
+		found, err := workspacepb.NewWorkspaceServiceClient(cc).Inspect(ctx, request)
+		if err != nil || found.GetContents().GetFork() == nil {
+			return err
+		}
+		if err := pause.Wait(ctx); err != nil {
+			return err
+		}
+	}
+}
