@@ -156,7 +156,7 @@ func (g *guided) stillKnows(ctx context.Context, name string) {
 // TestClusterIsRestoredFromASnapshot deletes a project by mistake, and then loses all nodes.
 func TestClusterIsRestoredFromASnapshot(t *testing.T) {
 	ctx := testContext(t)
-	g := newGuided(t, "operations/backups.md", startCluster(t, 1))
+	g := newGuided(t, "operations/snapshots.md", startCluster(t, 1))
 	startSleeper(t, g.Cluster, ctx)
 	each := func(commands ...string) {
 		t.Helper()
@@ -175,7 +175,7 @@ func TestClusterIsRestoredFromASnapshot(t *testing.T) {
 	g.showsConfirmed(ctx, "Restored the configuration", "operator", "snapshot", "restore", "waypoint.snapshot")
 
 	g.lose(node)
-	must.NoError(t, g.compare(ctx, 1, "project", "list"))
+	must.NoError(t, newGuided(t, "operations/lost-cluster.md", g.Cluster).compare(ctx, 1, "project", "list"))
 	must.NoError(t, node.Restore(ctx, filepath.Join(g.WorkDir, "waypoint.snapshot"), keyring))
 	g.stillKnows(ctx, "GREETING")
 	reconnects(t, g.Cluster, ctx)

@@ -29,7 +29,6 @@ var (
 	// repeatable matches the commands that a reader repeats while the cluster settles.
 	repeatable     = regexp.MustCompile(`^(curl|waypoint( \w+)* (status|list|check))\b`)
 	dnsRecord      = regexp.MustCompile(`(?m)^ *(\S+\.example\.com) +(NS|A|CNAME) +(\S+)$`)
-	databaseBlock  = regexp.MustCompile(`(?ms)^database "db" \{.*?^\}\n`)
 	primaryMachine = regexp.MustCompile(`primary on (\w+)`)
 	// chosenByCluster matches what depends on which machine the cluster has chosen, and the machines' sizes.
 	chosenByCluster = regexp.MustCompile(
@@ -47,6 +46,7 @@ func TestTutorial(t *testing.T) {
 
 	w := startWorld(t)
 	must.NoError(t, os.WriteFile(filepath.Join(w.Home(), "guestbook", "photo.png"), Picture("Ada"), 0o600))
+	must.NoError(t, os.WriteFile(w.storeCA(), []byte(w.store.CA), 0o600))
 	var primary string
 	var isBack bool
 	for _, step := range steps {
@@ -67,6 +67,9 @@ func TestTutorial(t *testing.T) {
 		t.Error("the tutorial does not switch a machine off and on again")
 	}
 }
+
+// storeCA returns the path of the authority of the bucket's store.
+func (w *world) storeCA() string { return filepath.Join(w.Home(), "store.pem") }
 
 // primary returns the name of the machine that has the database's primary.
 func (w *world) primary() string {
@@ -124,11 +127,12 @@ func (w *world) typeIn(step *harness.Typed) (string, error) {
 	line := strings.NewReplacer(
 		exampleNetwork, network,
 		"letsencrypt", acmeDirectory,
-		"YOUR-KEY-ID", s3.AccessKeyID,
-		"YOUR-SECRET", s3.SecretAccessKey,
+		"s3://acme-backups/", "s3://"+s3.Bucket+"/",
+		"https://s3.example.net", w.store.Endpoint+" -store-ca="+w.storeCA(),
 		"curl ", "curl --no-progress-meter --max-time 40 ", // It shows no meter in a terminal either.
 	).Replace(step.Line)
 	out, err := w.Laptop("env", "LINE="+line, "SHELL=/bin/bash", "SSL_CERT_FILE="+w.trusted, "CURL_CA_BUNDLE="+w.trusted,
+		"AWS_ACCESS_KEY_ID="+s3.AccessKeyID, "AWS_SECRET_ACCESS_KEY="+s3.SecretAccessKey,
 		"bash", "-c", scriptFor(step)).CombinedOutput()
 	printed := strings.NewReplacer(
 		question, question+"y\n",
@@ -153,25 +157,13 @@ func (w *world) createRecords(text string) {
 	}
 }
 
-// edit puts lines where the tutorial says in the project file, and fills in the bucket of the test.
+// edit puts lines where the tutorial says in the project file.
 func (w *world) edit(block string) {
 	w.t.Helper()
-	block = strings.NewReplacer(
-		"s3://acme-backups/", "s3://"+s3.Bucket+"/",
-		`"https://s3.example.net"`, fmt.Sprintf("%q\nca = %q", w.store.Endpoint, w.store.CA),
-	).Replace(block)
 	path := filepath.Join(w.Home(), "guestbook", "waypoint.hcl")
 	project, err := os.ReadFile(path)
 	must.NoError(w.t, err)
-	text := string(project)
-	addBelow := func(line string) string { return strings.Replace(text, line+"\n", line+"\n"+block, 1) }
-	switch strings.Fields(block)[0] {
-	case "volumes":
-		text = addBelow("replicas = 3")
-	case "backup":
-		text = addBelow(`app "web" {`)
-	default:
-		text = databaseBlock.ReplaceAllLiteralString(text, block)
-	}
+	const above = "replicas = 3\n"
+	text := strings.Replace(string(project), above, above+block, 1)
 	must.NoError(w.t, os.WriteFile(path, []byte(text), 0o600))
 }
