@@ -94,7 +94,7 @@ func checkpointFinish(o *op, c *commandpb.CheckpointFinish) (*commandpb.Result, 
 	}
 	row.LeftOut = append(o.LeftOut(row), c.GetRequest().GetMissingImages()...)
 	row.LacksImages = len(c.GetRequest().GetMissingImages()) > 0
-	if err := cmp.Or(finishVolumes(o, row), finishDatabases(o, row)); err != nil {
+	if err := cmp.Or(finishVolumes(o, row), finishDatabases(o, row, c.GetRequest().GetDatabaseBytes())); err != nil {
 		return nil, err
 	}
 	row.Images = c.GetRequest().GetImages()
@@ -123,7 +123,7 @@ func finishVolumes(o *op, row *checkpointpb.Checkpoint) error {
 }
 
 // finishDatabases notes the repositories of a checkpoint's databases. Each must have had a full backup at the time.
-func finishDatabases(o *op, row *checkpointpb.Checkpoint) error {
+func finishDatabases(o *op, row *checkpointpb.Checkpoint, sizes map[string]uint64) error {
 	for _, db := range row.GetDatabases() {
 		spec := db.GetRecord().GetSpec()
 		switch {
@@ -135,6 +135,7 @@ func finishDatabases(o *op, row *checkpointpb.Checkpoint) error {
 			return errs.New(errs.Conflict, "the backups of database %s have moved meanwhile: try again", db.GetName())
 		}
 		db.Repository = &checkpointpb.Repository{Store: spec.GetStore()}
+		db.Bytes = sizes[db.GetName()]
 	}
 	return nil
 }

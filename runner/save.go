@@ -95,7 +95,12 @@ func (s saveStage) finish(ctx context.Context, c *checkpointpb.Checkpoint) (stri
 	if err != nil {
 		return "", err
 	}
-	answer, err := s.api().Finish(ctx, &checkpointpb.FinishRequest{Fence: s.fence, Images: images, MissingImages: c.GetLeftOut()})
+	sizes := map[string]uint64{}
+	for _, db := range c.GetDatabases() {
+		sizes[db.GetName()] = db.GetBytes()
+	}
+	request := &checkpointpb.FinishRequest{Fence: s.fence, Images: images, MissingImages: c.GetLeftOut(), DatabaseBytes: sizes}
+	answer, err := s.api().Finish(ctx, request)
 	if err != nil {
 		return "", err
 	}

@@ -32,6 +32,8 @@ type FinishRequest struct {
 	Images []*Image               `protobuf:"bytes,2,rep,name=images,proto3" json:"images,omitempty"`
 	// missing_images says for display which images the job could not read.
 	MissingImages []string `protobuf:"bytes,3,rep,name=missing_images,json=missingImages,proto3" json:"missing_images,omitempty"`
+	// database_bytes says, by name, how much room the data of each database takes on a disk.
+	DatabaseBytes map[string]uint64 `protobuf:"bytes,4,rep,name=database_bytes,json=databaseBytes,proto3" json:"database_bytes,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -83,6 +85,13 @@ func (x *FinishRequest) GetImages() []*Image {
 func (x *FinishRequest) GetMissingImages() []string {
 	if x != nil {
 		return x.MissingImages
+	}
+	return nil
+}
+
+func (x *FinishRequest) GetDatabaseBytes() map[string]uint64 {
+	if x != nil {
+		return x.DatabaseBytes
 	}
 	return nil
 }
@@ -578,12 +587,16 @@ var File_api_checkpointpb_backup_proto protoreflect.FileDescriptor
 
 const file_api_checkpointpb_backup_proto_rawDesc = "" +
 	"\n" +
-	"\x1dapi/checkpointpb/backup.proto\x12\x13waypoint.checkpoint\x1a\x19api/backuppb/backup.proto\x1a!api/checkpointpb/checkpoint.proto\x1a!api/deploymentpb/deployment.proto\x1a\x19api/policypb/policy.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xaf\x01\n" +
+	"\x1dapi/checkpointpb/backup.proto\x12\x13waypoint.checkpoint\x1a\x19api/backuppb/backup.proto\x1a!api/checkpointpb/checkpoint.proto\x1a!api/deploymentpb/deployment.proto\x1a\x19api/policypb/policy.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xd6\x02\n" +
 	"\rFinishRequest\x120\n" +
 	"\x05fence\x18\x01 \x01(\v2\x1a.waypoint.deployment.FenceR\x05fence\x129\n" +
 	"\x06images\x18\x02 \x03(\v2\x1a.waypoint.checkpoint.ImageB\x05\x80\xe1\x18\x80\bR\x06images\x121\n" +
 	"\x0emissing_images\x18\x03 \x03(\tB\n" +
-	"\xf8\xe0\x18\x80\b\x80\xe1\x18\x80\x02R\rmissingImages\"+\n" +
+	"\xf8\xe0\x18\x80\b\x80\xe1\x18\x80\x02R\rmissingImages\x12c\n" +
+	"\x0edatabase_bytes\x18\x04 \x03(\v25.waypoint.checkpoint.FinishRequest.DatabaseBytesEntryB\x05\x80\xe1\x18\x80\bR\rdatabaseBytes\x1a@\n" +
+	"\x12DatabaseBytesEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"+\n" +
 	"\x0eFinishResponse\x12\x19\n" +
 	"\bleft_out\x18\x01 \x03(\tR\aleftOut\"d\n" +
 	"\x0fLeaveOutRequest\x120\n" +
@@ -641,7 +654,7 @@ func file_api_checkpointpb_backup_proto_rawDescGZIP() []byte {
 	return file_api_checkpointpb_backup_proto_rawDescData
 }
 
-var file_api_checkpointpb_backup_proto_msgTypes = make([]protoimpl.MessageInfo, 9)
+var file_api_checkpointpb_backup_proto_msgTypes = make([]protoimpl.MessageInfo, 10)
 var file_api_checkpointpb_backup_proto_goTypes = []any{
 	(*FinishRequest)(nil),         // 0: waypoint.checkpoint.FinishRequest
 	(*FinishResponse)(nil),        // 1: waypoint.checkpoint.FinishResponse
@@ -652,34 +665,36 @@ var file_api_checkpointpb_backup_proto_goTypes = []any{
 	(*WorkspaceStatus)(nil),       // 6: waypoint.checkpoint.WorkspaceStatus
 	(*ForgetRequest)(nil),         // 7: waypoint.checkpoint.ForgetRequest
 	(*ForgetResponse)(nil),        // 8: waypoint.checkpoint.ForgetResponse
-	(*deploymentpb.Fence)(nil),    // 9: waypoint.deployment.Fence
-	(*Image)(nil),                 // 10: waypoint.checkpoint.Image
-	(*timestamppb.Timestamp)(nil), // 11: google.protobuf.Timestamp
-	(*backuppb.Failure)(nil),      // 12: waypoint.backup.Failure
-	(*backuppb.Status)(nil),       // 13: waypoint.backup.Status
+	nil,                           // 9: waypoint.checkpoint.FinishRequest.DatabaseBytesEntry
+	(*deploymentpb.Fence)(nil),    // 10: waypoint.deployment.Fence
+	(*Image)(nil),                 // 11: waypoint.checkpoint.Image
+	(*timestamppb.Timestamp)(nil), // 12: google.protobuf.Timestamp
+	(*backuppb.Failure)(nil),      // 13: waypoint.backup.Failure
+	(*backuppb.Status)(nil),       // 14: waypoint.backup.Status
 }
 var file_api_checkpointpb_backup_proto_depIdxs = []int32{
-	9,  // 0: waypoint.checkpoint.FinishRequest.fence:type_name -> waypoint.deployment.Fence
-	10, // 1: waypoint.checkpoint.FinishRequest.images:type_name -> waypoint.checkpoint.Image
-	9,  // 2: waypoint.checkpoint.LeaveOutRequest.fence:type_name -> waypoint.deployment.Fence
-	11, // 3: waypoint.checkpoint.StatusResponse.manifest_at:type_name -> google.protobuf.Timestamp
-	12, // 4: waypoint.checkpoint.StatusResponse.manifest_failure:type_name -> waypoint.backup.Failure
-	6,  // 5: waypoint.checkpoint.StatusResponse.workspaces:type_name -> waypoint.checkpoint.WorkspaceStatus
-	11, // 6: waypoint.checkpoint.WorkspaceStatus.restorable_to:type_name -> google.protobuf.Timestamp
-	13, // 7: waypoint.checkpoint.WorkspaceStatus.status:type_name -> waypoint.backup.Status
-	4,  // 8: waypoint.checkpoint.BackupService.Status:input_type -> waypoint.checkpoint.StatusRequest
-	0,  // 9: waypoint.checkpoint.BackupService.Finish:input_type -> waypoint.checkpoint.FinishRequest
-	2,  // 10: waypoint.checkpoint.BackupService.LeaveOut:input_type -> waypoint.checkpoint.LeaveOutRequest
-	7,  // 11: waypoint.checkpoint.BackupService.Forget:input_type -> waypoint.checkpoint.ForgetRequest
-	5,  // 12: waypoint.checkpoint.BackupService.Status:output_type -> waypoint.checkpoint.StatusResponse
-	1,  // 13: waypoint.checkpoint.BackupService.Finish:output_type -> waypoint.checkpoint.FinishResponse
-	3,  // 14: waypoint.checkpoint.BackupService.LeaveOut:output_type -> waypoint.checkpoint.LeaveOutResponse
-	8,  // 15: waypoint.checkpoint.BackupService.Forget:output_type -> waypoint.checkpoint.ForgetResponse
-	12, // [12:16] is the sub-list for method output_type
-	8,  // [8:12] is the sub-list for method input_type
-	8,  // [8:8] is the sub-list for extension type_name
-	8,  // [8:8] is the sub-list for extension extendee
-	0,  // [0:8] is the sub-list for field type_name
+	10, // 0: waypoint.checkpoint.FinishRequest.fence:type_name -> waypoint.deployment.Fence
+	11, // 1: waypoint.checkpoint.FinishRequest.images:type_name -> waypoint.checkpoint.Image
+	9,  // 2: waypoint.checkpoint.FinishRequest.database_bytes:type_name -> waypoint.checkpoint.FinishRequest.DatabaseBytesEntry
+	10, // 3: waypoint.checkpoint.LeaveOutRequest.fence:type_name -> waypoint.deployment.Fence
+	12, // 4: waypoint.checkpoint.StatusResponse.manifest_at:type_name -> google.protobuf.Timestamp
+	13, // 5: waypoint.checkpoint.StatusResponse.manifest_failure:type_name -> waypoint.backup.Failure
+	6,  // 6: waypoint.checkpoint.StatusResponse.workspaces:type_name -> waypoint.checkpoint.WorkspaceStatus
+	12, // 7: waypoint.checkpoint.WorkspaceStatus.restorable_to:type_name -> google.protobuf.Timestamp
+	14, // 8: waypoint.checkpoint.WorkspaceStatus.status:type_name -> waypoint.backup.Status
+	4,  // 9: waypoint.checkpoint.BackupService.Status:input_type -> waypoint.checkpoint.StatusRequest
+	0,  // 10: waypoint.checkpoint.BackupService.Finish:input_type -> waypoint.checkpoint.FinishRequest
+	2,  // 11: waypoint.checkpoint.BackupService.LeaveOut:input_type -> waypoint.checkpoint.LeaveOutRequest
+	7,  // 12: waypoint.checkpoint.BackupService.Forget:input_type -> waypoint.checkpoint.ForgetRequest
+	5,  // 13: waypoint.checkpoint.BackupService.Status:output_type -> waypoint.checkpoint.StatusResponse
+	1,  // 14: waypoint.checkpoint.BackupService.Finish:output_type -> waypoint.checkpoint.FinishResponse
+	3,  // 15: waypoint.checkpoint.BackupService.LeaveOut:output_type -> waypoint.checkpoint.LeaveOutResponse
+	8,  // 16: waypoint.checkpoint.BackupService.Forget:output_type -> waypoint.checkpoint.ForgetResponse
+	13, // [13:17] is the sub-list for method output_type
+	9,  // [9:13] is the sub-list for method input_type
+	9,  // [9:9] is the sub-list for extension type_name
+	9,  // [9:9] is the sub-list for extension extendee
+	0,  // [0:9] is the sub-list for field type_name
 }
 
 func init() { file_api_checkpointpb_backup_proto_init() }
@@ -694,7 +709,7 @@ func file_api_checkpointpb_backup_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_checkpointpb_backup_proto_rawDesc), len(file_api_checkpointpb_backup_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   9,
+			NumMessages:   10,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -26,7 +26,7 @@ func TestReleasedOperationsKeepTheirTraits(t *testing.T) {
 		{"Deploys", (*Spec).Deploys, true, "deploy, up"},
 		{"ChangesVersion", (*Spec).ChangesVersion, true, "deploy, release, up, rollback"},
 		{"ReadsProjectFile", (*Spec).ReadsProjectFile, true, "build, deploy, release, up, init"},
-		{"IsRepeatable", (*Spec).IsRepeatable, true, "noop, build, workspace fork, workspace destroy"},
+		{"IsRepeatable", (*Spec).IsRepeatable, true, "noop, build, workspace fork, workspace destroy, workspace restore"},
 		{"IsExclusive", (*Spec).IsExclusive, false, "noop, volume place, init, workspace part"},
 		{"NeedsSlot", (*Spec).NeedsSlot, false, "volume place, workspace part, workspace backup"},
 		{"ChangesInstances", (*Spec).ChangesInstances, false,
@@ -36,7 +36,7 @@ func TestReleasedOperationsKeepTheirTraits(t *testing.T) {
 		{"AboutDatabase", (*Spec).AboutDatabase, true, "database restore, database destroy, database replace, database repair"},
 		{"AboutVolume", (*Spec).AboutVolume, true, "volume backup, volume test, volume restore"},
 		{"BesideApps", (*Spec).BesideApps, true, "volume backup, volume test"},
-		{"HasParts", (*Spec).HasParts, true, "workspace fork, workspace destroy, workspace backup"},
+		{"HasParts", (*Spec).HasParts, true, "workspace fork, workspace destroy, workspace backup, workspace restore"},
 	} {
 		var verbs []string
 		for _, number := range slices.Sorted(maps.Keys(Operation_name)) {

@@ -108,8 +108,6 @@ func (tx *Tx) BackupObstacle(v *deploymentpb.Volume, b *volumepb.Backups) string
 	switch {
 	case v == nil || tx.Unrestored(b.GetApp().GetProject(), b.GetApp().GetWorkspace()):
 		return "scheduled backups wait until the volume is restored"
-	case v == nil:
-		return "scheduled backups wait until the volume is restored"
 	case v.Missing(): // Backups of an empty volume in its place would push out the good backups.
 		return missingText(v, b)
 	case v.GetHasCopies() && !tx.IsInUse(tx.CopiesOf(v)):

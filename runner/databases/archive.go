@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"strconv"
 	"strings"
 	"time"
 
@@ -11,6 +12,7 @@ import (
 	"waypoint/api/databasepb"
 	"waypoint/database"
 	"waypoint/errs"
+	"waypoint/internal/amount"
 	"waypoint/internal/shorten"
 	"waypoint/internal/task"
 )
@@ -77,7 +79,8 @@ func isUnbroken(backups *databasepb.Backups, status *databasepb.Status) bool {
 	return backups.GetFullAt() != nil && backups.GetStatus().UnresolvedFailure() == nil && !failedOver
 }
 
-// Archive returns a message for users once the backups of a database have all that it had at a checkpoint.
+// Archive returns a message for users once the backups of a database have all that it had at a checkpoint. It notes the
+// size of the data in taken.
 func (j *Job) Archive(ctx context.Context, taken *checkpointpb.Database) (string, error) {
 	record := taken.GetRecord()
 	if record.GetSpec().GetLeftOut() {
@@ -99,5 +102,17 @@ func (j *Job) Archive(ctx context.Context, taken *checkpointpb.Database) (string
 			return "", fmt.Errorf("archive its newest changes: %w: %s", err, shorten.Line(said.String(), maxComplaint))
 		}
 	}
-	return "in " + record.GetSpec().Location(), nil
+	taken.Bytes = t.dataSize(ctx, primary)
+	return amount.Bytes(taken.GetBytes()) + " in " + record.GetSpec().Location(), nil
+}
+
+// dataSize returns how many bytes the data of a member takes, without WAL and restore tests. It is 0 if that is not known.
+func (t *target) dataSize(ctx context.Context, instanceID string) uint64 {
+	argv := []string{"du", "--summarize", "--block-size=1", "--exclude=pg_wal", "--exclude=test", database.DataDir}
+	var out strings.Builder
+	// If a file is deleted in the meantime, du fails, but it still prints the sum.
+	_ = t.execIn(ctx, instanceID, argv, nil, &out, io.Discard)
+	sum, _, _ := strings.Cut(out.String(), "\t")
+	size, _ := strconv.ParseUint(sum, 10, 64)
+	return size
 }

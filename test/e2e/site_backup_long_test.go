@@ -3,8 +3,11 @@
 package e2e
 
 import (
+	"regexp"
 	"testing"
 	"time"
+
+	"waypoint/test/dockerd"
 )
 
 func TestABlocksBucketWinsAndStillRestoresWithoutTheBlock(t *testing.T) {
@@ -31,4 +34,15 @@ func TestABlocksBucketWinsAndStillRestoresWithoutTheBlock(t *testing.T) {
 	admin.store.SetReachable(false)
 	u.sees(false, "the cluster's bucket", "backup", "now")
 	u.sees(true, "", "up")
+}
+
+func TestABackupWaitsForTheFirstOneOfItsDatabase(t *testing.T) {
+	dockerd.NeedImage(t, dockerd.Patroni())
+	s := newPostgresShop(t, startForContainers(t))
+	s.write("db", "", "")
+	s.must("up")
+	newBucketAdmin(t, s.cluster).setsUp(0, "backups go to", "s3://backups/cluster")
+	if out := s.must("backup", "now"); !regexp.MustCompile(`\d MiB in s3://backups/cluster/\w+/databases/`).MatchString(out) {
+		t.Errorf("the backup has printed:\n%s", out)
+	}
 }

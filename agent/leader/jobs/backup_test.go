@@ -1,6 +1,7 @@
 package jobs_test
 
 import (
+	"sync/atomic"
 	"testing"
 
 	"waypoint/api/apppb"
@@ -17,7 +18,7 @@ func TestABackupKeepsOnlyOtherBackupsWaiting(t *testing.T) {
 	rpctest.Put(b.Fixture, &bucketpb.Settings{Folder: "f"})
 	rpctest.Put(b.Fixture, &commandpb.Counters{App: &apppb.Ref{Project: "shop", App: "web", Workspace: "default"}})
 	b.attach("only", func(r *runnerpb.Runner) { r.Slots, r.Build = 1, version.Build() })
-	b.term(nil)
+	b.term(new(atomic.Int64))
 	backup := &jobpb.Spec{Operation: jobpb.Operation_OPERATION_WORKSPACE_BACKUP, Project: "shop", Workspace: "default"}
 	first := b.running(b.submitSpec(backup))
 	second := b.submitSpec(backup)

@@ -12,6 +12,8 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"google.golang.org/protobuf/proto"
+
 	"waypoint/agent/leader/notify/send"
 	"waypoint/api/apppb"
 	"waypoint/api/authpb"
@@ -178,6 +180,9 @@ func (w *world) serve(app string, schedules ...*deploymentpb.ScheduleSpec) {
 	w.Do(&commandpb.Command_DeploymentFinish{DeploymentFinish: &commandpb.DeploymentFinish{Id: app}})
 	w.Do(&commandpb.Command_ReleaseCreate{ReleaseCreate: &commandpb.ReleaseCreate{Release: &deploymentpb.Release{Id: app, App: shop(app), DeploymentId: app}}})
 	w.Do(&commandpb.Command_ReleaseFinish{ReleaseFinish: &commandpb.ReleaseFinish{Id: app}})
+	project := proto.CloneOf(w.Store.Read().Project("shop"))
+	project.SetLeftOut("default", apps) // Otherwise the lack of a bucket would be a problem.
+	rpctest.Put(w.Fixture, project)
 	w.instance(app, func(i *deploymentpb.Instance) { i.ChildStarts = 1 })
 }
 

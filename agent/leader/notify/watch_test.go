@@ -269,7 +269,7 @@ func TestADatabaseThatIsDownOrHasNoBackupIsTold(t *testing.T) {
 			w.Do(&commandpb.Command_DatabaseApply{DatabaseApply: &commandpb.DatabaseApply{
 				Database: &databasepb.Database{
 					Id: "db", App: shop("db"), Sealed: []byte("s"), State: databasepb.State_STATE_READY,
-					Spec: &databasepb.Spec{Engine: "postgres", BackupEvery: durationpb.New(time.Hour)},
+					Spec: &databasepb.Spec{Engine: "postgres", BackupEvery: durationpb.New(time.Hour), LeftOut: true},
 				},
 				EntrypointToken: &authpb.Token{Id: "e", SecretHash: make([]byte, 32)}, LockToken: &authpb.Token{Id: "l", SecretHash: make([]byte, 32)},
 			}})
