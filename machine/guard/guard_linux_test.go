@@ -148,7 +148,7 @@ func TestOfflineContainersReachOnlyTheServersAndTheirNeighbors(t *testing.T) {
 	dockerd.Docker(t, "run", "--detach", "--name=neighbor", "--network=copy", offline, "busybox", "httpd", "-f")
 	isOffline := func(t *testing.T) { dockerd.Docker(t, "exec", "neighbor", "sh", "-c", probe(inside, outside)) }
 	t.Run("before the guard has seen them", func(t *testing.T) {
-		dockerd.Docker(t, "run", "--network=copy", offline, "busybox", "sh", "-c", probe(inside, outside))
+		dockerd.Docker(t, "run", "--network=copy", "--dns=127.0.0.1", offline, "busybox", "sh", "-c", probe(inside, outside))
 	})
 	startGuard(t)
 	t.Run("other containers get out", func(t *testing.T) { dockerd.Docker(t, "run", "busybox", "sh", "-c", probe(outside, "")) })
