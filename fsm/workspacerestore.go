@@ -212,10 +212,18 @@ func hasOnlyLostDatabases(o *op, c *checkpointpb.Checkpoint) bool {
 
 // noteLacking adds to a restore the data that was left out of the checkpoint, and that the workspace does not have.
 func noteLacking(o *op, r *projectpb.Restore, c *checkpointpb.Checkpoint) {
+	var volumes []string
 	for _, v := range c.GetVolumes() {
-		record := o.Project(c.GetProject()).Volume(r.GetWorkspace(), v.GetName())
-		if v.GetBackupId() == "" && (record == nil || record.Missing()) {
-			r.LackingVolumes = append(r.LackingVolumes, v.GetName())
+		volumes = append(volumes, v.GetName())
+	}
+	for _, app := range c.GetApps() { // The checkpoint does not list a volume that was missing at its time.
+		volumes = append(volumes, o.Recipe(app.GetDeploymentId()).GetVolumes()...)
+	}
+	slices.Sort(volumes)
+	for _, name := range slices.Compact(volumes) {
+		record := o.Project(c.GetProject()).Volume(r.GetWorkspace(), name)
+		if c.Volume(name).GetBackupId() == "" && (record == nil || record.Missing()) {
+			r.LackingVolumes = append(r.LackingVolumes, name)
 		}
 	}
 	for _, db := range c.GetDatabases() {

@@ -54,6 +54,10 @@ func (s *Service) CopySettings(
 		}
 	}
 	answer.Warnings = c.warnings
+	if answer.Next == "" && tx.WorkspaceContents(fork.GetProject(), fork.GetFrom()).IsEmpty() {
+		answer.Warnings = append(answer.Warnings, fmt.Sprintf("workspace %s was destroyed, so its variables and "+
+			"generated secrets are not copied: they return when it is restored under its own name", fork.GetFrom()))
+	}
 	_, err = s.cfg.State.Write(ctx, &commandpb.Command_ForkCopy{ForkCopy: &c.command})
 	return answer, err
 }

@@ -206,8 +206,7 @@ func runInImage(ctx context.Context, e *engine.Engine, image string, command ...
 // is one that Build has made in this engine, or that Share has returned for another database.
 func (d *Database) Share(ctx context.Context, name string, entrypoint plugin.Binary) (string, error) {
 	if !d.Swarm {
-		own := d.newImageName()
-		return own, engine.Images{}.Tag(ctx, name, own)
+		return d.tagAsOwn(ctx, name)
 	}
 	shared, err := registry.Push{Engine: engine.Images{}}.Share(ctx, &plugin.PushRequest{
 		App:        d.App,
@@ -219,4 +218,21 @@ func (d *Database) Share(ctx context.Context, name string, entrypoint plugin.Bin
 		return "", err
 	}
 	return engine.ImageName(shared.Artifact)
+}
+
+// tagAsOwn gives an image a name of this database in the engine. It pulls an image that has a digest, as those do that
+// come from the cluster's bucket.
+func (d *Database) tagAsOwn(ctx context.Context, name string) (string, error) {
+	e, err := engine.Connect(ctx)
+	if err != nil {
+		return "", err
+	}
+	defer e.Close()
+	if artifact := artifactOf(name); artifact.Image.Pushed {
+		if _, err := e.Images.Provide(ctx, artifact, d.Output); err != nil {
+			return "", err
+		}
+	}
+	own := d.newImageName()
+	return own, engine.Images{}.Tag(ctx, name, own)
 }

@@ -1,0 +1,45 @@
+package command
+
+import (
+	"testing"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"waypoint/api/checkpointpb"
+	"waypoint/api/projectpb"
+)
+
+func TestRestoreChoosesItsBackup(t *testing.T) {
+	at := func(second int64) *timestamppb.Timestamp { return &timestamppb.Timestamp{Seconds: second} }
+	apps := []*checkpointpb.App{{Name: "web"}}
+	saved := []*checkpointpb.Checkpoint{
+		{Id: "old", TakenAt: at(10), Apps: apps}, {Id: "new", TakenAt: at(20), Apps: apps}, {Id: "bare", TakenAt: at(30)},
+	}
+	interrupted := &projectpb.Restore{Phase: projectpb.Restore_PHASE_INCOMPLETE, CheckpointId: "old"}
+	waiting := &projectpb.Restore{Phase: projectpb.Restore_PHASE_INCOMPLETE}
+	for name, tt := range map[string]struct {
+		run     backupRestore
+		saved   []*checkpointpb.Checkpoint
+		earlier *projectpb.Restore
+		want    string
+	}{
+		"the newest with apps":         {saved: saved, want: "new"},
+		"only data":                    {saved: saved[2:], want: "bare"},
+		"by ID":                        {run: backupRestore{id: "bare"}, saved: saved, earlier: interrupted, want: "bare"},
+		"by time":                      {run: backupRestore{until: at(19)}, saved: saved, want: "old"},
+		"the interrupted one":          {saved: saved, earlier: interrupted, want: "old"},
+		"an unknown ID":                {run: backupRestore{id: "other"}, saved: saved, want: "error"},
+		"too early, which is not none": {run: backupRestore{until: at(9), startEmpty: true}, saved: saved, earlier: waiting, want: "error"},
+		"none":                         {earlier: waiting, want: "error"},
+		"none, on the user's word":     {run: backupRestore{startEmpty: true}, earlier: waiting},
+	} {
+		c, err := tt.run.choose(tt.saved, "default", tt.earlier)
+		got := c.GetId()
+		if err != nil {
+			got = "error"
+		}
+		if got != tt.want {
+			t.Errorf("%s: got %q (%v), want %q", name, got, err, tt.want)
+		}
+	}
+}
