@@ -74,3 +74,16 @@ func TestARecipeKeepsItsImageAndKnowsItsAuthor(t *testing.T) {
 		t.Errorf("the recipe is %v", r)
 	}
 }
+
+func TestARestoreKeepsThePresentPasswordOfASite(t *testing.T) {
+	m := newShop(t).withSavedCheckpoint()
+	m.deployed("d")
+	m.ok(m.do(&commandpb.RulesSet{App: shopRef(), SealedHtpasswd: []byte("new")}))
+	spec := restoreInto("default")
+	spec.Checkpoint.Replace = true
+	m.ok(m.as(m.startAlone("j", spec), advanceTo(incomplete)))
+	m.ok(m.do(&commandpb.DeploymentDestroy{Id: "d"}))
+	if site := m.store.Read().Site(shopRef()); string(site.GetSealedHtpasswd()) != "new" {
+		t.Errorf("the site is %v", site)
+	}
+}

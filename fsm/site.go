@@ -81,9 +81,10 @@ func putSite(o *op, row *hostnamepb.Site) *commandpb.Result {
 
 // dropUnusedSite deletes the site of an app without deployments, because the next deployment brings its own rules.
 // A site in maintenance stays until the maintenance is ended, and a fork keeps the rules of its source.
-// The sites that guard previews stay too.
+// The sites that guard previews stay too, and so do those of a restore, whose recipes may have older passwords.
 func dropUnusedSite(o *op, ref *apppb.Ref) {
-	if isPlainFork(o, ref) || guardsPreviews(o, ref.GetProject(), ref.GetWorkspace()) {
+	isInRestore := o.WorkspaceRestore(ref.GetProject(), ref.GetWorkspace()).IsUnfinished()
+	if isInRestore || isPlainFork(o, ref) || guardsPreviews(o, ref.GetProject(), ref.GetWorkspace()) {
 		return
 	}
 	if row := o.Site(ref); row != nil && row.GetMaintenance() == nil && len(o.AppDeployments(ref, false, 1)) == 0 {
