@@ -49,7 +49,7 @@ type Recipe struct {
 	// confined and limited are those of the job that has written the content. They go on applying to it.
 	Confined bool `protobuf:"varint,11,opt,name=confined,proto3" json:"confined,omitempty"`
 	Limited  bool `protobuf:"varint,12,opt,name=limited,proto3" json:"limited,omitempty"`
-	// sealed is the encoded Content, which only runners decode. It is not in answers.
+	// sealed is the encoded Content, which only runners decode. It is neither in requests nor in answers.
 	Sealed        []byte `protobuf:"bytes,13,opt,name=sealed,proto3" json:"sealed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -454,7 +454,7 @@ var File_api_recipepb_recipe_proto protoreflect.FileDescriptor
 
 const file_api_recipepb_recipe_proto_rawDesc = "" +
 	"\n" +
-	"\x19api/recipepb/recipe.proto\x12\x0fwaypoint.recipe\x1a\x13api/apppb/app.proto\x1a!api/deploymentpb/deployment.proto\x1a\x19api/policypb/policy.proto\"\xf8\x02\n" +
+	"\x19api/recipepb/recipe.proto\x12\x0fwaypoint.recipe\x1a\x13api/apppb/app.proto\x1a!api/deploymentpb/deployment.proto\x1a\x19api/policypb/policy.proto\"\xfe\x02\n" +
 	"\x06Recipe\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12#\n" +
 	"\x03app\x18\x02 \x01(\v2\x11.waypoint.app.RefR\x03app\x12\x12\n" +
@@ -469,8 +469,8 @@ const file_api_recipepb_recipe_proto_rawDesc = "" +
 	"\tinstances\x18\n" +
 	" \x01(\rR\tinstances\x12\x1a\n" +
 	"\bconfined\x18\v \x01(\bR\bconfined\x12\x18\n" +
-	"\alimited\x18\f \x01(\bR\alimited\x12\x16\n" +
-	"\x06sealed\x18\r \x01(\fR\x06sealed\"\x91\x01\n" +
+	"\alimited\x18\f \x01(\bR\alimited\x12\x1c\n" +
+	"\x06sealed\x18\r \x01(\fB\x04\xf8\xe0\x18\x01R\x06sealed\"\x91\x01\n" +
 	"\n" +
 	"PutRequest\x120\n" +
 	"\x05fence\x18\x01 \x01(\v2\x1a.waypoint.deployment.FenceR\x05fence\x12/\n" +
