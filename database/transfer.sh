@@ -22,3 +22,13 @@ receive() {
 await_received() {
 	until [[ -e $received ]]; do sleep 0.1; done
 }
+
+# await_store [PATH] waits until this member has the files for a repository in the cluster's bucket. The order for the
+# first backup there can overtake them.
+await_store() {
+	local deadline=$((SECONDS + 30))
+	until [[ -z ${1:-} ]] || grep -qsxF -- "$1" $config/store-path; do
+		((SECONDS < deadline)) || fail "$MEMBER has not learned of its new store yet"
+		sleep 0.2
+	done
+}

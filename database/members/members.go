@@ -53,6 +53,10 @@ func Config(
 	config := &entrypointpb.Config{Reload: entrypointpb.Reload_RELOAD_SIGNAL, Signal: int32(syscall.SIGHUP)}
 	files := engine.Files(withGateway(tx, db, grant), secrets, lock)
 	maps.Copy(files, engine.DrainFiles(db, Draining(tx, db).GetName()))
+	if store := db.GetSpec().GetStore(); store.GetGateway() {
+		// Files are written in the order of their names, so this one follows all others that describe the store.
+		files["store-path"] = store.GetPath() + "\n"
+	}
 	for _, name := range slices.Sorted(maps.Keys(files)) {
 		config.Files = append(config.Files, &entrypointpb.ConfigFile{
 			Name:    name,

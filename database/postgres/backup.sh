@@ -6,7 +6,7 @@ export PGBACKREST_CONFIG=$config/pgbackrest.conf PGBACKREST_STANZA=db
 # backup full|diff [PATH]
 backup() {
 	local inherited=0
-	[[ -z ${2:-} ]] || grep -qxF "repo1-path=/$2" "$PGBACKREST_CONFIG" || fail "$MEMBER has not learned of its new store yet"
+	await_store "${2:-}"
 	exempt_patroni # for databases that were created before release 0.3
 	maintenance pgbackrest stanza-create --lock-path=/tmp/pgbackrest-stanza # it would fail whenever a segment is being archived
 	archive_inherited || inherited=$?

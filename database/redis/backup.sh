@@ -29,8 +29,10 @@ must() {
 
 # backup [KIND [PATH]]
 backup() {
+	await_store "${2:-}"
+	# shellcheck source=/dev/null
+	source $config/settings
 	local repo=$repository said
-	[[ $repo == *"${2:-}" ]] || fail "$MEMBER has not learned of its new store yet"
 	exec 8>>/tmp/backup.lock
 	flock 8
 	if [[ -z $repo ]]; then
