@@ -33,7 +33,7 @@ func TestPostgresMovesToTheClustersBucket(t *testing.T) {
 	if failure := status.GetDatabase().GetBackups().GetStatus().GetBackupFailure(); failure != nil {
 		t.Errorf("the first backup in the bucket has failed: %v", failure)
 	}
-	config := s.must("exec", "-app=db", "--", "cat", "/waypoint/config/pgbackrest.conf")
+	config := s.must("database", "connect", "-admin", "--", "--command=SELECT pg_read_file('/waypoint/config/pgbackrest.conf')")
 	if strings.Contains(config, s3.SecretAccessKey) || !strings.Contains(config, "repo1-cipher-pass=") {
 		t.Errorf("the member has\n%s", config)
 	}
