@@ -113,8 +113,12 @@ func checkRoom(machines []*facts, free map[*facts]uint64, data []Data) (problems
 	return problems
 }
 
-// restoreCluster starts the first server from the saved state. The server checks that both files are complete.
-func (s *Setup) restoreCluster(ctx context.Context, m *Machine) error {
+// restoreSteps are the steps of Apply that only a restore has.
+type restoreSteps struct{ setup *Setup }
+
+// startServer starts the first server from the saved state. The server checks that both files are complete.
+func (r restoreSteps) startServer(ctx context.Context, m *Machine) error {
+	s := r.setup
 	s.options.Progress(m.Name, "restoring the cluster's state")
 	const archive, keyring = restoreDir + "/state.snapshot", restoreDir + "/root.keyring"
 	for path, content := range map[string]io.Reader{archive: s.restore.Archive, keyring: s.restore.Keyring} {
@@ -125,9 +129,10 @@ func (s *Setup) restoreCluster(ctx context.Context, m *Machine) error {
 	return s.startFirst(ctx, m, "WAYPOINT_RESTORE="+archive+"\nWAYPOINT_KEYRING="+keyring+"\n")
 }
 
-// tidyAfterRestore removes the first server's copies of the archive and the keyring, and makes this computer forget
+// tidy removes the first server's copies of the archive and the keyring, and makes this computer forget
 // the lost machines.
-func (s *Setup) tidyAfterRestore(ctx context.Context) error {
+func (r restoreSteps) tidy(ctx context.Context) error {
+	s := r.setup
 	if !s.options.Restores || !s.Plan.fresh {
 		return nil
 	}

@@ -44,7 +44,7 @@ func (s *Setup) createCluster(ctx context.Context) error {
 	founders := filter(s.Plan.Machines, func(m *Machine) bool { return m.firstStart == bootstrap })
 	return onEach(founders, func(m *Machine) error {
 		if s.restore != nil {
-			return s.restoreCluster(ctx, m)
+			return restoreSteps{s}.startServer(ctx, m)
 		}
 		s.options.Progress(m.Name, "creating the cluster")
 		return s.startFirst(ctx, m, "WAYPOINT_BOOTSTRAP=true\n")
