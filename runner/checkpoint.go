@@ -15,8 +15,8 @@ const (
 	// failoverLimit is how long a checkpoint waits for a volume to get a writer, or for a database to get a primary.
 	failoverLimit = time.Minute
 	failoverPoll  = 3 * time.Second
-	// checkpointLimit covers all attempts that a server makes in one call.
-	checkpointLimit = 10 * time.Minute
+	// checkpointLimit is as long as the client lets any call last.
+	checkpointLimit = 5 * time.Minute
 )
 
 // takeCheckpoint is the stage that takes a checkpoint of the workspace which a job backs up or forks.

@@ -134,7 +134,7 @@ func (c *checkpoint) sync(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		_, release, err := w.roundOfNow()
+		_, release, err := roundOfNow(w)
 		if err != nil {
 			return fmt.Errorf("sync volume %s: %w", w.volume().GetName(), err)
 		}
@@ -147,7 +147,7 @@ func (c *checkpoint) sync(ctx context.Context) error {
 func (c *checkpoint) snapshot() (map[string]*copiespb.Round, error) {
 	taken := map[string]*copiespb.Round{}
 	for _, w := range c.writers {
-		r, release, err := w.roundOfNow()
+		r, release, err := roundOfNow(w)
 		if err != nil {
 			return nil, fmt.Errorf("volume %s: %w", w.volume().GetName(), err)
 		}

@@ -274,14 +274,14 @@ func (w *writer) propose(ctx context.Context, set []string) {
 }
 
 // roundOfNow returns a round with all that was written before the call. The round is kept until release is called.
-func (w *writer) roundOfNow() (r round, release func(), err error) {
+func roundOfNow(w *writer) (r round, release func(), err error) {
 	w.note(func(l *ledger) { l.issued++ })
 	_, r, release, err = w.look()
 	return r, release, err
 }
 
 func (w *writer) canTakeRounds() bool {
-	_, release, err := w.roundOfNow()
+	_, release, err := roundOfNow(w)
 	if err == nil {
 		release()
 	}

@@ -186,29 +186,29 @@ func (t *target) receive(ctx context.Context, source original) error {
 
 // receiver is a copy whose only member gets its data from the job.
 type receiver struct {
-	*target
+	target   *target
 	member   string
 	instance string
 }
 
 // fill starts the member, and gives it all data of the source's primary.
 func (r *receiver) fill(ctx context.Context, source original) error {
-	member := r.db.GetSpec().GetPlacement().GetMembers()[0]
+	member := r.target.db.GetSpec().GetPlacement().GetMembers()[0]
 	r.member = member.GetName()
-	r.printf("start %s on %s", r.member, member.GetHost())
-	if err := r.containers().Start(ctx, r.describe(member)); err != nil {
+	r.target.printf("start %s on %s", r.member, member.GetHost())
+	if err := r.target.containers().Start(ctx, r.target.describe(member)); err != nil {
 		return err
 	}
 	ready := database.Command(database.ActionReceive, "ready")
-	_, err := r.await(ctx, r.member+" can take the data", []string{r.member}, func(s *databasepb.Status) bool {
+	_, err := r.target.await(ctx, r.member+" can take the data", []string{r.member}, func(s *databasepb.Status) bool {
 		r.instance = s.Member(r.member).GetInstanceId()
-		return r.instance != "" && r.execIn(ctx, r.instance, ready, nil, io.Discard, io.Discard) == nil
+		return r.instance != "" && r.target.execIn(ctx, r.instance, ready, nil, io.Discard, io.Discard) == nil
 	})
 	if err != nil {
 		return err
 	}
 	export := func(ctx context.Context, to io.Writer) error {
-		return source.execIn(ctx, source.primary(), database.Command(database.ActionExport), nil, to, r.Output)
+		return source.execIn(ctx, source.primary(), database.Command(database.ActionExport), nil, to, r.target.Output)
 	}
 	return r.transfer(ctx, export, database.Command(database.ActionReceive, "data"))
 }
@@ -216,14 +216,14 @@ func (r *receiver) fill(ctx context.Context, source original) error {
 // serve tells the member that its data is complete, and waits until it serves.
 func (r *receiver) serve(ctx context.Context) error {
 	end := database.Command(database.ActionReceive, "end")
-	if err := r.execIn(ctx, r.instance, end, nil, r.Output, r.Output); err != nil {
+	if err := r.target.execIn(ctx, r.instance, end, nil, r.target.Output, r.target.Output); err != nil {
 		return fmt.Errorf("store the data: %w", err)
 	}
-	_, err := r.await(ctx, r.member+" can serve", []string{r.member}, func(s *databasepb.Status) bool {
+	_, err := r.target.await(ctx, r.member+" can serve", []string{r.member}, func(s *databasepb.Status) bool {
 		return hasRole(s.Member(r.member))
 	})
 	if err == nil {
-		r.db.State = databasepb.State_STATE_READY
+		r.target.db.State = databasepb.State_STATE_READY
 	}
 	return err
 }
@@ -231,17 +231,17 @@ func (r *receiver) serve(ctx context.Context) error {
 // transfer runs a command in the member, whose input is what read gets from the source.
 func (r *receiver) transfer(ctx context.Context, read func(context.Context, io.Writer) error, store []string) error {
 	reader, writer := io.Pipe()
-	progress := &progressWriter{to: writer, printf: r.printf, shownAt: time.Now()}
+	progress := &progressWriter{to: writer, printf: r.target.printf, shownAt: time.Now()}
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
 	var reading task.WaitGroup
 	reading.Go(func() {
 		defer writer.Close()
 		if err := read(ctx, progress); err != nil {
-			fail(fmt.Errorf("read the data of %s: %w", r.db.GetSpec().GetOrigin().GetName(), err))
+			fail(fmt.Errorf("read the data of %s: %w", r.target.db.GetSpec().GetOrigin().GetName(), err))
 		}
 	})
-	if err := r.execIn(ctx, r.instance, store, reader, r.Output, r.Output); err != nil {
+	if err := r.target.execIn(ctx, r.instance, store, reader, r.target.Output, r.target.Output); err != nil {
 		fail(fmt.Errorf("store the data: %w", err))
 	}
 	reader.Close()

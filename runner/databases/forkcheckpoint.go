@@ -74,13 +74,13 @@ func (c *PendingCopy) Finish(ctx context.Context, at *checkpointpb.Database) (st
 	if err := r.serve(ctx); err != nil {
 		return "", err
 	}
-	return r.finishCopy(ctx)
+	return r.target.finishCopy(ctx)
 }
 
 // Close lets the source drop the changes that it has kept, and removes the copy unless that has started.
 func (c *PendingCopy) Close(ctx context.Context) {
 	c.changes.Close()
-	if c.receiver.db.GetState() != databasepb.State_STATE_READY {
-		c.receiver.discard(ctx)
+	if c.receiver.target.db.GetState() != databasepb.State_STATE_READY {
+		c.receiver.target.discard(ctx)
 	}
 }
