@@ -140,11 +140,11 @@ func (r *restoreOutput) showSites(w io.Writer) {
 		if !site.DataAt.IsZero() {
 			data = withAge(timestamppb.New(site.DataAt))
 		}
-		if site.NewestChanges {
-			data += "; databases up to their last saved change"
-		}
 		table.Row(site.Project, site.Workspace, site.State, data)
 		name := site.Project + "/" + site.Workspace
+		if site.NewestChanges {
+			notes = append(notes, "The databases of "+name+" also have all later changes that were saved.")
+		}
 		if site.Problem != "" {
 			notes = append(notes, name+": "+site.Problem)
 		}
