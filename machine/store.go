@@ -118,5 +118,6 @@ func lasting(wish *machinepb.WatchResponse) *machinepb.WatchResponse {
 		MachineAddrs:   wish.GetMachineAddrs(),
 		ServerPorts:    wish.GetServerPorts(),
 		ClosedUdpPorts: wish.GetClosedUdpPorts(),
+		KeepOffline:    wish.GetKeepOffline(),
 	}
 }
