@@ -26,7 +26,7 @@ The cluster's state was saved in s3://acme 1m ago.
 
    PROJECT  WORKSPACE  RESTORABLE TO  PROVEN
 +  shop     default    1h ago         2d ago
-   Left out: volume cache (backup = false).
+    Left out: volume cache (backup = false).
 `, "backup", "status")
 
 	answer(&checkpointpb.WorkspaceStatus{Project: "blog", Workspace: "default", Covered: true, Status: status})

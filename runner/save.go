@@ -71,7 +71,7 @@ func (s saveStage) saveVolume(ctx context.Context, checkpointID string, v *check
 	}
 	job := volumeJob(s.operation, stage)
 	job.Spec = part
-	return job.Save(ctx, s.provideTool)
+	return volumes.Save(ctx, job, s.provideTool)
 }
 
 func (s saveStage) provideTool(ctx context.Context, image string) (string, error) {
@@ -81,7 +81,7 @@ func (s saveStage) provideTool(ctx context.Context, image string) (string, error
 // runPart saves a volume of this machine for a backup that runs on another one.
 func (s saveStage) runPart(ctx context.Context) error {
 	name := "volume " + s.spec.GetVolume()
-	err := s.stage(name, "", func() (string, error) { return volumeJob(s.operation, name).Save(ctx, s.provideTool) })
+	err := s.stage(name, "", func() (string, error) { return volumes.Save(ctx, volumeJob(s.operation, name), s.provideTool) })
 	return errors.Unwrap(err) // The waiting job has a stage of the same name.
 }
 

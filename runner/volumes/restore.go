@@ -28,7 +28,7 @@ func (j *openJob) test(ctx context.Context) (string, error) {
 	}
 	places := j.places(keepers)
 	if len(places) == 0 {
-		return "", j.errNoBackup()
+		return "", errNoBackup(j.Spec.GetVolume())
 	}
 	var size uint64
 	for _, place := range places {
@@ -51,12 +51,12 @@ func (j *openJob) testPlace(ctx context.Context, place string) (size uint64, err
 	defer toolbox.Close(ctx)
 	err = j.withRepository(ctx, place, toolbox, restoreCache, func(ctx context.Context, repo *restic.Repository) error {
 		progress := j.startProgress("from " + place)
-		snapshots, err := j.allowedSnapshots(ctx, repo)
+		snapshots, err := allowedSnapshots(ctx, repo, j.work.GetBackupId())
 		if err != nil {
 			return err
 		}
 		if len(snapshots) == 0 {
-			return j.errNoBackup()
+			return errNoBackup(j.Spec.GetVolume())
 		}
 		const copiesOnDisk = 1
 		newest := snapshots[len(snapshots)-1]
@@ -69,10 +69,9 @@ func (j *openJob) testPlace(ctx context.Context, place string) (size uint64, err
 	return size, err
 }
 
-// allowedSnapshots opens a repository for reading, and returns the snapshots that the job may restore, oldest first.
-func (j *openJob) allowedSnapshots(ctx context.Context, repo *restic.Repository) ([]restic.Snapshot, error) {
+// allowedSnapshots opens a repository for reading, and returns its snapshots, oldest first, or only that with an ID.
+func allowedSnapshots(ctx context.Context, repo *restic.Repository, only string) ([]restic.Snapshot, error) {
 	snapshots, err := repo.Open(ctx, false)
-	only := j.work.GetBackupId()
 	if err != nil || only == "" {
 		return snapshots, err
 	}
@@ -83,9 +82,8 @@ func (j *openJob) allowedSnapshots(ctx context.Context, repo *restic.Repository)
 	return snapshots, nil
 }
 
-func (j *openJob) errNoBackup() error {
-	return errs.New(errs.NotFound, "there is no backup yet: make one with \"waypoint volume backup %s\"",
-		j.Spec.GetVolume())
+func errNoBackup(volume string) error {
+	return errs.New(errs.NotFound, "there is no backup yet: make one with \"waypoint volume backup %s\"", volume)
 }
 
 // restore implements Job.Restore.
@@ -283,7 +281,7 @@ func (j *openJob) listCopies(ctx context.Context, toolbox *dockervolume.Toolbox)
 	var failures []error
 	for _, place := range j.places(keepers) {
 		list := func(ctx context.Context, repo *restic.Repository) error {
-			snapshots, err := j.allowedSnapshots(ctx, repo)
+			snapshots, err := allowedSnapshots(ctx, repo, j.work.GetBackupId())
 			for _, s := range snapshots {
 				all = append(all, backupCopy{Snapshot: s, place: place})
 			}
@@ -297,7 +295,7 @@ func (j *openJob) listCopies(ctx context.Context, toolbox *dockervolume.Toolbox)
 	case len(all) == 0 && len(failures) > 0:
 		return nil, oneLine(failures)
 	case len(all) == 0:
-		return nil, j.errNoBackup()
+		return nil, errNoBackup(j.Spec.GetVolume())
 	case len(failures) > 0:
 		j.printf("not available: %v\n", oneLine(failures))
 	}

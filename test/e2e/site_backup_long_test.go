@@ -20,7 +20,7 @@ func TestABlocksBucketWinsAndStillRestoresWithoutTheBlock(t *testing.T) {
 	admin.setsUp(0, "backups go to", "s3://backups/cluster")
 	inBlock := u.backsUp("to s3://backups/shop")
 	early := time.Now().Add(-time.Second).Format(time.RFC3339)
-	u.sees(true, "", "operator", "keyring", "rotate")
+	u.sees(true, "", "operator", "keyring", "rotate", "-data-dir="+u.cluster.Nodes[0].Data)
 
 	u.write()
 	u.sees(true, "turned off", "up")
@@ -45,4 +45,5 @@ func TestABackupWaitsForTheFirstOneOfItsDatabase(t *testing.T) {
 	if out := s.must("backup", "now"); !regexp.MustCompile(`\d MiB in s3://backups/cluster/\w+/databases/`).MatchString(out) {
 		t.Errorf("the backup has printed:\n%s", out)
 	}
+	s.destroy("db")
 }
