@@ -17,6 +17,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"waypoint/api/authpb"
+	"waypoint/api/checkpointpb"
 	"waypoint/api/clusterpb"
 	"waypoint/api/configpb"
 	"waypoint/api/copiespb"
@@ -67,6 +68,7 @@ func newFakeCluster(t *testing.T) *Cluster {
 	}
 	server := grpc.NewServer(grpc.UnaryInterceptor(f.unary), grpc.StreamInterceptor(f.stream))
 	authpb.RegisterAuthServer(server, authpb.UnimplementedAuthServer{})
+	checkpointpb.RegisterBackupServiceServer(server, checkpointpb.UnimplementedBackupServiceServer{})
 	clusterpb.RegisterClusterServer(server, clusterpb.UnimplementedClusterServer{})
 	nodepb.RegisterNodeServiceServer(server, nodepb.UnimplementedNodeServiceServer{})
 	notifypb.RegisterNotifyServiceServer(server, notifypb.UnimplementedNotifyServiceServer{})
