@@ -3,6 +3,7 @@ package fsm_test
 import (
 	"strings"
 	"testing"
+	"time"
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 	"pgregory.net/rapid"
@@ -144,6 +145,7 @@ func TestOnlyAnAdminRestoresADestroyedProjectAndItsSettings(t *testing.T) {
 	generate("old")
 	m.ok(m.do(&commandpb.ProjectDestroy{Name: "shop"}))
 	m.ok(m.do(&commandpb.ProjectApply{Name: "shop"}))
+	m.now = m.now.Add(time.Hour)
 	generate("new")
 	m.ok(m.do(&commandpb.TokenCreate{Token: &authpb.Token{
 		Id: "dev", Kind: authpb.TokenKind_TOKEN_KIND_USER, Role: authpb.Role_ROLE_DEVELOPER,

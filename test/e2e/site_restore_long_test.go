@@ -92,10 +92,11 @@ func (s savedShop) lose(first, second string) (undo func()) {
 	}
 }
 
-func TestSiteIsRestoredBesideInPlaceAndAfterItsEnd(t *testing.T) {
+const showSecrets = "echo $KEY $DATABASE_URL"
+
+func TestSiteIsRestoredBesideAndInPlace(t *testing.T) {
 	s := newSavedShop(t, false)
-	const secrets = "echo $KEY $DATABASE_URL"
-	before := s.shell("default", "web", secrets)
+	before := s.shell("default", "web", showSecrets)
 	key := s.must("secret", "get", "key")
 	s.paintAll("default", "red")
 	s.must("database", "backup", "db")
@@ -107,7 +108,7 @@ func TestSiteIsRestoredBesideInPlaceAndAfterItsEnd(t *testing.T) {
 	s.paintAll("try", "blue")
 	s.says("nothing is left", "backup", "restore", "-as=try")
 	s.shows("try", "blue")
-	if got := s.shell("try", "web", secrets); got == before || !strings.HasPrefix(got, strings.TrimSpace(key)) {
+	if got := s.shell("try", "web", showSecrets); got == before || !strings.HasPrefix(got, strings.TrimSpace(key)) {
 		t.Errorf("the fork has %q, and its source %q", got, before)
 	}
 	s.destroy("try")
@@ -121,22 +122,27 @@ func TestSiteIsRestoredBesideInPlaceAndAfterItsEnd(t *testing.T) {
 	t.Log(s.must("backup", "restore", "-auto-approve"))
 	s.shows("default", "green")
 	s.says("red", "database", "connect", "db-old", "--", "-c", "SELECT color FROM colors")
+	s.destroy("default")
+}
 
+func TestSiteIsRestoredAfterItsProjectWasDestroyed(t *testing.T) {
+	s := newSavedShop(t, false)
+	before := s.shell("default", "web", showSecrets)
+	key := s.must("secret", "get", "key")
 	s.destroy("default")
 	s.must("project", "destroy", "shop", "-auto-approve")
-	s.must("operator", "keyring", "rotate")
-	undo = s.lose("/backup/db/", "/bundle/")
+	s.must("operator", "keyring", "rotate", "-data-dir="+s.cluster.Nodes[0].Data)
+	undo := s.lose("/backup/db/", "/bundle/")
 	s.refuses("/bundle/", "backup", "restore")
 	s.refuses("not completely restored", "up")
 	undo()
 	t.Log(s.must("backup", "restore"))
 	s.shows("default", "green")
-	if got := s.shell("default", "web", secrets); got != before || s.must("secret", "get", "key") != key {
+	if got := s.shell("default", "web", showSecrets); got != before || s.must("secret", "get", "key") != key {
 		t.Errorf("the generated secret has changed, or the app has %q instead of %q", got, before)
 	}
 
 	s.paintAll("default", "white")
-	s.write("Dockerfile", "FROM redis:7\nEXPOSE 6379\n")
 	s.must("up")
 	s.must("backup", "now")
 	s.must("backup", "restore", "-as=again")
