@@ -106,6 +106,10 @@ func checkOrigin(o *op, db *databasepb.Database) error {
 
 	job := o.caller.job
 	restores := job.GetSpec().GetOperation() == jobpb.Operation_OPERATION_WORKSPACE_RESTORE
+	if !restores && isOfFormerProject(o, ref.GetProject(), store) {
+		return errs.New(errs.PermissionDenied, "%q has the backups of a destroyed project: "+
+			`ask an admin to run "waypoint backup restore"`, store.Location())
+	}
 	fillsFork := restores || job != nil && o.ForkMadeBy(job.GetId()) != nil
 	isOfSource := fillsFork && place.Workspace == o.Fork(ref.GetProject(), ref.GetWorkspace()).GetFrom()
 	if isOfProject && (place.Workspace == ref.GetWorkspace() || isOfSource) {
@@ -113,4 +117,29 @@ func checkOrigin(o *op, db *databasepb.Database) error {
 	}
 	return errs.New(errs.PermissionDenied, "%q is not where the cluster has backed up a database of workspace %s: "+
 		"for another store, give the database a backup block with its key", store.Location(), ref.GetWorkspace())
+}
+
+// isOfFormerProject reports whether a repository has the backups of a destroyed project of this name.
+func isOfFormerProject(o *op, project string, store *backuppb.Store) bool {
+	for _, c := range o.Checkpoints(project, "") {
+		for _, saved := range c.Stores() {
+			if saved.Location() == store.Location() && o.IsOfFormerProject(c) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// hasSavedID reports whether a checkpoint of a database's project has a database with its ID. A new database with
+// that ID would get the key for the old one's repository.
+func hasSavedID(o *op, db *databasepb.Database) bool {
+	for _, c := range o.Checkpoints(db.GetApp().GetProject(), "") {
+		for _, saved := range c.GetDatabases() {
+			if saved.GetRecord().GetId() == db.GetId() {
+				return true
+			}
+		}
+	}
+	return false
 }

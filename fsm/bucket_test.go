@@ -5,6 +5,7 @@ import (
 
 	"waypoint/api/backuppb"
 	"waypoint/api/bucketpb"
+	"waypoint/api/checkpointpb"
 	"waypoint/api/commandpb"
 	"waypoint/api/databasepb"
 	"waypoint/errs"
@@ -60,4 +61,21 @@ func TestADatabaseReadsOnlyTheBackupsOfItsWorkspace(t *testing.T) {
 		m.refused(errs.PermissionDenied, m.do(from(path)))
 	}
 	m.ok(m.do(from("f/databases/shop/default/db-1")))
+}
+
+func TestADatabaseGetsNoKeyForTheBackupsOfADestroyedProject(t *testing.T) {
+	m := newShop(t)
+	store := &backuppb.Store{Gateway: true, Bucket: "acme", Path: "old/databases/shop/default/db-former"}
+	m.withArchivedBucket(&checkpointpb.Checkpoint{
+		Id: "c", Project: "shop", Workspace: "default", SavedAt: m.stamp(),
+		Databases: []*checkpointpb.Database{{
+			Name: "db", Record: &databasepb.Database{Id: "former"}, Repository: &checkpointpb.Repository{Store: store},
+		}},
+	})
+	m.ok(m.do(&commandpb.ProjectDestroy{Name: "shop"}))
+	m.ok(m.do(&commandpb.ProjectApply{Name: "shop"}))
+	m.refused(errs.AlreadyExists, m.do(applyDatabase("former", "db", creating)))
+	reader := applyDatabase("d", "db", creating)
+	reader.Database.Spec.Origin = &databasepb.Origin{Store: store}
+	m.refused(errs.PermissionDenied, m.do(reader))
 }

@@ -143,7 +143,7 @@ func checkNewDatabase(o *op, db *databasepb.Database) error {
 		return errs.New(errs.Invalid, "a database needs an id, a name and a workspace")
 	case project == nil:
 		return errs.New(errs.NotFound, "there is no project %q", ref.GetProject())
-	case o.Deployment(db.GetId()) != nil:
+	case o.Deployment(db.GetId()) != nil || hasSavedID(o, db):
 		return errs.New(errs.AlreadyExists, "database id %q is already in use", db.GetId())
 	}
 	if err := cmp.Or(checkDatabaseName(o, ref), checkOwnDatabaseID(o, db.GetId())); err != nil {
