@@ -76,7 +76,9 @@ func (s *Service) sealList(
 func public(project *projectpb.Project) *projectpb.Project {
 	hasOrigin := project.GetSource() != nil || project.GetFiles() != nil
 	hasValues := len(project.GetVariables())+len(project.GetPreviewVariables()) > 0
-	if !hasValues && !hasOrigin && len(project.GetBackups())+len(project.GetLeftOutVolumes())+len(project.GetRestores()) == 0 {
+	hasBackups := len(project.GetBackups())+len(project.GetLeftOutVolumes()) > 0
+	hasRestores := len(project.GetRestores())+len(project.GetRestoreTests()) > 0
+	if !hasValues && !hasOrigin && !hasBackups && !hasRestores {
 		return project
 	}
 	project = proto.CloneOf(project)
