@@ -109,6 +109,9 @@ func restoredProject(saved, current *projectpb.Project) *projectpb.Project {
 	// Where volumes are is a fact, not configuration.
 	row.Volumes = current.GetVolumes()
 	row.AbandonedWorkspaces = current.GetAbandonedWorkspaces()
+	// So is whether a workspace waits for its data, and whether its backups have passed a test.
+	row.Restores = current.GetRestores()
+	row.RestoreTests = current.GetRestoreTests()
 	// The settings of backups come with deployments, and the store may have a newer password by now.
 	row.Backups = current.GetBackups()
 	row.LeftOutVolumes = current.GetLeftOutVolumes()

@@ -75,7 +75,7 @@ func beginRestore(o *op, job *jobpb.Job) error {
 			return err
 		}
 	}
-	if !continuesRestore(r, work) {
+	if !continuesRestore(o, spec) {
 		var err error
 		if r, err = newRestore(o, job, c); err != nil {
 			return err
@@ -122,13 +122,18 @@ func checkMayRestore(o *op, spec *jobpb.Spec, c *checkpointpb.Checkpoint) error 
 	return nil
 }
 
-// continuesRestore reports whether a job goes on with a restore, which may be nil or done, instead of replacing its data.
-func continuesRestore(r *projectpb.Restore, work *jobpb.CheckpointWork) bool {
+// continuesRestore reports whether a job goes on with the last restore of its workspace, which may be done.
+func continuesRestore(o *op, spec *jobpb.Spec) bool {
+	project, workspace, work := spec.GetProject(), spec.GetWorkspace(), spec.GetCheckpoint()
+	r := o.WorkspaceRestore(project, workspace)
 	if r.GetCheckpointId() != work.GetId() || work.GetReplace() {
 		return false
 	}
-	if r.GetPhase() == projectpb.Restore_PHASE_INCOMPLETE {
+	switch r.GetPhase() {
+	case projectpb.Restore_PHASE_INCOMPLETE:
 		return r.GetNewest() || !work.GetNewest()
+	case projectpb.Restore_PHASE_DONE: // What it has brought back may have been destroyed since.
+		return !o.WorkspaceContents(project, workspace).AppsAndData().IsEmpty()
 	}
 	return r.GetPhase() != projectpb.Restore_PHASE_FETCHING
 }
@@ -137,7 +142,7 @@ func continuesRestore(r *projectpb.Restore, work *jobpb.CheckpointWork) bool {
 func beginRestoreFork(o *op, job *jobpb.Job, c *checkpointpb.Checkpoint) error {
 	project, workspace := job.GetSpec().GetProject(), job.GetSpec().GetWorkspace()
 	fork := proto.CloneOf(o.Fork(project, workspace))
-	if fork == nil || !continuesRestore(o.WorkspaceRestore(project, workspace), job.GetSpec().GetCheckpoint()) {
+	if fork == nil || !continuesRestore(o, job.GetSpec()) {
 		contents := o.WorkspaceContents(project, workspace)
 		contents.Variables = nil
 		if !contents.IsEmpty() || o.Preview(project, workspace) != nil {

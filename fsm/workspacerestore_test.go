@@ -158,3 +158,48 @@ func TestOnlyAnAdminRestoresADestroyedProjectAndItsSettings(t *testing.T) {
 		t.Errorf("the variable has not returned, or the secret is %v", secrets)
 	}
 }
+
+// withSavedApp is like withSavedCheckpoint, without any data.
+func (m *machine) withSavedApp() *machine {
+	return m.withArchivedBucket(&checkpointpb.Checkpoint{
+		Id: "saved", Project: "shop", Workspace: "default", SavedAt: m.stamp(), Apps: []*checkpointpb.App{{Name: "web"}},
+	})
+}
+
+func (m *machine) wantRestorePhase(want projectpb.Restore_Phase) {
+	m.Helper()
+	if got := m.store.Read().WorkspaceRestore("shop", "default").GetPhase(); got != want {
+		m.Errorf("the restore is in %s, want %s", got, want)
+	}
+}
+
+func TestASnapshotDoesNotEndTheWaitForData(t *testing.T) {
+	m := newShop(t).withSavedCheckpoint()
+	m.startAlone("j", restoreInto("default"))
+	m.ok(m.do(&commandpb.Restore{Projects: []*projectpb.Project{{Name: "shop"}}}))
+	m.wantRestorePhase(incomplete)
+}
+
+func TestAnEmptiedWorkspaceGetsTheSameBackupAgain(t *testing.T) {
+	m := newShop(t).withSavedApp()
+	job := m.startAlone("first", restoreInto("default"))
+	m.ok(m.as(job, advanceTo(deploying)))
+	m.ok(m.as(job, advanceTo(restored)))
+	m.failJob("first")
+	m.startAlone("second", restoreInto("default"))
+	m.wantRestorePhase(incomplete)
+}
+
+func TestDeployingTheLastAppEndsARestore(t *testing.T) {
+	m := newShop(t).withSavedApp()
+	m.ok(m.as(m.startAlone("j", restoreInto("default")), advanceTo(deploying)))
+	m.failJob("j")
+	up := &jobpb.Spec{Operation: jobpb.Operation_OPERATION_UP, Project: "shop", Workspace: "default"}
+	m.startAlone("early", up)
+	m.failJob("early")
+	m.wantRestorePhase(deploying)
+	m.startAlone("late", up)
+	m.serveSchedules("d")
+	m.failJob("late")
+	m.wantRestorePhase(restored)
+}

@@ -104,6 +104,23 @@ func recordVolumeOfRestore(o *op, r *projectpb.Restore, c *checkpointpb.Checkpoi
 	return recordPlainVolume(o, name, made)
 }
 
+// finishRestoreByDeployment ends a restore whose last apps a job has deployed from the project's files, as apps without
+// recipes need. The workspace has no backups until then.
+func finishRestoreByDeployment(o *op, ended *jobpb.Job) {
+	project, workspace := ended.GetSpec().GetProject(), ended.GetSpec().GetWorkspace()
+	r := proto.CloneOf(o.WorkspaceRestore(project, workspace))
+	if !ended.GetSpec().Deploys() || r.GetPhase() != projectpb.Restore_PHASE_DEPLOYING || r.Lacking() != "" {
+		return
+	}
+	for _, app := range o.Checkpoint(r.GetCheckpointId()).GetApps() {
+		if o.ServingDeployment(&apppb.Ref{Project: project, App: app.GetName(), Workspace: workspace}) == nil {
+			return
+		}
+	}
+	r.Phase = projectpb.Restore_PHASE_DONE
+	putRestore(o, project, r)
+}
+
 func errUnrestored(project string, r *projectpb.Restore) error {
 	return errs.New(errs.Conflict, "%s", r.Advice(project))
 }
