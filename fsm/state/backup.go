@@ -237,7 +237,7 @@ func (tx *Tx) WorkspaceAlarm(b *WorkspaceBackup, now time.Time) backup.Alarm {
 }
 
 // WorkspaceBackupProblem says why the backups of a workspace need attention, or returns "". It leaves out what
-// BucketObstacle and ManifestProblem say for all workspaces.
+// BucketObstacle and ManifestProblem say for all workspaces, and what WorkspaceTestProblem says.
 func (tx *Tx) WorkspaceBackupProblem(b *WorkspaceBackup, now time.Time) string {
 	project, workspace := b.Draft.GetProject(), b.Draft.GetWorkspace()
 	if tx.BucketObstacle() != "" {
@@ -246,7 +246,10 @@ func (tx *Tx) WorkspaceBackupProblem(b *WorkspaceBackup, now time.Time) string {
 	if obstacle := tx.SavingObstacle(project, workspace); obstacle != "" || !b.Covered {
 		return obstacle
 	}
-	alarm := tx.WorkspaceAlarm(b, now).Message
+	var alarm string
+	if late := tx.WorkspaceAlarm(b, now); late.BackupLate {
+		alarm = late.Message
+	}
 	if failure := b.Status.GetBackupFailure(); alarm == "" && failure != nil && b.Changed {
 		alarm = "the backup of its newest release failed: " + failure.GetError()
 	}
@@ -258,6 +261,18 @@ func (tx *Tx) WorkspaceBackupProblem(b *WorkspaceBackup, now time.Time) string {
 		return fmt.Sprintf(`its newest backup lacks an image: see "waypoint job watch %s"`, b.Saved.GetJobId())
 	}
 	return alarm
+}
+
+// WorkspaceTestProblem says why the tests of a workspace's backups need attention, or returns "".
+func (tx *Tx) WorkspaceTestProblem(b *WorkspaceBackup, now time.Time) string {
+	alarm := tx.WorkspaceAlarm(b, now)
+	switch {
+	case !alarm.TestLate || !b.Covered || tx.BucketObstacle() != "" || len(tx.Machines()) == 0:
+		return ""
+	case alarm.BackupLate: // The alarm's message is about the backups.
+		return "the restore test has failed or is late"
+	}
+	return alarm.Message
 }
 
 // ManifestProblem says why the cluster's state does not reach its bucket, or returns "".

@@ -75,7 +75,7 @@ func describe(tx *state.Tx, b *state.WorkspaceBackup, now time.Time) *checkpoint
 		LeftOut:      slices.Compact(leftOut),
 		Inexact:      b.Restorable.GetInexact(),
 		TestObstacle: tx.DueTestObstacle(b, now),
-		Problem:      tx.WorkspaceBackupProblem(b, now),
+		Problem:      cmp.Or(tx.WorkspaceBackupProblem(b, now), tx.WorkspaceTestProblem(b, now)),
 		Host:         tx.WorkspaceHost(b.Draft.GetProject(), b.Draft.GetWorkspace()),
 	}
 }

@@ -51,14 +51,17 @@ func nextOfTests(tx *state.Tx, now time.Time) (commandpb.Kind, time.Duration) {
 
 // testDue returns when the next test of a workspace is due.
 func testDue(b *state.WorkspaceBackup) time.Time {
-	if failure := b.Status.GetTestFailure(); failure != nil {
-		return failure.GetAt().AsTime().Add(maxTestRetry)
-	}
 	since, passed := b.Status.GetSince().AsTime(), b.Status.GetTestedAt().AsTime()
+	regular := passed.Add(backup.TestEvery - testLead)
 	if passed.Before(since) {
-		return since.Add(firstTestAfter)
+		regular = since.Add(firstTestAfter)
 	}
-	return passed.Add(backup.TestEvery - testLead)
+	if b.Status.GetTestFailure() == nil {
+		return regular
+	}
+	// The pauses grow, because each test downloads the whole workspace, and some can never pass.
+	failedAt := b.Status.GetTestFailure().GetAt().AsTime()
+	return failedAt.Add(min(max(failedAt.Sub(regular), maxTestRetry), backup.TestEvery))
 }
 
 // endTest removes the fork of a test once its job has ended, whoever has begun it.

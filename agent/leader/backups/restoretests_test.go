@@ -6,8 +6,10 @@ import (
 	"time"
 
 	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"waypoint/api/apppb"
+	"waypoint/api/backuppb"
 	"waypoint/api/commandpb"
 	"waypoint/api/configpb"
 	"waypoint/api/deploymentpb"
@@ -16,6 +18,7 @@ import (
 	"waypoint/api/projectpb"
 	"waypoint/api/workspacepb"
 	"waypoint/errs"
+	"waypoint/fsm/state"
 	"waypoint/internal/ids"
 	"waypoint/rpc/rpctest"
 	"waypoint/test/must"
@@ -160,4 +163,15 @@ func TestRestoreTestLeavesOtherWorkspacesAlone(t *testing.T) {
 		must.NoError(s, submit(jobpb.NewRestoreTest("shop", saved)))
 		rpctest.WantError(s, submit(jobpb.NewRestoreTest("shop", saved)), errs.Conflict, "removed first")
 	})
+}
+
+func TestRestoreTestThatKeepsFailingBecomesWeekly(t *testing.T) {
+	b := &state.WorkspaceBackup{Status: &backuppb.Status{Since: timestamppb.Now()}}
+	for _, hours := range []float64{12, 12, 24, 48, 96, 168, 168} {
+		at := testDue(b)
+		b.Status.TestFailure = &backuppb.Failure{At: timestamppb.New(at)}
+		if pause := testDue(b).Sub(at); pause.Hours() != hours {
+			t.Errorf("the pause is %s, want %v hours", pause, hours)
+		}
+	}
 }

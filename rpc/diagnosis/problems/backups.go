@@ -51,6 +51,7 @@ func (s *scan) checkWorkspaceBackups() {
 		if !s.selects(ref) {
 			continue
 		}
+		s.checkWorkspaceTest(ref, s.State.WorkspaceTestProblem(b, s.Now))
 		key := keyOf(notifypb.TypeBackup, "workspace", ref.GetProject(), ref.GetWorkspace())
 		impact := newestBackupSentence(b.Restorable.GetTakenAt())
 		problem := s.State.WorkspaceBackupProblem(b, s.Now)
@@ -70,6 +71,27 @@ func (s *scan) checkWorkspaceBackups() {
 			Hold:    SlowGrace,
 		})
 	}
+}
+
+// checkWorkspaceTest uses a key of its own. The test of an app that cannot start offline never passes, and its alert
+// must not hide that the backups have stopped.
+func (s *scan) checkWorkspaceTest(ref *apppb.Ref, problem string) {
+	key := keyOf(notifypb.TypeBackup, "test", ref.GetProject(), ref.GetWorkspace())
+	if problem == "" {
+		s.ended(key, "The restore test of "+AppName(ref)+" no longer needs attention", "")
+		return
+	}
+	s.add(&Problem{
+		Key:     key,
+		Kind:    SiteBackupFailing,
+		Subject: inProject("project", ref),
+		Title:   "Backups of " + AppName(ref) + " are not proven",
+		Detail:  problem,
+		Impact:  "A restore might fail.",
+		Remedy:  commandLine("backup test", ref),
+		Cause:   s.causeAmong(manifestKey()),
+		Hold:    SlowGrace,
+	})
 }
 
 // checkOutsideBackups adds one problem for all data without a bucket, because one command mends it.
