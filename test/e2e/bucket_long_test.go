@@ -43,8 +43,8 @@ func TestPostgresMovesToTheClustersBucket(t *testing.T) {
 	admin.store.SetReachable(true)
 	admin.keyID = s3.SecondKeyID
 	admin.setsUp(0, "renew your copies", "s3://backups/cluster")
-	s.must("operator", "ca", "rotate")
-	s.must("operator", "keyring", "rotate")
+	s.must("operator", "ca", "rotate", "-auto-approve")
+	s.must("operator", "keyring", "rotate", "-data-dir="+c.Nodes[0].Data)
 
 	instances, err := c.Instances(t.Context())
 	must.NoError(t, err)
