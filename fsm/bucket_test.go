@@ -38,7 +38,9 @@ func TestTheClusterChoosesTheRepositoriesOfDatabases(t *testing.T) {
 		isIn("l", "")
 	}
 	plain.Database.Spec.Store = m.store.Read().Bucket().Repository(bucketpb.Databases, "blog", "default", "db-x")
-	m.ok(m.do(plain))
+	if result := m.do(plain); !result.GetUnchanged() {
+		t.Errorf("naming the repository of another project: %v", result)
+	}
 	isIn("d", "s3://acme/f2/databases/shop/default/db-d")
 
 	otherIdentity := bucketWithFolder("f2")
