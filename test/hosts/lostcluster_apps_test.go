@@ -27,8 +27,10 @@ func (g guestbookApp) Missing(ctx context.Context, client *http.Client, names []
 // giteaPackages is the site of deployGitea. A record is a package with a picture: a file, and then rows in SQLite.
 type giteaPackages struct{}
 
+const giteaAPI = "http://ann:example-password@gitea." + Domain + "/api/"
+
 func (giteaPackages) fileURL(name string) string {
-	return urlOf("gitea") + "api/packages/ann/generic/" + name + "/1/picture.png"
+	return giteaAPI + "packages/ann/generic/" + name + "/1/picture.png"
 }
 
 func (g giteaPackages) Write(ctx context.Context, client *http.Client, name string) error {
@@ -36,7 +38,6 @@ func (g giteaPackages) Write(ctx context.Context, client *http.Client, name stri
 	if err != nil {
 		return err
 	}
-	req.SetBasicAuth("ann", "example-password")
 	_, err = Send(client, req, http.StatusCreated)
 	return err
 }
@@ -45,7 +46,7 @@ func (g giteaPackages) Write(ctx context.Context, client *http.Client, name stri
 func (g giteaPackages) Missing(ctx context.Context, client *http.Client, names []string) ([]string, error) {
 	var listed []string
 	for number := 1; ; number++ {
-		text, err := get(ctx, client, fmt.Sprintf("%sapi/v1/packages/ann?limit=50&page=%d", urlOf("gitea"), number))
+		text, err := get(ctx, client, fmt.Sprintf("%sv1/packages/ann?limit=50&page=%d", giteaAPI, number))
 		if err != nil {
 			return nil, err
 		}

@@ -100,7 +100,7 @@ func (c *lostCluster) deploySites(l *Lab) {
 	blog.app = restoredWordPress{blog.app.(*wordpress)}
 	checkMembers := func(l *Lab) error { return l.wantOutput("primary", "database", "status", "-project=guestbook", "db") }
 	checkCommit := func(l *Lab) error {
-		_, err := l.Get(urlOf("gitea") + "api/v1/repos/ann/notes/git/commits/" + c.commit)
+		_, err := l.Get(giteaAPI + "v1/repos/ann/notes/git/commits/" + c.commit)
 		return err
 	}
 	c.sites = []*site{
