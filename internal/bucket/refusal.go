@@ -85,7 +85,7 @@ func (r *refusal) meaning() string {
 	key := DescribeKey(r.store)
 	switch {
 	case r.store.GetGateway():
-		return "the cluster's bucket does not work"
+		return "the store does not work" // Callers name the place.
 	case !r.isOfBlock && r.aboutRegion():
 		return fmt.Sprintf(`the bucket is not in region %s: use "waypoint backup setup" with -region=%s`,
 			r.store.GetRegion(), cmp.Or(printable(r.Region), "REGION"))
