@@ -63,6 +63,7 @@ func databaseApply(o *op, c *commandpb.DatabaseApply) (*commandpb.Result, error)
 	row.Spec = given.GetSpec()
 	row.Spec = withDefaultStore(o, row)
 	row.State = max(old.GetState(), given.GetState())
+	row.Confined = old.GetConfined() || o.hasLimitedToken()
 	if row.GetRename().GetPending() {
 		row.Rename.Pending = given.GetRename().GetPending()
 	}
@@ -127,6 +128,7 @@ func databaseCreate(o *op, c *commandpb.DatabaseApply) (*commandpb.Result, error
 		State:       databasepb.State_STATE_CREATING,
 		Sealed:      given.GetSealed(),
 		LockTokenId: lockToken.GetId(),
+		Confined:    o.hasLimitedToken() || restoresConfined(o, given),
 		Backups:     &databasepb.Backups{Status: &backuppb.Status{Since: o.now}},
 		CreatedAt:   o.now,
 	}
@@ -252,4 +254,17 @@ func databaseRelease(o *op, c *commandpb.DatabaseRelease) (*commandpb.Result, er
 		return unchanged(c.GetId()), nil
 	}
 	return done(c.GetId()), nil
+}
+
+// restoresConfined reports whether the calling job makes a database from the record of a confined one. The new database
+// has another name at first if it will replace one, and no origin if it was left out of the backups.
+func restoresConfined(o *op, db *databasepb.Database) bool {
+	origin := db.GetSpec().GetOrigin().GetStore()
+	for _, saved := range o.Checkpoint(o.caller.job.GetSpec().GetCheckpoint().GetId()).GetDatabases() {
+		isOrigin := origin != nil && origin.GetPath() == saved.GetRepository().GetStore().GetPath()
+		if saved.GetRecord().GetConfined() && (isOrigin || saved.GetName() == db.Name()) {
+			return true
+		}
+	}
+	return false
 }

@@ -9,9 +9,11 @@ import (
 	"pgregory.net/rapid"
 
 	"waypoint/api/authpb"
+	"waypoint/api/backuppb"
 	"waypoint/api/checkpointpb"
 	"waypoint/api/commandpb"
 	"waypoint/api/configpb"
+	"waypoint/api/databasepb"
 	"waypoint/api/deploymentpb"
 	"waypoint/api/jobpb"
 	"waypoint/api/projectpb"
@@ -202,4 +204,30 @@ func TestDeployingTheLastAppEndsARestore(t *testing.T) {
 	m.serveSchedules("d")
 	m.failJob("late")
 	m.wantRestorePhase(restored)
+}
+
+func TestALimitedTokensDatabaseStaysConfinedWhenAnAdminRestoresIt(t *testing.T) {
+	for token, want := range map[string]bool{"all": false, "project": true} {
+		m := newConfinedShop(t)
+		m.ok(m.as(token, applyDatabase("db", "db", creating)))
+		m.ok(m.do(applyDatabase("db", "db", databasepb.State_STATE_READY)))
+		store := &backuppb.Store{Bucket: "acme", Path: "db"}
+		saved := &checkpointpb.Database{Name: "db", Record: m.store.Read().Database("db"), Repository: &checkpointpb.Repository{Store: store}}
+		entry := m.store.Begin()
+		state.Put(entry.Command(), &checkpointpb.Checkpoint{
+			Id: "saved", Project: "shop", Workspace: "default", TakenAt: timestamppb.New(m.now), SavedAt: timestamppb.New(m.now),
+			Databases: []*checkpointpb.Database{saved},
+		})
+		entry.Commit(m.index, m.now)
+
+		spec := restoreInto("default")
+		spec.Checkpoint.Replace = true
+		spare := applyDatabase("spare", "db-r1", creating)
+		spare.Database.Spec.Origin = &databasepb.Origin{Store: store}
+		spare.Fence = fenceOf("j", 1)
+		m.ok(m.as(m.startAlone("j", spec), spare))
+		if got := m.store.Read().Database("spare").GetConfined(); got != want {
+			t.Errorf("the restored database of token %q is confined: %v", token, got)
+		}
+	}
 }

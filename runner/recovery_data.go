@@ -10,6 +10,7 @@ import (
 	"waypoint/api/deploymentpb"
 	"waypoint/api/jobpb"
 	"waypoint/api/projectpb"
+	"waypoint/internal/allowance"
 	"waypoint/internal/task"
 	"waypoint/runner/databases"
 )
@@ -29,9 +30,12 @@ type recoveryData struct {
 func newRecoveryData(s *recoveryStage) recoveryData {
 	d := recoveryData{recoveryStage: s, targets: map[string]*jobpb.Target{}}
 	c, restore := s.work.GetCheckpoint(), s.work.GetRestore()
-	job := databaseStage{s.operation}.job()
 	for _, db := range c.GetDatabases() {
 		if !slices.Contains(restore.GetLackingDatabases(), db.GetName()) {
+			job := databaseStage{s.operation}.job()
+			if db.GetRecord().GetConfined() {
+				job.Forbidden = allowance.Forbidden(s.attempt.registration.GetAllowances())
+			}
 			d.databases = append(d.databases, databases.Recovery{Job: job, Work: s.work, Saved: db, Images: s.images})
 		}
 	}

@@ -145,7 +145,8 @@ type Database struct {
 	LockTokenId   string                 `protobuf:"bytes,6,opt,name=lock_token_id,json=lockTokenId,proto3" json:"lock_token_id,omitempty"`
 	Backups       *Backups               `protobuf:"bytes,7,opt,name=backups,proto3" json:"backups,omitempty"`
 	CreatedAt     *timestamppb.Timestamp `protobuf:"bytes,8,opt,name=created_at,json=createdAt,proto3" json:"created_at,omitempty"`
-	Rename        *Rename                `protobuf:"bytes,230,opt,name=rename,proto3" json:"rename,omitempty"` // unset: it has always had its name
+	Rename        *Rename                `protobuf:"bytes,230,opt,name=rename,proto3" json:"rename,omitempty"`      // unset: it has always had its name
+	Confined      bool                   `protobuf:"varint,650,opt,name=confined,proto3" json:"confined,omitempty"` // a limited token has deployed it, so its restores are confined; since node version 6
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -241,6 +242,13 @@ func (x *Database) GetRename() *Rename {
 		return x.Rename
 	}
 	return nil
+}
+
+func (x *Database) GetConfined() bool {
+	if x != nil {
+		return x.Confined
+	}
+	return false
 }
 
 // Rename records that a database has got another name, because it has replaced one or was replaced.
@@ -2180,7 +2188,7 @@ var File_api_databasepb_database_proto protoreflect.FileDescriptor
 
 const file_api_databasepb_database_proto_rawDesc = "" +
 	"\n" +
-	"\x1dapi/databasepb/database.proto\x12\x11waypoint.database\x1a\x13api/apppb/app.proto\x1a\x19api/backuppb/backup.proto\x1a!api/deploymentpb/deployment.proto\x1a\x19api/policypb/policy.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xfd\x02\n" +
+	"\x1dapi/databasepb/database.proto\x12\x11waypoint.database\x1a\x13api/apppb/app.proto\x1a\x19api/backuppb/backup.proto\x1a!api/deploymentpb/deployment.proto\x1a\x19api/policypb/policy.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x9a\x03\n" +
 	"\bDatabase\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12#\n" +
 	"\x03app\x18\x02 \x01(\v2\x11.waypoint.app.RefR\x03app\x12+\n" +
@@ -2191,7 +2199,8 @@ const file_api_databasepb_database_proto_rawDesc = "" +
 	"\abackups\x18\a \x01(\v2\x1a.waypoint.database.BackupsR\abackups\x129\n" +
 	"\n" +
 	"created_at\x18\b \x01(\v2\x1a.google.protobuf.TimestampR\tcreatedAt\x122\n" +
-	"\x06rename\x18\xe6\x01 \x01(\v2\x19.waypoint.database.RenameR\x06rename\"\x85\x01\n" +
+	"\x06rename\x18\xe6\x01 \x01(\v2\x19.waypoint.database.RenameR\x06rename\x12\x1b\n" +
+	"\bconfined\x18\x8a\x05 \x01(\bR\bconfined\"\x85\x01\n" +
 	"\x06Rename\x12\x1d\n" +
 	"\n" +
 	"first_name\x18\x01 \x01(\tR\tfirstName\x12#\n" +
