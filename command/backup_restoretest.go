@@ -1,9 +1,11 @@
 package command
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"slices"
 	"time"
 
@@ -24,24 +26,56 @@ func backupTestCommand() *cli.Command {
 	f := cli.NewFlags()
 	opts := &jobFlags{scope: backupScopeFlags(f), log: cli.LogFlags(f, "error"), conn: cli.CallFlags(f)}
 	opts.remote = true
+	var off, on bool
+	f.Bool(&off, "off", "turn off the weekly test of one workspace, and its alerts")
+	f.Bool(&on, "on", "turn that test on again")
 	return &cli.Command{
 		Synopsis: "Test that whole workspaces come back from the cluster's bucket",
 		Help: `A test restores the newest backup into a fork, waits until its apps pass their health checks, and removes it.
 These apps have no visitors and reach nothing outside. The cluster tests each workspace by itself every week.
 
 Without -project, the command tests the project in this directory, or else all projects. The exit code is 0 only if all
-tests have run and passed.`,
+tests have run and passed.
+
+With -off or -on, no test runs, and the workspace is "default" unless you name another.`,
 		Examples: `waypoint backup test
-			waypoint backup test -project=shop -workspace=staging`,
+			waypoint backup test -project=shop -workspace=staging
+			waypoint backup test -project=shop -off`,
 		Flags:   f,
 		Signals: true,
 		Run: func(ctx context.Context, env *cli.Env, args []string) error {
+			if off && on {
+				return cli.Usagef("give either -off or -on")
+			}
 			list := &listFlags{scope: opts.scope, conn: opts.conn}
 			return list.filtered(ctx, env, args, func(ctx context.Context, cc cli.Conn, ref *apppb.Ref) error {
+				if off || on {
+					return setWeeklyTest(ctx, env, cc, opts.conn, ref, off)
+				}
 				return testWorkspaces(ctx, env, cc, opts, ref)
 			})
 		},
 	}
+}
+
+func setWeeklyTest(ctx context.Context, env *cli.Env, cc cli.Conn, conn *cli.Connection, ref *apppb.Ref, off bool) error {
+	if ref.GetProject() == "" {
+		return cli.Usagef("-off and -on need a project: add -project=NAME")
+	}
+	workspace := cmp.Or(ref.GetWorkspace(), "default")
+	setting := "on"
+	if off {
+		setting = "off"
+	}
+	request := &checkpointpb.SetTestRequest{Project: ref.GetProject(), Workspace: workspace, Off: off}
+	reply, err := checkpointpb.NewBackupServiceClient(cc).SetTest(ctx, request)
+	if err != nil {
+		return fmt.Errorf("turn the weekly test %s: %w", setting, err)
+	}
+	return conn.Show(env, reply, func(w io.Writer) error {
+		_, err := fmt.Fprintf(w, "The weekly test of %s is %s.\n", inWorkspace(ref.GetProject(), workspace), setting)
+		return err
+	})
 }
 
 // testWorkspaces tests the selected workspaces one after another. One that fails does not keep back the others.

@@ -36,3 +36,17 @@ The cluster's state was saved in s3://acme 1m ago.
 	answer()
 	w.Fails(cli.ExitFailure, "no such workspace", "backup", "status", "-workspace=typo")
 }
+
+func TestBackupTestTurnsOneWeeklyTestOffAndOn(t *testing.T) {
+	const method = "waypoint.checkpoint.BackupService/SetTest"
+	w := newTestEnv(t)
+	w.Cluster.Answer(method, &checkpointpb.SetTestResponse{})
+	for _, setting := range []string{"off", "on"} {
+		w.Prints("\nThe weekly test of shop is "+setting+".\n", "backup", "test", "-project=shop", "-"+setting)
+		got := w.Cluster.Request(method).(*checkpointpb.SetTestRequest)
+		if got.GetOff() != (setting == "off") || got.GetWorkspace() != "default" {
+			t.Errorf("-%s sends %v", setting, got)
+		}
+	}
+	w.Fails(cli.ExitUsage, "either -off or -on", "backup", "test", "-off", "-on")
+}

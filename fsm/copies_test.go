@@ -423,6 +423,7 @@ func (d drawer) copies() proto.Message {
 			&commandpb.CheckpointSaveVolume{Fence: fence, Volume: &checkpointpb.Volume{Name: id}},
 			&commandpb.CheckpointFinish{Request: &checkpointpb.FinishRequest{Fence: fence}},
 			&commandpb.CheckpointsForget{Ids: []string{d.id("c")}},
+			&commandpb.RestoreTestSet{Project: "shop", Workspace: "default", Off: true},
 			&commandpb.VolumesLeaveOut{Request: &checkpointpb.LeaveOutRequest{Fence: fence, Volumes: []string{id}}})
 	case "placed":
 		return &commandpb.CopiesPlaced{Request: &copiespb.PlacedRequest{Fence: fence, Id: id, Generation: v.GetGeneration(), Node: "node"}}

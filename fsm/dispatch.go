@@ -199,6 +199,7 @@ func addCopiesKinds(k kinds) {
 	add(k, nodeVersion6, checkpointFinish, aboutCallingJob)
 	add(k, nodeVersion6, checkpointsForget, aboutCluster)
 	add(k, nodeVersion6, volumesLeaveOut, aboutCallingJob)
+	add(k, nodeVersion6, restoreTestSet, aboutRestoreTestSet)
 }
 
 // add registers the functions for the kind of command whose message is of type M.

@@ -12,10 +12,12 @@ import (
 	"waypoint/api/authpb"
 	"waypoint/api/backuppb"
 	"waypoint/api/checkpointpb"
+	"waypoint/api/commandpb"
 	"waypoint/api/jobpb"
 	"waypoint/api/projectpb"
 	"waypoint/errs"
 	"waypoint/fsm/state"
+	"waypoint/internal/access"
 )
 
 // This file admits the tests that restore whole workspaces, and records their results.
@@ -80,7 +82,8 @@ func recordRestoreTest(o *op, job *jobpb.Job) {
 	if !slices.Contains(o.OwnCheckpoints(project, workspace), c) {
 		return
 	}
-	result := &projectpb.RestoreTest{Workspace: workspace, PassedAt: o.RestoreTest(project, workspace).GetPassedAt()}
+	old := o.RestoreTest(project, workspace)
+	result := &projectpb.RestoreTest{Workspace: workspace, PassedAt: old.GetPassedAt(), Off: old.GetOff()}
 	isRestored := o.WorkspaceRestore(project, spec.GetWorkspace()).GetPhase() == projectpb.Restore_PHASE_DONE
 	if job.GetState() == jobpb.State_STATE_SUCCEEDED && isRestored {
 		result.PassedAt = o.now
@@ -90,7 +93,33 @@ func recordRestoreTest(o *op, job *jobpb.Job) {
 		text := fmt.Sprintf(`%.200s (see "waypoint job watch %s")`, why, job.GetId())
 		result.Failure = &backuppb.Failure{At: o.now, Error: text}
 	}
-	dropRestoreTest(o, project, workspace)
+	putRestoreTest(o, project, result)
+}
+
+func aboutRestoreTestSet(_ *op, c *commandpb.RestoreTestSet) ([]subject, error) {
+	return changes(access.Object{Project: c.GetProject(), Workspace: c.GetWorkspace()}), nil
+}
+
+// restoreTestSet turns the weekly test of a workspace off or on. It forgets the last failure, which would put off the
+// next test.
+func restoreTestSet(o *op, c *commandpb.RestoreTestSet) (*commandpb.Result, error) {
+	project, workspace := c.GetProject(), c.GetWorkspace()
+	if o.Project(project) == nil || o.WorkspaceContents(project, workspace).IsEmpty() {
+		return nil, errs.New(errs.NotFound, `project %s has no workspace %s: see "waypoint workspace list"`, project, workspace)
+	}
+	if o.IsDisposable(project, workspace) {
+		return nil, errs.New(errs.Invalid, "workspace %s is a fork or a preview, and has no backups to test", workspace)
+	}
+	old := o.RestoreTest(project, workspace)
+	if old.GetOff() == c.GetOff() {
+		return unchanged(), nil
+	}
+	putRestoreTest(o, project, &projectpb.RestoreTest{Workspace: workspace, PassedAt: old.GetPassedAt(), Off: c.GetOff()})
+	return done(), nil
+}
+
+func putRestoreTest(o *op, project string, result *projectpb.RestoreTest) {
+	dropRestoreTest(o, project, result.GetWorkspace())
 	row := proto.CloneOf(o.Project(project))
 	row.RestoreTests = append(row.RestoreTests, result)
 	state.Put(o.WriteTx, row)

@@ -18,6 +18,9 @@ func (x *WorkspaceStatus) Notes() (notes []string) {
 	if len(x.GetInexact()) > 0 {
 		notes = append(notes, "Not of one instant: "+strings.Join(x.GetInexact(), "; ")+".")
 	}
+	if x.GetTestOff() {
+		notes = append(notes, "The weekly test is off.")
+	}
 	if x.GetTestObstacle() != "" {
 		notes = append(notes, "No test can begin: "+x.GetTestObstacle()+".")
 	}

@@ -382,7 +382,9 @@ type WorkspaceStatus struct {
 	// host is where the workspace's backup must run. It is empty if any runner will do.
 	Host string `protobuf:"bytes,10,opt,name=host,proto3" json:"host,omitempty"`
 	// test_obstacle says why a restore test that is due cannot run.
-	TestObstacle  string `protobuf:"bytes,650,opt,name=test_obstacle,json=testObstacle,proto3" json:"test_obstacle,omitempty"`
+	TestObstacle string `protobuf:"bytes,650,opt,name=test_obstacle,json=testObstacle,proto3" json:"test_obstacle,omitempty"`
+	// test_off is true if the weekly test of the whole workspace is turned off.
+	TestOff       bool `protobuf:"varint,651,opt,name=test_off,json=testOff,proto3" json:"test_off,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -494,6 +496,110 @@ func (x *WorkspaceStatus) GetTestObstacle() string {
 	return ""
 }
 
+func (x *WorkspaceStatus) GetTestOff() bool {
+	if x != nil {
+		return x.TestOff
+	}
+	return false
+}
+
+type SetTestRequest struct {
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Project string                 `protobuf:"bytes,1,opt,name=project,proto3" json:"project,omitempty"`
+	// An empty workspace means "default".
+	Workspace     string `protobuf:"bytes,2,opt,name=workspace,proto3" json:"workspace,omitempty"`
+	Off           bool   `protobuf:"varint,3,opt,name=off,proto3" json:"off,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SetTestRequest) Reset() {
+	*x = SetTestRequest{}
+	mi := &file_api_checkpointpb_backup_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SetTestRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SetTestRequest) ProtoMessage() {}
+
+func (x *SetTestRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_api_checkpointpb_backup_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SetTestRequest.ProtoReflect.Descriptor instead.
+func (*SetTestRequest) Descriptor() ([]byte, []int) {
+	return file_api_checkpointpb_backup_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *SetTestRequest) GetProject() string {
+	if x != nil {
+		return x.Project
+	}
+	return ""
+}
+
+func (x *SetTestRequest) GetWorkspace() string {
+	if x != nil {
+		return x.Workspace
+	}
+	return ""
+}
+
+func (x *SetTestRequest) GetOff() bool {
+	if x != nil {
+		return x.Off
+	}
+	return false
+}
+
+type SetTestResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SetTestResponse) Reset() {
+	*x = SetTestResponse{}
+	mi := &file_api_checkpointpb_backup_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SetTestResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SetTestResponse) ProtoMessage() {}
+
+func (x *SetTestResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_api_checkpointpb_backup_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SetTestResponse.ProtoReflect.Descriptor instead.
+func (*SetTestResponse) Descriptor() ([]byte, []int) {
+	return file_api_checkpointpb_backup_proto_rawDescGZIP(), []int{8}
+}
+
 type ForgetRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Ids           []string               `protobuf:"bytes,1,rep,name=ids,proto3" json:"ids,omitempty"`
@@ -503,7 +609,7 @@ type ForgetRequest struct {
 
 func (x *ForgetRequest) Reset() {
 	*x = ForgetRequest{}
-	mi := &file_api_checkpointpb_backup_proto_msgTypes[7]
+	mi := &file_api_checkpointpb_backup_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -515,7 +621,7 @@ func (x *ForgetRequest) String() string {
 func (*ForgetRequest) ProtoMessage() {}
 
 func (x *ForgetRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_checkpointpb_backup_proto_msgTypes[7]
+	mi := &file_api_checkpointpb_backup_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -528,7 +634,7 @@ func (x *ForgetRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForgetRequest.ProtoReflect.Descriptor instead.
 func (*ForgetRequest) Descriptor() ([]byte, []int) {
-	return file_api_checkpointpb_backup_proto_rawDescGZIP(), []int{7}
+	return file_api_checkpointpb_backup_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *ForgetRequest) GetIds() []string {
@@ -548,7 +654,7 @@ type ForgetResponse struct {
 
 func (x *ForgetResponse) Reset() {
 	*x = ForgetResponse{}
-	mi := &file_api_checkpointpb_backup_proto_msgTypes[8]
+	mi := &file_api_checkpointpb_backup_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -560,7 +666,7 @@ func (x *ForgetResponse) String() string {
 func (*ForgetResponse) ProtoMessage() {}
 
 func (x *ForgetResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_checkpointpb_backup_proto_msgTypes[8]
+	mi := &file_api_checkpointpb_backup_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -573,7 +679,7 @@ func (x *ForgetResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForgetResponse.ProtoReflect.Descriptor instead.
 func (*ForgetResponse) Descriptor() ([]byte, []int) {
-	return file_api_checkpointpb_backup_proto_rawDescGZIP(), []int{8}
+	return file_api_checkpointpb_backup_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *ForgetResponse) GetUnused() []string {
@@ -614,7 +720,7 @@ const file_api_checkpointpb_backup_proto_rawDesc = "" +
 	"\aproblem\x18\x04 \x01(\tR\aproblem\x12D\n" +
 	"\n" +
 	"workspaces\x18\x05 \x03(\v2$.waypoint.checkpoint.WorkspaceStatusR\n" +
-	"workspaces\"\x83\x03\n" +
+	"workspaces\"\x9f\x03\n" +
 	"\x0fWorkspaceStatus\x12\x18\n" +
 	"\aproject\x18\x01 \x01(\tR\aproject\x12\x1c\n" +
 	"\tworkspace\x18\x02 \x01(\tR\tworkspace\x12\x18\n" +
@@ -627,18 +733,26 @@ const file_api_checkpointpb_backup_proto_rawDesc = "" +
 	"\aproblem\x18\t \x01(\tR\aproblem\x12\x12\n" +
 	"\x04host\x18\n" +
 	" \x01(\tR\x04host\x12$\n" +
-	"\rtest_obstacle\x18\x8a\x05 \x01(\tR\ftestObstacle\"(\n" +
+	"\rtest_obstacle\x18\x8a\x05 \x01(\tR\ftestObstacle\x12\x1a\n" +
+	"\btest_off\x18\x8b\x05 \x01(\bR\atestOff\"Z\n" +
+	"\x0eSetTestRequest\x12\x18\n" +
+	"\aproject\x18\x01 \x01(\tR\aproject\x12\x1c\n" +
+	"\tworkspace\x18\x02 \x01(\tR\tworkspace\x12\x10\n" +
+	"\x03off\x18\x03 \x01(\bR\x03off\"\x11\n" +
+	"\x0fSetTestResponse\"(\n" +
 	"\rForgetRequest\x12\x17\n" +
 	"\x03ids\x18\x01 \x03(\tB\x05\x80\xe1\x18\x80\bR\x03ids\"(\n" +
 	"\x0eForgetResponse\x12\x16\n" +
-	"\x06unused\x18\x01 \x03(\tR\x06unused2\x97\x03\n" +
+	"\x06unused\x18\x01 \x03(\tR\x06unused2\xfa\x03\n" +
 	"\rBackupService\x12`\n" +
 	"\x06Status\x12\".waypoint.checkpoint.StatusRequest\x1a#.waypoint.checkpoint.StatusResponse\"\r\xea\xe0\x18\t\n" +
 	"\x01\x02\x10\x02\x18\x01(\x01\x12^\n" +
 	"\x06Finish\x12\".waypoint.checkpoint.FinishRequest\x1a#.waypoint.checkpoint.FinishResponse\"\v\xea\xe0\x18\a\n" +
 	"\x01\x06\x10\x02(\x04\x12d\n" +
 	"\bLeaveOut\x12$.waypoint.checkpoint.LeaveOutRequest\x1a%.waypoint.checkpoint.LeaveOutResponse\"\v\xea\xe0\x18\a\n" +
-	"\x01\x06\x10\x02(\x04\x12^\n" +
+	"\x01\x06\x10\x02(\x04\x12a\n" +
+	"\aSetTest\x12#.waypoint.checkpoint.SetTestRequest\x1a$.waypoint.checkpoint.SetTestResponse\"\v\xea\xe0\x18\a\n" +
+	"\x01\x02\x10\x02(\x04\x12^\n" +
 	"\x06Forget\x12\".waypoint.checkpoint.ForgetRequest\x1a#.waypoint.checkpoint.ForgetResponse\"\v\xea\xe0\x18\a\n" +
 	"\x01\x02\x10\x02(\x05B \xf0\xe0\x18\x80\x02Z\x19waypoint/api/checkpointpbb\x06proto3"
 
@@ -654,7 +768,7 @@ func file_api_checkpointpb_backup_proto_rawDescGZIP() []byte {
 	return file_api_checkpointpb_backup_proto_rawDescData
 }
 
-var file_api_checkpointpb_backup_proto_msgTypes = make([]protoimpl.MessageInfo, 10)
+var file_api_checkpointpb_backup_proto_msgTypes = make([]protoimpl.MessageInfo, 12)
 var file_api_checkpointpb_backup_proto_goTypes = []any{
 	(*FinishRequest)(nil),         // 0: waypoint.checkpoint.FinishRequest
 	(*FinishResponse)(nil),        // 1: waypoint.checkpoint.FinishResponse
@@ -663,35 +777,39 @@ var file_api_checkpointpb_backup_proto_goTypes = []any{
 	(*StatusRequest)(nil),         // 4: waypoint.checkpoint.StatusRequest
 	(*StatusResponse)(nil),        // 5: waypoint.checkpoint.StatusResponse
 	(*WorkspaceStatus)(nil),       // 6: waypoint.checkpoint.WorkspaceStatus
-	(*ForgetRequest)(nil),         // 7: waypoint.checkpoint.ForgetRequest
-	(*ForgetResponse)(nil),        // 8: waypoint.checkpoint.ForgetResponse
-	nil,                           // 9: waypoint.checkpoint.FinishRequest.DatabaseBytesEntry
-	(*deploymentpb.Fence)(nil),    // 10: waypoint.deployment.Fence
-	(*Image)(nil),                 // 11: waypoint.checkpoint.Image
-	(*timestamppb.Timestamp)(nil), // 12: google.protobuf.Timestamp
-	(*backuppb.Failure)(nil),      // 13: waypoint.backup.Failure
-	(*backuppb.Status)(nil),       // 14: waypoint.backup.Status
+	(*SetTestRequest)(nil),        // 7: waypoint.checkpoint.SetTestRequest
+	(*SetTestResponse)(nil),       // 8: waypoint.checkpoint.SetTestResponse
+	(*ForgetRequest)(nil),         // 9: waypoint.checkpoint.ForgetRequest
+	(*ForgetResponse)(nil),        // 10: waypoint.checkpoint.ForgetResponse
+	nil,                           // 11: waypoint.checkpoint.FinishRequest.DatabaseBytesEntry
+	(*deploymentpb.Fence)(nil),    // 12: waypoint.deployment.Fence
+	(*Image)(nil),                 // 13: waypoint.checkpoint.Image
+	(*timestamppb.Timestamp)(nil), // 14: google.protobuf.Timestamp
+	(*backuppb.Failure)(nil),      // 15: waypoint.backup.Failure
+	(*backuppb.Status)(nil),       // 16: waypoint.backup.Status
 }
 var file_api_checkpointpb_backup_proto_depIdxs = []int32{
-	10, // 0: waypoint.checkpoint.FinishRequest.fence:type_name -> waypoint.deployment.Fence
-	11, // 1: waypoint.checkpoint.FinishRequest.images:type_name -> waypoint.checkpoint.Image
-	9,  // 2: waypoint.checkpoint.FinishRequest.database_bytes:type_name -> waypoint.checkpoint.FinishRequest.DatabaseBytesEntry
-	10, // 3: waypoint.checkpoint.LeaveOutRequest.fence:type_name -> waypoint.deployment.Fence
-	12, // 4: waypoint.checkpoint.StatusResponse.manifest_at:type_name -> google.protobuf.Timestamp
-	13, // 5: waypoint.checkpoint.StatusResponse.manifest_failure:type_name -> waypoint.backup.Failure
+	12, // 0: waypoint.checkpoint.FinishRequest.fence:type_name -> waypoint.deployment.Fence
+	13, // 1: waypoint.checkpoint.FinishRequest.images:type_name -> waypoint.checkpoint.Image
+	11, // 2: waypoint.checkpoint.FinishRequest.database_bytes:type_name -> waypoint.checkpoint.FinishRequest.DatabaseBytesEntry
+	12, // 3: waypoint.checkpoint.LeaveOutRequest.fence:type_name -> waypoint.deployment.Fence
+	14, // 4: waypoint.checkpoint.StatusResponse.manifest_at:type_name -> google.protobuf.Timestamp
+	15, // 5: waypoint.checkpoint.StatusResponse.manifest_failure:type_name -> waypoint.backup.Failure
 	6,  // 6: waypoint.checkpoint.StatusResponse.workspaces:type_name -> waypoint.checkpoint.WorkspaceStatus
-	12, // 7: waypoint.checkpoint.WorkspaceStatus.restorable_to:type_name -> google.protobuf.Timestamp
-	14, // 8: waypoint.checkpoint.WorkspaceStatus.status:type_name -> waypoint.backup.Status
+	14, // 7: waypoint.checkpoint.WorkspaceStatus.restorable_to:type_name -> google.protobuf.Timestamp
+	16, // 8: waypoint.checkpoint.WorkspaceStatus.status:type_name -> waypoint.backup.Status
 	4,  // 9: waypoint.checkpoint.BackupService.Status:input_type -> waypoint.checkpoint.StatusRequest
 	0,  // 10: waypoint.checkpoint.BackupService.Finish:input_type -> waypoint.checkpoint.FinishRequest
 	2,  // 11: waypoint.checkpoint.BackupService.LeaveOut:input_type -> waypoint.checkpoint.LeaveOutRequest
-	7,  // 12: waypoint.checkpoint.BackupService.Forget:input_type -> waypoint.checkpoint.ForgetRequest
-	5,  // 13: waypoint.checkpoint.BackupService.Status:output_type -> waypoint.checkpoint.StatusResponse
-	1,  // 14: waypoint.checkpoint.BackupService.Finish:output_type -> waypoint.checkpoint.FinishResponse
-	3,  // 15: waypoint.checkpoint.BackupService.LeaveOut:output_type -> waypoint.checkpoint.LeaveOutResponse
-	8,  // 16: waypoint.checkpoint.BackupService.Forget:output_type -> waypoint.checkpoint.ForgetResponse
-	13, // [13:17] is the sub-list for method output_type
-	9,  // [9:13] is the sub-list for method input_type
+	7,  // 12: waypoint.checkpoint.BackupService.SetTest:input_type -> waypoint.checkpoint.SetTestRequest
+	9,  // 13: waypoint.checkpoint.BackupService.Forget:input_type -> waypoint.checkpoint.ForgetRequest
+	5,  // 14: waypoint.checkpoint.BackupService.Status:output_type -> waypoint.checkpoint.StatusResponse
+	1,  // 15: waypoint.checkpoint.BackupService.Finish:output_type -> waypoint.checkpoint.FinishResponse
+	3,  // 16: waypoint.checkpoint.BackupService.LeaveOut:output_type -> waypoint.checkpoint.LeaveOutResponse
+	8,  // 17: waypoint.checkpoint.BackupService.SetTest:output_type -> waypoint.checkpoint.SetTestResponse
+	10, // 18: waypoint.checkpoint.BackupService.Forget:output_type -> waypoint.checkpoint.ForgetResponse
+	14, // [14:19] is the sub-list for method output_type
+	9,  // [9:14] is the sub-list for method input_type
 	9,  // [9:9] is the sub-list for extension type_name
 	9,  // [9:9] is the sub-list for extension extendee
 	0,  // [0:9] is the sub-list for field type_name
@@ -709,7 +827,7 @@ func file_api_checkpointpb_backup_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_checkpointpb_backup_proto_rawDesc), len(file_api_checkpointpb_backup_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   10,
+			NumMessages:   12,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

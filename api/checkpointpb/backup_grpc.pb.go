@@ -22,6 +22,7 @@ const (
 	BackupService_Status_FullMethodName   = "/waypoint.checkpoint.BackupService/Status"
 	BackupService_Finish_FullMethodName   = "/waypoint.checkpoint.BackupService/Finish"
 	BackupService_LeaveOut_FullMethodName = "/waypoint.checkpoint.BackupService/LeaveOut"
+	BackupService_SetTest_FullMethodName  = "/waypoint.checkpoint.BackupService/SetTest"
 	BackupService_Forget_FullMethodName   = "/waypoint.checkpoint.BackupService/Forget"
 )
 
@@ -36,6 +37,8 @@ type BackupServiceClient interface {
 	Finish(ctx context.Context, in *FinishRequest, opts ...grpc.CallOption) (*FinishResponse, error)
 	// LeaveOut is for jobs that deploy.
 	LeaveOut(ctx context.Context, in *LeaveOutRequest, opts ...grpc.CallOption) (*LeaveOutResponse, error)
+	// SetTest turns the weekly test of a whole workspace off or on.
+	SetTest(ctx context.Context, in *SetTestRequest, opts ...grpc.CallOption) (*SetTestResponse, error)
 	// Forget deletes the records of saved checkpoints.
 	Forget(ctx context.Context, in *ForgetRequest, opts ...grpc.CallOption) (*ForgetResponse, error)
 }
@@ -78,6 +81,16 @@ func (c *backupServiceClient) LeaveOut(ctx context.Context, in *LeaveOutRequest,
 	return out, nil
 }
 
+func (c *backupServiceClient) SetTest(ctx context.Context, in *SetTestRequest, opts ...grpc.CallOption) (*SetTestResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(SetTestResponse)
+	err := c.cc.Invoke(ctx, BackupService_SetTest_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *backupServiceClient) Forget(ctx context.Context, in *ForgetRequest, opts ...grpc.CallOption) (*ForgetResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(ForgetResponse)
@@ -99,6 +112,8 @@ type BackupServiceServer interface {
 	Finish(context.Context, *FinishRequest) (*FinishResponse, error)
 	// LeaveOut is for jobs that deploy.
 	LeaveOut(context.Context, *LeaveOutRequest) (*LeaveOutResponse, error)
+	// SetTest turns the weekly test of a whole workspace off or on.
+	SetTest(context.Context, *SetTestRequest) (*SetTestResponse, error)
 	// Forget deletes the records of saved checkpoints.
 	Forget(context.Context, *ForgetRequest) (*ForgetResponse, error)
 	mustEmbedUnimplementedBackupServiceServer()
@@ -119,6 +134,9 @@ func (UnimplementedBackupServiceServer) Finish(context.Context, *FinishRequest) 
 }
 func (UnimplementedBackupServiceServer) LeaveOut(context.Context, *LeaveOutRequest) (*LeaveOutResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method LeaveOut not implemented")
+}
+func (UnimplementedBackupServiceServer) SetTest(context.Context, *SetTestRequest) (*SetTestResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method SetTest not implemented")
 }
 func (UnimplementedBackupServiceServer) Forget(context.Context, *ForgetRequest) (*ForgetResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Forget not implemented")
@@ -198,6 +216,24 @@ func _BackupService_LeaveOut_Handler(srv interface{}, ctx context.Context, dec f
 	return interceptor(ctx, in, info, handler)
 }
 
+func _BackupService_SetTest_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(SetTestRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(BackupServiceServer).SetTest(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: BackupService_SetTest_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(BackupServiceServer).SetTest(ctx, req.(*SetTestRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _BackupService_Forget_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(ForgetRequest)
 	if err := dec(in); err != nil {
@@ -234,6 +270,10 @@ var BackupService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "LeaveOut",
 			Handler:    _BackupService_LeaveOut_Handler,
+		},
+		{
+			MethodName: "SetTest",
+			Handler:    _BackupService_SetTest_Handler,
 		},
 		{
 			MethodName: "Forget",

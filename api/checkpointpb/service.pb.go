@@ -67,50 +67,6 @@ func (x *TakeRequest) GetFence() *deploymentpb.Fence {
 	return nil
 }
 
-type GetRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *GetRequest) Reset() {
-	*x = GetRequest{}
-	mi := &file_api_checkpointpb_service_proto_msgTypes[1]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *GetRequest) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*GetRequest) ProtoMessage() {}
-
-func (x *GetRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_checkpointpb_service_proto_msgTypes[1]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use GetRequest.ProtoReflect.Descriptor instead.
-func (*GetRequest) Descriptor() ([]byte, []int) {
-	return file_api_checkpointpb_service_proto_rawDescGZIP(), []int{1}
-}
-
-func (x *GetRequest) GetId() string {
-	if x != nil {
-		return x.Id
-	}
-	return ""
-}
-
 // CheckpointResponse has a checkpoint without its secrets.
 type CheckpointResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -121,7 +77,7 @@ type CheckpointResponse struct {
 
 func (x *CheckpointResponse) Reset() {
 	*x = CheckpointResponse{}
-	mi := &file_api_checkpointpb_service_proto_msgTypes[2]
+	mi := &file_api_checkpointpb_service_proto_msgTypes[1]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -133,7 +89,7 @@ func (x *CheckpointResponse) String() string {
 func (*CheckpointResponse) ProtoMessage() {}
 
 func (x *CheckpointResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_checkpointpb_service_proto_msgTypes[2]
+	mi := &file_api_checkpointpb_service_proto_msgTypes[1]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -146,7 +102,7 @@ func (x *CheckpointResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckpointResponse.ProtoReflect.Descriptor instead.
 func (*CheckpointResponse) Descriptor() ([]byte, []int) {
-	return file_api_checkpointpb_service_proto_rawDescGZIP(), []int{2}
+	return file_api_checkpointpb_service_proto_rawDescGZIP(), []int{1}
 }
 
 func (x *CheckpointResponse) GetCheckpoint() *Checkpoint {
@@ -162,20 +118,14 @@ const file_api_checkpointpb_service_proto_rawDesc = "" +
 	"\n" +
 	"\x1eapi/checkpointpb/service.proto\x12\x13waypoint.checkpoint\x1a!api/checkpointpb/checkpoint.proto\x1a!api/deploymentpb/deployment.proto\x1a\x19api/policypb/policy.proto\"?\n" +
 	"\vTakeRequest\x120\n" +
-	"\x05fence\x18\x01 \x01(\v2\x1a.waypoint.deployment.FenceR\x05fence\"\x1c\n" +
-	"\n" +
-	"GetRequest\x12\x0e\n" +
-	"\x02id\x18\x01 \x01(\tR\x02id\"U\n" +
+	"\x05fence\x18\x01 \x01(\v2\x1a.waypoint.deployment.FenceR\x05fence\"U\n" +
 	"\x12CheckpointResponse\x12?\n" +
 	"\n" +
 	"checkpoint\x18\x01 \x01(\v2\x1f.waypoint.checkpoint.CheckpointR\n" +
-	"checkpoint2\xd4\x01\n" +
+	"checkpoint2s\n" +
 	"\x11CheckpointService\x12^\n" +
 	"\x04Take\x12 .waypoint.checkpoint.TakeRequest\x1a'.waypoint.checkpoint.CheckpointResponse\"\v\xea\xe0\x18\a\n" +
-	"\x01\x06\x10\x02(\x04\x12_\n" +
-	"\x03Get\x12\x1f.waypoint.checkpoint.GetRequest\x1a'.waypoint.checkpoint.CheckpointResponse\"\x0e\xea\xe0\x18\n" +
-	"\n" +
-	"\x02\x02\x06\x10\x02\x18\x01(\x01B \xf0\xe0\x18\x80\x02Z\x19waypoint/api/checkpointpbb\x06proto3"
+	"\x01\x06\x10\x02(\x04B \xf0\xe0\x18\x80\x02Z\x19waypoint/api/checkpointpbb\x06proto3"
 
 var (
 	file_api_checkpointpb_service_proto_rawDescOnce sync.Once
@@ -189,23 +139,20 @@ func file_api_checkpointpb_service_proto_rawDescGZIP() []byte {
 	return file_api_checkpointpb_service_proto_rawDescData
 }
 
-var file_api_checkpointpb_service_proto_msgTypes = make([]protoimpl.MessageInfo, 3)
+var file_api_checkpointpb_service_proto_msgTypes = make([]protoimpl.MessageInfo, 2)
 var file_api_checkpointpb_service_proto_goTypes = []any{
 	(*TakeRequest)(nil),        // 0: waypoint.checkpoint.TakeRequest
-	(*GetRequest)(nil),         // 1: waypoint.checkpoint.GetRequest
-	(*CheckpointResponse)(nil), // 2: waypoint.checkpoint.CheckpointResponse
-	(*deploymentpb.Fence)(nil), // 3: waypoint.deployment.Fence
-	(*Checkpoint)(nil),         // 4: waypoint.checkpoint.Checkpoint
+	(*CheckpointResponse)(nil), // 1: waypoint.checkpoint.CheckpointResponse
+	(*deploymentpb.Fence)(nil), // 2: waypoint.deployment.Fence
+	(*Checkpoint)(nil),         // 3: waypoint.checkpoint.Checkpoint
 }
 var file_api_checkpointpb_service_proto_depIdxs = []int32{
-	3, // 0: waypoint.checkpoint.TakeRequest.fence:type_name -> waypoint.deployment.Fence
-	4, // 1: waypoint.checkpoint.CheckpointResponse.checkpoint:type_name -> waypoint.checkpoint.Checkpoint
+	2, // 0: waypoint.checkpoint.TakeRequest.fence:type_name -> waypoint.deployment.Fence
+	3, // 1: waypoint.checkpoint.CheckpointResponse.checkpoint:type_name -> waypoint.checkpoint.Checkpoint
 	0, // 2: waypoint.checkpoint.CheckpointService.Take:input_type -> waypoint.checkpoint.TakeRequest
-	1, // 3: waypoint.checkpoint.CheckpointService.Get:input_type -> waypoint.checkpoint.GetRequest
-	2, // 4: waypoint.checkpoint.CheckpointService.Take:output_type -> waypoint.checkpoint.CheckpointResponse
-	2, // 5: waypoint.checkpoint.CheckpointService.Get:output_type -> waypoint.checkpoint.CheckpointResponse
-	4, // [4:6] is the sub-list for method output_type
-	2, // [2:4] is the sub-list for method input_type
+	1, // 3: waypoint.checkpoint.CheckpointService.Take:output_type -> waypoint.checkpoint.CheckpointResponse
+	3, // [3:4] is the sub-list for method output_type
+	2, // [2:3] is the sub-list for method input_type
 	2, // [2:2] is the sub-list for extension type_name
 	2, // [2:2] is the sub-list for extension extendee
 	0, // [0:2] is the sub-list for field type_name
@@ -223,7 +170,7 @@ func file_api_checkpointpb_service_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_checkpointpb_service_proto_rawDesc), len(file_api_checkpointpb_service_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   3,
+			NumMessages:   2,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -20,7 +20,6 @@ const _ = grpc.SupportPackageIsVersion9
 
 const (
 	CheckpointService_Take_FullMethodName = "/waypoint.checkpoint.CheckpointService/Take"
-	CheckpointService_Get_FullMethodName  = "/waypoint.checkpoint.CheckpointService/Get"
 )
 
 // CheckpointServiceClient is the client API for CheckpointService service.
@@ -33,7 +32,6 @@ type CheckpointServiceClient interface {
 	// one. It answers when the writers have the snapshots. It fails with a conflict while a volume with copies has no
 	// writer, or a PostgreSQL database has no primary.
 	Take(ctx context.Context, in *TakeRequest, opts ...grpc.CallOption) (*CheckpointResponse, error)
-	Get(ctx context.Context, in *GetRequest, opts ...grpc.CallOption) (*CheckpointResponse, error)
 }
 
 type checkpointServiceClient struct {
@@ -54,16 +52,6 @@ func (c *checkpointServiceClient) Take(ctx context.Context, in *TakeRequest, opt
 	return out, nil
 }
 
-func (c *checkpointServiceClient) Get(ctx context.Context, in *GetRequest, opts ...grpc.CallOption) (*CheckpointResponse, error) {
-	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(CheckpointResponse)
-	err := c.cc.Invoke(ctx, CheckpointService_Get_FullMethodName, in, out, cOpts...)
-	if err != nil {
-		return nil, err
-	}
-	return out, nil
-}
-
 // CheckpointServiceServer is the server API for CheckpointService service.
 // All implementations must embed UnimplementedCheckpointServiceServer
 // for forward compatibility.
@@ -74,7 +62,6 @@ type CheckpointServiceServer interface {
 	// one. It answers when the writers have the snapshots. It fails with a conflict while a volume with copies has no
 	// writer, or a PostgreSQL database has no primary.
 	Take(context.Context, *TakeRequest) (*CheckpointResponse, error)
-	Get(context.Context, *GetRequest) (*CheckpointResponse, error)
 	mustEmbedUnimplementedCheckpointServiceServer()
 }
 
@@ -87,9 +74,6 @@ type UnimplementedCheckpointServiceServer struct{}
 
 func (UnimplementedCheckpointServiceServer) Take(context.Context, *TakeRequest) (*CheckpointResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Take not implemented")
-}
-func (UnimplementedCheckpointServiceServer) Get(context.Context, *GetRequest) (*CheckpointResponse, error) {
-	return nil, status.Error(codes.Unimplemented, "method Get not implemented")
 }
 func (UnimplementedCheckpointServiceServer) mustEmbedUnimplementedCheckpointServiceServer() {}
 func (UnimplementedCheckpointServiceServer) testEmbeddedByValue()                           {}
@@ -130,24 +114,6 @@ func _CheckpointService_Take_Handler(srv interface{}, ctx context.Context, dec f
 	return interceptor(ctx, in, info, handler)
 }
 
-func _CheckpointService_Get_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(GetRequest)
-	if err := dec(in); err != nil {
-		return nil, err
-	}
-	if interceptor == nil {
-		return srv.(CheckpointServiceServer).Get(ctx, in)
-	}
-	info := &grpc.UnaryServerInfo{
-		Server:     srv,
-		FullMethod: CheckpointService_Get_FullMethodName,
-	}
-	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(CheckpointServiceServer).Get(ctx, req.(*GetRequest))
-	}
-	return interceptor(ctx, in, info, handler)
-}
-
 // CheckpointService_ServiceDesc is the grpc.ServiceDesc for CheckpointService service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -158,10 +124,6 @@ var CheckpointService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Take",
 			Handler:    _CheckpointService_Take_Handler,
-		},
-		{
-			MethodName: "Get",
-			Handler:    _CheckpointService_Get_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},

@@ -101,7 +101,7 @@ func (x AuthorityStep_Step) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use AuthorityStep_Step.Descriptor instead.
 func (AuthorityStep_Step) EnumDescriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{25, 0}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{26, 0}
 }
 
 // Entry is the content of a Raft log entry: commands with a common time, each
@@ -299,6 +299,7 @@ type Command struct {
 	//	*Command_CheckpointFinish
 	//	*Command_CheckpointsForget
 	//	*Command_VolumesLeaveOut
+	//	*Command_RestoreTestSet
 	//	*Command_MachineLabel
 	//	*Command_PortRangesChange
 	//	*Command_PortsReport
@@ -1562,6 +1563,15 @@ func (x *Command) GetVolumesLeaveOut() *VolumesLeaveOut {
 	return nil
 }
 
+func (x *Command) GetRestoreTestSet() *RestoreTestSet {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_RestoreTestSet); ok {
+			return x.RestoreTestSet
+		}
+	}
+	return nil
+}
+
 func (x *Command) GetMachineLabel() *MachineLabel {
 	if x != nil {
 		if x, ok := x.Kind.(*Command_MachineLabel); ok {
@@ -2125,6 +2135,10 @@ type Command_VolumesLeaveOut struct {
 	VolumesLeaveOut *VolumesLeaveOut `protobuf:"bytes,613,opt,name=volumes_leave_out,json=volumesLeaveOut,proto3,oneof"` // 6
 }
 
+type Command_RestoreTestSet struct {
+	RestoreTestSet *RestoreTestSet `protobuf:"bytes,650,opt,name=restore_test_set,json=restoreTestSet,proto3,oneof"` // 6
+}
+
 type Command_MachineLabel struct {
 	MachineLabel *MachineLabel `protobuf:"bytes,321,opt,name=machine_label,json=machineLabel,proto3,oneof"` // 5
 }
@@ -2403,6 +2417,8 @@ func (*Command_CheckpointsForget) isCommand_Kind() {}
 
 func (*Command_VolumesLeaveOut) isCommand_Kind() {}
 
+func (*Command_RestoreTestSet) isCommand_Kind() {}
+
 func (*Command_MachineLabel) isCommand_Kind() {}
 
 func (*Command_PortRangesChange) isCommand_Kind() {}
@@ -2595,6 +2611,67 @@ func (x *VolumesLeaveOut) GetRequest() *checkpointpb.LeaveOutRequest {
 	return nil
 }
 
+// RestoreTestSet turns the weekly test of a workspace off or on.
+type RestoreTestSet struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Project       string                 `protobuf:"bytes,1,opt,name=project,proto3" json:"project,omitempty"`
+	Workspace     string                 `protobuf:"bytes,2,opt,name=workspace,proto3" json:"workspace,omitempty"`
+	Off           bool                   `protobuf:"varint,3,opt,name=off,proto3" json:"off,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RestoreTestSet) Reset() {
+	*x = RestoreTestSet{}
+	mi := &file_api_commandpb_command_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RestoreTestSet) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RestoreTestSet) ProtoMessage() {}
+
+func (x *RestoreTestSet) ProtoReflect() protoreflect.Message {
+	mi := &file_api_commandpb_command_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RestoreTestSet.ProtoReflect.Descriptor instead.
+func (*RestoreTestSet) Descriptor() ([]byte, []int) {
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *RestoreTestSet) GetProject() string {
+	if x != nil {
+		return x.Project
+	}
+	return ""
+}
+
+func (x *RestoreTestSet) GetWorkspace() string {
+	if x != nil {
+		return x.Workspace
+	}
+	return ""
+}
+
+func (x *RestoreTestSet) GetOff() bool {
+	if x != nil {
+		return x.Off
+	}
+	return false
+}
+
 // BucketSet sets the cluster's bucket.
 type BucketSet struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -2606,7 +2683,7 @@ type BucketSet struct {
 
 func (x *BucketSet) Reset() {
 	*x = BucketSet{}
-	mi := &file_api_commandpb_command_proto_msgTypes[6]
+	mi := &file_api_commandpb_command_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2618,7 +2695,7 @@ func (x *BucketSet) String() string {
 func (*BucketSet) ProtoMessage() {}
 
 func (x *BucketSet) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[6]
+	mi := &file_api_commandpb_command_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2631,7 +2708,7 @@ func (x *BucketSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BucketSet.ProtoReflect.Descriptor instead.
 func (*BucketSet) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{6}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *BucketSet) GetSettings() *bucketpb.Settings {
@@ -2660,7 +2737,7 @@ type Result struct {
 
 func (x *Result) Reset() {
 	*x = Result{}
-	mi := &file_api_commandpb_command_proto_msgTypes[7]
+	mi := &file_api_commandpb_command_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2672,7 +2749,7 @@ func (x *Result) String() string {
 func (*Result) ProtoMessage() {}
 
 func (x *Result) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[7]
+	mi := &file_api_commandpb_command_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2685,7 +2762,7 @@ func (x *Result) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Result.ProtoReflect.Descriptor instead.
 func (*Result) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{7}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Result) GetError() *errpb.Error {
@@ -2780,7 +2857,7 @@ type Rows struct {
 
 func (x *Rows) Reset() {
 	*x = Rows{}
-	mi := &file_api_commandpb_command_proto_msgTypes[8]
+	mi := &file_api_commandpb_command_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2792,7 +2869,7 @@ func (x *Rows) String() string {
 func (*Rows) ProtoMessage() {}
 
 func (x *Rows) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[8]
+	mi := &file_api_commandpb_command_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2805,7 +2882,7 @@ func (x *Rows) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rows.ProtoReflect.Descriptor instead.
 func (*Rows) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{8}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Rows) GetToken() *authpb.Token {
@@ -2954,7 +3031,7 @@ type DatabaseApply struct {
 
 func (x *DatabaseApply) Reset() {
 	*x = DatabaseApply{}
-	mi := &file_api_commandpb_command_proto_msgTypes[9]
+	mi := &file_api_commandpb_command_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2966,7 +3043,7 @@ func (x *DatabaseApply) String() string {
 func (*DatabaseApply) ProtoMessage() {}
 
 func (x *DatabaseApply) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[9]
+	mi := &file_api_commandpb_command_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2979,7 +3056,7 @@ func (x *DatabaseApply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DatabaseApply.ProtoReflect.Descriptor instead.
 func (*DatabaseApply) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{9}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *DatabaseApply) GetFence() *deploymentpb.Fence {
@@ -3021,7 +3098,7 @@ type DatabaseDelete struct {
 
 func (x *DatabaseDelete) Reset() {
 	*x = DatabaseDelete{}
-	mi := &file_api_commandpb_command_proto_msgTypes[10]
+	mi := &file_api_commandpb_command_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3033,7 +3110,7 @@ func (x *DatabaseDelete) String() string {
 func (*DatabaseDelete) ProtoMessage() {}
 
 func (x *DatabaseDelete) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[10]
+	mi := &file_api_commandpb_command_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3046,7 +3123,7 @@ func (x *DatabaseDelete) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DatabaseDelete.ProtoReflect.Descriptor instead.
 func (*DatabaseDelete) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{10}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *DatabaseDelete) GetFence() *deploymentpb.Fence {
@@ -3078,7 +3155,7 @@ type DatabaseReplace struct {
 
 func (x *DatabaseReplace) Reset() {
 	*x = DatabaseReplace{}
-	mi := &file_api_commandpb_command_proto_msgTypes[11]
+	mi := &file_api_commandpb_command_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3090,7 +3167,7 @@ func (x *DatabaseReplace) String() string {
 func (*DatabaseReplace) ProtoMessage() {}
 
 func (x *DatabaseReplace) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[11]
+	mi := &file_api_commandpb_command_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3103,7 +3180,7 @@ func (x *DatabaseReplace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DatabaseReplace.ProtoReflect.Descriptor instead.
 func (*DatabaseReplace) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{11}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *DatabaseReplace) GetFence() *deploymentpb.Fence {
@@ -3159,7 +3236,7 @@ type DatabaseRequest struct {
 
 func (x *DatabaseRequest) Reset() {
 	*x = DatabaseRequest{}
-	mi := &file_api_commandpb_command_proto_msgTypes[12]
+	mi := &file_api_commandpb_command_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3171,7 +3248,7 @@ func (x *DatabaseRequest) String() string {
 func (*DatabaseRequest) ProtoMessage() {}
 
 func (x *DatabaseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[12]
+	mi := &file_api_commandpb_command_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3184,7 +3261,7 @@ func (x *DatabaseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DatabaseRequest.ProtoReflect.Descriptor instead.
 func (*DatabaseRequest) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{12}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *DatabaseRequest) GetId() string {
@@ -3217,7 +3294,7 @@ type DatabaseReport struct {
 
 func (x *DatabaseReport) Reset() {
 	*x = DatabaseReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[13]
+	mi := &file_api_commandpb_command_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3229,7 +3306,7 @@ func (x *DatabaseReport) String() string {
 func (*DatabaseReport) ProtoMessage() {}
 
 func (x *DatabaseReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[13]
+	mi := &file_api_commandpb_command_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3242,7 +3319,7 @@ func (x *DatabaseReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DatabaseReport.ProtoReflect.Descriptor instead.
 func (*DatabaseReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{13}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *DatabaseReport) GetId() string {
@@ -3305,7 +3382,7 @@ type DatabaseRelease struct {
 
 func (x *DatabaseRelease) Reset() {
 	*x = DatabaseRelease{}
-	mi := &file_api_commandpb_command_proto_msgTypes[14]
+	mi := &file_api_commandpb_command_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3317,7 +3394,7 @@ func (x *DatabaseRelease) String() string {
 func (*DatabaseRelease) ProtoMessage() {}
 
 func (x *DatabaseRelease) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[14]
+	mi := &file_api_commandpb_command_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3330,7 +3407,7 @@ func (x *DatabaseRelease) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DatabaseRelease.ProtoReflect.Descriptor instead.
 func (*DatabaseRelease) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{14}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *DatabaseRelease) GetId() string {
@@ -3359,7 +3436,7 @@ type VolumeConfigure struct {
 
 func (x *VolumeConfigure) Reset() {
 	*x = VolumeConfigure{}
-	mi := &file_api_commandpb_command_proto_msgTypes[15]
+	mi := &file_api_commandpb_command_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3371,7 +3448,7 @@ func (x *VolumeConfigure) String() string {
 func (*VolumeConfigure) ProtoMessage() {}
 
 func (x *VolumeConfigure) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[15]
+	mi := &file_api_commandpb_command_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3384,7 +3461,7 @@ func (x *VolumeConfigure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeConfigure.ProtoReflect.Descriptor instead.
 func (*VolumeConfigure) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{15}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *VolumeConfigure) GetApp() *apppb.Ref {
@@ -3421,7 +3498,7 @@ type VolumeSchedule struct {
 
 func (x *VolumeSchedule) Reset() {
 	*x = VolumeSchedule{}
-	mi := &file_api_commandpb_command_proto_msgTypes[16]
+	mi := &file_api_commandpb_command_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3433,7 +3510,7 @@ func (x *VolumeSchedule) String() string {
 func (*VolumeSchedule) ProtoMessage() {}
 
 func (x *VolumeSchedule) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[16]
+	mi := &file_api_commandpb_command_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3446,7 +3523,7 @@ func (x *VolumeSchedule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeSchedule.ProtoReflect.Descriptor instead.
 func (*VolumeSchedule) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{16}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *VolumeSchedule) GetId() string {
@@ -3494,7 +3571,7 @@ type VolumeReport struct {
 
 func (x *VolumeReport) Reset() {
 	*x = VolumeReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[17]
+	mi := &file_api_commandpb_command_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3506,7 +3583,7 @@ func (x *VolumeReport) String() string {
 func (*VolumeReport) ProtoMessage() {}
 
 func (x *VolumeReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[17]
+	mi := &file_api_commandpb_command_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3519,7 +3596,7 @@ func (x *VolumeReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeReport.ProtoReflect.Descriptor instead.
 func (*VolumeReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{17}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *VolumeReport) GetReport() *volumepb.ReportRequest {
@@ -3540,7 +3617,7 @@ type VolumeFork struct {
 
 func (x *VolumeFork) Reset() {
 	*x = VolumeFork{}
-	mi := &file_api_commandpb_command_proto_msgTypes[18]
+	mi := &file_api_commandpb_command_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3552,7 +3629,7 @@ func (x *VolumeFork) String() string {
 func (*VolumeFork) ProtoMessage() {}
 
 func (x *VolumeFork) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[18]
+	mi := &file_api_commandpb_command_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3565,7 +3642,7 @@ func (x *VolumeFork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeFork.ProtoReflect.Descriptor instead.
 func (*VolumeFork) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{18}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *VolumeFork) GetRequest() *volumepb.ForkRequest {
@@ -3592,7 +3669,7 @@ type VolumesDrop struct {
 
 func (x *VolumesDrop) Reset() {
 	*x = VolumesDrop{}
-	mi := &file_api_commandpb_command_proto_msgTypes[19]
+	mi := &file_api_commandpb_command_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3604,7 +3681,7 @@ func (x *VolumesDrop) String() string {
 func (*VolumesDrop) ProtoMessage() {}
 
 func (x *VolumesDrop) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[19]
+	mi := &file_api_commandpb_command_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3617,7 +3694,7 @@ func (x *VolumesDrop) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumesDrop.ProtoReflect.Descriptor instead.
 func (*VolumesDrop) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{19}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *VolumesDrop) GetRequest() *volumepb.DropRequest {
@@ -3637,7 +3714,7 @@ type VolumeObserve struct {
 
 func (x *VolumeObserve) Reset() {
 	*x = VolumeObserve{}
-	mi := &file_api_commandpb_command_proto_msgTypes[20]
+	mi := &file_api_commandpb_command_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3649,7 +3726,7 @@ func (x *VolumeObserve) String() string {
 func (*VolumeObserve) ProtoMessage() {}
 
 func (x *VolumeObserve) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[20]
+	mi := &file_api_commandpb_command_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3662,7 +3739,7 @@ func (x *VolumeObserve) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeObserve.ProtoReflect.Descriptor instead.
 func (*VolumeObserve) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{20}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *VolumeObserve) GetObservation() *volumepb.ObserveRequest {
@@ -3689,7 +3766,7 @@ type Bootstrap struct {
 
 func (x *Bootstrap) Reset() {
 	*x = Bootstrap{}
-	mi := &file_api_commandpb_command_proto_msgTypes[21]
+	mi := &file_api_commandpb_command_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3701,7 +3778,7 @@ func (x *Bootstrap) String() string {
 func (*Bootstrap) ProtoMessage() {}
 
 func (x *Bootstrap) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[21]
+	mi := &file_api_commandpb_command_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3714,7 +3791,7 @@ func (x *Bootstrap) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Bootstrap.ProtoReflect.Descriptor instead.
 func (*Bootstrap) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{21}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Bootstrap) GetClusterId() string {
@@ -3780,7 +3857,7 @@ type Authority struct {
 
 func (x *Authority) Reset() {
 	*x = Authority{}
-	mi := &file_api_commandpb_command_proto_msgTypes[22]
+	mi := &file_api_commandpb_command_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3792,7 +3869,7 @@ func (x *Authority) String() string {
 func (*Authority) ProtoMessage() {}
 
 func (x *Authority) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[22]
+	mi := &file_api_commandpb_command_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3805,7 +3882,7 @@ func (x *Authority) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Authority.ProtoReflect.Descriptor instead.
 func (*Authority) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{22}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Authority) GetCurrent() *CA {
@@ -3848,7 +3925,7 @@ type CA struct {
 
 func (x *CA) Reset() {
 	*x = CA{}
-	mi := &file_api_commandpb_command_proto_msgTypes[23]
+	mi := &file_api_commandpb_command_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3860,7 +3937,7 @@ func (x *CA) String() string {
 func (*CA) ProtoMessage() {}
 
 func (x *CA) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[23]
+	mi := &file_api_commandpb_command_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3873,7 +3950,7 @@ func (x *CA) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CA.ProtoReflect.Descriptor instead.
 func (*CA) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{23}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *CA) GetCertificate() []byte {
@@ -3913,7 +3990,7 @@ type AuthorityReplace struct {
 
 func (x *AuthorityReplace) Reset() {
 	*x = AuthorityReplace{}
-	mi := &file_api_commandpb_command_proto_msgTypes[24]
+	mi := &file_api_commandpb_command_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3925,7 +4002,7 @@ func (x *AuthorityReplace) String() string {
 func (*AuthorityReplace) ProtoMessage() {}
 
 func (x *AuthorityReplace) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[24]
+	mi := &file_api_commandpb_command_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3938,7 +4015,7 @@ func (x *AuthorityReplace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuthorityReplace.ProtoReflect.Descriptor instead.
 func (*AuthorityReplace) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{24}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{25}
 }
 
 // AuthorityStep makes the next step of a replacement. Only the leader proposes it.
@@ -3952,7 +4029,7 @@ type AuthorityStep struct {
 
 func (x *AuthorityStep) Reset() {
 	*x = AuthorityStep{}
-	mi := &file_api_commandpb_command_proto_msgTypes[25]
+	mi := &file_api_commandpb_command_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3964,7 +4041,7 @@ func (x *AuthorityStep) String() string {
 func (*AuthorityStep) ProtoMessage() {}
 
 func (x *AuthorityStep) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[25]
+	mi := &file_api_commandpb_command_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3977,7 +4054,7 @@ func (x *AuthorityStep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuthorityStep.ProtoReflect.Descriptor instead.
 func (*AuthorityStep) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{25}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *AuthorityStep) GetStep() AuthorityStep_Step {
@@ -4006,7 +4083,7 @@ type Secret struct {
 
 func (x *Secret) Reset() {
 	*x = Secret{}
-	mi := &file_api_commandpb_command_proto_msgTypes[26]
+	mi := &file_api_commandpb_command_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4018,7 +4095,7 @@ func (x *Secret) String() string {
 func (*Secret) ProtoMessage() {}
 
 func (x *Secret) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[26]
+	mi := &file_api_commandpb_command_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4031,7 +4108,7 @@ func (x *Secret) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Secret.ProtoReflect.Descriptor instead.
 func (*Secret) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{26}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Secret) GetName() string {
@@ -4064,7 +4141,7 @@ type RootKeyReplace struct {
 
 func (x *RootKeyReplace) Reset() {
 	*x = RootKeyReplace{}
-	mi := &file_api_commandpb_command_proto_msgTypes[27]
+	mi := &file_api_commandpb_command_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4076,7 +4153,7 @@ func (x *RootKeyReplace) String() string {
 func (*RootKeyReplace) ProtoMessage() {}
 
 func (x *RootKeyReplace) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[27]
+	mi := &file_api_commandpb_command_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4089,7 +4166,7 @@ func (x *RootKeyReplace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RootKeyReplace.ProtoReflect.Descriptor instead.
 func (*RootKeyReplace) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{27}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{28}
 }
 
 // Reseal replaces sealed values by the same ones, sealed with another root key. Only the leader
@@ -4103,7 +4180,7 @@ type Reseal struct {
 
 func (x *Reseal) Reset() {
 	*x = Reseal{}
-	mi := &file_api_commandpb_command_proto_msgTypes[28]
+	mi := &file_api_commandpb_command_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4115,7 +4192,7 @@ func (x *Reseal) String() string {
 func (*Reseal) ProtoMessage() {}
 
 func (x *Reseal) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[28]
+	mi := &file_api_commandpb_command_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4128,7 +4205,7 @@ func (x *Reseal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Reseal.ProtoReflect.Descriptor instead.
 func (*Reseal) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{28}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *Reseal) GetValues() []*Resealed {
@@ -4148,7 +4225,7 @@ type Resealed struct {
 
 func (x *Resealed) Reset() {
 	*x = Resealed{}
-	mi := &file_api_commandpb_command_proto_msgTypes[29]
+	mi := &file_api_commandpb_command_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4160,7 +4237,7 @@ func (x *Resealed) String() string {
 func (*Resealed) ProtoMessage() {}
 
 func (x *Resealed) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[29]
+	mi := &file_api_commandpb_command_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4173,7 +4250,7 @@ func (x *Resealed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Resealed.ProtoReflect.Descriptor instead.
 func (*Resealed) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{29}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Resealed) GetBefore() []byte {
@@ -4201,7 +4278,7 @@ type SecretReplace struct {
 
 func (x *SecretReplace) Reset() {
 	*x = SecretReplace{}
-	mi := &file_api_commandpb_command_proto_msgTypes[30]
+	mi := &file_api_commandpb_command_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4213,7 +4290,7 @@ func (x *SecretReplace) String() string {
 func (*SecretReplace) ProtoMessage() {}
 
 func (x *SecretReplace) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[30]
+	mi := &file_api_commandpb_command_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4226,7 +4303,7 @@ func (x *SecretReplace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SecretReplace.ProtoReflect.Descriptor instead.
 func (*SecretReplace) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{30}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *SecretReplace) GetName() string {
@@ -4256,7 +4333,7 @@ type Recover struct {
 
 func (x *Recover) Reset() {
 	*x = Recover{}
-	mi := &file_api_commandpb_command_proto_msgTypes[31]
+	mi := &file_api_commandpb_command_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4268,7 +4345,7 @@ func (x *Recover) String() string {
 func (*Recover) ProtoMessage() {}
 
 func (x *Recover) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[31]
+	mi := &file_api_commandpb_command_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4281,7 +4358,7 @@ func (x *Recover) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Recover.ProtoReflect.Descriptor instead.
 func (*Recover) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{31}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *Recover) GetEpoch() string {
@@ -4311,7 +4388,7 @@ type ManifestReport struct {
 
 func (x *ManifestReport) Reset() {
 	*x = ManifestReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[32]
+	mi := &file_api_commandpb_command_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4323,7 +4400,7 @@ func (x *ManifestReport) String() string {
 func (*ManifestReport) ProtoMessage() {}
 
 func (x *ManifestReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[32]
+	mi := &file_api_commandpb_command_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4336,7 +4413,7 @@ func (x *ManifestReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ManifestReport.ProtoReflect.Descriptor instead.
 func (*ManifestReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{32}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *ManifestReport) GetFolder() string {
@@ -4376,7 +4453,7 @@ type RestoreEnd struct {
 
 func (x *RestoreEnd) Reset() {
 	*x = RestoreEnd{}
-	mi := &file_api_commandpb_command_proto_msgTypes[33]
+	mi := &file_api_commandpb_command_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4388,7 +4465,7 @@ func (x *RestoreEnd) String() string {
 func (*RestoreEnd) ProtoMessage() {}
 
 func (x *RestoreEnd) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[33]
+	mi := &file_api_commandpb_command_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4401,7 +4478,7 @@ func (x *RestoreEnd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreEnd.ProtoReflect.Descriptor instead.
 func (*RestoreEnd) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{33}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{34}
 }
 
 // Restore sets objects back to what they were in a snapshot of this cluster, and brings back
@@ -4425,7 +4502,7 @@ type Restore struct {
 
 func (x *Restore) Reset() {
 	*x = Restore{}
-	mi := &file_api_commandpb_command_proto_msgTypes[34]
+	mi := &file_api_commandpb_command_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4437,7 +4514,7 @@ func (x *Restore) String() string {
 func (*Restore) ProtoMessage() {}
 
 func (x *Restore) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[34]
+	mi := &file_api_commandpb_command_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4450,7 +4527,7 @@ func (x *Restore) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Restore.ProtoReflect.Descriptor instead.
 func (*Restore) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{34}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *Restore) GetProjects() []*projectpb.Project {
@@ -4531,7 +4608,7 @@ type Noop struct {
 
 func (x *Noop) Reset() {
 	*x = Noop{}
-	mi := &file_api_commandpb_command_proto_msgTypes[35]
+	mi := &file_api_commandpb_command_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4543,7 +4620,7 @@ func (x *Noop) String() string {
 func (*Noop) ProtoMessage() {}
 
 func (x *Noop) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[35]
+	mi := &file_api_commandpb_command_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4556,7 +4633,7 @@ func (x *Noop) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Noop.ProtoReflect.Descriptor instead.
 func (*Noop) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{35}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{36}
 }
 
 type NodeUpsert struct {
@@ -4568,7 +4645,7 @@ type NodeUpsert struct {
 
 func (x *NodeUpsert) Reset() {
 	*x = NodeUpsert{}
-	mi := &file_api_commandpb_command_proto_msgTypes[36]
+	mi := &file_api_commandpb_command_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4580,7 +4657,7 @@ func (x *NodeUpsert) String() string {
 func (*NodeUpsert) ProtoMessage() {}
 
 func (x *NodeUpsert) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[36]
+	mi := &file_api_commandpb_command_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4593,7 +4670,7 @@ func (x *NodeUpsert) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeUpsert.ProtoReflect.Descriptor instead.
 func (*NodeUpsert) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{36}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *NodeUpsert) GetNode() *clusterpb.Node {
@@ -4613,7 +4690,7 @@ type NodeRemove struct {
 
 func (x *NodeRemove) Reset() {
 	*x = NodeRemove{}
-	mi := &file_api_commandpb_command_proto_msgTypes[37]
+	mi := &file_api_commandpb_command_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4625,7 +4702,7 @@ func (x *NodeRemove) String() string {
 func (*NodeRemove) ProtoMessage() {}
 
 func (x *NodeRemove) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[37]
+	mi := &file_api_commandpb_command_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4638,7 +4715,7 @@ func (x *NodeRemove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeRemove.ProtoReflect.Descriptor instead.
 func (*NodeRemove) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{37}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *NodeRemove) GetId() string {
@@ -4664,7 +4741,7 @@ type NodeVersionRaise struct {
 
 func (x *NodeVersionRaise) Reset() {
 	*x = NodeVersionRaise{}
-	mi := &file_api_commandpb_command_proto_msgTypes[38]
+	mi := &file_api_commandpb_command_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4676,7 +4753,7 @@ func (x *NodeVersionRaise) String() string {
 func (*NodeVersionRaise) ProtoMessage() {}
 
 func (x *NodeVersionRaise) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[38]
+	mi := &file_api_commandpb_command_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4689,7 +4766,7 @@ func (x *NodeVersionRaise) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeVersionRaise.ProtoReflect.Descriptor instead.
 func (*NodeVersionRaise) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{38}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *NodeVersionRaise) GetVersion() uint32 {
@@ -4713,7 +4790,7 @@ type NodeLost struct {
 
 func (x *NodeLost) Reset() {
 	*x = NodeLost{}
-	mi := &file_api_commandpb_command_proto_msgTypes[39]
+	mi := &file_api_commandpb_command_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4725,7 +4802,7 @@ func (x *NodeLost) String() string {
 func (*NodeLost) ProtoMessage() {}
 
 func (x *NodeLost) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[39]
+	mi := &file_api_commandpb_command_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4738,7 +4815,7 @@ func (x *NodeLost) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeLost.ProtoReflect.Descriptor instead.
 func (*NodeLost) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{39}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *NodeLost) GetNodeId() string {
@@ -4773,7 +4850,7 @@ type NodeDrain struct {
 
 func (x *NodeDrain) Reset() {
 	*x = NodeDrain{}
-	mi := &file_api_commandpb_command_proto_msgTypes[40]
+	mi := &file_api_commandpb_command_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4785,7 +4862,7 @@ func (x *NodeDrain) String() string {
 func (*NodeDrain) ProtoMessage() {}
 
 func (x *NodeDrain) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[40]
+	mi := &file_api_commandpb_command_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4798,7 +4875,7 @@ func (x *NodeDrain) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeDrain.ProtoReflect.Descriptor instead.
 func (*NodeDrain) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{40}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *NodeDrain) GetId() string {
@@ -4827,7 +4904,7 @@ type NodeURLReport struct {
 
 func (x *NodeURLReport) Reset() {
 	*x = NodeURLReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[41]
+	mi := &file_api_commandpb_command_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4839,7 +4916,7 @@ func (x *NodeURLReport) String() string {
 func (*NodeURLReport) ProtoMessage() {}
 
 func (x *NodeURLReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[41]
+	mi := &file_api_commandpb_command_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4852,7 +4929,7 @@ func (x *NodeURLReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeURLReport.ProtoReflect.Descriptor instead.
 func (*NodeURLReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{41}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *NodeURLReport) GetId() string {
@@ -4885,7 +4962,7 @@ type TokenCreate struct {
 
 func (x *TokenCreate) Reset() {
 	*x = TokenCreate{}
-	mi := &file_api_commandpb_command_proto_msgTypes[42]
+	mi := &file_api_commandpb_command_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4897,7 +4974,7 @@ func (x *TokenCreate) String() string {
 func (*TokenCreate) ProtoMessage() {}
 
 func (x *TokenCreate) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[42]
+	mi := &file_api_commandpb_command_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4910,7 +4987,7 @@ func (x *TokenCreate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TokenCreate.ProtoReflect.Descriptor instead.
 func (*TokenCreate) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{42}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *TokenCreate) GetToken() *authpb.Token {
@@ -4929,7 +5006,7 @@ type TokenRevoke struct {
 
 func (x *TokenRevoke) Reset() {
 	*x = TokenRevoke{}
-	mi := &file_api_commandpb_command_proto_msgTypes[43]
+	mi := &file_api_commandpb_command_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4941,7 +5018,7 @@ func (x *TokenRevoke) String() string {
 func (*TokenRevoke) ProtoMessage() {}
 
 func (x *TokenRevoke) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[43]
+	mi := &file_api_commandpb_command_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4954,7 +5031,7 @@ func (x *TokenRevoke) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TokenRevoke.ProtoReflect.Descriptor instead.
 func (*TokenRevoke) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{43}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *TokenRevoke) GetId() string {
@@ -4974,7 +5051,7 @@ type SSOSet struct {
 
 func (x *SSOSet) Reset() {
 	*x = SSOSet{}
-	mi := &file_api_commandpb_command_proto_msgTypes[44]
+	mi := &file_api_commandpb_command_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4986,7 +5063,7 @@ func (x *SSOSet) String() string {
 func (*SSOSet) ProtoMessage() {}
 
 func (x *SSOSet) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[44]
+	mi := &file_api_commandpb_command_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4999,7 +5076,7 @@ func (x *SSOSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SSOSet.ProtoReflect.Descriptor instead.
 func (*SSOSet) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{44}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *SSOSet) GetSealed() []byte {
@@ -5021,7 +5098,7 @@ type SSOLogin struct {
 
 func (x *SSOLogin) Reset() {
 	*x = SSOLogin{}
-	mi := &file_api_commandpb_command_proto_msgTypes[45]
+	mi := &file_api_commandpb_command_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5033,7 +5110,7 @@ func (x *SSOLogin) String() string {
 func (*SSOLogin) ProtoMessage() {}
 
 func (x *SSOLogin) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[45]
+	mi := &file_api_commandpb_command_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5046,7 +5123,7 @@ func (x *SSOLogin) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SSOLogin.ProtoReflect.Descriptor instead.
 func (*SSOLogin) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{45}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *SSOLogin) GetToken() *authpb.Token {
@@ -5084,7 +5161,7 @@ type JoinTokenUse struct {
 
 func (x *JoinTokenUse) Reset() {
 	*x = JoinTokenUse{}
-	mi := &file_api_commandpb_command_proto_msgTypes[46]
+	mi := &file_api_commandpb_command_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5096,7 +5173,7 @@ func (x *JoinTokenUse) String() string {
 func (*JoinTokenUse) ProtoMessage() {}
 
 func (x *JoinTokenUse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[46]
+	mi := &file_api_commandpb_command_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5109,7 +5186,7 @@ func (x *JoinTokenUse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinTokenUse.ProtoReflect.Descriptor instead.
 func (*JoinTokenUse) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{46}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *JoinTokenUse) GetTokenId() string {
@@ -5168,7 +5245,7 @@ type ProjectApply struct {
 
 func (x *ProjectApply) Reset() {
 	*x = ProjectApply{}
-	mi := &file_api_commandpb_command_proto_msgTypes[47]
+	mi := &file_api_commandpb_command_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5180,7 +5257,7 @@ func (x *ProjectApply) String() string {
 func (*ProjectApply) ProtoMessage() {}
 
 func (x *ProjectApply) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[47]
+	mi := &file_api_commandpb_command_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5193,7 +5270,7 @@ func (x *ProjectApply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProjectApply.ProtoReflect.Descriptor instead.
 func (*ProjectApply) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{47}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *ProjectApply) GetName() string {
@@ -5299,7 +5376,7 @@ type SecretsUpdate struct {
 
 func (x *SecretsUpdate) Reset() {
 	*x = SecretsUpdate{}
-	mi := &file_api_commandpb_command_proto_msgTypes[48]
+	mi := &file_api_commandpb_command_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5311,7 +5388,7 @@ func (x *SecretsUpdate) String() string {
 func (*SecretsUpdate) ProtoMessage() {}
 
 func (x *SecretsUpdate) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[48]
+	mi := &file_api_commandpb_command_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5324,7 +5401,7 @@ func (x *SecretsUpdate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SecretsUpdate.ProtoReflect.Descriptor instead.
 func (*SecretsUpdate) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{48}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *SecretsUpdate) GetProject() string {
@@ -5358,7 +5435,7 @@ type SecretsChange struct {
 
 func (x *SecretsChange) Reset() {
 	*x = SecretsChange{}
-	mi := &file_api_commandpb_command_proto_msgTypes[49]
+	mi := &file_api_commandpb_command_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5370,7 +5447,7 @@ func (x *SecretsChange) String() string {
 func (*SecretsChange) ProtoMessage() {}
 
 func (x *SecretsChange) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[49]
+	mi := &file_api_commandpb_command_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5383,7 +5460,7 @@ func (x *SecretsChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SecretsChange.ProtoReflect.Descriptor instead.
 func (*SecretsChange) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{49}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *SecretsChange) GetRequest() *projectpb.ChangeSecretsRequest {
@@ -5403,7 +5480,7 @@ type ProjectAllow struct {
 
 func (x *ProjectAllow) Reset() {
 	*x = ProjectAllow{}
-	mi := &file_api_commandpb_command_proto_msgTypes[50]
+	mi := &file_api_commandpb_command_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5415,7 +5492,7 @@ func (x *ProjectAllow) String() string {
 func (*ProjectAllow) ProtoMessage() {}
 
 func (x *ProjectAllow) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[50]
+	mi := &file_api_commandpb_command_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5428,7 +5505,7 @@ func (x *ProjectAllow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProjectAllow.ProtoReflect.Descriptor instead.
 func (*ProjectAllow) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{50}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *ProjectAllow) GetRequest() *projectpb.AllowRequest {
@@ -5447,7 +5524,7 @@ type ProjectDestroy struct {
 
 func (x *ProjectDestroy) Reset() {
 	*x = ProjectDestroy{}
-	mi := &file_api_commandpb_command_proto_msgTypes[51]
+	mi := &file_api_commandpb_command_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5459,7 +5536,7 @@ func (x *ProjectDestroy) String() string {
 func (*ProjectDestroy) ProtoMessage() {}
 
 func (x *ProjectDestroy) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[51]
+	mi := &file_api_commandpb_command_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5472,7 +5549,7 @@ func (x *ProjectDestroy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProjectDestroy.ProtoReflect.Descriptor instead.
 func (*ProjectDestroy) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{51}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *ProjectDestroy) GetName() string {
@@ -5493,7 +5570,7 @@ type AppDestroy struct {
 
 func (x *AppDestroy) Reset() {
 	*x = AppDestroy{}
-	mi := &file_api_commandpb_command_proto_msgTypes[52]
+	mi := &file_api_commandpb_command_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5505,7 +5582,7 @@ func (x *AppDestroy) String() string {
 func (*AppDestroy) ProtoMessage() {}
 
 func (x *AppDestroy) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[52]
+	mi := &file_api_commandpb_command_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5518,7 +5595,7 @@ func (x *AppDestroy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AppDestroy.ProtoReflect.Descriptor instead.
 func (*AppDestroy) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{52}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *AppDestroy) GetProject() string {
@@ -5546,7 +5623,7 @@ type SourceReport struct {
 
 func (x *SourceReport) Reset() {
 	*x = SourceReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[53]
+	mi := &file_api_commandpb_command_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5558,7 +5635,7 @@ func (x *SourceReport) String() string {
 func (*SourceReport) ProtoMessage() {}
 
 func (x *SourceReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[53]
+	mi := &file_api_commandpb_command_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5571,7 +5648,7 @@ func (x *SourceReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SourceReport.ProtoReflect.Descriptor instead.
 func (*SourceReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{53}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *SourceReport) GetReport() *gitpb.Report {
@@ -5591,7 +5668,7 @@ type SourceAsk struct {
 
 func (x *SourceAsk) Reset() {
 	*x = SourceAsk{}
-	mi := &file_api_commandpb_command_proto_msgTypes[54]
+	mi := &file_api_commandpb_command_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5603,7 +5680,7 @@ func (x *SourceAsk) String() string {
 func (*SourceAsk) ProtoMessage() {}
 
 func (x *SourceAsk) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[54]
+	mi := &file_api_commandpb_command_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5616,7 +5693,7 @@ func (x *SourceAsk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SourceAsk.ProtoReflect.Descriptor instead.
 func (*SourceAsk) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{54}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *SourceAsk) GetProject() string {
@@ -5637,7 +5714,7 @@ type PreviewConfigure struct {
 
 func (x *PreviewConfigure) Reset() {
 	*x = PreviewConfigure{}
-	mi := &file_api_commandpb_command_proto_msgTypes[55]
+	mi := &file_api_commandpb_command_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5649,7 +5726,7 @@ func (x *PreviewConfigure) String() string {
 func (*PreviewConfigure) ProtoMessage() {}
 
 func (x *PreviewConfigure) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[55]
+	mi := &file_api_commandpb_command_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5662,7 +5739,7 @@ func (x *PreviewConfigure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PreviewConfigure.ProtoReflect.Descriptor instead.
 func (*PreviewConfigure) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{55}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *PreviewConfigure) GetProject() string {
@@ -5691,7 +5768,7 @@ type PreviewOpen struct {
 
 func (x *PreviewOpen) Reset() {
 	*x = PreviewOpen{}
-	mi := &file_api_commandpb_command_proto_msgTypes[56]
+	mi := &file_api_commandpb_command_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5703,7 +5780,7 @@ func (x *PreviewOpen) String() string {
 func (*PreviewOpen) ProtoMessage() {}
 
 func (x *PreviewOpen) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[56]
+	mi := &file_api_commandpb_command_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5716,7 +5793,7 @@ func (x *PreviewOpen) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PreviewOpen.ProtoReflect.Descriptor instead.
 func (*PreviewOpen) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{56}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *PreviewOpen) GetProject() string {
@@ -5752,7 +5829,7 @@ type PreviewDestroy struct {
 
 func (x *PreviewDestroy) Reset() {
 	*x = PreviewDestroy{}
-	mi := &file_api_commandpb_command_proto_msgTypes[57]
+	mi := &file_api_commandpb_command_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5764,7 +5841,7 @@ func (x *PreviewDestroy) String() string {
 func (*PreviewDestroy) ProtoMessage() {}
 
 func (x *PreviewDestroy) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[57]
+	mi := &file_api_commandpb_command_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5777,7 +5854,7 @@ func (x *PreviewDestroy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PreviewDestroy.ProtoReflect.Descriptor instead.
 func (*PreviewDestroy) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{57}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *PreviewDestroy) GetProject() string {
@@ -5810,7 +5887,7 @@ type PreviewPrepared struct {
 
 func (x *PreviewPrepared) Reset() {
 	*x = PreviewPrepared{}
-	mi := &file_api_commandpb_command_proto_msgTypes[58]
+	mi := &file_api_commandpb_command_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5822,7 +5899,7 @@ func (x *PreviewPrepared) String() string {
 func (*PreviewPrepared) ProtoMessage() {}
 
 func (x *PreviewPrepared) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[58]
+	mi := &file_api_commandpb_command_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5835,7 +5912,7 @@ func (x *PreviewPrepared) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PreviewPrepared.ProtoReflect.Descriptor instead.
 func (*PreviewPrepared) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{58}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{59}
 }
 
 // PreviewReport records one finding of the comparison with the Git host. For leader tasks only.
@@ -5857,7 +5934,7 @@ type PreviewReport struct {
 
 func (x *PreviewReport) Reset() {
 	*x = PreviewReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[59]
+	mi := &file_api_commandpb_command_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5869,7 +5946,7 @@ func (x *PreviewReport) String() string {
 func (*PreviewReport) ProtoMessage() {}
 
 func (x *PreviewReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[59]
+	mi := &file_api_commandpb_command_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5882,7 +5959,7 @@ func (x *PreviewReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PreviewReport.ProtoReflect.Descriptor instead.
 func (*PreviewReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{59}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *PreviewReport) GetProject() string {
@@ -5987,7 +6064,7 @@ type DeclinedPullRequests struct {
 
 func (x *DeclinedPullRequests) Reset() {
 	*x = DeclinedPullRequests{}
-	mi := &file_api_commandpb_command_proto_msgTypes[60]
+	mi := &file_api_commandpb_command_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5999,7 +6076,7 @@ func (x *DeclinedPullRequests) String() string {
 func (*DeclinedPullRequests) ProtoMessage() {}
 
 func (x *DeclinedPullRequests) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[60]
+	mi := &file_api_commandpb_command_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6012,7 +6089,7 @@ func (x *DeclinedPullRequests) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeclinedPullRequests.ProtoReflect.Descriptor instead.
 func (*DeclinedPullRequests) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{60}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *DeclinedPullRequests) GetAll() []*notifypb.Declined {
@@ -6034,7 +6111,7 @@ type PreviewAdvance struct {
 
 func (x *PreviewAdvance) Reset() {
 	*x = PreviewAdvance{}
-	mi := &file_api_commandpb_command_proto_msgTypes[61]
+	mi := &file_api_commandpb_command_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6046,7 +6123,7 @@ func (x *PreviewAdvance) String() string {
 func (*PreviewAdvance) ProtoMessage() {}
 
 func (x *PreviewAdvance) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[61]
+	mi := &file_api_commandpb_command_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6059,7 +6136,7 @@ func (x *PreviewAdvance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PreviewAdvance.ProtoReflect.Descriptor instead.
 func (*PreviewAdvance) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{61}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *PreviewAdvance) GetProject() string {
@@ -6092,7 +6169,7 @@ type ConfigSet struct {
 
 func (x *ConfigSet) Reset() {
 	*x = ConfigSet{}
-	mi := &file_api_commandpb_command_proto_msgTypes[62]
+	mi := &file_api_commandpb_command_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6104,7 +6181,7 @@ func (x *ConfigSet) String() string {
 func (*ConfigSet) ProtoMessage() {}
 
 func (x *ConfigSet) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[62]
+	mi := &file_api_commandpb_command_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6117,7 +6194,7 @@ func (x *ConfigSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigSet.ProtoReflect.Descriptor instead.
 func (*ConfigSet) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{62}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *ConfigSet) GetChanges() []*configpb.Change {
@@ -6139,7 +6216,7 @@ type ConfigPolicySet struct {
 
 func (x *ConfigPolicySet) Reset() {
 	*x = ConfigPolicySet{}
-	mi := &file_api_commandpb_command_proto_msgTypes[63]
+	mi := &file_api_commandpb_command_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6151,7 +6228,7 @@ func (x *ConfigPolicySet) String() string {
 func (*ConfigPolicySet) ProtoMessage() {}
 
 func (x *ConfigPolicySet) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[63]
+	mi := &file_api_commandpb_command_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6164,7 +6241,7 @@ func (x *ConfigPolicySet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigPolicySet.ProtoReflect.Descriptor instead.
 func (*ConfigPolicySet) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{63}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *ConfigPolicySet) GetProject() string {
@@ -6200,7 +6277,7 @@ type RecipePut struct {
 
 func (x *RecipePut) Reset() {
 	*x = RecipePut{}
-	mi := &file_api_commandpb_command_proto_msgTypes[64]
+	mi := &file_api_commandpb_command_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6212,7 +6289,7 @@ func (x *RecipePut) String() string {
 func (*RecipePut) ProtoMessage() {}
 
 func (x *RecipePut) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[64]
+	mi := &file_api_commandpb_command_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6225,7 +6302,7 @@ func (x *RecipePut) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecipePut.ProtoReflect.Descriptor instead.
 func (*RecipePut) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{64}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *RecipePut) GetId() string {
@@ -6258,7 +6335,7 @@ type ForkBegin struct {
 
 func (x *ForkBegin) Reset() {
 	*x = ForkBegin{}
-	mi := &file_api_commandpb_command_proto_msgTypes[65]
+	mi := &file_api_commandpb_command_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6270,7 +6347,7 @@ func (x *ForkBegin) String() string {
 func (*ForkBegin) ProtoMessage() {}
 
 func (x *ForkBegin) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[65]
+	mi := &file_api_commandpb_command_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6283,7 +6360,7 @@ func (x *ForkBegin) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForkBegin.ProtoReflect.Descriptor instead.
 func (*ForkBegin) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{65}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{66}
 }
 
 // ForkCopy gives that fork those of these rows that it lacks.
@@ -6300,7 +6377,7 @@ type ForkCopy struct {
 
 func (x *ForkCopy) Reset() {
 	*x = ForkCopy{}
-	mi := &file_api_commandpb_command_proto_msgTypes[66]
+	mi := &file_api_commandpb_command_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6312,7 +6389,7 @@ func (x *ForkCopy) String() string {
 func (*ForkCopy) ProtoMessage() {}
 
 func (x *ForkCopy) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[66]
+	mi := &file_api_commandpb_command_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6325,7 +6402,7 @@ func (x *ForkCopy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForkCopy.ProtoReflect.Descriptor instead.
 func (*ForkCopy) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{66}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *ForkCopy) GetVariables() []*configpb.Change {
@@ -6375,7 +6452,7 @@ type ArtifactCopy struct {
 
 func (x *ArtifactCopy) Reset() {
 	*x = ArtifactCopy{}
-	mi := &file_api_commandpb_command_proto_msgTypes[67]
+	mi := &file_api_commandpb_command_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6387,7 +6464,7 @@ func (x *ArtifactCopy) String() string {
 func (*ArtifactCopy) ProtoMessage() {}
 
 func (x *ArtifactCopy) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[67]
+	mi := &file_api_commandpb_command_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6400,7 +6477,7 @@ func (x *ArtifactCopy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ArtifactCopy.ProtoReflect.Descriptor instead.
 func (*ArtifactCopy) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{67}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *ArtifactCopy) GetFromId() string {
@@ -6433,7 +6510,7 @@ type ForkFinish struct {
 
 func (x *ForkFinish) Reset() {
 	*x = ForkFinish{}
-	mi := &file_api_commandpb_command_proto_msgTypes[68]
+	mi := &file_api_commandpb_command_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6445,7 +6522,7 @@ func (x *ForkFinish) String() string {
 func (*ForkFinish) ProtoMessage() {}
 
 func (x *ForkFinish) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[68]
+	mi := &file_api_commandpb_command_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6458,7 +6535,7 @@ func (x *ForkFinish) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForkFinish.ProtoReflect.Descriptor instead.
 func (*ForkFinish) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{68}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{69}
 }
 
 // RestoreAdvance records how far the calling job has restored its workspace.
@@ -6471,7 +6548,7 @@ type RestoreAdvance struct {
 
 func (x *RestoreAdvance) Reset() {
 	*x = RestoreAdvance{}
-	mi := &file_api_commandpb_command_proto_msgTypes[69]
+	mi := &file_api_commandpb_command_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6483,7 +6560,7 @@ func (x *RestoreAdvance) String() string {
 func (*RestoreAdvance) ProtoMessage() {}
 
 func (x *RestoreAdvance) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[69]
+	mi := &file_api_commandpb_command_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6496,7 +6573,7 @@ func (x *RestoreAdvance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreAdvance.ProtoReflect.Descriptor instead.
 func (*RestoreAdvance) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{69}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *RestoreAdvance) GetRequest() *workspacepb.AdvanceRequest {
@@ -6515,7 +6592,7 @@ type WorkspaceForget struct {
 
 func (x *WorkspaceForget) Reset() {
 	*x = WorkspaceForget{}
-	mi := &file_api_commandpb_command_proto_msgTypes[70]
+	mi := &file_api_commandpb_command_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6527,7 +6604,7 @@ func (x *WorkspaceForget) String() string {
 func (*WorkspaceForget) ProtoMessage() {}
 
 func (x *WorkspaceForget) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[70]
+	mi := &file_api_commandpb_command_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6540,7 +6617,7 @@ func (x *WorkspaceForget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkspaceForget.ProtoReflect.Descriptor instead.
 func (*WorkspaceForget) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{70}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{71}
 }
 
 type BuildCreate struct {
@@ -6552,7 +6629,7 @@ type BuildCreate struct {
 
 func (x *BuildCreate) Reset() {
 	*x = BuildCreate{}
-	mi := &file_api_commandpb_command_proto_msgTypes[71]
+	mi := &file_api_commandpb_command_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6564,7 +6641,7 @@ func (x *BuildCreate) String() string {
 func (*BuildCreate) ProtoMessage() {}
 
 func (x *BuildCreate) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[71]
+	mi := &file_api_commandpb_command_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6577,7 +6654,7 @@ func (x *BuildCreate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BuildCreate.ProtoReflect.Descriptor instead.
 func (*BuildCreate) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{71}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *BuildCreate) GetBuild() *deploymentpb.Build {
@@ -6599,7 +6676,7 @@ type BuildFinish struct {
 
 func (x *BuildFinish) Reset() {
 	*x = BuildFinish{}
-	mi := &file_api_commandpb_command_proto_msgTypes[72]
+	mi := &file_api_commandpb_command_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6611,7 +6688,7 @@ func (x *BuildFinish) String() string {
 func (*BuildFinish) ProtoMessage() {}
 
 func (x *BuildFinish) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[72]
+	mi := &file_api_commandpb_command_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6624,7 +6701,7 @@ func (x *BuildFinish) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BuildFinish.ProtoReflect.Descriptor instead.
 func (*BuildFinish) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{72}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *BuildFinish) GetId() string {
@@ -6665,7 +6742,7 @@ type DeploymentCreate struct {
 
 func (x *DeploymentCreate) Reset() {
 	*x = DeploymentCreate{}
-	mi := &file_api_commandpb_command_proto_msgTypes[73]
+	mi := &file_api_commandpb_command_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6677,7 +6754,7 @@ func (x *DeploymentCreate) String() string {
 func (*DeploymentCreate) ProtoMessage() {}
 
 func (x *DeploymentCreate) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[73]
+	mi := &file_api_commandpb_command_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6690,7 +6767,7 @@ func (x *DeploymentCreate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeploymentCreate.ProtoReflect.Descriptor instead.
 func (*DeploymentCreate) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{73}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *DeploymentCreate) GetDeployment() *deploymentpb.Deployment {
@@ -6719,7 +6796,7 @@ type DeploymentFinish struct {
 
 func (x *DeploymentFinish) Reset() {
 	*x = DeploymentFinish{}
-	mi := &file_api_commandpb_command_proto_msgTypes[74]
+	mi := &file_api_commandpb_command_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6731,7 +6808,7 @@ func (x *DeploymentFinish) String() string {
 func (*DeploymentFinish) ProtoMessage() {}
 
 func (x *DeploymentFinish) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[74]
+	mi := &file_api_commandpb_command_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6744,7 +6821,7 @@ func (x *DeploymentFinish) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeploymentFinish.ProtoReflect.Descriptor instead.
 func (*DeploymentFinish) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{74}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *DeploymentFinish) GetId() string {
@@ -6785,7 +6862,7 @@ type DeploymentDestroy struct {
 
 func (x *DeploymentDestroy) Reset() {
 	*x = DeploymentDestroy{}
-	mi := &file_api_commandpb_command_proto_msgTypes[75]
+	mi := &file_api_commandpb_command_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6797,7 +6874,7 @@ func (x *DeploymentDestroy) String() string {
 func (*DeploymentDestroy) ProtoMessage() {}
 
 func (x *DeploymentDestroy) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[75]
+	mi := &file_api_commandpb_command_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6810,7 +6887,7 @@ func (x *DeploymentDestroy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeploymentDestroy.ProtoReflect.Descriptor instead.
 func (*DeploymentDestroy) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{75}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *DeploymentDestroy) GetId() string {
@@ -6837,7 +6914,7 @@ type DeploymentRestart struct {
 
 func (x *DeploymentRestart) Reset() {
 	*x = DeploymentRestart{}
-	mi := &file_api_commandpb_command_proto_msgTypes[76]
+	mi := &file_api_commandpb_command_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6849,7 +6926,7 @@ func (x *DeploymentRestart) String() string {
 func (*DeploymentRestart) ProtoMessage() {}
 
 func (x *DeploymentRestart) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[76]
+	mi := &file_api_commandpb_command_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6862,7 +6939,7 @@ func (x *DeploymentRestart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeploymentRestart.ProtoReflect.Descriptor instead.
 func (*DeploymentRestart) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{76}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *DeploymentRestart) GetId() string {
@@ -6884,7 +6961,7 @@ type DeploymentScale struct {
 
 func (x *DeploymentScale) Reset() {
 	*x = DeploymentScale{}
-	mi := &file_api_commandpb_command_proto_msgTypes[77]
+	mi := &file_api_commandpb_command_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6896,7 +6973,7 @@ func (x *DeploymentScale) String() string {
 func (*DeploymentScale) ProtoMessage() {}
 
 func (x *DeploymentScale) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[77]
+	mi := &file_api_commandpb_command_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6909,7 +6986,7 @@ func (x *DeploymentScale) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeploymentScale.ProtoReflect.Descriptor instead.
 func (*DeploymentScale) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{77}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *DeploymentScale) GetId() string {
@@ -6942,7 +7019,7 @@ type ReleaseCreate struct {
 
 func (x *ReleaseCreate) Reset() {
 	*x = ReleaseCreate{}
-	mi := &file_api_commandpb_command_proto_msgTypes[78]
+	mi := &file_api_commandpb_command_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6954,7 +7031,7 @@ func (x *ReleaseCreate) String() string {
 func (*ReleaseCreate) ProtoMessage() {}
 
 func (x *ReleaseCreate) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[78]
+	mi := &file_api_commandpb_command_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6967,7 +7044,7 @@ func (x *ReleaseCreate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseCreate.ProtoReflect.Descriptor instead.
 func (*ReleaseCreate) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{78}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *ReleaseCreate) GetRelease() *deploymentpb.Release {
@@ -6990,7 +7067,7 @@ type ReleaseFinish struct {
 
 func (x *ReleaseFinish) Reset() {
 	*x = ReleaseFinish{}
-	mi := &file_api_commandpb_command_proto_msgTypes[79]
+	mi := &file_api_commandpb_command_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7002,7 +7079,7 @@ func (x *ReleaseFinish) String() string {
 func (*ReleaseFinish) ProtoMessage() {}
 
 func (x *ReleaseFinish) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[79]
+	mi := &file_api_commandpb_command_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7015,7 +7092,7 @@ func (x *ReleaseFinish) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseFinish.ProtoReflect.Descriptor instead.
 func (*ReleaseFinish) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{79}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *ReleaseFinish) GetId() string {
@@ -7064,7 +7141,7 @@ type InstanceAttach struct {
 
 func (x *InstanceAttach) Reset() {
 	*x = InstanceAttach{}
-	mi := &file_api_commandpb_command_proto_msgTypes[80]
+	mi := &file_api_commandpb_command_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7076,7 +7153,7 @@ func (x *InstanceAttach) String() string {
 func (*InstanceAttach) ProtoMessage() {}
 
 func (x *InstanceAttach) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[80]
+	mi := &file_api_commandpb_command_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7089,7 +7166,7 @@ func (x *InstanceAttach) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InstanceAttach.ProtoReflect.Descriptor instead.
 func (*InstanceAttach) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{80}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *InstanceAttach) GetInstance() *deploymentpb.Instance {
@@ -7125,7 +7202,7 @@ type InstanceUpdate struct {
 
 func (x *InstanceUpdate) Reset() {
 	*x = InstanceUpdate{}
-	mi := &file_api_commandpb_command_proto_msgTypes[81]
+	mi := &file_api_commandpb_command_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7137,7 +7214,7 @@ func (x *InstanceUpdate) String() string {
 func (*InstanceUpdate) ProtoMessage() {}
 
 func (x *InstanceUpdate) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[81]
+	mi := &file_api_commandpb_command_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7150,7 +7227,7 @@ func (x *InstanceUpdate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InstanceUpdate.ProtoReflect.Descriptor instead.
 func (*InstanceUpdate) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{81}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *InstanceUpdate) GetId() string {
@@ -7283,7 +7360,7 @@ type DeploymentsSleep struct {
 
 func (x *DeploymentsSleep) Reset() {
 	*x = DeploymentsSleep{}
-	mi := &file_api_commandpb_command_proto_msgTypes[82]
+	mi := &file_api_commandpb_command_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7295,7 +7372,7 @@ func (x *DeploymentsSleep) String() string {
 func (*DeploymentsSleep) ProtoMessage() {}
 
 func (x *DeploymentsSleep) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[82]
+	mi := &file_api_commandpb_command_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7308,7 +7385,7 @@ func (x *DeploymentsSleep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeploymentsSleep.ProtoReflect.Descriptor instead.
 func (*DeploymentsSleep) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{82}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *DeploymentsSleep) GetDeployments() []*DeploymentsSleep_Deployment {
@@ -7328,7 +7405,7 @@ type DeploymentsWake struct {
 
 func (x *DeploymentsWake) Reset() {
 	*x = DeploymentsWake{}
-	mi := &file_api_commandpb_command_proto_msgTypes[83]
+	mi := &file_api_commandpb_command_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7340,7 +7417,7 @@ func (x *DeploymentsWake) String() string {
 func (*DeploymentsWake) ProtoMessage() {}
 
 func (x *DeploymentsWake) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[83]
+	mi := &file_api_commandpb_command_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7353,7 +7430,7 @@ func (x *DeploymentsWake) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeploymentsWake.ProtoReflect.Descriptor instead.
 func (*DeploymentsWake) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{83}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *DeploymentsWake) GetIds() []string {
@@ -7375,7 +7452,7 @@ type RestartGrant struct {
 
 func (x *RestartGrant) Reset() {
 	*x = RestartGrant{}
-	mi := &file_api_commandpb_command_proto_msgTypes[84]
+	mi := &file_api_commandpb_command_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7387,7 +7464,7 @@ func (x *RestartGrant) String() string {
 func (*RestartGrant) ProtoMessage() {}
 
 func (x *RestartGrant) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[84]
+	mi := &file_api_commandpb_command_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7400,7 +7477,7 @@ func (x *RestartGrant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestartGrant.ProtoReflect.Descriptor instead.
 func (*RestartGrant) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{84}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *RestartGrant) GetDeploymentId() string {
@@ -7430,7 +7507,7 @@ type ExecStart struct {
 
 func (x *ExecStart) Reset() {
 	*x = ExecStart{}
-	mi := &file_api_commandpb_command_proto_msgTypes[85]
+	mi := &file_api_commandpb_command_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7442,7 +7519,7 @@ func (x *ExecStart) String() string {
 func (*ExecStart) ProtoMessage() {}
 
 func (x *ExecStart) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[85]
+	mi := &file_api_commandpb_command_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7455,7 +7532,7 @@ func (x *ExecStart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecStart.ProtoReflect.Descriptor instead.
 func (*ExecStart) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{85}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *ExecStart) GetSession() *execpb.Session {
@@ -7486,7 +7563,7 @@ type ExecEnd struct {
 
 func (x *ExecEnd) Reset() {
 	*x = ExecEnd{}
-	mi := &file_api_commandpb_command_proto_msgTypes[86]
+	mi := &file_api_commandpb_command_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7498,7 +7575,7 @@ func (x *ExecEnd) String() string {
 func (*ExecEnd) ProtoMessage() {}
 
 func (x *ExecEnd) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[86]
+	mi := &file_api_commandpb_command_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7511,7 +7588,7 @@ func (x *ExecEnd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecEnd.ProtoReflect.Descriptor instead.
 func (*ExecEnd) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{86}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *ExecEnd) GetId() string {
@@ -7551,7 +7628,7 @@ type RunnerAttach struct {
 
 func (x *RunnerAttach) Reset() {
 	*x = RunnerAttach{}
-	mi := &file_api_commandpb_command_proto_msgTypes[87]
+	mi := &file_api_commandpb_command_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7563,7 +7640,7 @@ func (x *RunnerAttach) String() string {
 func (*RunnerAttach) ProtoMessage() {}
 
 func (x *RunnerAttach) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[87]
+	mi := &file_api_commandpb_command_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7576,7 +7653,7 @@ func (x *RunnerAttach) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunnerAttach.ProtoReflect.Descriptor instead.
 func (*RunnerAttach) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{87}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *RunnerAttach) GetRunner() *runnerpb.Runner {
@@ -7599,7 +7676,7 @@ type RunnerDetach struct {
 
 func (x *RunnerDetach) Reset() {
 	*x = RunnerDetach{}
-	mi := &file_api_commandpb_command_proto_msgTypes[88]
+	mi := &file_api_commandpb_command_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7611,7 +7688,7 @@ func (x *RunnerDetach) String() string {
 func (*RunnerDetach) ProtoMessage() {}
 
 func (x *RunnerDetach) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[88]
+	mi := &file_api_commandpb_command_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7624,7 +7701,7 @@ func (x *RunnerDetach) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunnerDetach.ProtoReflect.Descriptor instead.
 func (*RunnerDetach) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{88}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *RunnerDetach) GetId() string {
@@ -7674,7 +7751,7 @@ type SwarmSet struct {
 
 func (x *SwarmSet) Reset() {
 	*x = SwarmSet{}
-	mi := &file_api_commandpb_command_proto_msgTypes[89]
+	mi := &file_api_commandpb_command_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7686,7 +7763,7 @@ func (x *SwarmSet) String() string {
 func (*SwarmSet) ProtoMessage() {}
 
 func (x *SwarmSet) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[89]
+	mi := &file_api_commandpb_command_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7699,7 +7776,7 @@ func (x *SwarmSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SwarmSet.ProtoReflect.Descriptor instead.
 func (*SwarmSet) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{89}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *SwarmSet) GetFence() *deploymentpb.Fence {
@@ -7727,7 +7804,7 @@ type JobSubmit struct {
 
 func (x *JobSubmit) Reset() {
 	*x = JobSubmit{}
-	mi := &file_api_commandpb_command_proto_msgTypes[90]
+	mi := &file_api_commandpb_command_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7739,7 +7816,7 @@ func (x *JobSubmit) String() string {
 func (*JobSubmit) ProtoMessage() {}
 
 func (x *JobSubmit) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[90]
+	mi := &file_api_commandpb_command_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7752,7 +7829,7 @@ func (x *JobSubmit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobSubmit.ProtoReflect.Descriptor instead.
 func (*JobSubmit) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{90}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *JobSubmit) GetId() string {
@@ -7789,7 +7866,7 @@ type JobAssign struct {
 
 func (x *JobAssign) Reset() {
 	*x = JobAssign{}
-	mi := &file_api_commandpb_command_proto_msgTypes[91]
+	mi := &file_api_commandpb_command_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7801,7 +7878,7 @@ func (x *JobAssign) String() string {
 func (*JobAssign) ProtoMessage() {}
 
 func (x *JobAssign) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[91]
+	mi := &file_api_commandpb_command_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7814,7 +7891,7 @@ func (x *JobAssign) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobAssign.ProtoReflect.Descriptor instead.
 func (*JobAssign) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{91}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *JobAssign) GetId() string {
@@ -7848,7 +7925,7 @@ type JobStage struct {
 
 func (x *JobStage) Reset() {
 	*x = JobStage{}
-	mi := &file_api_commandpb_command_proto_msgTypes[92]
+	mi := &file_api_commandpb_command_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7860,7 +7937,7 @@ func (x *JobStage) String() string {
 func (*JobStage) ProtoMessage() {}
 
 func (x *JobStage) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[92]
+	mi := &file_api_commandpb_command_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7873,7 +7950,7 @@ func (x *JobStage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobStage.ProtoReflect.Descriptor instead.
 func (*JobStage) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{92}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *JobStage) GetFence() *deploymentpb.Fence {
@@ -7907,7 +7984,7 @@ type JobFinish struct {
 
 func (x *JobFinish) Reset() {
 	*x = JobFinish{}
-	mi := &file_api_commandpb_command_proto_msgTypes[93]
+	mi := &file_api_commandpb_command_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7919,7 +7996,7 @@ func (x *JobFinish) String() string {
 func (*JobFinish) ProtoMessage() {}
 
 func (x *JobFinish) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[93]
+	mi := &file_api_commandpb_command_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7932,7 +8009,7 @@ func (x *JobFinish) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobFinish.ProtoReflect.Descriptor instead.
 func (*JobFinish) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{93}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *JobFinish) GetFence() *deploymentpb.Fence {
@@ -8008,7 +8085,7 @@ type JobCancel struct {
 
 func (x *JobCancel) Reset() {
 	*x = JobCancel{}
-	mi := &file_api_commandpb_command_proto_msgTypes[94]
+	mi := &file_api_commandpb_command_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8020,7 +8097,7 @@ func (x *JobCancel) String() string {
 func (*JobCancel) ProtoMessage() {}
 
 func (x *JobCancel) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[94]
+	mi := &file_api_commandpb_command_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8033,7 +8110,7 @@ func (x *JobCancel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobCancel.ProtoReflect.Descriptor instead.
 func (*JobCancel) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{94}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *JobCancel) GetId() string {
@@ -8057,7 +8134,7 @@ type JobExpire struct {
 
 func (x *JobExpire) Reset() {
 	*x = JobExpire{}
-	mi := &file_api_commandpb_command_proto_msgTypes[95]
+	mi := &file_api_commandpb_command_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8069,7 +8146,7 @@ func (x *JobExpire) String() string {
 func (*JobExpire) ProtoMessage() {}
 
 func (x *JobExpire) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[95]
+	mi := &file_api_commandpb_command_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8082,7 +8159,7 @@ func (x *JobExpire) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobExpire.ProtoReflect.Descriptor instead.
 func (*JobExpire) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{95}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *JobExpire) GetFence() *deploymentpb.Fence {
@@ -8130,7 +8207,7 @@ type Prune struct {
 
 func (x *Prune) Reset() {
 	*x = Prune{}
-	mi := &file_api_commandpb_command_proto_msgTypes[96]
+	mi := &file_api_commandpb_command_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8142,7 +8219,7 @@ func (x *Prune) String() string {
 func (*Prune) ProtoMessage() {}
 
 func (x *Prune) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[96]
+	mi := &file_api_commandpb_command_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8155,7 +8232,7 @@ func (x *Prune) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Prune.ProtoReflect.Descriptor instead.
 func (*Prune) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{96}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *Prune) GetMax() uint32 {
@@ -8211,7 +8288,7 @@ type HostnameAdd struct {
 
 func (x *HostnameAdd) Reset() {
 	*x = HostnameAdd{}
-	mi := &file_api_commandpb_command_proto_msgTypes[97]
+	mi := &file_api_commandpb_command_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8223,7 +8300,7 @@ func (x *HostnameAdd) String() string {
 func (*HostnameAdd) ProtoMessage() {}
 
 func (x *HostnameAdd) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[97]
+	mi := &file_api_commandpb_command_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8236,7 +8313,7 @@ func (x *HostnameAdd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HostnameAdd.ProtoReflect.Descriptor instead.
 func (*HostnameAdd) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{97}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *HostnameAdd) GetHostname() *hostnamepb.Hostname {
@@ -8255,7 +8332,7 @@ type HostnameDelete struct {
 
 func (x *HostnameDelete) Reset() {
 	*x = HostnameDelete{}
-	mi := &file_api_commandpb_command_proto_msgTypes[98]
+	mi := &file_api_commandpb_command_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8267,7 +8344,7 @@ func (x *HostnameDelete) String() string {
 func (*HostnameDelete) ProtoMessage() {}
 
 func (x *HostnameDelete) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[98]
+	mi := &file_api_commandpb_command_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8280,7 +8357,7 @@ func (x *HostnameDelete) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HostnameDelete.ProtoReflect.Descriptor instead.
 func (*HostnameDelete) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{98}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *HostnameDelete) GetName() string {
@@ -8302,7 +8379,7 @@ type LabelsReserve struct {
 
 func (x *LabelsReserve) Reset() {
 	*x = LabelsReserve{}
-	mi := &file_api_commandpb_command_proto_msgTypes[99]
+	mi := &file_api_commandpb_command_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8314,7 +8391,7 @@ func (x *LabelsReserve) String() string {
 func (*LabelsReserve) ProtoMessage() {}
 
 func (x *LabelsReserve) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[99]
+	mi := &file_api_commandpb_command_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8327,7 +8404,7 @@ func (x *LabelsReserve) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LabelsReserve.ProtoReflect.Descriptor instead.
 func (*LabelsReserve) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{99}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *LabelsReserve) GetApp() *apppb.Ref {
@@ -8361,7 +8438,7 @@ type HostnameRedirect struct {
 
 func (x *HostnameRedirect) Reset() {
 	*x = HostnameRedirect{}
-	mi := &file_api_commandpb_command_proto_msgTypes[100]
+	mi := &file_api_commandpb_command_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8373,7 +8450,7 @@ func (x *HostnameRedirect) String() string {
 func (*HostnameRedirect) ProtoMessage() {}
 
 func (x *HostnameRedirect) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[100]
+	mi := &file_api_commandpb_command_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8386,7 +8463,7 @@ func (x *HostnameRedirect) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HostnameRedirect.ProtoReflect.Descriptor instead.
 func (*HostnameRedirect) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{100}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *HostnameRedirect) GetHostname() *hostnamepb.Hostname {
@@ -8408,7 +8485,7 @@ type PathAdd struct {
 
 func (x *PathAdd) Reset() {
 	*x = PathAdd{}
-	mi := &file_api_commandpb_command_proto_msgTypes[101]
+	mi := &file_api_commandpb_command_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8420,7 +8497,7 @@ func (x *PathAdd) String() string {
 func (*PathAdd) ProtoMessage() {}
 
 func (x *PathAdd) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[101]
+	mi := &file_api_commandpb_command_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8433,7 +8510,7 @@ func (x *PathAdd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PathAdd.ProtoReflect.Descriptor instead.
 func (*PathAdd) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{101}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *PathAdd) GetHost() string {
@@ -8467,7 +8544,7 @@ type PathDelete struct {
 
 func (x *PathDelete) Reset() {
 	*x = PathDelete{}
-	mi := &file_api_commandpb_command_proto_msgTypes[102]
+	mi := &file_api_commandpb_command_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8479,7 +8556,7 @@ func (x *PathDelete) String() string {
 func (*PathDelete) ProtoMessage() {}
 
 func (x *PathDelete) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[102]
+	mi := &file_api_commandpb_command_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8492,7 +8569,7 @@ func (x *PathDelete) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PathDelete.ProtoReflect.Descriptor instead.
 func (*PathDelete) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{102}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *PathDelete) GetHost() string {
@@ -8522,7 +8599,7 @@ type RulesSet struct {
 
 func (x *RulesSet) Reset() {
 	*x = RulesSet{}
-	mi := &file_api_commandpb_command_proto_msgTypes[103]
+	mi := &file_api_commandpb_command_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8534,7 +8611,7 @@ func (x *RulesSet) String() string {
 func (*RulesSet) ProtoMessage() {}
 
 func (x *RulesSet) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[103]
+	mi := &file_api_commandpb_command_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8547,7 +8624,7 @@ func (x *RulesSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RulesSet.ProtoReflect.Descriptor instead.
 func (*RulesSet) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{103}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *RulesSet) GetApp() *apppb.Ref {
@@ -8589,7 +8666,7 @@ type MaintenanceSet struct {
 
 func (x *MaintenanceSet) Reset() {
 	*x = MaintenanceSet{}
-	mi := &file_api_commandpb_command_proto_msgTypes[104]
+	mi := &file_api_commandpb_command_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8601,7 +8678,7 @@ func (x *MaintenanceSet) String() string {
 func (*MaintenanceSet) ProtoMessage() {}
 
 func (x *MaintenanceSet) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[104]
+	mi := &file_api_commandpb_command_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8614,7 +8691,7 @@ func (x *MaintenanceSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MaintenanceSet.ProtoReflect.Descriptor instead.
 func (*MaintenanceSet) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{104}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *MaintenanceSet) GetApp() *apppb.Ref {
@@ -8641,7 +8718,7 @@ type PortRangesChange struct {
 
 func (x *PortRangesChange) Reset() {
 	*x = PortRangesChange{}
-	mi := &file_api_commandpb_command_proto_msgTypes[105]
+	mi := &file_api_commandpb_command_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8653,7 +8730,7 @@ func (x *PortRangesChange) String() string {
 func (*PortRangesChange) ProtoMessage() {}
 
 func (x *PortRangesChange) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[105]
+	mi := &file_api_commandpb_command_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8666,7 +8743,7 @@ func (x *PortRangesChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PortRangesChange.ProtoReflect.Descriptor instead.
 func (*PortRangesChange) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{105}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *PortRangesChange) GetChange() *portpb.ChangeRangesRequest {
@@ -8687,7 +8764,7 @@ type PortsReport struct {
 
 func (x *PortsReport) Reset() {
 	*x = PortsReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[106]
+	mi := &file_api_commandpb_command_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8699,7 +8776,7 @@ func (x *PortsReport) String() string {
 func (*PortsReport) ProtoMessage() {}
 
 func (x *PortsReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[106]
+	mi := &file_api_commandpb_command_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8712,7 +8789,7 @@ func (x *PortsReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PortsReport.ProtoReflect.Descriptor instead.
 func (*PortsReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{106}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *PortsReport) GetNodeId() string {
@@ -8739,7 +8816,7 @@ type PortResult struct {
 
 func (x *PortResult) Reset() {
 	*x = PortResult{}
-	mi := &file_api_commandpb_command_proto_msgTypes[107]
+	mi := &file_api_commandpb_command_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8751,7 +8828,7 @@ func (x *PortResult) String() string {
 func (*PortResult) ProtoMessage() {}
 
 func (x *PortResult) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[107]
+	mi := &file_api_commandpb_command_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8764,7 +8841,7 @@ func (x *PortResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PortResult.ProtoReflect.Descriptor instead.
 func (*PortResult) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{107}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *PortResult) GetNumber() uint32 {
@@ -8796,7 +8873,7 @@ type ScheduleDue struct {
 
 func (x *ScheduleDue) Reset() {
 	*x = ScheduleDue{}
-	mi := &file_api_commandpb_command_proto_msgTypes[108]
+	mi := &file_api_commandpb_command_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8808,7 +8885,7 @@ func (x *ScheduleDue) String() string {
 func (*ScheduleDue) ProtoMessage() {}
 
 func (x *ScheduleDue) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[108]
+	mi := &file_api_commandpb_command_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8821,7 +8898,7 @@ func (x *ScheduleDue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleDue.ProtoReflect.Descriptor instead.
 func (*ScheduleDue) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{108}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *ScheduleDue) GetApp() *apppb.Ref {
@@ -8878,7 +8955,7 @@ type ScheduleStart struct {
 
 func (x *ScheduleStart) Reset() {
 	*x = ScheduleStart{}
-	mi := &file_api_commandpb_command_proto_msgTypes[109]
+	mi := &file_api_commandpb_command_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8890,7 +8967,7 @@ func (x *ScheduleStart) String() string {
 func (*ScheduleStart) ProtoMessage() {}
 
 func (x *ScheduleStart) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[109]
+	mi := &file_api_commandpb_command_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8903,7 +8980,7 @@ func (x *ScheduleStart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleStart.ProtoReflect.Descriptor instead.
 func (*ScheduleStart) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{109}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *ScheduleStart) GetApp() *apppb.Ref {
@@ -8938,7 +9015,7 @@ type ScheduleStop struct {
 
 func (x *ScheduleStop) Reset() {
 	*x = ScheduleStop{}
-	mi := &file_api_commandpb_command_proto_msgTypes[110]
+	mi := &file_api_commandpb_command_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8950,7 +9027,7 @@ func (x *ScheduleStop) String() string {
 func (*ScheduleStop) ProtoMessage() {}
 
 func (x *ScheduleStop) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[110]
+	mi := &file_api_commandpb_command_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8963,7 +9040,7 @@ func (x *ScheduleStop) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleStop.ProtoReflect.Descriptor instead.
 func (*ScheduleStop) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{110}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *ScheduleStop) GetApp() *apppb.Ref {
@@ -8992,7 +9069,7 @@ type ScheduleClaim struct {
 
 func (x *ScheduleClaim) Reset() {
 	*x = ScheduleClaim{}
-	mi := &file_api_commandpb_command_proto_msgTypes[111]
+	mi := &file_api_commandpb_command_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9004,7 +9081,7 @@ func (x *ScheduleClaim) String() string {
 func (*ScheduleClaim) ProtoMessage() {}
 
 func (x *ScheduleClaim) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[111]
+	mi := &file_api_commandpb_command_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9017,7 +9094,7 @@ func (x *ScheduleClaim) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleClaim.ProtoReflect.Descriptor instead.
 func (*ScheduleClaim) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{111}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *ScheduleClaim) GetId() string {
@@ -9057,7 +9134,7 @@ type ScheduleReport struct {
 
 func (x *ScheduleReport) Reset() {
 	*x = ScheduleReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[112]
+	mi := &file_api_commandpb_command_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9069,7 +9146,7 @@ func (x *ScheduleReport) String() string {
 func (*ScheduleReport) ProtoMessage() {}
 
 func (x *ScheduleReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[112]
+	mi := &file_api_commandpb_command_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9082,7 +9159,7 @@ func (x *ScheduleReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleReport.ProtoReflect.Descriptor instead.
 func (*ScheduleReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{112}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *ScheduleReport) GetId() string {
@@ -9136,7 +9213,7 @@ type URLSettingsSet struct {
 
 func (x *URLSettingsSet) Reset() {
 	*x = URLSettingsSet{}
-	mi := &file_api_commandpb_command_proto_msgTypes[113]
+	mi := &file_api_commandpb_command_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9148,7 +9225,7 @@ func (x *URLSettingsSet) String() string {
 func (*URLSettingsSet) ProtoMessage() {}
 
 func (x *URLSettingsSet) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[113]
+	mi := &file_api_commandpb_command_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9161,7 +9238,7 @@ func (x *URLSettingsSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use URLSettingsSet.ProtoReflect.Descriptor instead.
 func (*URLSettingsSet) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{113}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *URLSettingsSet) GetSettings() *hostnamepb.Settings {
@@ -9180,7 +9257,7 @@ type CertificatePut struct {
 
 func (x *CertificatePut) Reset() {
 	*x = CertificatePut{}
-	mi := &file_api_commandpb_command_proto_msgTypes[114]
+	mi := &file_api_commandpb_command_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9192,7 +9269,7 @@ func (x *CertificatePut) String() string {
 func (*CertificatePut) ProtoMessage() {}
 
 func (x *CertificatePut) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[114]
+	mi := &file_api_commandpb_command_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9205,7 +9282,7 @@ func (x *CertificatePut) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificatePut.ProtoReflect.Descriptor instead.
 func (*CertificatePut) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{114}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *CertificatePut) GetCertificate() *hostnamepb.Certificate {
@@ -9224,7 +9301,7 @@ type CertificateDelete struct {
 
 func (x *CertificateDelete) Reset() {
 	*x = CertificateDelete{}
-	mi := &file_api_commandpb_command_proto_msgTypes[115]
+	mi := &file_api_commandpb_command_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9236,7 +9313,7 @@ func (x *CertificateDelete) String() string {
 func (*CertificateDelete) ProtoMessage() {}
 
 func (x *CertificateDelete) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[115]
+	mi := &file_api_commandpb_command_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9249,7 +9326,7 @@ func (x *CertificateDelete) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificateDelete.ProtoReflect.Descriptor instead.
 func (*CertificateDelete) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{115}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *CertificateDelete) GetName() string {
@@ -9269,7 +9346,7 @@ type ChallengeSet struct {
 
 func (x *ChallengeSet) Reset() {
 	*x = ChallengeSet{}
-	mi := &file_api_commandpb_command_proto_msgTypes[116]
+	mi := &file_api_commandpb_command_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9281,7 +9358,7 @@ func (x *ChallengeSet) String() string {
 func (*ChallengeSet) ProtoMessage() {}
 
 func (x *ChallengeSet) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[116]
+	mi := &file_api_commandpb_command_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9294,7 +9371,7 @@ func (x *ChallengeSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChallengeSet.ProtoReflect.Descriptor instead.
 func (*ChallengeSet) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{116}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *ChallengeSet) GetChallenge() *hostnamepb.Challenge {
@@ -9314,7 +9391,7 @@ type NotifyAdd struct {
 
 func (x *NotifyAdd) Reset() {
 	*x = NotifyAdd{}
-	mi := &file_api_commandpb_command_proto_msgTypes[117]
+	mi := &file_api_commandpb_command_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9326,7 +9403,7 @@ func (x *NotifyAdd) String() string {
 func (*NotifyAdd) ProtoMessage() {}
 
 func (x *NotifyAdd) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[117]
+	mi := &file_api_commandpb_command_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9339,7 +9416,7 @@ func (x *NotifyAdd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotifyAdd.ProtoReflect.Descriptor instead.
 func (*NotifyAdd) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{117}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *NotifyAdd) GetTarget() *notifypb.Target {
@@ -9358,7 +9435,7 @@ type NotifyRemove struct {
 
 func (x *NotifyRemove) Reset() {
 	*x = NotifyRemove{}
-	mi := &file_api_commandpb_command_proto_msgTypes[118]
+	mi := &file_api_commandpb_command_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9370,7 +9447,7 @@ func (x *NotifyRemove) String() string {
 func (*NotifyRemove) ProtoMessage() {}
 
 func (x *NotifyRemove) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[118]
+	mi := &file_api_commandpb_command_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9383,7 +9460,7 @@ func (x *NotifyRemove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotifyRemove.ProtoReflect.Descriptor instead.
 func (*NotifyRemove) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{118}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{119}
 }
 
 func (x *NotifyRemove) GetId() string {
@@ -9404,7 +9481,7 @@ type NotifyTest struct {
 
 func (x *NotifyTest) Reset() {
 	*x = NotifyTest{}
-	mi := &file_api_commandpb_command_proto_msgTypes[119]
+	mi := &file_api_commandpb_command_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9416,7 +9493,7 @@ func (x *NotifyTest) String() string {
 func (*NotifyTest) ProtoMessage() {}
 
 func (x *NotifyTest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[119]
+	mi := &file_api_commandpb_command_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9429,7 +9506,7 @@ func (x *NotifyTest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotifyTest.ProtoReflect.Descriptor instead.
 func (*NotifyTest) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{119}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *NotifyTest) GetId() string {
@@ -9457,7 +9534,7 @@ type NotifyAlerts struct {
 
 func (x *NotifyAlerts) Reset() {
 	*x = NotifyAlerts{}
-	mi := &file_api_commandpb_command_proto_msgTypes[120]
+	mi := &file_api_commandpb_command_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9469,7 +9546,7 @@ func (x *NotifyAlerts) String() string {
 func (*NotifyAlerts) ProtoMessage() {}
 
 func (x *NotifyAlerts) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[120]
+	mi := &file_api_commandpb_command_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9482,7 +9559,7 @@ func (x *NotifyAlerts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotifyAlerts.ProtoReflect.Descriptor instead.
 func (*NotifyAlerts) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{120}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *NotifyAlerts) GetAlerts() []*notifypb.Alert {
@@ -9513,7 +9590,7 @@ type NotifyAttempt struct {
 
 func (x *NotifyAttempt) Reset() {
 	*x = NotifyAttempt{}
-	mi := &file_api_commandpb_command_proto_msgTypes[121]
+	mi := &file_api_commandpb_command_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9525,7 +9602,7 @@ func (x *NotifyAttempt) String() string {
 func (*NotifyAttempt) ProtoMessage() {}
 
 func (x *NotifyAttempt) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[121]
+	mi := &file_api_commandpb_command_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9538,7 +9615,7 @@ func (x *NotifyAttempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotifyAttempt.ProtoReflect.Descriptor instead.
 func (*NotifyAttempt) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{121}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{122}
 }
 
 func (x *NotifyAttempt) GetId() string {
@@ -9583,7 +9660,7 @@ type NotifyReport struct {
 
 func (x *NotifyReport) Reset() {
 	*x = NotifyReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[122]
+	mi := &file_api_commandpb_command_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9595,7 +9672,7 @@ func (x *NotifyReport) String() string {
 func (*NotifyReport) ProtoMessage() {}
 
 func (x *NotifyReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[122]
+	mi := &file_api_commandpb_command_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9608,7 +9685,7 @@ func (x *NotifyReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotifyReport.ProtoReflect.Descriptor instead.
 func (*NotifyReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{122}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{123}
 }
 
 func (x *NotifyReport) GetId() string {
@@ -9657,7 +9734,7 @@ type PostAttempt struct {
 
 func (x *PostAttempt) Reset() {
 	*x = PostAttempt{}
-	mi := &file_api_commandpb_command_proto_msgTypes[123]
+	mi := &file_api_commandpb_command_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9669,7 +9746,7 @@ func (x *PostAttempt) String() string {
 func (*PostAttempt) ProtoMessage() {}
 
 func (x *PostAttempt) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[123]
+	mi := &file_api_commandpb_command_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9682,7 +9759,7 @@ func (x *PostAttempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PostAttempt.ProtoReflect.Descriptor instead.
 func (*PostAttempt) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{123}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{124}
 }
 
 func (x *PostAttempt) GetProject() string {
@@ -9715,7 +9792,7 @@ type PostReport struct {
 
 func (x *PostReport) Reset() {
 	*x = PostReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[124]
+	mi := &file_api_commandpb_command_proto_msgTypes[125]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9727,7 +9804,7 @@ func (x *PostReport) String() string {
 func (*PostReport) ProtoMessage() {}
 
 func (x *PostReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[124]
+	mi := &file_api_commandpb_command_proto_msgTypes[125]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9740,7 +9817,7 @@ func (x *PostReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PostReport.ProtoReflect.Descriptor instead.
 func (*PostReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{124}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{125}
 }
 
 func (x *PostReport) GetProject() string {
@@ -9802,7 +9879,7 @@ type LockTxn struct {
 
 func (x *LockTxn) Reset() {
 	*x = LockTxn{}
-	mi := &file_api_commandpb_command_proto_msgTypes[125]
+	mi := &file_api_commandpb_command_proto_msgTypes[126]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9814,7 +9891,7 @@ func (x *LockTxn) String() string {
 func (*LockTxn) ProtoMessage() {}
 
 func (x *LockTxn) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[125]
+	mi := &file_api_commandpb_command_proto_msgTypes[126]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9827,7 +9904,7 @@ func (x *LockTxn) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockTxn.ProtoReflect.Descriptor instead.
 func (*LockTxn) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{125}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{126}
 }
 
 func (x *LockTxn) GetTxn() *lockpb.TxnRequest {
@@ -9848,7 +9925,7 @@ type LockGrant struct {
 
 func (x *LockGrant) Reset() {
 	*x = LockGrant{}
-	mi := &file_api_commandpb_command_proto_msgTypes[126]
+	mi := &file_api_commandpb_command_proto_msgTypes[127]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9860,7 +9937,7 @@ func (x *LockGrant) String() string {
 func (*LockGrant) ProtoMessage() {}
 
 func (x *LockGrant) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[126]
+	mi := &file_api_commandpb_command_proto_msgTypes[127]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9873,7 +9950,7 @@ func (x *LockGrant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockGrant.ProtoReflect.Descriptor instead.
 func (*LockGrant) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{126}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{127}
 }
 
 func (x *LockGrant) GetId() int64 {
@@ -9900,7 +9977,7 @@ type LockRevoke struct {
 
 func (x *LockRevoke) Reset() {
 	*x = LockRevoke{}
-	mi := &file_api_commandpb_command_proto_msgTypes[127]
+	mi := &file_api_commandpb_command_proto_msgTypes[128]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9912,7 +9989,7 @@ func (x *LockRevoke) String() string {
 func (*LockRevoke) ProtoMessage() {}
 
 func (x *LockRevoke) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[127]
+	mi := &file_api_commandpb_command_proto_msgTypes[128]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9925,7 +10002,7 @@ func (x *LockRevoke) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockRevoke.ProtoReflect.Descriptor instead.
 func (*LockRevoke) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{127}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{128}
 }
 
 func (x *LockRevoke) GetId() int64 {
@@ -9945,7 +10022,7 @@ type LockExpire struct {
 
 func (x *LockExpire) Reset() {
 	*x = LockExpire{}
-	mi := &file_api_commandpb_command_proto_msgTypes[128]
+	mi := &file_api_commandpb_command_proto_msgTypes[129]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9957,7 +10034,7 @@ func (x *LockExpire) String() string {
 func (*LockExpire) ProtoMessage() {}
 
 func (x *LockExpire) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[128]
+	mi := &file_api_commandpb_command_proto_msgTypes[129]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9970,7 +10047,7 @@ func (x *LockExpire) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockExpire.ProtoReflect.Descriptor instead.
 func (*LockExpire) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{128}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{129}
 }
 
 func (x *LockExpire) GetLeases() []*lockpb.Lease {
@@ -9994,7 +10071,7 @@ type Request struct {
 
 func (x *Request) Reset() {
 	*x = Request{}
-	mi := &file_api_commandpb_command_proto_msgTypes[129]
+	mi := &file_api_commandpb_command_proto_msgTypes[130]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10006,7 +10083,7 @@ func (x *Request) String() string {
 func (*Request) ProtoMessage() {}
 
 func (x *Request) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[129]
+	mi := &file_api_commandpb_command_proto_msgTypes[130]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10019,7 +10096,7 @@ func (x *Request) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Request.ProtoReflect.Descriptor instead.
 func (*Request) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{129}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{130}
 }
 
 func (x *Request) GetTokenId() string {
@@ -10072,7 +10149,7 @@ type Meta struct {
 
 func (x *Meta) Reset() {
 	*x = Meta{}
-	mi := &file_api_commandpb_command_proto_msgTypes[130]
+	mi := &file_api_commandpb_command_proto_msgTypes[131]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10084,7 +10161,7 @@ func (x *Meta) String() string {
 func (*Meta) ProtoMessage() {}
 
 func (x *Meta) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[130]
+	mi := &file_api_commandpb_command_proto_msgTypes[131]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10097,7 +10174,7 @@ func (x *Meta) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Meta.ProtoReflect.Descriptor instead.
 func (*Meta) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{130}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{131}
 }
 
 func (x *Meta) GetClusterId() string {
@@ -10157,7 +10234,7 @@ type Counters struct {
 
 func (x *Counters) Reset() {
 	*x = Counters{}
-	mi := &file_api_commandpb_command_proto_msgTypes[131]
+	mi := &file_api_commandpb_command_proto_msgTypes[132]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10169,7 +10246,7 @@ func (x *Counters) String() string {
 func (*Counters) ProtoMessage() {}
 
 func (x *Counters) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[131]
+	mi := &file_api_commandpb_command_proto_msgTypes[132]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10182,7 +10259,7 @@ func (x *Counters) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Counters.ProtoReflect.Descriptor instead.
 func (*Counters) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{131}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{132}
 }
 
 func (x *Counters) GetApp() *apppb.Ref {
@@ -10237,7 +10314,7 @@ type SnapshotEnd struct {
 
 func (x *SnapshotEnd) Reset() {
 	*x = SnapshotEnd{}
-	mi := &file_api_commandpb_command_proto_msgTypes[132]
+	mi := &file_api_commandpb_command_proto_msgTypes[133]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10249,7 +10326,7 @@ func (x *SnapshotEnd) String() string {
 func (*SnapshotEnd) ProtoMessage() {}
 
 func (x *SnapshotEnd) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[132]
+	mi := &file_api_commandpb_command_proto_msgTypes[133]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10262,7 +10339,7 @@ func (x *SnapshotEnd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotEnd.ProtoReflect.Descriptor instead.
 func (*SnapshotEnd) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{132}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{133}
 }
 
 func (x *SnapshotEnd) GetTables() []*TableRows {
@@ -10282,7 +10359,7 @@ type TableRows struct {
 
 func (x *TableRows) Reset() {
 	*x = TableRows{}
-	mi := &file_api_commandpb_command_proto_msgTypes[133]
+	mi := &file_api_commandpb_command_proto_msgTypes[134]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10294,7 +10371,7 @@ func (x *TableRows) String() string {
 func (*TableRows) ProtoMessage() {}
 
 func (x *TableRows) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[133]
+	mi := &file_api_commandpb_command_proto_msgTypes[134]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10307,7 +10384,7 @@ func (x *TableRows) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TableRows.ProtoReflect.Descriptor instead.
 func (*TableRows) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{133}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{134}
 }
 
 func (x *TableRows) GetTable() string {
@@ -10334,7 +10411,7 @@ type MachineSettingsSet struct {
 
 func (x *MachineSettingsSet) Reset() {
 	*x = MachineSettingsSet{}
-	mi := &file_api_commandpb_command_proto_msgTypes[134]
+	mi := &file_api_commandpb_command_proto_msgTypes[135]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10346,7 +10423,7 @@ func (x *MachineSettingsSet) String() string {
 func (*MachineSettingsSet) ProtoMessage() {}
 
 func (x *MachineSettingsSet) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[134]
+	mi := &file_api_commandpb_command_proto_msgTypes[135]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10359,7 +10436,7 @@ func (x *MachineSettingsSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineSettingsSet.ProtoReflect.Descriptor instead.
 func (*MachineSettingsSet) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{134}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{135}
 }
 
 func (x *MachineSettingsSet) GetChange() *machinepb.SetSettingsRequest {
@@ -10381,7 +10458,7 @@ type MachineRegister struct {
 
 func (x *MachineRegister) Reset() {
 	*x = MachineRegister{}
-	mi := &file_api_commandpb_command_proto_msgTypes[135]
+	mi := &file_api_commandpb_command_proto_msgTypes[136]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10393,7 +10470,7 @@ func (x *MachineRegister) String() string {
 func (*MachineRegister) ProtoMessage() {}
 
 func (x *MachineRegister) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[135]
+	mi := &file_api_commandpb_command_proto_msgTypes[136]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10406,7 +10483,7 @@ func (x *MachineRegister) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineRegister.ProtoReflect.Descriptor instead.
 func (*MachineRegister) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{135}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{136}
 }
 
 func (x *MachineRegister) GetMachine() *machinepb.Machine {
@@ -10433,7 +10510,7 @@ type MachineRemove struct {
 
 func (x *MachineRemove) Reset() {
 	*x = MachineRemove{}
-	mi := &file_api_commandpb_command_proto_msgTypes[136]
+	mi := &file_api_commandpb_command_proto_msgTypes[137]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10445,7 +10522,7 @@ func (x *MachineRemove) String() string {
 func (*MachineRemove) ProtoMessage() {}
 
 func (x *MachineRemove) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[136]
+	mi := &file_api_commandpb_command_proto_msgTypes[137]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10458,7 +10535,7 @@ func (x *MachineRemove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineRemove.ProtoReflect.Descriptor instead.
 func (*MachineRemove) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{136}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{137}
 }
 
 func (x *MachineRemove) GetName() string {
@@ -10478,7 +10555,7 @@ type MachineLabel struct {
 
 func (x *MachineLabel) Reset() {
 	*x = MachineLabel{}
-	mi := &file_api_commandpb_command_proto_msgTypes[137]
+	mi := &file_api_commandpb_command_proto_msgTypes[138]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10490,7 +10567,7 @@ func (x *MachineLabel) String() string {
 func (*MachineLabel) ProtoMessage() {}
 
 func (x *MachineLabel) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[137]
+	mi := &file_api_commandpb_command_proto_msgTypes[138]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10503,7 +10580,7 @@ func (x *MachineLabel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineLabel.ProtoReflect.Descriptor instead.
 func (*MachineLabel) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{137}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{138}
 }
 
 func (x *MachineLabel) GetRequest() *machinepb.LabelRequest {
@@ -10525,7 +10602,7 @@ type MachineReport struct {
 
 func (x *MachineReport) Reset() {
 	*x = MachineReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[138]
+	mi := &file_api_commandpb_command_proto_msgTypes[139]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10537,7 +10614,7 @@ func (x *MachineReport) String() string {
 func (*MachineReport) ProtoMessage() {}
 
 func (x *MachineReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[138]
+	mi := &file_api_commandpb_command_proto_msgTypes[139]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10550,7 +10627,7 @@ func (x *MachineReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineReport.ProtoReflect.Descriptor instead.
 func (*MachineReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{138}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{139}
 }
 
 func (x *MachineReport) GetFacts() *machinepb.Facts {
@@ -10581,7 +10658,7 @@ type MachineDrain struct {
 
 func (x *MachineDrain) Reset() {
 	*x = MachineDrain{}
-	mi := &file_api_commandpb_command_proto_msgTypes[139]
+	mi := &file_api_commandpb_command_proto_msgTypes[140]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10593,7 +10670,7 @@ func (x *MachineDrain) String() string {
 func (*MachineDrain) ProtoMessage() {}
 
 func (x *MachineDrain) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[139]
+	mi := &file_api_commandpb_command_proto_msgTypes[140]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10606,7 +10683,7 @@ func (x *MachineDrain) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineDrain.ProtoReflect.Descriptor instead.
 func (*MachineDrain) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{139}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{140}
 }
 
 func (x *MachineDrain) GetName() string {
@@ -10647,7 +10724,7 @@ type MachineResume struct {
 
 func (x *MachineResume) Reset() {
 	*x = MachineResume{}
-	mi := &file_api_commandpb_command_proto_msgTypes[140]
+	mi := &file_api_commandpb_command_proto_msgTypes[141]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10659,7 +10736,7 @@ func (x *MachineResume) String() string {
 func (*MachineResume) ProtoMessage() {}
 
 func (x *MachineResume) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[140]
+	mi := &file_api_commandpb_command_proto_msgTypes[141]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10672,7 +10749,7 @@ func (x *MachineResume) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineResume.ProtoReflect.Descriptor instead.
 func (*MachineResume) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{140}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{141}
 }
 
 func (x *MachineResume) GetName() string {
@@ -10702,7 +10779,7 @@ type MachineProgress struct {
 
 func (x *MachineProgress) Reset() {
 	*x = MachineProgress{}
-	mi := &file_api_commandpb_command_proto_msgTypes[141]
+	mi := &file_api_commandpb_command_proto_msgTypes[142]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10714,7 +10791,7 @@ func (x *MachineProgress) String() string {
 func (*MachineProgress) ProtoMessage() {}
 
 func (x *MachineProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[141]
+	mi := &file_api_commandpb_command_proto_msgTypes[142]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10727,7 +10804,7 @@ func (x *MachineProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineProgress.ProtoReflect.Descriptor instead.
 func (*MachineProgress) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{141}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{142}
 }
 
 func (x *MachineProgress) GetName() string {
@@ -10791,7 +10868,7 @@ type CopiesProvide struct {
 
 func (x *CopiesProvide) Reset() {
 	*x = CopiesProvide{}
-	mi := &file_api_commandpb_command_proto_msgTypes[142]
+	mi := &file_api_commandpb_command_proto_msgTypes[143]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10803,7 +10880,7 @@ func (x *CopiesProvide) String() string {
 func (*CopiesProvide) ProtoMessage() {}
 
 func (x *CopiesProvide) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[142]
+	mi := &file_api_commandpb_command_proto_msgTypes[143]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10816,7 +10893,7 @@ func (x *CopiesProvide) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesProvide.ProtoReflect.Descriptor instead.
 func (*CopiesProvide) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{142}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{143}
 }
 
 func (x *CopiesProvide) GetRequest() *copiespb.ProvideRequest {
@@ -10843,7 +10920,7 @@ type CopiesReport struct {
 
 func (x *CopiesReport) Reset() {
 	*x = CopiesReport{}
-	mi := &file_api_commandpb_command_proto_msgTypes[143]
+	mi := &file_api_commandpb_command_proto_msgTypes[144]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10855,7 +10932,7 @@ func (x *CopiesReport) String() string {
 func (*CopiesReport) ProtoMessage() {}
 
 func (x *CopiesReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[143]
+	mi := &file_api_commandpb_command_proto_msgTypes[144]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10868,7 +10945,7 @@ func (x *CopiesReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesReport.ProtoReflect.Descriptor instead.
 func (*CopiesReport) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{143}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{144}
 }
 
 func (x *CopiesReport) GetRequest() *copiespb.ReportRequest {
@@ -10888,7 +10965,7 @@ type CopiesConfirmers struct {
 
 func (x *CopiesConfirmers) Reset() {
 	*x = CopiesConfirmers{}
-	mi := &file_api_commandpb_command_proto_msgTypes[144]
+	mi := &file_api_commandpb_command_proto_msgTypes[145]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10900,7 +10977,7 @@ func (x *CopiesConfirmers) String() string {
 func (*CopiesConfirmers) ProtoMessage() {}
 
 func (x *CopiesConfirmers) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[144]
+	mi := &file_api_commandpb_command_proto_msgTypes[145]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10913,7 +10990,7 @@ func (x *CopiesConfirmers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesConfirmers.ProtoReflect.Descriptor instead.
 func (*CopiesConfirmers) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{144}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{145}
 }
 
 func (x *CopiesConfirmers) GetRequest() *copiespb.SetConfirmersRequest {
@@ -10933,7 +11010,7 @@ type CopiesSnapshot struct {
 
 func (x *CopiesSnapshot) Reset() {
 	*x = CopiesSnapshot{}
-	mi := &file_api_commandpb_command_proto_msgTypes[145]
+	mi := &file_api_commandpb_command_proto_msgTypes[146]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10945,7 +11022,7 @@ func (x *CopiesSnapshot) String() string {
 func (*CopiesSnapshot) ProtoMessage() {}
 
 func (x *CopiesSnapshot) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[145]
+	mi := &file_api_commandpb_command_proto_msgTypes[146]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10958,7 +11035,7 @@ func (x *CopiesSnapshot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesSnapshot.ProtoReflect.Descriptor instead.
 func (*CopiesSnapshot) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{145}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{146}
 }
 
 func (x *CopiesSnapshot) GetRequest() *copiespb.TakeSnapshotRequest {
@@ -10978,7 +11055,7 @@ type CopiesPlaced struct {
 
 func (x *CopiesPlaced) Reset() {
 	*x = CopiesPlaced{}
-	mi := &file_api_commandpb_command_proto_msgTypes[146]
+	mi := &file_api_commandpb_command_proto_msgTypes[147]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10990,7 +11067,7 @@ func (x *CopiesPlaced) String() string {
 func (*CopiesPlaced) ProtoMessage() {}
 
 func (x *CopiesPlaced) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[146]
+	mi := &file_api_commandpb_command_proto_msgTypes[147]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11003,7 +11080,7 @@ func (x *CopiesPlaced) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesPlaced.ProtoReflect.Descriptor instead.
 func (*CopiesPlaced) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{146}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{147}
 }
 
 func (x *CopiesPlaced) GetRequest() *copiespb.PlacedRequest {
@@ -11023,7 +11100,7 @@ type CopiesMove struct {
 
 func (x *CopiesMove) Reset() {
 	*x = CopiesMove{}
-	mi := &file_api_commandpb_command_proto_msgTypes[147]
+	mi := &file_api_commandpb_command_proto_msgTypes[148]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11035,7 +11112,7 @@ func (x *CopiesMove) String() string {
 func (*CopiesMove) ProtoMessage() {}
 
 func (x *CopiesMove) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[147]
+	mi := &file_api_commandpb_command_proto_msgTypes[148]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11048,7 +11125,7 @@ func (x *CopiesMove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesMove.ProtoReflect.Descriptor instead.
 func (*CopiesMove) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{147}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{148}
 }
 
 func (x *CopiesMove) GetRequest() *copiespb.MoveRequest {
@@ -11070,7 +11147,7 @@ type CopiesRestore struct {
 
 func (x *CopiesRestore) Reset() {
 	*x = CopiesRestore{}
-	mi := &file_api_commandpb_command_proto_msgTypes[148]
+	mi := &file_api_commandpb_command_proto_msgTypes[149]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11082,7 +11159,7 @@ func (x *CopiesRestore) String() string {
 func (*CopiesRestore) ProtoMessage() {}
 
 func (x *CopiesRestore) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[148]
+	mi := &file_api_commandpb_command_proto_msgTypes[149]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11095,7 +11172,7 @@ func (x *CopiesRestore) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesRestore.ProtoReflect.Descriptor instead.
 func (*CopiesRestore) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{148}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{149}
 }
 
 func (x *CopiesRestore) GetRequest() *copiespb.RestoreRequest {
@@ -11126,7 +11203,7 @@ type CheckpointRecord struct {
 
 func (x *CheckpointRecord) Reset() {
 	*x = CheckpointRecord{}
-	mi := &file_api_commandpb_command_proto_msgTypes[149]
+	mi := &file_api_commandpb_command_proto_msgTypes[150]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11138,7 +11215,7 @@ func (x *CheckpointRecord) String() string {
 func (*CheckpointRecord) ProtoMessage() {}
 
 func (x *CheckpointRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[149]
+	mi := &file_api_commandpb_command_proto_msgTypes[150]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11151,7 +11228,7 @@ func (x *CheckpointRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckpointRecord.ProtoReflect.Descriptor instead.
 func (*CheckpointRecord) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{149}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{150}
 }
 
 func (x *CheckpointRecord) GetFence() *deploymentpb.Fence {
@@ -11185,7 +11262,7 @@ type CopiesDeleteSnapshots struct {
 
 func (x *CopiesDeleteSnapshots) Reset() {
 	*x = CopiesDeleteSnapshots{}
-	mi := &file_api_commandpb_command_proto_msgTypes[150]
+	mi := &file_api_commandpb_command_proto_msgTypes[151]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11197,7 +11274,7 @@ func (x *CopiesDeleteSnapshots) String() string {
 func (*CopiesDeleteSnapshots) ProtoMessage() {}
 
 func (x *CopiesDeleteSnapshots) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[150]
+	mi := &file_api_commandpb_command_proto_msgTypes[151]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11210,7 +11287,7 @@ func (x *CopiesDeleteSnapshots) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesDeleteSnapshots.ProtoReflect.Descriptor instead.
 func (*CopiesDeleteSnapshots) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{150}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{151}
 }
 
 func (x *CopiesDeleteSnapshots) GetRequest() *copiespb.DeleteSnapshotsRequest {
@@ -11230,7 +11307,7 @@ type CopiesRemove struct {
 
 func (x *CopiesRemove) Reset() {
 	*x = CopiesRemove{}
-	mi := &file_api_commandpb_command_proto_msgTypes[151]
+	mi := &file_api_commandpb_command_proto_msgTypes[152]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11242,7 +11319,7 @@ func (x *CopiesRemove) String() string {
 func (*CopiesRemove) ProtoMessage() {}
 
 func (x *CopiesRemove) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[151]
+	mi := &file_api_commandpb_command_proto_msgTypes[152]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11255,7 +11332,7 @@ func (x *CopiesRemove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesRemove.ProtoReflect.Descriptor instead.
 func (*CopiesRemove) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{151}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{152}
 }
 
 func (x *CopiesRemove) GetRequest() *copiespb.RemoveRequest {
@@ -11281,7 +11358,7 @@ type CopiesAdvance struct {
 
 func (x *CopiesAdvance) Reset() {
 	*x = CopiesAdvance{}
-	mi := &file_api_commandpb_command_proto_msgTypes[152]
+	mi := &file_api_commandpb_command_proto_msgTypes[153]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11293,7 +11370,7 @@ func (x *CopiesAdvance) String() string {
 func (*CopiesAdvance) ProtoMessage() {}
 
 func (x *CopiesAdvance) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[152]
+	mi := &file_api_commandpb_command_proto_msgTypes[153]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11306,7 +11383,7 @@ func (x *CopiesAdvance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesAdvance.ProtoReflect.Descriptor instead.
 func (*CopiesAdvance) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{152}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{153}
 }
 
 func (x *CopiesAdvance) GetProject() string {
@@ -11347,7 +11424,7 @@ type DeploymentsSleep_Deployment struct {
 
 func (x *DeploymentsSleep_Deployment) Reset() {
 	*x = DeploymentsSleep_Deployment{}
-	mi := &file_api_commandpb_command_proto_msgTypes[154]
+	mi := &file_api_commandpb_command_proto_msgTypes[155]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11359,7 +11436,7 @@ func (x *DeploymentsSleep_Deployment) String() string {
 func (*DeploymentsSleep_Deployment) ProtoMessage() {}
 
 func (x *DeploymentsSleep_Deployment) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[154]
+	mi := &file_api_commandpb_command_proto_msgTypes[155]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11372,7 +11449,7 @@ func (x *DeploymentsSleep_Deployment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeploymentsSleep_Deployment.ProtoReflect.Descriptor instead.
 func (*DeploymentsSleep_Deployment) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{82, 0}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{83, 0}
 }
 
 func (x *DeploymentsSleep_Deployment) GetId() string {
@@ -11400,7 +11477,7 @@ type RestartGrant_Instance struct {
 
 func (x *RestartGrant_Instance) Reset() {
 	*x = RestartGrant_Instance{}
-	mi := &file_api_commandpb_command_proto_msgTypes[155]
+	mi := &file_api_commandpb_command_proto_msgTypes[156]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11412,7 +11489,7 @@ func (x *RestartGrant_Instance) String() string {
 func (*RestartGrant_Instance) ProtoMessage() {}
 
 func (x *RestartGrant_Instance) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[155]
+	mi := &file_api_commandpb_command_proto_msgTypes[156]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11425,7 +11502,7 @@ func (x *RestartGrant_Instance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestartGrant_Instance.ProtoReflect.Descriptor instead.
 func (*RestartGrant_Instance) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{84, 0}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{85, 0}
 }
 
 func (x *RestartGrant_Instance) GetInstanceId() string {
@@ -11456,7 +11533,7 @@ const file_api_commandpb_command_proto_rawDesc = "" +
 	"\x1bapi/commandpb/command.proto\x12\x10waypoint.command\x1a\x13api/apppb/app.proto\x1a\x15api/authpb/auth.proto\x1a\x19api/bucketpb/bucket.proto\x1a\x1dapi/checkpointpb/backup.proto\x1a!api/checkpointpb/checkpoint.proto\x1a\x1bapi/clusterpb/cluster.proto\x1a\x19api/configpb/config.proto\x1a\x19api/copiespb/copies.proto\x1a\x1dapi/databasepb/database.proto\x1a!api/deploymentpb/deployment.proto\x1a\x13api/errpb/err.proto\x1a\x15api/execpb/exec.proto\x1a\x13api/gitpb/git.proto\x1a\x1dapi/hostnamepb/hostname.proto\x1a\x19api/hostnamepb/site.proto\x1a\x13api/jobpb/job.proto\x1a\x15api/lockpb/lock.proto\x1a\x1bapi/machinepb/machine.proto\x1a\x19api/notifypb/notify.proto\x1a\x15api/portpb/port.proto\x1a\x1bapi/previewpb/preview.proto\x1a\x1bapi/projectpb/project.proto\x1a\x19api/recipepb/recipe.proto\x1a\x19api/runnerpb/runner.proto\x1a\x1dapi/schedulepb/schedule.proto\x1a\x19api/volumepb/volume.proto\x1a\x1capi/volumepb/workspace.proto\x1a\x1dapi/workspacepb/restore.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"R\n" +
 	"\x05Entry\x12\x12\n" +
 	"\x04time\x18\x01 \x01(\x03R\x04time\x125\n" +
-	"\bcommands\x18\x02 \x03(\v2\x19.waypoint.command.CommandR\bcommands\"\xa2M\n" +
+	"\bcommands\x18\x02 \x03(\v2\x19.waypoint.command.CommandR\bcommands\"\xf1M\n" +
 	"\aCommand\x12\x1d\n" +
 	"\n" +
 	"request_id\x18\x01 \x01(\tR\trequestId\x12\x19\n" +
@@ -11621,7 +11698,8 @@ const file_api_commandpb_command_proto_rawDesc = "" +
 	"\x16checkpoint_save_volume\x18\xe2\x04 \x01(\v2&.waypoint.command.CheckpointSaveVolumeH\x00R\x14checkpointSaveVolume\x12R\n" +
 	"\x11checkpoint_finish\x18\xe3\x04 \x01(\v2\".waypoint.command.CheckpointFinishH\x00R\x10checkpointFinish\x12U\n" +
 	"\x12checkpoints_forget\x18\xe4\x04 \x01(\v2#.waypoint.command.CheckpointsForgetH\x00R\x11checkpointsForget\x12P\n" +
-	"\x11volumes_leave_out\x18\xe5\x04 \x01(\v2!.waypoint.command.VolumesLeaveOutH\x00R\x0fvolumesLeaveOut\x12F\n" +
+	"\x11volumes_leave_out\x18\xe5\x04 \x01(\v2!.waypoint.command.VolumesLeaveOutH\x00R\x0fvolumesLeaveOut\x12M\n" +
+	"\x10restore_test_set\x18\x8a\x05 \x01(\v2 .waypoint.command.RestoreTestSetH\x00R\x0erestoreTestSet\x12F\n" +
 	"\rmachine_label\x18\xc1\x02 \x01(\v2\x1e.waypoint.command.MachineLabelH\x00R\fmachineLabel\x12S\n" +
 	"\x12port_ranges_change\x18\xde\x02 \x01(\v2\".waypoint.command.PortRangesChangeH\x00R\x10portRangesChange\x12C\n" +
 	"\fports_report\x18\xdf\x02 \x01(\v2\x1d.waypoint.command.PortsReportH\x00R\vportsReportB\x06\n" +
@@ -11634,7 +11712,11 @@ const file_api_commandpb_command_proto_rawDesc = "" +
 	"\x11CheckpointsForget\x12\x10\n" +
 	"\x03ids\x18\x01 \x03(\tR\x03ids\"Q\n" +
 	"\x0fVolumesLeaveOut\x12>\n" +
-	"\arequest\x18\x01 \x01(\v2$.waypoint.checkpoint.LeaveOutRequestR\arequest\"B\n" +
+	"\arequest\x18\x01 \x01(\v2$.waypoint.checkpoint.LeaveOutRequestR\arequest\"Z\n" +
+	"\x0eRestoreTestSet\x12\x18\n" +
+	"\aproject\x18\x01 \x01(\tR\aproject\x12\x1c\n" +
+	"\tworkspace\x18\x02 \x01(\tR\tworkspace\x12\x10\n" +
+	"\x03off\x18\x03 \x01(\bR\x03off\"B\n" +
 	"\tBucketSet\x125\n" +
 	"\bsettings\x18\x01 \x01(\v2\x19.waypoint.bucket.SettingsR\bsettings\"\x9f\x02\n" +
 	"\x06Result\x12)\n" +
@@ -12282,7 +12364,7 @@ func file_api_commandpb_command_proto_rawDescGZIP() []byte {
 }
 
 var file_api_commandpb_command_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_api_commandpb_command_proto_msgTypes = make([]protoimpl.MessageInfo, 158)
+var file_api_commandpb_command_proto_msgTypes = make([]protoimpl.MessageInfo, 159)
 var file_api_commandpb_command_proto_goTypes = []any{
 	(AuthorityStep_Step)(0),                 // 0: waypoint.command.AuthorityStep.Step
 	(*Entry)(nil),                           // 1: waypoint.command.Entry
@@ -12291,568 +12373,570 @@ var file_api_commandpb_command_proto_goTypes = []any{
 	(*CheckpointFinish)(nil),                // 4: waypoint.command.CheckpointFinish
 	(*CheckpointsForget)(nil),               // 5: waypoint.command.CheckpointsForget
 	(*VolumesLeaveOut)(nil),                 // 6: waypoint.command.VolumesLeaveOut
-	(*BucketSet)(nil),                       // 7: waypoint.command.BucketSet
-	(*Result)(nil),                          // 8: waypoint.command.Result
-	(*Rows)(nil),                            // 9: waypoint.command.Rows
-	(*DatabaseApply)(nil),                   // 10: waypoint.command.DatabaseApply
-	(*DatabaseDelete)(nil),                  // 11: waypoint.command.DatabaseDelete
-	(*DatabaseReplace)(nil),                 // 12: waypoint.command.DatabaseReplace
-	(*DatabaseRequest)(nil),                 // 13: waypoint.command.DatabaseRequest
-	(*DatabaseReport)(nil),                  // 14: waypoint.command.DatabaseReport
-	(*DatabaseRelease)(nil),                 // 15: waypoint.command.DatabaseRelease
-	(*VolumeConfigure)(nil),                 // 16: waypoint.command.VolumeConfigure
-	(*VolumeSchedule)(nil),                  // 17: waypoint.command.VolumeSchedule
-	(*VolumeReport)(nil),                    // 18: waypoint.command.VolumeReport
-	(*VolumeFork)(nil),                      // 19: waypoint.command.VolumeFork
-	(*VolumesDrop)(nil),                     // 20: waypoint.command.VolumesDrop
-	(*VolumeObserve)(nil),                   // 21: waypoint.command.VolumeObserve
-	(*Bootstrap)(nil),                       // 22: waypoint.command.Bootstrap
-	(*Authority)(nil),                       // 23: waypoint.command.Authority
-	(*CA)(nil),                              // 24: waypoint.command.CA
-	(*AuthorityReplace)(nil),                // 25: waypoint.command.AuthorityReplace
-	(*AuthorityStep)(nil),                   // 26: waypoint.command.AuthorityStep
-	(*Secret)(nil),                          // 27: waypoint.command.Secret
-	(*RootKeyReplace)(nil),                  // 28: waypoint.command.RootKeyReplace
-	(*Reseal)(nil),                          // 29: waypoint.command.Reseal
-	(*Resealed)(nil),                        // 30: waypoint.command.Resealed
-	(*SecretReplace)(nil),                   // 31: waypoint.command.SecretReplace
-	(*Recover)(nil),                         // 32: waypoint.command.Recover
-	(*ManifestReport)(nil),                  // 33: waypoint.command.ManifestReport
-	(*RestoreEnd)(nil),                      // 34: waypoint.command.RestoreEnd
-	(*Restore)(nil),                         // 35: waypoint.command.Restore
-	(*Noop)(nil),                            // 36: waypoint.command.Noop
-	(*NodeUpsert)(nil),                      // 37: waypoint.command.NodeUpsert
-	(*NodeRemove)(nil),                      // 38: waypoint.command.NodeRemove
-	(*NodeVersionRaise)(nil),                // 39: waypoint.command.NodeVersionRaise
-	(*NodeLost)(nil),                        // 40: waypoint.command.NodeLost
-	(*NodeDrain)(nil),                       // 41: waypoint.command.NodeDrain
-	(*NodeURLReport)(nil),                   // 42: waypoint.command.NodeURLReport
-	(*TokenCreate)(nil),                     // 43: waypoint.command.TokenCreate
-	(*TokenRevoke)(nil),                     // 44: waypoint.command.TokenRevoke
-	(*SSOSet)(nil),                          // 45: waypoint.command.SSOSet
-	(*SSOLogin)(nil),                        // 46: waypoint.command.SSOLogin
-	(*JoinTokenUse)(nil),                    // 47: waypoint.command.JoinTokenUse
-	(*ProjectApply)(nil),                    // 48: waypoint.command.ProjectApply
-	(*SecretsUpdate)(nil),                   // 49: waypoint.command.SecretsUpdate
-	(*SecretsChange)(nil),                   // 50: waypoint.command.SecretsChange
-	(*ProjectAllow)(nil),                    // 51: waypoint.command.ProjectAllow
-	(*ProjectDestroy)(nil),                  // 52: waypoint.command.ProjectDestroy
-	(*AppDestroy)(nil),                      // 53: waypoint.command.AppDestroy
-	(*SourceReport)(nil),                    // 54: waypoint.command.SourceReport
-	(*SourceAsk)(nil),                       // 55: waypoint.command.SourceAsk
-	(*PreviewConfigure)(nil),                // 56: waypoint.command.PreviewConfigure
-	(*PreviewOpen)(nil),                     // 57: waypoint.command.PreviewOpen
-	(*PreviewDestroy)(nil),                  // 58: waypoint.command.PreviewDestroy
-	(*PreviewPrepared)(nil),                 // 59: waypoint.command.PreviewPrepared
-	(*PreviewReport)(nil),                   // 60: waypoint.command.PreviewReport
-	(*DeclinedPullRequests)(nil),            // 61: waypoint.command.DeclinedPullRequests
-	(*PreviewAdvance)(nil),                  // 62: waypoint.command.PreviewAdvance
-	(*ConfigSet)(nil),                       // 63: waypoint.command.ConfigSet
-	(*ConfigPolicySet)(nil),                 // 64: waypoint.command.ConfigPolicySet
-	(*RecipePut)(nil),                       // 65: waypoint.command.RecipePut
-	(*ForkBegin)(nil),                       // 66: waypoint.command.ForkBegin
-	(*ForkCopy)(nil),                        // 67: waypoint.command.ForkCopy
-	(*ArtifactCopy)(nil),                    // 68: waypoint.command.ArtifactCopy
-	(*ForkFinish)(nil),                      // 69: waypoint.command.ForkFinish
-	(*RestoreAdvance)(nil),                  // 70: waypoint.command.RestoreAdvance
-	(*WorkspaceForget)(nil),                 // 71: waypoint.command.WorkspaceForget
-	(*BuildCreate)(nil),                     // 72: waypoint.command.BuildCreate
-	(*BuildFinish)(nil),                     // 73: waypoint.command.BuildFinish
-	(*DeploymentCreate)(nil),                // 74: waypoint.command.DeploymentCreate
-	(*DeploymentFinish)(nil),                // 75: waypoint.command.DeploymentFinish
-	(*DeploymentDestroy)(nil),               // 76: waypoint.command.DeploymentDestroy
-	(*DeploymentRestart)(nil),               // 77: waypoint.command.DeploymentRestart
-	(*DeploymentScale)(nil),                 // 78: waypoint.command.DeploymentScale
-	(*ReleaseCreate)(nil),                   // 79: waypoint.command.ReleaseCreate
-	(*ReleaseFinish)(nil),                   // 80: waypoint.command.ReleaseFinish
-	(*InstanceAttach)(nil),                  // 81: waypoint.command.InstanceAttach
-	(*InstanceUpdate)(nil),                  // 82: waypoint.command.InstanceUpdate
-	(*DeploymentsSleep)(nil),                // 83: waypoint.command.DeploymentsSleep
-	(*DeploymentsWake)(nil),                 // 84: waypoint.command.DeploymentsWake
-	(*RestartGrant)(nil),                    // 85: waypoint.command.RestartGrant
-	(*ExecStart)(nil),                       // 86: waypoint.command.ExecStart
-	(*ExecEnd)(nil),                         // 87: waypoint.command.ExecEnd
-	(*RunnerAttach)(nil),                    // 88: waypoint.command.RunnerAttach
-	(*RunnerDetach)(nil),                    // 89: waypoint.command.RunnerDetach
-	(*SwarmSet)(nil),                        // 90: waypoint.command.SwarmSet
-	(*JobSubmit)(nil),                       // 91: waypoint.command.JobSubmit
-	(*JobAssign)(nil),                       // 92: waypoint.command.JobAssign
-	(*JobStage)(nil),                        // 93: waypoint.command.JobStage
-	(*JobFinish)(nil),                       // 94: waypoint.command.JobFinish
-	(*JobCancel)(nil),                       // 95: waypoint.command.JobCancel
-	(*JobExpire)(nil),                       // 96: waypoint.command.JobExpire
-	(*Prune)(nil),                           // 97: waypoint.command.Prune
-	(*HostnameAdd)(nil),                     // 98: waypoint.command.HostnameAdd
-	(*HostnameDelete)(nil),                  // 99: waypoint.command.HostnameDelete
-	(*LabelsReserve)(nil),                   // 100: waypoint.command.LabelsReserve
-	(*HostnameRedirect)(nil),                // 101: waypoint.command.HostnameRedirect
-	(*PathAdd)(nil),                         // 102: waypoint.command.PathAdd
-	(*PathDelete)(nil),                      // 103: waypoint.command.PathDelete
-	(*RulesSet)(nil),                        // 104: waypoint.command.RulesSet
-	(*MaintenanceSet)(nil),                  // 105: waypoint.command.MaintenanceSet
-	(*PortRangesChange)(nil),                // 106: waypoint.command.PortRangesChange
-	(*PortsReport)(nil),                     // 107: waypoint.command.PortsReport
-	(*PortResult)(nil),                      // 108: waypoint.command.PortResult
-	(*ScheduleDue)(nil),                     // 109: waypoint.command.ScheduleDue
-	(*ScheduleStart)(nil),                   // 110: waypoint.command.ScheduleStart
-	(*ScheduleStop)(nil),                    // 111: waypoint.command.ScheduleStop
-	(*ScheduleClaim)(nil),                   // 112: waypoint.command.ScheduleClaim
-	(*ScheduleReport)(nil),                  // 113: waypoint.command.ScheduleReport
-	(*URLSettingsSet)(nil),                  // 114: waypoint.command.URLSettingsSet
-	(*CertificatePut)(nil),                  // 115: waypoint.command.CertificatePut
-	(*CertificateDelete)(nil),               // 116: waypoint.command.CertificateDelete
-	(*ChallengeSet)(nil),                    // 117: waypoint.command.ChallengeSet
-	(*NotifyAdd)(nil),                       // 118: waypoint.command.NotifyAdd
-	(*NotifyRemove)(nil),                    // 119: waypoint.command.NotifyRemove
-	(*NotifyTest)(nil),                      // 120: waypoint.command.NotifyTest
-	(*NotifyAlerts)(nil),                    // 121: waypoint.command.NotifyAlerts
-	(*NotifyAttempt)(nil),                   // 122: waypoint.command.NotifyAttempt
-	(*NotifyReport)(nil),                    // 123: waypoint.command.NotifyReport
-	(*PostAttempt)(nil),                     // 124: waypoint.command.PostAttempt
-	(*PostReport)(nil),                      // 125: waypoint.command.PostReport
-	(*LockTxn)(nil),                         // 126: waypoint.command.LockTxn
-	(*LockGrant)(nil),                       // 127: waypoint.command.LockGrant
-	(*LockRevoke)(nil),                      // 128: waypoint.command.LockRevoke
-	(*LockExpire)(nil),                      // 129: waypoint.command.LockExpire
-	(*Request)(nil),                         // 130: waypoint.command.Request
-	(*Meta)(nil),                            // 131: waypoint.command.Meta
-	(*Counters)(nil),                        // 132: waypoint.command.Counters
-	(*SnapshotEnd)(nil),                     // 133: waypoint.command.SnapshotEnd
-	(*TableRows)(nil),                       // 134: waypoint.command.TableRows
-	(*MachineSettingsSet)(nil),              // 135: waypoint.command.MachineSettingsSet
-	(*MachineRegister)(nil),                 // 136: waypoint.command.MachineRegister
-	(*MachineRemove)(nil),                   // 137: waypoint.command.MachineRemove
-	(*MachineLabel)(nil),                    // 138: waypoint.command.MachineLabel
-	(*MachineReport)(nil),                   // 139: waypoint.command.MachineReport
-	(*MachineDrain)(nil),                    // 140: waypoint.command.MachineDrain
-	(*MachineResume)(nil),                   // 141: waypoint.command.MachineResume
-	(*MachineProgress)(nil),                 // 142: waypoint.command.MachineProgress
-	(*CopiesProvide)(nil),                   // 143: waypoint.command.CopiesProvide
-	(*CopiesReport)(nil),                    // 144: waypoint.command.CopiesReport
-	(*CopiesConfirmers)(nil),                // 145: waypoint.command.CopiesConfirmers
-	(*CopiesSnapshot)(nil),                  // 146: waypoint.command.CopiesSnapshot
-	(*CopiesPlaced)(nil),                    // 147: waypoint.command.CopiesPlaced
-	(*CopiesMove)(nil),                      // 148: waypoint.command.CopiesMove
-	(*CopiesRestore)(nil),                   // 149: waypoint.command.CopiesRestore
-	(*CheckpointRecord)(nil),                // 150: waypoint.command.CheckpointRecord
-	(*CopiesDeleteSnapshots)(nil),           // 151: waypoint.command.CopiesDeleteSnapshots
-	(*CopiesRemove)(nil),                    // 152: waypoint.command.CopiesRemove
-	(*CopiesAdvance)(nil),                   // 153: waypoint.command.CopiesAdvance
-	nil,                                     // 154: waypoint.command.SSOLogin.GenerationsEntry
-	(*DeploymentsSleep_Deployment)(nil),     // 155: waypoint.command.DeploymentsSleep.Deployment
-	(*RestartGrant_Instance)(nil),           // 156: waypoint.command.RestartGrant.Instance
-	nil,                                     // 157: waypoint.command.MachineReport.InstanceMemoryEntry
-	nil,                                     // 158: waypoint.command.CheckpointRecord.RoundsEntry
-	(*deploymentpb.Fence)(nil),              // 159: waypoint.deployment.Fence
-	(*checkpointpb.Volume)(nil),             // 160: waypoint.checkpoint.Volume
-	(*checkpointpb.FinishRequest)(nil),      // 161: waypoint.checkpoint.FinishRequest
-	(*checkpointpb.LeaveOutRequest)(nil),    // 162: waypoint.checkpoint.LeaveOutRequest
-	(*bucketpb.Settings)(nil),               // 163: waypoint.bucket.Settings
-	(*errpb.Error)(nil),                     // 164: waypoint.err.Error
-	(*lockpb.TxnResponse)(nil),              // 165: waypoint.lock.TxnResponse
-	(*authpb.Token)(nil),                    // 166: waypoint.auth.Token
-	(*projectpb.Project)(nil),               // 167: waypoint.project.Project
-	(*configpb.Variable)(nil),               // 168: waypoint.config.Variable
-	(*configpb.Policy)(nil),                 // 169: waypoint.config.Policy
-	(*deploymentpb.Build)(nil),              // 170: waypoint.deployment.Build
-	(*deploymentpb.Artifact)(nil),           // 171: waypoint.deployment.Artifact
-	(*deploymentpb.Deployment)(nil),         // 172: waypoint.deployment.Deployment
-	(*deploymentpb.Release)(nil),            // 173: waypoint.deployment.Release
-	(*jobpb.Job)(nil),                       // 174: waypoint.job.Job
-	(*hostnamepb.Hostname)(nil),             // 175: waypoint.hostname.Hostname
-	(*hostnamepb.Settings)(nil),             // 176: waypoint.hostname.Settings
-	(*databasepb.Backups)(nil),              // 177: waypoint.database.Backups
-	(*schedulepb.Run)(nil),                  // 178: waypoint.schedule.Run
-	(*notifypb.Target)(nil),                 // 179: waypoint.notify.Target
-	(*projectpb.Predecessor)(nil),           // 180: waypoint.project.Predecessor
-	(*machinepb.Machine)(nil),               // 181: waypoint.machine.Machine
-	(*machinepb.Settings)(nil),              // 182: waypoint.machine.Settings
-	(*copiespb.Volume)(nil),                 // 183: waypoint.copies.Volume
-	(*databasepb.Database)(nil),             // 184: waypoint.database.Database
-	(*apppb.Ref)(nil),                       // 185: waypoint.app.Ref
-	(*volumepb.Schedule)(nil),               // 186: waypoint.volume.Schedule
-	(*volumepb.ReportRequest)(nil),          // 187: waypoint.volume.ReportRequest
-	(*volumepb.ForkRequest)(nil),            // 188: waypoint.volume.ForkRequest
-	(*volumepb.DropRequest)(nil),            // 189: waypoint.volume.DropRequest
-	(*volumepb.ObserveRequest)(nil),         // 190: waypoint.volume.ObserveRequest
-	(*clusterpb.Node)(nil),                  // 191: waypoint.cluster.Node
-	(*timestamppb.Timestamp)(nil),           // 192: google.protobuf.Timestamp
-	(*configpb.Change)(nil),                 // 193: waypoint.config.Change
-	(*hostnamepb.Certificate)(nil),          // 194: waypoint.hostname.Certificate
-	(*projectpb.GeneratedSecret)(nil),       // 195: waypoint.project.GeneratedSecret
-	(*projectpb.Variable)(nil),              // 196: waypoint.project.Variable
-	(*gitpb.Source)(nil),                    // 197: waypoint.git.Source
-	(*projectpb.StoredFiles)(nil),           // 198: waypoint.project.StoredFiles
-	(*projectpb.SecretUpdate)(nil),          // 199: waypoint.project.SecretUpdate
-	(*projectpb.ChangeSecretsRequest)(nil),  // 200: waypoint.project.ChangeSecretsRequest
-	(*projectpb.AllowRequest)(nil),          // 201: waypoint.project.AllowRequest
-	(*gitpb.Report)(nil),                    // 202: waypoint.git.Report
-	(*previewpb.Settings)(nil),              // 203: waypoint.preview.Settings
-	(*previewpb.PullRequest)(nil),           // 204: waypoint.preview.PullRequest
-	(*notifypb.Declined)(nil),               // 205: waypoint.notify.Declined
-	(*recipepb.Recipe)(nil),                 // 206: waypoint.recipe.Recipe
-	(*hostnamepb.Site)(nil),                 // 207: waypoint.hostname.Site
-	(*workspacepb.AdvanceRequest)(nil),      // 208: waypoint.workspace.AdvanceRequest
-	(*deploymentpb.Instance)(nil),           // 209: waypoint.deployment.Instance
-	(deploymentpb.InstanceState)(0),         // 210: waypoint.deployment.InstanceState
-	(deploymentpb.Phase)(0),                 // 211: waypoint.deployment.Phase
-	(*execpb.Session)(nil),                  // 212: waypoint.exec.Session
-	(*execpb.Exit)(nil),                     // 213: waypoint.exec.Exit
-	(*runnerpb.Runner)(nil),                 // 214: waypoint.runner.Runner
-	(*jobpb.Spec)(nil),                      // 215: waypoint.job.Spec
-	(*jobpb.Credential)(nil),                // 216: waypoint.job.Credential
-	(*jobpb.Stage)(nil),                     // 217: waypoint.job.Stage
-	(jobpb.State)(0),                        // 218: waypoint.job.State
-	(*jobpb.Report)(nil),                    // 219: waypoint.job.Report
-	(*durationpb.Duration)(nil),             // 220: google.protobuf.Duration
-	(*hostnamepb.Rules)(nil),                // 221: waypoint.hostname.Rules
-	(*portpb.ChangeRangesRequest)(nil),      // 222: waypoint.port.ChangeRangesRequest
-	(schedulepb.State)(0),                   // 223: waypoint.schedule.State
-	(*schedulepb.Output)(nil),               // 224: waypoint.schedule.Output
-	(*hostnamepb.Challenge)(nil),            // 225: waypoint.hostname.Challenge
-	(*notifypb.Event)(nil),                  // 226: waypoint.notify.Event
-	(*notifypb.Alert)(nil),                  // 227: waypoint.notify.Alert
-	(*lockpb.TxnRequest)(nil),               // 228: waypoint.lock.TxnRequest
-	(*lockpb.Lease)(nil),                    // 229: waypoint.lock.Lease
-	(*machinepb.SetSettingsRequest)(nil),    // 230: waypoint.machine.SetSettingsRequest
-	(*machinepb.LabelRequest)(nil),          // 231: waypoint.machine.LabelRequest
-	(*machinepb.Facts)(nil),                 // 232: waypoint.machine.Facts
-	(machinepb.Drain_Reason)(0),             // 233: waypoint.machine.Drain.Reason
-	(machinepb.Drain_Phase)(0),              // 234: waypoint.machine.Drain.Phase
-	(*copiespb.ProvideRequest)(nil),         // 235: waypoint.copies.ProvideRequest
-	(*copiespb.ReportRequest)(nil),          // 236: waypoint.copies.ReportRequest
-	(*copiespb.SetConfirmersRequest)(nil),   // 237: waypoint.copies.SetConfirmersRequest
-	(*copiespb.TakeSnapshotRequest)(nil),    // 238: waypoint.copies.TakeSnapshotRequest
-	(*copiespb.PlacedRequest)(nil),          // 239: waypoint.copies.PlacedRequest
-	(*copiespb.MoveRequest)(nil),            // 240: waypoint.copies.MoveRequest
-	(*copiespb.RestoreRequest)(nil),         // 241: waypoint.copies.RestoreRequest
-	(*checkpointpb.Checkpoint)(nil),         // 242: waypoint.checkpoint.Checkpoint
-	(*copiespb.DeleteSnapshotsRequest)(nil), // 243: waypoint.copies.DeleteSnapshotsRequest
-	(*copiespb.RemoveRequest)(nil),          // 244: waypoint.copies.RemoveRequest
-	(*copiespb.Round)(nil),                  // 245: waypoint.copies.Round
+	(*RestoreTestSet)(nil),                  // 7: waypoint.command.RestoreTestSet
+	(*BucketSet)(nil),                       // 8: waypoint.command.BucketSet
+	(*Result)(nil),                          // 9: waypoint.command.Result
+	(*Rows)(nil),                            // 10: waypoint.command.Rows
+	(*DatabaseApply)(nil),                   // 11: waypoint.command.DatabaseApply
+	(*DatabaseDelete)(nil),                  // 12: waypoint.command.DatabaseDelete
+	(*DatabaseReplace)(nil),                 // 13: waypoint.command.DatabaseReplace
+	(*DatabaseRequest)(nil),                 // 14: waypoint.command.DatabaseRequest
+	(*DatabaseReport)(nil),                  // 15: waypoint.command.DatabaseReport
+	(*DatabaseRelease)(nil),                 // 16: waypoint.command.DatabaseRelease
+	(*VolumeConfigure)(nil),                 // 17: waypoint.command.VolumeConfigure
+	(*VolumeSchedule)(nil),                  // 18: waypoint.command.VolumeSchedule
+	(*VolumeReport)(nil),                    // 19: waypoint.command.VolumeReport
+	(*VolumeFork)(nil),                      // 20: waypoint.command.VolumeFork
+	(*VolumesDrop)(nil),                     // 21: waypoint.command.VolumesDrop
+	(*VolumeObserve)(nil),                   // 22: waypoint.command.VolumeObserve
+	(*Bootstrap)(nil),                       // 23: waypoint.command.Bootstrap
+	(*Authority)(nil),                       // 24: waypoint.command.Authority
+	(*CA)(nil),                              // 25: waypoint.command.CA
+	(*AuthorityReplace)(nil),                // 26: waypoint.command.AuthorityReplace
+	(*AuthorityStep)(nil),                   // 27: waypoint.command.AuthorityStep
+	(*Secret)(nil),                          // 28: waypoint.command.Secret
+	(*RootKeyReplace)(nil),                  // 29: waypoint.command.RootKeyReplace
+	(*Reseal)(nil),                          // 30: waypoint.command.Reseal
+	(*Resealed)(nil),                        // 31: waypoint.command.Resealed
+	(*SecretReplace)(nil),                   // 32: waypoint.command.SecretReplace
+	(*Recover)(nil),                         // 33: waypoint.command.Recover
+	(*ManifestReport)(nil),                  // 34: waypoint.command.ManifestReport
+	(*RestoreEnd)(nil),                      // 35: waypoint.command.RestoreEnd
+	(*Restore)(nil),                         // 36: waypoint.command.Restore
+	(*Noop)(nil),                            // 37: waypoint.command.Noop
+	(*NodeUpsert)(nil),                      // 38: waypoint.command.NodeUpsert
+	(*NodeRemove)(nil),                      // 39: waypoint.command.NodeRemove
+	(*NodeVersionRaise)(nil),                // 40: waypoint.command.NodeVersionRaise
+	(*NodeLost)(nil),                        // 41: waypoint.command.NodeLost
+	(*NodeDrain)(nil),                       // 42: waypoint.command.NodeDrain
+	(*NodeURLReport)(nil),                   // 43: waypoint.command.NodeURLReport
+	(*TokenCreate)(nil),                     // 44: waypoint.command.TokenCreate
+	(*TokenRevoke)(nil),                     // 45: waypoint.command.TokenRevoke
+	(*SSOSet)(nil),                          // 46: waypoint.command.SSOSet
+	(*SSOLogin)(nil),                        // 47: waypoint.command.SSOLogin
+	(*JoinTokenUse)(nil),                    // 48: waypoint.command.JoinTokenUse
+	(*ProjectApply)(nil),                    // 49: waypoint.command.ProjectApply
+	(*SecretsUpdate)(nil),                   // 50: waypoint.command.SecretsUpdate
+	(*SecretsChange)(nil),                   // 51: waypoint.command.SecretsChange
+	(*ProjectAllow)(nil),                    // 52: waypoint.command.ProjectAllow
+	(*ProjectDestroy)(nil),                  // 53: waypoint.command.ProjectDestroy
+	(*AppDestroy)(nil),                      // 54: waypoint.command.AppDestroy
+	(*SourceReport)(nil),                    // 55: waypoint.command.SourceReport
+	(*SourceAsk)(nil),                       // 56: waypoint.command.SourceAsk
+	(*PreviewConfigure)(nil),                // 57: waypoint.command.PreviewConfigure
+	(*PreviewOpen)(nil),                     // 58: waypoint.command.PreviewOpen
+	(*PreviewDestroy)(nil),                  // 59: waypoint.command.PreviewDestroy
+	(*PreviewPrepared)(nil),                 // 60: waypoint.command.PreviewPrepared
+	(*PreviewReport)(nil),                   // 61: waypoint.command.PreviewReport
+	(*DeclinedPullRequests)(nil),            // 62: waypoint.command.DeclinedPullRequests
+	(*PreviewAdvance)(nil),                  // 63: waypoint.command.PreviewAdvance
+	(*ConfigSet)(nil),                       // 64: waypoint.command.ConfigSet
+	(*ConfigPolicySet)(nil),                 // 65: waypoint.command.ConfigPolicySet
+	(*RecipePut)(nil),                       // 66: waypoint.command.RecipePut
+	(*ForkBegin)(nil),                       // 67: waypoint.command.ForkBegin
+	(*ForkCopy)(nil),                        // 68: waypoint.command.ForkCopy
+	(*ArtifactCopy)(nil),                    // 69: waypoint.command.ArtifactCopy
+	(*ForkFinish)(nil),                      // 70: waypoint.command.ForkFinish
+	(*RestoreAdvance)(nil),                  // 71: waypoint.command.RestoreAdvance
+	(*WorkspaceForget)(nil),                 // 72: waypoint.command.WorkspaceForget
+	(*BuildCreate)(nil),                     // 73: waypoint.command.BuildCreate
+	(*BuildFinish)(nil),                     // 74: waypoint.command.BuildFinish
+	(*DeploymentCreate)(nil),                // 75: waypoint.command.DeploymentCreate
+	(*DeploymentFinish)(nil),                // 76: waypoint.command.DeploymentFinish
+	(*DeploymentDestroy)(nil),               // 77: waypoint.command.DeploymentDestroy
+	(*DeploymentRestart)(nil),               // 78: waypoint.command.DeploymentRestart
+	(*DeploymentScale)(nil),                 // 79: waypoint.command.DeploymentScale
+	(*ReleaseCreate)(nil),                   // 80: waypoint.command.ReleaseCreate
+	(*ReleaseFinish)(nil),                   // 81: waypoint.command.ReleaseFinish
+	(*InstanceAttach)(nil),                  // 82: waypoint.command.InstanceAttach
+	(*InstanceUpdate)(nil),                  // 83: waypoint.command.InstanceUpdate
+	(*DeploymentsSleep)(nil),                // 84: waypoint.command.DeploymentsSleep
+	(*DeploymentsWake)(nil),                 // 85: waypoint.command.DeploymentsWake
+	(*RestartGrant)(nil),                    // 86: waypoint.command.RestartGrant
+	(*ExecStart)(nil),                       // 87: waypoint.command.ExecStart
+	(*ExecEnd)(nil),                         // 88: waypoint.command.ExecEnd
+	(*RunnerAttach)(nil),                    // 89: waypoint.command.RunnerAttach
+	(*RunnerDetach)(nil),                    // 90: waypoint.command.RunnerDetach
+	(*SwarmSet)(nil),                        // 91: waypoint.command.SwarmSet
+	(*JobSubmit)(nil),                       // 92: waypoint.command.JobSubmit
+	(*JobAssign)(nil),                       // 93: waypoint.command.JobAssign
+	(*JobStage)(nil),                        // 94: waypoint.command.JobStage
+	(*JobFinish)(nil),                       // 95: waypoint.command.JobFinish
+	(*JobCancel)(nil),                       // 96: waypoint.command.JobCancel
+	(*JobExpire)(nil),                       // 97: waypoint.command.JobExpire
+	(*Prune)(nil),                           // 98: waypoint.command.Prune
+	(*HostnameAdd)(nil),                     // 99: waypoint.command.HostnameAdd
+	(*HostnameDelete)(nil),                  // 100: waypoint.command.HostnameDelete
+	(*LabelsReserve)(nil),                   // 101: waypoint.command.LabelsReserve
+	(*HostnameRedirect)(nil),                // 102: waypoint.command.HostnameRedirect
+	(*PathAdd)(nil),                         // 103: waypoint.command.PathAdd
+	(*PathDelete)(nil),                      // 104: waypoint.command.PathDelete
+	(*RulesSet)(nil),                        // 105: waypoint.command.RulesSet
+	(*MaintenanceSet)(nil),                  // 106: waypoint.command.MaintenanceSet
+	(*PortRangesChange)(nil),                // 107: waypoint.command.PortRangesChange
+	(*PortsReport)(nil),                     // 108: waypoint.command.PortsReport
+	(*PortResult)(nil),                      // 109: waypoint.command.PortResult
+	(*ScheduleDue)(nil),                     // 110: waypoint.command.ScheduleDue
+	(*ScheduleStart)(nil),                   // 111: waypoint.command.ScheduleStart
+	(*ScheduleStop)(nil),                    // 112: waypoint.command.ScheduleStop
+	(*ScheduleClaim)(nil),                   // 113: waypoint.command.ScheduleClaim
+	(*ScheduleReport)(nil),                  // 114: waypoint.command.ScheduleReport
+	(*URLSettingsSet)(nil),                  // 115: waypoint.command.URLSettingsSet
+	(*CertificatePut)(nil),                  // 116: waypoint.command.CertificatePut
+	(*CertificateDelete)(nil),               // 117: waypoint.command.CertificateDelete
+	(*ChallengeSet)(nil),                    // 118: waypoint.command.ChallengeSet
+	(*NotifyAdd)(nil),                       // 119: waypoint.command.NotifyAdd
+	(*NotifyRemove)(nil),                    // 120: waypoint.command.NotifyRemove
+	(*NotifyTest)(nil),                      // 121: waypoint.command.NotifyTest
+	(*NotifyAlerts)(nil),                    // 122: waypoint.command.NotifyAlerts
+	(*NotifyAttempt)(nil),                   // 123: waypoint.command.NotifyAttempt
+	(*NotifyReport)(nil),                    // 124: waypoint.command.NotifyReport
+	(*PostAttempt)(nil),                     // 125: waypoint.command.PostAttempt
+	(*PostReport)(nil),                      // 126: waypoint.command.PostReport
+	(*LockTxn)(nil),                         // 127: waypoint.command.LockTxn
+	(*LockGrant)(nil),                       // 128: waypoint.command.LockGrant
+	(*LockRevoke)(nil),                      // 129: waypoint.command.LockRevoke
+	(*LockExpire)(nil),                      // 130: waypoint.command.LockExpire
+	(*Request)(nil),                         // 131: waypoint.command.Request
+	(*Meta)(nil),                            // 132: waypoint.command.Meta
+	(*Counters)(nil),                        // 133: waypoint.command.Counters
+	(*SnapshotEnd)(nil),                     // 134: waypoint.command.SnapshotEnd
+	(*TableRows)(nil),                       // 135: waypoint.command.TableRows
+	(*MachineSettingsSet)(nil),              // 136: waypoint.command.MachineSettingsSet
+	(*MachineRegister)(nil),                 // 137: waypoint.command.MachineRegister
+	(*MachineRemove)(nil),                   // 138: waypoint.command.MachineRemove
+	(*MachineLabel)(nil),                    // 139: waypoint.command.MachineLabel
+	(*MachineReport)(nil),                   // 140: waypoint.command.MachineReport
+	(*MachineDrain)(nil),                    // 141: waypoint.command.MachineDrain
+	(*MachineResume)(nil),                   // 142: waypoint.command.MachineResume
+	(*MachineProgress)(nil),                 // 143: waypoint.command.MachineProgress
+	(*CopiesProvide)(nil),                   // 144: waypoint.command.CopiesProvide
+	(*CopiesReport)(nil),                    // 145: waypoint.command.CopiesReport
+	(*CopiesConfirmers)(nil),                // 146: waypoint.command.CopiesConfirmers
+	(*CopiesSnapshot)(nil),                  // 147: waypoint.command.CopiesSnapshot
+	(*CopiesPlaced)(nil),                    // 148: waypoint.command.CopiesPlaced
+	(*CopiesMove)(nil),                      // 149: waypoint.command.CopiesMove
+	(*CopiesRestore)(nil),                   // 150: waypoint.command.CopiesRestore
+	(*CheckpointRecord)(nil),                // 151: waypoint.command.CheckpointRecord
+	(*CopiesDeleteSnapshots)(nil),           // 152: waypoint.command.CopiesDeleteSnapshots
+	(*CopiesRemove)(nil),                    // 153: waypoint.command.CopiesRemove
+	(*CopiesAdvance)(nil),                   // 154: waypoint.command.CopiesAdvance
+	nil,                                     // 155: waypoint.command.SSOLogin.GenerationsEntry
+	(*DeploymentsSleep_Deployment)(nil),     // 156: waypoint.command.DeploymentsSleep.Deployment
+	(*RestartGrant_Instance)(nil),           // 157: waypoint.command.RestartGrant.Instance
+	nil,                                     // 158: waypoint.command.MachineReport.InstanceMemoryEntry
+	nil,                                     // 159: waypoint.command.CheckpointRecord.RoundsEntry
+	(*deploymentpb.Fence)(nil),              // 160: waypoint.deployment.Fence
+	(*checkpointpb.Volume)(nil),             // 161: waypoint.checkpoint.Volume
+	(*checkpointpb.FinishRequest)(nil),      // 162: waypoint.checkpoint.FinishRequest
+	(*checkpointpb.LeaveOutRequest)(nil),    // 163: waypoint.checkpoint.LeaveOutRequest
+	(*bucketpb.Settings)(nil),               // 164: waypoint.bucket.Settings
+	(*errpb.Error)(nil),                     // 165: waypoint.err.Error
+	(*lockpb.TxnResponse)(nil),              // 166: waypoint.lock.TxnResponse
+	(*authpb.Token)(nil),                    // 167: waypoint.auth.Token
+	(*projectpb.Project)(nil),               // 168: waypoint.project.Project
+	(*configpb.Variable)(nil),               // 169: waypoint.config.Variable
+	(*configpb.Policy)(nil),                 // 170: waypoint.config.Policy
+	(*deploymentpb.Build)(nil),              // 171: waypoint.deployment.Build
+	(*deploymentpb.Artifact)(nil),           // 172: waypoint.deployment.Artifact
+	(*deploymentpb.Deployment)(nil),         // 173: waypoint.deployment.Deployment
+	(*deploymentpb.Release)(nil),            // 174: waypoint.deployment.Release
+	(*jobpb.Job)(nil),                       // 175: waypoint.job.Job
+	(*hostnamepb.Hostname)(nil),             // 176: waypoint.hostname.Hostname
+	(*hostnamepb.Settings)(nil),             // 177: waypoint.hostname.Settings
+	(*databasepb.Backups)(nil),              // 178: waypoint.database.Backups
+	(*schedulepb.Run)(nil),                  // 179: waypoint.schedule.Run
+	(*notifypb.Target)(nil),                 // 180: waypoint.notify.Target
+	(*projectpb.Predecessor)(nil),           // 181: waypoint.project.Predecessor
+	(*machinepb.Machine)(nil),               // 182: waypoint.machine.Machine
+	(*machinepb.Settings)(nil),              // 183: waypoint.machine.Settings
+	(*copiespb.Volume)(nil),                 // 184: waypoint.copies.Volume
+	(*databasepb.Database)(nil),             // 185: waypoint.database.Database
+	(*apppb.Ref)(nil),                       // 186: waypoint.app.Ref
+	(*volumepb.Schedule)(nil),               // 187: waypoint.volume.Schedule
+	(*volumepb.ReportRequest)(nil),          // 188: waypoint.volume.ReportRequest
+	(*volumepb.ForkRequest)(nil),            // 189: waypoint.volume.ForkRequest
+	(*volumepb.DropRequest)(nil),            // 190: waypoint.volume.DropRequest
+	(*volumepb.ObserveRequest)(nil),         // 191: waypoint.volume.ObserveRequest
+	(*clusterpb.Node)(nil),                  // 192: waypoint.cluster.Node
+	(*timestamppb.Timestamp)(nil),           // 193: google.protobuf.Timestamp
+	(*configpb.Change)(nil),                 // 194: waypoint.config.Change
+	(*hostnamepb.Certificate)(nil),          // 195: waypoint.hostname.Certificate
+	(*projectpb.GeneratedSecret)(nil),       // 196: waypoint.project.GeneratedSecret
+	(*projectpb.Variable)(nil),              // 197: waypoint.project.Variable
+	(*gitpb.Source)(nil),                    // 198: waypoint.git.Source
+	(*projectpb.StoredFiles)(nil),           // 199: waypoint.project.StoredFiles
+	(*projectpb.SecretUpdate)(nil),          // 200: waypoint.project.SecretUpdate
+	(*projectpb.ChangeSecretsRequest)(nil),  // 201: waypoint.project.ChangeSecretsRequest
+	(*projectpb.AllowRequest)(nil),          // 202: waypoint.project.AllowRequest
+	(*gitpb.Report)(nil),                    // 203: waypoint.git.Report
+	(*previewpb.Settings)(nil),              // 204: waypoint.preview.Settings
+	(*previewpb.PullRequest)(nil),           // 205: waypoint.preview.PullRequest
+	(*notifypb.Declined)(nil),               // 206: waypoint.notify.Declined
+	(*recipepb.Recipe)(nil),                 // 207: waypoint.recipe.Recipe
+	(*hostnamepb.Site)(nil),                 // 208: waypoint.hostname.Site
+	(*workspacepb.AdvanceRequest)(nil),      // 209: waypoint.workspace.AdvanceRequest
+	(*deploymentpb.Instance)(nil),           // 210: waypoint.deployment.Instance
+	(deploymentpb.InstanceState)(0),         // 211: waypoint.deployment.InstanceState
+	(deploymentpb.Phase)(0),                 // 212: waypoint.deployment.Phase
+	(*execpb.Session)(nil),                  // 213: waypoint.exec.Session
+	(*execpb.Exit)(nil),                     // 214: waypoint.exec.Exit
+	(*runnerpb.Runner)(nil),                 // 215: waypoint.runner.Runner
+	(*jobpb.Spec)(nil),                      // 216: waypoint.job.Spec
+	(*jobpb.Credential)(nil),                // 217: waypoint.job.Credential
+	(*jobpb.Stage)(nil),                     // 218: waypoint.job.Stage
+	(jobpb.State)(0),                        // 219: waypoint.job.State
+	(*jobpb.Report)(nil),                    // 220: waypoint.job.Report
+	(*durationpb.Duration)(nil),             // 221: google.protobuf.Duration
+	(*hostnamepb.Rules)(nil),                // 222: waypoint.hostname.Rules
+	(*portpb.ChangeRangesRequest)(nil),      // 223: waypoint.port.ChangeRangesRequest
+	(schedulepb.State)(0),                   // 224: waypoint.schedule.State
+	(*schedulepb.Output)(nil),               // 225: waypoint.schedule.Output
+	(*hostnamepb.Challenge)(nil),            // 226: waypoint.hostname.Challenge
+	(*notifypb.Event)(nil),                  // 227: waypoint.notify.Event
+	(*notifypb.Alert)(nil),                  // 228: waypoint.notify.Alert
+	(*lockpb.TxnRequest)(nil),               // 229: waypoint.lock.TxnRequest
+	(*lockpb.Lease)(nil),                    // 230: waypoint.lock.Lease
+	(*machinepb.SetSettingsRequest)(nil),    // 231: waypoint.machine.SetSettingsRequest
+	(*machinepb.LabelRequest)(nil),          // 232: waypoint.machine.LabelRequest
+	(*machinepb.Facts)(nil),                 // 233: waypoint.machine.Facts
+	(machinepb.Drain_Reason)(0),             // 234: waypoint.machine.Drain.Reason
+	(machinepb.Drain_Phase)(0),              // 235: waypoint.machine.Drain.Phase
+	(*copiespb.ProvideRequest)(nil),         // 236: waypoint.copies.ProvideRequest
+	(*copiespb.ReportRequest)(nil),          // 237: waypoint.copies.ReportRequest
+	(*copiespb.SetConfirmersRequest)(nil),   // 238: waypoint.copies.SetConfirmersRequest
+	(*copiespb.TakeSnapshotRequest)(nil),    // 239: waypoint.copies.TakeSnapshotRequest
+	(*copiespb.PlacedRequest)(nil),          // 240: waypoint.copies.PlacedRequest
+	(*copiespb.MoveRequest)(nil),            // 241: waypoint.copies.MoveRequest
+	(*copiespb.RestoreRequest)(nil),         // 242: waypoint.copies.RestoreRequest
+	(*checkpointpb.Checkpoint)(nil),         // 243: waypoint.checkpoint.Checkpoint
+	(*copiespb.DeleteSnapshotsRequest)(nil), // 244: waypoint.copies.DeleteSnapshotsRequest
+	(*copiespb.RemoveRequest)(nil),          // 245: waypoint.copies.RemoveRequest
+	(*copiespb.Round)(nil),                  // 246: waypoint.copies.Round
 }
 var file_api_commandpb_command_proto_depIdxs = []int32{
 	2,   // 0: waypoint.command.Entry.commands:type_name -> waypoint.command.Command
-	22,  // 1: waypoint.command.Command.bootstrap:type_name -> waypoint.command.Bootstrap
-	36,  // 2: waypoint.command.Command.noop:type_name -> waypoint.command.Noop
-	37,  // 3: waypoint.command.Command.node_upsert:type_name -> waypoint.command.NodeUpsert
-	38,  // 4: waypoint.command.Command.node_remove:type_name -> waypoint.command.NodeRemove
-	39,  // 5: waypoint.command.Command.node_version_raise:type_name -> waypoint.command.NodeVersionRaise
-	40,  // 6: waypoint.command.Command.node_lost:type_name -> waypoint.command.NodeLost
-	41,  // 7: waypoint.command.Command.node_drain:type_name -> waypoint.command.NodeDrain
-	42,  // 8: waypoint.command.Command.node_url_report:type_name -> waypoint.command.NodeURLReport
-	32,  // 9: waypoint.command.Command.recover:type_name -> waypoint.command.Recover
-	35,  // 10: waypoint.command.Command.restore:type_name -> waypoint.command.Restore
-	31,  // 11: waypoint.command.Command.secret_replace:type_name -> waypoint.command.SecretReplace
-	28,  // 12: waypoint.command.Command.root_key_replace:type_name -> waypoint.command.RootKeyReplace
-	29,  // 13: waypoint.command.Command.reseal:type_name -> waypoint.command.Reseal
-	25,  // 14: waypoint.command.Command.authority_replace:type_name -> waypoint.command.AuthorityReplace
-	26,  // 15: waypoint.command.Command.authority_step:type_name -> waypoint.command.AuthorityStep
-	43,  // 16: waypoint.command.Command.token_create:type_name -> waypoint.command.TokenCreate
-	44,  // 17: waypoint.command.Command.token_revoke:type_name -> waypoint.command.TokenRevoke
-	47,  // 18: waypoint.command.Command.join_token_use:type_name -> waypoint.command.JoinTokenUse
-	45,  // 19: waypoint.command.Command.sso_set:type_name -> waypoint.command.SSOSet
-	46,  // 20: waypoint.command.Command.sso_login:type_name -> waypoint.command.SSOLogin
-	48,  // 21: waypoint.command.Command.project_apply:type_name -> waypoint.command.ProjectApply
-	52,  // 22: waypoint.command.Command.project_destroy:type_name -> waypoint.command.ProjectDestroy
-	53,  // 23: waypoint.command.Command.app_destroy:type_name -> waypoint.command.AppDestroy
-	49,  // 24: waypoint.command.Command.secrets_update:type_name -> waypoint.command.SecretsUpdate
-	50,  // 25: waypoint.command.Command.secrets_change:type_name -> waypoint.command.SecretsChange
-	65,  // 26: waypoint.command.Command.recipe_put:type_name -> waypoint.command.RecipePut
-	66,  // 27: waypoint.command.Command.fork_begin:type_name -> waypoint.command.ForkBegin
-	67,  // 28: waypoint.command.Command.fork_copy:type_name -> waypoint.command.ForkCopy
-	69,  // 29: waypoint.command.Command.fork_finish:type_name -> waypoint.command.ForkFinish
-	70,  // 30: waypoint.command.Command.restore_advance:type_name -> waypoint.command.RestoreAdvance
-	71,  // 31: waypoint.command.Command.workspace_forget:type_name -> waypoint.command.WorkspaceForget
-	54,  // 32: waypoint.command.Command.source_report:type_name -> waypoint.command.SourceReport
-	55,  // 33: waypoint.command.Command.source_ask:type_name -> waypoint.command.SourceAsk
-	56,  // 34: waypoint.command.Command.preview_configure:type_name -> waypoint.command.PreviewConfigure
-	57,  // 35: waypoint.command.Command.preview_open:type_name -> waypoint.command.PreviewOpen
-	58,  // 36: waypoint.command.Command.preview_destroy:type_name -> waypoint.command.PreviewDestroy
-	59,  // 37: waypoint.command.Command.preview_prepared:type_name -> waypoint.command.PreviewPrepared
-	60,  // 38: waypoint.command.Command.preview_report:type_name -> waypoint.command.PreviewReport
-	62,  // 39: waypoint.command.Command.preview_advance:type_name -> waypoint.command.PreviewAdvance
-	63,  // 40: waypoint.command.Command.config_set:type_name -> waypoint.command.ConfigSet
-	64,  // 41: waypoint.command.Command.config_policy_set:type_name -> waypoint.command.ConfigPolicySet
-	72,  // 42: waypoint.command.Command.build_create:type_name -> waypoint.command.BuildCreate
-	73,  // 43: waypoint.command.Command.build_finish:type_name -> waypoint.command.BuildFinish
-	74,  // 44: waypoint.command.Command.deployment_create:type_name -> waypoint.command.DeploymentCreate
-	75,  // 45: waypoint.command.Command.deployment_finish:type_name -> waypoint.command.DeploymentFinish
-	76,  // 46: waypoint.command.Command.deployment_destroy:type_name -> waypoint.command.DeploymentDestroy
-	79,  // 47: waypoint.command.Command.release_create:type_name -> waypoint.command.ReleaseCreate
-	80,  // 48: waypoint.command.Command.release_finish:type_name -> waypoint.command.ReleaseFinish
-	77,  // 49: waypoint.command.Command.deployment_restart:type_name -> waypoint.command.DeploymentRestart
-	78,  // 50: waypoint.command.Command.deployment_scale:type_name -> waypoint.command.DeploymentScale
-	83,  // 51: waypoint.command.Command.deployments_sleep:type_name -> waypoint.command.DeploymentsSleep
-	84,  // 52: waypoint.command.Command.deployments_wake:type_name -> waypoint.command.DeploymentsWake
-	81,  // 53: waypoint.command.Command.instance_attach:type_name -> waypoint.command.InstanceAttach
-	82,  // 54: waypoint.command.Command.instance_update:type_name -> waypoint.command.InstanceUpdate
-	85,  // 55: waypoint.command.Command.restart_grant:type_name -> waypoint.command.RestartGrant
-	86,  // 56: waypoint.command.Command.exec_start:type_name -> waypoint.command.ExecStart
-	87,  // 57: waypoint.command.Command.exec_end:type_name -> waypoint.command.ExecEnd
-	88,  // 58: waypoint.command.Command.runner_attach:type_name -> waypoint.command.RunnerAttach
-	89,  // 59: waypoint.command.Command.runner_detach:type_name -> waypoint.command.RunnerDetach
-	90,  // 60: waypoint.command.Command.swarm_set:type_name -> waypoint.command.SwarmSet
-	91,  // 61: waypoint.command.Command.job_submit:type_name -> waypoint.command.JobSubmit
-	92,  // 62: waypoint.command.Command.job_assign:type_name -> waypoint.command.JobAssign
-	93,  // 63: waypoint.command.Command.job_stage:type_name -> waypoint.command.JobStage
-	94,  // 64: waypoint.command.Command.job_finish:type_name -> waypoint.command.JobFinish
-	95,  // 65: waypoint.command.Command.job_cancel:type_name -> waypoint.command.JobCancel
-	96,  // 66: waypoint.command.Command.job_expire:type_name -> waypoint.command.JobExpire
-	97,  // 67: waypoint.command.Command.prune:type_name -> waypoint.command.Prune
-	98,  // 68: waypoint.command.Command.hostname_add:type_name -> waypoint.command.HostnameAdd
-	99,  // 69: waypoint.command.Command.hostname_delete:type_name -> waypoint.command.HostnameDelete
-	114, // 70: waypoint.command.Command.url_settings_set:type_name -> waypoint.command.URLSettingsSet
-	115, // 71: waypoint.command.Command.certificate_put:type_name -> waypoint.command.CertificatePut
-	116, // 72: waypoint.command.Command.certificate_delete:type_name -> waypoint.command.CertificateDelete
-	117, // 73: waypoint.command.Command.challenge_set:type_name -> waypoint.command.ChallengeSet
-	16,  // 74: waypoint.command.Command.volume_configure:type_name -> waypoint.command.VolumeConfigure
-	18,  // 75: waypoint.command.Command.volume_report:type_name -> waypoint.command.VolumeReport
-	21,  // 76: waypoint.command.Command.volume_observe:type_name -> waypoint.command.VolumeObserve
-	19,  // 77: waypoint.command.Command.volume_fork:type_name -> waypoint.command.VolumeFork
-	20,  // 78: waypoint.command.Command.volumes_drop:type_name -> waypoint.command.VolumesDrop
-	126, // 79: waypoint.command.Command.lock_txn:type_name -> waypoint.command.LockTxn
-	127, // 80: waypoint.command.Command.lock_grant:type_name -> waypoint.command.LockGrant
-	128, // 81: waypoint.command.Command.lock_revoke:type_name -> waypoint.command.LockRevoke
-	129, // 82: waypoint.command.Command.lock_expire:type_name -> waypoint.command.LockExpire
-	10,  // 83: waypoint.command.Command.database_apply:type_name -> waypoint.command.DatabaseApply
-	11,  // 84: waypoint.command.Command.database_delete:type_name -> waypoint.command.DatabaseDelete
-	13,  // 85: waypoint.command.Command.database_request:type_name -> waypoint.command.DatabaseRequest
-	14,  // 86: waypoint.command.Command.database_report:type_name -> waypoint.command.DatabaseReport
-	15,  // 87: waypoint.command.Command.database_release:type_name -> waypoint.command.DatabaseRelease
-	12,  // 88: waypoint.command.Command.database_replace:type_name -> waypoint.command.DatabaseReplace
-	101, // 89: waypoint.command.Command.hostname_redirect:type_name -> waypoint.command.HostnameRedirect
-	102, // 90: waypoint.command.Command.path_add:type_name -> waypoint.command.PathAdd
-	103, // 91: waypoint.command.Command.path_delete:type_name -> waypoint.command.PathDelete
-	104, // 92: waypoint.command.Command.rules_set:type_name -> waypoint.command.RulesSet
-	105, // 93: waypoint.command.Command.maintenance_set:type_name -> waypoint.command.MaintenanceSet
-	100, // 94: waypoint.command.Command.labels_reserve:type_name -> waypoint.command.LabelsReserve
-	109, // 95: waypoint.command.Command.schedule_due:type_name -> waypoint.command.ScheduleDue
-	110, // 96: waypoint.command.Command.schedule_start:type_name -> waypoint.command.ScheduleStart
-	111, // 97: waypoint.command.Command.schedule_stop:type_name -> waypoint.command.ScheduleStop
-	112, // 98: waypoint.command.Command.schedule_claim:type_name -> waypoint.command.ScheduleClaim
-	113, // 99: waypoint.command.Command.schedule_report:type_name -> waypoint.command.ScheduleReport
-	118, // 100: waypoint.command.Command.notify_add:type_name -> waypoint.command.NotifyAdd
-	119, // 101: waypoint.command.Command.notify_remove:type_name -> waypoint.command.NotifyRemove
-	120, // 102: waypoint.command.Command.notify_test:type_name -> waypoint.command.NotifyTest
-	121, // 103: waypoint.command.Command.notify_alerts:type_name -> waypoint.command.NotifyAlerts
-	122, // 104: waypoint.command.Command.notify_attempt:type_name -> waypoint.command.NotifyAttempt
-	123, // 105: waypoint.command.Command.notify_report:type_name -> waypoint.command.NotifyReport
-	124, // 106: waypoint.command.Command.post_attempt:type_name -> waypoint.command.PostAttempt
-	125, // 107: waypoint.command.Command.post_report:type_name -> waypoint.command.PostReport
-	135, // 108: waypoint.command.Command.machine_settings_set:type_name -> waypoint.command.MachineSettingsSet
-	33,  // 109: waypoint.command.Command.manifest_report:type_name -> waypoint.command.ManifestReport
-	34,  // 110: waypoint.command.Command.restore_end:type_name -> waypoint.command.RestoreEnd
-	136, // 111: waypoint.command.Command.machine_register:type_name -> waypoint.command.MachineRegister
-	137, // 112: waypoint.command.Command.machine_remove:type_name -> waypoint.command.MachineRemove
-	139, // 113: waypoint.command.Command.machine_report:type_name -> waypoint.command.MachineReport
-	140, // 114: waypoint.command.Command.machine_drain:type_name -> waypoint.command.MachineDrain
-	141, // 115: waypoint.command.Command.machine_resume:type_name -> waypoint.command.MachineResume
-	142, // 116: waypoint.command.Command.machine_progress:type_name -> waypoint.command.MachineProgress
-	143, // 117: waypoint.command.Command.copies_provide:type_name -> waypoint.command.CopiesProvide
-	144, // 118: waypoint.command.Command.copies_report:type_name -> waypoint.command.CopiesReport
-	145, // 119: waypoint.command.Command.copies_confirmers:type_name -> waypoint.command.CopiesConfirmers
-	146, // 120: waypoint.command.Command.copies_snapshot:type_name -> waypoint.command.CopiesSnapshot
-	147, // 121: waypoint.command.Command.copies_placed:type_name -> waypoint.command.CopiesPlaced
-	148, // 122: waypoint.command.Command.copies_move:type_name -> waypoint.command.CopiesMove
-	149, // 123: waypoint.command.Command.copies_restore:type_name -> waypoint.command.CopiesRestore
-	152, // 124: waypoint.command.Command.copies_remove:type_name -> waypoint.command.CopiesRemove
-	153, // 125: waypoint.command.Command.copies_advance:type_name -> waypoint.command.CopiesAdvance
-	151, // 126: waypoint.command.Command.copies_delete_snapshots:type_name -> waypoint.command.CopiesDeleteSnapshots
-	150, // 127: waypoint.command.Command.checkpoint_record:type_name -> waypoint.command.CheckpointRecord
-	7,   // 128: waypoint.command.Command.bucket_set:type_name -> waypoint.command.BucketSet
-	51,  // 129: waypoint.command.Command.project_allow:type_name -> waypoint.command.ProjectAllow
+	23,  // 1: waypoint.command.Command.bootstrap:type_name -> waypoint.command.Bootstrap
+	37,  // 2: waypoint.command.Command.noop:type_name -> waypoint.command.Noop
+	38,  // 3: waypoint.command.Command.node_upsert:type_name -> waypoint.command.NodeUpsert
+	39,  // 4: waypoint.command.Command.node_remove:type_name -> waypoint.command.NodeRemove
+	40,  // 5: waypoint.command.Command.node_version_raise:type_name -> waypoint.command.NodeVersionRaise
+	41,  // 6: waypoint.command.Command.node_lost:type_name -> waypoint.command.NodeLost
+	42,  // 7: waypoint.command.Command.node_drain:type_name -> waypoint.command.NodeDrain
+	43,  // 8: waypoint.command.Command.node_url_report:type_name -> waypoint.command.NodeURLReport
+	33,  // 9: waypoint.command.Command.recover:type_name -> waypoint.command.Recover
+	36,  // 10: waypoint.command.Command.restore:type_name -> waypoint.command.Restore
+	32,  // 11: waypoint.command.Command.secret_replace:type_name -> waypoint.command.SecretReplace
+	29,  // 12: waypoint.command.Command.root_key_replace:type_name -> waypoint.command.RootKeyReplace
+	30,  // 13: waypoint.command.Command.reseal:type_name -> waypoint.command.Reseal
+	26,  // 14: waypoint.command.Command.authority_replace:type_name -> waypoint.command.AuthorityReplace
+	27,  // 15: waypoint.command.Command.authority_step:type_name -> waypoint.command.AuthorityStep
+	44,  // 16: waypoint.command.Command.token_create:type_name -> waypoint.command.TokenCreate
+	45,  // 17: waypoint.command.Command.token_revoke:type_name -> waypoint.command.TokenRevoke
+	48,  // 18: waypoint.command.Command.join_token_use:type_name -> waypoint.command.JoinTokenUse
+	46,  // 19: waypoint.command.Command.sso_set:type_name -> waypoint.command.SSOSet
+	47,  // 20: waypoint.command.Command.sso_login:type_name -> waypoint.command.SSOLogin
+	49,  // 21: waypoint.command.Command.project_apply:type_name -> waypoint.command.ProjectApply
+	53,  // 22: waypoint.command.Command.project_destroy:type_name -> waypoint.command.ProjectDestroy
+	54,  // 23: waypoint.command.Command.app_destroy:type_name -> waypoint.command.AppDestroy
+	50,  // 24: waypoint.command.Command.secrets_update:type_name -> waypoint.command.SecretsUpdate
+	51,  // 25: waypoint.command.Command.secrets_change:type_name -> waypoint.command.SecretsChange
+	66,  // 26: waypoint.command.Command.recipe_put:type_name -> waypoint.command.RecipePut
+	67,  // 27: waypoint.command.Command.fork_begin:type_name -> waypoint.command.ForkBegin
+	68,  // 28: waypoint.command.Command.fork_copy:type_name -> waypoint.command.ForkCopy
+	70,  // 29: waypoint.command.Command.fork_finish:type_name -> waypoint.command.ForkFinish
+	71,  // 30: waypoint.command.Command.restore_advance:type_name -> waypoint.command.RestoreAdvance
+	72,  // 31: waypoint.command.Command.workspace_forget:type_name -> waypoint.command.WorkspaceForget
+	55,  // 32: waypoint.command.Command.source_report:type_name -> waypoint.command.SourceReport
+	56,  // 33: waypoint.command.Command.source_ask:type_name -> waypoint.command.SourceAsk
+	57,  // 34: waypoint.command.Command.preview_configure:type_name -> waypoint.command.PreviewConfigure
+	58,  // 35: waypoint.command.Command.preview_open:type_name -> waypoint.command.PreviewOpen
+	59,  // 36: waypoint.command.Command.preview_destroy:type_name -> waypoint.command.PreviewDestroy
+	60,  // 37: waypoint.command.Command.preview_prepared:type_name -> waypoint.command.PreviewPrepared
+	61,  // 38: waypoint.command.Command.preview_report:type_name -> waypoint.command.PreviewReport
+	63,  // 39: waypoint.command.Command.preview_advance:type_name -> waypoint.command.PreviewAdvance
+	64,  // 40: waypoint.command.Command.config_set:type_name -> waypoint.command.ConfigSet
+	65,  // 41: waypoint.command.Command.config_policy_set:type_name -> waypoint.command.ConfigPolicySet
+	73,  // 42: waypoint.command.Command.build_create:type_name -> waypoint.command.BuildCreate
+	74,  // 43: waypoint.command.Command.build_finish:type_name -> waypoint.command.BuildFinish
+	75,  // 44: waypoint.command.Command.deployment_create:type_name -> waypoint.command.DeploymentCreate
+	76,  // 45: waypoint.command.Command.deployment_finish:type_name -> waypoint.command.DeploymentFinish
+	77,  // 46: waypoint.command.Command.deployment_destroy:type_name -> waypoint.command.DeploymentDestroy
+	80,  // 47: waypoint.command.Command.release_create:type_name -> waypoint.command.ReleaseCreate
+	81,  // 48: waypoint.command.Command.release_finish:type_name -> waypoint.command.ReleaseFinish
+	78,  // 49: waypoint.command.Command.deployment_restart:type_name -> waypoint.command.DeploymentRestart
+	79,  // 50: waypoint.command.Command.deployment_scale:type_name -> waypoint.command.DeploymentScale
+	84,  // 51: waypoint.command.Command.deployments_sleep:type_name -> waypoint.command.DeploymentsSleep
+	85,  // 52: waypoint.command.Command.deployments_wake:type_name -> waypoint.command.DeploymentsWake
+	82,  // 53: waypoint.command.Command.instance_attach:type_name -> waypoint.command.InstanceAttach
+	83,  // 54: waypoint.command.Command.instance_update:type_name -> waypoint.command.InstanceUpdate
+	86,  // 55: waypoint.command.Command.restart_grant:type_name -> waypoint.command.RestartGrant
+	87,  // 56: waypoint.command.Command.exec_start:type_name -> waypoint.command.ExecStart
+	88,  // 57: waypoint.command.Command.exec_end:type_name -> waypoint.command.ExecEnd
+	89,  // 58: waypoint.command.Command.runner_attach:type_name -> waypoint.command.RunnerAttach
+	90,  // 59: waypoint.command.Command.runner_detach:type_name -> waypoint.command.RunnerDetach
+	91,  // 60: waypoint.command.Command.swarm_set:type_name -> waypoint.command.SwarmSet
+	92,  // 61: waypoint.command.Command.job_submit:type_name -> waypoint.command.JobSubmit
+	93,  // 62: waypoint.command.Command.job_assign:type_name -> waypoint.command.JobAssign
+	94,  // 63: waypoint.command.Command.job_stage:type_name -> waypoint.command.JobStage
+	95,  // 64: waypoint.command.Command.job_finish:type_name -> waypoint.command.JobFinish
+	96,  // 65: waypoint.command.Command.job_cancel:type_name -> waypoint.command.JobCancel
+	97,  // 66: waypoint.command.Command.job_expire:type_name -> waypoint.command.JobExpire
+	98,  // 67: waypoint.command.Command.prune:type_name -> waypoint.command.Prune
+	99,  // 68: waypoint.command.Command.hostname_add:type_name -> waypoint.command.HostnameAdd
+	100, // 69: waypoint.command.Command.hostname_delete:type_name -> waypoint.command.HostnameDelete
+	115, // 70: waypoint.command.Command.url_settings_set:type_name -> waypoint.command.URLSettingsSet
+	116, // 71: waypoint.command.Command.certificate_put:type_name -> waypoint.command.CertificatePut
+	117, // 72: waypoint.command.Command.certificate_delete:type_name -> waypoint.command.CertificateDelete
+	118, // 73: waypoint.command.Command.challenge_set:type_name -> waypoint.command.ChallengeSet
+	17,  // 74: waypoint.command.Command.volume_configure:type_name -> waypoint.command.VolumeConfigure
+	19,  // 75: waypoint.command.Command.volume_report:type_name -> waypoint.command.VolumeReport
+	22,  // 76: waypoint.command.Command.volume_observe:type_name -> waypoint.command.VolumeObserve
+	20,  // 77: waypoint.command.Command.volume_fork:type_name -> waypoint.command.VolumeFork
+	21,  // 78: waypoint.command.Command.volumes_drop:type_name -> waypoint.command.VolumesDrop
+	127, // 79: waypoint.command.Command.lock_txn:type_name -> waypoint.command.LockTxn
+	128, // 80: waypoint.command.Command.lock_grant:type_name -> waypoint.command.LockGrant
+	129, // 81: waypoint.command.Command.lock_revoke:type_name -> waypoint.command.LockRevoke
+	130, // 82: waypoint.command.Command.lock_expire:type_name -> waypoint.command.LockExpire
+	11,  // 83: waypoint.command.Command.database_apply:type_name -> waypoint.command.DatabaseApply
+	12,  // 84: waypoint.command.Command.database_delete:type_name -> waypoint.command.DatabaseDelete
+	14,  // 85: waypoint.command.Command.database_request:type_name -> waypoint.command.DatabaseRequest
+	15,  // 86: waypoint.command.Command.database_report:type_name -> waypoint.command.DatabaseReport
+	16,  // 87: waypoint.command.Command.database_release:type_name -> waypoint.command.DatabaseRelease
+	13,  // 88: waypoint.command.Command.database_replace:type_name -> waypoint.command.DatabaseReplace
+	102, // 89: waypoint.command.Command.hostname_redirect:type_name -> waypoint.command.HostnameRedirect
+	103, // 90: waypoint.command.Command.path_add:type_name -> waypoint.command.PathAdd
+	104, // 91: waypoint.command.Command.path_delete:type_name -> waypoint.command.PathDelete
+	105, // 92: waypoint.command.Command.rules_set:type_name -> waypoint.command.RulesSet
+	106, // 93: waypoint.command.Command.maintenance_set:type_name -> waypoint.command.MaintenanceSet
+	101, // 94: waypoint.command.Command.labels_reserve:type_name -> waypoint.command.LabelsReserve
+	110, // 95: waypoint.command.Command.schedule_due:type_name -> waypoint.command.ScheduleDue
+	111, // 96: waypoint.command.Command.schedule_start:type_name -> waypoint.command.ScheduleStart
+	112, // 97: waypoint.command.Command.schedule_stop:type_name -> waypoint.command.ScheduleStop
+	113, // 98: waypoint.command.Command.schedule_claim:type_name -> waypoint.command.ScheduleClaim
+	114, // 99: waypoint.command.Command.schedule_report:type_name -> waypoint.command.ScheduleReport
+	119, // 100: waypoint.command.Command.notify_add:type_name -> waypoint.command.NotifyAdd
+	120, // 101: waypoint.command.Command.notify_remove:type_name -> waypoint.command.NotifyRemove
+	121, // 102: waypoint.command.Command.notify_test:type_name -> waypoint.command.NotifyTest
+	122, // 103: waypoint.command.Command.notify_alerts:type_name -> waypoint.command.NotifyAlerts
+	123, // 104: waypoint.command.Command.notify_attempt:type_name -> waypoint.command.NotifyAttempt
+	124, // 105: waypoint.command.Command.notify_report:type_name -> waypoint.command.NotifyReport
+	125, // 106: waypoint.command.Command.post_attempt:type_name -> waypoint.command.PostAttempt
+	126, // 107: waypoint.command.Command.post_report:type_name -> waypoint.command.PostReport
+	136, // 108: waypoint.command.Command.machine_settings_set:type_name -> waypoint.command.MachineSettingsSet
+	34,  // 109: waypoint.command.Command.manifest_report:type_name -> waypoint.command.ManifestReport
+	35,  // 110: waypoint.command.Command.restore_end:type_name -> waypoint.command.RestoreEnd
+	137, // 111: waypoint.command.Command.machine_register:type_name -> waypoint.command.MachineRegister
+	138, // 112: waypoint.command.Command.machine_remove:type_name -> waypoint.command.MachineRemove
+	140, // 113: waypoint.command.Command.machine_report:type_name -> waypoint.command.MachineReport
+	141, // 114: waypoint.command.Command.machine_drain:type_name -> waypoint.command.MachineDrain
+	142, // 115: waypoint.command.Command.machine_resume:type_name -> waypoint.command.MachineResume
+	143, // 116: waypoint.command.Command.machine_progress:type_name -> waypoint.command.MachineProgress
+	144, // 117: waypoint.command.Command.copies_provide:type_name -> waypoint.command.CopiesProvide
+	145, // 118: waypoint.command.Command.copies_report:type_name -> waypoint.command.CopiesReport
+	146, // 119: waypoint.command.Command.copies_confirmers:type_name -> waypoint.command.CopiesConfirmers
+	147, // 120: waypoint.command.Command.copies_snapshot:type_name -> waypoint.command.CopiesSnapshot
+	148, // 121: waypoint.command.Command.copies_placed:type_name -> waypoint.command.CopiesPlaced
+	149, // 122: waypoint.command.Command.copies_move:type_name -> waypoint.command.CopiesMove
+	150, // 123: waypoint.command.Command.copies_restore:type_name -> waypoint.command.CopiesRestore
+	153, // 124: waypoint.command.Command.copies_remove:type_name -> waypoint.command.CopiesRemove
+	154, // 125: waypoint.command.Command.copies_advance:type_name -> waypoint.command.CopiesAdvance
+	152, // 126: waypoint.command.Command.copies_delete_snapshots:type_name -> waypoint.command.CopiesDeleteSnapshots
+	151, // 127: waypoint.command.Command.checkpoint_record:type_name -> waypoint.command.CheckpointRecord
+	8,   // 128: waypoint.command.Command.bucket_set:type_name -> waypoint.command.BucketSet
+	52,  // 129: waypoint.command.Command.project_allow:type_name -> waypoint.command.ProjectAllow
 	3,   // 130: waypoint.command.Command.checkpoint_save_volume:type_name -> waypoint.command.CheckpointSaveVolume
 	4,   // 131: waypoint.command.Command.checkpoint_finish:type_name -> waypoint.command.CheckpointFinish
 	5,   // 132: waypoint.command.Command.checkpoints_forget:type_name -> waypoint.command.CheckpointsForget
 	6,   // 133: waypoint.command.Command.volumes_leave_out:type_name -> waypoint.command.VolumesLeaveOut
-	138, // 134: waypoint.command.Command.machine_label:type_name -> waypoint.command.MachineLabel
-	106, // 135: waypoint.command.Command.port_ranges_change:type_name -> waypoint.command.PortRangesChange
-	107, // 136: waypoint.command.Command.ports_report:type_name -> waypoint.command.PortsReport
-	159, // 137: waypoint.command.CheckpointSaveVolume.fence:type_name -> waypoint.deployment.Fence
-	160, // 138: waypoint.command.CheckpointSaveVolume.volume:type_name -> waypoint.checkpoint.Volume
-	161, // 139: waypoint.command.CheckpointFinish.request:type_name -> waypoint.checkpoint.FinishRequest
-	162, // 140: waypoint.command.VolumesLeaveOut.request:type_name -> waypoint.checkpoint.LeaveOutRequest
-	163, // 141: waypoint.command.BucketSet.settings:type_name -> waypoint.bucket.Settings
-	164, // 142: waypoint.command.Result.error:type_name -> waypoint.err.Error
-	9,   // 143: waypoint.command.Result.rows:type_name -> waypoint.command.Rows
-	165, // 144: waypoint.command.Result.lock:type_name -> waypoint.lock.TxnResponse
-	166, // 145: waypoint.command.Rows.token:type_name -> waypoint.auth.Token
-	167, // 146: waypoint.command.Rows.project:type_name -> waypoint.project.Project
-	168, // 147: waypoint.command.Rows.variables:type_name -> waypoint.config.Variable
-	169, // 148: waypoint.command.Rows.policy:type_name -> waypoint.config.Policy
-	170, // 149: waypoint.command.Rows.build:type_name -> waypoint.deployment.Build
-	171, // 150: waypoint.command.Rows.artifact:type_name -> waypoint.deployment.Artifact
-	172, // 151: waypoint.command.Rows.deployment:type_name -> waypoint.deployment.Deployment
-	173, // 152: waypoint.command.Rows.release:type_name -> waypoint.deployment.Release
-	174, // 153: waypoint.command.Rows.job:type_name -> waypoint.job.Job
-	175, // 154: waypoint.command.Rows.hostname:type_name -> waypoint.hostname.Hostname
-	176, // 155: waypoint.command.Rows.url_settings:type_name -> waypoint.hostname.Settings
-	177, // 156: waypoint.command.Rows.database_backups:type_name -> waypoint.database.Backups
-	178, // 157: waypoint.command.Rows.schedule_run:type_name -> waypoint.schedule.Run
-	179, // 158: waypoint.command.Rows.notify_target:type_name -> waypoint.notify.Target
-	180, // 159: waypoint.command.Rows.predecessor:type_name -> waypoint.project.Predecessor
-	181, // 160: waypoint.command.Rows.machine:type_name -> waypoint.machine.Machine
-	182, // 161: waypoint.command.Rows.machine_settings:type_name -> waypoint.machine.Settings
-	183, // 162: waypoint.command.Rows.copies:type_name -> waypoint.copies.Volume
-	159, // 163: waypoint.command.DatabaseApply.fence:type_name -> waypoint.deployment.Fence
-	184, // 164: waypoint.command.DatabaseApply.database:type_name -> waypoint.database.Database
-	166, // 165: waypoint.command.DatabaseApply.entrypoint_token:type_name -> waypoint.auth.Token
-	166, // 166: waypoint.command.DatabaseApply.lock_token:type_name -> waypoint.auth.Token
-	159, // 167: waypoint.command.DatabaseDelete.fence:type_name -> waypoint.deployment.Fence
-	159, // 168: waypoint.command.DatabaseReplace.fence:type_name -> waypoint.deployment.Fence
-	185, // 169: waypoint.command.VolumeConfigure.app:type_name -> waypoint.app.Ref
-	159, // 170: waypoint.command.VolumeConfigure.fence:type_name -> waypoint.deployment.Fence
-	17,  // 171: waypoint.command.VolumeConfigure.schedules:type_name -> waypoint.command.VolumeSchedule
-	186, // 172: waypoint.command.VolumeSchedule.schedule:type_name -> waypoint.volume.Schedule
-	187, // 173: waypoint.command.VolumeReport.report:type_name -> waypoint.volume.ReportRequest
-	188, // 174: waypoint.command.VolumeFork.request:type_name -> waypoint.volume.ForkRequest
-	189, // 175: waypoint.command.VolumesDrop.request:type_name -> waypoint.volume.DropRequest
-	190, // 176: waypoint.command.VolumeObserve.observation:type_name -> waypoint.volume.ObserveRequest
-	191, // 177: waypoint.command.Bootstrap.node:type_name -> waypoint.cluster.Node
-	27,  // 178: waypoint.command.Bootstrap.secrets:type_name -> waypoint.command.Secret
-	166, // 179: waypoint.command.Bootstrap.token:type_name -> waypoint.auth.Token
-	24,  // 180: waypoint.command.Bootstrap.authority:type_name -> waypoint.command.CA
-	24,  // 181: waypoint.command.Authority.current:type_name -> waypoint.command.CA
-	24,  // 182: waypoint.command.Authority.next:type_name -> waypoint.command.CA
-	24,  // 183: waypoint.command.Authority.older:type_name -> waypoint.command.CA
-	192, // 184: waypoint.command.CA.since:type_name -> google.protobuf.Timestamp
-	0,   // 185: waypoint.command.AuthorityStep.step:type_name -> waypoint.command.AuthorityStep.Step
-	24,  // 186: waypoint.command.AuthorityStep.next:type_name -> waypoint.command.CA
-	30,  // 187: waypoint.command.Reseal.values:type_name -> waypoint.command.Resealed
-	191, // 188: waypoint.command.Recover.node:type_name -> waypoint.cluster.Node
-	192, // 189: waypoint.command.ManifestReport.taken_at:type_name -> google.protobuf.Timestamp
-	167, // 190: waypoint.command.Restore.projects:type_name -> waypoint.project.Project
-	176, // 191: waypoint.command.Restore.url_settings:type_name -> waypoint.hostname.Settings
-	175, // 192: waypoint.command.Restore.hostnames:type_name -> waypoint.hostname.Hostname
-	193, // 193: waypoint.command.Restore.variables:type_name -> waypoint.config.Change
-	194, // 194: waypoint.command.Restore.certificates:type_name -> waypoint.hostname.Certificate
-	132, // 195: waypoint.command.Restore.counters:type_name -> waypoint.command.Counters
-	170, // 196: waypoint.command.Restore.builds:type_name -> waypoint.deployment.Build
-	171, // 197: waypoint.command.Restore.artifacts:type_name -> waypoint.deployment.Artifact
-	195, // 198: waypoint.command.Restore.generated_secrets:type_name -> waypoint.project.GeneratedSecret
-	191, // 199: waypoint.command.NodeUpsert.node:type_name -> waypoint.cluster.Node
-	166, // 200: waypoint.command.TokenCreate.token:type_name -> waypoint.auth.Token
-	166, // 201: waypoint.command.SSOLogin.token:type_name -> waypoint.auth.Token
-	154, // 202: waypoint.command.SSOLogin.generations:type_name -> waypoint.command.SSOLogin.GenerationsEntry
-	191, // 203: waypoint.command.JoinTokenUse.node:type_name -> waypoint.cluster.Node
-	196, // 204: waypoint.command.ProjectApply.variables:type_name -> waypoint.project.Variable
-	196, // 205: waypoint.command.ProjectApply.preview_variables:type_name -> waypoint.project.Variable
-	197, // 206: waypoint.command.ProjectApply.source:type_name -> waypoint.git.Source
-	198, // 207: waypoint.command.ProjectApply.files:type_name -> waypoint.project.StoredFiles
-	199, // 208: waypoint.command.SecretsUpdate.updates:type_name -> waypoint.project.SecretUpdate
-	200, // 209: waypoint.command.SecretsChange.request:type_name -> waypoint.project.ChangeSecretsRequest
-	201, // 210: waypoint.command.ProjectAllow.request:type_name -> waypoint.project.AllowRequest
-	202, // 211: waypoint.command.SourceReport.report:type_name -> waypoint.git.Report
-	203, // 212: waypoint.command.PreviewConfigure.settings:type_name -> waypoint.preview.Settings
-	204, // 213: waypoint.command.PreviewOpen.pull_request:type_name -> waypoint.preview.PullRequest
-	204, // 214: waypoint.command.PreviewReport.open:type_name -> waypoint.preview.PullRequest
-	61,  // 215: waypoint.command.PreviewReport.declined:type_name -> waypoint.command.DeclinedPullRequests
-	205, // 216: waypoint.command.DeclinedPullRequests.all:type_name -> waypoint.notify.Declined
-	193, // 217: waypoint.command.ConfigSet.changes:type_name -> waypoint.config.Change
-	169, // 218: waypoint.command.ConfigPolicySet.policy:type_name -> waypoint.config.Policy
-	159, // 219: waypoint.command.RecipePut.fence:type_name -> waypoint.deployment.Fence
-	206, // 220: waypoint.command.RecipePut.recipe:type_name -> waypoint.recipe.Recipe
-	193, // 221: waypoint.command.ForkCopy.variables:type_name -> waypoint.config.Change
-	199, // 222: waypoint.command.ForkCopy.secrets:type_name -> waypoint.project.SecretUpdate
-	207, // 223: waypoint.command.ForkCopy.sites:type_name -> waypoint.hostname.Site
-	68,  // 224: waypoint.command.ForkCopy.artifacts:type_name -> waypoint.command.ArtifactCopy
-	208, // 225: waypoint.command.RestoreAdvance.request:type_name -> waypoint.workspace.AdvanceRequest
-	170, // 226: waypoint.command.BuildCreate.build:type_name -> waypoint.deployment.Build
-	159, // 227: waypoint.command.BuildFinish.fence:type_name -> waypoint.deployment.Fence
-	171, // 228: waypoint.command.BuildFinish.artifact:type_name -> waypoint.deployment.Artifact
-	172, // 229: waypoint.command.DeploymentCreate.deployment:type_name -> waypoint.deployment.Deployment
-	166, // 230: waypoint.command.DeploymentCreate.token:type_name -> waypoint.auth.Token
-	159, // 231: waypoint.command.DeploymentFinish.fence:type_name -> waypoint.deployment.Fence
-	159, // 232: waypoint.command.DeploymentDestroy.fence:type_name -> waypoint.deployment.Fence
-	159, // 233: waypoint.command.DeploymentScale.fence:type_name -> waypoint.deployment.Fence
-	173, // 234: waypoint.command.ReleaseCreate.release:type_name -> waypoint.deployment.Release
-	159, // 235: waypoint.command.ReleaseFinish.fence:type_name -> waypoint.deployment.Fence
-	209, // 236: waypoint.command.InstanceAttach.instance:type_name -> waypoint.deployment.Instance
-	210, // 237: waypoint.command.InstanceUpdate.state:type_name -> waypoint.deployment.InstanceState
-	211, // 238: waypoint.command.InstanceUpdate.phase:type_name -> waypoint.deployment.Phase
-	155, // 239: waypoint.command.DeploymentsSleep.deployments:type_name -> waypoint.command.DeploymentsSleep.Deployment
-	156, // 240: waypoint.command.RestartGrant.instances:type_name -> waypoint.command.RestartGrant.Instance
-	212, // 241: waypoint.command.ExecStart.session:type_name -> waypoint.exec.Session
-	192, // 242: waypoint.command.ExecEnd.ended_at:type_name -> google.protobuf.Timestamp
-	213, // 243: waypoint.command.ExecEnd.exit:type_name -> waypoint.exec.Exit
-	214, // 244: waypoint.command.RunnerAttach.runner:type_name -> waypoint.runner.Runner
-	159, // 245: waypoint.command.SwarmSet.fence:type_name -> waypoint.deployment.Fence
-	215, // 246: waypoint.command.JobSubmit.spec:type_name -> waypoint.job.Spec
-	216, // 247: waypoint.command.JobAssign.credential:type_name -> waypoint.job.Credential
-	159, // 248: waypoint.command.JobStage.fence:type_name -> waypoint.deployment.Fence
-	217, // 249: waypoint.command.JobStage.stage:type_name -> waypoint.job.Stage
-	159, // 250: waypoint.command.JobFinish.fence:type_name -> waypoint.deployment.Fence
-	218, // 251: waypoint.command.JobFinish.state:type_name -> waypoint.job.State
-	219, // 252: waypoint.command.JobFinish.report:type_name -> waypoint.job.Report
-	159, // 253: waypoint.command.JobExpire.fence:type_name -> waypoint.deployment.Fence
-	220, // 254: waypoint.command.Prune.instance_age:type_name -> google.protobuf.Duration
-	185, // 255: waypoint.command.Prune.apps:type_name -> waypoint.app.Ref
-	175, // 256: waypoint.command.HostnameAdd.hostname:type_name -> waypoint.hostname.Hostname
-	185, // 257: waypoint.command.LabelsReserve.app:type_name -> waypoint.app.Ref
-	159, // 258: waypoint.command.LabelsReserve.fence:type_name -> waypoint.deployment.Fence
-	175, // 259: waypoint.command.HostnameRedirect.hostname:type_name -> waypoint.hostname.Hostname
-	185, // 260: waypoint.command.PathAdd.app:type_name -> waypoint.app.Ref
-	185, // 261: waypoint.command.RulesSet.app:type_name -> waypoint.app.Ref
-	159, // 262: waypoint.command.RulesSet.fence:type_name -> waypoint.deployment.Fence
-	221, // 263: waypoint.command.RulesSet.rules:type_name -> waypoint.hostname.Rules
-	185, // 264: waypoint.command.MaintenanceSet.app:type_name -> waypoint.app.Ref
-	220, // 265: waypoint.command.MaintenanceSet.retry_after:type_name -> google.protobuf.Duration
-	222, // 266: waypoint.command.PortRangesChange.change:type_name -> waypoint.port.ChangeRangesRequest
-	108, // 267: waypoint.command.PortsReport.ports:type_name -> waypoint.command.PortResult
-	185, // 268: waypoint.command.ScheduleDue.app:type_name -> waypoint.app.Ref
-	192, // 269: waypoint.command.ScheduleDue.due_at:type_name -> google.protobuf.Timestamp
-	192, // 270: waypoint.command.ScheduleDue.until:type_name -> google.protobuf.Timestamp
-	185, // 271: waypoint.command.ScheduleStart.app:type_name -> waypoint.app.Ref
-	185, // 272: waypoint.command.ScheduleStop.app:type_name -> waypoint.app.Ref
-	223, // 273: waypoint.command.ScheduleReport.state:type_name -> waypoint.schedule.State
-	224, // 274: waypoint.command.ScheduleReport.output:type_name -> waypoint.schedule.Output
-	176, // 275: waypoint.command.URLSettingsSet.settings:type_name -> waypoint.hostname.Settings
-	194, // 276: waypoint.command.CertificatePut.certificate:type_name -> waypoint.hostname.Certificate
-	225, // 277: waypoint.command.ChallengeSet.challenge:type_name -> waypoint.hostname.Challenge
-	179, // 278: waypoint.command.NotifyAdd.target:type_name -> waypoint.notify.Target
-	226, // 279: waypoint.command.NotifyTest.event:type_name -> waypoint.notify.Event
-	227, // 280: waypoint.command.NotifyAlerts.alerts:type_name -> waypoint.notify.Alert
-	192, // 281: waypoint.command.NotifyAttempt.retry_at:type_name -> google.protobuf.Timestamp
-	192, // 282: waypoint.command.NotifyAttempt.paced_until:type_name -> google.protobuf.Timestamp
-	192, // 283: waypoint.command.NotifyReport.retry_at:type_name -> google.protobuf.Timestamp
-	192, // 284: waypoint.command.PostAttempt.retry_at:type_name -> google.protobuf.Timestamp
-	192, // 285: waypoint.command.PostReport.retry_at:type_name -> google.protobuf.Timestamp
-	192, // 286: waypoint.command.PostReport.post_retry_at:type_name -> google.protobuf.Timestamp
-	228, // 287: waypoint.command.LockTxn.txn:type_name -> waypoint.lock.TxnRequest
-	229, // 288: waypoint.command.LockExpire.leases:type_name -> waypoint.lock.Lease
-	8,   // 289: waypoint.command.Request.result:type_name -> waypoint.command.Result
-	192, // 290: waypoint.command.Request.at:type_name -> google.protobuf.Timestamp
-	185, // 291: waypoint.command.Counters.app:type_name -> waypoint.app.Ref
-	192, // 292: waypoint.command.Counters.active_at:type_name -> google.protobuf.Timestamp
-	192, // 293: waypoint.command.Counters.created_at:type_name -> google.protobuf.Timestamp
-	134, // 294: waypoint.command.SnapshotEnd.tables:type_name -> waypoint.command.TableRows
-	230, // 295: waypoint.command.MachineSettingsSet.change:type_name -> waypoint.machine.SetSettingsRequest
-	181, // 296: waypoint.command.MachineRegister.machine:type_name -> waypoint.machine.Machine
-	166, // 297: waypoint.command.MachineRegister.token:type_name -> waypoint.auth.Token
-	231, // 298: waypoint.command.MachineLabel.request:type_name -> waypoint.machine.LabelRequest
-	232, // 299: waypoint.command.MachineReport.facts:type_name -> waypoint.machine.Facts
-	157, // 300: waypoint.command.MachineReport.instance_memory:type_name -> waypoint.command.MachineReport.InstanceMemoryEntry
-	233, // 301: waypoint.command.MachineDrain.reason:type_name -> waypoint.machine.Drain.Reason
-	234, // 302: waypoint.command.MachineProgress.phase:type_name -> waypoint.machine.Drain.Phase
-	235, // 303: waypoint.command.CopiesProvide.request:type_name -> waypoint.copies.ProvideRequest
-	236, // 304: waypoint.command.CopiesReport.request:type_name -> waypoint.copies.ReportRequest
-	237, // 305: waypoint.command.CopiesConfirmers.request:type_name -> waypoint.copies.SetConfirmersRequest
-	238, // 306: waypoint.command.CopiesSnapshot.request:type_name -> waypoint.copies.TakeSnapshotRequest
-	239, // 307: waypoint.command.CopiesPlaced.request:type_name -> waypoint.copies.PlacedRequest
-	240, // 308: waypoint.command.CopiesMove.request:type_name -> waypoint.copies.MoveRequest
-	241, // 309: waypoint.command.CopiesRestore.request:type_name -> waypoint.copies.RestoreRequest
-	159, // 310: waypoint.command.CheckpointRecord.fence:type_name -> waypoint.deployment.Fence
-	242, // 311: waypoint.command.CheckpointRecord.checkpoint:type_name -> waypoint.checkpoint.Checkpoint
-	158, // 312: waypoint.command.CheckpointRecord.rounds:type_name -> waypoint.command.CheckpointRecord.RoundsEntry
-	243, // 313: waypoint.command.CopiesDeleteSnapshots.request:type_name -> waypoint.copies.DeleteSnapshotsRequest
-	244, // 314: waypoint.command.CopiesRemove.request:type_name -> waypoint.copies.RemoveRequest
-	245, // 315: waypoint.command.CheckpointRecord.RoundsEntry.value:type_name -> waypoint.copies.Round
-	316, // [316:316] is the sub-list for method output_type
-	316, // [316:316] is the sub-list for method input_type
-	316, // [316:316] is the sub-list for extension type_name
-	316, // [316:316] is the sub-list for extension extendee
-	0,   // [0:316] is the sub-list for field type_name
+	7,   // 134: waypoint.command.Command.restore_test_set:type_name -> waypoint.command.RestoreTestSet
+	139, // 135: waypoint.command.Command.machine_label:type_name -> waypoint.command.MachineLabel
+	107, // 136: waypoint.command.Command.port_ranges_change:type_name -> waypoint.command.PortRangesChange
+	108, // 137: waypoint.command.Command.ports_report:type_name -> waypoint.command.PortsReport
+	160, // 138: waypoint.command.CheckpointSaveVolume.fence:type_name -> waypoint.deployment.Fence
+	161, // 139: waypoint.command.CheckpointSaveVolume.volume:type_name -> waypoint.checkpoint.Volume
+	162, // 140: waypoint.command.CheckpointFinish.request:type_name -> waypoint.checkpoint.FinishRequest
+	163, // 141: waypoint.command.VolumesLeaveOut.request:type_name -> waypoint.checkpoint.LeaveOutRequest
+	164, // 142: waypoint.command.BucketSet.settings:type_name -> waypoint.bucket.Settings
+	165, // 143: waypoint.command.Result.error:type_name -> waypoint.err.Error
+	10,  // 144: waypoint.command.Result.rows:type_name -> waypoint.command.Rows
+	166, // 145: waypoint.command.Result.lock:type_name -> waypoint.lock.TxnResponse
+	167, // 146: waypoint.command.Rows.token:type_name -> waypoint.auth.Token
+	168, // 147: waypoint.command.Rows.project:type_name -> waypoint.project.Project
+	169, // 148: waypoint.command.Rows.variables:type_name -> waypoint.config.Variable
+	170, // 149: waypoint.command.Rows.policy:type_name -> waypoint.config.Policy
+	171, // 150: waypoint.command.Rows.build:type_name -> waypoint.deployment.Build
+	172, // 151: waypoint.command.Rows.artifact:type_name -> waypoint.deployment.Artifact
+	173, // 152: waypoint.command.Rows.deployment:type_name -> waypoint.deployment.Deployment
+	174, // 153: waypoint.command.Rows.release:type_name -> waypoint.deployment.Release
+	175, // 154: waypoint.command.Rows.job:type_name -> waypoint.job.Job
+	176, // 155: waypoint.command.Rows.hostname:type_name -> waypoint.hostname.Hostname
+	177, // 156: waypoint.command.Rows.url_settings:type_name -> waypoint.hostname.Settings
+	178, // 157: waypoint.command.Rows.database_backups:type_name -> waypoint.database.Backups
+	179, // 158: waypoint.command.Rows.schedule_run:type_name -> waypoint.schedule.Run
+	180, // 159: waypoint.command.Rows.notify_target:type_name -> waypoint.notify.Target
+	181, // 160: waypoint.command.Rows.predecessor:type_name -> waypoint.project.Predecessor
+	182, // 161: waypoint.command.Rows.machine:type_name -> waypoint.machine.Machine
+	183, // 162: waypoint.command.Rows.machine_settings:type_name -> waypoint.machine.Settings
+	184, // 163: waypoint.command.Rows.copies:type_name -> waypoint.copies.Volume
+	160, // 164: waypoint.command.DatabaseApply.fence:type_name -> waypoint.deployment.Fence
+	185, // 165: waypoint.command.DatabaseApply.database:type_name -> waypoint.database.Database
+	167, // 166: waypoint.command.DatabaseApply.entrypoint_token:type_name -> waypoint.auth.Token
+	167, // 167: waypoint.command.DatabaseApply.lock_token:type_name -> waypoint.auth.Token
+	160, // 168: waypoint.command.DatabaseDelete.fence:type_name -> waypoint.deployment.Fence
+	160, // 169: waypoint.command.DatabaseReplace.fence:type_name -> waypoint.deployment.Fence
+	186, // 170: waypoint.command.VolumeConfigure.app:type_name -> waypoint.app.Ref
+	160, // 171: waypoint.command.VolumeConfigure.fence:type_name -> waypoint.deployment.Fence
+	18,  // 172: waypoint.command.VolumeConfigure.schedules:type_name -> waypoint.command.VolumeSchedule
+	187, // 173: waypoint.command.VolumeSchedule.schedule:type_name -> waypoint.volume.Schedule
+	188, // 174: waypoint.command.VolumeReport.report:type_name -> waypoint.volume.ReportRequest
+	189, // 175: waypoint.command.VolumeFork.request:type_name -> waypoint.volume.ForkRequest
+	190, // 176: waypoint.command.VolumesDrop.request:type_name -> waypoint.volume.DropRequest
+	191, // 177: waypoint.command.VolumeObserve.observation:type_name -> waypoint.volume.ObserveRequest
+	192, // 178: waypoint.command.Bootstrap.node:type_name -> waypoint.cluster.Node
+	28,  // 179: waypoint.command.Bootstrap.secrets:type_name -> waypoint.command.Secret
+	167, // 180: waypoint.command.Bootstrap.token:type_name -> waypoint.auth.Token
+	25,  // 181: waypoint.command.Bootstrap.authority:type_name -> waypoint.command.CA
+	25,  // 182: waypoint.command.Authority.current:type_name -> waypoint.command.CA
+	25,  // 183: waypoint.command.Authority.next:type_name -> waypoint.command.CA
+	25,  // 184: waypoint.command.Authority.older:type_name -> waypoint.command.CA
+	193, // 185: waypoint.command.CA.since:type_name -> google.protobuf.Timestamp
+	0,   // 186: waypoint.command.AuthorityStep.step:type_name -> waypoint.command.AuthorityStep.Step
+	25,  // 187: waypoint.command.AuthorityStep.next:type_name -> waypoint.command.CA
+	31,  // 188: waypoint.command.Reseal.values:type_name -> waypoint.command.Resealed
+	192, // 189: waypoint.command.Recover.node:type_name -> waypoint.cluster.Node
+	193, // 190: waypoint.command.ManifestReport.taken_at:type_name -> google.protobuf.Timestamp
+	168, // 191: waypoint.command.Restore.projects:type_name -> waypoint.project.Project
+	177, // 192: waypoint.command.Restore.url_settings:type_name -> waypoint.hostname.Settings
+	176, // 193: waypoint.command.Restore.hostnames:type_name -> waypoint.hostname.Hostname
+	194, // 194: waypoint.command.Restore.variables:type_name -> waypoint.config.Change
+	195, // 195: waypoint.command.Restore.certificates:type_name -> waypoint.hostname.Certificate
+	133, // 196: waypoint.command.Restore.counters:type_name -> waypoint.command.Counters
+	171, // 197: waypoint.command.Restore.builds:type_name -> waypoint.deployment.Build
+	172, // 198: waypoint.command.Restore.artifacts:type_name -> waypoint.deployment.Artifact
+	196, // 199: waypoint.command.Restore.generated_secrets:type_name -> waypoint.project.GeneratedSecret
+	192, // 200: waypoint.command.NodeUpsert.node:type_name -> waypoint.cluster.Node
+	167, // 201: waypoint.command.TokenCreate.token:type_name -> waypoint.auth.Token
+	167, // 202: waypoint.command.SSOLogin.token:type_name -> waypoint.auth.Token
+	155, // 203: waypoint.command.SSOLogin.generations:type_name -> waypoint.command.SSOLogin.GenerationsEntry
+	192, // 204: waypoint.command.JoinTokenUse.node:type_name -> waypoint.cluster.Node
+	197, // 205: waypoint.command.ProjectApply.variables:type_name -> waypoint.project.Variable
+	197, // 206: waypoint.command.ProjectApply.preview_variables:type_name -> waypoint.project.Variable
+	198, // 207: waypoint.command.ProjectApply.source:type_name -> waypoint.git.Source
+	199, // 208: waypoint.command.ProjectApply.files:type_name -> waypoint.project.StoredFiles
+	200, // 209: waypoint.command.SecretsUpdate.updates:type_name -> waypoint.project.SecretUpdate
+	201, // 210: waypoint.command.SecretsChange.request:type_name -> waypoint.project.ChangeSecretsRequest
+	202, // 211: waypoint.command.ProjectAllow.request:type_name -> waypoint.project.AllowRequest
+	203, // 212: waypoint.command.SourceReport.report:type_name -> waypoint.git.Report
+	204, // 213: waypoint.command.PreviewConfigure.settings:type_name -> waypoint.preview.Settings
+	205, // 214: waypoint.command.PreviewOpen.pull_request:type_name -> waypoint.preview.PullRequest
+	205, // 215: waypoint.command.PreviewReport.open:type_name -> waypoint.preview.PullRequest
+	62,  // 216: waypoint.command.PreviewReport.declined:type_name -> waypoint.command.DeclinedPullRequests
+	206, // 217: waypoint.command.DeclinedPullRequests.all:type_name -> waypoint.notify.Declined
+	194, // 218: waypoint.command.ConfigSet.changes:type_name -> waypoint.config.Change
+	170, // 219: waypoint.command.ConfigPolicySet.policy:type_name -> waypoint.config.Policy
+	160, // 220: waypoint.command.RecipePut.fence:type_name -> waypoint.deployment.Fence
+	207, // 221: waypoint.command.RecipePut.recipe:type_name -> waypoint.recipe.Recipe
+	194, // 222: waypoint.command.ForkCopy.variables:type_name -> waypoint.config.Change
+	200, // 223: waypoint.command.ForkCopy.secrets:type_name -> waypoint.project.SecretUpdate
+	208, // 224: waypoint.command.ForkCopy.sites:type_name -> waypoint.hostname.Site
+	69,  // 225: waypoint.command.ForkCopy.artifacts:type_name -> waypoint.command.ArtifactCopy
+	209, // 226: waypoint.command.RestoreAdvance.request:type_name -> waypoint.workspace.AdvanceRequest
+	171, // 227: waypoint.command.BuildCreate.build:type_name -> waypoint.deployment.Build
+	160, // 228: waypoint.command.BuildFinish.fence:type_name -> waypoint.deployment.Fence
+	172, // 229: waypoint.command.BuildFinish.artifact:type_name -> waypoint.deployment.Artifact
+	173, // 230: waypoint.command.DeploymentCreate.deployment:type_name -> waypoint.deployment.Deployment
+	167, // 231: waypoint.command.DeploymentCreate.token:type_name -> waypoint.auth.Token
+	160, // 232: waypoint.command.DeploymentFinish.fence:type_name -> waypoint.deployment.Fence
+	160, // 233: waypoint.command.DeploymentDestroy.fence:type_name -> waypoint.deployment.Fence
+	160, // 234: waypoint.command.DeploymentScale.fence:type_name -> waypoint.deployment.Fence
+	174, // 235: waypoint.command.ReleaseCreate.release:type_name -> waypoint.deployment.Release
+	160, // 236: waypoint.command.ReleaseFinish.fence:type_name -> waypoint.deployment.Fence
+	210, // 237: waypoint.command.InstanceAttach.instance:type_name -> waypoint.deployment.Instance
+	211, // 238: waypoint.command.InstanceUpdate.state:type_name -> waypoint.deployment.InstanceState
+	212, // 239: waypoint.command.InstanceUpdate.phase:type_name -> waypoint.deployment.Phase
+	156, // 240: waypoint.command.DeploymentsSleep.deployments:type_name -> waypoint.command.DeploymentsSleep.Deployment
+	157, // 241: waypoint.command.RestartGrant.instances:type_name -> waypoint.command.RestartGrant.Instance
+	213, // 242: waypoint.command.ExecStart.session:type_name -> waypoint.exec.Session
+	193, // 243: waypoint.command.ExecEnd.ended_at:type_name -> google.protobuf.Timestamp
+	214, // 244: waypoint.command.ExecEnd.exit:type_name -> waypoint.exec.Exit
+	215, // 245: waypoint.command.RunnerAttach.runner:type_name -> waypoint.runner.Runner
+	160, // 246: waypoint.command.SwarmSet.fence:type_name -> waypoint.deployment.Fence
+	216, // 247: waypoint.command.JobSubmit.spec:type_name -> waypoint.job.Spec
+	217, // 248: waypoint.command.JobAssign.credential:type_name -> waypoint.job.Credential
+	160, // 249: waypoint.command.JobStage.fence:type_name -> waypoint.deployment.Fence
+	218, // 250: waypoint.command.JobStage.stage:type_name -> waypoint.job.Stage
+	160, // 251: waypoint.command.JobFinish.fence:type_name -> waypoint.deployment.Fence
+	219, // 252: waypoint.command.JobFinish.state:type_name -> waypoint.job.State
+	220, // 253: waypoint.command.JobFinish.report:type_name -> waypoint.job.Report
+	160, // 254: waypoint.command.JobExpire.fence:type_name -> waypoint.deployment.Fence
+	221, // 255: waypoint.command.Prune.instance_age:type_name -> google.protobuf.Duration
+	186, // 256: waypoint.command.Prune.apps:type_name -> waypoint.app.Ref
+	176, // 257: waypoint.command.HostnameAdd.hostname:type_name -> waypoint.hostname.Hostname
+	186, // 258: waypoint.command.LabelsReserve.app:type_name -> waypoint.app.Ref
+	160, // 259: waypoint.command.LabelsReserve.fence:type_name -> waypoint.deployment.Fence
+	176, // 260: waypoint.command.HostnameRedirect.hostname:type_name -> waypoint.hostname.Hostname
+	186, // 261: waypoint.command.PathAdd.app:type_name -> waypoint.app.Ref
+	186, // 262: waypoint.command.RulesSet.app:type_name -> waypoint.app.Ref
+	160, // 263: waypoint.command.RulesSet.fence:type_name -> waypoint.deployment.Fence
+	222, // 264: waypoint.command.RulesSet.rules:type_name -> waypoint.hostname.Rules
+	186, // 265: waypoint.command.MaintenanceSet.app:type_name -> waypoint.app.Ref
+	221, // 266: waypoint.command.MaintenanceSet.retry_after:type_name -> google.protobuf.Duration
+	223, // 267: waypoint.command.PortRangesChange.change:type_name -> waypoint.port.ChangeRangesRequest
+	109, // 268: waypoint.command.PortsReport.ports:type_name -> waypoint.command.PortResult
+	186, // 269: waypoint.command.ScheduleDue.app:type_name -> waypoint.app.Ref
+	193, // 270: waypoint.command.ScheduleDue.due_at:type_name -> google.protobuf.Timestamp
+	193, // 271: waypoint.command.ScheduleDue.until:type_name -> google.protobuf.Timestamp
+	186, // 272: waypoint.command.ScheduleStart.app:type_name -> waypoint.app.Ref
+	186, // 273: waypoint.command.ScheduleStop.app:type_name -> waypoint.app.Ref
+	224, // 274: waypoint.command.ScheduleReport.state:type_name -> waypoint.schedule.State
+	225, // 275: waypoint.command.ScheduleReport.output:type_name -> waypoint.schedule.Output
+	177, // 276: waypoint.command.URLSettingsSet.settings:type_name -> waypoint.hostname.Settings
+	195, // 277: waypoint.command.CertificatePut.certificate:type_name -> waypoint.hostname.Certificate
+	226, // 278: waypoint.command.ChallengeSet.challenge:type_name -> waypoint.hostname.Challenge
+	180, // 279: waypoint.command.NotifyAdd.target:type_name -> waypoint.notify.Target
+	227, // 280: waypoint.command.NotifyTest.event:type_name -> waypoint.notify.Event
+	228, // 281: waypoint.command.NotifyAlerts.alerts:type_name -> waypoint.notify.Alert
+	193, // 282: waypoint.command.NotifyAttempt.retry_at:type_name -> google.protobuf.Timestamp
+	193, // 283: waypoint.command.NotifyAttempt.paced_until:type_name -> google.protobuf.Timestamp
+	193, // 284: waypoint.command.NotifyReport.retry_at:type_name -> google.protobuf.Timestamp
+	193, // 285: waypoint.command.PostAttempt.retry_at:type_name -> google.protobuf.Timestamp
+	193, // 286: waypoint.command.PostReport.retry_at:type_name -> google.protobuf.Timestamp
+	193, // 287: waypoint.command.PostReport.post_retry_at:type_name -> google.protobuf.Timestamp
+	229, // 288: waypoint.command.LockTxn.txn:type_name -> waypoint.lock.TxnRequest
+	230, // 289: waypoint.command.LockExpire.leases:type_name -> waypoint.lock.Lease
+	9,   // 290: waypoint.command.Request.result:type_name -> waypoint.command.Result
+	193, // 291: waypoint.command.Request.at:type_name -> google.protobuf.Timestamp
+	186, // 292: waypoint.command.Counters.app:type_name -> waypoint.app.Ref
+	193, // 293: waypoint.command.Counters.active_at:type_name -> google.protobuf.Timestamp
+	193, // 294: waypoint.command.Counters.created_at:type_name -> google.protobuf.Timestamp
+	135, // 295: waypoint.command.SnapshotEnd.tables:type_name -> waypoint.command.TableRows
+	231, // 296: waypoint.command.MachineSettingsSet.change:type_name -> waypoint.machine.SetSettingsRequest
+	182, // 297: waypoint.command.MachineRegister.machine:type_name -> waypoint.machine.Machine
+	167, // 298: waypoint.command.MachineRegister.token:type_name -> waypoint.auth.Token
+	232, // 299: waypoint.command.MachineLabel.request:type_name -> waypoint.machine.LabelRequest
+	233, // 300: waypoint.command.MachineReport.facts:type_name -> waypoint.machine.Facts
+	158, // 301: waypoint.command.MachineReport.instance_memory:type_name -> waypoint.command.MachineReport.InstanceMemoryEntry
+	234, // 302: waypoint.command.MachineDrain.reason:type_name -> waypoint.machine.Drain.Reason
+	235, // 303: waypoint.command.MachineProgress.phase:type_name -> waypoint.machine.Drain.Phase
+	236, // 304: waypoint.command.CopiesProvide.request:type_name -> waypoint.copies.ProvideRequest
+	237, // 305: waypoint.command.CopiesReport.request:type_name -> waypoint.copies.ReportRequest
+	238, // 306: waypoint.command.CopiesConfirmers.request:type_name -> waypoint.copies.SetConfirmersRequest
+	239, // 307: waypoint.command.CopiesSnapshot.request:type_name -> waypoint.copies.TakeSnapshotRequest
+	240, // 308: waypoint.command.CopiesPlaced.request:type_name -> waypoint.copies.PlacedRequest
+	241, // 309: waypoint.command.CopiesMove.request:type_name -> waypoint.copies.MoveRequest
+	242, // 310: waypoint.command.CopiesRestore.request:type_name -> waypoint.copies.RestoreRequest
+	160, // 311: waypoint.command.CheckpointRecord.fence:type_name -> waypoint.deployment.Fence
+	243, // 312: waypoint.command.CheckpointRecord.checkpoint:type_name -> waypoint.checkpoint.Checkpoint
+	159, // 313: waypoint.command.CheckpointRecord.rounds:type_name -> waypoint.command.CheckpointRecord.RoundsEntry
+	244, // 314: waypoint.command.CopiesDeleteSnapshots.request:type_name -> waypoint.copies.DeleteSnapshotsRequest
+	245, // 315: waypoint.command.CopiesRemove.request:type_name -> waypoint.copies.RemoveRequest
+	246, // 316: waypoint.command.CheckpointRecord.RoundsEntry.value:type_name -> waypoint.copies.Round
+	317, // [317:317] is the sub-list for method output_type
+	317, // [317:317] is the sub-list for method input_type
+	317, // [317:317] is the sub-list for extension type_name
+	317, // [317:317] is the sub-list for extension extendee
+	0,   // [0:317] is the sub-list for field type_name
 }
 
 func init() { file_api_commandpb_command_proto_init() }
@@ -12994,25 +13078,26 @@ func file_api_commandpb_command_proto_init() {
 		(*Command_CheckpointFinish)(nil),
 		(*Command_CheckpointsForget)(nil),
 		(*Command_VolumesLeaveOut)(nil),
+		(*Command_RestoreTestSet)(nil),
 		(*Command_MachineLabel)(nil),
 		(*Command_PortRangesChange)(nil),
 		(*Command_PortsReport)(nil),
 	}
-	file_api_commandpb_command_proto_msgTypes[47].OneofWrappers = []any{}
-	file_api_commandpb_command_proto_msgTypes[59].OneofWrappers = []any{
+	file_api_commandpb_command_proto_msgTypes[48].OneofWrappers = []any{}
+	file_api_commandpb_command_proto_msgTypes[60].OneofWrappers = []any{
 		(*PreviewReport_Open)(nil),
 		(*PreviewReport_Gone)(nil),
 		(*PreviewReport_Problem)(nil),
 		(*PreviewReport_Declined)(nil),
 	}
-	file_api_commandpb_command_proto_msgTypes[112].OneofWrappers = []any{}
+	file_api_commandpb_command_proto_msgTypes[113].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_commandpb_command_proto_rawDesc), len(file_api_commandpb_command_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   158,
+			NumMessages:   159,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -397,6 +397,7 @@ type RestoreTest struct {
 	Workspace     string                 `protobuf:"bytes,1,opt,name=workspace,proto3" json:"workspace,omitempty"`
 	PassedAt      *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=passed_at,json=passedAt,proto3" json:"passed_at,omitempty"`
 	Failure       *backuppb.Failure      `protobuf:"bytes,3,opt,name=failure,proto3" json:"failure,omitempty"` // unset if a test has passed since
+	Off           bool                   `protobuf:"varint,4,opt,name=off,proto3" json:"off,omitempty"`        // the cluster begins no tests, and raises no alarm about them
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -450,6 +451,13 @@ func (x *RestoreTest) GetFailure() *backuppb.Failure {
 		return x.Failure
 	}
 	return nil
+}
+
+func (x *RestoreTest) GetOff() bool {
+	if x != nil {
+		return x.Off
+	}
+	return false
 }
 
 // AbandonedWorkspace counts the workspaces of one name that were destroyed by force. Machines may still have their files.
@@ -2735,11 +2743,12 @@ const file_api_projectpb_project_proto_rawDesc = "" +
 	"\x10PHASE_INCOMPLETE\x10\x02\x12\x13\n" +
 	"\x0fPHASE_DEPLOYING\x10\x03\x12\x0e\n" +
 	"\n" +
-	"PHASE_DONE\x10\x04\"\x98\x01\n" +
+	"PHASE_DONE\x10\x04\"\xaa\x01\n" +
 	"\vRestoreTest\x12\x1c\n" +
 	"\tworkspace\x18\x01 \x01(\tR\tworkspace\x127\n" +
 	"\tpassed_at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\bpassedAt\x122\n" +
-	"\afailure\x18\x03 \x01(\v2\x18.waypoint.backup.FailureR\afailure\">\n" +
+	"\afailure\x18\x03 \x01(\v2\x18.waypoint.backup.FailureR\afailure\x12\x10\n" +
+	"\x03off\x18\x04 \x01(\bR\x03off\">\n" +
 	"\x12AbandonedWorkspace\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05count\x18\x02 \x01(\rR\x05count\"\xb1\x01\n" +

@@ -29,6 +29,7 @@ type WorkspaceBackup struct {
 	Every      time.Duration
 	Covered    bool // the workspace has something that a backup saves
 	Changed    bool // it has releases or data that Saved lacks
+	TestOff    bool // its weekly test is turned off
 }
 
 // WorkspaceBackups lists the workspaces of a project, or of all projects for "", without forks and previews.
@@ -81,6 +82,7 @@ func (tx *Tx) WorkspaceBackup(project, workspace string) *WorkspaceBackup {
 	test := tx.RestoreTest(project, workspace)
 	b.Status.TestedAt = test.GetPassedAt()
 	b.Status.TestFailure = test.GetFailure()
+	b.TestOff = test.GetOff()
 	slices.SortFunc(created, time.Time.Compare)
 	if b.Covered && created[0].After(b.Status.GetSince().AsTime()) {
 		b.Status.Since = timestamppb.New(created[0])
@@ -224,6 +226,12 @@ func (tx *Tx) HasBackupRunner(host string) bool {
 // WorkspaceAlarm says whether the backups of a workspace or their tests are late.
 func (tx *Tx) WorkspaceAlarm(b *WorkspaceBackup, now time.Time) backup.Alarm {
 	alarm := backup.Check(b.Status, b.Every, now)
+	if b.TestOff {
+		alarm.TestLate = false
+		if !alarm.BackupLate {
+			alarm.Message = ""
+		}
+	}
 	if alarm.BackupLate || !alarm.TestLate {
 		return alarm
 	}

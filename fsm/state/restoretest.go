@@ -100,7 +100,7 @@ func (tx *Tx) lackOfRoom(c *checkpointpb.Checkpoint) string {
 // DueTestObstacle says why a workspace whose backups are not proven cannot be tested now, or returns "".
 func (tx *Tx) DueTestObstacle(b *WorkspaceBackup, now time.Time) string {
 	isProven := b.Status.GetTestFailure() == nil && now.Sub(b.Status.GetTestedAt().AsTime()) < backup.TestEvery
-	if isProven || !b.Covered || b.Restorable == nil {
+	if isProven || b.TestOff || !b.Covered || b.Restorable == nil {
 		return ""
 	}
 	return tx.TestObstacle(b.Restorable)

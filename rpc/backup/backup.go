@@ -75,6 +75,7 @@ func describe(tx *state.Tx, b *state.WorkspaceBackup, now time.Time) *checkpoint
 		LeftOut:      slices.Compact(leftOut),
 		Inexact:      b.Restorable.GetInexact(),
 		TestObstacle: tx.DueTestObstacle(b, now),
+		TestOff:      b.TestOff,
 		Problem:      cmp.Or(tx.WorkspaceBackupProblem(b, now), tx.WorkspaceTestProblem(b, now)),
 		Host:         tx.WorkspaceHost(b.Draft.GetProject(), b.Draft.GetWorkspace()),
 	}
@@ -98,6 +99,17 @@ func (s *Service) LeaveOut(ctx context.Context, req *checkpointpb.LeaveOutReques
 	command := &commandpb.Command_VolumesLeaveOut{VolumesLeaveOut: &commandpb.VolumesLeaveOut{Request: req}}
 	_, err := s.cfg.State.Write(ctx, command)
 	return &checkpointpb.LeaveOutResponse{}, err
+}
+
+// SetTest turns the weekly test of a workspace off or on.
+func (s *Service) SetTest(ctx context.Context, req *checkpointpb.SetTestRequest) (*checkpointpb.SetTestResponse, error) {
+	workspace := cmp.Or(req.GetWorkspace(), names.DefaultWorkspace)
+	if err := cmp.Or(names.Check("project", req.GetProject()), names.Check("workspace", workspace)); err != nil {
+		return nil, err
+	}
+	set := &commandpb.RestoreTestSet{Project: req.GetProject(), Workspace: workspace, Off: req.GetOff()}
+	_, err := s.cfg.State.Write(ctx, &commandpb.Command_RestoreTestSet{RestoreTestSet: set})
+	return &checkpointpb.SetTestResponse{}, err
 }
 
 // Forget deletes the records of saved checkpoints.

@@ -16,7 +16,6 @@ import (
 	"waypoint/api/checkpointpb"
 	"waypoint/api/commandpb"
 	"waypoint/api/execpb"
-	"waypoint/api/jobpb"
 	"waypoint/api/linkpb"
 	"waypoint/api/machinepb"
 	"waypoint/errs"
@@ -59,24 +58,6 @@ func New(cfg Config) *Service { return &Service{cfg: cfg} }
 // Register adds the service to a server.
 func (s *Service) Register(r grpc.ServiceRegistrar) {
 	checkpointpb.RegisterCheckpointServiceServer(r, s)
-}
-
-// Get returns a checkpoint to those who may read its workspace, and to the jobs that work on it.
-func (s *Service) Get(ctx context.Context, req *checkpointpb.GetRequest) (*checkpointpb.CheckpointResponse, error) {
-	tx, err := s.cfg.State.Read(ctx)
-	if err != nil {
-		return nil, err
-	}
-	c := tx.For(access.Everything()).Checkpoint(req.GetId())
-	job := tx.Job(call.From(ctx).Attempt.GetJobId())
-	whole := tx.WholeOf(job)
-	restores := whole.GetOperation() == jobpb.Operation_OPERATION_WORKSPACE_RESTORE &&
-		whole.GetProject() == c.GetProject() && whole.GetCheckpoint().GetId() == c.GetId()
-	hasTaken := job != nil && job.GetId() == c.GetJobId()
-	if c == nil || (tx.Checkpoint(req.GetId()) == nil && !restores && !hasTaken) {
-		return nil, errs.New(errs.NotFound, "there is no checkpoint %q", req.GetId())
-	}
-	return &checkpointpb.CheckpointResponse{Checkpoint: c.WithoutSecrets()}, nil
 }
 
 // Take takes a checkpoint for the calling job.

@@ -14,7 +14,6 @@ import (
 	"google.golang.org/grpc/status"
 
 	"waypoint/api/apppb"
-	"waypoint/api/authpb"
 	"waypoint/api/checkpointpb"
 	"waypoint/api/commandpb"
 	"waypoint/api/copiespb"
@@ -22,7 +21,6 @@ import (
 	"waypoint/api/jobpb"
 	"waypoint/api/linkpb"
 	"waypoint/api/machinepb"
-	"waypoint/errs"
 	"waypoint/internal/ids"
 	"waypoint/internal/wait"
 	"waypoint/rpc/rpctest"
@@ -185,17 +183,4 @@ func TestASingleVolumeNeedsNoPause(t *testing.T) {
 	if c := s.take(); len(s.steps) > 0 || c.GetPause() != nil || len(c.GetInexact()) > 0 || c.Volume("files").GetSnapshotId() == "" {
 		t.Errorf("the steps %v have led to %v", s.steps, c)
 	}
-}
-
-func TestOnlyTheReadersOfAWorkspaceGetItsCheckpoints(t *testing.T) {
-	s := newSite(t, "files")
-	request := &checkpointpb.GetRequest{Id: s.take().GetId()}
-	get := func(token string) error {
-		_, err := checkpointpb.NewCheckpointServiceClient(s.server.Dial(token)).Get(t.Context(), request)
-		return err
-	}
-	must.NoError(t, get(s.UserWith(authpb.Role_ROLE_VIEWER, "shop")))
-	rpctest.WantError(t, get(s.UserWith(authpb.Role_ROLE_VIEWER, "blog")), errs.NotFound)
-	_, token := s.Job(&jobpb.Spec{Operation: jobpb.Operation_OPERATION_UP, Project: "shop", Workspace: "staging"})
-	rpctest.WantError(t, get(token), errs.NotFound)
 }

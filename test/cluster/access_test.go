@@ -115,6 +115,7 @@ var admitted = map[string]string{
 	"waypoint.checkpoint.BackupService/Finish":   "job",
 	"waypoint.checkpoint.BackupService/LeaveOut": "job",
 	"waypoint.checkpoint.BackupService/Forget":   "user",
+	"waypoint.checkpoint.BackupService/SetTest":  "user",
 
 	"waypoint.volume.VolumeService/List":        "user job",
 	"waypoint.volume.VolumeService/GetPassword": "user",
@@ -187,7 +188,6 @@ var admitted = map[string]string{
 	"waypoint.machine.MachineService/Report":      "machine",
 	"waypoint.machine.MachineService/Watch":       "machine",
 
-	"waypoint.checkpoint.CheckpointService/Get":  "user job",
 	"waypoint.checkpoint.CheckpointService/Take": "job",
 
 	"waypoint.copies.CopiesService/Get":             "user job",

@@ -37,12 +37,12 @@ var confinements = []struct {
 	{"Auth/RevokeToken", refuses, `id:"$TOKEN"`},
 	{"Auth/WhoAmI", exempt, ofCaller},
 
-	{"CheckpointService/Get", exempt, "it needs a checkpoint, and package rpc/checkpoint tests who gets one"},
 	{"CheckpointService/Take", otherJobs, `$FENCE`},
 
 	{"BackupService/Status", hides, `project:"shop"`},
 	{"BackupService/Finish", exempt, ofJob},
 	{"BackupService/LeaveOut", exempt, ofJob},
+	{"BackupService/SetTest", refuses, `project:"shop" off:true`},
 
 	{"Cluster/Members", exempt, ofCluster},
 

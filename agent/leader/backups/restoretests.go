@@ -35,7 +35,7 @@ func nextOfTests(tx *state.Tx, now time.Time) (commandpb.Kind, time.Duration) {
 	wait := maxWait
 	for _, b := range tx.WorkspaceBackups("") {
 		switch due := testDue(b); {
-		case !b.Covered || b.Restorable == nil:
+		case b.TestOff || !b.Covered || b.Restorable == nil:
 		case due.After(now):
 			wait = min(wait, due.Sub(now))
 		case (first == nil || due.Before(testDue(first))) && tx.TestObstacle(b.Restorable) == "":

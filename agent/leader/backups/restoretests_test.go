@@ -175,3 +175,26 @@ func TestRestoreTestThatKeepsFailingBecomesWeekly(t *testing.T) {
 		}
 	}
 }
+
+func TestRestoreTestThatIsOffNeitherRunsNorRaisesAnAlarm(t *testing.T) {
+	withManifest(t, func(s shop) {
+		turn := func(off bool) {
+			set := &commandpb.RestoreTestSet{Project: "shop", Workspace: "default", Off: off}
+			s.Do(&commandpb.Command_RestoreTestSet{RestoreTestSet: set})
+		}
+		begun := s.stepAfter(time.Hour)
+		turn(true)
+		s.runs(begun)
+		s.runs(s.stepAfter(0), &commandpb.Command_WorkspaceForget{WorkspaceForget: &commandpb.WorkspaceForget{}})
+		tx := s.Store.Read()
+		later := time.Now().Add(30 * 24 * time.Hour)
+		kind, _ := nextOfTests(tx, later)
+		if alarm := tx.WorkspaceAlarm(tx.WorkspaceBackup("shop", "default"), later); kind != nil || alarm.TestLate || !alarm.BackupLate {
+			s.Errorf("%v is due, and the alarm is %+v", kind, alarm)
+		}
+		turn(false)
+		if job := s.stepAfter(0); !job.GetSpec().TestsRestore() {
+			s.Errorf("the next job is %v", job)
+		}
+	})
+}

@@ -88,7 +88,7 @@ func (s *scan) checkWorkspaceTest(ref *apppb.Ref, problem string) {
 		Title:   "Backups of " + AppName(ref) + " are not proven",
 		Detail:  problem,
 		Impact:  "A restore might fail.",
-		Remedy:  commandLine("backup test", ref),
+		Remedy:  commandLine("backup test", ref) + " (add -off if an app cannot start without an outside service)",
 		Cause:   s.causeAmong(manifestKey()),
 		Hold:    SlowGrace,
 	})
