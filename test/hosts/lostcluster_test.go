@@ -75,12 +75,14 @@ func TestOneCommandBringsALostClusterBack(t *testing.T) {
 	}
 }
 
-func (c *lostCluster) setUpBackups(l *Lab) {
+func (c *lostCluster) setUpBackups(l *Lab) { setUpBucket(l, c.store, c.recoveryFile) }
+
+func setUpBucket(l *Lab, store *s3.Store, recoveryFile string) {
 	ca := filepath.Join(l.Home(), "store.pem")
-	must.NoError(l.t, os.WriteFile(ca, []byte(c.store.CA), 0o600))
+	must.NoError(l.t, os.WriteFile(ca, []byte(store.CA), 0o600))
 	l.show(l.Laptop("env", "AWS_ACCESS_KEY_ID="+s3.AccessKeyID, "AWS_SECRET_ACCESS_KEY="+s3.SecretAccessKey,
 		"waypoint", "backup", "setup", "s3://"+s3.Bucket+"/waypoint",
-		"-endpoint="+c.store.Endpoint, "-store-ca="+ca, "-recovery-file="+c.recoveryFile))
+		"-endpoint="+store.Endpoint, "-store-ca="+ca, "-recovery-file="+recoveryFile))
 }
 
 func (c *lostCluster) deploySites(l *Lab) {

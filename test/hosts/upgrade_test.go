@@ -4,12 +4,15 @@ package hosts
 
 import (
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"waypoint/api/copiespb"
 	"waypoint/test/harness"
 	"waypoint/test/must"
+	"waypoint/test/s3"
 	"waypoint/version"
 )
 
@@ -22,8 +25,9 @@ func TestUpgradeKeepsDatabasesCopiesAndPreviews(t *testing.T) {
 	l.Use(programs)
 	l.Init()
 	l.Deploy()
-	live := deployNotes(l, "notes", "", "")
+	live := deployNotes(l, "notes", "", `backup { volume = "data" }`)
 	visitAll(l, live)()
+	backedUp := backUpWithBlocks(l)
 	preview := previewNotes(l)
 
 	l.Use(Programs())
@@ -54,6 +58,38 @@ func TestUpgradeKeepsDatabasesCopiesAndPreviews(t *testing.T) {
 	must.NoError(t, err)
 	l.show(l.Laptop("bash", "-eux", script))
 	live.wantAll(l)
+	restoreAfterUpgrade(l, live, backedUp)
+}
+
+// backUpWithBlocks backs up the notes and the guestbook, and returns a time to which both can be restored.
+func backUpWithBlocks(l *Lab) time.Time {
+	must.NoError(l.t, sign(l, "backed-up"))
+	l.Waypoint("volume", "backup", "-project=notes")
+	l.Waypoint("database", "backup")
+	next := time.Now().Truncate(time.Second).Add(2 * time.Second) // Backups have their times in whole seconds.
+	must.NoError(l.t, harness.Pause(l.t.Context(), time.Until(next)))
+	return next
+}
+
+// restoreAfterUpgrade gives the cluster a bucket. It restores a new backup, and then those of the previous release.
+func restoreAfterUpgrade(l *Lab, live *site, backedUp time.Time) {
+	setUpBucket(l, s3.Serve(l.t, l.Listen()), filepath.Join(l.dir, "waypoint.recovery"))
+	wantAll(l.t, l.Waypoint("backup", "now", "-project=notes"), "no recipe")
+	upIn(l, "notes", nil)
+	l.Waypoint("backup", "now", "-project=notes")
+	must.NoError(l.t, live.app.Write(l.t.Context(), newClient(l.Dial), "unsaved"))
+	l.Waypoint("backup", "restore", "-project=notes", approve)
+	live.wantAll(l)
+	if list, err := l.Get(urlOf("notes") + "?list"); err != nil || strings.Contains(list, "unsaved") {
+		l.t.Errorf("the restored workspace has a later write, or fails with %v", err)
+	}
+
+	at := "-at=" + backedUp.UTC().Format(time.RFC3339)
+	live.confirmed = slices.DeleteFunc(live.confirmed, func(r record) bool { return r.confirmed.After(backedUp) })
+	live.wantRestored(l, at)
+	l.Waypoint("database", "restore", "db", "-as=earlier", at)
+	const names = "SELECT name FROM entries"
+	must.NoError(l.t, l.wantOutput(`^backed-up$`, "database", "connect", "earlier", "--", "-Atc", names))
 }
 
 // previewNotes makes a preview of the project notes, which must begin with that project's rows.
