@@ -30,7 +30,7 @@ func backupTestCommand() *cli.Command {
 	f.Bool(&off, "off", "turn off the weekly test of one workspace, and its alerts")
 	f.Bool(&on, "on", "turn that test on again")
 	return &cli.Command{
-		Synopsis: "Test that whole workspaces come back from the cluster's bucket",
+		Synopsis: "Test that workspaces come back from their backups",
 		Help: `A test restores the newest backup into a fork, waits until its apps pass their health checks, and removes it.
 These apps have no visitors and reach nothing outside. The cluster tests each workspace by itself every week.
 
