@@ -104,7 +104,7 @@ start | switchover)
 	;;
 maintain | alone | shell | backup | restore | restored | import | receive) "$@" ;;
 export) export_data | gzip --fast ;;
-flush) backup ;;
+flush) backup full ;;
 test) test_backups ;;
 empty) is_empty ;;
 configure | password) cat >/dev/null ;; # each member reads its parameters and passwords when it starts
