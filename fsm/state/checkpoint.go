@@ -124,6 +124,9 @@ func eachSealedOfCheckpoint(c *checkpointpb.Checkpoint, each func(sealed *[]byte
 		if record := db.GetRecord(); record != nil {
 			each(&record.Sealed, DatabaseAAD(record.GetId()))
 		}
+		if repository := db.GetRepository(); repository != nil {
+			each(&repository.Sealed, RepositoryAAD(c.GetId()))
+		}
 	}
 	eachSealedOfSettings(c, each)
 }

@@ -33,7 +33,7 @@ func TestRowsOfOtherProjectsAreHidden(t *testing.T) {
 		"outputs"} // read with their job only
 	ofProjects := []string{"projects", "counters", "config", "builds", "artifacts", "deployments", "releases", "instances", "jobs", "exec_sessions", "hostnames", "databases", "sites",
 		"port_claims", "schedules", "schedule_runs", "notify_targets", "predecessors", "generated_secrets", "copies",
-		"previews", "forks", "host_outboxes", "checkpoints"}
+		"previews", "forks", "host_outboxes", "checkpoints", "recipes"}
 	shop := &Tx{scope: new(scopeFor("shop"))}
 	for name, table := range newTables().byRow {
 		if slices.Contains(ofCluster, table.tableName()) {
