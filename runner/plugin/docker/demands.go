@@ -20,7 +20,10 @@ const containedCapabilities = "AUDIT_WRITE CHOWN DAC_OVERRIDE FOWNER FSETID KILL
 // Demands implements plugin.Demander.
 func (b *Body) Demands(app plugin.App) plugin.Demands {
 	a := b.access()
-	d := plugin.Demands{Placement: b.Placement, Memory: b.reservedMemory(), Standalone: a.isStandalone()}
+	d := plugin.Demands{Placement: b.Placement, Standalone: a.isStandalone()}
+	if app.PreviewLimits == nil { // A pull request must not decide where the volumes of production go.
+		d.Memory = b.reservedMemory()
+	}
 	need := func(isSet bool, name, setting string) {
 		if isSet {
 			d.Powers = append(d.Powers, plugin.Power{Allowance: name, Setting: setting})

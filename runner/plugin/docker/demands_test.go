@@ -50,3 +50,13 @@ func TestContradictorySettingsAreRefused(t *testing.T) {
 		}
 	}
 }
+
+func TestAPreviewReservesNoMemory(t *testing.T) {
+	body := &Body{MemoryReservation: "1GB"}
+	if got := body.Demands(plugin.App{}).Memory; got != 1<<30 {
+		t.Errorf("an app reserves %d bytes", got)
+	}
+	if got := body.Demands(plugin.App{PreviewLimits: &plugin.Limits{}}).Memory; got != 0 {
+		t.Errorf("a preview reserves %d bytes", got)
+	}
+}
