@@ -68,7 +68,7 @@ func TestContainersGetTheirClassAndTheLimitsOfPreviews(t *testing.T) {
 		return engine.LabelDeployment + "=" + d.ID
 	}
 	f.hasRank(deploy(nil), rank.App, "0 0 null")
-	f.hasRank(deploy(func(b *Body) { b.Volumes = []string{"data:/data"} }), rank.Data, "0 0 null")
+	f.hasRank(deploy(func(b *Body) { b.Volumes = []string{"ranked-" + f.app.Project + ":/data"} }), rank.Data, "0 0 null")
 
 	f.app.PreviewLimits = &plugin.Limits{Pids: 70}
 	f.hasRank(deploy(func(b *Body) {
