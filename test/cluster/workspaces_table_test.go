@@ -199,9 +199,13 @@ var confinements = []struct {
 	{"WorkspaceService/GetSources", otherJobs, ``},
 	{"WorkspaceService/FinishFork", otherJobs, ``},
 	{"WorkspaceService/Forget", otherJobs, ``},
-	{"RestoreService/ListBackups", hides, `project:"shop" workspace:"default"`},
+	{"RestoreService/ListBackups", refuses, `project:"shop" workspace:"default"`},
 	{"RestoreService/GetWork", otherJobs, ``},
 	{"RestoreService/Advance", otherJobs, ``},
+
+	{"SavedImageService/FindImage", otherJobs, ``},
+	{"SavedImageService/GetBlob", otherJobs, ``},
+	{"SavedImageService/PutBlob", otherJobs, ``},
 
 	{"WorkspaceVolumeService/ListSources", otherJobs, ``},
 	{"WorkspaceVolumeService/Fork", otherJobs, `$FENCE name:"pictures"`},
