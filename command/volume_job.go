@@ -192,7 +192,7 @@ func chooseVolumes(all []*volumepb.Volume, names []string, sel *cli.Selection) (
 		chosen = slices.DeleteFunc(all, func(v *volumepb.Volume) bool { return !v.GetBackups().On() })
 	}
 	if len(chosen) == 0 {
-		return nil, errs.New(errs.NotFound, "no volume of project %s has backups in workspace %s: "+prepare.BackupRemedy,
+		return nil, errs.New(errs.NotFound, "no volume of project %s has backups in workspace %s: "+prepare.BucketRemedy,
 			sel.Project, sel.Workspace, "NAME")
 	}
 	return chosen, nil

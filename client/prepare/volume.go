@@ -98,8 +98,10 @@ func (h Hosts) VolumeRestore(v *volumepb.Volume, host string, until *timestamppb
 func HasWriter(v *volumepb.Volume) bool { return v.GetCopies() != nil && !v.GetVolume().Missing() }
 
 // BackupRemedy is a format that says how the volume with a name gets backups.
-const BackupRemedy = `run "waypoint backup setup" for the whole cluster, ` +
-	`or add backup { volume = "%s" } to its app in the project file and run "waypoint up"`
+const BackupRemedy = `add backup { volume = "%s" } to its app in the project file, and run "waypoint up"`
+
+// BucketRemedy is like BackupRemedy, but first suggests the cluster's bucket.
+const BucketRemedy = `run "waypoint backup setup" for the whole cluster; or ` + BackupRemedy
 
 // CheckBackups refuses a volume that has never had backups.
 func CheckBackups(v *volumepb.Volume) error {
@@ -107,7 +109,7 @@ func CheckBackups(v *volumepb.Volume) error {
 		return nil
 	}
 	name := v.GetVolume().GetName()
-	return errs.New(errs.NotFound, "volume %s has no backups: "+BackupRemedy, name, name)
+	return errs.New(errs.NotFound, "volume %s has no backups: "+BucketRemedy, name, name)
 }
 
 func volumeJob(v *volumepb.Volume, operation jobpb.Operation, host string) *jobpb.Spec {

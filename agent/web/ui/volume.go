@@ -44,7 +44,7 @@ func loadVolume(v *view) (any, error) {
 		Ref:      v.storageRef(),
 		Size:     newVolumeRow(volume, v.now).Size,
 		Notes:    prepare.VolumeNotes(volume, v.now.UTC()),
-		Location: fmt.Sprintf("This volume is not backed up: "+prepare.BackupRemedy+".", v.PathValue("name")),
+		Location: fmt.Sprintf("This volume is not backed up: "+prepare.BucketRemedy+".", v.PathValue("name")),
 	}
 	if volume.GetProblem() != "" {
 		p.Problems = append(p.Problems, warning(capital(volume.GetProblem())))
