@@ -25,7 +25,7 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// FinishRequest says that the buckets have all parts of the calling job's checkpoint.
+// FinishRequest says that the buckets have all parts of the calling job's checkpoint, except the failed ones.
 type FinishRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Fence  *deploymentpb.Fence    `protobuf:"bytes,1,opt,name=fence,proto3" json:"fence,omitempty"`
@@ -34,8 +34,11 @@ type FinishRequest struct {
 	MissingImages []string `protobuf:"bytes,3,rep,name=missing_images,json=missingImages,proto3" json:"missing_images,omitempty"`
 	// database_bytes says, by name, how much room the data of each database takes on a disk.
 	DatabaseBytes map[string]uint64 `protobuf:"bytes,4,rep,name=database_bytes,json=databaseBytes,proto3" json:"database_bytes,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	// failed_volumes and failed_databases make the checkpoint a partial one.
+	FailedVolumes   []string `protobuf:"bytes,770,rep,name=failed_volumes,json=failedVolumes,proto3" json:"failed_volumes,omitempty"`
+	FailedDatabases []string `protobuf:"bytes,771,rep,name=failed_databases,json=failedDatabases,proto3" json:"failed_databases,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *FinishRequest) Reset() {
@@ -92,6 +95,20 @@ func (x *FinishRequest) GetMissingImages() []string {
 func (x *FinishRequest) GetDatabaseBytes() map[string]uint64 {
 	if x != nil {
 		return x.DatabaseBytes
+	}
+	return nil
+}
+
+func (x *FinishRequest) GetFailedVolumes() []string {
+	if x != nil {
+		return x.FailedVolumes
+	}
+	return nil
+}
+
+func (x *FinishRequest) GetFailedDatabases() []string {
+	if x != nil {
+		return x.FailedDatabases
 	}
 	return nil
 }
@@ -693,13 +710,15 @@ var File_api_checkpointpb_backup_proto protoreflect.FileDescriptor
 
 const file_api_checkpointpb_backup_proto_rawDesc = "" +
 	"\n" +
-	"\x1dapi/checkpointpb/backup.proto\x12\x13waypoint.checkpoint\x1a\x19api/backuppb/backup.proto\x1a!api/checkpointpb/checkpoint.proto\x1a!api/deploymentpb/deployment.proto\x1a\x19api/policypb/policy.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xd6\x02\n" +
+	"\x1dapi/checkpointpb/backup.proto\x12\x13waypoint.checkpoint\x1a\x19api/backuppb/backup.proto\x1a!api/checkpointpb/checkpoint.proto\x1a!api/deploymentpb/deployment.proto\x1a\x19api/policypb/policy.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xb8\x03\n" +
 	"\rFinishRequest\x120\n" +
 	"\x05fence\x18\x01 \x01(\v2\x1a.waypoint.deployment.FenceR\x05fence\x129\n" +
 	"\x06images\x18\x02 \x03(\v2\x1a.waypoint.checkpoint.ImageB\x05\x80\xe1\x18\x80\bR\x06images\x121\n" +
 	"\x0emissing_images\x18\x03 \x03(\tB\n" +
 	"\xf8\xe0\x18\x80\b\x80\xe1\x18\x80\x02R\rmissingImages\x12c\n" +
-	"\x0edatabase_bytes\x18\x04 \x03(\v25.waypoint.checkpoint.FinishRequest.DatabaseBytesEntryB\x05\x80\xe1\x18\x80\bR\rdatabaseBytes\x1a@\n" +
+	"\x0edatabase_bytes\x18\x04 \x03(\v25.waypoint.checkpoint.FinishRequest.DatabaseBytesEntryB\x05\x80\xe1\x18\x80\bR\rdatabaseBytes\x12-\n" +
+	"\x0efailed_volumes\x18\x82\x06 \x03(\tB\x05\x80\xe1\x18\x80\bR\rfailedVolumes\x121\n" +
+	"\x10failed_databases\x18\x83\x06 \x03(\tB\x05\x80\xe1\x18\x80\bR\x0ffailedDatabases\x1a@\n" +
 	"\x12DatabaseBytesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"+\n" +

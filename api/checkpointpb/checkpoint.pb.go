@@ -49,7 +49,7 @@ type Checkpoint struct {
 	Apps      []*App      `protobuf:"bytes,8,rep,name=apps,proto3" json:"apps,omitempty"`
 	Volumes   []*Volume   `protobuf:"bytes,9,rep,name=volumes,proto3" json:"volumes,omitempty"`
 	Databases []*Database `protobuf:"bytes,10,rep,name=databases,proto3" json:"databases,omitempty"`
-	// saved_at is set once all parts are in buckets.
+	// saved_at is set once all parts are in buckets, or all that could be saved.
 	SavedAt *timestamppb.Timestamp `protobuf:"bytes,11,opt,name=saved_at,json=savedAt,proto3" json:"saved_at,omitempty"`
 	// folder is the one in the cluster's bucket that has the images.
 	Folder string   `protobuf:"bytes,12,opt,name=folder,proto3" json:"folder,omitempty"`
@@ -58,6 +58,9 @@ type Checkpoint struct {
 	LeftOut []string `protobuf:"bytes,14,rep,name=left_out,json=leftOut,proto3" json:"left_out,omitempty"`
 	// lacks_images is true if left_out names images, which a restore must get from their registries.
 	LacksImages bool `protobuf:"varint,610,opt,name=lacks_images,json=lacksImages,proto3" json:"lacks_images,omitempty"`
+	// partial is true if left_out names volumes or databases whose backups have failed. Such a checkpoint does not count as
+	// a backup of its workspace, and is restored as a whole only by its ID.
+	Partial bool `protobuf:"varint,770,opt,name=partial,proto3" json:"partial,omitempty"`
 	// inexact says for display why the data is not all of one instant. It is empty if the data is.
 	Inexact []string `protobuf:"bytes,600,rep,name=inexact,proto3" json:"inexact,omitempty"`
 	// settings is set on the newest saved checkpoint when its workspace is destroyed. It is not in answers.
@@ -197,6 +200,13 @@ func (x *Checkpoint) GetLeftOut() []string {
 func (x *Checkpoint) GetLacksImages() bool {
 	if x != nil {
 		return x.LacksImages
+	}
+	return false
+}
+
+func (x *Checkpoint) GetPartial() bool {
+	if x != nil {
+		return x.Partial
 	}
 	return false
 }
@@ -367,7 +377,9 @@ type Volume struct {
 	BackupId   string      `protobuf:"bytes,6,opt,name=backup_id,json=backupId,proto3" json:"backup_id,omitempty"`
 	Bytes      uint64      `protobuf:"varint,7,opt,name=bytes,proto3" json:"bytes,omitempty"`
 	// tool_image is the name of the image with restic.
-	ToolImage     string `protobuf:"bytes,8,opt,name=tool_image,json=toolImage,proto3" json:"tool_image,omitempty"`
+	ToolImage string `protobuf:"bytes,8,opt,name=tool_image,json=toolImage,proto3" json:"tool_image,omitempty"`
+	// failure says why the checkpoint has no snapshot of the volume. See TakeRequest.skip_broken.
+	Failure       string `protobuf:"bytes,770,opt,name=failure,proto3" json:"failure,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -458,6 +470,13 @@ func (x *Volume) GetToolImage() string {
 	return ""
 }
 
+func (x *Volume) GetFailure() string {
+	if x != nil {
+		return x.Failure
+	}
+	return ""
+}
+
 type Database struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
@@ -467,8 +486,10 @@ type Database struct {
 	Lsn      string `protobuf:"bytes,3,opt,name=lsn,proto3" json:"lsn,omitempty"`
 	Timeline uint64 `protobuf:"varint,4,opt,name=timeline,proto3" json:"timeline,omitempty"`
 	// repository is unset until it has all changes up to that position, and for a database that is left out.
-	Repository    *Repository `protobuf:"bytes,5,opt,name=repository,proto3" json:"repository,omitempty"`
-	Bytes         uint64      `protobuf:"varint,6,opt,name=bytes,proto3" json:"bytes,omitempty"`
+	Repository *Repository `protobuf:"bytes,5,opt,name=repository,proto3" json:"repository,omitempty"`
+	Bytes      uint64      `protobuf:"varint,6,opt,name=bytes,proto3" json:"bytes,omitempty"`
+	// failure says why the checkpoint has no position of the database. See TakeRequest.skip_broken.
+	Failure       string `protobuf:"bytes,770,opt,name=failure,proto3" json:"failure,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -543,6 +564,13 @@ func (x *Database) GetBytes() uint64 {
 		return x.Bytes
 	}
 	return 0
+}
+
+func (x *Database) GetFailure() string {
+	if x != nil {
+		return x.Failure
+	}
+	return ""
 }
 
 // Repository is where restic or pgBackRest keeps backups.
@@ -676,7 +704,7 @@ var File_api_checkpointpb_checkpoint_proto protoreflect.FileDescriptor
 
 const file_api_checkpointpb_checkpoint_proto_rawDesc = "" +
 	"\n" +
-	"!api/checkpointpb/checkpoint.proto\x12\x13waypoint.checkpoint\x1a\x19api/backuppb/backup.proto\x1a\x19api/configpb/config.proto\x1a\x19api/copiespb/copies.proto\x1a\x1dapi/databasepb/database.proto\x1a\x1dapi/hostnamepb/hostname.proto\x1a\x19api/policypb/policy.proto\x1a\x1bapi/projectpb/project.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xf1\x05\n" +
+	"!api/checkpointpb/checkpoint.proto\x12\x13waypoint.checkpoint\x1a\x19api/backuppb/backup.proto\x1a\x19api/configpb/config.proto\x1a\x19api/copiespb/copies.proto\x1a\x1dapi/databasepb/database.proto\x1a\x1dapi/hostnamepb/hostname.proto\x1a\x19api/policypb/policy.proto\x1a\x1bapi/projectpb/project.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x8c\x06\n" +
 	"\n" +
 	"Checkpoint\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
@@ -695,7 +723,8 @@ const file_api_checkpointpb_checkpoint_proto_rawDesc = "" +
 	"\x06images\x18\r \x03(\v2\x1a.waypoint.checkpoint.ImageB\x05\x80\xe1\x18\x80\bR\x06images\x12%\n" +
 	"\bleft_out\x18\x0e \x03(\tB\n" +
 	"\xf8\xe0\x18\x80\b\x80\xe1\x18\x80\bR\aleftOut\x12\"\n" +
-	"\flacks_images\x18\xe2\x04 \x01(\bR\vlacksImages\x12%\n" +
+	"\flacks_images\x18\xe2\x04 \x01(\bR\vlacksImages\x12\x19\n" +
+	"\apartial\x18\x82\x06 \x01(\bR\apartial\x12%\n" +
 	"\ainexact\x18\xd8\x04 \x03(\tB\n" +
 	"\xf8\xe0\x18\x80\b\x80\xe1\x18\x80\bR\ainexact\x12:\n" +
 	"\bsettings\x18\xf6\x04 \x01(\v2\x1d.waypoint.checkpoint.SettingsR\bsettings\"\x84\x02\n" +
@@ -709,7 +738,7 @@ const file_api_checkpointpb_checkpoint_proto_rawDesc = "" +
 	"\rdeployment_id\x18\x02 \x01(\tR\fdeploymentId\x12\x18\n" +
 	"\aversion\x18\x03 \x01(\x04R\aversion\x12\x1d\n" +
 	"\n" +
-	"has_recipe\x18\x04 \x01(\bR\thasRecipe\"\x9b\x02\n" +
+	"has_recipe\x18\x04 \x01(\bR\thasRecipe\"\xbd\x02\n" +
 	"\x06Volume\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x122\n" +
@@ -722,7 +751,8 @@ const file_api_checkpointpb_checkpoint_proto_rawDesc = "" +
 	"\tbackup_id\x18\x06 \x01(\tR\bbackupId\x12\x14\n" +
 	"\x05bytes\x18\a \x01(\x04R\x05bytes\x12$\n" +
 	"\n" +
-	"tool_image\x18\b \x01(\tB\x05\xf8\xe0\x18\x80\bR\ttoolImage\"\xd8\x01\n" +
+	"tool_image\x18\b \x01(\tB\x05\xf8\xe0\x18\x80\bR\ttoolImage\x12 \n" +
+	"\afailure\x18\x82\x06 \x01(\tB\x05\xf8\xe0\x18\x80\bR\afailure\"\xfa\x01\n" +
 	"\bDatabase\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x123\n" +
 	"\x06record\x18\x02 \x01(\v2\x1b.waypoint.database.DatabaseR\x06record\x12\x10\n" +
@@ -731,7 +761,8 @@ const file_api_checkpointpb_checkpoint_proto_rawDesc = "" +
 	"\n" +
 	"repository\x18\x05 \x01(\v2\x1f.waypoint.checkpoint.RepositoryR\n" +
 	"repository\x12\x14\n" +
-	"\x05bytes\x18\x06 \x01(\x04R\x05bytes\"R\n" +
+	"\x05bytes\x18\x06 \x01(\x04R\x05bytes\x12 \n" +
+	"\afailure\x18\x82\x06 \x01(\tB\x05\xf8\xe0\x18\x80\bR\afailure\"R\n" +
 	"\n" +
 	"Repository\x12,\n" +
 	"\x05store\x18\x01 \x01(\v2\x16.waypoint.backup.StoreR\x05store\x12\x16\n" +

@@ -24,8 +24,10 @@ const (
 )
 
 type TakeRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Fence         *deploymentpb.Fence    `protobuf:"bytes,1,opt,name=fence,proto3" json:"fence,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Fence *deploymentpb.Fence    `protobuf:"bytes,1,opt,name=fence,proto3" json:"fence,omitempty"`
+	// skip_broken lets a backup go on without the volumes and databases that do not answer. Other jobs need them all.
+	SkipBroken    bool `protobuf:"varint,770,opt,name=skip_broken,json=skipBroken,proto3" json:"skip_broken,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -65,6 +67,13 @@ func (x *TakeRequest) GetFence() *deploymentpb.Fence {
 		return x.Fence
 	}
 	return nil
+}
+
+func (x *TakeRequest) GetSkipBroken() bool {
+	if x != nil {
+		return x.SkipBroken
+	}
+	return false
 }
 
 // CheckpointResponse has a checkpoint without its secrets.
@@ -116,9 +125,11 @@ var File_api_checkpointpb_service_proto protoreflect.FileDescriptor
 
 const file_api_checkpointpb_service_proto_rawDesc = "" +
 	"\n" +
-	"\x1eapi/checkpointpb/service.proto\x12\x13waypoint.checkpoint\x1a!api/checkpointpb/checkpoint.proto\x1a!api/deploymentpb/deployment.proto\x1a\x19api/policypb/policy.proto\"?\n" +
+	"\x1eapi/checkpointpb/service.proto\x12\x13waypoint.checkpoint\x1a!api/checkpointpb/checkpoint.proto\x1a!api/deploymentpb/deployment.proto\x1a\x19api/policypb/policy.proto\"a\n" +
 	"\vTakeRequest\x120\n" +
-	"\x05fence\x18\x01 \x01(\v2\x1a.waypoint.deployment.FenceR\x05fence\"U\n" +
+	"\x05fence\x18\x01 \x01(\v2\x1a.waypoint.deployment.FenceR\x05fence\x12 \n" +
+	"\vskip_broken\x18\x82\x06 \x01(\bR\n" +
+	"skipBroken\"U\n" +
 	"\x12CheckpointResponse\x12?\n" +
 	"\n" +
 	"checkpoint\x18\x01 \x01(\v2\x1f.waypoint.checkpoint.CheckpointR\n" +

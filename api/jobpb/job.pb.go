@@ -762,10 +762,12 @@ type CheckpointWork struct {
 	// replace allows a restore in a workspace that has apps or data.
 	Replace bool `protobuf:"varint,630,opt,name=replace,proto3" json:"replace,omitempty"`
 	// start_empty lets apps start without the data that has no backup. Without an id, that is all data.
-	StartEmpty    bool                `protobuf:"varint,631,opt,name=start_empty,json=startEmpty,proto3" json:"start_empty,omitempty"`
-	Step          CheckpointWork_Step `protobuf:"varint,632,opt,name=step,proto3,enum=waypoint.job.CheckpointWork_Step" json:"step,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	StartEmpty bool `protobuf:"varint,631,opt,name=start_empty,json=startEmpty,proto3" json:"start_empty,omitempty"`
+	// allow_missing_apps lets a restore replace a workspace although the backup lacks the recipe or the image of an app.
+	AllowMissingApps bool                `protobuf:"varint,770,opt,name=allow_missing_apps,json=allowMissingApps,proto3" json:"allow_missing_apps,omitempty"`
+	Step             CheckpointWork_Step `protobuf:"varint,632,opt,name=step,proto3,enum=waypoint.job.CheckpointWork_Step" json:"step,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *CheckpointWork) Reset() {
@@ -836,6 +838,13 @@ func (x *CheckpointWork) GetReplace() bool {
 func (x *CheckpointWork) GetStartEmpty() bool {
 	if x != nil {
 		return x.StartEmpty
+	}
+	return false
+}
+
+func (x *CheckpointWork) GetAllowMissingApps() bool {
+	if x != nil {
+		return x.AllowMissingApps
 	}
 	return false
 }
@@ -2370,7 +2379,7 @@ const file_api_jobpb_job_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1aB\n" +
 	"\x14SealedVariablesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\fR\x05value:\x028\x01\"\xb0\x02\n" +
+	"\x05value\x18\x02 \x01(\fR\x05value:\x028\x01\"\xdf\x02\n" +
 	"\x0eCheckpointWork\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x13\n" +
 	"\x04save\x18\xe2\x04 \x01(\bR\x04save\x12\x16\n" +
@@ -2378,7 +2387,8 @@ const file_api_jobpb_job_proto_rawDesc = "" +
 	"\bisolated\x18\x03 \x01(\bR\bisolated\x12\x19\n" +
 	"\areplace\x18\xf6\x04 \x01(\bR\areplace\x12 \n" +
 	"\vstart_empty\x18\xf7\x04 \x01(\bR\n" +
-	"startEmpty\x126\n" +
+	"startEmpty\x12-\n" +
+	"\x12allow_missing_apps\x18\x82\x06 \x01(\bR\x10allowMissingApps\x126\n" +
 	"\x04step\x18\xf8\x04 \x01(\x0e2!.waypoint.job.CheckpointWork.StepR\x04step\"P\n" +
 	"\x04Step\x12\x14\n" +
 	"\x10STEP_UNSPECIFIED\x10\x00\x12\x0e\n" +

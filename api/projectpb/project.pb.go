@@ -294,8 +294,12 @@ type Restore struct {
 	// lacking_volumes and lacking_databases are neither in the backup nor in the workspace. Their apps do not start.
 	LackingVolumes   []string `protobuf:"bytes,8,rep,name=lacking_volumes,json=lackingVolumes,proto3" json:"lacking_volumes,omitempty"`
 	LackingDatabases []string `protobuf:"bytes,9,rep,name=lacking_databases,json=lackingDatabases,proto3" json:"lacking_databases,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// lost_volumes and lost_databases existed when the cluster was lost, and are not back. No empty ones take their names
+	// until the user agrees, also after the restore is done.
+	LostVolumes   []string `protobuf:"bytes,770,rep,name=lost_volumes,json=lostVolumes,proto3" json:"lost_volumes,omitempty"`
+	LostDatabases []string `protobuf:"bytes,771,rep,name=lost_databases,json=lostDatabases,proto3" json:"lost_databases,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Restore) Reset() {
@@ -387,6 +391,20 @@ func (x *Restore) GetLackingVolumes() []string {
 func (x *Restore) GetLackingDatabases() []string {
 	if x != nil {
 		return x.LackingDatabases
+	}
+	return nil
+}
+
+func (x *Restore) GetLostVolumes() []string {
+	if x != nil {
+		return x.LostVolumes
+	}
+	return nil
+}
+
+func (x *Restore) GetLostDatabases() []string {
+	if x != nil {
+		return x.LostDatabases
 	}
 	return nil
 }
@@ -2726,7 +2744,7 @@ const file_api_projectpb_project_proto_rawDesc = "" +
 	"\rpull_requests\x18\xb8\x03 \x01(\v2\x1c.waypoint.preview.ComparisonR\fpullRequests\x12X\n" +
 	"\x14abandoned_workspaces\x18\xf6\x04 \x03(\v2$.waypoint.project.AbandonedWorkspaceR\x13abandonedWorkspaces\x126\n" +
 	"\brestores\x18\xf7\x04 \x03(\v2\x19.waypoint.project.RestoreR\brestores\x12C\n" +
-	"\rrestore_tests\x18\x8a\x05 \x03(\v2\x1d.waypoint.project.RestoreTestR\frestoreTests\"\xa1\x03\n" +
+	"\rrestore_tests\x18\x8a\x05 \x03(\v2\x1d.waypoint.project.RestoreTestR\frestoreTests\"\xed\x03\n" +
 	"\aRestore\x12\x1c\n" +
 	"\tworkspace\x18\x01 \x01(\tR\tworkspace\x125\n" +
 	"\x05phase\x18\x02 \x01(\x0e2\x1f.waypoint.project.Restore.PhaseR\x05phase\x12\x0e\n" +
@@ -2736,7 +2754,9 @@ const file_api_projectpb_project_proto_rawDesc = "" +
 	"\x06newest\x18\x06 \x01(\bR\x06newest\x12\x18\n" +
 	"\avolumes\x18\a \x03(\tR\avolumes\x12'\n" +
 	"\x0flacking_volumes\x18\b \x03(\tR\x0elackingVolumes\x12+\n" +
-	"\x11lacking_databases\x18\t \x03(\tR\x10lackingDatabases\"m\n" +
+	"\x11lacking_databases\x18\t \x03(\tR\x10lackingDatabases\x12\"\n" +
+	"\flost_volumes\x18\x82\x06 \x03(\tR\vlostVolumes\x12&\n" +
+	"\x0elost_databases\x18\x83\x06 \x03(\tR\rlostDatabases\"m\n" +
 	"\x05Phase\x12\x15\n" +
 	"\x11PHASE_UNSPECIFIED\x10\x00\x12\x12\n" +
 	"\x0ePHASE_FETCHING\x10\x01\x12\x14\n" +
