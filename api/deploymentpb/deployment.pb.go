@@ -515,7 +515,7 @@ func (x Problem_Severity) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Problem_Severity.Descriptor instead.
 func (Problem_Severity) EnumDescriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{51, 0}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{52, 0}
 }
 
 // Fence names the job's attempt that makes a record. A record of an attempt
@@ -808,7 +808,8 @@ type Artifact struct {
 	Description   string                 `protobuf:"bytes,6,opt,name=description,proto3" json:"description,omitempty"` // for display: a path, an image name
 	Data          []byte                 `protobuf:"bytes,7,opt,name=data,proto3" json:"data,omitempty"`               // the plugin's own, opaque; at most 64 KiB
 	CreatedAt     *timestamppb.Timestamp `protobuf:"bytes,8,opt,name=created_at,json=createdAt,proto3" json:"created_at,omitempty"`
-	Image         *Image                 `protobuf:"bytes,9,opt,name=image,proto3" json:"image,omitempty"` // unset: it is not a container image
+	Image         *Image                 `protobuf:"bytes,9,opt,name=image,proto3" json:"image,omitempty"`     // unset: it is not a container image
+	Origin        *Origin                `protobuf:"bytes,740,opt,name=origin,proto3" json:"origin,omitempty"` // set if the builder has asked the registry, or if the image is that of a recipe
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -906,6 +907,113 @@ func (x *Artifact) GetImage() *Image {
 	return nil
 }
 
+func (x *Artifact) GetOrigin() *Origin {
+	if x != nil {
+		return x.Origin
+	}
+	return nil
+}
+
+// Origin says where the image of a deployment is from, and what it is. Since node version 6.
+type Origin struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// name is the tag in the project file, such as "postgres:16". It is empty if the file builds the image, or names a
+	// digest. In a recipe, it is also empty if the file pushes the image to another registry.
+	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// digest is the one that the registry had for the tag. It is empty if it is not known.
+	Digest string `protobuf:"bytes,2,opt,name=digest,proto3" json:"digest,omitempty"`
+	// id identifies the build. It is its ID in the engine that pulled it, or else a digest.
+	Id string `protobuf:"bytes,3,opt,name=id,proto3" json:"id,omitempty"`
+	// pulled_at is when the registry last had this build under the tag.
+	PulledAt   *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=pulled_at,json=pulledAt,proto3" json:"pulled_at,omitempty"`
+	PullPolicy string                 `protobuf:"bytes,5,opt,name=pull_policy,json=pullPolicy,proto3" json:"pull_policy,omitempty"`
+	// database is the known database in the image, with its major version, such as "PostgreSQL 16".
+	Database string `protobuf:"bytes,6,opt,name=database,proto3" json:"database,omitempty"`
+	// added_paths are the paths at which files of the project were added to the image.
+	AddedPaths    []string `protobuf:"bytes,7,rep,name=added_paths,json=addedPaths,proto3" json:"added_paths,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Origin) Reset() {
+	*x = Origin{}
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Origin) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Origin) ProtoMessage() {}
+
+func (x *Origin) ProtoReflect() protoreflect.Message {
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Origin.ProtoReflect.Descriptor instead.
+func (*Origin) Descriptor() ([]byte, []int) {
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *Origin) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *Origin) GetDigest() string {
+	if x != nil {
+		return x.Digest
+	}
+	return ""
+}
+
+func (x *Origin) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *Origin) GetPulledAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.PulledAt
+	}
+	return nil
+}
+
+func (x *Origin) GetPullPolicy() string {
+	if x != nil {
+		return x.PullPolicy
+	}
+	return ""
+}
+
+func (x *Origin) GetDatabase() string {
+	if x != nil {
+		return x.Database
+	}
+	return ""
+}
+
+func (x *Origin) GetAddedPaths() []string {
+	if x != nil {
+		return x.AddedPaths
+	}
+	return nil
+}
+
 // Image is a container image.
 type Image struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -922,7 +1030,7 @@ type Image struct {
 
 func (x *Image) Reset() {
 	*x = Image{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[4]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -934,7 +1042,7 @@ func (x *Image) String() string {
 func (*Image) ProtoMessage() {}
 
 func (x *Image) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[4]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -947,7 +1055,7 @@ func (x *Image) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Image.ProtoReflect.Descriptor instead.
 func (*Image) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{4}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Image) GetName() string {
@@ -1016,7 +1124,7 @@ type Service struct {
 
 func (x *Service) Reset() {
 	*x = Service{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[5]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1028,7 +1136,7 @@ func (x *Service) String() string {
 func (*Service) ProtoMessage() {}
 
 func (x *Service) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[5]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1041,7 +1149,7 @@ func (x *Service) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Service.ProtoReflect.Descriptor instead.
 func (*Service) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{5}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Service) GetPort() uint32 {
@@ -1108,7 +1216,7 @@ type HealthCheck struct {
 
 func (x *HealthCheck) Reset() {
 	*x = HealthCheck{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[6]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1120,7 +1228,7 @@ func (x *HealthCheck) String() string {
 func (*HealthCheck) ProtoMessage() {}
 
 func (x *HealthCheck) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[6]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1133,7 +1241,7 @@ func (x *HealthCheck) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HealthCheck.ProtoReflect.Descriptor instead.
 func (*HealthCheck) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{6}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *HealthCheck) GetHttp() string {
@@ -1226,7 +1334,7 @@ type Deployment struct {
 
 func (x *Deployment) Reset() {
 	*x = Deployment{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[7]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1238,7 +1346,7 @@ func (x *Deployment) String() string {
 func (*Deployment) ProtoMessage() {}
 
 func (x *Deployment) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[7]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1251,7 +1359,7 @@ func (x *Deployment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Deployment.ProtoReflect.Descriptor instead.
 func (*Deployment) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{7}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Deployment) GetId() string {
@@ -1518,7 +1626,7 @@ type SleepSpec struct {
 
 func (x *SleepSpec) Reset() {
 	*x = SleepSpec{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[8]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1530,7 +1638,7 @@ func (x *SleepSpec) String() string {
 func (*SleepSpec) ProtoMessage() {}
 
 func (x *SleepSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[8]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1543,7 +1651,7 @@ func (x *SleepSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SleepSpec.ProtoReflect.Descriptor instead.
 func (*SleepSpec) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{8}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *SleepSpec) GetIdle() *durationpb.Duration {
@@ -1582,7 +1690,7 @@ type Sleep struct {
 
 func (x *Sleep) Reset() {
 	*x = Sleep{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[9]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1594,7 +1702,7 @@ func (x *Sleep) String() string {
 func (*Sleep) ProtoMessage() {}
 
 func (x *Sleep) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[9]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1607,7 +1715,7 @@ func (x *Sleep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Sleep.ProtoReflect.Descriptor instead.
 func (*Sleep) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{9}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Sleep) GetState() SleepState {
@@ -1650,7 +1758,7 @@ type Backend struct {
 
 func (x *Backend) Reset() {
 	*x = Backend{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[10]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1662,7 +1770,7 @@ func (x *Backend) String() string {
 func (*Backend) ProtoMessage() {}
 
 func (x *Backend) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[10]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1675,7 +1783,7 @@ func (x *Backend) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Backend.ProtoReflect.Descriptor instead.
 func (*Backend) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{10}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Backend) GetApp() string {
@@ -1715,7 +1823,7 @@ type PortSpec struct {
 
 func (x *PortSpec) Reset() {
 	*x = PortSpec{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[11]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1727,7 +1835,7 @@ func (x *PortSpec) String() string {
 func (*PortSpec) ProtoMessage() {}
 
 func (x *PortSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[11]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1740,7 +1848,7 @@ func (x *PortSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PortSpec.ProtoReflect.Descriptor instead.
 func (*PortSpec) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{11}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *PortSpec) GetName() string {
@@ -1807,7 +1915,7 @@ type PortStatus struct {
 
 func (x *PortStatus) Reset() {
 	*x = PortStatus{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[12]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1819,7 +1927,7 @@ func (x *PortStatus) String() string {
 func (*PortStatus) ProtoMessage() {}
 
 func (x *PortStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[12]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1832,7 +1940,7 @@ func (x *PortStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PortStatus.ProtoReflect.Descriptor instead.
 func (*PortStatus) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{12}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *PortStatus) GetApp() *apppb.Ref {
@@ -1893,7 +2001,7 @@ type ScheduleSpec struct {
 
 func (x *ScheduleSpec) Reset() {
 	*x = ScheduleSpec{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[13]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1905,7 +2013,7 @@ func (x *ScheduleSpec) String() string {
 func (*ScheduleSpec) ProtoMessage() {}
 
 func (x *ScheduleSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[13]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1918,7 +2026,7 @@ func (x *ScheduleSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleSpec.ProtoReflect.Descriptor instead.
 func (*ScheduleSpec) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{13}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *ScheduleSpec) GetName() string {
@@ -1978,13 +2086,14 @@ type Storage struct {
 	Volumes       []*Volume              `protobuf:"bytes,3,rep,name=volumes,proto3" json:"volumes,omitempty"`                                  // of the project; recorded when the deployment has succeeded
 	MountedCopies []string               `protobuf:"bytes,4,rep,name=mounted_copies,json=mountedCopies,proto3" json:"mounted_copies,omitempty"` // IDs of the volumes with copies that it mounts, also read-only
 	TiedBy        string                 `protobuf:"bytes,5,opt,name=tied_by,json=tiedBy,proto3" json:"tied_by,omitempty"`                      // a plain volume or directory that keeps it on one machine, beside mounted_copies
+	Database      string                 `protobuf:"bytes,740,opt,name=database,proto3" json:"database,omitempty"`                              // that writes the files, as in Origin; unlike a recipe, it outlasts the deployment
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Storage) Reset() {
 	*x = Storage{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[14]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1996,7 +2105,7 @@ func (x *Storage) String() string {
 func (*Storage) ProtoMessage() {}
 
 func (x *Storage) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[14]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2009,7 +2118,7 @@ func (x *Storage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Storage.ProtoReflect.Descriptor instead.
 func (*Storage) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{14}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Storage) GetShared() []string {
@@ -2047,6 +2156,13 @@ func (x *Storage) GetTiedBy() string {
 	return ""
 }
 
+func (x *Storage) GetDatabase() string {
+	if x != nil {
+		return x.Database
+	}
+	return ""
+}
+
 // Volume is a volume that belongs to a project in a workspace. It outlives the deployments that use it.
 type Volume struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -2068,7 +2184,7 @@ type Volume struct {
 
 func (x *Volume) Reset() {
 	*x = Volume{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[15]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2080,7 +2196,7 @@ func (x *Volume) String() string {
 func (*Volume) ProtoMessage() {}
 
 func (x *Volume) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[15]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2093,7 +2209,7 @@ func (x *Volume) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Volume.ProtoReflect.Descriptor instead.
 func (*Volume) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{15}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Volume) GetWorkspace() string {
@@ -2202,7 +2318,7 @@ type Release struct {
 
 func (x *Release) Reset() {
 	*x = Release{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[16]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2214,7 +2330,7 @@ func (x *Release) String() string {
 func (*Release) ProtoMessage() {}
 
 func (x *Release) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[16]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2227,7 +2343,7 @@ func (x *Release) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Release.ProtoReflect.Descriptor instead.
 func (*Release) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{16}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Release) GetId() string {
@@ -2372,7 +2488,7 @@ type Instance struct {
 
 func (x *Instance) Reset() {
 	*x = Instance{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[17]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2384,7 +2500,7 @@ func (x *Instance) String() string {
 func (*Instance) ProtoMessage() {}
 
 func (x *Instance) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[17]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2397,7 +2513,7 @@ func (x *Instance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Instance.ProtoReflect.Descriptor instead.
 func (*Instance) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{17}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Instance) GetId() string {
@@ -2649,7 +2765,7 @@ type Home struct {
 
 func (x *Home) Reset() {
 	*x = Home{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[18]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2661,7 +2777,7 @@ func (x *Home) String() string {
 func (*Home) ProtoMessage() {}
 
 func (x *Home) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[18]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2674,7 +2790,7 @@ func (x *Home) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Home.ProtoReflect.Descriptor instead.
 func (*Home) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{18}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Home) GetNodeId() string {
@@ -2703,7 +2819,7 @@ type RestartGrant struct {
 
 func (x *RestartGrant) Reset() {
 	*x = RestartGrant{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[19]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2715,7 +2831,7 @@ func (x *RestartGrant) String() string {
 func (*RestartGrant) ProtoMessage() {}
 
 func (x *RestartGrant) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[19]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2728,7 +2844,7 @@ func (x *RestartGrant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestartGrant.ProtoReflect.Descriptor instead.
 func (*RestartGrant) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{19}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *RestartGrant) GetStarts() uint32 {
@@ -2764,7 +2880,7 @@ type CreateBuildRequest struct {
 
 func (x *CreateBuildRequest) Reset() {
 	*x = CreateBuildRequest{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[20]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2776,7 +2892,7 @@ func (x *CreateBuildRequest) String() string {
 func (*CreateBuildRequest) ProtoMessage() {}
 
 func (x *CreateBuildRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[20]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2789,7 +2905,7 @@ func (x *CreateBuildRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateBuildRequest.ProtoReflect.Descriptor instead.
 func (*CreateBuildRequest) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{20}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *CreateBuildRequest) GetApp() *apppb.Ref {
@@ -2829,7 +2945,7 @@ type CreateBuildResponse struct {
 
 func (x *CreateBuildResponse) Reset() {
 	*x = CreateBuildResponse{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[21]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2841,7 +2957,7 @@ func (x *CreateBuildResponse) String() string {
 func (*CreateBuildResponse) ProtoMessage() {}
 
 func (x *CreateBuildResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[21]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2854,7 +2970,7 @@ func (x *CreateBuildResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateBuildResponse.ProtoReflect.Descriptor instead.
 func (*CreateBuildResponse) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{21}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *CreateBuildResponse) GetBuild() *Build {
@@ -2876,7 +2992,7 @@ type FinishBuildRequest struct {
 
 func (x *FinishBuildRequest) Reset() {
 	*x = FinishBuildRequest{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[22]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2888,7 +3004,7 @@ func (x *FinishBuildRequest) String() string {
 func (*FinishBuildRequest) ProtoMessage() {}
 
 func (x *FinishBuildRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[22]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2901,7 +3017,7 @@ func (x *FinishBuildRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishBuildRequest.ProtoReflect.Descriptor instead.
 func (*FinishBuildRequest) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{22}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *FinishBuildRequest) GetId() string {
@@ -2942,7 +3058,7 @@ type FinishBuildResponse struct {
 
 func (x *FinishBuildResponse) Reset() {
 	*x = FinishBuildResponse{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[23]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2954,7 +3070,7 @@ func (x *FinishBuildResponse) String() string {
 func (*FinishBuildResponse) ProtoMessage() {}
 
 func (x *FinishBuildResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[23]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2967,7 +3083,7 @@ func (x *FinishBuildResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishBuildResponse.ProtoReflect.Descriptor instead.
 func (*FinishBuildResponse) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{23}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *FinishBuildResponse) GetBuild() *Build {
@@ -2995,7 +3111,7 @@ type ListBuildsRequest struct {
 
 func (x *ListBuildsRequest) Reset() {
 	*x = ListBuildsRequest{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[24]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3007,7 +3123,7 @@ func (x *ListBuildsRequest) String() string {
 func (*ListBuildsRequest) ProtoMessage() {}
 
 func (x *ListBuildsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[24]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3020,7 +3136,7 @@ func (x *ListBuildsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListBuildsRequest.ProtoReflect.Descriptor instead.
 func (*ListBuildsRequest) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{24}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *ListBuildsRequest) GetApp() *apppb.Ref {
@@ -3054,7 +3170,7 @@ type ListBuildsResponse struct {
 
 func (x *ListBuildsResponse) Reset() {
 	*x = ListBuildsResponse{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[25]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3066,7 +3182,7 @@ func (x *ListBuildsResponse) String() string {
 func (*ListBuildsResponse) ProtoMessage() {}
 
 func (x *ListBuildsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[25]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3079,7 +3195,7 @@ func (x *ListBuildsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListBuildsResponse.ProtoReflect.Descriptor instead.
 func (*ListBuildsResponse) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{25}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *ListBuildsResponse) GetBuilds() []*Build {
@@ -3106,7 +3222,7 @@ type GetArtifactRequest struct {
 
 func (x *GetArtifactRequest) Reset() {
 	*x = GetArtifactRequest{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[26]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3118,7 +3234,7 @@ func (x *GetArtifactRequest) String() string {
 func (*GetArtifactRequest) ProtoMessage() {}
 
 func (x *GetArtifactRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[26]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3131,7 +3247,7 @@ func (x *GetArtifactRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetArtifactRequest.ProtoReflect.Descriptor instead.
 func (*GetArtifactRequest) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{26}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *GetArtifactRequest) GetId() string {
@@ -3157,7 +3273,7 @@ type GetArtifactResponse struct {
 
 func (x *GetArtifactResponse) Reset() {
 	*x = GetArtifactResponse{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[27]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3169,7 +3285,7 @@ func (x *GetArtifactResponse) String() string {
 func (*GetArtifactResponse) ProtoMessage() {}
 
 func (x *GetArtifactResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[27]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3182,7 +3298,7 @@ func (x *GetArtifactResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetArtifactResponse.ProtoReflect.Descriptor instead.
 func (*GetArtifactResponse) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{27}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *GetArtifactResponse) GetArtifact() *Artifact {
@@ -3204,7 +3320,7 @@ type Demands struct {
 
 func (x *Demands) Reset() {
 	*x = Demands{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[28]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3216,7 +3332,7 @@ func (x *Demands) String() string {
 func (*Demands) ProtoMessage() {}
 
 func (x *Demands) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[28]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3229,7 +3345,7 @@ func (x *Demands) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Demands.ProtoReflect.Descriptor instead.
 func (*Demands) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{28}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *Demands) GetPlacement() []string {
@@ -3280,7 +3396,7 @@ type CreateDeploymentRequest struct {
 
 func (x *CreateDeploymentRequest) Reset() {
 	*x = CreateDeploymentRequest{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[29]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3292,7 +3408,7 @@ func (x *CreateDeploymentRequest) String() string {
 func (*CreateDeploymentRequest) ProtoMessage() {}
 
 func (x *CreateDeploymentRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[29]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3305,7 +3421,7 @@ func (x *CreateDeploymentRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateDeploymentRequest.ProtoReflect.Descriptor instead.
 func (*CreateDeploymentRequest) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{29}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *CreateDeploymentRequest) GetApp() *apppb.Ref {
@@ -3455,7 +3571,7 @@ type CreateDeploymentResponse struct {
 
 func (x *CreateDeploymentResponse) Reset() {
 	*x = CreateDeploymentResponse{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[30]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3467,7 +3583,7 @@ func (x *CreateDeploymentResponse) String() string {
 func (*CreateDeploymentResponse) ProtoMessage() {}
 
 func (x *CreateDeploymentResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[30]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3480,7 +3596,7 @@ func (x *CreateDeploymentResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateDeploymentResponse.ProtoReflect.Descriptor instead.
 func (*CreateDeploymentResponse) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{30}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *CreateDeploymentResponse) GetDeployment() *Deployment {
@@ -3530,7 +3646,7 @@ type FinishDeploymentRequest struct {
 
 func (x *FinishDeploymentRequest) Reset() {
 	*x = FinishDeploymentRequest{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[31]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3542,7 +3658,7 @@ func (x *FinishDeploymentRequest) String() string {
 func (*FinishDeploymentRequest) ProtoMessage() {}
 
 func (x *FinishDeploymentRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[31]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3555,7 +3671,7 @@ func (x *FinishDeploymentRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishDeploymentRequest.ProtoReflect.Descriptor instead.
 func (*FinishDeploymentRequest) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{31}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *FinishDeploymentRequest) GetId() string {
@@ -3595,7 +3711,7 @@ type FinishDeploymentResponse struct {
 
 func (x *FinishDeploymentResponse) Reset() {
 	*x = FinishDeploymentResponse{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[32]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3607,7 +3723,7 @@ func (x *FinishDeploymentResponse) String() string {
 func (*FinishDeploymentResponse) ProtoMessage() {}
 
 func (x *FinishDeploymentResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[32]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3620,7 +3736,7 @@ func (x *FinishDeploymentResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishDeploymentResponse.ProtoReflect.Descriptor instead.
 func (*FinishDeploymentResponse) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{32}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *FinishDeploymentResponse) GetDeployment() *Deployment {
@@ -3642,7 +3758,7 @@ type DestroyDeploymentRequest struct {
 
 func (x *DestroyDeploymentRequest) Reset() {
 	*x = DestroyDeploymentRequest{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[33]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3654,7 +3770,7 @@ func (x *DestroyDeploymentRequest) String() string {
 func (*DestroyDeploymentRequest) ProtoMessage() {}
 
 func (x *DestroyDeploymentRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[33]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3667,7 +3783,7 @@ func (x *DestroyDeploymentRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DestroyDeploymentRequest.ProtoReflect.Descriptor instead.
 func (*DestroyDeploymentRequest) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{33}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *DestroyDeploymentRequest) GetId() string {
@@ -3693,7 +3809,7 @@ type DestroyDeploymentResponse struct {
 
 func (x *DestroyDeploymentResponse) Reset() {
 	*x = DestroyDeploymentResponse{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[34]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3705,7 +3821,7 @@ func (x *DestroyDeploymentResponse) String() string {
 func (*DestroyDeploymentResponse) ProtoMessage() {}
 
 func (x *DestroyDeploymentResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[34]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3718,7 +3834,7 @@ func (x *DestroyDeploymentResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DestroyDeploymentResponse.ProtoReflect.Descriptor instead.
 func (*DestroyDeploymentResponse) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{34}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *DestroyDeploymentResponse) GetDeployment() *Deployment {
@@ -3737,7 +3853,7 @@ type GetDeploymentRequest struct {
 
 func (x *GetDeploymentRequest) Reset() {
 	*x = GetDeploymentRequest{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[35]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3749,7 +3865,7 @@ func (x *GetDeploymentRequest) String() string {
 func (*GetDeploymentRequest) ProtoMessage() {}
 
 func (x *GetDeploymentRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[35]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3762,7 +3878,7 @@ func (x *GetDeploymentRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetDeploymentRequest.ProtoReflect.Descriptor instead.
 func (*GetDeploymentRequest) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{35}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *GetDeploymentRequest) GetId() string {
@@ -3783,7 +3899,7 @@ type GetDeploymentResponse struct {
 
 func (x *GetDeploymentResponse) Reset() {
 	*x = GetDeploymentResponse{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[36]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3795,7 +3911,7 @@ func (x *GetDeploymentResponse) String() string {
 func (*GetDeploymentResponse) ProtoMessage() {}
 
 func (x *GetDeploymentResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[36]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3808,7 +3924,7 @@ func (x *GetDeploymentResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetDeploymentResponse.ProtoReflect.Descriptor instead.
 func (*GetDeploymentResponse) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{36}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *GetDeploymentResponse) GetDeployment() *Deployment {
@@ -3844,7 +3960,7 @@ type ListDeploymentsRequest struct {
 
 func (x *ListDeploymentsRequest) Reset() {
 	*x = ListDeploymentsRequest{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[37]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3856,7 +3972,7 @@ func (x *ListDeploymentsRequest) String() string {
 func (*ListDeploymentsRequest) ProtoMessage() {}
 
 func (x *ListDeploymentsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[37]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3869,7 +3985,7 @@ func (x *ListDeploymentsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDeploymentsRequest.ProtoReflect.Descriptor instead.
 func (*ListDeploymentsRequest) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{37}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *ListDeploymentsRequest) GetApp() *apppb.Ref {
@@ -3911,7 +4027,7 @@ type ListDeploymentsResponse struct {
 
 func (x *ListDeploymentsResponse) Reset() {
 	*x = ListDeploymentsResponse{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[38]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3923,7 +4039,7 @@ func (x *ListDeploymentsResponse) String() string {
 func (*ListDeploymentsResponse) ProtoMessage() {}
 
 func (x *ListDeploymentsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[38]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3936,7 +4052,7 @@ func (x *ListDeploymentsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDeploymentsResponse.ProtoReflect.Descriptor instead.
 func (*ListDeploymentsResponse) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{38}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *ListDeploymentsResponse) GetDeployments() []*Deployment {
@@ -3972,7 +4088,7 @@ type CreateReleaseRequest struct {
 
 func (x *CreateReleaseRequest) Reset() {
 	*x = CreateReleaseRequest{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[39]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3984,7 +4100,7 @@ func (x *CreateReleaseRequest) String() string {
 func (*CreateReleaseRequest) ProtoMessage() {}
 
 func (x *CreateReleaseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[39]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3997,7 +4113,7 @@ func (x *CreateReleaseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateReleaseRequest.ProtoReflect.Descriptor instead.
 func (*CreateReleaseRequest) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{39}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *CreateReleaseRequest) GetApp() *apppb.Ref {
@@ -4037,7 +4153,7 @@ type CreateReleaseResponse struct {
 
 func (x *CreateReleaseResponse) Reset() {
 	*x = CreateReleaseResponse{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[40]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4049,7 +4165,7 @@ func (x *CreateReleaseResponse) String() string {
 func (*CreateReleaseResponse) ProtoMessage() {}
 
 func (x *CreateReleaseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[40]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4062,7 +4178,7 @@ func (x *CreateReleaseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateReleaseResponse.ProtoReflect.Descriptor instead.
 func (*CreateReleaseResponse) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{40}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *CreateReleaseResponse) GetRelease() *Release {
@@ -4086,7 +4202,7 @@ type FinishReleaseRequest struct {
 
 func (x *FinishReleaseRequest) Reset() {
 	*x = FinishReleaseRequest{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[41]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4098,7 +4214,7 @@ func (x *FinishReleaseRequest) String() string {
 func (*FinishReleaseRequest) ProtoMessage() {}
 
 func (x *FinishReleaseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[41]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4111,7 +4227,7 @@ func (x *FinishReleaseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishReleaseRequest.ProtoReflect.Descriptor instead.
 func (*FinishReleaseRequest) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{41}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *FinishReleaseRequest) GetId() string {
@@ -4158,7 +4274,7 @@ type FinishReleaseResponse struct {
 
 func (x *FinishReleaseResponse) Reset() {
 	*x = FinishReleaseResponse{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[42]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4170,7 +4286,7 @@ func (x *FinishReleaseResponse) String() string {
 func (*FinishReleaseResponse) ProtoMessage() {}
 
 func (x *FinishReleaseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[42]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4183,7 +4299,7 @@ func (x *FinishReleaseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishReleaseResponse.ProtoReflect.Descriptor instead.
 func (*FinishReleaseResponse) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{42}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *FinishReleaseResponse) GetRelease() *Release {
@@ -4204,7 +4320,7 @@ type ListReleasesRequest struct {
 
 func (x *ListReleasesRequest) Reset() {
 	*x = ListReleasesRequest{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[43]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4216,7 +4332,7 @@ func (x *ListReleasesRequest) String() string {
 func (*ListReleasesRequest) ProtoMessage() {}
 
 func (x *ListReleasesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[43]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4229,7 +4345,7 @@ func (x *ListReleasesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListReleasesRequest.ProtoReflect.Descriptor instead.
 func (*ListReleasesRequest) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{43}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *ListReleasesRequest) GetApp() *apppb.Ref {
@@ -4263,7 +4379,7 @@ type ListReleasesResponse struct {
 
 func (x *ListReleasesResponse) Reset() {
 	*x = ListReleasesResponse{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[44]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4275,7 +4391,7 @@ func (x *ListReleasesResponse) String() string {
 func (*ListReleasesResponse) ProtoMessage() {}
 
 func (x *ListReleasesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[44]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4288,7 +4404,7 @@ func (x *ListReleasesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListReleasesResponse.ProtoReflect.Descriptor instead.
 func (*ListReleasesResponse) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{44}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *ListReleasesResponse) GetReleases() []*Release {
@@ -4318,7 +4434,7 @@ type ListInstancesRequest struct {
 
 func (x *ListInstancesRequest) Reset() {
 	*x = ListInstancesRequest{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[45]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4330,7 +4446,7 @@ func (x *ListInstancesRequest) String() string {
 func (*ListInstancesRequest) ProtoMessage() {}
 
 func (x *ListInstancesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[45]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4343,7 +4459,7 @@ func (x *ListInstancesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListInstancesRequest.ProtoReflect.Descriptor instead.
 func (*ListInstancesRequest) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{45}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *ListInstancesRequest) GetApp() *apppb.Ref {
@@ -4391,7 +4507,7 @@ type ListInstancesResponse struct {
 
 func (x *ListInstancesResponse) Reset() {
 	*x = ListInstancesResponse{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[46]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4403,7 +4519,7 @@ func (x *ListInstancesResponse) String() string {
 func (*ListInstancesResponse) ProtoMessage() {}
 
 func (x *ListInstancesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[46]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4416,7 +4532,7 @@ func (x *ListInstancesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListInstancesResponse.ProtoReflect.Descriptor instead.
 func (*ListInstancesResponse) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{46}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *ListInstancesResponse) GetInstances() []*Instance {
@@ -4446,7 +4562,7 @@ type StatusRequest struct {
 
 func (x *StatusRequest) Reset() {
 	*x = StatusRequest{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[47]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4458,7 +4574,7 @@ func (x *StatusRequest) String() string {
 func (*StatusRequest) ProtoMessage() {}
 
 func (x *StatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[47]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4471,7 +4587,7 @@ func (x *StatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusRequest.ProtoReflect.Descriptor instead.
 func (*StatusRequest) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{47}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *StatusRequest) GetApp() *apppb.Ref {
@@ -4535,7 +4651,7 @@ type AppStatus struct {
 
 func (x *AppStatus) Reset() {
 	*x = AppStatus{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[48]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4547,7 +4663,7 @@ func (x *AppStatus) String() string {
 func (*AppStatus) ProtoMessage() {}
 
 func (x *AppStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[48]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4560,7 +4676,7 @@ func (x *AppStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AppStatus.ProtoReflect.Descriptor instead.
 func (*AppStatus) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{48}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *AppStatus) GetApp() *apppb.Ref {
@@ -4697,7 +4813,7 @@ type SiteStatus struct {
 
 func (x *SiteStatus) Reset() {
 	*x = SiteStatus{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[49]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4709,7 +4825,7 @@ func (x *SiteStatus) String() string {
 func (*SiteStatus) ProtoMessage() {}
 
 func (x *SiteStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[49]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4722,7 +4838,7 @@ func (x *SiteStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SiteStatus.ProtoReflect.Descriptor instead.
 func (*SiteStatus) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{49}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *SiteStatus) GetPassword() bool {
@@ -4788,7 +4904,7 @@ type StatusResponse struct {
 
 func (x *StatusResponse) Reset() {
 	*x = StatusResponse{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[50]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4800,7 +4916,7 @@ func (x *StatusResponse) String() string {
 func (*StatusResponse) ProtoMessage() {}
 
 func (x *StatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[50]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4813,7 +4929,7 @@ func (x *StatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusResponse.ProtoReflect.Descriptor instead.
 func (*StatusResponse) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{50}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *StatusResponse) GetApps() []*AppStatus {
@@ -4887,7 +5003,7 @@ type Problem struct {
 
 func (x *Problem) Reset() {
 	*x = Problem{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[51]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4899,7 +5015,7 @@ func (x *Problem) String() string {
 func (*Problem) ProtoMessage() {}
 
 func (x *Problem) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[51]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4912,7 +5028,7 @@ func (x *Problem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Problem.ProtoReflect.Descriptor instead.
 func (*Problem) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{51}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *Problem) GetKey() string {
@@ -5002,7 +5118,7 @@ type Subject struct {
 
 func (x *Subject) Reset() {
 	*x = Subject{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[52]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5014,7 +5130,7 @@ func (x *Subject) String() string {
 func (*Subject) ProtoMessage() {}
 
 func (x *Subject) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[52]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5027,7 +5143,7 @@ func (x *Subject) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Subject.ProtoReflect.Descriptor instead.
 func (*Subject) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{52}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *Subject) GetKind() string {
@@ -5078,7 +5194,7 @@ type Cause struct {
 
 func (x *Cause) Reset() {
 	*x = Cause{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[53]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5090,7 +5206,7 @@ func (x *Cause) String() string {
 func (*Cause) ProtoMessage() {}
 
 func (x *Cause) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[53]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5103,7 +5219,7 @@ func (x *Cause) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Cause.ProtoReflect.Descriptor instead.
 func (*Cause) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{53}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *Cause) GetKind() string {
@@ -5188,7 +5304,7 @@ type Consequence struct {
 
 func (x *Consequence) Reset() {
 	*x = Consequence{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[54]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5200,7 +5316,7 @@ func (x *Consequence) String() string {
 func (*Consequence) ProtoMessage() {}
 
 func (x *Consequence) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[54]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5213,7 +5329,7 @@ func (x *Consequence) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Consequence.ProtoReflect.Descriptor instead.
 func (*Consequence) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{54}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *Consequence) GetKind() string {
@@ -5263,7 +5379,7 @@ type MachineCheck struct {
 
 func (x *MachineCheck) Reset() {
 	*x = MachineCheck{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[55]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5275,7 +5391,7 @@ func (x *MachineCheck) String() string {
 func (*MachineCheck) ProtoMessage() {}
 
 func (x *MachineCheck) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[55]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5288,7 +5404,7 @@ func (x *MachineCheck) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineCheck.ProtoReflect.Descriptor instead.
 func (*MachineCheck) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{55}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *MachineCheck) GetSafe() bool {
@@ -5323,7 +5439,7 @@ type WatchRequest struct {
 
 func (x *WatchRequest) Reset() {
 	*x = WatchRequest{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[56]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5335,7 +5451,7 @@ func (x *WatchRequest) String() string {
 func (*WatchRequest) ProtoMessage() {}
 
 func (x *WatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[56]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5348,7 +5464,7 @@ func (x *WatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRequest.ProtoReflect.Descriptor instead.
 func (*WatchRequest) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{56}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *WatchRequest) GetApp() *apppb.Ref {
@@ -5378,7 +5494,7 @@ type WatchResponse struct {
 
 func (x *WatchResponse) Reset() {
 	*x = WatchResponse{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[57]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5390,7 +5506,7 @@ func (x *WatchResponse) String() string {
 func (*WatchResponse) ProtoMessage() {}
 
 func (x *WatchResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[57]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5403,7 +5519,7 @@ func (x *WatchResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchResponse.ProtoReflect.Descriptor instead.
 func (*WatchResponse) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{57}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *WatchResponse) GetEpoch() string {
@@ -5438,7 +5554,7 @@ type RestartRequest struct {
 
 func (x *RestartRequest) Reset() {
 	*x = RestartRequest{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[58]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5450,7 +5566,7 @@ func (x *RestartRequest) String() string {
 func (*RestartRequest) ProtoMessage() {}
 
 func (x *RestartRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[58]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5463,7 +5579,7 @@ func (x *RestartRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestartRequest.ProtoReflect.Descriptor instead.
 func (*RestartRequest) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{58}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *RestartRequest) GetDeploymentId() string {
@@ -5482,7 +5598,7 @@ type RestartResponse struct {
 
 func (x *RestartResponse) Reset() {
 	*x = RestartResponse{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[59]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5494,7 +5610,7 @@ func (x *RestartResponse) String() string {
 func (*RestartResponse) ProtoMessage() {}
 
 func (x *RestartResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[59]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5507,7 +5623,7 @@ func (x *RestartResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestartResponse.ProtoReflect.Descriptor instead.
 func (*RestartResponse) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{59}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *RestartResponse) GetDeployment() *Deployment {
@@ -5529,7 +5645,7 @@ type ScaleRequest struct {
 
 func (x *ScaleRequest) Reset() {
 	*x = ScaleRequest{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[60]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5541,7 +5657,7 @@ func (x *ScaleRequest) String() string {
 func (*ScaleRequest) ProtoMessage() {}
 
 func (x *ScaleRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[60]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5554,7 +5670,7 @@ func (x *ScaleRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScaleRequest.ProtoReflect.Descriptor instead.
 func (*ScaleRequest) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{60}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *ScaleRequest) GetDeploymentId() string {
@@ -5587,7 +5703,7 @@ type ScaleResponse struct {
 
 func (x *ScaleResponse) Reset() {
 	*x = ScaleResponse{}
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[61]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5599,7 +5715,7 @@ func (x *ScaleResponse) String() string {
 func (*ScaleResponse) ProtoMessage() {}
 
 func (x *ScaleResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_deploymentpb_deployment_proto_msgTypes[61]
+	mi := &file_api_deploymentpb_deployment_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5612,7 +5728,7 @@ func (x *ScaleResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScaleResponse.ProtoReflect.Descriptor instead.
 func (*ScaleResponse) Descriptor() ([]byte, []int) {
-	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{61}
+	return file_api_deploymentpb_deployment_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *ScaleResponse) GetDeployment() *Deployment {
@@ -5653,7 +5769,7 @@ const file_api_deploymentpb_deployment_proto_rawDesc = "" +
 	"\x03ref\x18\x04 \x01(\tR\x03ref\x12\x19\n" +
 	"\x04path\x18\x05 \x01(\tB\x05\xf8\xe0\x18\x80 R\x04path\x12\x16\n" +
 	"\x06author\x18\x06 \x01(\tR\x06author\x12\x18\n" +
-	"\asubject\x18\a \x01(\tR\asubject\"\xb8\x02\n" +
+	"\asubject\x18\a \x01(\tR\asubject\"\xee\x02\n" +
 	"\bArtifact\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12#\n" +
 	"\x03app\x18\x02 \x01(\v2\x11.waypoint.app.RefR\x03app\x12\x19\n" +
@@ -5664,7 +5780,19 @@ const file_api_deploymentpb_deployment_proto_rawDesc = "" +
 	"\x04data\x18\a \x01(\fB\x06\xf8\xe0\x18\x80\x80\x04R\x04data\x129\n" +
 	"\n" +
 	"created_at\x18\b \x01(\v2\x1a.google.protobuf.TimestampR\tcreatedAt\x120\n" +
-	"\x05image\x18\t \x01(\v2\x1a.waypoint.deployment.ImageR\x05image\"\xc6\x01\n" +
+	"\x05image\x18\t \x01(\v2\x1a.waypoint.deployment.ImageR\x05image\x124\n" +
+	"\x06origin\x18\xe4\x05 \x01(\v2\x1b.waypoint.deployment.OriginR\x06origin\"\xee\x01\n" +
+	"\x06Origin\x12\x19\n" +
+	"\x04name\x18\x01 \x01(\tB\x05\xf8\xe0\x18\x80\bR\x04name\x12\x16\n" +
+	"\x06digest\x18\x02 \x01(\tR\x06digest\x12\x0e\n" +
+	"\x02id\x18\x03 \x01(\tR\x02id\x127\n" +
+	"\tpulled_at\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\bpulledAt\x12\x1f\n" +
+	"\vpull_policy\x18\x05 \x01(\tR\n" +
+	"pullPolicy\x12\x1a\n" +
+	"\bdatabase\x18\x06 \x01(\tR\bdatabase\x12+\n" +
+	"\vadded_paths\x18\a \x03(\tB\n" +
+	"\xf8\xe0\x18\x80 \x80\xe1\x18\x80\x02R\n" +
+	"addedPaths\"\xc6\x01\n" +
 	"\x05Image\x12\x19\n" +
 	"\x04name\x18\x01 \x01(\tB\x05\xf8\xe0\x18\x80\bR\x04name\x12\x16\n" +
 	"\x06digest\x18\x02 \x01(\tR\x06digest\x12\x16\n" +
@@ -5776,14 +5904,15 @@ const file_api_deploymentpb_deployment_proto_rawDesc = "" +
 	"\xf8\xe0\x18\x80 \x80\xe1\x18\x80\x02R\acommand\x126\n" +
 	"\aoverlap\x18\x05 \x01(\x0e2\x1c.waypoint.deployment.OverlapR\aoverlap\x123\n" +
 	"\atimeout\x18\x06 \x01(\v2\x19.google.protobuf.DurationR\atimeout\x12<\n" +
-	"\fstart_within\x18\a \x01(\v2\x19.google.protobuf.DurationR\vstartWithin\"\xd3\x01\n" +
+	"\fstart_within\x18\a \x01(\v2\x19.google.protobuf.DurationR\vstartWithin\"\xf0\x01\n" +
 	"\aStorage\x12\"\n" +
 	"\x06shared\x18\x01 \x03(\tB\n" +
 	"\xf8\xe0\x18\x80 \x80\xe1\x18\x80\x02R\x06shared\x12\x18\n" +
 	"\awriters\x18\x02 \x01(\rR\awriters\x12<\n" +
 	"\avolumes\x18\x03 \x03(\v2\x1b.waypoint.deployment.VolumeB\x05\x80\xe1\x18\x80\x02R\avolumes\x12,\n" +
 	"\x0emounted_copies\x18\x04 \x03(\tB\x05\x80\xe1\x18\x80\x02R\rmountedCopies\x12\x1e\n" +
-	"\atied_by\x18\x05 \x01(\tB\x05\xf8\xe0\x18\x80 R\x06tiedBy\"\x8e\x03\n" +
+	"\atied_by\x18\x05 \x01(\tB\x05\xf8\xe0\x18\x80 R\x06tiedBy\x12\x1b\n" +
+	"\bdatabase\x18\xe4\x05 \x01(\tR\bdatabase\"\x8e\x03\n" +
 	"\x06Volume\x12\x1c\n" +
 	"\tworkspace\x18\x01 \x01(\tR\tworkspace\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x16\n" +
@@ -6219,7 +6348,7 @@ func file_api_deploymentpb_deployment_proto_rawDescGZIP() []byte {
 }
 
 var file_api_deploymentpb_deployment_proto_enumTypes = make([]protoimpl.EnumInfo, 9)
-var file_api_deploymentpb_deployment_proto_msgTypes = make([]protoimpl.MessageInfo, 62)
+var file_api_deploymentpb_deployment_proto_msgTypes = make([]protoimpl.MessageInfo, 63)
 var file_api_deploymentpb_deployment_proto_goTypes = []any{
 	(Status)(0),                       // 0: waypoint.deployment.Status
 	(FileFormat)(0),                   // 1: waypoint.deployment.FileFormat
@@ -6234,243 +6363,246 @@ var file_api_deploymentpb_deployment_proto_goTypes = []any{
 	(*Build)(nil),                     // 10: waypoint.deployment.Build
 	(*Source)(nil),                    // 11: waypoint.deployment.Source
 	(*Artifact)(nil),                  // 12: waypoint.deployment.Artifact
-	(*Image)(nil),                     // 13: waypoint.deployment.Image
-	(*Service)(nil),                   // 14: waypoint.deployment.Service
-	(*HealthCheck)(nil),               // 15: waypoint.deployment.HealthCheck
-	(*Deployment)(nil),                // 16: waypoint.deployment.Deployment
-	(*SleepSpec)(nil),                 // 17: waypoint.deployment.SleepSpec
-	(*Sleep)(nil),                     // 18: waypoint.deployment.Sleep
-	(*Backend)(nil),                   // 19: waypoint.deployment.Backend
-	(*PortSpec)(nil),                  // 20: waypoint.deployment.PortSpec
-	(*PortStatus)(nil),                // 21: waypoint.deployment.PortStatus
-	(*ScheduleSpec)(nil),              // 22: waypoint.deployment.ScheduleSpec
-	(*Storage)(nil),                   // 23: waypoint.deployment.Storage
-	(*Volume)(nil),                    // 24: waypoint.deployment.Volume
-	(*Release)(nil),                   // 25: waypoint.deployment.Release
-	(*Instance)(nil),                  // 26: waypoint.deployment.Instance
-	(*Home)(nil),                      // 27: waypoint.deployment.Home
-	(*RestartGrant)(nil),              // 28: waypoint.deployment.RestartGrant
-	(*CreateBuildRequest)(nil),        // 29: waypoint.deployment.CreateBuildRequest
-	(*CreateBuildResponse)(nil),       // 30: waypoint.deployment.CreateBuildResponse
-	(*FinishBuildRequest)(nil),        // 31: waypoint.deployment.FinishBuildRequest
-	(*FinishBuildResponse)(nil),       // 32: waypoint.deployment.FinishBuildResponse
-	(*ListBuildsRequest)(nil),         // 33: waypoint.deployment.ListBuildsRequest
-	(*ListBuildsResponse)(nil),        // 34: waypoint.deployment.ListBuildsResponse
-	(*GetArtifactRequest)(nil),        // 35: waypoint.deployment.GetArtifactRequest
-	(*GetArtifactResponse)(nil),       // 36: waypoint.deployment.GetArtifactResponse
-	(*Demands)(nil),                   // 37: waypoint.deployment.Demands
-	(*CreateDeploymentRequest)(nil),   // 38: waypoint.deployment.CreateDeploymentRequest
-	(*CreateDeploymentResponse)(nil),  // 39: waypoint.deployment.CreateDeploymentResponse
-	(*FinishDeploymentRequest)(nil),   // 40: waypoint.deployment.FinishDeploymentRequest
-	(*FinishDeploymentResponse)(nil),  // 41: waypoint.deployment.FinishDeploymentResponse
-	(*DestroyDeploymentRequest)(nil),  // 42: waypoint.deployment.DestroyDeploymentRequest
-	(*DestroyDeploymentResponse)(nil), // 43: waypoint.deployment.DestroyDeploymentResponse
-	(*GetDeploymentRequest)(nil),      // 44: waypoint.deployment.GetDeploymentRequest
-	(*GetDeploymentResponse)(nil),     // 45: waypoint.deployment.GetDeploymentResponse
-	(*ListDeploymentsRequest)(nil),    // 46: waypoint.deployment.ListDeploymentsRequest
-	(*ListDeploymentsResponse)(nil),   // 47: waypoint.deployment.ListDeploymentsResponse
-	(*CreateReleaseRequest)(nil),      // 48: waypoint.deployment.CreateReleaseRequest
-	(*CreateReleaseResponse)(nil),     // 49: waypoint.deployment.CreateReleaseResponse
-	(*FinishReleaseRequest)(nil),      // 50: waypoint.deployment.FinishReleaseRequest
-	(*FinishReleaseResponse)(nil),     // 51: waypoint.deployment.FinishReleaseResponse
-	(*ListReleasesRequest)(nil),       // 52: waypoint.deployment.ListReleasesRequest
-	(*ListReleasesResponse)(nil),      // 53: waypoint.deployment.ListReleasesResponse
-	(*ListInstancesRequest)(nil),      // 54: waypoint.deployment.ListInstancesRequest
-	(*ListInstancesResponse)(nil),     // 55: waypoint.deployment.ListInstancesResponse
-	(*StatusRequest)(nil),             // 56: waypoint.deployment.StatusRequest
-	(*AppStatus)(nil),                 // 57: waypoint.deployment.AppStatus
-	(*SiteStatus)(nil),                // 58: waypoint.deployment.SiteStatus
-	(*StatusResponse)(nil),            // 59: waypoint.deployment.StatusResponse
-	(*Problem)(nil),                   // 60: waypoint.deployment.Problem
-	(*Subject)(nil),                   // 61: waypoint.deployment.Subject
-	(*Cause)(nil),                     // 62: waypoint.deployment.Cause
-	(*Consequence)(nil),               // 63: waypoint.deployment.Consequence
-	(*MachineCheck)(nil),              // 64: waypoint.deployment.MachineCheck
-	(*WatchRequest)(nil),              // 65: waypoint.deployment.WatchRequest
-	(*WatchResponse)(nil),             // 66: waypoint.deployment.WatchResponse
-	(*RestartRequest)(nil),            // 67: waypoint.deployment.RestartRequest
-	(*RestartResponse)(nil),           // 68: waypoint.deployment.RestartResponse
-	(*ScaleRequest)(nil),              // 69: waypoint.deployment.ScaleRequest
-	(*ScaleResponse)(nil),             // 70: waypoint.deployment.ScaleResponse
-	(*apppb.Ref)(nil),                 // 71: waypoint.app.Ref
-	(*timestamppb.Timestamp)(nil),     // 72: google.protobuf.Timestamp
-	(*actorpb.Actor)(nil),             // 73: waypoint.actor.Actor
-	(*durationpb.Duration)(nil),       // 74: google.protobuf.Duration
-	(*versionpb.Build)(nil),           // 75: waypoint.version.Build
+	(*Origin)(nil),                    // 13: waypoint.deployment.Origin
+	(*Image)(nil),                     // 14: waypoint.deployment.Image
+	(*Service)(nil),                   // 15: waypoint.deployment.Service
+	(*HealthCheck)(nil),               // 16: waypoint.deployment.HealthCheck
+	(*Deployment)(nil),                // 17: waypoint.deployment.Deployment
+	(*SleepSpec)(nil),                 // 18: waypoint.deployment.SleepSpec
+	(*Sleep)(nil),                     // 19: waypoint.deployment.Sleep
+	(*Backend)(nil),                   // 20: waypoint.deployment.Backend
+	(*PortSpec)(nil),                  // 21: waypoint.deployment.PortSpec
+	(*PortStatus)(nil),                // 22: waypoint.deployment.PortStatus
+	(*ScheduleSpec)(nil),              // 23: waypoint.deployment.ScheduleSpec
+	(*Storage)(nil),                   // 24: waypoint.deployment.Storage
+	(*Volume)(nil),                    // 25: waypoint.deployment.Volume
+	(*Release)(nil),                   // 26: waypoint.deployment.Release
+	(*Instance)(nil),                  // 27: waypoint.deployment.Instance
+	(*Home)(nil),                      // 28: waypoint.deployment.Home
+	(*RestartGrant)(nil),              // 29: waypoint.deployment.RestartGrant
+	(*CreateBuildRequest)(nil),        // 30: waypoint.deployment.CreateBuildRequest
+	(*CreateBuildResponse)(nil),       // 31: waypoint.deployment.CreateBuildResponse
+	(*FinishBuildRequest)(nil),        // 32: waypoint.deployment.FinishBuildRequest
+	(*FinishBuildResponse)(nil),       // 33: waypoint.deployment.FinishBuildResponse
+	(*ListBuildsRequest)(nil),         // 34: waypoint.deployment.ListBuildsRequest
+	(*ListBuildsResponse)(nil),        // 35: waypoint.deployment.ListBuildsResponse
+	(*GetArtifactRequest)(nil),        // 36: waypoint.deployment.GetArtifactRequest
+	(*GetArtifactResponse)(nil),       // 37: waypoint.deployment.GetArtifactResponse
+	(*Demands)(nil),                   // 38: waypoint.deployment.Demands
+	(*CreateDeploymentRequest)(nil),   // 39: waypoint.deployment.CreateDeploymentRequest
+	(*CreateDeploymentResponse)(nil),  // 40: waypoint.deployment.CreateDeploymentResponse
+	(*FinishDeploymentRequest)(nil),   // 41: waypoint.deployment.FinishDeploymentRequest
+	(*FinishDeploymentResponse)(nil),  // 42: waypoint.deployment.FinishDeploymentResponse
+	(*DestroyDeploymentRequest)(nil),  // 43: waypoint.deployment.DestroyDeploymentRequest
+	(*DestroyDeploymentResponse)(nil), // 44: waypoint.deployment.DestroyDeploymentResponse
+	(*GetDeploymentRequest)(nil),      // 45: waypoint.deployment.GetDeploymentRequest
+	(*GetDeploymentResponse)(nil),     // 46: waypoint.deployment.GetDeploymentResponse
+	(*ListDeploymentsRequest)(nil),    // 47: waypoint.deployment.ListDeploymentsRequest
+	(*ListDeploymentsResponse)(nil),   // 48: waypoint.deployment.ListDeploymentsResponse
+	(*CreateReleaseRequest)(nil),      // 49: waypoint.deployment.CreateReleaseRequest
+	(*CreateReleaseResponse)(nil),     // 50: waypoint.deployment.CreateReleaseResponse
+	(*FinishReleaseRequest)(nil),      // 51: waypoint.deployment.FinishReleaseRequest
+	(*FinishReleaseResponse)(nil),     // 52: waypoint.deployment.FinishReleaseResponse
+	(*ListReleasesRequest)(nil),       // 53: waypoint.deployment.ListReleasesRequest
+	(*ListReleasesResponse)(nil),      // 54: waypoint.deployment.ListReleasesResponse
+	(*ListInstancesRequest)(nil),      // 55: waypoint.deployment.ListInstancesRequest
+	(*ListInstancesResponse)(nil),     // 56: waypoint.deployment.ListInstancesResponse
+	(*StatusRequest)(nil),             // 57: waypoint.deployment.StatusRequest
+	(*AppStatus)(nil),                 // 58: waypoint.deployment.AppStatus
+	(*SiteStatus)(nil),                // 59: waypoint.deployment.SiteStatus
+	(*StatusResponse)(nil),            // 60: waypoint.deployment.StatusResponse
+	(*Problem)(nil),                   // 61: waypoint.deployment.Problem
+	(*Subject)(nil),                   // 62: waypoint.deployment.Subject
+	(*Cause)(nil),                     // 63: waypoint.deployment.Cause
+	(*Consequence)(nil),               // 64: waypoint.deployment.Consequence
+	(*MachineCheck)(nil),              // 65: waypoint.deployment.MachineCheck
+	(*WatchRequest)(nil),              // 66: waypoint.deployment.WatchRequest
+	(*WatchResponse)(nil),             // 67: waypoint.deployment.WatchResponse
+	(*RestartRequest)(nil),            // 68: waypoint.deployment.RestartRequest
+	(*RestartResponse)(nil),           // 69: waypoint.deployment.RestartResponse
+	(*ScaleRequest)(nil),              // 70: waypoint.deployment.ScaleRequest
+	(*ScaleResponse)(nil),             // 71: waypoint.deployment.ScaleResponse
+	(*apppb.Ref)(nil),                 // 72: waypoint.app.Ref
+	(*timestamppb.Timestamp)(nil),     // 73: google.protobuf.Timestamp
+	(*actorpb.Actor)(nil),             // 74: waypoint.actor.Actor
+	(*durationpb.Duration)(nil),       // 75: google.protobuf.Duration
+	(*versionpb.Build)(nil),           // 76: waypoint.version.Build
 }
 var file_api_deploymentpb_deployment_proto_depIdxs = []int32{
-	71,  // 0: waypoint.deployment.Build.app:type_name -> waypoint.app.Ref
+	72,  // 0: waypoint.deployment.Build.app:type_name -> waypoint.app.Ref
 	9,   // 1: waypoint.deployment.Build.fence:type_name -> waypoint.deployment.Fence
 	0,   // 2: waypoint.deployment.Build.status:type_name -> waypoint.deployment.Status
-	72,  // 3: waypoint.deployment.Build.created_at:type_name -> google.protobuf.Timestamp
-	72,  // 4: waypoint.deployment.Build.ended_at:type_name -> google.protobuf.Timestamp
+	73,  // 3: waypoint.deployment.Build.created_at:type_name -> google.protobuf.Timestamp
+	73,  // 4: waypoint.deployment.Build.ended_at:type_name -> google.protobuf.Timestamp
 	11,  // 5: waypoint.deployment.Build.source:type_name -> waypoint.deployment.Source
-	73,  // 6: waypoint.deployment.Build.actor:type_name -> waypoint.actor.Actor
-	71,  // 7: waypoint.deployment.Artifact.app:type_name -> waypoint.app.Ref
-	72,  // 8: waypoint.deployment.Artifact.created_at:type_name -> google.protobuf.Timestamp
-	13,  // 9: waypoint.deployment.Artifact.image:type_name -> waypoint.deployment.Image
-	15,  // 10: waypoint.deployment.Service.health:type_name -> waypoint.deployment.HealthCheck
-	74,  // 11: waypoint.deployment.Service.start_timeout:type_name -> google.protobuf.Duration
-	74,  // 12: waypoint.deployment.HealthCheck.interval:type_name -> google.protobuf.Duration
-	74,  // 13: waypoint.deployment.HealthCheck.timeout:type_name -> google.protobuf.Duration
-	71,  // 14: waypoint.deployment.Deployment.app:type_name -> waypoint.app.Ref
-	9,   // 15: waypoint.deployment.Deployment.fence:type_name -> waypoint.deployment.Fence
-	0,   // 16: waypoint.deployment.Deployment.status:type_name -> waypoint.deployment.Status
-	72,  // 17: waypoint.deployment.Deployment.created_at:type_name -> google.protobuf.Timestamp
-	72,  // 18: waypoint.deployment.Deployment.ended_at:type_name -> google.protobuf.Timestamp
-	72,  // 19: waypoint.deployment.Deployment.destroyed_at:type_name -> google.protobuf.Timestamp
-	14,  // 20: waypoint.deployment.Deployment.service:type_name -> waypoint.deployment.Service
-	23,  // 21: waypoint.deployment.Deployment.storage:type_name -> waypoint.deployment.Storage
-	22,  // 22: waypoint.deployment.Deployment.schedules:type_name -> waypoint.deployment.ScheduleSpec
-	20,  // 23: waypoint.deployment.Deployment.ports:type_name -> waypoint.deployment.PortSpec
-	73,  // 24: waypoint.deployment.Deployment.actor:type_name -> waypoint.actor.Actor
-	73,  // 25: waypoint.deployment.Deployment.destroyed_by:type_name -> waypoint.actor.Actor
-	37,  // 26: waypoint.deployment.Deployment.demands:type_name -> waypoint.deployment.Demands
-	3,   // 27: waypoint.deployment.Deployment.lifetime:type_name -> waypoint.deployment.Lifetime
-	19,  // 28: waypoint.deployment.Deployment.backends:type_name -> waypoint.deployment.Backend
-	72,  // 29: waypoint.deployment.Deployment.backend_moved_at:type_name -> google.protobuf.Timestamp
-	17,  // 30: waypoint.deployment.Deployment.sleep_spec:type_name -> waypoint.deployment.SleepSpec
-	18,  // 31: waypoint.deployment.Deployment.sleep:type_name -> waypoint.deployment.Sleep
-	1,   // 32: waypoint.deployment.Deployment.file_format:type_name -> waypoint.deployment.FileFormat
-	74,  // 33: waypoint.deployment.SleepSpec.idle:type_name -> google.protobuf.Duration
-	2,   // 34: waypoint.deployment.Sleep.state:type_name -> waypoint.deployment.SleepState
-	72,  // 35: waypoint.deployment.Sleep.since:type_name -> google.protobuf.Timestamp
-	71,  // 36: waypoint.deployment.PortStatus.app:type_name -> waypoint.app.Ref
-	20,  // 37: waypoint.deployment.PortStatus.spec:type_name -> waypoint.deployment.PortSpec
-	4,   // 38: waypoint.deployment.PortStatus.state:type_name -> waypoint.deployment.PortState
-	71,  // 39: waypoint.deployment.PortStatus.owner:type_name -> waypoint.app.Ref
-	5,   // 40: waypoint.deployment.ScheduleSpec.overlap:type_name -> waypoint.deployment.Overlap
-	74,  // 41: waypoint.deployment.ScheduleSpec.timeout:type_name -> google.protobuf.Duration
-	74,  // 42: waypoint.deployment.ScheduleSpec.start_within:type_name -> google.protobuf.Duration
-	24,  // 43: waypoint.deployment.Storage.volumes:type_name -> waypoint.deployment.Volume
-	72,  // 44: waypoint.deployment.Volume.created_at:type_name -> google.protobuf.Timestamp
-	72,  // 45: waypoint.deployment.Volume.missing_since:type_name -> google.protobuf.Timestamp
-	71,  // 46: waypoint.deployment.Release.app:type_name -> waypoint.app.Ref
-	9,   // 47: waypoint.deployment.Release.fence:type_name -> waypoint.deployment.Fence
-	0,   // 48: waypoint.deployment.Release.status:type_name -> waypoint.deployment.Status
-	72,  // 49: waypoint.deployment.Release.created_at:type_name -> google.protobuf.Timestamp
-	72,  // 50: waypoint.deployment.Release.ended_at:type_name -> google.protobuf.Timestamp
-	73,  // 51: waypoint.deployment.Release.actor:type_name -> waypoint.actor.Actor
-	71,  // 52: waypoint.deployment.Instance.app:type_name -> waypoint.app.Ref
-	6,   // 53: waypoint.deployment.Instance.state:type_name -> waypoint.deployment.InstanceState
-	75,  // 54: waypoint.deployment.Instance.build:type_name -> waypoint.version.Build
-	72,  // 55: waypoint.deployment.Instance.started_at:type_name -> google.protobuf.Timestamp
-	72,  // 56: waypoint.deployment.Instance.attached_at:type_name -> google.protobuf.Timestamp
-	72,  // 57: waypoint.deployment.Instance.changed_at:type_name -> google.protobuf.Timestamp
-	72,  // 58: waypoint.deployment.Instance.child_since:type_name -> google.protobuf.Timestamp
-	28,  // 59: waypoint.deployment.Instance.restart_grant:type_name -> waypoint.deployment.RestartGrant
-	7,   // 60: waypoint.deployment.Instance.phase:type_name -> waypoint.deployment.Phase
-	72,  // 61: waypoint.deployment.Instance.phase_since:type_name -> google.protobuf.Timestamp
-	27,  // 62: waypoint.deployment.Instance.homes:type_name -> waypoint.deployment.Home
-	24,  // 63: waypoint.deployment.Instance.volumes:type_name -> waypoint.deployment.Volume
-	72,  // 64: waypoint.deployment.Home.since:type_name -> google.protobuf.Timestamp
-	72,  // 65: waypoint.deployment.RestartGrant.at:type_name -> google.protobuf.Timestamp
-	71,  // 66: waypoint.deployment.CreateBuildRequest.app:type_name -> waypoint.app.Ref
-	9,   // 67: waypoint.deployment.CreateBuildRequest.fence:type_name -> waypoint.deployment.Fence
-	11,  // 68: waypoint.deployment.CreateBuildRequest.source:type_name -> waypoint.deployment.Source
-	10,  // 69: waypoint.deployment.CreateBuildResponse.build:type_name -> waypoint.deployment.Build
-	9,   // 70: waypoint.deployment.FinishBuildRequest.fence:type_name -> waypoint.deployment.Fence
-	12,  // 71: waypoint.deployment.FinishBuildRequest.artifact:type_name -> waypoint.deployment.Artifact
-	10,  // 72: waypoint.deployment.FinishBuildResponse.build:type_name -> waypoint.deployment.Build
-	12,  // 73: waypoint.deployment.FinishBuildResponse.artifact:type_name -> waypoint.deployment.Artifact
-	71,  // 74: waypoint.deployment.ListBuildsRequest.app:type_name -> waypoint.app.Ref
-	10,  // 75: waypoint.deployment.ListBuildsResponse.builds:type_name -> waypoint.deployment.Build
-	71,  // 76: waypoint.deployment.GetArtifactRequest.app:type_name -> waypoint.app.Ref
-	12,  // 77: waypoint.deployment.GetArtifactResponse.artifact:type_name -> waypoint.deployment.Artifact
-	71,  // 78: waypoint.deployment.CreateDeploymentRequest.app:type_name -> waypoint.app.Ref
-	9,   // 79: waypoint.deployment.CreateDeploymentRequest.fence:type_name -> waypoint.deployment.Fence
-	14,  // 80: waypoint.deployment.CreateDeploymentRequest.service:type_name -> waypoint.deployment.Service
-	23,  // 81: waypoint.deployment.CreateDeploymentRequest.storage:type_name -> waypoint.deployment.Storage
-	22,  // 82: waypoint.deployment.CreateDeploymentRequest.schedules:type_name -> waypoint.deployment.ScheduleSpec
-	37,  // 83: waypoint.deployment.CreateDeploymentRequest.demands:type_name -> waypoint.deployment.Demands
-	20,  // 84: waypoint.deployment.CreateDeploymentRequest.ports:type_name -> waypoint.deployment.PortSpec
-	3,   // 85: waypoint.deployment.CreateDeploymentRequest.lifetime:type_name -> waypoint.deployment.Lifetime
-	17,  // 86: waypoint.deployment.CreateDeploymentRequest.sleep_spec:type_name -> waypoint.deployment.SleepSpec
-	1,   // 87: waypoint.deployment.CreateDeploymentRequest.file_format:type_name -> waypoint.deployment.FileFormat
-	16,  // 88: waypoint.deployment.CreateDeploymentResponse.deployment:type_name -> waypoint.deployment.Deployment
-	9,   // 89: waypoint.deployment.FinishDeploymentRequest.fence:type_name -> waypoint.deployment.Fence
-	16,  // 90: waypoint.deployment.FinishDeploymentResponse.deployment:type_name -> waypoint.deployment.Deployment
-	9,   // 91: waypoint.deployment.DestroyDeploymentRequest.fence:type_name -> waypoint.deployment.Fence
-	16,  // 92: waypoint.deployment.DestroyDeploymentResponse.deployment:type_name -> waypoint.deployment.Deployment
-	16,  // 93: waypoint.deployment.GetDeploymentResponse.deployment:type_name -> waypoint.deployment.Deployment
-	12,  // 94: waypoint.deployment.GetDeploymentResponse.artifact:type_name -> waypoint.deployment.Artifact
-	10,  // 95: waypoint.deployment.GetDeploymentResponse.build:type_name -> waypoint.deployment.Build
-	71,  // 96: waypoint.deployment.ListDeploymentsRequest.app:type_name -> waypoint.app.Ref
-	16,  // 97: waypoint.deployment.ListDeploymentsResponse.deployments:type_name -> waypoint.deployment.Deployment
-	71,  // 98: waypoint.deployment.CreateReleaseRequest.app:type_name -> waypoint.app.Ref
-	9,   // 99: waypoint.deployment.CreateReleaseRequest.fence:type_name -> waypoint.deployment.Fence
-	25,  // 100: waypoint.deployment.CreateReleaseResponse.release:type_name -> waypoint.deployment.Release
-	9,   // 101: waypoint.deployment.FinishReleaseRequest.fence:type_name -> waypoint.deployment.Fence
-	25,  // 102: waypoint.deployment.FinishReleaseResponse.release:type_name -> waypoint.deployment.Release
-	71,  // 103: waypoint.deployment.ListReleasesRequest.app:type_name -> waypoint.app.Ref
-	25,  // 104: waypoint.deployment.ListReleasesResponse.releases:type_name -> waypoint.deployment.Release
-	71,  // 105: waypoint.deployment.ListInstancesRequest.app:type_name -> waypoint.app.Ref
-	26,  // 106: waypoint.deployment.ListInstancesResponse.instances:type_name -> waypoint.deployment.Instance
-	71,  // 107: waypoint.deployment.StatusRequest.app:type_name -> waypoint.app.Ref
-	71,  // 108: waypoint.deployment.AppStatus.app:type_name -> waypoint.app.Ref
-	10,  // 109: waypoint.deployment.AppStatus.build:type_name -> waypoint.deployment.Build
-	16,  // 110: waypoint.deployment.AppStatus.deployment:type_name -> waypoint.deployment.Deployment
-	25,  // 111: waypoint.deployment.AppStatus.release:type_name -> waypoint.deployment.Release
-	16,  // 112: waypoint.deployment.AppStatus.released:type_name -> waypoint.deployment.Deployment
-	58,  // 113: waypoint.deployment.AppStatus.site:type_name -> waypoint.deployment.SiteStatus
-	24,  // 114: waypoint.deployment.AppStatus.volumes:type_name -> waypoint.deployment.Volume
-	21,  // 115: waypoint.deployment.AppStatus.ports:type_name -> waypoint.deployment.PortStatus
-	72,  // 116: waypoint.deployment.SiteStatus.maintenance_since:type_name -> google.protobuf.Timestamp
-	57,  // 117: waypoint.deployment.StatusResponse.apps:type_name -> waypoint.deployment.AppStatus
-	64,  // 118: waypoint.deployment.StatusResponse.machine_check:type_name -> waypoint.deployment.MachineCheck
-	62,  // 119: waypoint.deployment.StatusResponse.causes:type_name -> waypoint.deployment.Cause
-	60,  // 120: waypoint.deployment.StatusResponse.problems:type_name -> waypoint.deployment.Problem
-	61,  // 121: waypoint.deployment.Problem.subject:type_name -> waypoint.deployment.Subject
-	8,   // 122: waypoint.deployment.Problem.severity:type_name -> waypoint.deployment.Problem.Severity
-	72,  // 123: waypoint.deployment.Problem.since:type_name -> google.protobuf.Timestamp
-	71,  // 124: waypoint.deployment.Subject.app:type_name -> waypoint.app.Ref
-	72,  // 125: waypoint.deployment.Cause.since:type_name -> google.protobuf.Timestamp
-	63,  // 126: waypoint.deployment.Cause.moved:type_name -> waypoint.deployment.Consequence
-	63,  // 127: waypoint.deployment.Cause.waiting:type_name -> waypoint.deployment.Consequence
-	71,  // 128: waypoint.deployment.Consequence.app:type_name -> waypoint.app.Ref
-	71,  // 129: waypoint.deployment.WatchRequest.app:type_name -> waypoint.app.Ref
-	16,  // 130: waypoint.deployment.RestartResponse.deployment:type_name -> waypoint.deployment.Deployment
-	9,   // 131: waypoint.deployment.ScaleRequest.fence:type_name -> waypoint.deployment.Fence
-	16,  // 132: waypoint.deployment.ScaleResponse.deployment:type_name -> waypoint.deployment.Deployment
-	29,  // 133: waypoint.deployment.DeploymentService.CreateBuild:input_type -> waypoint.deployment.CreateBuildRequest
-	31,  // 134: waypoint.deployment.DeploymentService.FinishBuild:input_type -> waypoint.deployment.FinishBuildRequest
-	33,  // 135: waypoint.deployment.DeploymentService.ListBuilds:input_type -> waypoint.deployment.ListBuildsRequest
-	35,  // 136: waypoint.deployment.DeploymentService.GetArtifact:input_type -> waypoint.deployment.GetArtifactRequest
-	38,  // 137: waypoint.deployment.DeploymentService.CreateDeployment:input_type -> waypoint.deployment.CreateDeploymentRequest
-	40,  // 138: waypoint.deployment.DeploymentService.FinishDeployment:input_type -> waypoint.deployment.FinishDeploymentRequest
-	42,  // 139: waypoint.deployment.DeploymentService.DestroyDeployment:input_type -> waypoint.deployment.DestroyDeploymentRequest
-	44,  // 140: waypoint.deployment.DeploymentService.GetDeployment:input_type -> waypoint.deployment.GetDeploymentRequest
-	46,  // 141: waypoint.deployment.DeploymentService.ListDeployments:input_type -> waypoint.deployment.ListDeploymentsRequest
-	48,  // 142: waypoint.deployment.DeploymentService.CreateRelease:input_type -> waypoint.deployment.CreateReleaseRequest
-	50,  // 143: waypoint.deployment.DeploymentService.FinishRelease:input_type -> waypoint.deployment.FinishReleaseRequest
-	52,  // 144: waypoint.deployment.DeploymentService.ListReleases:input_type -> waypoint.deployment.ListReleasesRequest
-	54,  // 145: waypoint.deployment.DeploymentService.ListInstances:input_type -> waypoint.deployment.ListInstancesRequest
-	56,  // 146: waypoint.deployment.DeploymentService.Status:input_type -> waypoint.deployment.StatusRequest
-	69,  // 147: waypoint.deployment.InstanceService.Scale:input_type -> waypoint.deployment.ScaleRequest
-	67,  // 148: waypoint.deployment.InstanceService.Restart:input_type -> waypoint.deployment.RestartRequest
-	65,  // 149: waypoint.deployment.WatchService.Watch:input_type -> waypoint.deployment.WatchRequest
-	30,  // 150: waypoint.deployment.DeploymentService.CreateBuild:output_type -> waypoint.deployment.CreateBuildResponse
-	32,  // 151: waypoint.deployment.DeploymentService.FinishBuild:output_type -> waypoint.deployment.FinishBuildResponse
-	34,  // 152: waypoint.deployment.DeploymentService.ListBuilds:output_type -> waypoint.deployment.ListBuildsResponse
-	36,  // 153: waypoint.deployment.DeploymentService.GetArtifact:output_type -> waypoint.deployment.GetArtifactResponse
-	39,  // 154: waypoint.deployment.DeploymentService.CreateDeployment:output_type -> waypoint.deployment.CreateDeploymentResponse
-	41,  // 155: waypoint.deployment.DeploymentService.FinishDeployment:output_type -> waypoint.deployment.FinishDeploymentResponse
-	43,  // 156: waypoint.deployment.DeploymentService.DestroyDeployment:output_type -> waypoint.deployment.DestroyDeploymentResponse
-	45,  // 157: waypoint.deployment.DeploymentService.GetDeployment:output_type -> waypoint.deployment.GetDeploymentResponse
-	47,  // 158: waypoint.deployment.DeploymentService.ListDeployments:output_type -> waypoint.deployment.ListDeploymentsResponse
-	49,  // 159: waypoint.deployment.DeploymentService.CreateRelease:output_type -> waypoint.deployment.CreateReleaseResponse
-	51,  // 160: waypoint.deployment.DeploymentService.FinishRelease:output_type -> waypoint.deployment.FinishReleaseResponse
-	53,  // 161: waypoint.deployment.DeploymentService.ListReleases:output_type -> waypoint.deployment.ListReleasesResponse
-	55,  // 162: waypoint.deployment.DeploymentService.ListInstances:output_type -> waypoint.deployment.ListInstancesResponse
-	59,  // 163: waypoint.deployment.DeploymentService.Status:output_type -> waypoint.deployment.StatusResponse
-	70,  // 164: waypoint.deployment.InstanceService.Scale:output_type -> waypoint.deployment.ScaleResponse
-	68,  // 165: waypoint.deployment.InstanceService.Restart:output_type -> waypoint.deployment.RestartResponse
-	66,  // 166: waypoint.deployment.WatchService.Watch:output_type -> waypoint.deployment.WatchResponse
-	150, // [150:167] is the sub-list for method output_type
-	133, // [133:150] is the sub-list for method input_type
-	133, // [133:133] is the sub-list for extension type_name
-	133, // [133:133] is the sub-list for extension extendee
-	0,   // [0:133] is the sub-list for field type_name
+	74,  // 6: waypoint.deployment.Build.actor:type_name -> waypoint.actor.Actor
+	72,  // 7: waypoint.deployment.Artifact.app:type_name -> waypoint.app.Ref
+	73,  // 8: waypoint.deployment.Artifact.created_at:type_name -> google.protobuf.Timestamp
+	14,  // 9: waypoint.deployment.Artifact.image:type_name -> waypoint.deployment.Image
+	13,  // 10: waypoint.deployment.Artifact.origin:type_name -> waypoint.deployment.Origin
+	73,  // 11: waypoint.deployment.Origin.pulled_at:type_name -> google.protobuf.Timestamp
+	16,  // 12: waypoint.deployment.Service.health:type_name -> waypoint.deployment.HealthCheck
+	75,  // 13: waypoint.deployment.Service.start_timeout:type_name -> google.protobuf.Duration
+	75,  // 14: waypoint.deployment.HealthCheck.interval:type_name -> google.protobuf.Duration
+	75,  // 15: waypoint.deployment.HealthCheck.timeout:type_name -> google.protobuf.Duration
+	72,  // 16: waypoint.deployment.Deployment.app:type_name -> waypoint.app.Ref
+	9,   // 17: waypoint.deployment.Deployment.fence:type_name -> waypoint.deployment.Fence
+	0,   // 18: waypoint.deployment.Deployment.status:type_name -> waypoint.deployment.Status
+	73,  // 19: waypoint.deployment.Deployment.created_at:type_name -> google.protobuf.Timestamp
+	73,  // 20: waypoint.deployment.Deployment.ended_at:type_name -> google.protobuf.Timestamp
+	73,  // 21: waypoint.deployment.Deployment.destroyed_at:type_name -> google.protobuf.Timestamp
+	15,  // 22: waypoint.deployment.Deployment.service:type_name -> waypoint.deployment.Service
+	24,  // 23: waypoint.deployment.Deployment.storage:type_name -> waypoint.deployment.Storage
+	23,  // 24: waypoint.deployment.Deployment.schedules:type_name -> waypoint.deployment.ScheduleSpec
+	21,  // 25: waypoint.deployment.Deployment.ports:type_name -> waypoint.deployment.PortSpec
+	74,  // 26: waypoint.deployment.Deployment.actor:type_name -> waypoint.actor.Actor
+	74,  // 27: waypoint.deployment.Deployment.destroyed_by:type_name -> waypoint.actor.Actor
+	38,  // 28: waypoint.deployment.Deployment.demands:type_name -> waypoint.deployment.Demands
+	3,   // 29: waypoint.deployment.Deployment.lifetime:type_name -> waypoint.deployment.Lifetime
+	20,  // 30: waypoint.deployment.Deployment.backends:type_name -> waypoint.deployment.Backend
+	73,  // 31: waypoint.deployment.Deployment.backend_moved_at:type_name -> google.protobuf.Timestamp
+	18,  // 32: waypoint.deployment.Deployment.sleep_spec:type_name -> waypoint.deployment.SleepSpec
+	19,  // 33: waypoint.deployment.Deployment.sleep:type_name -> waypoint.deployment.Sleep
+	1,   // 34: waypoint.deployment.Deployment.file_format:type_name -> waypoint.deployment.FileFormat
+	75,  // 35: waypoint.deployment.SleepSpec.idle:type_name -> google.protobuf.Duration
+	2,   // 36: waypoint.deployment.Sleep.state:type_name -> waypoint.deployment.SleepState
+	73,  // 37: waypoint.deployment.Sleep.since:type_name -> google.protobuf.Timestamp
+	72,  // 38: waypoint.deployment.PortStatus.app:type_name -> waypoint.app.Ref
+	21,  // 39: waypoint.deployment.PortStatus.spec:type_name -> waypoint.deployment.PortSpec
+	4,   // 40: waypoint.deployment.PortStatus.state:type_name -> waypoint.deployment.PortState
+	72,  // 41: waypoint.deployment.PortStatus.owner:type_name -> waypoint.app.Ref
+	5,   // 42: waypoint.deployment.ScheduleSpec.overlap:type_name -> waypoint.deployment.Overlap
+	75,  // 43: waypoint.deployment.ScheduleSpec.timeout:type_name -> google.protobuf.Duration
+	75,  // 44: waypoint.deployment.ScheduleSpec.start_within:type_name -> google.protobuf.Duration
+	25,  // 45: waypoint.deployment.Storage.volumes:type_name -> waypoint.deployment.Volume
+	73,  // 46: waypoint.deployment.Volume.created_at:type_name -> google.protobuf.Timestamp
+	73,  // 47: waypoint.deployment.Volume.missing_since:type_name -> google.protobuf.Timestamp
+	72,  // 48: waypoint.deployment.Release.app:type_name -> waypoint.app.Ref
+	9,   // 49: waypoint.deployment.Release.fence:type_name -> waypoint.deployment.Fence
+	0,   // 50: waypoint.deployment.Release.status:type_name -> waypoint.deployment.Status
+	73,  // 51: waypoint.deployment.Release.created_at:type_name -> google.protobuf.Timestamp
+	73,  // 52: waypoint.deployment.Release.ended_at:type_name -> google.protobuf.Timestamp
+	74,  // 53: waypoint.deployment.Release.actor:type_name -> waypoint.actor.Actor
+	72,  // 54: waypoint.deployment.Instance.app:type_name -> waypoint.app.Ref
+	6,   // 55: waypoint.deployment.Instance.state:type_name -> waypoint.deployment.InstanceState
+	76,  // 56: waypoint.deployment.Instance.build:type_name -> waypoint.version.Build
+	73,  // 57: waypoint.deployment.Instance.started_at:type_name -> google.protobuf.Timestamp
+	73,  // 58: waypoint.deployment.Instance.attached_at:type_name -> google.protobuf.Timestamp
+	73,  // 59: waypoint.deployment.Instance.changed_at:type_name -> google.protobuf.Timestamp
+	73,  // 60: waypoint.deployment.Instance.child_since:type_name -> google.protobuf.Timestamp
+	29,  // 61: waypoint.deployment.Instance.restart_grant:type_name -> waypoint.deployment.RestartGrant
+	7,   // 62: waypoint.deployment.Instance.phase:type_name -> waypoint.deployment.Phase
+	73,  // 63: waypoint.deployment.Instance.phase_since:type_name -> google.protobuf.Timestamp
+	28,  // 64: waypoint.deployment.Instance.homes:type_name -> waypoint.deployment.Home
+	25,  // 65: waypoint.deployment.Instance.volumes:type_name -> waypoint.deployment.Volume
+	73,  // 66: waypoint.deployment.Home.since:type_name -> google.protobuf.Timestamp
+	73,  // 67: waypoint.deployment.RestartGrant.at:type_name -> google.protobuf.Timestamp
+	72,  // 68: waypoint.deployment.CreateBuildRequest.app:type_name -> waypoint.app.Ref
+	9,   // 69: waypoint.deployment.CreateBuildRequest.fence:type_name -> waypoint.deployment.Fence
+	11,  // 70: waypoint.deployment.CreateBuildRequest.source:type_name -> waypoint.deployment.Source
+	10,  // 71: waypoint.deployment.CreateBuildResponse.build:type_name -> waypoint.deployment.Build
+	9,   // 72: waypoint.deployment.FinishBuildRequest.fence:type_name -> waypoint.deployment.Fence
+	12,  // 73: waypoint.deployment.FinishBuildRequest.artifact:type_name -> waypoint.deployment.Artifact
+	10,  // 74: waypoint.deployment.FinishBuildResponse.build:type_name -> waypoint.deployment.Build
+	12,  // 75: waypoint.deployment.FinishBuildResponse.artifact:type_name -> waypoint.deployment.Artifact
+	72,  // 76: waypoint.deployment.ListBuildsRequest.app:type_name -> waypoint.app.Ref
+	10,  // 77: waypoint.deployment.ListBuildsResponse.builds:type_name -> waypoint.deployment.Build
+	72,  // 78: waypoint.deployment.GetArtifactRequest.app:type_name -> waypoint.app.Ref
+	12,  // 79: waypoint.deployment.GetArtifactResponse.artifact:type_name -> waypoint.deployment.Artifact
+	72,  // 80: waypoint.deployment.CreateDeploymentRequest.app:type_name -> waypoint.app.Ref
+	9,   // 81: waypoint.deployment.CreateDeploymentRequest.fence:type_name -> waypoint.deployment.Fence
+	15,  // 82: waypoint.deployment.CreateDeploymentRequest.service:type_name -> waypoint.deployment.Service
+	24,  // 83: waypoint.deployment.CreateDeploymentRequest.storage:type_name -> waypoint.deployment.Storage
+	23,  // 84: waypoint.deployment.CreateDeploymentRequest.schedules:type_name -> waypoint.deployment.ScheduleSpec
+	38,  // 85: waypoint.deployment.CreateDeploymentRequest.demands:type_name -> waypoint.deployment.Demands
+	21,  // 86: waypoint.deployment.CreateDeploymentRequest.ports:type_name -> waypoint.deployment.PortSpec
+	3,   // 87: waypoint.deployment.CreateDeploymentRequest.lifetime:type_name -> waypoint.deployment.Lifetime
+	18,  // 88: waypoint.deployment.CreateDeploymentRequest.sleep_spec:type_name -> waypoint.deployment.SleepSpec
+	1,   // 89: waypoint.deployment.CreateDeploymentRequest.file_format:type_name -> waypoint.deployment.FileFormat
+	17,  // 90: waypoint.deployment.CreateDeploymentResponse.deployment:type_name -> waypoint.deployment.Deployment
+	9,   // 91: waypoint.deployment.FinishDeploymentRequest.fence:type_name -> waypoint.deployment.Fence
+	17,  // 92: waypoint.deployment.FinishDeploymentResponse.deployment:type_name -> waypoint.deployment.Deployment
+	9,   // 93: waypoint.deployment.DestroyDeploymentRequest.fence:type_name -> waypoint.deployment.Fence
+	17,  // 94: waypoint.deployment.DestroyDeploymentResponse.deployment:type_name -> waypoint.deployment.Deployment
+	17,  // 95: waypoint.deployment.GetDeploymentResponse.deployment:type_name -> waypoint.deployment.Deployment
+	12,  // 96: waypoint.deployment.GetDeploymentResponse.artifact:type_name -> waypoint.deployment.Artifact
+	10,  // 97: waypoint.deployment.GetDeploymentResponse.build:type_name -> waypoint.deployment.Build
+	72,  // 98: waypoint.deployment.ListDeploymentsRequest.app:type_name -> waypoint.app.Ref
+	17,  // 99: waypoint.deployment.ListDeploymentsResponse.deployments:type_name -> waypoint.deployment.Deployment
+	72,  // 100: waypoint.deployment.CreateReleaseRequest.app:type_name -> waypoint.app.Ref
+	9,   // 101: waypoint.deployment.CreateReleaseRequest.fence:type_name -> waypoint.deployment.Fence
+	26,  // 102: waypoint.deployment.CreateReleaseResponse.release:type_name -> waypoint.deployment.Release
+	9,   // 103: waypoint.deployment.FinishReleaseRequest.fence:type_name -> waypoint.deployment.Fence
+	26,  // 104: waypoint.deployment.FinishReleaseResponse.release:type_name -> waypoint.deployment.Release
+	72,  // 105: waypoint.deployment.ListReleasesRequest.app:type_name -> waypoint.app.Ref
+	26,  // 106: waypoint.deployment.ListReleasesResponse.releases:type_name -> waypoint.deployment.Release
+	72,  // 107: waypoint.deployment.ListInstancesRequest.app:type_name -> waypoint.app.Ref
+	27,  // 108: waypoint.deployment.ListInstancesResponse.instances:type_name -> waypoint.deployment.Instance
+	72,  // 109: waypoint.deployment.StatusRequest.app:type_name -> waypoint.app.Ref
+	72,  // 110: waypoint.deployment.AppStatus.app:type_name -> waypoint.app.Ref
+	10,  // 111: waypoint.deployment.AppStatus.build:type_name -> waypoint.deployment.Build
+	17,  // 112: waypoint.deployment.AppStatus.deployment:type_name -> waypoint.deployment.Deployment
+	26,  // 113: waypoint.deployment.AppStatus.release:type_name -> waypoint.deployment.Release
+	17,  // 114: waypoint.deployment.AppStatus.released:type_name -> waypoint.deployment.Deployment
+	59,  // 115: waypoint.deployment.AppStatus.site:type_name -> waypoint.deployment.SiteStatus
+	25,  // 116: waypoint.deployment.AppStatus.volumes:type_name -> waypoint.deployment.Volume
+	22,  // 117: waypoint.deployment.AppStatus.ports:type_name -> waypoint.deployment.PortStatus
+	73,  // 118: waypoint.deployment.SiteStatus.maintenance_since:type_name -> google.protobuf.Timestamp
+	58,  // 119: waypoint.deployment.StatusResponse.apps:type_name -> waypoint.deployment.AppStatus
+	65,  // 120: waypoint.deployment.StatusResponse.machine_check:type_name -> waypoint.deployment.MachineCheck
+	63,  // 121: waypoint.deployment.StatusResponse.causes:type_name -> waypoint.deployment.Cause
+	61,  // 122: waypoint.deployment.StatusResponse.problems:type_name -> waypoint.deployment.Problem
+	62,  // 123: waypoint.deployment.Problem.subject:type_name -> waypoint.deployment.Subject
+	8,   // 124: waypoint.deployment.Problem.severity:type_name -> waypoint.deployment.Problem.Severity
+	73,  // 125: waypoint.deployment.Problem.since:type_name -> google.protobuf.Timestamp
+	72,  // 126: waypoint.deployment.Subject.app:type_name -> waypoint.app.Ref
+	73,  // 127: waypoint.deployment.Cause.since:type_name -> google.protobuf.Timestamp
+	64,  // 128: waypoint.deployment.Cause.moved:type_name -> waypoint.deployment.Consequence
+	64,  // 129: waypoint.deployment.Cause.waiting:type_name -> waypoint.deployment.Consequence
+	72,  // 130: waypoint.deployment.Consequence.app:type_name -> waypoint.app.Ref
+	72,  // 131: waypoint.deployment.WatchRequest.app:type_name -> waypoint.app.Ref
+	17,  // 132: waypoint.deployment.RestartResponse.deployment:type_name -> waypoint.deployment.Deployment
+	9,   // 133: waypoint.deployment.ScaleRequest.fence:type_name -> waypoint.deployment.Fence
+	17,  // 134: waypoint.deployment.ScaleResponse.deployment:type_name -> waypoint.deployment.Deployment
+	30,  // 135: waypoint.deployment.DeploymentService.CreateBuild:input_type -> waypoint.deployment.CreateBuildRequest
+	32,  // 136: waypoint.deployment.DeploymentService.FinishBuild:input_type -> waypoint.deployment.FinishBuildRequest
+	34,  // 137: waypoint.deployment.DeploymentService.ListBuilds:input_type -> waypoint.deployment.ListBuildsRequest
+	36,  // 138: waypoint.deployment.DeploymentService.GetArtifact:input_type -> waypoint.deployment.GetArtifactRequest
+	39,  // 139: waypoint.deployment.DeploymentService.CreateDeployment:input_type -> waypoint.deployment.CreateDeploymentRequest
+	41,  // 140: waypoint.deployment.DeploymentService.FinishDeployment:input_type -> waypoint.deployment.FinishDeploymentRequest
+	43,  // 141: waypoint.deployment.DeploymentService.DestroyDeployment:input_type -> waypoint.deployment.DestroyDeploymentRequest
+	45,  // 142: waypoint.deployment.DeploymentService.GetDeployment:input_type -> waypoint.deployment.GetDeploymentRequest
+	47,  // 143: waypoint.deployment.DeploymentService.ListDeployments:input_type -> waypoint.deployment.ListDeploymentsRequest
+	49,  // 144: waypoint.deployment.DeploymentService.CreateRelease:input_type -> waypoint.deployment.CreateReleaseRequest
+	51,  // 145: waypoint.deployment.DeploymentService.FinishRelease:input_type -> waypoint.deployment.FinishReleaseRequest
+	53,  // 146: waypoint.deployment.DeploymentService.ListReleases:input_type -> waypoint.deployment.ListReleasesRequest
+	55,  // 147: waypoint.deployment.DeploymentService.ListInstances:input_type -> waypoint.deployment.ListInstancesRequest
+	57,  // 148: waypoint.deployment.DeploymentService.Status:input_type -> waypoint.deployment.StatusRequest
+	70,  // 149: waypoint.deployment.InstanceService.Scale:input_type -> waypoint.deployment.ScaleRequest
+	68,  // 150: waypoint.deployment.InstanceService.Restart:input_type -> waypoint.deployment.RestartRequest
+	66,  // 151: waypoint.deployment.WatchService.Watch:input_type -> waypoint.deployment.WatchRequest
+	31,  // 152: waypoint.deployment.DeploymentService.CreateBuild:output_type -> waypoint.deployment.CreateBuildResponse
+	33,  // 153: waypoint.deployment.DeploymentService.FinishBuild:output_type -> waypoint.deployment.FinishBuildResponse
+	35,  // 154: waypoint.deployment.DeploymentService.ListBuilds:output_type -> waypoint.deployment.ListBuildsResponse
+	37,  // 155: waypoint.deployment.DeploymentService.GetArtifact:output_type -> waypoint.deployment.GetArtifactResponse
+	40,  // 156: waypoint.deployment.DeploymentService.CreateDeployment:output_type -> waypoint.deployment.CreateDeploymentResponse
+	42,  // 157: waypoint.deployment.DeploymentService.FinishDeployment:output_type -> waypoint.deployment.FinishDeploymentResponse
+	44,  // 158: waypoint.deployment.DeploymentService.DestroyDeployment:output_type -> waypoint.deployment.DestroyDeploymentResponse
+	46,  // 159: waypoint.deployment.DeploymentService.GetDeployment:output_type -> waypoint.deployment.GetDeploymentResponse
+	48,  // 160: waypoint.deployment.DeploymentService.ListDeployments:output_type -> waypoint.deployment.ListDeploymentsResponse
+	50,  // 161: waypoint.deployment.DeploymentService.CreateRelease:output_type -> waypoint.deployment.CreateReleaseResponse
+	52,  // 162: waypoint.deployment.DeploymentService.FinishRelease:output_type -> waypoint.deployment.FinishReleaseResponse
+	54,  // 163: waypoint.deployment.DeploymentService.ListReleases:output_type -> waypoint.deployment.ListReleasesResponse
+	56,  // 164: waypoint.deployment.DeploymentService.ListInstances:output_type -> waypoint.deployment.ListInstancesResponse
+	60,  // 165: waypoint.deployment.DeploymentService.Status:output_type -> waypoint.deployment.StatusResponse
+	71,  // 166: waypoint.deployment.InstanceService.Scale:output_type -> waypoint.deployment.ScaleResponse
+	69,  // 167: waypoint.deployment.InstanceService.Restart:output_type -> waypoint.deployment.RestartResponse
+	67,  // 168: waypoint.deployment.WatchService.Watch:output_type -> waypoint.deployment.WatchResponse
+	152, // [152:169] is the sub-list for method output_type
+	135, // [135:152] is the sub-list for method input_type
+	135, // [135:135] is the sub-list for extension type_name
+	135, // [135:135] is the sub-list for extension extendee
+	0,   // [0:135] is the sub-list for field type_name
 }
 
 func init() { file_api_deploymentpb_deployment_proto_init() }
@@ -6484,7 +6616,7 @@ func file_api_deploymentpb_deployment_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_deploymentpb_deployment_proto_rawDesc), len(file_api_deploymentpb_deployment_proto_rawDesc)),
 			NumEnums:      9,
-			NumMessages:   62,
+			NumMessages:   63,
 			NumExtensions: 0,
 			NumServices:   3,
 		},

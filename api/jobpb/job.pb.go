@@ -466,7 +466,10 @@ type Spec struct {
 	PartOf          *deploymentpb.Fence    `protobuf:"bytes,430,opt,name=part_of,json=partOf,proto3" json:"part_of,omitempty"`                          // for a part: the attempt that waits for it, and with which it ends
 	SkipBuild       bool                   `protobuf:"varint,420,opt,name=skip_build,json=skipBuild,proto3" json:"skip_build,omitempty"`                // for "up": an app that has an artifact in the workspace deploys its newest one
 	Machine         *MachineWork           `protobuf:"bytes,260,opt,name=machine,proto3" json:"machine,omitempty"`
-	FilesVersion    uint64                 `protobuf:"varint,290,opt,name=files_version,json=filesVersion,proto3" json:"files_version,omitempty"` // use the project's stored files instead of folder; the job fails unless they have this version
+	FilesVersion    uint64                 `protobuf:"varint,290,opt,name=files_version,json=filesVersion,proto3" json:"files_version,omitempty"`      // use the project's stored files instead of folder; the job fails unless they have this version
+	AllowMajor      []string               `protobuf:"bytes,740,rep,name=allow_major,json=allowMajor,proto3" json:"allow_major,omitempty"`             // apps that may start another major version of their database on its files
+	AskImages       bool                   `protobuf:"varint,741,opt,name=ask_images,json=askImages,proto3" json:"ask_images,omitempty"`               // end as canceled before any change if a tag has moved, unless the next field accepts that
+	AcceptedImages  []string               `protobuf:"bytes,742,rep,name=accepted_images,json=acceptedImages,proto3" json:"accepted_images,omitempty"` // messages of an earlier job's stages "image"
 	Fork            *ForkWork              `protobuf:"bytes,300,opt,name=fork,proto3" json:"fork,omitempty"`
 	Checkpoint      *CheckpointWork        `protobuf:"bytes,600,opt,name=checkpoint,proto3" json:"checkpoint,omitempty"`
 	unknownFields   protoimpl.UnknownFields
@@ -732,6 +735,27 @@ func (x *Spec) GetFilesVersion() uint64 {
 		return x.FilesVersion
 	}
 	return 0
+}
+
+func (x *Spec) GetAllowMajor() []string {
+	if x != nil {
+		return x.AllowMajor
+	}
+	return nil
+}
+
+func (x *Spec) GetAskImages() bool {
+	if x != nil {
+		return x.AskImages
+	}
+	return false
+}
+
+func (x *Spec) GetAcceptedImages() []string {
+	if x != nil {
+		return x.AcceptedImages
+	}
+	return nil
 }
 
 func (x *Spec) GetFork() *ForkWork {
@@ -2330,7 +2354,7 @@ const file_api_jobpb_job_proto_rawDesc = "" +
 	"\x06labels\x18\x03 \x03(\v2 .waypoint.job.Target.LabelsEntryB\x04\x80\xe1\x18@R\x06labels\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xb0\f\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xaf\r\n" +
 	"\x04Spec\x125\n" +
 	"\toperation\x18\x01 \x01(\x0e2\x17.waypoint.job.OperationR\toperation\x12\x18\n" +
 	"\aproject\x18\x02 \x01(\tR\aproject\x12\x10\n" +
@@ -2369,7 +2393,13 @@ const file_api_jobpb_job_proto_rawDesc = "" +
 	"\n" +
 	"skip_build\x18\xa4\x03 \x01(\bR\tskipBuild\x124\n" +
 	"\amachine\x18\x84\x02 \x01(\v2\x19.waypoint.job.MachineWorkR\amachine\x12$\n" +
-	"\rfiles_version\x18\xa2\x02 \x01(\x04R\ffilesVersion\x12+\n" +
+	"\rfiles_version\x18\xa2\x02 \x01(\x04R\ffilesVersion\x12'\n" +
+	"\vallow_major\x18\xe4\x05 \x03(\tB\x05\x80\xe1\x18\x80\x02R\n" +
+	"allowMajor\x12\x1e\n" +
+	"\n" +
+	"ask_images\x18\xe5\x05 \x01(\bR\taskImages\x124\n" +
+	"\x0faccepted_images\x18\xe6\x05 \x03(\tB\n" +
+	"\xf8\xe0\x18\x80\x10\x80\xe1\x18\x80\x02R\x0eacceptedImages\x12+\n" +
 	"\x04fork\x18\xac\x02 \x01(\v2\x16.waypoint.job.ForkWorkR\x04fork\x12=\n" +
 	"\n" +
 	"checkpoint\x18\xd8\x04 \x01(\v2\x1c.waypoint.job.CheckpointWorkR\n" +

@@ -50,7 +50,8 @@ type Recipe struct {
 	Confined bool `protobuf:"varint,11,opt,name=confined,proto3" json:"confined,omitempty"`
 	Limited  bool `protobuf:"varint,12,opt,name=limited,proto3" json:"limited,omitempty"`
 	// sealed is the encoded Content, which only runners decode. It is neither in requests nor in answers.
-	Sealed        []byte `protobuf:"bytes,13,opt,name=sealed,proto3" json:"sealed,omitempty"`
+	Sealed        []byte               `protobuf:"bytes,13,opt,name=sealed,proto3" json:"sealed,omitempty"`
+	Origin        *deploymentpb.Origin `protobuf:"bytes,740,opt,name=origin,proto3" json:"origin,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -176,11 +177,18 @@ func (x *Recipe) GetSealed() []byte {
 	return nil
 }
 
+func (x *Recipe) GetOrigin() *deploymentpb.Origin {
+	if x != nil {
+		return x.Origin
+	}
+	return nil
+}
+
 // PutRequest stores the recipe of a deployment, or updates it. The image of a recipe never changes.
 type PutRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Fence *deploymentpb.Fence    `protobuf:"bytes,1,opt,name=fence,proto3" json:"fence,omitempty"`
-	// Of the recipe, only id, image, source_image and left_out are read.
+	// Of the recipe, only id, image, source_image, origin and left_out are read.
 	Recipe        *Recipe `protobuf:"bytes,2,opt,name=recipe,proto3" json:"recipe,omitempty"`
 	Content       []byte  `protobuf:"bytes,3,opt,name=content,proto3" json:"content,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -275,8 +283,9 @@ func (*PutResponse) Descriptor() ([]byte, []int) {
 }
 
 type ListRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	CheckpointId  string                 `protobuf:"bytes,1,opt,name=checkpoint_id,json=checkpointId,proto3" json:"checkpoint_id,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Without a checkpoint_id, the answer has the recipes that serve in the job's workspace.
+	CheckpointId  string `protobuf:"bytes,1,opt,name=checkpoint_id,json=checkpointId,proto3" json:"checkpoint_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -454,7 +463,7 @@ var File_api_recipepb_recipe_proto protoreflect.FileDescriptor
 
 const file_api_recipepb_recipe_proto_rawDesc = "" +
 	"\n" +
-	"\x19api/recipepb/recipe.proto\x12\x0fwaypoint.recipe\x1a\x13api/apppb/app.proto\x1a!api/deploymentpb/deployment.proto\x1a\x19api/policypb/policy.proto\"\xfe\x02\n" +
+	"\x19api/recipepb/recipe.proto\x12\x0fwaypoint.recipe\x1a\x13api/apppb/app.proto\x1a!api/deploymentpb/deployment.proto\x1a\x19api/policypb/policy.proto\"\xb4\x03\n" +
 	"\x06Recipe\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12#\n" +
 	"\x03app\x18\x02 \x01(\v2\x11.waypoint.app.RefR\x03app\x12\x12\n" +
@@ -470,7 +479,8 @@ const file_api_recipepb_recipe_proto_rawDesc = "" +
 	" \x01(\rR\tinstances\x12\x1a\n" +
 	"\bconfined\x18\v \x01(\bR\bconfined\x12\x18\n" +
 	"\alimited\x18\f \x01(\bR\alimited\x12\x1c\n" +
-	"\x06sealed\x18\r \x01(\fB\x04\xf8\xe0\x18\x01R\x06sealed\"\x91\x01\n" +
+	"\x06sealed\x18\r \x01(\fB\x04\xf8\xe0\x18\x01R\x06sealed\x124\n" +
+	"\x06origin\x18\xe4\x05 \x01(\v2\x1b.waypoint.deployment.OriginR\x06origin\"\x91\x01\n" +
 	"\n" +
 	"PutRequest\x120\n" +
 	"\x05fence\x18\x01 \x01(\v2\x1a.waypoint.deployment.FenceR\x05fence\x12/\n" +
@@ -507,32 +517,34 @@ func file_api_recipepb_recipe_proto_rawDescGZIP() []byte {
 
 var file_api_recipepb_recipe_proto_msgTypes = make([]protoimpl.MessageInfo, 7)
 var file_api_recipepb_recipe_proto_goTypes = []any{
-	(*Recipe)(nil),             // 0: waypoint.recipe.Recipe
-	(*PutRequest)(nil),         // 1: waypoint.recipe.PutRequest
-	(*PutResponse)(nil),        // 2: waypoint.recipe.PutResponse
-	(*ListRequest)(nil),        // 3: waypoint.recipe.ListRequest
-	(*ListResponse)(nil),       // 4: waypoint.recipe.ListResponse
-	(*OpenRequest)(nil),        // 5: waypoint.recipe.OpenRequest
-	(*OpenResponse)(nil),       // 6: waypoint.recipe.OpenResponse
-	(*apppb.Ref)(nil),          // 7: waypoint.app.Ref
-	(*deploymentpb.Fence)(nil), // 8: waypoint.deployment.Fence
+	(*Recipe)(nil),              // 0: waypoint.recipe.Recipe
+	(*PutRequest)(nil),          // 1: waypoint.recipe.PutRequest
+	(*PutResponse)(nil),         // 2: waypoint.recipe.PutResponse
+	(*ListRequest)(nil),         // 3: waypoint.recipe.ListRequest
+	(*ListResponse)(nil),        // 4: waypoint.recipe.ListResponse
+	(*OpenRequest)(nil),         // 5: waypoint.recipe.OpenRequest
+	(*OpenResponse)(nil),        // 6: waypoint.recipe.OpenResponse
+	(*apppb.Ref)(nil),           // 7: waypoint.app.Ref
+	(*deploymentpb.Origin)(nil), // 8: waypoint.deployment.Origin
+	(*deploymentpb.Fence)(nil),  // 9: waypoint.deployment.Fence
 }
 var file_api_recipepb_recipe_proto_depIdxs = []int32{
 	7, // 0: waypoint.recipe.Recipe.app:type_name -> waypoint.app.Ref
-	8, // 1: waypoint.recipe.PutRequest.fence:type_name -> waypoint.deployment.Fence
-	0, // 2: waypoint.recipe.PutRequest.recipe:type_name -> waypoint.recipe.Recipe
-	0, // 3: waypoint.recipe.ListResponse.recipes:type_name -> waypoint.recipe.Recipe
-	1, // 4: waypoint.recipe.RecipeService.Put:input_type -> waypoint.recipe.PutRequest
-	3, // 5: waypoint.recipe.RecipeService.List:input_type -> waypoint.recipe.ListRequest
-	5, // 6: waypoint.recipe.RecipeService.Open:input_type -> waypoint.recipe.OpenRequest
-	2, // 7: waypoint.recipe.RecipeService.Put:output_type -> waypoint.recipe.PutResponse
-	4, // 8: waypoint.recipe.RecipeService.List:output_type -> waypoint.recipe.ListResponse
-	6, // 9: waypoint.recipe.RecipeService.Open:output_type -> waypoint.recipe.OpenResponse
-	7, // [7:10] is the sub-list for method output_type
-	4, // [4:7] is the sub-list for method input_type
-	4, // [4:4] is the sub-list for extension type_name
-	4, // [4:4] is the sub-list for extension extendee
-	0, // [0:4] is the sub-list for field type_name
+	8, // 1: waypoint.recipe.Recipe.origin:type_name -> waypoint.deployment.Origin
+	9, // 2: waypoint.recipe.PutRequest.fence:type_name -> waypoint.deployment.Fence
+	0, // 3: waypoint.recipe.PutRequest.recipe:type_name -> waypoint.recipe.Recipe
+	0, // 4: waypoint.recipe.ListResponse.recipes:type_name -> waypoint.recipe.Recipe
+	1, // 5: waypoint.recipe.RecipeService.Put:input_type -> waypoint.recipe.PutRequest
+	3, // 6: waypoint.recipe.RecipeService.List:input_type -> waypoint.recipe.ListRequest
+	5, // 7: waypoint.recipe.RecipeService.Open:input_type -> waypoint.recipe.OpenRequest
+	2, // 8: waypoint.recipe.RecipeService.Put:output_type -> waypoint.recipe.PutResponse
+	4, // 9: waypoint.recipe.RecipeService.List:output_type -> waypoint.recipe.ListResponse
+	6, // 10: waypoint.recipe.RecipeService.Open:output_type -> waypoint.recipe.OpenResponse
+	8, // [8:11] is the sub-list for method output_type
+	5, // [5:8] is the sub-list for method input_type
+	5, // [5:5] is the sub-list for extension type_name
+	5, // [5:5] is the sub-list for extension extendee
+	0, // [0:5] is the sub-list for field type_name
 }
 
 func init() { file_api_recipepb_recipe_proto_init() }
