@@ -470,10 +470,13 @@ type Spec struct {
 	AllowMajor      []string               `protobuf:"bytes,740,rep,name=allow_major,json=allowMajor,proto3" json:"allow_major,omitempty"`             // apps that may start another major version of their database on its files
 	AskImages       bool                   `protobuf:"varint,741,opt,name=ask_images,json=askImages,proto3" json:"ask_images,omitempty"`               // end as canceled before any change if a tag has moved, unless the next field accepts that
 	AcceptedImages  []string               `protobuf:"bytes,742,rep,name=accepted_images,json=acceptedImages,proto3" json:"accepted_images,omitempty"` // messages of an earlier job's stages "image"
-	Fork            *ForkWork              `protobuf:"bytes,300,opt,name=fork,proto3" json:"fork,omitempty"`
-	Checkpoint      *CheckpointWork        `protobuf:"bytes,600,opt,name=checkpoint,proto3" json:"checkpoint,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// rehearsal marks the two jobs of a rehearsal: the fork, which also starts the apps of its source offline, and the job
+	// that then deploys there. Since node version 6.
+	Rehearsal     bool            `protobuf:"varint,760,opt,name=rehearsal,proto3" json:"rehearsal,omitempty"`
+	Fork          *ForkWork       `protobuf:"bytes,300,opt,name=fork,proto3" json:"fork,omitempty"`
+	Checkpoint    *CheckpointWork `protobuf:"bytes,600,opt,name=checkpoint,proto3" json:"checkpoint,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Spec) Reset() {
@@ -756,6 +759,13 @@ func (x *Spec) GetAcceptedImages() []string {
 		return x.AcceptedImages
 	}
 	return nil
+}
+
+func (x *Spec) GetRehearsal() bool {
+	if x != nil {
+		return x.Rehearsal
+	}
+	return false
 }
 
 func (x *Spec) GetFork() *ForkWork {
@@ -2354,7 +2364,7 @@ const file_api_jobpb_job_proto_rawDesc = "" +
 	"\x06labels\x18\x03 \x03(\v2 .waypoint.job.Target.LabelsEntryB\x04\x80\xe1\x18@R\x06labels\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xaf\r\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xce\r\n" +
 	"\x04Spec\x125\n" +
 	"\toperation\x18\x01 \x01(\x0e2\x17.waypoint.job.OperationR\toperation\x12\x18\n" +
 	"\aproject\x18\x02 \x01(\tR\aproject\x12\x10\n" +
@@ -2399,7 +2409,8 @@ const file_api_jobpb_job_proto_rawDesc = "" +
 	"\n" +
 	"ask_images\x18\xe5\x05 \x01(\bR\taskImages\x124\n" +
 	"\x0faccepted_images\x18\xe6\x05 \x03(\tB\n" +
-	"\xf8\xe0\x18\x80\x10\x80\xe1\x18\x80\x02R\x0eacceptedImages\x12+\n" +
+	"\xf8\xe0\x18\x80\x10\x80\xe1\x18\x80\x02R\x0eacceptedImages\x12\x1d\n" +
+	"\trehearsal\x18\xf8\x05 \x01(\bR\trehearsal\x12+\n" +
 	"\x04fork\x18\xac\x02 \x01(\v2\x16.waypoint.job.ForkWorkR\x04fork\x12=\n" +
 	"\n" +
 	"checkpoint\x18\xd8\x04 \x01(\v2\x1c.waypoint.job.CheckpointWorkR\n" +

@@ -1397,19 +1397,21 @@ func (x *Workspace) GetForks() []*Fork {
 
 // Fork says that a workspace began as a copy of another one. Since node version 5.
 type Fork struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Project       string                 `protobuf:"bytes,1,opt,name=project,proto3" json:"project,omitempty"`
-	Workspace     string                 `protobuf:"bytes,2,opt,name=workspace,proto3" json:"workspace,omitempty"`
-	From          string                 `protobuf:"bytes,3,opt,name=from,proto3" json:"from,omitempty"`
-	At            *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=at,proto3" json:"at,omitempty"`              // the time that the user has asked for; unset: when it was made
-	Complete      bool                   `protobuf:"varint,5,opt,name=complete,proto3" json:"complete,omitempty"` // all data is copied; until then, nothing is deployed
-	CreatedAt     *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=created_at,json=createdAt,proto3" json:"created_at,omitempty"`
-	JobId         string                 `protobuf:"bytes,7,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`       // of the newest job that has copied into it
-	Isolated      bool                   `protobuf:"varint,620,opt,name=isolated,proto3" json:"isolated,omitempty"`           // made since node version 6: see waypoint.runner.Isolation
-	Withheld      []string               `protobuf:"bytes,621,rep,name=withheld,proto3" json:"withheld,omitempty"`            // sorted names of the source's configuration variables that lead to outside databases
-	IsTest        bool                   `protobuf:"varint,650,opt,name=is_test,json=isTest,proto3" json:"is_test,omitempty"` // it tests a backup: its apps are offline, and the leader removes it; since node version 6
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state            protoimpl.MessageState `protogen:"open.v1"`
+	Project          string                 `protobuf:"bytes,1,opt,name=project,proto3" json:"project,omitempty"`
+	Workspace        string                 `protobuf:"bytes,2,opt,name=workspace,proto3" json:"workspace,omitempty"`
+	From             string                 `protobuf:"bytes,3,opt,name=from,proto3" json:"from,omitempty"`
+	At               *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=at,proto3" json:"at,omitempty"`              // the time that the user has asked for; unset: when it was made
+	Complete         bool                   `protobuf:"varint,5,opt,name=complete,proto3" json:"complete,omitempty"` // all data is copied; until then, nothing is deployed
+	CreatedAt        *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=created_at,json=createdAt,proto3" json:"created_at,omitempty"`
+	JobId            string                 `protobuf:"bytes,7,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`                                     // of the newest job that has copied into it
+	Isolated         bool                   `protobuf:"varint,620,opt,name=isolated,proto3" json:"isolated,omitempty"`                                         // made since node version 6: see waypoint.runner.Isolation
+	Withheld         []string               `protobuf:"bytes,621,rep,name=withheld,proto3" json:"withheld,omitempty"`                                          // sorted names of the source's configuration variables that lead to outside databases
+	IsTest           bool                   `protobuf:"varint,650,opt,name=is_test,json=isTest,proto3" json:"is_test,omitempty"`                               // it tests a backup or an update: its apps are offline, and the leader removes it; since node version 6
+	IsRehearsal      bool                   `protobuf:"varint,760,opt,name=is_rehearsal,json=isRehearsal,proto3" json:"is_rehearsal,omitempty"`                // with is_test: it tests an update
+	InternalNetworks bool                   `protobuf:"varint,761,opt,name=internal_networks,json=internalNetworks,proto3" json:"internal_networks,omitempty"` // with is_rehearsal: Docker's internal networks keep it offline, so it needs no firewall
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *Fork) Reset() {
@@ -1508,6 +1510,20 @@ func (x *Fork) GetWithheld() []string {
 func (x *Fork) GetIsTest() bool {
 	if x != nil {
 		return x.IsTest
+	}
+	return false
+}
+
+func (x *Fork) GetIsRehearsal() bool {
+	if x != nil {
+		return x.IsRehearsal
+	}
+	return false
+}
+
+func (x *Fork) GetInternalNetworks() bool {
+	if x != nil {
+		return x.InternalNetworks
 	}
 	return false
 }
@@ -2857,7 +2873,7 @@ const file_api_projectpb_project_proto_rawDesc = "" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1a\n" +
 	"\bprojects\x18\x02 \x03(\tR\bprojects\x127\n" +
 	"\tactive_at\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\bactiveAt\x12-\n" +
-	"\x05forks\x18\xa4\x03 \x03(\v2\x16.waypoint.project.ForkR\x05forks\"\xc0\x02\n" +
+	"\x05forks\x18\xa4\x03 \x03(\v2\x16.waypoint.project.ForkR\x05forks\"\x92\x03\n" +
 	"\x04Fork\x12\x18\n" +
 	"\aproject\x18\x01 \x01(\tR\aproject\x12\x1c\n" +
 	"\tworkspace\x18\x02 \x01(\tR\tworkspace\x12\x12\n" +
@@ -2869,7 +2885,9 @@ const file_api_projectpb_project_proto_rawDesc = "" +
 	"\x06job_id\x18\a \x01(\tR\x05jobId\x12\x1b\n" +
 	"\bisolated\x18\xec\x04 \x01(\bR\bisolated\x12\x1b\n" +
 	"\bwithheld\x18\xed\x04 \x03(\tR\bwithheld\x12\x18\n" +
-	"\ais_test\x18\x8a\x05 \x01(\bR\x06isTest\"\xe9\x06\n" +
+	"\ais_test\x18\x8a\x05 \x01(\bR\x06isTest\x12\"\n" +
+	"\fis_rehearsal\x18\xf8\x05 \x01(\bR\visRehearsal\x12,\n" +
+	"\x11internal_networks\x18\xf9\x05 \x01(\bR\x10internalNetworks\"\xe9\x06\n" +
 	"\x13ApplyProjectRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x19\n" +
 	"\x04apps\x18\x02 \x03(\tB\x05\x80\xe1\x18\x80\x02R\x04apps\x12_\n" +
