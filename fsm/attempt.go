@@ -61,10 +61,11 @@ func jobExpire(o *op, c *commandpb.JobExpire) (*commandpb.Result, error) {
 	}
 	row := proto.CloneOf(job)
 	unstarted := c.GetUnstarted() && o.MayReassign(job)
+	mayRepeat := unstarted || startedAttempts(job) < maxAttempts(job.GetSpec())
 	switch {
 	case job.GetCancelRequested():
 		endJob(o, row, jobpb.State_STATE_CANCELED, c.GetReason())
-	case unstarted || startedAttempts(job) < maxAttempts(job.GetSpec()):
+	case mayRepeat && o.UpdateOf(job) == nil:
 		if unstarted {
 			row.UnstartedAttempts++
 		}
@@ -120,6 +121,7 @@ func endJob(o *op, row *jobpb.Job, to jobpb.State, failure string) {
 	row.Credential = nil
 	state.Put(o.WriteTx, row)
 	announceJob(o, row)
+	revertAfter(o, row)
 	dropSnapshotsOf(o, row)
 	dropEarlierBackups(o, row)
 	recordRestoreTest(o, row)

@@ -89,6 +89,7 @@ func addAppKinds(k kinds) {
 	add(k, nodeVersion6, recipePut, aboutDeployment)
 	add(k, nodeVersion5, deploymentsSleep, aboutCluster)
 	add(k, nodeVersion5, deploymentsWake, aboutCluster)
+	add(k, nodeVersion6, updateAdvance, aboutCallingJob)
 	add(k, 1, releaseCreate, aboutNewRelease)
 	add(k, 1, releaseFinish, aboutRelease)
 	add(k, 1, instanceAttach, aboutNewInstance)

@@ -127,6 +127,7 @@ func cancelQueued(o *op, job *jobpb.Job, reason string) {
 	row.CancelRequested = true
 	state.Put(o.WriteTx, row)
 	announceJob(o, row)
+	revertAfter(o, row)
 	recordRestoreTest(o, row)
 	releaseCheckpointOf(o, row) // An earlier attempt may have taken one.
 }

@@ -17,6 +17,9 @@ func restoreAfter(o *op, lost *jobpb.Job, id string) {
 	if id == "" || o.Job(id) != nil || !o.active(nodeVersion3) {
 		return
 	}
+	if o.Update(lost.GetSpec().GetProject(), lost.GetSpec().GetWorkspace()) != nil {
+		return // The serving deployments must not start before their data has returned.
+	}
 	spec := &jobpb.Spec{
 		Operation:   jobpb.Operation_OPERATION_RESTORE,
 		Project:     lost.GetSpec().GetProject(),

@@ -41,6 +41,7 @@ import (
 	recipepb "waypoint/api/recipepb"
 	runnerpb "waypoint/api/runnerpb"
 	schedulepb "waypoint/api/schedulepb"
+	updatepb "waypoint/api/updatepb"
 	volumepb "waypoint/api/volumepb"
 	workspacepb "waypoint/api/workspacepb"
 )
@@ -293,6 +294,7 @@ type Command struct {
 	//	*Command_CopiesAdvance
 	//	*Command_CopiesDeleteSnapshots
 	//	*Command_CheckpointRecord
+	//	*Command_UpdateAdvance
 	//	*Command_BucketSet
 	//	*Command_ProjectAllow
 	//	*Command_CheckpointSaveVolume
@@ -1509,6 +1511,15 @@ func (x *Command) GetCheckpointRecord() *CheckpointRecord {
 	return nil
 }
 
+func (x *Command) GetUpdateAdvance() *UpdateAdvance {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_UpdateAdvance); ok {
+			return x.UpdateAdvance
+		}
+	}
+	return nil
+}
+
 func (x *Command) GetBucketSet() *BucketSet {
 	if x != nil {
 		if x, ok := x.Kind.(*Command_BucketSet); ok {
@@ -2111,6 +2122,10 @@ type Command_CheckpointRecord struct {
 	CheckpointRecord *CheckpointRecord `protobuf:"bytes,600,opt,name=checkpoint_record,json=checkpointRecord,proto3,oneof"` // 6
 }
 
+type Command_UpdateAdvance struct {
+	UpdateAdvance *UpdateAdvance `protobuf:"bytes,700,opt,name=update_advance,json=updateAdvance,proto3,oneof"` // 6
+}
+
 type Command_BucketSet struct {
 	BucketSet *BucketSet `protobuf:"bytes,590,opt,name=bucket_set,json=bucketSet,proto3,oneof"` // 6
 }
@@ -2404,6 +2419,8 @@ func (*Command_CopiesAdvance) isCommand_Kind() {}
 func (*Command_CopiesDeleteSnapshots) isCommand_Kind() {}
 
 func (*Command_CheckpointRecord) isCommand_Kind() {}
+
+func (*Command_UpdateAdvance) isCommand_Kind() {}
 
 func (*Command_BucketSet) isCommand_Kind() {}
 
@@ -11189,6 +11206,59 @@ func (x *CopiesRestore) GetSnapshotId() string {
 	return ""
 }
 
+// UpdateAdvance takes a step in the atomic update of the calling job.
+type UpdateAdvance struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Fence         *deploymentpb.Fence    `protobuf:"bytes,1,opt,name=fence,proto3" json:"fence,omitempty"`
+	Step          updatepb.Step          `protobuf:"varint,2,opt,name=step,proto3,enum=waypoint.update.Step" json:"step,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *UpdateAdvance) Reset() {
+	*x = UpdateAdvance{}
+	mi := &file_api_commandpb_command_proto_msgTypes[150]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *UpdateAdvance) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*UpdateAdvance) ProtoMessage() {}
+
+func (x *UpdateAdvance) ProtoReflect() protoreflect.Message {
+	mi := &file_api_commandpb_command_proto_msgTypes[150]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use UpdateAdvance.ProtoReflect.Descriptor instead.
+func (*UpdateAdvance) Descriptor() ([]byte, []int) {
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{150}
+}
+
+func (x *UpdateAdvance) GetFence() *deploymentpb.Fence {
+	if x != nil {
+		return x.Fence
+	}
+	return nil
+}
+
+func (x *UpdateAdvance) GetStep() updatepb.Step {
+	if x != nil {
+		return x.Step
+	}
+	return updatepb.Step(0)
+}
+
 // CheckpointRecord records a checkpoint that a server has taken for the calling job.
 type CheckpointRecord struct {
 	state      protoimpl.MessageState   `protogen:"open.v1"`
@@ -11203,7 +11273,7 @@ type CheckpointRecord struct {
 
 func (x *CheckpointRecord) Reset() {
 	*x = CheckpointRecord{}
-	mi := &file_api_commandpb_command_proto_msgTypes[150]
+	mi := &file_api_commandpb_command_proto_msgTypes[151]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11215,7 +11285,7 @@ func (x *CheckpointRecord) String() string {
 func (*CheckpointRecord) ProtoMessage() {}
 
 func (x *CheckpointRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[150]
+	mi := &file_api_commandpb_command_proto_msgTypes[151]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11228,7 +11298,7 @@ func (x *CheckpointRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckpointRecord.ProtoReflect.Descriptor instead.
 func (*CheckpointRecord) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{150}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{151}
 }
 
 func (x *CheckpointRecord) GetFence() *deploymentpb.Fence {
@@ -11262,7 +11332,7 @@ type CopiesDeleteSnapshots struct {
 
 func (x *CopiesDeleteSnapshots) Reset() {
 	*x = CopiesDeleteSnapshots{}
-	mi := &file_api_commandpb_command_proto_msgTypes[151]
+	mi := &file_api_commandpb_command_proto_msgTypes[152]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11274,7 +11344,7 @@ func (x *CopiesDeleteSnapshots) String() string {
 func (*CopiesDeleteSnapshots) ProtoMessage() {}
 
 func (x *CopiesDeleteSnapshots) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[151]
+	mi := &file_api_commandpb_command_proto_msgTypes[152]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11287,7 +11357,7 @@ func (x *CopiesDeleteSnapshots) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesDeleteSnapshots.ProtoReflect.Descriptor instead.
 func (*CopiesDeleteSnapshots) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{151}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{152}
 }
 
 func (x *CopiesDeleteSnapshots) GetRequest() *copiespb.DeleteSnapshotsRequest {
@@ -11307,7 +11377,7 @@ type CopiesRemove struct {
 
 func (x *CopiesRemove) Reset() {
 	*x = CopiesRemove{}
-	mi := &file_api_commandpb_command_proto_msgTypes[152]
+	mi := &file_api_commandpb_command_proto_msgTypes[153]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11319,7 +11389,7 @@ func (x *CopiesRemove) String() string {
 func (*CopiesRemove) ProtoMessage() {}
 
 func (x *CopiesRemove) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[152]
+	mi := &file_api_commandpb_command_proto_msgTypes[153]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11332,7 +11402,7 @@ func (x *CopiesRemove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesRemove.ProtoReflect.Descriptor instead.
 func (*CopiesRemove) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{152}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{153}
 }
 
 func (x *CopiesRemove) GetRequest() *copiespb.RemoveRequest {
@@ -11358,7 +11428,7 @@ type CopiesAdvance struct {
 
 func (x *CopiesAdvance) Reset() {
 	*x = CopiesAdvance{}
-	mi := &file_api_commandpb_command_proto_msgTypes[153]
+	mi := &file_api_commandpb_command_proto_msgTypes[154]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11370,7 +11440,7 @@ func (x *CopiesAdvance) String() string {
 func (*CopiesAdvance) ProtoMessage() {}
 
 func (x *CopiesAdvance) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[153]
+	mi := &file_api_commandpb_command_proto_msgTypes[154]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11383,7 +11453,7 @@ func (x *CopiesAdvance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesAdvance.ProtoReflect.Descriptor instead.
 func (*CopiesAdvance) Descriptor() ([]byte, []int) {
-	return file_api_commandpb_command_proto_rawDescGZIP(), []int{153}
+	return file_api_commandpb_command_proto_rawDescGZIP(), []int{154}
 }
 
 func (x *CopiesAdvance) GetProject() string {
@@ -11424,7 +11494,7 @@ type DeploymentsSleep_Deployment struct {
 
 func (x *DeploymentsSleep_Deployment) Reset() {
 	*x = DeploymentsSleep_Deployment{}
-	mi := &file_api_commandpb_command_proto_msgTypes[155]
+	mi := &file_api_commandpb_command_proto_msgTypes[156]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11436,7 +11506,7 @@ func (x *DeploymentsSleep_Deployment) String() string {
 func (*DeploymentsSleep_Deployment) ProtoMessage() {}
 
 func (x *DeploymentsSleep_Deployment) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[155]
+	mi := &file_api_commandpb_command_proto_msgTypes[156]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11477,7 +11547,7 @@ type RestartGrant_Instance struct {
 
 func (x *RestartGrant_Instance) Reset() {
 	*x = RestartGrant_Instance{}
-	mi := &file_api_commandpb_command_proto_msgTypes[156]
+	mi := &file_api_commandpb_command_proto_msgTypes[157]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11489,7 +11559,7 @@ func (x *RestartGrant_Instance) String() string {
 func (*RestartGrant_Instance) ProtoMessage() {}
 
 func (x *RestartGrant_Instance) ProtoReflect() protoreflect.Message {
-	mi := &file_api_commandpb_command_proto_msgTypes[156]
+	mi := &file_api_commandpb_command_proto_msgTypes[157]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11530,10 +11600,10 @@ var File_api_commandpb_command_proto protoreflect.FileDescriptor
 
 const file_api_commandpb_command_proto_rawDesc = "" +
 	"\n" +
-	"\x1bapi/commandpb/command.proto\x12\x10waypoint.command\x1a\x13api/apppb/app.proto\x1a\x15api/authpb/auth.proto\x1a\x19api/bucketpb/bucket.proto\x1a\x1dapi/checkpointpb/backup.proto\x1a!api/checkpointpb/checkpoint.proto\x1a\x1bapi/clusterpb/cluster.proto\x1a\x19api/configpb/config.proto\x1a\x19api/copiespb/copies.proto\x1a\x1dapi/databasepb/database.proto\x1a!api/deploymentpb/deployment.proto\x1a\x13api/errpb/err.proto\x1a\x15api/execpb/exec.proto\x1a\x13api/gitpb/git.proto\x1a\x1dapi/hostnamepb/hostname.proto\x1a\x19api/hostnamepb/site.proto\x1a\x13api/jobpb/job.proto\x1a\x15api/lockpb/lock.proto\x1a\x1bapi/machinepb/machine.proto\x1a\x19api/notifypb/notify.proto\x1a\x15api/portpb/port.proto\x1a\x1bapi/previewpb/preview.proto\x1a\x1bapi/projectpb/project.proto\x1a\x19api/recipepb/recipe.proto\x1a\x19api/runnerpb/runner.proto\x1a\x1dapi/schedulepb/schedule.proto\x1a\x19api/volumepb/volume.proto\x1a\x1capi/volumepb/workspace.proto\x1a\x1dapi/workspacepb/restore.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"R\n" +
+	"\x1bapi/commandpb/command.proto\x12\x10waypoint.command\x1a\x13api/apppb/app.proto\x1a\x15api/authpb/auth.proto\x1a\x19api/bucketpb/bucket.proto\x1a\x1dapi/checkpointpb/backup.proto\x1a!api/checkpointpb/checkpoint.proto\x1a\x1bapi/clusterpb/cluster.proto\x1a\x19api/configpb/config.proto\x1a\x19api/copiespb/copies.proto\x1a\x1dapi/databasepb/database.proto\x1a!api/deploymentpb/deployment.proto\x1a\x13api/errpb/err.proto\x1a\x15api/execpb/exec.proto\x1a\x13api/gitpb/git.proto\x1a\x1dapi/hostnamepb/hostname.proto\x1a\x19api/hostnamepb/site.proto\x1a\x13api/jobpb/job.proto\x1a\x15api/lockpb/lock.proto\x1a\x1bapi/machinepb/machine.proto\x1a\x19api/notifypb/notify.proto\x1a\x15api/portpb/port.proto\x1a\x1bapi/previewpb/preview.proto\x1a\x1bapi/projectpb/project.proto\x1a\x19api/recipepb/recipe.proto\x1a\x19api/runnerpb/runner.proto\x1a\x1dapi/schedulepb/schedule.proto\x1a\x19api/updatepb/update.proto\x1a\x19api/volumepb/volume.proto\x1a\x1capi/volumepb/workspace.proto\x1a\x1dapi/workspacepb/restore.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"R\n" +
 	"\x05Entry\x12\x12\n" +
 	"\x04time\x18\x01 \x01(\x03R\x04time\x125\n" +
-	"\bcommands\x18\x02 \x03(\v2\x19.waypoint.command.CommandR\bcommands\"\xf1M\n" +
+	"\bcommands\x18\x02 \x03(\v2\x19.waypoint.command.CommandR\bcommands\"\xbcN\n" +
 	"\aCommand\x12\x1d\n" +
 	"\n" +
 	"request_id\x18\x01 \x01(\tR\trequestId\x12\x19\n" +
@@ -11691,7 +11761,8 @@ const file_api_commandpb_command_proto_rawDesc = "" +
 	"\rcopies_remove\x18\x95\x02 \x01(\v2\x1e.waypoint.command.CopiesRemoveH\x00R\fcopiesRemove\x12I\n" +
 	"\x0ecopies_advance\x18\x96\x02 \x01(\v2\x1f.waypoint.command.CopiesAdvanceH\x00R\rcopiesAdvance\x12b\n" +
 	"\x17copies_delete_snapshots\x18\x97\x02 \x01(\v2'.waypoint.command.CopiesDeleteSnapshotsH\x00R\x15copiesDeleteSnapshots\x12R\n" +
-	"\x11checkpoint_record\x18\xd8\x04 \x01(\v2\".waypoint.command.CheckpointRecordH\x00R\x10checkpointRecord\x12=\n" +
+	"\x11checkpoint_record\x18\xd8\x04 \x01(\v2\".waypoint.command.CheckpointRecordH\x00R\x10checkpointRecord\x12I\n" +
+	"\x0eupdate_advance\x18\xbc\x05 \x01(\v2\x1f.waypoint.command.UpdateAdvanceH\x00R\rupdateAdvance\x12=\n" +
 	"\n" +
 	"bucket_set\x18\xce\x04 \x01(\v2\x1b.waypoint.command.BucketSetH\x00R\tbucketSet\x12F\n" +
 	"\rproject_allow\x18\xc0\x02 \x01(\v2\x1e.waypoint.command.ProjectAllowH\x00R\fprojectAllow\x12_\n" +
@@ -12331,7 +12402,10 @@ const file_api_commandpb_command_proto_rawDesc = "" +
 	"\rCopiesRestore\x129\n" +
 	"\arequest\x18\x01 \x01(\v2\x1f.waypoint.copies.RestoreRequestR\arequest\x12\x1f\n" +
 	"\vsnapshot_id\x18\x02 \x01(\tR\n" +
-	"snapshotId\"\xa0\x02\n" +
+	"snapshotId\"l\n" +
+	"\rUpdateAdvance\x120\n" +
+	"\x05fence\x18\x01 \x01(\v2\x1a.waypoint.deployment.FenceR\x05fence\x12)\n" +
+	"\x04step\x18\x02 \x01(\x0e2\x15.waypoint.update.StepR\x04step\"\xa0\x02\n" +
 	"\x10CheckpointRecord\x120\n" +
 	"\x05fence\x18\x01 \x01(\v2\x1a.waypoint.deployment.FenceR\x05fence\x12?\n" +
 	"\n" +
@@ -12364,7 +12438,7 @@ func file_api_commandpb_command_proto_rawDescGZIP() []byte {
 }
 
 var file_api_commandpb_command_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_api_commandpb_command_proto_msgTypes = make([]protoimpl.MessageInfo, 159)
+var file_api_commandpb_command_proto_msgTypes = make([]protoimpl.MessageInfo, 160)
 var file_api_commandpb_command_proto_goTypes = []any{
 	(AuthorityStep_Step)(0),                 // 0: waypoint.command.AuthorityStep.Step
 	(*Entry)(nil),                           // 1: waypoint.command.Entry
@@ -12517,102 +12591,104 @@ var file_api_commandpb_command_proto_goTypes = []any{
 	(*CopiesPlaced)(nil),                    // 148: waypoint.command.CopiesPlaced
 	(*CopiesMove)(nil),                      // 149: waypoint.command.CopiesMove
 	(*CopiesRestore)(nil),                   // 150: waypoint.command.CopiesRestore
-	(*CheckpointRecord)(nil),                // 151: waypoint.command.CheckpointRecord
-	(*CopiesDeleteSnapshots)(nil),           // 152: waypoint.command.CopiesDeleteSnapshots
-	(*CopiesRemove)(nil),                    // 153: waypoint.command.CopiesRemove
-	(*CopiesAdvance)(nil),                   // 154: waypoint.command.CopiesAdvance
-	nil,                                     // 155: waypoint.command.SSOLogin.GenerationsEntry
-	(*DeploymentsSleep_Deployment)(nil),     // 156: waypoint.command.DeploymentsSleep.Deployment
-	(*RestartGrant_Instance)(nil),           // 157: waypoint.command.RestartGrant.Instance
-	nil,                                     // 158: waypoint.command.MachineReport.InstanceMemoryEntry
-	nil,                                     // 159: waypoint.command.CheckpointRecord.RoundsEntry
-	(*deploymentpb.Fence)(nil),              // 160: waypoint.deployment.Fence
-	(*checkpointpb.Volume)(nil),             // 161: waypoint.checkpoint.Volume
-	(*checkpointpb.FinishRequest)(nil),      // 162: waypoint.checkpoint.FinishRequest
-	(*checkpointpb.LeaveOutRequest)(nil),    // 163: waypoint.checkpoint.LeaveOutRequest
-	(*bucketpb.Settings)(nil),               // 164: waypoint.bucket.Settings
-	(*errpb.Error)(nil),                     // 165: waypoint.err.Error
-	(*lockpb.TxnResponse)(nil),              // 166: waypoint.lock.TxnResponse
-	(*authpb.Token)(nil),                    // 167: waypoint.auth.Token
-	(*projectpb.Project)(nil),               // 168: waypoint.project.Project
-	(*configpb.Variable)(nil),               // 169: waypoint.config.Variable
-	(*configpb.Policy)(nil),                 // 170: waypoint.config.Policy
-	(*deploymentpb.Build)(nil),              // 171: waypoint.deployment.Build
-	(*deploymentpb.Artifact)(nil),           // 172: waypoint.deployment.Artifact
-	(*deploymentpb.Deployment)(nil),         // 173: waypoint.deployment.Deployment
-	(*deploymentpb.Release)(nil),            // 174: waypoint.deployment.Release
-	(*jobpb.Job)(nil),                       // 175: waypoint.job.Job
-	(*hostnamepb.Hostname)(nil),             // 176: waypoint.hostname.Hostname
-	(*hostnamepb.Settings)(nil),             // 177: waypoint.hostname.Settings
-	(*databasepb.Backups)(nil),              // 178: waypoint.database.Backups
-	(*schedulepb.Run)(nil),                  // 179: waypoint.schedule.Run
-	(*notifypb.Target)(nil),                 // 180: waypoint.notify.Target
-	(*projectpb.Predecessor)(nil),           // 181: waypoint.project.Predecessor
-	(*machinepb.Machine)(nil),               // 182: waypoint.machine.Machine
-	(*machinepb.Settings)(nil),              // 183: waypoint.machine.Settings
-	(*copiespb.Volume)(nil),                 // 184: waypoint.copies.Volume
-	(*databasepb.Database)(nil),             // 185: waypoint.database.Database
-	(*apppb.Ref)(nil),                       // 186: waypoint.app.Ref
-	(*volumepb.Schedule)(nil),               // 187: waypoint.volume.Schedule
-	(*volumepb.ReportRequest)(nil),          // 188: waypoint.volume.ReportRequest
-	(*volumepb.ForkRequest)(nil),            // 189: waypoint.volume.ForkRequest
-	(*volumepb.DropRequest)(nil),            // 190: waypoint.volume.DropRequest
-	(*volumepb.ObserveRequest)(nil),         // 191: waypoint.volume.ObserveRequest
-	(*clusterpb.Node)(nil),                  // 192: waypoint.cluster.Node
-	(*timestamppb.Timestamp)(nil),           // 193: google.protobuf.Timestamp
-	(*configpb.Change)(nil),                 // 194: waypoint.config.Change
-	(*hostnamepb.Certificate)(nil),          // 195: waypoint.hostname.Certificate
-	(*projectpb.GeneratedSecret)(nil),       // 196: waypoint.project.GeneratedSecret
-	(*projectpb.Variable)(nil),              // 197: waypoint.project.Variable
-	(*gitpb.Source)(nil),                    // 198: waypoint.git.Source
-	(*projectpb.StoredFiles)(nil),           // 199: waypoint.project.StoredFiles
-	(*projectpb.SecretUpdate)(nil),          // 200: waypoint.project.SecretUpdate
-	(*projectpb.ChangeSecretsRequest)(nil),  // 201: waypoint.project.ChangeSecretsRequest
-	(*projectpb.AllowRequest)(nil),          // 202: waypoint.project.AllowRequest
-	(*gitpb.Report)(nil),                    // 203: waypoint.git.Report
-	(*previewpb.Settings)(nil),              // 204: waypoint.preview.Settings
-	(*previewpb.PullRequest)(nil),           // 205: waypoint.preview.PullRequest
-	(*notifypb.Declined)(nil),               // 206: waypoint.notify.Declined
-	(*recipepb.Recipe)(nil),                 // 207: waypoint.recipe.Recipe
-	(*hostnamepb.Site)(nil),                 // 208: waypoint.hostname.Site
-	(*workspacepb.AdvanceRequest)(nil),      // 209: waypoint.workspace.AdvanceRequest
-	(*deploymentpb.Instance)(nil),           // 210: waypoint.deployment.Instance
-	(deploymentpb.InstanceState)(0),         // 211: waypoint.deployment.InstanceState
-	(deploymentpb.Phase)(0),                 // 212: waypoint.deployment.Phase
-	(*execpb.Session)(nil),                  // 213: waypoint.exec.Session
-	(*execpb.Exit)(nil),                     // 214: waypoint.exec.Exit
-	(*runnerpb.Runner)(nil),                 // 215: waypoint.runner.Runner
-	(*jobpb.Spec)(nil),                      // 216: waypoint.job.Spec
-	(*jobpb.Credential)(nil),                // 217: waypoint.job.Credential
-	(*jobpb.Stage)(nil),                     // 218: waypoint.job.Stage
-	(jobpb.State)(0),                        // 219: waypoint.job.State
-	(*jobpb.Report)(nil),                    // 220: waypoint.job.Report
-	(*durationpb.Duration)(nil),             // 221: google.protobuf.Duration
-	(*hostnamepb.Rules)(nil),                // 222: waypoint.hostname.Rules
-	(*portpb.ChangeRangesRequest)(nil),      // 223: waypoint.port.ChangeRangesRequest
-	(schedulepb.State)(0),                   // 224: waypoint.schedule.State
-	(*schedulepb.Output)(nil),               // 225: waypoint.schedule.Output
-	(*hostnamepb.Challenge)(nil),            // 226: waypoint.hostname.Challenge
-	(*notifypb.Event)(nil),                  // 227: waypoint.notify.Event
-	(*notifypb.Alert)(nil),                  // 228: waypoint.notify.Alert
-	(*lockpb.TxnRequest)(nil),               // 229: waypoint.lock.TxnRequest
-	(*lockpb.Lease)(nil),                    // 230: waypoint.lock.Lease
-	(*machinepb.SetSettingsRequest)(nil),    // 231: waypoint.machine.SetSettingsRequest
-	(*machinepb.LabelRequest)(nil),          // 232: waypoint.machine.LabelRequest
-	(*machinepb.Facts)(nil),                 // 233: waypoint.machine.Facts
-	(machinepb.Drain_Reason)(0),             // 234: waypoint.machine.Drain.Reason
-	(machinepb.Drain_Phase)(0),              // 235: waypoint.machine.Drain.Phase
-	(*copiespb.ProvideRequest)(nil),         // 236: waypoint.copies.ProvideRequest
-	(*copiespb.ReportRequest)(nil),          // 237: waypoint.copies.ReportRequest
-	(*copiespb.SetConfirmersRequest)(nil),   // 238: waypoint.copies.SetConfirmersRequest
-	(*copiespb.TakeSnapshotRequest)(nil),    // 239: waypoint.copies.TakeSnapshotRequest
-	(*copiespb.PlacedRequest)(nil),          // 240: waypoint.copies.PlacedRequest
-	(*copiespb.MoveRequest)(nil),            // 241: waypoint.copies.MoveRequest
-	(*copiespb.RestoreRequest)(nil),         // 242: waypoint.copies.RestoreRequest
-	(*checkpointpb.Checkpoint)(nil),         // 243: waypoint.checkpoint.Checkpoint
-	(*copiespb.DeleteSnapshotsRequest)(nil), // 244: waypoint.copies.DeleteSnapshotsRequest
-	(*copiespb.RemoveRequest)(nil),          // 245: waypoint.copies.RemoveRequest
-	(*copiespb.Round)(nil),                  // 246: waypoint.copies.Round
+	(*UpdateAdvance)(nil),                   // 151: waypoint.command.UpdateAdvance
+	(*CheckpointRecord)(nil),                // 152: waypoint.command.CheckpointRecord
+	(*CopiesDeleteSnapshots)(nil),           // 153: waypoint.command.CopiesDeleteSnapshots
+	(*CopiesRemove)(nil),                    // 154: waypoint.command.CopiesRemove
+	(*CopiesAdvance)(nil),                   // 155: waypoint.command.CopiesAdvance
+	nil,                                     // 156: waypoint.command.SSOLogin.GenerationsEntry
+	(*DeploymentsSleep_Deployment)(nil),     // 157: waypoint.command.DeploymentsSleep.Deployment
+	(*RestartGrant_Instance)(nil),           // 158: waypoint.command.RestartGrant.Instance
+	nil,                                     // 159: waypoint.command.MachineReport.InstanceMemoryEntry
+	nil,                                     // 160: waypoint.command.CheckpointRecord.RoundsEntry
+	(*deploymentpb.Fence)(nil),              // 161: waypoint.deployment.Fence
+	(*checkpointpb.Volume)(nil),             // 162: waypoint.checkpoint.Volume
+	(*checkpointpb.FinishRequest)(nil),      // 163: waypoint.checkpoint.FinishRequest
+	(*checkpointpb.LeaveOutRequest)(nil),    // 164: waypoint.checkpoint.LeaveOutRequest
+	(*bucketpb.Settings)(nil),               // 165: waypoint.bucket.Settings
+	(*errpb.Error)(nil),                     // 166: waypoint.err.Error
+	(*lockpb.TxnResponse)(nil),              // 167: waypoint.lock.TxnResponse
+	(*authpb.Token)(nil),                    // 168: waypoint.auth.Token
+	(*projectpb.Project)(nil),               // 169: waypoint.project.Project
+	(*configpb.Variable)(nil),               // 170: waypoint.config.Variable
+	(*configpb.Policy)(nil),                 // 171: waypoint.config.Policy
+	(*deploymentpb.Build)(nil),              // 172: waypoint.deployment.Build
+	(*deploymentpb.Artifact)(nil),           // 173: waypoint.deployment.Artifact
+	(*deploymentpb.Deployment)(nil),         // 174: waypoint.deployment.Deployment
+	(*deploymentpb.Release)(nil),            // 175: waypoint.deployment.Release
+	(*jobpb.Job)(nil),                       // 176: waypoint.job.Job
+	(*hostnamepb.Hostname)(nil),             // 177: waypoint.hostname.Hostname
+	(*hostnamepb.Settings)(nil),             // 178: waypoint.hostname.Settings
+	(*databasepb.Backups)(nil),              // 179: waypoint.database.Backups
+	(*schedulepb.Run)(nil),                  // 180: waypoint.schedule.Run
+	(*notifypb.Target)(nil),                 // 181: waypoint.notify.Target
+	(*projectpb.Predecessor)(nil),           // 182: waypoint.project.Predecessor
+	(*machinepb.Machine)(nil),               // 183: waypoint.machine.Machine
+	(*machinepb.Settings)(nil),              // 184: waypoint.machine.Settings
+	(*copiespb.Volume)(nil),                 // 185: waypoint.copies.Volume
+	(*databasepb.Database)(nil),             // 186: waypoint.database.Database
+	(*apppb.Ref)(nil),                       // 187: waypoint.app.Ref
+	(*volumepb.Schedule)(nil),               // 188: waypoint.volume.Schedule
+	(*volumepb.ReportRequest)(nil),          // 189: waypoint.volume.ReportRequest
+	(*volumepb.ForkRequest)(nil),            // 190: waypoint.volume.ForkRequest
+	(*volumepb.DropRequest)(nil),            // 191: waypoint.volume.DropRequest
+	(*volumepb.ObserveRequest)(nil),         // 192: waypoint.volume.ObserveRequest
+	(*clusterpb.Node)(nil),                  // 193: waypoint.cluster.Node
+	(*timestamppb.Timestamp)(nil),           // 194: google.protobuf.Timestamp
+	(*configpb.Change)(nil),                 // 195: waypoint.config.Change
+	(*hostnamepb.Certificate)(nil),          // 196: waypoint.hostname.Certificate
+	(*projectpb.GeneratedSecret)(nil),       // 197: waypoint.project.GeneratedSecret
+	(*projectpb.Variable)(nil),              // 198: waypoint.project.Variable
+	(*gitpb.Source)(nil),                    // 199: waypoint.git.Source
+	(*projectpb.StoredFiles)(nil),           // 200: waypoint.project.StoredFiles
+	(*projectpb.SecretUpdate)(nil),          // 201: waypoint.project.SecretUpdate
+	(*projectpb.ChangeSecretsRequest)(nil),  // 202: waypoint.project.ChangeSecretsRequest
+	(*projectpb.AllowRequest)(nil),          // 203: waypoint.project.AllowRequest
+	(*gitpb.Report)(nil),                    // 204: waypoint.git.Report
+	(*previewpb.Settings)(nil),              // 205: waypoint.preview.Settings
+	(*previewpb.PullRequest)(nil),           // 206: waypoint.preview.PullRequest
+	(*notifypb.Declined)(nil),               // 207: waypoint.notify.Declined
+	(*recipepb.Recipe)(nil),                 // 208: waypoint.recipe.Recipe
+	(*hostnamepb.Site)(nil),                 // 209: waypoint.hostname.Site
+	(*workspacepb.AdvanceRequest)(nil),      // 210: waypoint.workspace.AdvanceRequest
+	(*deploymentpb.Instance)(nil),           // 211: waypoint.deployment.Instance
+	(deploymentpb.InstanceState)(0),         // 212: waypoint.deployment.InstanceState
+	(deploymentpb.Phase)(0),                 // 213: waypoint.deployment.Phase
+	(*execpb.Session)(nil),                  // 214: waypoint.exec.Session
+	(*execpb.Exit)(nil),                     // 215: waypoint.exec.Exit
+	(*runnerpb.Runner)(nil),                 // 216: waypoint.runner.Runner
+	(*jobpb.Spec)(nil),                      // 217: waypoint.job.Spec
+	(*jobpb.Credential)(nil),                // 218: waypoint.job.Credential
+	(*jobpb.Stage)(nil),                     // 219: waypoint.job.Stage
+	(jobpb.State)(0),                        // 220: waypoint.job.State
+	(*jobpb.Report)(nil),                    // 221: waypoint.job.Report
+	(*durationpb.Duration)(nil),             // 222: google.protobuf.Duration
+	(*hostnamepb.Rules)(nil),                // 223: waypoint.hostname.Rules
+	(*portpb.ChangeRangesRequest)(nil),      // 224: waypoint.port.ChangeRangesRequest
+	(schedulepb.State)(0),                   // 225: waypoint.schedule.State
+	(*schedulepb.Output)(nil),               // 226: waypoint.schedule.Output
+	(*hostnamepb.Challenge)(nil),            // 227: waypoint.hostname.Challenge
+	(*notifypb.Event)(nil),                  // 228: waypoint.notify.Event
+	(*notifypb.Alert)(nil),                  // 229: waypoint.notify.Alert
+	(*lockpb.TxnRequest)(nil),               // 230: waypoint.lock.TxnRequest
+	(*lockpb.Lease)(nil),                    // 231: waypoint.lock.Lease
+	(*machinepb.SetSettingsRequest)(nil),    // 232: waypoint.machine.SetSettingsRequest
+	(*machinepb.LabelRequest)(nil),          // 233: waypoint.machine.LabelRequest
+	(*machinepb.Facts)(nil),                 // 234: waypoint.machine.Facts
+	(machinepb.Drain_Reason)(0),             // 235: waypoint.machine.Drain.Reason
+	(machinepb.Drain_Phase)(0),              // 236: waypoint.machine.Drain.Phase
+	(*copiespb.ProvideRequest)(nil),         // 237: waypoint.copies.ProvideRequest
+	(*copiespb.ReportRequest)(nil),          // 238: waypoint.copies.ReportRequest
+	(*copiespb.SetConfirmersRequest)(nil),   // 239: waypoint.copies.SetConfirmersRequest
+	(*copiespb.TakeSnapshotRequest)(nil),    // 240: waypoint.copies.TakeSnapshotRequest
+	(*copiespb.PlacedRequest)(nil),          // 241: waypoint.copies.PlacedRequest
+	(*copiespb.MoveRequest)(nil),            // 242: waypoint.copies.MoveRequest
+	(*copiespb.RestoreRequest)(nil),         // 243: waypoint.copies.RestoreRequest
+	(updatepb.Step)(0),                      // 244: waypoint.update.Step
+	(*checkpointpb.Checkpoint)(nil),         // 245: waypoint.checkpoint.Checkpoint
+	(*copiespb.DeleteSnapshotsRequest)(nil), // 246: waypoint.copies.DeleteSnapshotsRequest
+	(*copiespb.RemoveRequest)(nil),          // 247: waypoint.copies.RemoveRequest
+	(*copiespb.Round)(nil),                  // 248: waypoint.copies.Round
 }
 var file_api_commandpb_command_proto_depIdxs = []int32{
 	2,   // 0: waypoint.command.Entry.commands:type_name -> waypoint.command.Command
@@ -12739,204 +12815,207 @@ var file_api_commandpb_command_proto_depIdxs = []int32{
 	148, // 121: waypoint.command.Command.copies_placed:type_name -> waypoint.command.CopiesPlaced
 	149, // 122: waypoint.command.Command.copies_move:type_name -> waypoint.command.CopiesMove
 	150, // 123: waypoint.command.Command.copies_restore:type_name -> waypoint.command.CopiesRestore
-	153, // 124: waypoint.command.Command.copies_remove:type_name -> waypoint.command.CopiesRemove
-	154, // 125: waypoint.command.Command.copies_advance:type_name -> waypoint.command.CopiesAdvance
-	152, // 126: waypoint.command.Command.copies_delete_snapshots:type_name -> waypoint.command.CopiesDeleteSnapshots
-	151, // 127: waypoint.command.Command.checkpoint_record:type_name -> waypoint.command.CheckpointRecord
-	8,   // 128: waypoint.command.Command.bucket_set:type_name -> waypoint.command.BucketSet
-	52,  // 129: waypoint.command.Command.project_allow:type_name -> waypoint.command.ProjectAllow
-	3,   // 130: waypoint.command.Command.checkpoint_save_volume:type_name -> waypoint.command.CheckpointSaveVolume
-	4,   // 131: waypoint.command.Command.checkpoint_finish:type_name -> waypoint.command.CheckpointFinish
-	5,   // 132: waypoint.command.Command.checkpoints_forget:type_name -> waypoint.command.CheckpointsForget
-	6,   // 133: waypoint.command.Command.volumes_leave_out:type_name -> waypoint.command.VolumesLeaveOut
-	7,   // 134: waypoint.command.Command.restore_test_set:type_name -> waypoint.command.RestoreTestSet
-	139, // 135: waypoint.command.Command.machine_label:type_name -> waypoint.command.MachineLabel
-	107, // 136: waypoint.command.Command.port_ranges_change:type_name -> waypoint.command.PortRangesChange
-	108, // 137: waypoint.command.Command.ports_report:type_name -> waypoint.command.PortsReport
-	160, // 138: waypoint.command.CheckpointSaveVolume.fence:type_name -> waypoint.deployment.Fence
-	161, // 139: waypoint.command.CheckpointSaveVolume.volume:type_name -> waypoint.checkpoint.Volume
-	162, // 140: waypoint.command.CheckpointFinish.request:type_name -> waypoint.checkpoint.FinishRequest
-	163, // 141: waypoint.command.VolumesLeaveOut.request:type_name -> waypoint.checkpoint.LeaveOutRequest
-	164, // 142: waypoint.command.BucketSet.settings:type_name -> waypoint.bucket.Settings
-	165, // 143: waypoint.command.Result.error:type_name -> waypoint.err.Error
-	10,  // 144: waypoint.command.Result.rows:type_name -> waypoint.command.Rows
-	166, // 145: waypoint.command.Result.lock:type_name -> waypoint.lock.TxnResponse
-	167, // 146: waypoint.command.Rows.token:type_name -> waypoint.auth.Token
-	168, // 147: waypoint.command.Rows.project:type_name -> waypoint.project.Project
-	169, // 148: waypoint.command.Rows.variables:type_name -> waypoint.config.Variable
-	170, // 149: waypoint.command.Rows.policy:type_name -> waypoint.config.Policy
-	171, // 150: waypoint.command.Rows.build:type_name -> waypoint.deployment.Build
-	172, // 151: waypoint.command.Rows.artifact:type_name -> waypoint.deployment.Artifact
-	173, // 152: waypoint.command.Rows.deployment:type_name -> waypoint.deployment.Deployment
-	174, // 153: waypoint.command.Rows.release:type_name -> waypoint.deployment.Release
-	175, // 154: waypoint.command.Rows.job:type_name -> waypoint.job.Job
-	176, // 155: waypoint.command.Rows.hostname:type_name -> waypoint.hostname.Hostname
-	177, // 156: waypoint.command.Rows.url_settings:type_name -> waypoint.hostname.Settings
-	178, // 157: waypoint.command.Rows.database_backups:type_name -> waypoint.database.Backups
-	179, // 158: waypoint.command.Rows.schedule_run:type_name -> waypoint.schedule.Run
-	180, // 159: waypoint.command.Rows.notify_target:type_name -> waypoint.notify.Target
-	181, // 160: waypoint.command.Rows.predecessor:type_name -> waypoint.project.Predecessor
-	182, // 161: waypoint.command.Rows.machine:type_name -> waypoint.machine.Machine
-	183, // 162: waypoint.command.Rows.machine_settings:type_name -> waypoint.machine.Settings
-	184, // 163: waypoint.command.Rows.copies:type_name -> waypoint.copies.Volume
-	160, // 164: waypoint.command.DatabaseApply.fence:type_name -> waypoint.deployment.Fence
-	185, // 165: waypoint.command.DatabaseApply.database:type_name -> waypoint.database.Database
-	167, // 166: waypoint.command.DatabaseApply.entrypoint_token:type_name -> waypoint.auth.Token
-	167, // 167: waypoint.command.DatabaseApply.lock_token:type_name -> waypoint.auth.Token
-	160, // 168: waypoint.command.DatabaseDelete.fence:type_name -> waypoint.deployment.Fence
-	160, // 169: waypoint.command.DatabaseReplace.fence:type_name -> waypoint.deployment.Fence
-	186, // 170: waypoint.command.VolumeConfigure.app:type_name -> waypoint.app.Ref
-	160, // 171: waypoint.command.VolumeConfigure.fence:type_name -> waypoint.deployment.Fence
-	18,  // 172: waypoint.command.VolumeConfigure.schedules:type_name -> waypoint.command.VolumeSchedule
-	187, // 173: waypoint.command.VolumeSchedule.schedule:type_name -> waypoint.volume.Schedule
-	188, // 174: waypoint.command.VolumeReport.report:type_name -> waypoint.volume.ReportRequest
-	189, // 175: waypoint.command.VolumeFork.request:type_name -> waypoint.volume.ForkRequest
-	190, // 176: waypoint.command.VolumesDrop.request:type_name -> waypoint.volume.DropRequest
-	191, // 177: waypoint.command.VolumeObserve.observation:type_name -> waypoint.volume.ObserveRequest
-	192, // 178: waypoint.command.Bootstrap.node:type_name -> waypoint.cluster.Node
-	28,  // 179: waypoint.command.Bootstrap.secrets:type_name -> waypoint.command.Secret
-	167, // 180: waypoint.command.Bootstrap.token:type_name -> waypoint.auth.Token
-	25,  // 181: waypoint.command.Bootstrap.authority:type_name -> waypoint.command.CA
-	25,  // 182: waypoint.command.Authority.current:type_name -> waypoint.command.CA
-	25,  // 183: waypoint.command.Authority.next:type_name -> waypoint.command.CA
-	25,  // 184: waypoint.command.Authority.older:type_name -> waypoint.command.CA
-	193, // 185: waypoint.command.CA.since:type_name -> google.protobuf.Timestamp
-	0,   // 186: waypoint.command.AuthorityStep.step:type_name -> waypoint.command.AuthorityStep.Step
-	25,  // 187: waypoint.command.AuthorityStep.next:type_name -> waypoint.command.CA
-	31,  // 188: waypoint.command.Reseal.values:type_name -> waypoint.command.Resealed
-	192, // 189: waypoint.command.Recover.node:type_name -> waypoint.cluster.Node
-	193, // 190: waypoint.command.ManifestReport.taken_at:type_name -> google.protobuf.Timestamp
-	168, // 191: waypoint.command.Restore.projects:type_name -> waypoint.project.Project
-	177, // 192: waypoint.command.Restore.url_settings:type_name -> waypoint.hostname.Settings
-	176, // 193: waypoint.command.Restore.hostnames:type_name -> waypoint.hostname.Hostname
-	194, // 194: waypoint.command.Restore.variables:type_name -> waypoint.config.Change
-	195, // 195: waypoint.command.Restore.certificates:type_name -> waypoint.hostname.Certificate
-	133, // 196: waypoint.command.Restore.counters:type_name -> waypoint.command.Counters
-	171, // 197: waypoint.command.Restore.builds:type_name -> waypoint.deployment.Build
-	172, // 198: waypoint.command.Restore.artifacts:type_name -> waypoint.deployment.Artifact
-	196, // 199: waypoint.command.Restore.generated_secrets:type_name -> waypoint.project.GeneratedSecret
-	192, // 200: waypoint.command.NodeUpsert.node:type_name -> waypoint.cluster.Node
-	167, // 201: waypoint.command.TokenCreate.token:type_name -> waypoint.auth.Token
-	167, // 202: waypoint.command.SSOLogin.token:type_name -> waypoint.auth.Token
-	155, // 203: waypoint.command.SSOLogin.generations:type_name -> waypoint.command.SSOLogin.GenerationsEntry
-	192, // 204: waypoint.command.JoinTokenUse.node:type_name -> waypoint.cluster.Node
-	197, // 205: waypoint.command.ProjectApply.variables:type_name -> waypoint.project.Variable
-	197, // 206: waypoint.command.ProjectApply.preview_variables:type_name -> waypoint.project.Variable
-	198, // 207: waypoint.command.ProjectApply.source:type_name -> waypoint.git.Source
-	199, // 208: waypoint.command.ProjectApply.files:type_name -> waypoint.project.StoredFiles
-	200, // 209: waypoint.command.SecretsUpdate.updates:type_name -> waypoint.project.SecretUpdate
-	201, // 210: waypoint.command.SecretsChange.request:type_name -> waypoint.project.ChangeSecretsRequest
-	202, // 211: waypoint.command.ProjectAllow.request:type_name -> waypoint.project.AllowRequest
-	203, // 212: waypoint.command.SourceReport.report:type_name -> waypoint.git.Report
-	204, // 213: waypoint.command.PreviewConfigure.settings:type_name -> waypoint.preview.Settings
-	205, // 214: waypoint.command.PreviewOpen.pull_request:type_name -> waypoint.preview.PullRequest
-	205, // 215: waypoint.command.PreviewReport.open:type_name -> waypoint.preview.PullRequest
-	62,  // 216: waypoint.command.PreviewReport.declined:type_name -> waypoint.command.DeclinedPullRequests
-	206, // 217: waypoint.command.DeclinedPullRequests.all:type_name -> waypoint.notify.Declined
-	194, // 218: waypoint.command.ConfigSet.changes:type_name -> waypoint.config.Change
-	170, // 219: waypoint.command.ConfigPolicySet.policy:type_name -> waypoint.config.Policy
-	160, // 220: waypoint.command.RecipePut.fence:type_name -> waypoint.deployment.Fence
-	207, // 221: waypoint.command.RecipePut.recipe:type_name -> waypoint.recipe.Recipe
-	194, // 222: waypoint.command.ForkCopy.variables:type_name -> waypoint.config.Change
-	200, // 223: waypoint.command.ForkCopy.secrets:type_name -> waypoint.project.SecretUpdate
-	208, // 224: waypoint.command.ForkCopy.sites:type_name -> waypoint.hostname.Site
-	69,  // 225: waypoint.command.ForkCopy.artifacts:type_name -> waypoint.command.ArtifactCopy
-	209, // 226: waypoint.command.RestoreAdvance.request:type_name -> waypoint.workspace.AdvanceRequest
-	171, // 227: waypoint.command.BuildCreate.build:type_name -> waypoint.deployment.Build
-	160, // 228: waypoint.command.BuildFinish.fence:type_name -> waypoint.deployment.Fence
-	172, // 229: waypoint.command.BuildFinish.artifact:type_name -> waypoint.deployment.Artifact
-	173, // 230: waypoint.command.DeploymentCreate.deployment:type_name -> waypoint.deployment.Deployment
-	167, // 231: waypoint.command.DeploymentCreate.token:type_name -> waypoint.auth.Token
-	160, // 232: waypoint.command.DeploymentFinish.fence:type_name -> waypoint.deployment.Fence
-	160, // 233: waypoint.command.DeploymentDestroy.fence:type_name -> waypoint.deployment.Fence
-	160, // 234: waypoint.command.DeploymentScale.fence:type_name -> waypoint.deployment.Fence
-	174, // 235: waypoint.command.ReleaseCreate.release:type_name -> waypoint.deployment.Release
-	160, // 236: waypoint.command.ReleaseFinish.fence:type_name -> waypoint.deployment.Fence
-	210, // 237: waypoint.command.InstanceAttach.instance:type_name -> waypoint.deployment.Instance
-	211, // 238: waypoint.command.InstanceUpdate.state:type_name -> waypoint.deployment.InstanceState
-	212, // 239: waypoint.command.InstanceUpdate.phase:type_name -> waypoint.deployment.Phase
-	156, // 240: waypoint.command.DeploymentsSleep.deployments:type_name -> waypoint.command.DeploymentsSleep.Deployment
-	157, // 241: waypoint.command.RestartGrant.instances:type_name -> waypoint.command.RestartGrant.Instance
-	213, // 242: waypoint.command.ExecStart.session:type_name -> waypoint.exec.Session
-	193, // 243: waypoint.command.ExecEnd.ended_at:type_name -> google.protobuf.Timestamp
-	214, // 244: waypoint.command.ExecEnd.exit:type_name -> waypoint.exec.Exit
-	215, // 245: waypoint.command.RunnerAttach.runner:type_name -> waypoint.runner.Runner
-	160, // 246: waypoint.command.SwarmSet.fence:type_name -> waypoint.deployment.Fence
-	216, // 247: waypoint.command.JobSubmit.spec:type_name -> waypoint.job.Spec
-	217, // 248: waypoint.command.JobAssign.credential:type_name -> waypoint.job.Credential
-	160, // 249: waypoint.command.JobStage.fence:type_name -> waypoint.deployment.Fence
-	218, // 250: waypoint.command.JobStage.stage:type_name -> waypoint.job.Stage
-	160, // 251: waypoint.command.JobFinish.fence:type_name -> waypoint.deployment.Fence
-	219, // 252: waypoint.command.JobFinish.state:type_name -> waypoint.job.State
-	220, // 253: waypoint.command.JobFinish.report:type_name -> waypoint.job.Report
-	160, // 254: waypoint.command.JobExpire.fence:type_name -> waypoint.deployment.Fence
-	221, // 255: waypoint.command.Prune.instance_age:type_name -> google.protobuf.Duration
-	186, // 256: waypoint.command.Prune.apps:type_name -> waypoint.app.Ref
-	176, // 257: waypoint.command.HostnameAdd.hostname:type_name -> waypoint.hostname.Hostname
-	186, // 258: waypoint.command.LabelsReserve.app:type_name -> waypoint.app.Ref
-	160, // 259: waypoint.command.LabelsReserve.fence:type_name -> waypoint.deployment.Fence
-	176, // 260: waypoint.command.HostnameRedirect.hostname:type_name -> waypoint.hostname.Hostname
-	186, // 261: waypoint.command.PathAdd.app:type_name -> waypoint.app.Ref
-	186, // 262: waypoint.command.RulesSet.app:type_name -> waypoint.app.Ref
-	160, // 263: waypoint.command.RulesSet.fence:type_name -> waypoint.deployment.Fence
-	222, // 264: waypoint.command.RulesSet.rules:type_name -> waypoint.hostname.Rules
-	186, // 265: waypoint.command.MaintenanceSet.app:type_name -> waypoint.app.Ref
-	221, // 266: waypoint.command.MaintenanceSet.retry_after:type_name -> google.protobuf.Duration
-	223, // 267: waypoint.command.PortRangesChange.change:type_name -> waypoint.port.ChangeRangesRequest
-	109, // 268: waypoint.command.PortsReport.ports:type_name -> waypoint.command.PortResult
-	186, // 269: waypoint.command.ScheduleDue.app:type_name -> waypoint.app.Ref
-	193, // 270: waypoint.command.ScheduleDue.due_at:type_name -> google.protobuf.Timestamp
-	193, // 271: waypoint.command.ScheduleDue.until:type_name -> google.protobuf.Timestamp
-	186, // 272: waypoint.command.ScheduleStart.app:type_name -> waypoint.app.Ref
-	186, // 273: waypoint.command.ScheduleStop.app:type_name -> waypoint.app.Ref
-	224, // 274: waypoint.command.ScheduleReport.state:type_name -> waypoint.schedule.State
-	225, // 275: waypoint.command.ScheduleReport.output:type_name -> waypoint.schedule.Output
-	177, // 276: waypoint.command.URLSettingsSet.settings:type_name -> waypoint.hostname.Settings
-	195, // 277: waypoint.command.CertificatePut.certificate:type_name -> waypoint.hostname.Certificate
-	226, // 278: waypoint.command.ChallengeSet.challenge:type_name -> waypoint.hostname.Challenge
-	180, // 279: waypoint.command.NotifyAdd.target:type_name -> waypoint.notify.Target
-	227, // 280: waypoint.command.NotifyTest.event:type_name -> waypoint.notify.Event
-	228, // 281: waypoint.command.NotifyAlerts.alerts:type_name -> waypoint.notify.Alert
-	193, // 282: waypoint.command.NotifyAttempt.retry_at:type_name -> google.protobuf.Timestamp
-	193, // 283: waypoint.command.NotifyAttempt.paced_until:type_name -> google.protobuf.Timestamp
-	193, // 284: waypoint.command.NotifyReport.retry_at:type_name -> google.protobuf.Timestamp
-	193, // 285: waypoint.command.PostAttempt.retry_at:type_name -> google.protobuf.Timestamp
-	193, // 286: waypoint.command.PostReport.retry_at:type_name -> google.protobuf.Timestamp
-	193, // 287: waypoint.command.PostReport.post_retry_at:type_name -> google.protobuf.Timestamp
-	229, // 288: waypoint.command.LockTxn.txn:type_name -> waypoint.lock.TxnRequest
-	230, // 289: waypoint.command.LockExpire.leases:type_name -> waypoint.lock.Lease
-	9,   // 290: waypoint.command.Request.result:type_name -> waypoint.command.Result
-	193, // 291: waypoint.command.Request.at:type_name -> google.protobuf.Timestamp
-	186, // 292: waypoint.command.Counters.app:type_name -> waypoint.app.Ref
-	193, // 293: waypoint.command.Counters.active_at:type_name -> google.protobuf.Timestamp
-	193, // 294: waypoint.command.Counters.created_at:type_name -> google.protobuf.Timestamp
-	135, // 295: waypoint.command.SnapshotEnd.tables:type_name -> waypoint.command.TableRows
-	231, // 296: waypoint.command.MachineSettingsSet.change:type_name -> waypoint.machine.SetSettingsRequest
-	182, // 297: waypoint.command.MachineRegister.machine:type_name -> waypoint.machine.Machine
-	167, // 298: waypoint.command.MachineRegister.token:type_name -> waypoint.auth.Token
-	232, // 299: waypoint.command.MachineLabel.request:type_name -> waypoint.machine.LabelRequest
-	233, // 300: waypoint.command.MachineReport.facts:type_name -> waypoint.machine.Facts
-	158, // 301: waypoint.command.MachineReport.instance_memory:type_name -> waypoint.command.MachineReport.InstanceMemoryEntry
-	234, // 302: waypoint.command.MachineDrain.reason:type_name -> waypoint.machine.Drain.Reason
-	235, // 303: waypoint.command.MachineProgress.phase:type_name -> waypoint.machine.Drain.Phase
-	236, // 304: waypoint.command.CopiesProvide.request:type_name -> waypoint.copies.ProvideRequest
-	237, // 305: waypoint.command.CopiesReport.request:type_name -> waypoint.copies.ReportRequest
-	238, // 306: waypoint.command.CopiesConfirmers.request:type_name -> waypoint.copies.SetConfirmersRequest
-	239, // 307: waypoint.command.CopiesSnapshot.request:type_name -> waypoint.copies.TakeSnapshotRequest
-	240, // 308: waypoint.command.CopiesPlaced.request:type_name -> waypoint.copies.PlacedRequest
-	241, // 309: waypoint.command.CopiesMove.request:type_name -> waypoint.copies.MoveRequest
-	242, // 310: waypoint.command.CopiesRestore.request:type_name -> waypoint.copies.RestoreRequest
-	160, // 311: waypoint.command.CheckpointRecord.fence:type_name -> waypoint.deployment.Fence
-	243, // 312: waypoint.command.CheckpointRecord.checkpoint:type_name -> waypoint.checkpoint.Checkpoint
-	159, // 313: waypoint.command.CheckpointRecord.rounds:type_name -> waypoint.command.CheckpointRecord.RoundsEntry
-	244, // 314: waypoint.command.CopiesDeleteSnapshots.request:type_name -> waypoint.copies.DeleteSnapshotsRequest
-	245, // 315: waypoint.command.CopiesRemove.request:type_name -> waypoint.copies.RemoveRequest
-	246, // 316: waypoint.command.CheckpointRecord.RoundsEntry.value:type_name -> waypoint.copies.Round
-	317, // [317:317] is the sub-list for method output_type
-	317, // [317:317] is the sub-list for method input_type
-	317, // [317:317] is the sub-list for extension type_name
-	317, // [317:317] is the sub-list for extension extendee
-	0,   // [0:317] is the sub-list for field type_name
+	154, // 124: waypoint.command.Command.copies_remove:type_name -> waypoint.command.CopiesRemove
+	155, // 125: waypoint.command.Command.copies_advance:type_name -> waypoint.command.CopiesAdvance
+	153, // 126: waypoint.command.Command.copies_delete_snapshots:type_name -> waypoint.command.CopiesDeleteSnapshots
+	152, // 127: waypoint.command.Command.checkpoint_record:type_name -> waypoint.command.CheckpointRecord
+	151, // 128: waypoint.command.Command.update_advance:type_name -> waypoint.command.UpdateAdvance
+	8,   // 129: waypoint.command.Command.bucket_set:type_name -> waypoint.command.BucketSet
+	52,  // 130: waypoint.command.Command.project_allow:type_name -> waypoint.command.ProjectAllow
+	3,   // 131: waypoint.command.Command.checkpoint_save_volume:type_name -> waypoint.command.CheckpointSaveVolume
+	4,   // 132: waypoint.command.Command.checkpoint_finish:type_name -> waypoint.command.CheckpointFinish
+	5,   // 133: waypoint.command.Command.checkpoints_forget:type_name -> waypoint.command.CheckpointsForget
+	6,   // 134: waypoint.command.Command.volumes_leave_out:type_name -> waypoint.command.VolumesLeaveOut
+	7,   // 135: waypoint.command.Command.restore_test_set:type_name -> waypoint.command.RestoreTestSet
+	139, // 136: waypoint.command.Command.machine_label:type_name -> waypoint.command.MachineLabel
+	107, // 137: waypoint.command.Command.port_ranges_change:type_name -> waypoint.command.PortRangesChange
+	108, // 138: waypoint.command.Command.ports_report:type_name -> waypoint.command.PortsReport
+	161, // 139: waypoint.command.CheckpointSaveVolume.fence:type_name -> waypoint.deployment.Fence
+	162, // 140: waypoint.command.CheckpointSaveVolume.volume:type_name -> waypoint.checkpoint.Volume
+	163, // 141: waypoint.command.CheckpointFinish.request:type_name -> waypoint.checkpoint.FinishRequest
+	164, // 142: waypoint.command.VolumesLeaveOut.request:type_name -> waypoint.checkpoint.LeaveOutRequest
+	165, // 143: waypoint.command.BucketSet.settings:type_name -> waypoint.bucket.Settings
+	166, // 144: waypoint.command.Result.error:type_name -> waypoint.err.Error
+	10,  // 145: waypoint.command.Result.rows:type_name -> waypoint.command.Rows
+	167, // 146: waypoint.command.Result.lock:type_name -> waypoint.lock.TxnResponse
+	168, // 147: waypoint.command.Rows.token:type_name -> waypoint.auth.Token
+	169, // 148: waypoint.command.Rows.project:type_name -> waypoint.project.Project
+	170, // 149: waypoint.command.Rows.variables:type_name -> waypoint.config.Variable
+	171, // 150: waypoint.command.Rows.policy:type_name -> waypoint.config.Policy
+	172, // 151: waypoint.command.Rows.build:type_name -> waypoint.deployment.Build
+	173, // 152: waypoint.command.Rows.artifact:type_name -> waypoint.deployment.Artifact
+	174, // 153: waypoint.command.Rows.deployment:type_name -> waypoint.deployment.Deployment
+	175, // 154: waypoint.command.Rows.release:type_name -> waypoint.deployment.Release
+	176, // 155: waypoint.command.Rows.job:type_name -> waypoint.job.Job
+	177, // 156: waypoint.command.Rows.hostname:type_name -> waypoint.hostname.Hostname
+	178, // 157: waypoint.command.Rows.url_settings:type_name -> waypoint.hostname.Settings
+	179, // 158: waypoint.command.Rows.database_backups:type_name -> waypoint.database.Backups
+	180, // 159: waypoint.command.Rows.schedule_run:type_name -> waypoint.schedule.Run
+	181, // 160: waypoint.command.Rows.notify_target:type_name -> waypoint.notify.Target
+	182, // 161: waypoint.command.Rows.predecessor:type_name -> waypoint.project.Predecessor
+	183, // 162: waypoint.command.Rows.machine:type_name -> waypoint.machine.Machine
+	184, // 163: waypoint.command.Rows.machine_settings:type_name -> waypoint.machine.Settings
+	185, // 164: waypoint.command.Rows.copies:type_name -> waypoint.copies.Volume
+	161, // 165: waypoint.command.DatabaseApply.fence:type_name -> waypoint.deployment.Fence
+	186, // 166: waypoint.command.DatabaseApply.database:type_name -> waypoint.database.Database
+	168, // 167: waypoint.command.DatabaseApply.entrypoint_token:type_name -> waypoint.auth.Token
+	168, // 168: waypoint.command.DatabaseApply.lock_token:type_name -> waypoint.auth.Token
+	161, // 169: waypoint.command.DatabaseDelete.fence:type_name -> waypoint.deployment.Fence
+	161, // 170: waypoint.command.DatabaseReplace.fence:type_name -> waypoint.deployment.Fence
+	187, // 171: waypoint.command.VolumeConfigure.app:type_name -> waypoint.app.Ref
+	161, // 172: waypoint.command.VolumeConfigure.fence:type_name -> waypoint.deployment.Fence
+	18,  // 173: waypoint.command.VolumeConfigure.schedules:type_name -> waypoint.command.VolumeSchedule
+	188, // 174: waypoint.command.VolumeSchedule.schedule:type_name -> waypoint.volume.Schedule
+	189, // 175: waypoint.command.VolumeReport.report:type_name -> waypoint.volume.ReportRequest
+	190, // 176: waypoint.command.VolumeFork.request:type_name -> waypoint.volume.ForkRequest
+	191, // 177: waypoint.command.VolumesDrop.request:type_name -> waypoint.volume.DropRequest
+	192, // 178: waypoint.command.VolumeObserve.observation:type_name -> waypoint.volume.ObserveRequest
+	193, // 179: waypoint.command.Bootstrap.node:type_name -> waypoint.cluster.Node
+	28,  // 180: waypoint.command.Bootstrap.secrets:type_name -> waypoint.command.Secret
+	168, // 181: waypoint.command.Bootstrap.token:type_name -> waypoint.auth.Token
+	25,  // 182: waypoint.command.Bootstrap.authority:type_name -> waypoint.command.CA
+	25,  // 183: waypoint.command.Authority.current:type_name -> waypoint.command.CA
+	25,  // 184: waypoint.command.Authority.next:type_name -> waypoint.command.CA
+	25,  // 185: waypoint.command.Authority.older:type_name -> waypoint.command.CA
+	194, // 186: waypoint.command.CA.since:type_name -> google.protobuf.Timestamp
+	0,   // 187: waypoint.command.AuthorityStep.step:type_name -> waypoint.command.AuthorityStep.Step
+	25,  // 188: waypoint.command.AuthorityStep.next:type_name -> waypoint.command.CA
+	31,  // 189: waypoint.command.Reseal.values:type_name -> waypoint.command.Resealed
+	193, // 190: waypoint.command.Recover.node:type_name -> waypoint.cluster.Node
+	194, // 191: waypoint.command.ManifestReport.taken_at:type_name -> google.protobuf.Timestamp
+	169, // 192: waypoint.command.Restore.projects:type_name -> waypoint.project.Project
+	178, // 193: waypoint.command.Restore.url_settings:type_name -> waypoint.hostname.Settings
+	177, // 194: waypoint.command.Restore.hostnames:type_name -> waypoint.hostname.Hostname
+	195, // 195: waypoint.command.Restore.variables:type_name -> waypoint.config.Change
+	196, // 196: waypoint.command.Restore.certificates:type_name -> waypoint.hostname.Certificate
+	133, // 197: waypoint.command.Restore.counters:type_name -> waypoint.command.Counters
+	172, // 198: waypoint.command.Restore.builds:type_name -> waypoint.deployment.Build
+	173, // 199: waypoint.command.Restore.artifacts:type_name -> waypoint.deployment.Artifact
+	197, // 200: waypoint.command.Restore.generated_secrets:type_name -> waypoint.project.GeneratedSecret
+	193, // 201: waypoint.command.NodeUpsert.node:type_name -> waypoint.cluster.Node
+	168, // 202: waypoint.command.TokenCreate.token:type_name -> waypoint.auth.Token
+	168, // 203: waypoint.command.SSOLogin.token:type_name -> waypoint.auth.Token
+	156, // 204: waypoint.command.SSOLogin.generations:type_name -> waypoint.command.SSOLogin.GenerationsEntry
+	193, // 205: waypoint.command.JoinTokenUse.node:type_name -> waypoint.cluster.Node
+	198, // 206: waypoint.command.ProjectApply.variables:type_name -> waypoint.project.Variable
+	198, // 207: waypoint.command.ProjectApply.preview_variables:type_name -> waypoint.project.Variable
+	199, // 208: waypoint.command.ProjectApply.source:type_name -> waypoint.git.Source
+	200, // 209: waypoint.command.ProjectApply.files:type_name -> waypoint.project.StoredFiles
+	201, // 210: waypoint.command.SecretsUpdate.updates:type_name -> waypoint.project.SecretUpdate
+	202, // 211: waypoint.command.SecretsChange.request:type_name -> waypoint.project.ChangeSecretsRequest
+	203, // 212: waypoint.command.ProjectAllow.request:type_name -> waypoint.project.AllowRequest
+	204, // 213: waypoint.command.SourceReport.report:type_name -> waypoint.git.Report
+	205, // 214: waypoint.command.PreviewConfigure.settings:type_name -> waypoint.preview.Settings
+	206, // 215: waypoint.command.PreviewOpen.pull_request:type_name -> waypoint.preview.PullRequest
+	206, // 216: waypoint.command.PreviewReport.open:type_name -> waypoint.preview.PullRequest
+	62,  // 217: waypoint.command.PreviewReport.declined:type_name -> waypoint.command.DeclinedPullRequests
+	207, // 218: waypoint.command.DeclinedPullRequests.all:type_name -> waypoint.notify.Declined
+	195, // 219: waypoint.command.ConfigSet.changes:type_name -> waypoint.config.Change
+	171, // 220: waypoint.command.ConfigPolicySet.policy:type_name -> waypoint.config.Policy
+	161, // 221: waypoint.command.RecipePut.fence:type_name -> waypoint.deployment.Fence
+	208, // 222: waypoint.command.RecipePut.recipe:type_name -> waypoint.recipe.Recipe
+	195, // 223: waypoint.command.ForkCopy.variables:type_name -> waypoint.config.Change
+	201, // 224: waypoint.command.ForkCopy.secrets:type_name -> waypoint.project.SecretUpdate
+	209, // 225: waypoint.command.ForkCopy.sites:type_name -> waypoint.hostname.Site
+	69,  // 226: waypoint.command.ForkCopy.artifacts:type_name -> waypoint.command.ArtifactCopy
+	210, // 227: waypoint.command.RestoreAdvance.request:type_name -> waypoint.workspace.AdvanceRequest
+	172, // 228: waypoint.command.BuildCreate.build:type_name -> waypoint.deployment.Build
+	161, // 229: waypoint.command.BuildFinish.fence:type_name -> waypoint.deployment.Fence
+	173, // 230: waypoint.command.BuildFinish.artifact:type_name -> waypoint.deployment.Artifact
+	174, // 231: waypoint.command.DeploymentCreate.deployment:type_name -> waypoint.deployment.Deployment
+	168, // 232: waypoint.command.DeploymentCreate.token:type_name -> waypoint.auth.Token
+	161, // 233: waypoint.command.DeploymentFinish.fence:type_name -> waypoint.deployment.Fence
+	161, // 234: waypoint.command.DeploymentDestroy.fence:type_name -> waypoint.deployment.Fence
+	161, // 235: waypoint.command.DeploymentScale.fence:type_name -> waypoint.deployment.Fence
+	175, // 236: waypoint.command.ReleaseCreate.release:type_name -> waypoint.deployment.Release
+	161, // 237: waypoint.command.ReleaseFinish.fence:type_name -> waypoint.deployment.Fence
+	211, // 238: waypoint.command.InstanceAttach.instance:type_name -> waypoint.deployment.Instance
+	212, // 239: waypoint.command.InstanceUpdate.state:type_name -> waypoint.deployment.InstanceState
+	213, // 240: waypoint.command.InstanceUpdate.phase:type_name -> waypoint.deployment.Phase
+	157, // 241: waypoint.command.DeploymentsSleep.deployments:type_name -> waypoint.command.DeploymentsSleep.Deployment
+	158, // 242: waypoint.command.RestartGrant.instances:type_name -> waypoint.command.RestartGrant.Instance
+	214, // 243: waypoint.command.ExecStart.session:type_name -> waypoint.exec.Session
+	194, // 244: waypoint.command.ExecEnd.ended_at:type_name -> google.protobuf.Timestamp
+	215, // 245: waypoint.command.ExecEnd.exit:type_name -> waypoint.exec.Exit
+	216, // 246: waypoint.command.RunnerAttach.runner:type_name -> waypoint.runner.Runner
+	161, // 247: waypoint.command.SwarmSet.fence:type_name -> waypoint.deployment.Fence
+	217, // 248: waypoint.command.JobSubmit.spec:type_name -> waypoint.job.Spec
+	218, // 249: waypoint.command.JobAssign.credential:type_name -> waypoint.job.Credential
+	161, // 250: waypoint.command.JobStage.fence:type_name -> waypoint.deployment.Fence
+	219, // 251: waypoint.command.JobStage.stage:type_name -> waypoint.job.Stage
+	161, // 252: waypoint.command.JobFinish.fence:type_name -> waypoint.deployment.Fence
+	220, // 253: waypoint.command.JobFinish.state:type_name -> waypoint.job.State
+	221, // 254: waypoint.command.JobFinish.report:type_name -> waypoint.job.Report
+	161, // 255: waypoint.command.JobExpire.fence:type_name -> waypoint.deployment.Fence
+	222, // 256: waypoint.command.Prune.instance_age:type_name -> google.protobuf.Duration
+	187, // 257: waypoint.command.Prune.apps:type_name -> waypoint.app.Ref
+	177, // 258: waypoint.command.HostnameAdd.hostname:type_name -> waypoint.hostname.Hostname
+	187, // 259: waypoint.command.LabelsReserve.app:type_name -> waypoint.app.Ref
+	161, // 260: waypoint.command.LabelsReserve.fence:type_name -> waypoint.deployment.Fence
+	177, // 261: waypoint.command.HostnameRedirect.hostname:type_name -> waypoint.hostname.Hostname
+	187, // 262: waypoint.command.PathAdd.app:type_name -> waypoint.app.Ref
+	187, // 263: waypoint.command.RulesSet.app:type_name -> waypoint.app.Ref
+	161, // 264: waypoint.command.RulesSet.fence:type_name -> waypoint.deployment.Fence
+	223, // 265: waypoint.command.RulesSet.rules:type_name -> waypoint.hostname.Rules
+	187, // 266: waypoint.command.MaintenanceSet.app:type_name -> waypoint.app.Ref
+	222, // 267: waypoint.command.MaintenanceSet.retry_after:type_name -> google.protobuf.Duration
+	224, // 268: waypoint.command.PortRangesChange.change:type_name -> waypoint.port.ChangeRangesRequest
+	109, // 269: waypoint.command.PortsReport.ports:type_name -> waypoint.command.PortResult
+	187, // 270: waypoint.command.ScheduleDue.app:type_name -> waypoint.app.Ref
+	194, // 271: waypoint.command.ScheduleDue.due_at:type_name -> google.protobuf.Timestamp
+	194, // 272: waypoint.command.ScheduleDue.until:type_name -> google.protobuf.Timestamp
+	187, // 273: waypoint.command.ScheduleStart.app:type_name -> waypoint.app.Ref
+	187, // 274: waypoint.command.ScheduleStop.app:type_name -> waypoint.app.Ref
+	225, // 275: waypoint.command.ScheduleReport.state:type_name -> waypoint.schedule.State
+	226, // 276: waypoint.command.ScheduleReport.output:type_name -> waypoint.schedule.Output
+	178, // 277: waypoint.command.URLSettingsSet.settings:type_name -> waypoint.hostname.Settings
+	196, // 278: waypoint.command.CertificatePut.certificate:type_name -> waypoint.hostname.Certificate
+	227, // 279: waypoint.command.ChallengeSet.challenge:type_name -> waypoint.hostname.Challenge
+	181, // 280: waypoint.command.NotifyAdd.target:type_name -> waypoint.notify.Target
+	228, // 281: waypoint.command.NotifyTest.event:type_name -> waypoint.notify.Event
+	229, // 282: waypoint.command.NotifyAlerts.alerts:type_name -> waypoint.notify.Alert
+	194, // 283: waypoint.command.NotifyAttempt.retry_at:type_name -> google.protobuf.Timestamp
+	194, // 284: waypoint.command.NotifyAttempt.paced_until:type_name -> google.protobuf.Timestamp
+	194, // 285: waypoint.command.NotifyReport.retry_at:type_name -> google.protobuf.Timestamp
+	194, // 286: waypoint.command.PostAttempt.retry_at:type_name -> google.protobuf.Timestamp
+	194, // 287: waypoint.command.PostReport.retry_at:type_name -> google.protobuf.Timestamp
+	194, // 288: waypoint.command.PostReport.post_retry_at:type_name -> google.protobuf.Timestamp
+	230, // 289: waypoint.command.LockTxn.txn:type_name -> waypoint.lock.TxnRequest
+	231, // 290: waypoint.command.LockExpire.leases:type_name -> waypoint.lock.Lease
+	9,   // 291: waypoint.command.Request.result:type_name -> waypoint.command.Result
+	194, // 292: waypoint.command.Request.at:type_name -> google.protobuf.Timestamp
+	187, // 293: waypoint.command.Counters.app:type_name -> waypoint.app.Ref
+	194, // 294: waypoint.command.Counters.active_at:type_name -> google.protobuf.Timestamp
+	194, // 295: waypoint.command.Counters.created_at:type_name -> google.protobuf.Timestamp
+	135, // 296: waypoint.command.SnapshotEnd.tables:type_name -> waypoint.command.TableRows
+	232, // 297: waypoint.command.MachineSettingsSet.change:type_name -> waypoint.machine.SetSettingsRequest
+	183, // 298: waypoint.command.MachineRegister.machine:type_name -> waypoint.machine.Machine
+	168, // 299: waypoint.command.MachineRegister.token:type_name -> waypoint.auth.Token
+	233, // 300: waypoint.command.MachineLabel.request:type_name -> waypoint.machine.LabelRequest
+	234, // 301: waypoint.command.MachineReport.facts:type_name -> waypoint.machine.Facts
+	159, // 302: waypoint.command.MachineReport.instance_memory:type_name -> waypoint.command.MachineReport.InstanceMemoryEntry
+	235, // 303: waypoint.command.MachineDrain.reason:type_name -> waypoint.machine.Drain.Reason
+	236, // 304: waypoint.command.MachineProgress.phase:type_name -> waypoint.machine.Drain.Phase
+	237, // 305: waypoint.command.CopiesProvide.request:type_name -> waypoint.copies.ProvideRequest
+	238, // 306: waypoint.command.CopiesReport.request:type_name -> waypoint.copies.ReportRequest
+	239, // 307: waypoint.command.CopiesConfirmers.request:type_name -> waypoint.copies.SetConfirmersRequest
+	240, // 308: waypoint.command.CopiesSnapshot.request:type_name -> waypoint.copies.TakeSnapshotRequest
+	241, // 309: waypoint.command.CopiesPlaced.request:type_name -> waypoint.copies.PlacedRequest
+	242, // 310: waypoint.command.CopiesMove.request:type_name -> waypoint.copies.MoveRequest
+	243, // 311: waypoint.command.CopiesRestore.request:type_name -> waypoint.copies.RestoreRequest
+	161, // 312: waypoint.command.UpdateAdvance.fence:type_name -> waypoint.deployment.Fence
+	244, // 313: waypoint.command.UpdateAdvance.step:type_name -> waypoint.update.Step
+	161, // 314: waypoint.command.CheckpointRecord.fence:type_name -> waypoint.deployment.Fence
+	245, // 315: waypoint.command.CheckpointRecord.checkpoint:type_name -> waypoint.checkpoint.Checkpoint
+	160, // 316: waypoint.command.CheckpointRecord.rounds:type_name -> waypoint.command.CheckpointRecord.RoundsEntry
+	246, // 317: waypoint.command.CopiesDeleteSnapshots.request:type_name -> waypoint.copies.DeleteSnapshotsRequest
+	247, // 318: waypoint.command.CopiesRemove.request:type_name -> waypoint.copies.RemoveRequest
+	248, // 319: waypoint.command.CheckpointRecord.RoundsEntry.value:type_name -> waypoint.copies.Round
+	320, // [320:320] is the sub-list for method output_type
+	320, // [320:320] is the sub-list for method input_type
+	320, // [320:320] is the sub-list for extension type_name
+	320, // [320:320] is the sub-list for extension extendee
+	0,   // [0:320] is the sub-list for field type_name
 }
 
 func init() { file_api_commandpb_command_proto_init() }
@@ -13072,6 +13151,7 @@ func file_api_commandpb_command_proto_init() {
 		(*Command_CopiesAdvance)(nil),
 		(*Command_CopiesDeleteSnapshots)(nil),
 		(*Command_CheckpointRecord)(nil),
+		(*Command_UpdateAdvance)(nil),
 		(*Command_BucketSet)(nil),
 		(*Command_ProjectAllow)(nil),
 		(*Command_CheckpointSaveVolume)(nil),
@@ -13097,7 +13177,7 @@ func file_api_commandpb_command_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_commandpb_command_proto_rawDesc), len(file_api_commandpb_command_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   159,
+			NumMessages:   160,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -56,6 +56,7 @@ const (
 	Operation_OPERATION_WORKSPACE_PART    Operation = 430 // on one machine, fork the volume named, or else remove what the workspace has left; made by those two jobs
 	Operation_OPERATION_WORKSPACE_BACKUP  Operation = 610 // take a checkpoint of a workspace, and save it in the cluster's bucket; since node version 6
 	Operation_OPERATION_WORKSPACE_RESTORE Operation = 630 // bring back the data and the apps of a saved checkpoint; needs no project file; since node version 6
+	Operation_OPERATION_REVERT            Operation = 700 // undo an atomic update whose job has ended before its commit; made by the cluster; since node version 6
 )
 
 // Enum value maps for Operation.
@@ -87,6 +88,7 @@ var (
 		430: "OPERATION_WORKSPACE_PART",
 		610: "OPERATION_WORKSPACE_BACKUP",
 		630: "OPERATION_WORKSPACE_RESTORE",
+		700: "OPERATION_REVERT",
 	}
 	Operation_value = map[string]int32{
 		"OPERATION_UNSPECIFIED":       0,
@@ -115,6 +117,7 @@ var (
 		"OPERATION_WORKSPACE_PART":    430,
 		"OPERATION_WORKSPACE_BACKUP":  610,
 		"OPERATION_WORKSPACE_RESTORE": 630,
+		"OPERATION_REVERT":            700,
 	}
 )
 
@@ -457,7 +460,7 @@ type Spec struct {
 	ShareData       bool                   `protobuf:"varint,240,opt,name=share_data,json=shareData,proto3" json:"share_data,omitempty"`                                                                                           // instances may start on volumes and directories that another program writes to
 	LostMachine     string                 `protobuf:"bytes,22,opt,name=lost_machine,json=lostMachine,proto3" json:"lost_machine,omitempty"`                                                                                       // about the swarm: remove this machine from it. Runners before 0.2 ignore it
 	Force           bool                   `protobuf:"varint,20,opt,name=force,proto3" json:"force,omitempty"`                                                                                                                     // for "up" and "deploy": deploy apps that have not changed, although that interrupts them; with lost_machine: remove it from the swarm as soon as it is down, and succeed if it is gone already
-	Lost            *Lost                  `protobuf:"bytes,21,opt,name=lost,proto3" json:"lost,omitempty"`                                                                                                                        // for restore, made by the cluster: it follows a job whose runner was lost
+	Lost            *Lost                  `protobuf:"bytes,21,opt,name=lost,proto3" json:"lost,omitempty"`                                                                                                                        // for restore and revert, made by the cluster: it follows a job whose runner was lost
 	Volume          string                 `protobuf:"bytes,23,opt,name=volume,proto3" json:"volume,omitempty"`                                                                                                                    // for operations about a volume: its name in the project file
 	BackupAt        *timestamppb.Timestamp `protobuf:"bytes,24,opt,name=backup_at,json=backupAt,proto3" json:"backup_at,omitempty"`                                                                                                // for the restore of a volume: use the last backup until then; unset: the newest
 	Database        *DatabaseWork          `protobuf:"bytes,27,opt,name=database,proto3" json:"database,omitempty"`
@@ -465,6 +468,7 @@ type Spec struct {
 	SwitchDatabase  bool                   `protobuf:"varint,230,opt,name=switch_database,json=switchDatabase,proto3" json:"switch_database,omitempty"` // apps may move to an empty database, or with an older deployment to another one
 	PartOf          *deploymentpb.Fence    `protobuf:"bytes,430,opt,name=part_of,json=partOf,proto3" json:"part_of,omitempty"`                          // for a part: the attempt that waits for it, and with which it ends
 	SkipBuild       bool                   `protobuf:"varint,420,opt,name=skip_build,json=skipBuild,proto3" json:"skip_build,omitempty"`                // for "up": an app that has an artifact in the workspace deploys its newest one
+	Atomic          bool                   `protobuf:"varint,700,opt,name=atomic,proto3" json:"atomic,omitempty"`                                       // for "up": change all apps and data, or nothing; since node version 6
 	Machine         *MachineWork           `protobuf:"bytes,260,opt,name=machine,proto3" json:"machine,omitempty"`
 	FilesVersion    uint64                 `protobuf:"varint,290,opt,name=files_version,json=filesVersion,proto3" json:"files_version,omitempty"`      // use the project's stored files instead of folder; the job fails unless they have this version
 	AllowMajor      []string               `protobuf:"bytes,740,rep,name=allow_major,json=allowMajor,proto3" json:"allow_major,omitempty"`             // apps that may start another major version of their database on its files
@@ -722,6 +726,13 @@ func (x *Spec) GetPartOf() *deploymentpb.Fence {
 func (x *Spec) GetSkipBuild() bool {
 	if x != nil {
 		return x.SkipBuild
+	}
+	return false
+}
+
+func (x *Spec) GetAtomic() bool {
+	if x != nil {
+		return x.Atomic
 	}
 	return false
 }
@@ -2268,6 +2279,7 @@ func (x *WatchResponse) GetHeartbeat() bool {
 type CancelRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	Force         bool                   `protobuf:"varint,700,opt,name=force,proto3" json:"force,omitempty"` // cancel also a job that reverts an update, which leaves the workspace as it is now
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2307,6 +2319,13 @@ func (x *CancelRequest) GetId() string {
 		return x.Id
 	}
 	return ""
+}
+
+func (x *CancelRequest) GetForce() bool {
+	if x != nil {
+		return x.Force
+	}
+	return false
 }
 
 type CancelResponse struct {
@@ -2364,7 +2383,7 @@ const file_api_jobpb_job_proto_rawDesc = "" +
 	"\x06labels\x18\x03 \x03(\v2 .waypoint.job.Target.LabelsEntryB\x04\x80\xe1\x18@R\x06labels\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xce\r\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xe7\r\n" +
 	"\x04Spec\x125\n" +
 	"\toperation\x18\x01 \x01(\x0e2\x17.waypoint.job.OperationR\toperation\x12\x18\n" +
 	"\aproject\x18\x02 \x01(\tR\aproject\x12\x10\n" +
@@ -2401,7 +2420,8 @@ const file_api_jobpb_job_proto_rawDesc = "" +
 	"\x0fswitch_database\x18\xe6\x01 \x01(\bR\x0eswitchDatabase\x124\n" +
 	"\apart_of\x18\xae\x03 \x01(\v2\x1a.waypoint.deployment.FenceR\x06partOf\x12\x1e\n" +
 	"\n" +
-	"skip_build\x18\xa4\x03 \x01(\bR\tskipBuild\x124\n" +
+	"skip_build\x18\xa4\x03 \x01(\bR\tskipBuild\x12\x17\n" +
+	"\x06atomic\x18\xbc\x05 \x01(\bR\x06atomic\x124\n" +
 	"\amachine\x18\x84\x02 \x01(\v2\x19.waypoint.job.MachineWorkR\amachine\x12$\n" +
 	"\rfiles_version\x18\xa2\x02 \x01(\x04R\ffilesVersion\x12'\n" +
 	"\vallow_major\x18\xe4\x05 \x03(\tB\x05\x80\xe1\x18\x80\x02R\n" +
@@ -2567,11 +2587,12 @@ const file_api_jobpb_job_proto_rawDesc = "" +
 	"\x06output\x18\x02 \x01(\fR\x06output\x12#\n" +
 	"\routput_offset\x18\x03 \x01(\x04R\foutputOffset\x12\x18\n" +
 	"\aattempt\x18\x04 \x01(\rR\aattempt\x12\x1c\n" +
-	"\theartbeat\x18\x05 \x01(\bR\theartbeat\"\x1f\n" +
+	"\theartbeat\x18\x05 \x01(\bR\theartbeat\"6\n" +
 	"\rCancelRequest\x12\x0e\n" +
-	"\x02id\x18\x01 \x01(\tR\x02id\"5\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12\x15\n" +
+	"\x05force\x18\xbc\x05 \x01(\bR\x05force\"5\n" +
 	"\x0eCancelResponse\x12#\n" +
-	"\x03job\x18\x01 \x01(\v2\x11.waypoint.job.JobR\x03job*\xc2\x05\n" +
+	"\x03job\x18\x01 \x01(\v2\x11.waypoint.job.JobR\x03job*\xd9\x05\n" +
 	"\tOperation\x12\x19\n" +
 	"\x15OPERATION_UNSPECIFIED\x10\x00\x12\x12\n" +
 	"\x0eOPERATION_NOOP\x10\x01\x12\x13\n" +
@@ -2599,7 +2620,8 @@ const file_api_jobpb_job_proto_rawDesc = "" +
 	"\x1bOPERATION_WORKSPACE_DESTROY\x10\xad\x02\x12\x1d\n" +
 	"\x18OPERATION_WORKSPACE_PART\x10\xae\x03\x12\x1f\n" +
 	"\x1aOPERATION_WORKSPACE_BACKUP\x10\xe2\x04\x12 \n" +
-	"\x1bOPERATION_WORKSPACE_RESTORE\x10\xf6\x04*~\n" +
+	"\x1bOPERATION_WORKSPACE_RESTORE\x10\xf6\x04\x12\x15\n" +
+	"\x10OPERATION_REVERT\x10\xbc\x05*~\n" +
 	"\x05State\x12\x15\n" +
 	"\x11STATE_UNSPECIFIED\x10\x00\x12\x10\n" +
 	"\fSTATE_QUEUED\x10\x01\x12\x11\n" +

@@ -60,6 +60,9 @@ func (x *Spec) SavesCheckpoint() bool {
 	return x.BacksUpWorkspace() || (x.IsPart() && x.GetCheckpoint().GetSave())
 }
 
+// Reverts reports whether the job undoes an atomic update that another job has left behind.
+func (x *Spec) Reverts() bool { return x.GetOperation() == Operation_OPERATION_REVERT }
+
 // AboutMachine reports whether the job moves the swarm's instances off a machine or onto it.
 func (x *Spec) AboutMachine() bool { return x.GetOperation() == Operation_OPERATION_MACHINE }
 

@@ -30,6 +30,7 @@ var operationTraits = map[Operation]traits{
 	Operation_OPERATION_DESTROY:     letsAppsSleep,
 	Operation_OPERATION_ROLLBACK:    changesVersion,
 	Operation_OPERATION_RESTORE:     0,
+	Operation_OPERATION_REVERT:      0,
 	Operation_OPERATION_SCALE:       0,
 	Operation_OPERATION_SWARM:       0,
 	Operation_OPERATION_MACHINE:     0,

@@ -57,6 +57,9 @@ func (tx *Tx) Blocking(spec *jobpb.Spec) iter.Seq[*jobpb.Job] {
 				return
 			}
 		}
+		if job := tx.AwaitedUpdate(spec); job != nil && !more(job) {
+			return
+		}
 		if !spec.ChangesInstances() {
 			return
 		}

@@ -197,7 +197,7 @@ func (tx *Tx) RestoresHere(runner *runnerpb.Runner, job *jobpb.Job) bool {
 	if lost == nil || !runner.GetLocal() || lost.GetHost() != runner.GetHost() {
 		return false
 	}
-	return access.OfToken(tx.Token(runner.GetTokenId())).Covers(access.OfJob(job.GetSpec()))
+	return Understands(runner, job.GetSpec()) && access.OfToken(tx.Token(runner.GetTokenId())).Covers(access.OfJob(job.GetSpec()))
 }
 
 // maxUnstarted is how many attempts that no runner has started do not count against a job's retry policy.

@@ -17,6 +17,7 @@ import (
 	"waypoint/api/notifypb"
 	"waypoint/api/projectpb"
 	"waypoint/api/recipepb"
+	"waypoint/api/updatepb"
 )
 
 // sealedIDSize covers the header of a sealed value: format, key and nonce.
@@ -31,7 +32,7 @@ func (tx *Tx) Sealed() iter.Seq2[[]byte, []byte] {
 		t := tx.tables
 		withSealedValues := []rows{
 			t.secrets, t.authority, t.projects, t.config, t.jobs, t.outputs, t.recipes, t.bucket,
-			t.certificates, t.urlSettings, t.databases, t.sites, t.targets, t.generated, t.checkpoints,
+			t.certificates, t.urlSettings, t.databases, t.sites, t.targets, t.generated, t.checkpoints, t.updates,
 		}
 		for _, table := range withSealedValues {
 			for row := range table.every(tx) {
@@ -65,6 +66,7 @@ func (w *WriteTx) Reseal(values map[string][]byte) {
 	reseal(w, w.tables.targets, values)
 	reseal(w, w.tables.generated, values)
 	reseal(w, w.tables.checkpoints, values)
+	reseal(w, w.tables.updates, values)
 }
 
 func reseal[M Row](w *WriteTx, t *table[M], values map[string][]byte) {
@@ -115,6 +117,10 @@ func eachSealed(row proto.Message, fn func(aad, sealed []byte) []byte) {
 		each(&row.SealedEabKey, EABKeyAAD())
 	case *hostnamepb.Site:
 		each(&row.SealedHtpasswd, SiteAAD(row.GetApp()))
+	case *updatepb.Update:
+		for _, site := range row.GetSites() {
+			eachSealed(site, fn)
+		}
 	case *notifypb.Target:
 		each(&row.SealedUrl, TargetAAD(row.GetId()))
 	case *databasepb.Database:

@@ -27,6 +27,7 @@ import (
 	"waypoint/api/recipepb"
 	"waypoint/api/runnerpb"
 	"waypoint/api/schedulepb"
+	"waypoint/api/updatepb"
 )
 
 // Row is any message that a table holds.
@@ -39,7 +40,7 @@ type Row interface {
 		*lockpb.Key | *lockpb.Lease | *lockpb.Change | *databasepb.Database |
 		*schedulepb.Schedule | *schedulepb.Run | *projectpb.Predecessor | *projectpb.GeneratedSecret |
 		*machinepb.Machine | *machinepb.Settings | *copiespb.Volume | *portpb.Claim | *checkpointpb.Checkpoint | *recipepb.Recipe | *bucketpb.Settings |
-		*previewpb.Preview | *projectpb.Fork | *notifypb.HostOutbox |
+		*previewpb.Preview | *projectpb.Fork | *notifypb.HostOutbox | *updatepb.Update |
 		*hostnamepb.Hostname | *hostnamepb.Settings | *hostnamepb.Certificate | *hostnamepb.Challenge | *hostnamepb.Site
 	proto.Message
 }
@@ -60,6 +61,7 @@ type tables struct {
 	previews     *table[*previewpb.Preview]
 	forks        *table[*projectpb.Fork]
 	checkpoints  *table[*checkpointpb.Checkpoint]
+	updates      *table[*updatepb.Update]
 	counters     *table[*commandpb.Counters]
 	config       *table[*configpb.Variable]
 
@@ -115,6 +117,7 @@ func newTables() *tables {
 		previews:     previewTable(),
 		forks:        forkTable(),
 		checkpoints:  checkpointTable(),
+		updates:      updateTable(),
 		counters:     countersTable(),
 		config:       configTable(),
 		builds:       buildTable(),
@@ -180,7 +183,7 @@ func (t *tables) inOrder() []rows {
 		t.hostnames, t.urlSettings, t.certificates, t.challenges, t.authority,
 		t.lockKeys, t.lockLeases, t.lockChanges, t.databases, t.sites, t.schedules, t.runs,
 		t.targets, t.alerts, t.predecessors, t.machines, t.machineSettings, t.copies, t.generated, t.portClaims,
-		t.previews, t.forks, t.hostOutboxes, t.checkpoints, t.bucket, t.recipes,
+		t.previews, t.forks, t.hostOutboxes, t.checkpoints, t.bucket, t.recipes, t.updates,
 	}
 }
 

@@ -52,7 +52,7 @@ func Understands(runner *runnerpb.Runner, spec *jobpb.Spec) bool {
 // FirstRelease returns the first release whose runners can run a job, such as "0.2".
 func FirstRelease(spec *jobpb.Spec) string {
 	switch {
-	case spec.GetOperation() >= jobpb.Operation_OPERATION_WORKSPACE_BACKUP, spec.GetCheckpoint() != nil:
+	case spec.GetOperation() >= jobpb.Operation_OPERATION_WORKSPACE_BACKUP, spec.GetCheckpoint() != nil, spec.GetAtomic():
 		return "0.4"
 	case spec.GetSkipBuild(), spec.GetFilesVersion() != 0:
 		return "0.3"

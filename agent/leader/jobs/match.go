@@ -65,7 +65,7 @@ func assign(
 		return nil
 	}
 	for job := range previewsLast(c.tx, queued) {
-		if assigning[job.GetId()].job != nil || !job.GetSpec().NeedsSlot() {
+		if assigning[job.GetId()].job != nil || !job.GetSpec().NeedsSlot() || c.tx.AwaitedUpdate(job.GetSpec()) != nil {
 			continue
 		}
 		runner := c.best(job)
