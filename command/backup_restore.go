@@ -103,7 +103,7 @@ func (r *backupRestore) run(ctx context.Context, env *cli.Env, cc cli.Conn, from
 	}
 	work := &jobpb.CheckpointWork{Id: c.GetId(), Newest: r.newest, StartEmpty: r.startEmpty}
 	goesOn := present.GetRestore().IsUnfinished() && present.GetRestore().GetCheckpointId() == c.GetId()
-	work.Replace = from == into.Workspace && !goesOn && !present.AppsAndData().IsEmpty()
+	work.Replace = c != nil && from == into.Workspace && !goesOn && !present.AppsAndData().IsEmpty()
 	if c != nil {
 		showBackup(env, c)
 	}
@@ -129,11 +129,14 @@ func (r *backupRestore) run(ctx context.Context, env *cli.Env, cc cli.Conn, from
 	return showRestored(ctx, env, cc, into, c)
 }
 
-// choose returns the backup to restore from a list that has the oldest first. It returns nil if the workspace has none,
-// and is to start empty. Earlier is the last restore of the target, or nil.
+// choose returns the backup to restore from a list that has the oldest first. It returns nil if the user only gives up
+// data that has no backup. Earlier is the last restore of the target, or nil.
 func (r *backupRestore) choose(
 	saved []*checkpointpb.Checkpoint, workspace string, earlier *projectpb.Restore,
 ) (*checkpointpb.Checkpoint, error) {
+	if r.startEmpty && r.id == "" && r.until == nil && r.as == "" && earlier.ServesWithLosses() {
+		return nil, nil
+	}
 	id := r.id
 	if id == "" && r.until == nil && earlier.IsUnfinished() {
 		id = earlier.GetCheckpointId()
@@ -199,7 +202,7 @@ func showRestored(ctx context.Context, env *cli.Env, cc cli.Conn, into *cli.Sele
 	text := fmt.Sprintf("Workspace %s is restored from the backup of %s.", into.Workspace, takenAt(env, c))
 	switch {
 	case c == nil:
-		text = fmt.Sprintf(`Workspace %s starts empty. Deploy it with "waypoint up".`, into.Workspace)
+		text = fmt.Sprintf(`In workspace %s, the data without a backup starts empty. Deploy it with "waypoint up".`, into.Workspace)
 	case c.GetWorkspace() != into.Workspace:
 		text += fmt.Sprintf(` It is a fork: remove it with "waypoint workspace destroy %s".`, into.Workspace)
 	}

@@ -16,6 +16,7 @@ func TestRestoreChoosesItsBackup(t *testing.T) {
 		{Id: "old", TakenAt: at(10), Apps: apps}, {Id: "new", TakenAt: at(20), Apps: apps}, {Id: "bare", TakenAt: at(30)},
 	}
 	interrupted := &projectpb.Restore{Phase: projectpb.Restore_PHASE_INCOMPLETE, CheckpointId: "old"}
+	lossy := &projectpb.Restore{Phase: projectpb.Restore_PHASE_DONE, LostVolumes: []string{"new"}}
 	waiting := &projectpb.Restore{Phase: projectpb.Restore_PHASE_INCOMPLETE}
 	for name, tt := range map[string]struct {
 		run     backupRestore
@@ -30,6 +31,8 @@ func TestRestoreChoosesItsBackup(t *testing.T) {
 		"the interrupted one":          {saved: saved, earlier: interrupted, want: "old"},
 		"an unknown ID":                {run: backupRestore{id: "other"}, saved: saved, want: "error"},
 		"too early, which is not none": {run: backupRestore{until: at(9), startEmpty: true}, saved: saved, earlier: waiting, want: "error"},
+		"only the word for lost data":  {run: backupRestore{startEmpty: true}, saved: saved, earlier: lossy},
+		"a backup despite lost data":   {saved: saved, earlier: lossy, want: "new"},
 		"none":                         {earlier: waiting, want: "error"},
 		"none, on the user's word":     {run: backupRestore{startEmpty: true}, earlier: waiting},
 	} {

@@ -148,7 +148,7 @@ func checkNewDatabase(o *op, db *databasepb.Database) error {
 	case o.Deployment(db.GetId()) != nil || hasSavedID(o, db):
 		return errs.New(errs.AlreadyExists, "database id %q is already in use", db.GetId())
 	}
-	if err := cmp.Or(checkDatabaseName(o, ref), checkOwnDatabaseID(o, db.GetId())); err != nil {
+	if err := cmp.Or(checkDatabaseName(o, ref), checkOwnDatabaseID(o, db.GetId()), checkDatabaseNotLost(o, db)); err != nil {
 		return err
 	}
 	if len(o.Databases(&apppb.Ref{Project: project.GetName()})) >= maxDatabases {

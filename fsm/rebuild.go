@@ -14,6 +14,7 @@ import (
 	"waypoint/api/deploymentpb"
 	"waypoint/api/machinepb"
 	"waypoint/api/notifypb"
+	"waypoint/api/projectpb"
 	"waypoint/fsm/state"
 )
 
@@ -36,18 +37,19 @@ func (r Rebuild) Apply(store *state.Store) {
 	index, now := store.Meta().Index+1, store.Meta().Time
 	o := &op{WriteTx: entry.Command(), position: position{index: index, time: now}, now: timestamppb.New(now)}
 
-	// A site without data and without a backup needs only a deployment.
-	unrestored := slices.DeleteFunc(slices.Clone(r.Restore.GetSites()), func(s *bucketpb.Site) bool {
-		hasData := s.GetHasVolumes() || s.GetHasDatabases() || o.Unrestored(s.GetProject(), s.GetWorkspace())
-		return !hasData && s.GetCheckpointId() == ""
-	})
+	marks := make([]*projectpb.Restore, len(r.Restore.GetSites()))
+	for i, site := range r.Restore.GetSites() {
+		marks[i] = awaitedRestore(o, site)
+	}
 	forgetDisposables(o)
 	forgetAllMachines(o)
 	forgetAllData(o, r.Restore.GetTrial())
 	forgetAllDeployments(o)
 	forgetAllMessages(o, r.Restore.GetTrial())
-	for _, site := range unrestored {
-		markUnrestored(o, site.GetProject(), site.GetWorkspace())
+	for i, site := range r.Restore.GetSites() {
+		if marks[i] != nil {
+			putRestore(o, site.GetProject(), marks[i])
+		}
 	}
 	r.beginFolder(o)
 	if r.Identity != nil {
@@ -55,6 +57,25 @@ func (r Rebuild) Apply(store *state.Store) {
 	}
 	o.Commit()
 	entry.Commit(index, now)
+}
+
+// awaitedRestore returns the record that keeps everything from starting in a site until it is restored. It returns nil
+// for a site without data and without a backup, which needs only a deployment.
+func awaitedRestore(o *op, site *bucketpb.Site) *projectpb.Restore {
+	project, workspace := site.GetProject(), site.GetWorkspace()
+	earlier := o.WorkspaceRestore(project, workspace)
+	has := o.WorkspaceContents(project, workspace)
+	union := func(a, b []string) []string { return slices.Compact(slices.Sorted(slices.Values(slices.Concat(a, b)))) }
+	r := &projectpb.Restore{
+		Workspace:     workspace,
+		Phase:         projectpb.Restore_PHASE_INCOMPLETE,
+		LostVolumes:   union(earlier.GetLostVolumes(), has.GetVolumes()),
+		LostDatabases: union(earlier.GetLostDatabases(), has.GetDatabases()),
+	}
+	if r.Lost() == "" && site.GetCheckpointId() == "" && !o.Unrestored(project, workspace) {
+		return nil
+	}
+	return r
 }
 
 func (r Rebuild) beginFolder(o *op) {

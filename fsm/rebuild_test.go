@@ -3,6 +3,7 @@ package fsm_test
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 
 	"pgregory.net/rapid"
@@ -13,6 +14,7 @@ import (
 	"waypoint/api/bucketpb"
 	"waypoint/api/checkpointpb"
 	"waypoint/api/commandpb"
+	"waypoint/api/deploymentpb"
 	"waypoint/api/jobpb"
 	"waypoint/errs"
 	"waypoint/fsm"
@@ -123,4 +125,29 @@ func TestFailedManifestStillProtectsTheCheckpointsOfTheLastOne(t *testing.T) {
 	if !slices.Equal(bucket.GetManifestCheckpoints(), []string{"c1"}) || bucket.GetManifests().GetBackupFailure().GetError() != "full" {
 		t.Errorf("the bucket is %v", bucket)
 	}
+}
+
+func TestDataThatIsNewerThanTheBackupStartsEmptyOnlyOnTheUsersWord(t *testing.T) {
+	m := newShop(t).withVolume().withSavedCheckpoint()
+	m.ok(m.do(applyDatabase("lost", "db", creating)))
+	m.withArchivedBucket().rebuild(false)
+	job := m.startAlone("back", restoreInto("default"))
+	m.ok(m.as(job, restoredFiles()))
+	m.ok(m.as(job, advanceTo(deploying)))
+	m.ok(m.as(job, advanceTo(restored)))
+	m.failJob("back")
+
+	m.ok(m.do(deployIn("default", "without", "")))
+	with := deployIn("default", "with", "")
+	with.Deployment.Storage = &deploymentpb.Storage{Volumes: []*deploymentpb.Volume{{Name: "data", Source: "shop_data"}}}
+	for _, result := range []*commandpb.Result{m.do(with), m.do(applyDatabase("empty", "db", creating))} {
+		if refusal := result.GetError().String(); !strings.Contains(refusal, "lacks database db, volume data, which") {
+			t.Errorf("the refusal is %s", refusal)
+		}
+	}
+	word := restoreInto("default")
+	word.Checkpoint = &jobpb.CheckpointWork{StartEmpty: true}
+	m.startAlone("word", word)
+	m.ok(m.do(with))
+	m.ok(m.do(applyDatabase("empty", "db", creating)))
 }

@@ -20,11 +20,6 @@ import (
 // This file records the restore of a workspace from a saved checkpoint. A restore begins when its job is submitted, so
 // that no later attempt of that job can begin it again.
 
-// markUnrestored keeps everything from starting in a workspace until it is restored.
-func markUnrestored(o *op, project, workspace string) {
-	putRestore(o, project, &projectpb.Restore{Workspace: workspace, Phase: projectpb.Restore_PHASE_INCOMPLETE})
-}
-
 func putRestore(o *op, project string, r *projectpb.Restore) {
 	dropRestore(o, project, r.GetWorkspace())
 	row := proto.CloneOf(o.Project(project))
@@ -89,12 +84,17 @@ func beginRestore(o *op, job *jobpb.Job) error {
 	return nil
 }
 
-// giveUpRestore lets a workspace of a restored cluster start without any backup.
+// giveUpRestore lets a workspace of a restored cluster start without any backup, or without what its backup has lacked.
 func giveUpRestore(o *op, spec *jobpb.Spec) error {
 	project, workspace := spec.GetProject(), spec.GetWorkspace()
-	isUntouched := o.Unrestored(project, workspace) && o.WorkspaceRestore(project, workspace).GetCheckpointId() == ""
-	if !isUntouched || !spec.GetCheckpoint().GetStartEmpty() {
+	r := o.WorkspaceRestore(project, workspace)
+	isUntouched := o.Unrestored(project, workspace) && r.GetCheckpointId() == ""
+	hasLosses := isUntouched || r.ServesWithLosses()
+	if !hasLosses || !spec.GetCheckpoint().GetStartEmpty() {
 		return errs.New(errs.Invalid, `a restore needs a backup: see "waypoint backup list"`)
+	}
+	if job := o.Job(r.GetJobId()); job != nil && !state.JobEnded(job) {
+		return errs.New(errs.Conflict, "job %s restores workspace %s: wait for it", job.GetId(), workspace)
 	}
 	putRestore(o, project, &projectpb.Restore{Workspace: workspace, Phase: projectpb.Restore_PHASE_DONE})
 	return nil
@@ -167,12 +167,15 @@ func beginRestoreFork(o *op, job *jobpb.Job, c *checkpointpb.Checkpoint) error {
 // newRestore returns the record with which a job begins, and brings back what was deleted with a destroyed workspace.
 func newRestore(o *op, job *jobpb.Job, c *checkpointpb.Checkpoint) (*projectpb.Restore, error) {
 	project, workspace, work := c.GetProject(), job.GetSpec().GetWorkspace(), job.GetSpec().GetCheckpoint()
+	old := o.WorkspaceRestore(project, workspace)
 	r := &projectpb.Restore{
-		Workspace:    workspace,
-		Phase:        projectpb.Restore_PHASE_INCOMPLETE,
-		Id:           job.GetId(),
-		CheckpointId: c.GetId(),
-		Newest:       work.GetNewest() || hasOnlyLostDatabases(o, c),
+		Workspace:     workspace,
+		Phase:         projectpb.Restore_PHASE_INCOMPLETE,
+		Id:            job.GetId(),
+		CheckpointId:  c.GetId(),
+		Newest:        work.GetNewest() || hasOnlyLostDatabases(o, c),
+		LostVolumes:   old.GetLostVolumes(),
+		LostDatabases: old.GetLostDatabases(),
 	}
 	noteLacking(o, r, c)
 	present := o.WorkspaceContents(project, workspace).AppsAndData()
@@ -188,7 +191,6 @@ func newRestore(o *op, job *jobpb.Job, c *checkpointpb.Checkpoint) (*projectpb.R
 		r.Phase = projectpb.Restore_PHASE_FETCHING
 	}
 	// With the same ID, the job finds what an interrupted one has fetched.
-	old := o.WorkspaceRestore(project, workspace)
 	hasSameData := old.GetCheckpointId() == c.GetId() && !old.GetNewest() && !r.GetNewest()
 	if hasSameData && old.GetPhase() == projectpb.Restore_PHASE_FETCHING {
 		r.Id = old.GetId()
@@ -248,4 +250,6 @@ func giveUpLacking(o *op, project string, r *projectpb.Restore) {
 	state.Put(o.WriteTx, row)
 	r.LackingVolumes = nil
 	r.LackingDatabases = nil
+	r.LostVolumes = nil
+	r.LostDatabases = nil
 }

@@ -8,6 +8,7 @@ import (
 	"waypoint/api/apppb"
 	"waypoint/api/checkpointpb"
 	"waypoint/api/commandpb"
+	"waypoint/api/databasepb"
 	"waypoint/api/deploymentpb"
 	"waypoint/api/jobpb"
 	"waypoint/api/projectpb"
@@ -57,6 +58,8 @@ func enterRestorePhase(o *op, r *projectpb.Restore, c *checkpointpb.Checkpoint) 
 		if err := checkDataIsBack(o, r, c); err != nil {
 			return err
 		}
+		r.LostVolumes = slices.DeleteFunc(r.LostVolumes, func(name string) bool { return slices.Contains(r.GetVolumes(), name) })
+		r.LostDatabases = slices.DeleteFunc(r.LostDatabases, func(name string) bool { return c.Database(name) != nil })
 		if fork := proto.CloneOf(o.Fork(c.GetProject(), r.GetWorkspace())); fork != nil {
 			fork.Complete = true
 			state.Put(o.WriteTx, fork)
@@ -139,7 +142,25 @@ func checkNotLacking(o *op, project, workspace, volume string) error {
 	if r.IsUnfinished() && slices.Contains(r.GetLackingVolumes(), volume) {
 		return errUnrestored(project, r)
 	}
+	if slices.Contains(r.GetLostVolumes(), volume) {
+		return errLost(project, r)
+	}
 	return nil
+}
+
+// checkDatabaseNotLost refuses an empty database in the place of one that was lost with the cluster.
+func checkDatabaseNotLost(o *op, db *databasepb.Database) error {
+	ref := db.GetApp()
+	r := o.WorkspaceRestore(ref.GetProject(), ref.GetWorkspace())
+	if db.GetSpec().GetOrigin() == nil && slices.Contains(r.GetLostDatabases(), db.Name()) {
+		return errLost(ref.GetProject(), r)
+	}
+	return nil
+}
+
+func errLost(project string, r *projectpb.Restore) error {
+	return errs.New(errs.Conflict, "the restored backup lacks %s, which the lost cluster had: to go on without that data, "+
+		`run "waypoint backup restore -project=%s -workspace=%s -start-empty"`, r.Lost(), project, r.GetWorkspace())
 }
 
 // checkJobAwaitsRestore refuses a user's job that would start apps or back up files in a workspace that waits for its

@@ -21,12 +21,20 @@ func (x *Restore) IsUnfinished() bool {
 }
 
 // Lacking names the data that has no backup, as in "database db, volume cache". It is "" if nothing lacks.
-func (x *Restore) Lacking() string {
+func (x *Restore) Lacking() string { return nameData(x.GetLackingDatabases(), x.GetLackingVolumes()) }
+
+// Lost is like Lacking, for the data of a lost cluster that is not back.
+func (x *Restore) Lost() string { return nameData(x.GetLostDatabases(), x.GetLostVolumes()) }
+
+// ServesWithLosses reports whether the workspace is back, and the user has yet to give up the lost data.
+func (x *Restore) ServesWithLosses() bool { return !x.IsUnfinished() && x.Lost() != "" }
+
+func nameData(databases, volumes []string) string {
 	var names []string
-	for _, name := range x.GetLackingDatabases() {
+	for _, name := range databases {
 		names = append(names, "database "+name)
 	}
-	for _, name := range x.GetLackingVolumes() {
+	for _, name := range volumes {
 		names = append(names, "volume "+name)
 	}
 	return strings.Join(names, ", ")

@@ -78,7 +78,7 @@ func (t Task) Run(ctx context.Context, term leader.Term) error {
 }
 
 // essentials returns a text that changes when a new manifest must not wait: with the bucket, the keys, the addresses
-// at which a restore looks for a living cluster, the workspaces, and their saved checkpoints.
+// at which a restore looks for a living cluster, the workspaces, their saved checkpoints, and what those lack.
 func essentials(tx *state.Tx) string {
 	parts := []any{
 		tx.Bucket().GetFolder(), tx.Bucket().GetSealedSecrets(),
@@ -88,7 +88,7 @@ func essentials(tx *state.Tx) string {
 		parts = append(parts, node.GetAddr())
 	}
 	for _, site := range tx.SitesToRestore() {
-		parts = append(parts, site.Name(), site.GetCheckpointId(), site.GetHasVolumes(), site.GetHasDatabases())
+		parts = append(parts, site.Name(), site.GetCheckpointId(), site.GetHasVolumes(), site.GetHasDatabases(), site.GetLeftOut())
 	}
 	return fmt.Sprintln(parts...)
 }
