@@ -82,5 +82,8 @@ func savedData(c *checkpointpb.Checkpoint) string {
 			names = append(names, "volume "+v.GetName())
 		}
 	}
+	if c.GetPartial() {
+		return "partial: " + cmp.Or(strings.Join(names, ", "), "none")
+	}
 	return strings.Join(names, ", ")
 }

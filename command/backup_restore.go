@@ -147,7 +147,7 @@ func (r *backupRestore) choose(
 		switch {
 		case strings.EqualFold(c.GetId(), id):
 			return c, nil
-		case id != "" || isTooNew:
+		case id != "" || isTooNew || c.GetPartial():
 		case len(c.GetApps()) > 0:
 			return c, nil
 		default:
@@ -157,6 +157,9 @@ func (r *backupRestore) choose(
 	switch {
 	case withoutApps != nil:
 		return withoutApps, nil
+	case id == "" && slices.ContainsFunc(saved, (*checkpointpb.Checkpoint).GetPartial):
+		return nil, errs.New(errs.NotFound, "workspace %s has no such backup with all of its data: "+
+			`name a partial one by its ID from "waypoint backup list"`, workspace)
 	case len(saved) > 0 || id != "":
 		return nil, errs.New(errs.NotFound, `workspace %s has no such backup: see "waypoint backup list"`, workspace)
 	case !earlier.IsUnfinished():

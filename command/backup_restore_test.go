@@ -14,6 +14,7 @@ func TestRestoreChoosesItsBackup(t *testing.T) {
 	apps := []*checkpointpb.App{{Name: "web"}}
 	saved := []*checkpointpb.Checkpoint{
 		{Id: "old", TakenAt: at(10), Apps: apps}, {Id: "new", TakenAt: at(20), Apps: apps}, {Id: "bare", TakenAt: at(30)},
+		{Id: "part", TakenAt: at(40), Apps: apps, Partial: true},
 	}
 	interrupted := &projectpb.Restore{Phase: projectpb.Restore_PHASE_INCOMPLETE, CheckpointId: "old"}
 	lossy := &projectpb.Restore{Phase: projectpb.Restore_PHASE_DONE, LostVolumes: []string{"new"}}
@@ -27,6 +28,8 @@ func TestRestoreChoosesItsBackup(t *testing.T) {
 		"the newest with apps":         {saved: saved, want: "new"},
 		"only data":                    {saved: saved[2:], want: "bare"},
 		"by ID":                        {run: backupRestore{id: "bare"}, saved: saved, earlier: interrupted, want: "bare"},
+		"only a partial one":           {saved: saved[3:], want: "error"},
+		"a partial one by ID":          {run: backupRestore{id: "part"}, saved: saved, want: "part"},
 		"by time":                      {run: backupRestore{until: at(19)}, saved: saved, want: "old"},
 		"the interrupted one":          {saved: saved, earlier: interrupted, want: "old"},
 		"an unknown ID":                {run: backupRestore{id: "other"}, saved: saved, want: "error"},

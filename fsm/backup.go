@@ -76,7 +76,7 @@ func checkpointSaveVolume(o *op, c *commandpb.CheckpointSaveVolume) (*commandpb.
 	return done(row.GetId()), nil
 }
 
-// checkpointFinish marks the calling job's checkpoint as saved, unless it lacks a part.
+// checkpointFinish marks the calling job's checkpoint as saved, unless it lacks a part that has not failed.
 func checkpointFinish(o *op, c *commandpb.CheckpointFinish) (*commandpb.Result, error) {
 	spec, err := o.callingJob(jobpb.Operation_OPERATION_WORKSPACE_BACKUP)
 	if err != nil {
@@ -94,7 +94,7 @@ func checkpointFinish(o *op, c *commandpb.CheckpointFinish) (*commandpb.Result, 
 	}
 	row.LeftOut = append(o.LeftOut(row), c.GetRequest().GetMissingImages()...)
 	row.LacksImages = len(c.GetRequest().GetMissingImages()) > 0
-	if err := cmp.Or(finishVolumes(o, row), finishDatabases(o, row, c.GetRequest().GetDatabaseBytes())); err != nil {
+	if err := cmp.Or(finishVolumes(o, row, c.GetRequest()), finishDatabases(o, row, c.GetRequest())); err != nil {
 		return nil, err
 	}
 	row.Images = c.GetRequest().GetImages()
@@ -106,11 +106,14 @@ func checkpointFinish(o *op, c *commandpb.CheckpointFinish) (*commandpb.Result, 
 }
 
 // finishVolumes refuses a checkpoint that lacks the files of a volume. It drops the unused volumes that were out of reach.
-func finishVolumes(o *op, row *checkpointpb.Checkpoint) error {
+func finishVolumes(o *op, row *checkpointpb.Checkpoint, request *checkpointpb.FinishRequest) error {
 	var kept []*checkpointpb.Volume
 	for _, v := range row.GetVolumes() {
 		switch {
 		case v.GetBackupId() != "" || o.Project(row.GetProject()).LeavesOut(row.GetWorkspace(), v.GetName()):
+			kept = append(kept, v)
+		case slices.Contains(request.GetFailedVolumes(), v.GetName()):
+			markPartial(row, "volume "+v.GetName())
 			kept = append(kept, v)
 		case o.IsUnusedPlain(row, v.GetName()):
 			row.LeftOut = append(row.LeftOut, "volume "+v.GetName()+" (no app writes to it, and its machine has no runner)")
@@ -123,11 +126,14 @@ func finishVolumes(o *op, row *checkpointpb.Checkpoint) error {
 }
 
 // finishDatabases notes the repositories of a checkpoint's databases. Each must have had a full backup at the time.
-func finishDatabases(o *op, row *checkpointpb.Checkpoint, sizes map[string]uint64) error {
+func finishDatabases(o *op, row *checkpointpb.Checkpoint, request *checkpointpb.FinishRequest) error {
 	for _, db := range row.GetDatabases() {
 		spec := db.GetRecord().GetSpec()
 		switch {
 		case spec.GetLeftOut():
+			continue
+		case slices.Contains(request.GetFailedDatabases(), db.GetName()) || db.GetFailure() != "":
+			markPartial(row, "database "+db.GetName())
 			continue
 		case spec.Location() == "" || db.GetRecord().GetBackups().GetFullAt() == nil:
 			return errs.New(errs.Conflict, "database %s had no full backup in a bucket yet: try again", db.GetName())
@@ -135,9 +141,14 @@ func finishDatabases(o *op, row *checkpointpb.Checkpoint, sizes map[string]uint6
 			return errs.New(errs.Conflict, "the backups of database %s have moved meanwhile: try again", db.GetName())
 		}
 		db.Repository = &checkpointpb.Repository{Store: spec.GetStore()}
-		db.Bytes = sizes[db.GetName()]
+		db.Bytes = request.GetDatabaseBytes()[db.GetName()]
 	}
 	return nil
+}
+
+func markPartial(row *checkpointpb.Checkpoint, failed string) {
+	row.Partial = true
+	row.LeftOut = append(row.LeftOut, failed+" (its backup has failed)")
 }
 
 // thinCheckpoints deletes the surplus checkpoints of a workspace. Later backups delete restic's snapshots of them.

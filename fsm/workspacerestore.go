@@ -213,7 +213,10 @@ func newRestore(o *op, job *jobpb.Job, c *checkpointpb.Checkpoint) (*projectpb.R
 func hasOnlyLostDatabases(o *op, c *checkpointpb.Checkpoint) bool {
 	exists := func(db *checkpointpb.Database) bool { return o.Database(db.GetRecord().GetId()) != nil }
 	isSaved := func(v *checkpointpb.Volume) bool { return v.GetBackupId() != "" }
-	return lastSaved(o, c.GetProject(), c.GetWorkspace()) == c && len(c.GetDatabases()) > 0 &&
+	all := o.Checkpoints(c.GetProject(), c.GetWorkspace())
+	isWhole := func(later *checkpointpb.Checkpoint) bool { return later.GetSavedAt() != nil && !later.GetPartial() }
+	isLast := !slices.ContainsFunc(all[slices.Index(all, c)+1:], isWhole)
+	return isLast && len(c.GetDatabases()) > 0 &&
 		!slices.ContainsFunc(c.GetDatabases(), exists) && !slices.ContainsFunc(c.GetVolumes(), isSaved)
 }
 

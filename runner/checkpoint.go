@@ -43,8 +43,10 @@ func askForCheckpoint(ctx context.Context, o *operation) (*checkpointpb.Checkpoi
 	api := checkpointpb.NewCheckpointServiceClient(o.config.Client.Conn())
 	deadline := time.Now().Add(failoverLimit)
 	for {
-		answer, err := api.Take(ctx, &checkpointpb.TakeRequest{Fence: o.fence}, client.Waits(checkpointLimit))
-		if !errs.Is(err, errs.Conflict) || time.Now().After(deadline) || task.Sleep(ctx, failoverPoll) != nil {
+		isLast := time.Now().After(deadline)
+		request := &checkpointpb.TakeRequest{Fence: o.fence, SkipBroken: isLast && o.spec.BacksUpWorkspace()}
+		answer, err := api.Take(ctx, request, client.Waits(checkpointLimit))
+		if !errs.Is(err, errs.Conflict) || isLast || task.Sleep(ctx, failoverPoll) != nil {
 			return answer.GetCheckpoint(), err
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"waypoint/api/checkpointpb"
 	"waypoint/api/jobpb"
 	"waypoint/api/volumepb"
+	"waypoint/errs"
 	"waypoint/internal/amount"
 	"waypoint/runner/projectfile"
 	"waypoint/runner/volumes"
@@ -21,39 +22,50 @@ func (s saveStage) api() checkpointpb.BackupServiceClient {
 	return checkpointpb.NewBackupServiceClient(s.config.Client.Conn())
 }
 
+// run goes on after the failure of a volume or a database, and then saves the others as a partial checkpoint.
 func (s saveStage) run(ctx context.Context) error {
 	databases := databaseStage(s).job()
 	if err := databases.AwaitBaseBackups(ctx); err != nil {
-		return err
+		s.printf("Warning: %v\n", err) // Archive refuses a database that still lacks its backup.
 	}
 	c, err := takeCheckpoint(ctx, s.operation)
 	if err != nil {
 		return err
 	}
+	request := &checkpointpb.FinishRequest{Fence: s.fence, DatabaseBytes: map[string]uint64{}}
+	var failures []error
 	for _, db := range c.GetDatabases() {
 		archive := func() (string, error) { return databases.Archive(ctx, db) }
 		if err := s.stage("database "+db.GetName(), "", archive); err != nil {
-			return err
+			failures = append(failures, err)
+			request.FailedDatabases = append(request.FailedDatabases, db.GetName())
 		}
+		request.DatabaseBytes[db.GetName()] = db.GetBytes()
 	}
 	for _, v := range c.GetVolumes() {
 		save := func() (string, error) { return s.saveVolume(ctx, c.GetId(), v) }
 		if err := s.stage("volume "+v.GetName(), "", save); err != nil {
-			return err
+			failures = append(failures, err)
+			request.FailedVolumes = append(request.FailedVolumes, v.GetName())
 		}
 	}
-	return s.stage("save", "", func() (string, error) { return s.finish(ctx, c) })
+	if len(failures) == 0 || len(failures) < len(c.GetDatabases())+len(c.GetVolumes()) {
+		failures = append(failures, s.stage("save", "", func() (string, error) { return s.finish(ctx, c, request) }))
+	}
+	return errors.Join(failures...)
 }
 
 // saveVolume saves a volume on its machine, and notes in v which image has done that.
 func (s saveStage) saveVolume(ctx context.Context, checkpointID string, v *checkpointpb.Volume) (string, error) {
 	api := volumepb.NewVolumeServiceClient(s.config.Client.Conn())
 	work, err := api.GetWork(ctx, &volumepb.GetWorkRequest{Name: v.GetName()})
-	if err != nil {
-		return "", err
-	}
-	if work.GetBackups() == nil {
+	switch {
+	case err == nil && work.GetBackups() == nil:
 		return "left out", nil
+	case v.GetFailure() != "":
+		return "", errs.New(errs.Conflict, "%s", v.GetFailure())
+	case err != nil:
+		return "", err
 	}
 	v.ToolImage = work.GetBackups().GetSchedule().GetImage()
 	stage := "volume " + v.GetName()
@@ -85,8 +97,8 @@ func (s saveStage) runPart(ctx context.Context) error {
 	return errors.Unwrap(err) // The waiting job has a stage of the same name.
 }
 
-// finish saves the images, and records that the checkpoint is complete.
-func (s saveStage) finish(ctx context.Context, c *checkpointpb.Checkpoint) (string, error) {
+// finish saves the images, and records that the checkpoint is saved.
+func (s saveStage) finish(ctx context.Context, c *checkpointpb.Checkpoint, request *checkpointpb.FinishRequest) (string, error) {
 	recipes, err := listRecipes(ctx, s.operation, c)
 	if err != nil {
 		return "", err
@@ -95,11 +107,8 @@ func (s saveStage) finish(ctx context.Context, c *checkpointpb.Checkpoint) (stri
 	if err != nil {
 		return "", err
 	}
-	sizes := map[string]uint64{}
-	for _, db := range c.GetDatabases() {
-		sizes[db.GetName()] = db.GetBytes()
-	}
-	request := &checkpointpb.FinishRequest{Fence: s.fence, Images: images, MissingImages: c.GetLeftOut(), DatabaseBytes: sizes}
+	request.Images = images
+	request.MissingImages = c.GetLeftOut()
 	answer, err := s.api().Finish(ctx, request)
 	if err != nil {
 		return "", err
@@ -107,8 +116,12 @@ func (s saveStage) finish(ctx context.Context, c *checkpointpb.Checkpoint) (stri
 	for _, text := range answer.GetLeftOut() {
 		s.printf("left out: %s\n", text)
 	}
-	return fmt.Sprintf("checkpoint %s of %s, with %s",
-		c.GetId(), volumes.TimeText(c.GetTakenAt().AsTime()), amount.Count(len(images), "image")), nil
+	kind := "checkpoint"
+	if len(request.GetFailedDatabases())+len(request.GetFailedVolumes()) > 0 {
+		kind = "only a part of checkpoint"
+	}
+	return fmt.Sprintf("%s %s of %s, with %s",
+		kind, c.GetId(), volumes.TimeText(c.GetTakenAt().AsTime()), amount.Count(len(images), "image")), nil
 }
 
 // leaveOut tells the cluster which volumes say "backup = false", unless it knows that.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -23,7 +24,8 @@ import (
 // WorkspaceBackup is the state of a workspace's backups.
 type WorkspaceBackup struct {
 	Draft      *checkpointpb.Checkpoint // what the workspace has now
-	Saved      *checkpointpb.Checkpoint // its newest saved checkpoint, or nil
+	Saved      *checkpointpb.Checkpoint // its newest checkpoint that is saved as a whole, or nil
+	Partial    *checkpointpb.Checkpoint // its newest saved checkpoint if that is a partial one, or nil
 	Restorable *checkpointpb.Checkpoint // the checkpoint that the newest manifest names, or nil
 	Status     *backuppb.Status         // about Saved
 	Every      time.Duration
@@ -62,7 +64,12 @@ func (tx *Tx) WorkspaceBackups(project string) (list []*WorkspaceBackup) {
 func (tx *Tx) WorkspaceBackup(project, workspace string) *WorkspaceBackup {
 	b := &WorkspaceBackup{Draft: tx.DraftCheckpoint(project, workspace), Every: backup.Every}
 	for _, c := range tx.OwnCheckpoints(project, workspace) {
+		if c.GetPartial() {
+			b.Partial = c
+			continue
+		}
 		b.Saved = c
+		b.Partial = nil
 		if slices.Contains(tx.Bucket().GetManifestCheckpoints(), c.GetId()) {
 			b.Restorable = c
 		}
@@ -257,6 +264,9 @@ func (tx *Tx) WorkspaceBackupProblem(b *WorkspaceBackup, now time.Time) string {
 	var alarm string
 	if late := tx.WorkspaceAlarm(b, now); late.BackupLate {
 		alarm = late.Message
+	}
+	if alarm == "" && b.Partial != nil {
+		alarm = "its newest backup is partial, and lacks " + strings.Join(b.Partial.GetLeftOut(), "; ")
 	}
 	if failure := b.Status.GetBackupFailure(); alarm == "" && failure != nil && b.Changed {
 		alarm = "the backup of its newest release failed: " + failure.GetError()

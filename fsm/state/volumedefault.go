@@ -101,7 +101,8 @@ func (tx *Tx) CheckpointRetention(project, workspace string) time.Duration {
 
 // IsUnusedPlain reports whether a volume of a checkpoint is a plain one to which none of its apps writes.
 func (tx *Tx) IsUnusedPlain(c *checkpointpb.Checkpoint, name string) bool {
-	return c.Volume(name).GetId() == "" && !slices.ContainsFunc(c.GetApps(), func(app *checkpointpb.App) bool {
+	isPlain := c.Volume(name).GetId() == "" && c.Volume(name).GetFailure() == ""
+	return isPlain && !slices.ContainsFunc(c.GetApps(), func(app *checkpointpb.App) bool {
 		return tx.Deployment(app.GetDeploymentId()).GetStorage().Has(name)
 	})
 }

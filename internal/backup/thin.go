@@ -23,10 +23,26 @@ const (
 // These always stay: the named checkpoint and all newer ones, which the next manifest may name; all of another folder,
 // or of a workspace that was destroyed since; and the last one with each app, volume and database.
 //
+// Partial checkpoints thin out in the same way, although no manifest names them. They never displace a whole one.
+//
 // The state machine calls Thin, so other rules need a new version of the node protocol.
 func Thin(saved []*checkpointpb.Checkpoint, named []string, keep time.Duration) (surplus []*checkpointpb.Checkpoint) {
-	restorable := slices.IndexFunc(saved, func(c *checkpointpb.Checkpoint) bool { return slices.Contains(named, c.GetId()) })
-	if restorable < 0 {
+	whole := slices.DeleteFunc(slices.Clone(saved), func(c *checkpointpb.Checkpoint) bool {
+		return c.GetPartial() && c.GetSettings() == nil // The settings mark the end of a destroyed workspace.
+	})
+	restorable := slices.IndexFunc(whole, func(c *checkpointpb.Checkpoint) bool { return slices.Contains(named, c.GetId()) })
+	surplus = thinBefore(whole, restorable, keep)
+	for _, c := range thinBefore(saved, len(saved)-1, keep) {
+		if c.GetPartial() {
+			surplus = append(surplus, c)
+		}
+	}
+	return surplus
+}
+
+// thinBefore returns the surplus among the checkpoints before an index.
+func thinBefore(saved []*checkpointpb.Checkpoint, end int, keep time.Duration) (surplus []*checkpointpb.Checkpoint) {
+	if end < 0 {
 		return nil
 	}
 	newest := saved[len(saved)-1]
@@ -41,7 +57,7 @@ func Thin(saved []*checkpointpb.Checkpoint, named []string, keep time.Duration) 
 			isLastWithPart = isLastWithPart || !hasNewer[part]
 			hasNewer[part] = true
 		}
-		if i >= restorable || isLastWithPart {
+		if i >= end || isLastWithPart {
 			continue
 		}
 		at := c.GetTakenAt().AsTime()

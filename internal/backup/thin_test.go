@@ -22,13 +22,14 @@ type history struct {
 	folder     int
 	generation uint32
 	volume     int
+	partial    bool
 }
 
 func (h *history) save(after, keep time.Duration) (added *checkpointpb.Checkpoint, deleted []*checkpointpb.Checkpoint) {
 	h.now = h.now.Add(after)
 	repository := &checkpointpb.Repository{Store: &backuppb.Store{Bucket: "b", Path: fmt.Sprint(h.volume)}}
 	added = &checkpointpb.Checkpoint{
-		Id: h.now.Format(time.RFC3339Nano), TakenAt: timestamppb.New(h.now), Folder: fmt.Sprint(h.folder),
+		Id: h.now.Format(time.RFC3339Nano), TakenAt: timestamppb.New(h.now), Folder: fmt.Sprint(h.folder), Partial: h.partial,
 		ProjectGeneration: h.generation, Volumes: []*checkpointpb.Volume{{Name: "data", Repository: repository}},
 	}
 	h.saved = append(h.saved, added)
@@ -96,5 +97,20 @@ func TestThinningKeepsWhatNothingElseHas(t *testing.T) {
 	}
 	if deletions < 1000 {
 		t.Errorf("only %d checkpoints were deleted", deletions)
+	}
+}
+
+func TestPartialCheckpointsThinOutAndDisplaceNoWholeOne(t *testing.T) {
+	h := &history{now: time.Unix(1e9, 0)}
+	for range 30 {
+		h.named, _ = h.save(time.Hour, backup.Keep)
+	}
+	whole := slices.Clone(h.saved)
+	h.partial = true
+	for range 70 * 24 * 4 {
+		h.save(15*time.Minute, backup.Keep)
+	}
+	if partial := len(h.saved) - len(whole); partial > 60 || partial < 40 || !slices.Equal(h.saved[:len(whole)], whole) {
+		t.Errorf("after %d whole checkpoints, %d are left in all", len(whole), len(h.saved))
 	}
 }

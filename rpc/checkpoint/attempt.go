@@ -37,6 +37,8 @@ type attempt struct {
 	tx      *state.Tx // the state at the beginning
 	isLast  bool
 	command *commandpb.CheckpointRecord
+	// skipsBroken lets the attempt go on without the volumes and databases that have a failure.
+	skipsBroken bool
 
 	volumes   []*copiespb.Volume
 	primaries []*primary
@@ -64,8 +66,11 @@ func (a *attempt) run(ctx context.Context) error {
 	a.capture()
 	for _, p := range a.primaries {
 		if err := p.finish(); err != nil {
-			return err
+			p.db.Failure = failureText(err)
 		}
+	}
+	if err := a.checkParts(); err != nil {
+		return err
 	}
 	now := a.cfg.State.ReadLocal(ctx).For(access.Everything())
 	if needsPause {
@@ -88,7 +93,8 @@ func (a *attempt) prepare(ctx context.Context) error {
 		case v == nil:
 			a.note("volume %s is a plain volume, whose files are read one after another", volume.GetName())
 		case !a.tx.IsInUse(v):
-			return errs.New(errs.Conflict, `volume %s of workspace %s has no writer now: see "waypoint volume list"`,
+			volume.Id = "" // It gets no snapshot.
+			volume.Failure = fmt.Sprintf(`volume %s of workspace %s has no writer now: see "waypoint volume list"`,
 				v.GetName(), v.GetWorkspace())
 		default:
 			a.volumes = append(a.volumes, v)
@@ -107,11 +113,20 @@ func (a *attempt) prepare(ctx context.Context) error {
 		}
 		p, err := connect(ctx, a.cfg, a.tx, db)
 		if err != nil {
-			return err
+			db.Failure = failureText(err)
+			continue
 		}
 		a.primaries = append(a.primaries, p)
 	}
-	return nil
+	return a.checkParts()
+}
+
+// checkParts ends an attempt that needs a broken volume or database.
+func (a *attempt) checkParts() error {
+	if a.skipsBroken {
+		return nil
+	}
+	return firstFailure(a.command.GetCheckpoint())
 }
 
 // lockMachines asks all machines, since an instance can start on any. All servers ask in the same order, so two

@@ -6,9 +6,11 @@
 package checkpoint
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
+	"strings"
 	"time"
 
 	"google.golang.org/grpc"
@@ -22,6 +24,7 @@ import (
 	"waypoint/fsm/state"
 	"waypoint/fsm/state/handover"
 	"waypoint/internal/access"
+	"waypoint/internal/shorten"
 	"waypoint/internal/task"
 	"waypoint/rpc/call"
 )
@@ -71,15 +74,16 @@ func (s *Service) Take(ctx context.Context, req *checkpointpb.TakeRequest) (*che
 		tx = tx.For(access.Everything())
 		spec := tx.Job(call.From(ctx).Attempt.GetJobId()).GetSpec()
 		workspace := state.CheckpointSource(spec)
+		skipsBroken := req.GetSkipBroken() && spec.BacksUpWorkspace()
 		switch {
 		case workspace == "":
 			return nil, errs.New(errs.Invalid, "only a running job that backs up or forks a workspace can do this")
 		case tx.Checkpoint(id) != nil: // The last attempt has recorded it, or another server before the call was repeated.
-			return s.awaitSnapshots(ctx, tx.Checkpoint(id))
+			return s.awaitSnapshots(ctx, tx.Checkpoint(id).WithoutSecrets(), skipsBroken)
 		case number > maxAttempts:
 			return nil, errs.New(errs.Conflict, "the job's checkpoint has been replaced by a newer one")
 		}
-		a := &attempt{cfg: s.cfg, tx: tx, isLast: number == maxAttempts}
+		a := &attempt{cfg: s.cfg, tx: tx, isLast: number == maxAttempts, skipsBroken: skipsBroken}
 		a.command = &commandpb.CheckpointRecord{
 			Fence:      req.GetFence(),
 			Checkpoint: tx.DraftCheckpoint(spec.GetProject(), workspace),
@@ -95,23 +99,55 @@ func (s *Service) Take(ctx context.Context, req *checkpointpb.TakeRequest) (*che
 	}
 }
 
-// awaitSnapshots returns a recorded checkpoint when all of its snapshots have rounds.
-func (s *Service) awaitSnapshots(ctx context.Context, c *checkpointpb.Checkpoint) (*checkpointpb.CheckpointResponse, error) {
+// awaitSnapshots returns the copy of a recorded checkpoint when all of its snapshots have rounds.
+func (s *Service) awaitSnapshots(
+	ctx context.Context, c *checkpointpb.Checkpoint, skipsBroken bool,
+) (*checkpointpb.CheckpointResponse, error) {
 	ctx, cancel := context.WithTimeout(ctx, snapshotLimit)
 	defer cancel()
 	for _, volume := range c.GetVolumes() {
-		for volume.GetSnapshotId() != "" {
-			changes := state.NewWatchSet()
-			v := s.cfg.State.ReadLocal(ctx).For(access.Everything()).Watch(changes).Copies(volume.GetId())
-			snapshot := handover.FindSnapshot(v, volume.GetSnapshotId())
-			if snapshot.GetRound() != nil {
-				break
-			}
-			if snapshot == nil || changes.Wait(ctx) != nil {
-				return nil, errs.New(errs.Conflict,
-					`the writer of volume %s has not taken its snapshot: see "waypoint volume list"`, volume.GetName())
-			}
+		if err := s.awaitSnapshot(ctx, volume); err != nil {
+			volume.Failure = failureText(err)
 		}
 	}
-	return &checkpointpb.CheckpointResponse{Checkpoint: c.WithoutSecrets()}, nil
+	if err := firstFailure(c); err != nil && !skipsBroken {
+		return nil, err
+	}
+	return &checkpointpb.CheckpointResponse{Checkpoint: c}, nil
+}
+
+func (s *Service) awaitSnapshot(ctx context.Context, volume *checkpointpb.Volume) error {
+	for volume.GetSnapshotId() != "" {
+		changes := state.NewWatchSet()
+		v := s.cfg.State.ReadLocal(ctx).For(access.Everything()).Watch(changes).Copies(volume.GetId())
+		snapshot := handover.FindSnapshot(v, volume.GetSnapshotId())
+		if snapshot.GetRound() != nil {
+			break
+		}
+		if snapshot == nil || changes.Wait(ctx) != nil {
+			return errs.New(errs.Conflict,
+				`the writer of volume %s has not taken its snapshot: see "waypoint volume list"`, volume.GetName())
+		}
+	}
+	return nil
+}
+
+func failureText(err error) string {
+	const maxBytes = 1000
+	return shorten.Bytes(strings.ToValidUTF8(err.Error(), ""), maxBytes)
+}
+
+// firstFailure returns an error if a checkpoint lacks the snapshot of a volume or the position of a database.
+func firstFailure(c *checkpointpb.Checkpoint) error {
+	var first string
+	for _, v := range c.GetVolumes() {
+		first = cmp.Or(first, v.GetFailure())
+	}
+	for _, db := range c.GetDatabases() {
+		first = cmp.Or(first, db.GetFailure())
+	}
+	if first == "" {
+		return nil
+	}
+	return errs.New(errs.Conflict, "%s", first)
 }

@@ -2,6 +2,7 @@ package databases
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"strconv"
@@ -33,12 +34,13 @@ func (j *Job) AwaitBaseBackups(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	var failures []error
 	for _, status := range list {
 		if err := j.awaitBaseBackup(ctx, status); err != nil {
-			return fmt.Errorf("database %s: %w", status.GetDatabase().Name(), err)
+			failures = append(failures, fmt.Errorf("database %s: %w", status.GetDatabase().Name(), err))
 		}
 	}
-	return nil
+	return errors.Join(failures...)
 }
 
 func (j *Job) awaitBaseBackup(ctx context.Context, status *databasepb.Status) (err error) {
@@ -86,13 +88,19 @@ func (j *Job) Archive(ctx context.Context, taken *checkpointpb.Database) (string
 	if record.GetSpec().GetLeftOut() {
 		return "left out", nil
 	}
+	if taken.GetFailure() != "" {
+		return "", errs.New(errs.Conflict, "%s", taken.GetFailure())
+	}
+	if failure := record.GetBackups().GetStatus().UnresolvedFailure(); failure != nil {
+		return "", errs.New(errs.Unavailable, "its backup has failed: %s", failure.GetError())
+	}
 	status, err := j.Find(ctx, taken.GetName())
 	if err != nil {
 		return "", err
 	}
 	primary := status.With(databasepb.Role_ROLE_PRIMARY).GetInstanceId()
 	if status.GetDatabase().GetId() != record.GetId() || primary == "" || !isUnbroken(record.GetBackups(), status) {
-		return "", errs.New(errs.Conflict, "it has changed its primary or its backups around the checkpoint: try again")
+		return "", errs.New(errs.Conflict, "no backup of its present primary leads to the checkpoint yet: try again")
 	}
 	t := &target{Job: j, db: record}
 	// The second action notices changes that were dropped while the store was away.

@@ -74,13 +74,17 @@ func (s shop) asJob(fence *deploymentpb.Fence, kind commandpb.Kind) error {
 	return err
 }
 
-// saves reports volumes as saved, and ends the job with the result of its attempt to finish the checkpoint.
-func (s shop) saves(fence *deploymentpb.Fence, volumes ...string) error {
+func (s shop) savesVolumes(fence *deploymentpb.Fence, volumes ...string) {
 	for _, name := range volumes {
 		repository := &checkpointpb.Repository{Store: s.Store.Read().Bucket().Repository(bucketpb.Volumes, "shop", "default", name)}
 		save := &commandpb.CheckpointSaveVolume{Fence: fence, Volume: &checkpointpb.Volume{Name: name, BackupId: "id", Repository: repository}}
 		must.NoError(s, s.asJob(fence, &commandpb.Command_CheckpointSaveVolume{CheckpointSaveVolume: save}))
 	}
+}
+
+// saves reports volumes as saved, and ends the job with the result of its attempt to finish the checkpoint.
+func (s shop) saves(fence *deploymentpb.Fence, volumes ...string) error {
+	s.savesVolumes(fence, volumes...)
 	finish := &commandpb.CheckpointFinish{Request: &checkpointpb.FinishRequest{Fence: fence}}
 	err := s.asJob(fence, &commandpb.Command_CheckpointFinish{CheckpointFinish: finish})
 	end := &commandpb.JobFinish{Fence: fence, State: jobpb.State_STATE_SUCCEEDED}
@@ -145,6 +149,34 @@ func TestABackupDoesNotKeepItsProjectFromBeingDestroyed(t *testing.T) {
 		s.idles(48 * time.Hour)
 		if left := s.Store.Read().Checkpoints("", ""); len(left) != 1 || left[0].GetId() != saved.JobId {
 			s.Errorf("the checkpoints are %v", left)
+		}
+	})
+}
+
+func TestAPartialBackupCountsOnlyForItsHealthyVolumes(t *testing.T) {
+	withBucket(t, func(s shop) {
+		whole := s.begins(0)
+		must.NoError(s, s.saves(whole, "one", "two"))
+		partial := s.begins(time.Hour)
+		s.savesVolumes(partial, "one")
+		request := &checkpointpb.FinishRequest{Fence: partial, FailedVolumes: []string{"two"}}
+		must.NoError(s, s.asJob(partial, &commandpb.Command_CheckpointFinish{CheckpointFinish: &commandpb.CheckpointFinish{Request: request}}))
+		s.Do(&commandpb.Command_JobFinish{JobFinish: &commandpb.JobFinish{Fence: partial, State: jobpb.State_STATE_FAILED, Error: "two"}})
+
+		tx := s.Store.Read()
+		for name, want := range map[string]int{"one": 2, "two": 1} {
+			if got := tx.CheckpointsWith("shop", tx.Project("shop").Volume("default", name)); len(got) != want {
+				s.Errorf("volume %s has %d backups, want %d", name, len(got), want)
+			}
+		}
+		b, site := tx.WorkspaceBackup("shop", "default"), tx.SitesToRestore()[0]
+		problem := tx.WorkspaceBackupProblem(b, time.Now())
+		if b.Saved.GetId() != whole.JobId || site.GetCheckpointId() != whole.JobId || !strings.Contains(problem, "volume two") {
+			s.Errorf("the problem is %q, the newest backup is %v, and a restore takes %v", problem, b.Saved, site)
+		}
+		must.NoError(s, s.saves(s.begins(time.Minute), "one", "two"))
+		if left := s.Store.Read().WorkspaceBackup("shop", "default").Partial; left != nil {
+			s.Errorf("the status still has %v", left)
 		}
 	})
 }
