@@ -25,6 +25,7 @@ type backupRestore struct {
 	id, as             string
 	until              *timestamppb.Timestamp
 	newest, startEmpty bool
+	allowMissingApps   bool
 	approval           *cli.Approval
 	opts               *jobFlags
 }
@@ -37,6 +38,7 @@ func backupRestoreCommand() *cli.Command {
 	f.String(&r.as, "as", "", complete.PredictNothing, "restore into a new fork with this `name`, and change nothing else")
 	f.Bool(&r.newest, "newest", "give databases all saved changes, although rows may then lack their files")
 	f.Bool(&r.startEmpty, "start-empty", "let apps start without the data that has no backup")
+	f.Bool(&r.allowMissingApps, "allow-missing-apps", "replace the workspace although apps lack their recipes or images")
 	r.approval = cli.ApprovalFlag(f)
 	r.opts = newDatabaseJobFlags(f)
 	return &cli.Command{
@@ -101,7 +103,7 @@ func (r *backupRestore) run(ctx context.Context, env *cli.Env, cc cli.Conn, from
 	if err != nil {
 		return err
 	}
-	work := &jobpb.CheckpointWork{Id: c.GetId(), Newest: r.newest, StartEmpty: r.startEmpty}
+	work := &jobpb.CheckpointWork{Id: c.GetId(), Newest: r.newest, StartEmpty: r.startEmpty, AllowMissingApps: r.allowMissingApps}
 	goesOn := present.GetRestore().IsUnfinished() && present.GetRestore().GetCheckpointId() == c.GetId()
 	work.Replace = c != nil && from == into.Workspace && !goesOn && !present.AppsAndData().IsEmpty()
 	if c != nil {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 
 	"waypoint/api/checkpointpb"
@@ -74,6 +75,9 @@ func (s *recoveryStage) restoreData(ctx context.Context) error {
 	if err := s.checkReachesApps(ctx); err != nil {
 		return err
 	}
+	if err := s.checkAppsReturn(ctx); err != nil {
+		return err
+	}
 	if s.attempt.isDisposable() {
 		if err := s.stage("copy settings", "", func() (string, error) { return workspace.copySettings(ctx) }); err != nil {
 			return err
@@ -116,6 +120,31 @@ func (s *recoveryStage) checkReachesApps(ctx context.Context) error {
 		}
 	}
 	return err
+}
+
+// checkAppsReturn refuses to replace a workspace by a backup whose apps lack their recipes or their images.
+func (s *recoveryStage) checkAppsReturn(ctx context.Context) error {
+	if s.phase() != projectpb.Restore_PHASE_FETCHING {
+		return nil
+	}
+	recipes, missing := openRecipes(ctx, s.operation, s.work.GetCheckpoint())
+	for _, app := range slices.Sorted(maps.Keys(recipes)) {
+		r := recipes[app]
+		if r.GetTask() || s.images[r.GetImage()] != "" {
+			continue
+		}
+		name, err := fetchUnsavedImage(ctx, s.operation, r.Recipe)
+		if err != nil {
+			missing = errors.Join(missing, fmt.Errorf("the image of %s is not in the backup, and cannot be read: %w", app, err))
+			continue
+		}
+		s.images[r.GetImage()] = name
+	}
+	if missing == nil || s.spec.GetCheckpoint().GetAllowMissingApps() {
+		return nil
+	}
+	return errs.New(errs.Conflict, "nothing was changed, because not all apps would come back: "+
+		"choose another backup, or add -allow-missing-apps and deploy them afterward\n%v", missing)
 }
 
 // deploy starts the apps that do not serve yet, except those whose volumes are lacking.

@@ -165,6 +165,21 @@ func restoreImage(ctx context.Context, o *operation, checkpointID string, saved 
 	return registry.Push{Engine: engine.Images{}}.Import(ctx, image, o.output())
 }
 
+// fetchUnsavedImage is like restoreImage, for an image that only the engine or a registry has. The copy outlasts the
+// deployments that a restore destroys.
+func fetchUnsavedImage(ctx context.Context, o *operation, recipe *recipepb.Recipe) (string, error) {
+	temp, err := statedir.NewTemp("image")
+	if err != nil {
+		return "", err
+	}
+	defer temp.Remove()
+	image, err := exportImage(ctx, o, neededImage{recipe.GetImage(), recipe}, temp.Path)
+	if err != nil {
+		return "", err
+	}
+	return registry.Push{Engine: engine.Images{}}.Import(ctx, image, o.output())
+}
+
 // toolImage returns the name by which a job that saves a checkpoint runs the image with restic on this machine. If no
 // registry has the image, as after a restore without one, it comes from the bucket.
 func toolImage(ctx context.Context, o *operation, name string) (string, error) {
