@@ -18,6 +18,9 @@ func (x *WorkspaceStatus) Notes() (notes []string) {
 	if len(x.GetInexact()) > 0 {
 		notes = append(notes, "Not of one instant: "+strings.Join(x.GetInexact(), "; ")+".")
 	}
+	if failure := x.GetStatus().UnresolvedFailure(); failure != nil && !strings.Contains(x.GetProblem(), failure.GetError()) {
+		notes = append(notes, "The last backup has failed: "+strings.Join(strings.Fields(failure.GetError()), " ")+".")
+	}
 	if x.GetTestOff() {
 		notes = append(notes, "The weekly test is off.")
 	}

@@ -35,7 +35,7 @@ func Refusal(err error) (status int, code string) {
 
 func (r *refusal) kind() errs.Kind {
 	switch {
-	case r.isOfBlock || r.noBucket():
+	case r.isOfBlock || r.noBucket() || r.isFull():
 		return errs.Invalid
 	case r.status == http.StatusNotFound:
 		return errs.NotFound
@@ -65,6 +65,17 @@ func (r *refusal) aboutKey() bool {
 }
 
 func (r *refusal) noBucket() bool { return r.Code == "NoSuchBucket" }
+
+// isFull knows the answers of Ceph and MinIO. S3 itself has no quotas, and so no code for them.
+func (r *refusal) isFull() bool {
+	return r.status == http.StatusInsufficientStorage || strings.HasSuffix(r.Code, "QuotaExceeded")
+}
+
+// IsFull reports whether an error says that the bucket has no room.
+func IsFull(err error) bool {
+	refused, isRefusal := errors.AsType[*refusal](err)
+	return isRefusal && refused.isFull()
+}
 
 // IsMissing reports whether an error says that the store has no such bucket.
 func IsMissing(err error) bool {
@@ -97,6 +108,8 @@ func (r *refusal) meaning() string {
 			r.store.GetRegion())
 	case r.aboutKey():
 		return "the store does not accept " + key
+	case r.isFull():
+		return "the bucket is full: give it more room"
 	case r.noBucket():
 		return "the store has no bucket " + r.store.GetBucket()
 	case r.Code == "RequestTimeTooSkewed":

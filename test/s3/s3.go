@@ -12,6 +12,7 @@ import (
 	"os"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 
 	"github.com/johannesboyne/gofakes3"
@@ -37,10 +38,11 @@ type Store struct {
 	// Backend has the objects, for tests that look at them or damage them. It is nil for SeaweedFS: use StartInMemory.
 	Backend *s3mem.Backend
 
-	server    *http.Server
-	mu        sync.Mutex
-	reachable bool
-	conns     map[net.Conn]bool
+	server      *http.Server
+	interceptor atomic.Pointer[Interceptor]
+	mu          sync.Mutex
+	reachable   bool
+	conns       map[net.Conn]bool
 }
 
 // Start runs a store at an address such as "127.0.0.1:0" until the test ends.
@@ -89,7 +91,7 @@ func serve(t testing.TB, listener net.Listener, handler http.Handler) *Store {
 	must.NoError(t, err)
 	ca := testcert.NewCA(t)
 	s := &Store{Endpoint: "https://" + listener.Addr().String(), CA: ca.PEM(), reachable: true, conns: map[net.Conn]bool{}}
-	s.server = &http.Server{Handler: inRegion(handler), ConnState: s.track, ErrorLog: log.New(io.Discard, "", 0)}
+	s.server = &http.Server{Handler: inRegion(s.intercepted(handler)), ConnState: s.track, ErrorLog: log.New(io.Discard, "", 0)}
 	var serving sync.WaitGroup
 	config := &tls.Config{Certificates: []tls.Certificate{ca.Issue(t, host)}}
 	serving.Go(func() { _ = s.server.Serve(tls.NewListener(listener, config)) })
@@ -115,6 +117,31 @@ func (s *Store) SetReachable(reachable bool) {
 			_ = conn.Close()
 		}
 	}
+}
+
+// Interceptor sees each request before the store does, and reports whether it has dealt with it.
+type Interceptor func(http.ResponseWriter, *http.Request) bool
+
+// Intercept replaces the store's interceptor, which may be nil.
+func (s *Store) Intercept(i Interceptor) { s.interceptor.Store(&i) }
+
+func (s *Store) intercepted(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if i := s.interceptor.Load(); i == nil || *i == nil || !(*i)(w, r) {
+			next.ServeHTTP(w, r)
+		}
+	})
+}
+
+// Full is an Interceptor that refuses uploads, as MinIO does when its disks are full.
+func Full(w http.ResponseWriter, r *http.Request) bool {
+	if r.Method != http.MethodPut {
+		return false
+	}
+	_, _ = io.Copy(io.Discard, r.Body)
+	w.WriteHeader(http.StatusInsufficientStorage)
+	_, _ = io.WriteString(w, "<Error><Code>XMinioStorageFull</Code><Message>No drive has room.</Message></Error>")
+	return true
 }
 
 func (s *Store) track(conn net.Conn, state http.ConnState) {

@@ -111,6 +111,9 @@ func refuse(w http.ResponseWriter, err error) {
 		status, code = http.StatusForbidden, "AccessDenied"
 		err = reason
 	}
+	if bucket.IsFull(err) { // After any other code, restic would repeat each upload for a quarter of an hour.
+		status, code = http.StatusForbidden, "AccessDenied"
+	}
 	if status < http.StatusBadRequest { // The store has not answered, or only with a redirect.
 		status, code = http.StatusServiceUnavailable, "ServiceUnavailable"
 	}

@@ -238,3 +238,9 @@ func TestNoRequestLeavesItsRepository(t *testing.T) {
 		t.Errorf("only these methods have ever passed: %v", passed)
 	}
 }
+
+func TestAFullBucketIsNoErrorThatClientsRepeat(t *testing.T) {
+	f := start(t)
+	f.store.Intercept(s3.Full)
+	f.answers(http.StatusForbidden, f.request(f.grant("new", false), "PUT", "text"))
+}
