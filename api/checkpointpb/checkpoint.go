@@ -62,3 +62,24 @@ func (x *Checkpoint) WithoutSecrets() *Checkpoint {
 	}
 	return shown
 }
+
+// IsOpen reports whether the change that follows a kept checkpoint has not ended.
+func (x *Kept) IsOpen() bool { return x != nil && x.GetOutcome() == Kept_OUTCOME_UNSPECIFIED }
+
+// HasFailed reports whether the change has failed, and has left the workspace as it was by then.
+func (x *Kept) HasFailed() bool { return x.GetOutcome() == Kept_OUTCOME_FAILED }
+
+// IsRepeatedFailure reports whether the change follows one that has failed, and has not succeeded either.
+func (x *Kept) IsRepeatedFailure() bool {
+	return x.GetAfterFailure() && x.GetOutcome() != Kept_OUTCOME_SUCCEEDED
+}
+
+// Find returns the rollback to the checkpoint with an ID, or the preferred one if the ID is empty. It may return nil.
+func (x *ListRollbacksResponse) Find(id string) *Rollback {
+	for _, r := range x.GetRollbacks() {
+		if r.GetCheckpoint().GetId() == id || (id == "" && r.GetPreferred()) {
+			return r
+		}
+	}
+	return nil
+}

@@ -32,8 +32,58 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+type Kept_Outcome int32
+
+const (
+	Kept_OUTCOME_UNSPECIFIED Kept_Outcome = 0 // The change has not ended.
+	Kept_OUTCOME_SUCCEEDED   Kept_Outcome = 1
+	Kept_OUTCOME_FAILED      Kept_Outcome = 2
+)
+
+// Enum value maps for Kept_Outcome.
+var (
+	Kept_Outcome_name = map[int32]string{
+		0: "OUTCOME_UNSPECIFIED",
+		1: "OUTCOME_SUCCEEDED",
+		2: "OUTCOME_FAILED",
+	}
+	Kept_Outcome_value = map[string]int32{
+		"OUTCOME_UNSPECIFIED": 0,
+		"OUTCOME_SUCCEEDED":   1,
+		"OUTCOME_FAILED":      2,
+	}
+)
+
+func (x Kept_Outcome) Enum() *Kept_Outcome {
+	p := new(Kept_Outcome)
+	*p = x
+	return p
+}
+
+func (x Kept_Outcome) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (Kept_Outcome) Descriptor() protoreflect.EnumDescriptor {
+	return file_api_checkpointpb_checkpoint_proto_enumTypes[0].Descriptor()
+}
+
+func (Kept_Outcome) Type() protoreflect.EnumType {
+	return &file_api_checkpointpb_checkpoint_proto_enumTypes[0]
+}
+
+func (x Kept_Outcome) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use Kept_Outcome.Descriptor instead.
+func (Kept_Outcome) EnumDescriptor() ([]byte, []int) {
+	return file_api_checkpointpb_checkpoint_proto_rawDescGZIP(), []int{1, 0}
+}
+
 // Checkpoint is a workspace at one instant. A saved checkpoint has all that a restore needs, so it outlives its
-// deployments, volumes, databases and project. Any other checkpoint ends with its job. Since node version 6.
+// deployments, volumes, databases and project. A kept one ends with its workspace, and any other with its job.
+// Since node version 6.
 type Checkpoint struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// id is a ULID.
@@ -64,7 +114,9 @@ type Checkpoint struct {
 	// inexact says for display why the data is not all of one instant. It is empty if the data is.
 	Inexact []string `protobuf:"bytes,600,rep,name=inexact,proto3" json:"inexact,omitempty"`
 	// settings is set on the newest saved checkpoint when its workspace is destroyed. It is not in answers.
-	Settings      *Settings `protobuf:"bytes,630,opt,name=settings,proto3" json:"settings,omitempty"`
+	Settings *Settings `protobuf:"bytes,630,opt,name=settings,proto3" json:"settings,omitempty"`
+	// kept is set if a job has taken the checkpoint before it changed the workspace. Such a checkpoint is never saved.
+	Kept          *Kept `protobuf:"bytes,720,opt,name=kept,proto3" json:"kept,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -225,6 +277,94 @@ func (x *Checkpoint) GetSettings() *Settings {
 	return nil
 }
 
+func (x *Checkpoint) GetKept() *Kept {
+	if x != nil {
+		return x.Kept
+	}
+	return nil
+}
+
+// Kept describes the change that has followed a checkpoint.
+type Kept struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// verb says what the job did, such as "up".
+	Verb string `protobuf:"bytes,1,opt,name=verb,proto3" json:"verb,omitempty"`
+	// deployments names those that the job has begun, such as "web/v12".
+	Deployments []string     `protobuf:"bytes,2,rep,name=deployments,proto3" json:"deployments,omitempty"`
+	Outcome     Kept_Outcome `protobuf:"varint,3,opt,name=outcome,proto3,enum=waypoint.checkpoint.Kept_Outcome" json:"outcome,omitempty"`
+	// after_failure is true if the change before this one had failed, so that the checkpoint's data may be damaged.
+	AfterFailure bool `protobuf:"varint,4,opt,name=after_failure,json=afterFailure,proto3" json:"after_failure,omitempty"`
+	// undo is true if the change was a rollback of data.
+	Undo          bool `protobuf:"varint,5,opt,name=undo,proto3" json:"undo,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Kept) Reset() {
+	*x = Kept{}
+	mi := &file_api_checkpointpb_checkpoint_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Kept) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Kept) ProtoMessage() {}
+
+func (x *Kept) ProtoReflect() protoreflect.Message {
+	mi := &file_api_checkpointpb_checkpoint_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Kept.ProtoReflect.Descriptor instead.
+func (*Kept) Descriptor() ([]byte, []int) {
+	return file_api_checkpointpb_checkpoint_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *Kept) GetVerb() string {
+	if x != nil {
+		return x.Verb
+	}
+	return ""
+}
+
+func (x *Kept) GetDeployments() []string {
+	if x != nil {
+		return x.Deployments
+	}
+	return nil
+}
+
+func (x *Kept) GetOutcome() Kept_Outcome {
+	if x != nil {
+		return x.Outcome
+	}
+	return Kept_OUTCOME_UNSPECIFIED
+}
+
+func (x *Kept) GetAfterFailure() bool {
+	if x != nil {
+		return x.AfterFailure
+	}
+	return false
+}
+
+func (x *Kept) GetUndo() bool {
+	if x != nil {
+		return x.Undo
+	}
+	return false
+}
+
 // Settings are the rows that were deleted with a workspace or its project, and that its data and its apps need.
 type Settings struct {
 	state            protoimpl.MessageState       `protogen:"open.v1"`
@@ -238,7 +378,7 @@ type Settings struct {
 
 func (x *Settings) Reset() {
 	*x = Settings{}
-	mi := &file_api_checkpointpb_checkpoint_proto_msgTypes[1]
+	mi := &file_api_checkpointpb_checkpoint_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -250,7 +390,7 @@ func (x *Settings) String() string {
 func (*Settings) ProtoMessage() {}
 
 func (x *Settings) ProtoReflect() protoreflect.Message {
-	mi := &file_api_checkpointpb_checkpoint_proto_msgTypes[1]
+	mi := &file_api_checkpointpb_checkpoint_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -263,7 +403,7 @@ func (x *Settings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Settings.ProtoReflect.Descriptor instead.
 func (*Settings) Descriptor() ([]byte, []int) {
-	return file_api_checkpointpb_checkpoint_proto_rawDescGZIP(), []int{1}
+	return file_api_checkpointpb_checkpoint_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *Settings) GetVariables() []*configpb.Variable {
@@ -309,7 +449,7 @@ type App struct {
 
 func (x *App) Reset() {
 	*x = App{}
-	mi := &file_api_checkpointpb_checkpoint_proto_msgTypes[2]
+	mi := &file_api_checkpointpb_checkpoint_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -321,7 +461,7 @@ func (x *App) String() string {
 func (*App) ProtoMessage() {}
 
 func (x *App) ProtoReflect() protoreflect.Message {
-	mi := &file_api_checkpointpb_checkpoint_proto_msgTypes[2]
+	mi := &file_api_checkpointpb_checkpoint_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -334,7 +474,7 @@ func (x *App) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use App.ProtoReflect.Descriptor instead.
 func (*App) Descriptor() ([]byte, []int) {
-	return file_api_checkpointpb_checkpoint_proto_rawDescGZIP(), []int{2}
+	return file_api_checkpointpb_checkpoint_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *App) GetName() string {
@@ -386,7 +526,7 @@ type Volume struct {
 
 func (x *Volume) Reset() {
 	*x = Volume{}
-	mi := &file_api_checkpointpb_checkpoint_proto_msgTypes[3]
+	mi := &file_api_checkpointpb_checkpoint_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -398,7 +538,7 @@ func (x *Volume) String() string {
 func (*Volume) ProtoMessage() {}
 
 func (x *Volume) ProtoReflect() protoreflect.Message {
-	mi := &file_api_checkpointpb_checkpoint_proto_msgTypes[3]
+	mi := &file_api_checkpointpb_checkpoint_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -411,7 +551,7 @@ func (x *Volume) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Volume.ProtoReflect.Descriptor instead.
 func (*Volume) Descriptor() ([]byte, []int) {
-	return file_api_checkpointpb_checkpoint_proto_rawDescGZIP(), []int{3}
+	return file_api_checkpointpb_checkpoint_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *Volume) GetName() string {
@@ -496,7 +636,7 @@ type Database struct {
 
 func (x *Database) Reset() {
 	*x = Database{}
-	mi := &file_api_checkpointpb_checkpoint_proto_msgTypes[4]
+	mi := &file_api_checkpointpb_checkpoint_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -508,7 +648,7 @@ func (x *Database) String() string {
 func (*Database) ProtoMessage() {}
 
 func (x *Database) ProtoReflect() protoreflect.Message {
-	mi := &file_api_checkpointpb_checkpoint_proto_msgTypes[4]
+	mi := &file_api_checkpointpb_checkpoint_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -521,7 +661,7 @@ func (x *Database) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Database.ProtoReflect.Descriptor instead.
 func (*Database) Descriptor() ([]byte, []int) {
-	return file_api_checkpointpb_checkpoint_proto_rawDescGZIP(), []int{4}
+	return file_api_checkpointpb_checkpoint_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Database) GetName() string {
@@ -586,7 +726,7 @@ type Repository struct {
 
 func (x *Repository) Reset() {
 	*x = Repository{}
-	mi := &file_api_checkpointpb_checkpoint_proto_msgTypes[5]
+	mi := &file_api_checkpointpb_checkpoint_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -598,7 +738,7 @@ func (x *Repository) String() string {
 func (*Repository) ProtoMessage() {}
 
 func (x *Repository) ProtoReflect() protoreflect.Message {
-	mi := &file_api_checkpointpb_checkpoint_proto_msgTypes[5]
+	mi := &file_api_checkpointpb_checkpoint_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -611,7 +751,7 @@ func (x *Repository) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Repository.ProtoReflect.Descriptor instead.
 func (*Repository) Descriptor() ([]byte, []int) {
-	return file_api_checkpointpb_checkpoint_proto_rawDescGZIP(), []int{5}
+	return file_api_checkpointpb_checkpoint_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Repository) GetStore() *backuppb.Store {
@@ -644,7 +784,7 @@ type Image struct {
 
 func (x *Image) Reset() {
 	*x = Image{}
-	mi := &file_api_checkpointpb_checkpoint_proto_msgTypes[6]
+	mi := &file_api_checkpointpb_checkpoint_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -656,7 +796,7 @@ func (x *Image) String() string {
 func (*Image) ProtoMessage() {}
 
 func (x *Image) ProtoReflect() protoreflect.Message {
-	mi := &file_api_checkpointpb_checkpoint_proto_msgTypes[6]
+	mi := &file_api_checkpointpb_checkpoint_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -669,7 +809,7 @@ func (x *Image) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Image.ProtoReflect.Descriptor instead.
 func (*Image) Descriptor() ([]byte, []int) {
-	return file_api_checkpointpb_checkpoint_proto_rawDescGZIP(), []int{6}
+	return file_api_checkpointpb_checkpoint_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Image) GetName() string {
@@ -704,7 +844,7 @@ var File_api_checkpointpb_checkpoint_proto protoreflect.FileDescriptor
 
 const file_api_checkpointpb_checkpoint_proto_rawDesc = "" +
 	"\n" +
-	"!api/checkpointpb/checkpoint.proto\x12\x13waypoint.checkpoint\x1a\x19api/backuppb/backup.proto\x1a\x19api/configpb/config.proto\x1a\x19api/copiespb/copies.proto\x1a\x1dapi/databasepb/database.proto\x1a\x1dapi/hostnamepb/hostname.proto\x1a\x19api/policypb/policy.proto\x1a\x1bapi/projectpb/project.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x8c\x06\n" +
+	"!api/checkpointpb/checkpoint.proto\x12\x13waypoint.checkpoint\x1a\x19api/backuppb/backup.proto\x1a\x19api/configpb/config.proto\x1a\x19api/copiespb/copies.proto\x1a\x1dapi/databasepb/database.proto\x1a\x1dapi/hostnamepb/hostname.proto\x1a\x19api/policypb/policy.proto\x1a\x1bapi/projectpb/project.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xbc\x06\n" +
 	"\n" +
 	"Checkpoint\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
@@ -727,7 +867,18 @@ const file_api_checkpointpb_checkpoint_proto_rawDesc = "" +
 	"\apartial\x18\x82\x06 \x01(\bR\apartial\x12%\n" +
 	"\ainexact\x18\xd8\x04 \x03(\tB\n" +
 	"\xf8\xe0\x18\x80\b\x80\xe1\x18\x80\bR\ainexact\x12:\n" +
-	"\bsettings\x18\xf6\x04 \x01(\v2\x1d.waypoint.checkpoint.SettingsR\bsettings\"\x84\x02\n" +
+	"\bsettings\x18\xf6\x04 \x01(\v2\x1d.waypoint.checkpoint.SettingsR\bsettings\x12.\n" +
+	"\x04kept\x18\xd0\x05 \x01(\v2\x19.waypoint.checkpoint.KeptR\x04kept\"\x87\x02\n" +
+	"\x04Kept\x12\x12\n" +
+	"\x04verb\x18\x01 \x01(\tR\x04verb\x12&\n" +
+	"\vdeployments\x18\x02 \x03(\tB\x04\x80\xe1\x18@R\vdeployments\x12;\n" +
+	"\aoutcome\x18\x03 \x01(\x0e2!.waypoint.checkpoint.Kept.OutcomeR\aoutcome\x12#\n" +
+	"\rafter_failure\x18\x04 \x01(\bR\fafterFailure\x12\x12\n" +
+	"\x04undo\x18\x05 \x01(\bR\x04undo\"M\n" +
+	"\aOutcome\x12\x17\n" +
+	"\x13OUTCOME_UNSPECIFIED\x10\x00\x12\x15\n" +
+	"\x11OUTCOME_SUCCEEDED\x10\x01\x12\x12\n" +
+	"\x0eOUTCOME_FAILED\x10\x02\"\x84\x02\n" +
 	"\bSettings\x127\n" +
 	"\tvariables\x18\x01 \x03(\v2\x19.waypoint.config.VariableR\tvariables\x12;\n" +
 	"\asecrets\x18\x02 \x03(\v2!.waypoint.project.GeneratedSecretR\asecrets\x129\n" +
@@ -785,48 +936,53 @@ func file_api_checkpointpb_checkpoint_proto_rawDescGZIP() []byte {
 	return file_api_checkpointpb_checkpoint_proto_rawDescData
 }
 
-var file_api_checkpointpb_checkpoint_proto_msgTypes = make([]protoimpl.MessageInfo, 7)
+var file_api_checkpointpb_checkpoint_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
+var file_api_checkpointpb_checkpoint_proto_msgTypes = make([]protoimpl.MessageInfo, 8)
 var file_api_checkpointpb_checkpoint_proto_goTypes = []any{
-	(*Checkpoint)(nil),                // 0: waypoint.checkpoint.Checkpoint
-	(*Settings)(nil),                  // 1: waypoint.checkpoint.Settings
-	(*App)(nil),                       // 2: waypoint.checkpoint.App
-	(*Volume)(nil),                    // 3: waypoint.checkpoint.Volume
-	(*Database)(nil),                  // 4: waypoint.checkpoint.Database
-	(*Repository)(nil),                // 5: waypoint.checkpoint.Repository
-	(*Image)(nil),                     // 6: waypoint.checkpoint.Image
-	(*timestamppb.Timestamp)(nil),     // 7: google.protobuf.Timestamp
-	(*durationpb.Duration)(nil),       // 8: google.protobuf.Duration
-	(*configpb.Variable)(nil),         // 9: waypoint.config.Variable
-	(*projectpb.GeneratedSecret)(nil), // 10: waypoint.project.GeneratedSecret
-	(*hostnamepb.Hostname)(nil),       // 11: waypoint.hostname.Hostname
-	(*projectpb.Variable)(nil),        // 12: waypoint.project.Variable
-	(*copiespb.Options)(nil),          // 13: waypoint.copies.Options
-	(*databasepb.Database)(nil),       // 14: waypoint.database.Database
-	(*backuppb.Store)(nil),            // 15: waypoint.backup.Store
+	(Kept_Outcome)(0),                 // 0: waypoint.checkpoint.Kept.Outcome
+	(*Checkpoint)(nil),                // 1: waypoint.checkpoint.Checkpoint
+	(*Kept)(nil),                      // 2: waypoint.checkpoint.Kept
+	(*Settings)(nil),                  // 3: waypoint.checkpoint.Settings
+	(*App)(nil),                       // 4: waypoint.checkpoint.App
+	(*Volume)(nil),                    // 5: waypoint.checkpoint.Volume
+	(*Database)(nil),                  // 6: waypoint.checkpoint.Database
+	(*Repository)(nil),                // 7: waypoint.checkpoint.Repository
+	(*Image)(nil),                     // 8: waypoint.checkpoint.Image
+	(*timestamppb.Timestamp)(nil),     // 9: google.protobuf.Timestamp
+	(*durationpb.Duration)(nil),       // 10: google.protobuf.Duration
+	(*configpb.Variable)(nil),         // 11: waypoint.config.Variable
+	(*projectpb.GeneratedSecret)(nil), // 12: waypoint.project.GeneratedSecret
+	(*hostnamepb.Hostname)(nil),       // 13: waypoint.hostname.Hostname
+	(*projectpb.Variable)(nil),        // 14: waypoint.project.Variable
+	(*copiespb.Options)(nil),          // 15: waypoint.copies.Options
+	(*databasepb.Database)(nil),       // 16: waypoint.database.Database
+	(*backuppb.Store)(nil),            // 17: waypoint.backup.Store
 }
 var file_api_checkpointpb_checkpoint_proto_depIdxs = []int32{
-	7,  // 0: waypoint.checkpoint.Checkpoint.taken_at:type_name -> google.protobuf.Timestamp
-	8,  // 1: waypoint.checkpoint.Checkpoint.pause:type_name -> google.protobuf.Duration
-	2,  // 2: waypoint.checkpoint.Checkpoint.apps:type_name -> waypoint.checkpoint.App
-	3,  // 3: waypoint.checkpoint.Checkpoint.volumes:type_name -> waypoint.checkpoint.Volume
-	4,  // 4: waypoint.checkpoint.Checkpoint.databases:type_name -> waypoint.checkpoint.Database
-	7,  // 5: waypoint.checkpoint.Checkpoint.saved_at:type_name -> google.protobuf.Timestamp
-	6,  // 6: waypoint.checkpoint.Checkpoint.images:type_name -> waypoint.checkpoint.Image
-	1,  // 7: waypoint.checkpoint.Checkpoint.settings:type_name -> waypoint.checkpoint.Settings
-	9,  // 8: waypoint.checkpoint.Settings.variables:type_name -> waypoint.config.Variable
-	10, // 9: waypoint.checkpoint.Settings.secrets:type_name -> waypoint.project.GeneratedSecret
-	11, // 10: waypoint.checkpoint.Settings.hostnames:type_name -> waypoint.hostname.Hostname
-	12, // 11: waypoint.checkpoint.Settings.project_variables:type_name -> waypoint.project.Variable
-	13, // 12: waypoint.checkpoint.Volume.options:type_name -> waypoint.copies.Options
-	5,  // 13: waypoint.checkpoint.Volume.repository:type_name -> waypoint.checkpoint.Repository
-	14, // 14: waypoint.checkpoint.Database.record:type_name -> waypoint.database.Database
-	5,  // 15: waypoint.checkpoint.Database.repository:type_name -> waypoint.checkpoint.Repository
-	15, // 16: waypoint.checkpoint.Repository.store:type_name -> waypoint.backup.Store
-	17, // [17:17] is the sub-list for method output_type
-	17, // [17:17] is the sub-list for method input_type
-	17, // [17:17] is the sub-list for extension type_name
-	17, // [17:17] is the sub-list for extension extendee
-	0,  // [0:17] is the sub-list for field type_name
+	9,  // 0: waypoint.checkpoint.Checkpoint.taken_at:type_name -> google.protobuf.Timestamp
+	10, // 1: waypoint.checkpoint.Checkpoint.pause:type_name -> google.protobuf.Duration
+	4,  // 2: waypoint.checkpoint.Checkpoint.apps:type_name -> waypoint.checkpoint.App
+	5,  // 3: waypoint.checkpoint.Checkpoint.volumes:type_name -> waypoint.checkpoint.Volume
+	6,  // 4: waypoint.checkpoint.Checkpoint.databases:type_name -> waypoint.checkpoint.Database
+	9,  // 5: waypoint.checkpoint.Checkpoint.saved_at:type_name -> google.protobuf.Timestamp
+	8,  // 6: waypoint.checkpoint.Checkpoint.images:type_name -> waypoint.checkpoint.Image
+	3,  // 7: waypoint.checkpoint.Checkpoint.settings:type_name -> waypoint.checkpoint.Settings
+	2,  // 8: waypoint.checkpoint.Checkpoint.kept:type_name -> waypoint.checkpoint.Kept
+	0,  // 9: waypoint.checkpoint.Kept.outcome:type_name -> waypoint.checkpoint.Kept.Outcome
+	11, // 10: waypoint.checkpoint.Settings.variables:type_name -> waypoint.config.Variable
+	12, // 11: waypoint.checkpoint.Settings.secrets:type_name -> waypoint.project.GeneratedSecret
+	13, // 12: waypoint.checkpoint.Settings.hostnames:type_name -> waypoint.hostname.Hostname
+	14, // 13: waypoint.checkpoint.Settings.project_variables:type_name -> waypoint.project.Variable
+	15, // 14: waypoint.checkpoint.Volume.options:type_name -> waypoint.copies.Options
+	7,  // 15: waypoint.checkpoint.Volume.repository:type_name -> waypoint.checkpoint.Repository
+	16, // 16: waypoint.checkpoint.Database.record:type_name -> waypoint.database.Database
+	7,  // 17: waypoint.checkpoint.Database.repository:type_name -> waypoint.checkpoint.Repository
+	17, // 18: waypoint.checkpoint.Repository.store:type_name -> waypoint.backup.Store
+	19, // [19:19] is the sub-list for method output_type
+	19, // [19:19] is the sub-list for method input_type
+	19, // [19:19] is the sub-list for extension type_name
+	19, // [19:19] is the sub-list for extension extendee
+	0,  // [0:19] is the sub-list for field type_name
 }
 
 func init() { file_api_checkpointpb_checkpoint_proto_init() }
@@ -839,13 +995,14 @@ func file_api_checkpointpb_checkpoint_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_checkpointpb_checkpoint_proto_rawDesc), len(file_api_checkpointpb_checkpoint_proto_rawDesc)),
-			NumEnums:      0,
-			NumMessages:   7,
+			NumEnums:      1,
+			NumMessages:   8,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
 		GoTypes:           file_api_checkpointpb_checkpoint_proto_goTypes,
 		DependencyIndexes: file_api_checkpointpb_checkpoint_proto_depIdxs,
+		EnumInfos:         file_api_checkpointpb_checkpoint_proto_enumTypes,
 		MessageInfos:      file_api_checkpointpb_checkpoint_proto_msgTypes,
 	}.Build()
 	File_api_checkpointpb_checkpoint_proto = out.File

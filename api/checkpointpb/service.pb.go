@@ -121,6 +121,211 @@ func (x *CheckpointResponse) GetCheckpoint() *Checkpoint {
 	return nil
 }
 
+type ListRollbacksRequest struct {
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Project string                 `protobuf:"bytes,1,opt,name=project,proto3" json:"project,omitempty"`
+	// An empty workspace means "default".
+	Workspace     string `protobuf:"bytes,2,opt,name=workspace,proto3" json:"workspace,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListRollbacksRequest) Reset() {
+	*x = ListRollbacksRequest{}
+	mi := &file_api_checkpointpb_service_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListRollbacksRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListRollbacksRequest) ProtoMessage() {}
+
+func (x *ListRollbacksRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_api_checkpointpb_service_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListRollbacksRequest.ProtoReflect.Descriptor instead.
+func (*ListRollbacksRequest) Descriptor() ([]byte, []int) {
+	return file_api_checkpointpb_service_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *ListRollbacksRequest) GetProject() string {
+	if x != nil {
+		return x.Project
+	}
+	return ""
+}
+
+func (x *ListRollbacksRequest) GetWorkspace() string {
+	if x != nil {
+		return x.Workspace
+	}
+	return ""
+}
+
+type ListRollbacksResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// rollbacks has an item for each kept checkpoint, newest first.
+	Rollbacks     []*Rollback `protobuf:"bytes,1,rep,name=rollbacks,proto3" json:"rollbacks,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListRollbacksResponse) Reset() {
+	*x = ListRollbacksResponse{}
+	mi := &file_api_checkpointpb_service_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListRollbacksResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListRollbacksResponse) ProtoMessage() {}
+
+func (x *ListRollbacksResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_api_checkpointpb_service_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListRollbacksResponse.ProtoReflect.Descriptor instead.
+func (*ListRollbacksResponse) Descriptor() ([]byte, []int) {
+	return file_api_checkpointpb_service_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *ListRollbacksResponse) GetRollbacks() []*Rollback {
+	if x != nil {
+		return x.Rollbacks
+	}
+	return nil
+}
+
+// Rollback says what a return to a kept checkpoint would do now.
+type Rollback struct {
+	state      protoimpl.MessageState `protogen:"open.v1"`
+	Checkpoint *Checkpoint            `protobuf:"bytes,1,opt,name=checkpoint,proto3" json:"checkpoint,omitempty"`
+	// preferred marks the checkpoint from before the last update, or before the first of several that have failed.
+	Preferred bool `protobuf:"varint,2,opt,name=preferred,proto3" json:"preferred,omitempty"`
+	// obstacle says why the workspace cannot return to the checkpoint. It is empty if it can.
+	Obstacle string `protobuf:"bytes,3,opt,name=obstacle,proto3" json:"obstacle,omitempty"`
+	// apps says for display what happens to each app.
+	Apps []string `protobuf:"bytes,4,rep,name=apps,proto3" json:"apps,omitempty"`
+	// volumes and databases have the names of those that go back.
+	Volumes   []string `protobuf:"bytes,5,rep,name=volumes,proto3" json:"volumes,omitempty"`
+	Databases []string `protobuf:"bytes,6,rep,name=databases,proto3" json:"databases,omitempty"`
+	// newer_volumes go back to the files that they had before any app used them.
+	NewerVolumes []string `protobuf:"bytes,7,rep,name=newer_volumes,json=newerVolumes,proto3" json:"newer_volumes,omitempty"`
+	// stays says for display which data does not go back, and why.
+	Stays         []string `protobuf:"bytes,8,rep,name=stays,proto3" json:"stays,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Rollback) Reset() {
+	*x = Rollback{}
+	mi := &file_api_checkpointpb_service_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Rollback) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Rollback) ProtoMessage() {}
+
+func (x *Rollback) ProtoReflect() protoreflect.Message {
+	mi := &file_api_checkpointpb_service_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Rollback.ProtoReflect.Descriptor instead.
+func (*Rollback) Descriptor() ([]byte, []int) {
+	return file_api_checkpointpb_service_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *Rollback) GetCheckpoint() *Checkpoint {
+	if x != nil {
+		return x.Checkpoint
+	}
+	return nil
+}
+
+func (x *Rollback) GetPreferred() bool {
+	if x != nil {
+		return x.Preferred
+	}
+	return false
+}
+
+func (x *Rollback) GetObstacle() string {
+	if x != nil {
+		return x.Obstacle
+	}
+	return ""
+}
+
+func (x *Rollback) GetApps() []string {
+	if x != nil {
+		return x.Apps
+	}
+	return nil
+}
+
+func (x *Rollback) GetVolumes() []string {
+	if x != nil {
+		return x.Volumes
+	}
+	return nil
+}
+
+func (x *Rollback) GetDatabases() []string {
+	if x != nil {
+		return x.Databases
+	}
+	return nil
+}
+
+func (x *Rollback) GetNewerVolumes() []string {
+	if x != nil {
+		return x.NewerVolumes
+	}
+	return nil
+}
+
+func (x *Rollback) GetStays() []string {
+	if x != nil {
+		return x.Stays
+	}
+	return nil
+}
+
 var File_api_checkpointpb_service_proto protoreflect.FileDescriptor
 
 const file_api_checkpointpb_service_proto_rawDesc = "" +
@@ -133,10 +338,29 @@ const file_api_checkpointpb_service_proto_rawDesc = "" +
 	"\x12CheckpointResponse\x12?\n" +
 	"\n" +
 	"checkpoint\x18\x01 \x01(\v2\x1f.waypoint.checkpoint.CheckpointR\n" +
-	"checkpoint2s\n" +
+	"checkpoint\"N\n" +
+	"\x14ListRollbacksRequest\x12\x18\n" +
+	"\aproject\x18\x01 \x01(\tR\aproject\x12\x1c\n" +
+	"\tworkspace\x18\x02 \x01(\tR\tworkspace\"T\n" +
+	"\x15ListRollbacksResponse\x12;\n" +
+	"\trollbacks\x18\x01 \x03(\v2\x1d.waypoint.checkpoint.RollbackR\trollbacks\"\x8c\x02\n" +
+	"\bRollback\x12?\n" +
+	"\n" +
+	"checkpoint\x18\x01 \x01(\v2\x1f.waypoint.checkpoint.CheckpointR\n" +
+	"checkpoint\x12\x1c\n" +
+	"\tpreferred\x18\x02 \x01(\bR\tpreferred\x12\x1a\n" +
+	"\bobstacle\x18\x03 \x01(\tR\bobstacle\x12\x12\n" +
+	"\x04apps\x18\x04 \x03(\tR\x04apps\x12\x18\n" +
+	"\avolumes\x18\x05 \x03(\tR\avolumes\x12\x1c\n" +
+	"\tdatabases\x18\x06 \x03(\tR\tdatabases\x12#\n" +
+	"\rnewer_volumes\x18\a \x03(\tR\fnewerVolumes\x12\x14\n" +
+	"\x05stays\x18\b \x03(\tR\x05stays2\xeb\x01\n" +
 	"\x11CheckpointService\x12^\n" +
 	"\x04Take\x12 .waypoint.checkpoint.TakeRequest\x1a'.waypoint.checkpoint.CheckpointResponse\"\v\xea\xe0\x18\a\n" +
-	"\x01\x06\x10\x02(\x04B \xf0\xe0\x18\x80\x02Z\x19waypoint/api/checkpointpbb\x06proto3"
+	"\x01\x06\x10\x02(\x04\x12v\n" +
+	"\rListRollbacks\x12).waypoint.checkpoint.ListRollbacksRequest\x1a*.waypoint.checkpoint.ListRollbacksResponse\"\x0e\xea\xe0\x18\n" +
+	"\n" +
+	"\x02\x02\x06\x10\x02\x18\x01(\x01B \xf0\xe0\x18\x80\x02Z\x19waypoint/api/checkpointpbb\x06proto3"
 
 var (
 	file_api_checkpointpb_service_proto_rawDescOnce sync.Once
@@ -150,23 +374,30 @@ func file_api_checkpointpb_service_proto_rawDescGZIP() []byte {
 	return file_api_checkpointpb_service_proto_rawDescData
 }
 
-var file_api_checkpointpb_service_proto_msgTypes = make([]protoimpl.MessageInfo, 2)
+var file_api_checkpointpb_service_proto_msgTypes = make([]protoimpl.MessageInfo, 5)
 var file_api_checkpointpb_service_proto_goTypes = []any{
-	(*TakeRequest)(nil),        // 0: waypoint.checkpoint.TakeRequest
-	(*CheckpointResponse)(nil), // 1: waypoint.checkpoint.CheckpointResponse
-	(*deploymentpb.Fence)(nil), // 2: waypoint.deployment.Fence
-	(*Checkpoint)(nil),         // 3: waypoint.checkpoint.Checkpoint
+	(*TakeRequest)(nil),           // 0: waypoint.checkpoint.TakeRequest
+	(*CheckpointResponse)(nil),    // 1: waypoint.checkpoint.CheckpointResponse
+	(*ListRollbacksRequest)(nil),  // 2: waypoint.checkpoint.ListRollbacksRequest
+	(*ListRollbacksResponse)(nil), // 3: waypoint.checkpoint.ListRollbacksResponse
+	(*Rollback)(nil),              // 4: waypoint.checkpoint.Rollback
+	(*deploymentpb.Fence)(nil),    // 5: waypoint.deployment.Fence
+	(*Checkpoint)(nil),            // 6: waypoint.checkpoint.Checkpoint
 }
 var file_api_checkpointpb_service_proto_depIdxs = []int32{
-	2, // 0: waypoint.checkpoint.TakeRequest.fence:type_name -> waypoint.deployment.Fence
-	3, // 1: waypoint.checkpoint.CheckpointResponse.checkpoint:type_name -> waypoint.checkpoint.Checkpoint
-	0, // 2: waypoint.checkpoint.CheckpointService.Take:input_type -> waypoint.checkpoint.TakeRequest
-	1, // 3: waypoint.checkpoint.CheckpointService.Take:output_type -> waypoint.checkpoint.CheckpointResponse
-	3, // [3:4] is the sub-list for method output_type
-	2, // [2:3] is the sub-list for method input_type
-	2, // [2:2] is the sub-list for extension type_name
-	2, // [2:2] is the sub-list for extension extendee
-	0, // [0:2] is the sub-list for field type_name
+	5, // 0: waypoint.checkpoint.TakeRequest.fence:type_name -> waypoint.deployment.Fence
+	6, // 1: waypoint.checkpoint.CheckpointResponse.checkpoint:type_name -> waypoint.checkpoint.Checkpoint
+	4, // 2: waypoint.checkpoint.ListRollbacksResponse.rollbacks:type_name -> waypoint.checkpoint.Rollback
+	6, // 3: waypoint.checkpoint.Rollback.checkpoint:type_name -> waypoint.checkpoint.Checkpoint
+	0, // 4: waypoint.checkpoint.CheckpointService.Take:input_type -> waypoint.checkpoint.TakeRequest
+	2, // 5: waypoint.checkpoint.CheckpointService.ListRollbacks:input_type -> waypoint.checkpoint.ListRollbacksRequest
+	1, // 6: waypoint.checkpoint.CheckpointService.Take:output_type -> waypoint.checkpoint.CheckpointResponse
+	3, // 7: waypoint.checkpoint.CheckpointService.ListRollbacks:output_type -> waypoint.checkpoint.ListRollbacksResponse
+	6, // [6:8] is the sub-list for method output_type
+	4, // [4:6] is the sub-list for method input_type
+	4, // [4:4] is the sub-list for extension type_name
+	4, // [4:4] is the sub-list for extension extendee
+	0, // [0:4] is the sub-list for field type_name
 }
 
 func init() { file_api_checkpointpb_service_proto_init() }
@@ -181,7 +412,7 @@ func file_api_checkpointpb_service_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_checkpointpb_service_proto_rawDesc), len(file_api_checkpointpb_service_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   2,
+			NumMessages:   5,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

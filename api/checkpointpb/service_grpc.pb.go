@@ -19,7 +19,8 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	CheckpointService_Take_FullMethodName = "/waypoint.checkpoint.CheckpointService/Take"
+	CheckpointService_Take_FullMethodName          = "/waypoint.checkpoint.CheckpointService/Take"
+	CheckpointService_ListRollbacks_FullMethodName = "/waypoint.checkpoint.CheckpointService/ListRollbacks"
 )
 
 // CheckpointServiceClient is the client API for CheckpointService service.
@@ -28,10 +29,11 @@ const (
 //
 // CheckpointService needs node version 6.
 type CheckpointServiceClient interface {
-	// Take takes a checkpoint of the workspace that the calling job backs up or forks, in the place of the job's last
-	// one. It answers when the writers have the snapshots. It fails with a conflict while a volume with copies has no
+	// Take takes a checkpoint of the workspace that the calling job backs up, forks or changes, in the place of the
+	// job's last one. It answers when the writers have the snapshots. It fails with a conflict while a volume with copies has no
 	// writer, or a PostgreSQL database has no primary.
 	Take(ctx context.Context, in *TakeRequest, opts ...grpc.CallOption) (*CheckpointResponse, error)
+	ListRollbacks(ctx context.Context, in *ListRollbacksRequest, opts ...grpc.CallOption) (*ListRollbacksResponse, error)
 }
 
 type checkpointServiceClient struct {
@@ -52,16 +54,27 @@ func (c *checkpointServiceClient) Take(ctx context.Context, in *TakeRequest, opt
 	return out, nil
 }
 
+func (c *checkpointServiceClient) ListRollbacks(ctx context.Context, in *ListRollbacksRequest, opts ...grpc.CallOption) (*ListRollbacksResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ListRollbacksResponse)
+	err := c.cc.Invoke(ctx, CheckpointService_ListRollbacks_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // CheckpointServiceServer is the server API for CheckpointService service.
 // All implementations must embed UnimplementedCheckpointServiceServer
 // for forward compatibility.
 //
 // CheckpointService needs node version 6.
 type CheckpointServiceServer interface {
-	// Take takes a checkpoint of the workspace that the calling job backs up or forks, in the place of the job's last
-	// one. It answers when the writers have the snapshots. It fails with a conflict while a volume with copies has no
+	// Take takes a checkpoint of the workspace that the calling job backs up, forks or changes, in the place of the
+	// job's last one. It answers when the writers have the snapshots. It fails with a conflict while a volume with copies has no
 	// writer, or a PostgreSQL database has no primary.
 	Take(context.Context, *TakeRequest) (*CheckpointResponse, error)
+	ListRollbacks(context.Context, *ListRollbacksRequest) (*ListRollbacksResponse, error)
 	mustEmbedUnimplementedCheckpointServiceServer()
 }
 
@@ -74,6 +87,9 @@ type UnimplementedCheckpointServiceServer struct{}
 
 func (UnimplementedCheckpointServiceServer) Take(context.Context, *TakeRequest) (*CheckpointResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Take not implemented")
+}
+func (UnimplementedCheckpointServiceServer) ListRollbacks(context.Context, *ListRollbacksRequest) (*ListRollbacksResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ListRollbacks not implemented")
 }
 func (UnimplementedCheckpointServiceServer) mustEmbedUnimplementedCheckpointServiceServer() {}
 func (UnimplementedCheckpointServiceServer) testEmbeddedByValue()                           {}
@@ -114,6 +130,24 @@ func _CheckpointService_Take_Handler(srv interface{}, ctx context.Context, dec f
 	return interceptor(ctx, in, info, handler)
 }
 
+func _CheckpointService_ListRollbacks_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ListRollbacksRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(CheckpointServiceServer).ListRollbacks(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: CheckpointService_ListRollbacks_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(CheckpointServiceServer).ListRollbacks(ctx, req.(*ListRollbacksRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // CheckpointService_ServiceDesc is the grpc.ServiceDesc for CheckpointService service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -124,6 +158,10 @@ var CheckpointService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Take",
 			Handler:    _CheckpointService_Take_Handler,
+		},
+		{
+			MethodName: "ListRollbacks",
+			Handler:    _CheckpointService_ListRollbacks_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},

@@ -742,9 +742,11 @@ type Holding struct {
 	// subpaths has an item for each of the volume's subpaths that the writer has heard of.
 	Subpaths []*Subpath `protobuf:"bytes,23,rep,name=subpaths,proto3" json:"subpaths,omitempty"`
 	// shortage is unset while the volume has room, and is not about to run out of it.
-	Shortage      *Shortage `protobuf:"bytes,30,opt,name=shortage,proto3" json:"shortage,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Shortage *Shortage `protobuf:"bytes,30,opt,name=shortage,proto3" json:"shortage,omitempty"`
+	// copied_checkpoint is the ID of the newest snapshot of a checkpoint, once all confirmers have its round.
+	CopiedCheckpoint string `protobuf:"bytes,720,opt,name=copied_checkpoint,json=copiedCheckpoint,proto3" json:"copied_checkpoint,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *Holding) Reset() {
@@ -908,6 +910,13 @@ func (x *Holding) GetShortage() *Shortage {
 		return x.Shortage
 	}
 	return nil
+}
+
+func (x *Holding) GetCopiedCheckpoint() string {
+	if x != nil {
+		return x.CopiedCheckpoint
+	}
+	return ""
 }
 
 // Shortage says that a volume is full, or soon will be.
@@ -1318,7 +1327,9 @@ type Handover struct {
 	// source is a machine that has this round. It sends the round to the other holders.
 	Source string `protobuf:"bytes,6,opt,name=source,proto3" json:"source,omitempty"`
 	// snapshot_id names the snapshot of a restore.
-	SnapshotId    string `protobuf:"bytes,7,opt,name=snapshot_id,json=snapshotId,proto3" json:"snapshot_id,omitempty"`
+	SnapshotId string `protobuf:"bytes,7,opt,name=snapshot_id,json=snapshotId,proto3" json:"snapshot_id,omitempty"`
+	// of_update is true for a restore by an atomic update, which repeats it after a takeover.
+	OfUpdate      bool `protobuf:"varint,720,opt,name=of_update,json=ofUpdate,proto3" json:"of_update,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1402,6 +1413,13 @@ func (x *Handover) GetSnapshotId() string {
 	return ""
 }
 
+func (x *Handover) GetOfUpdate() bool {
+	if x != nil {
+		return x.OfUpdate
+	}
+	return false
+}
+
 // Snapshot is a round that is kept by name.
 type Snapshot struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1413,8 +1431,17 @@ type Snapshot struct {
 	Version uint64 `protobuf:"varint,4,opt,name=version,proto3" json:"version,omitempty"`
 	JobId   string `protobuf:"bytes,5,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
 	// round is unset until the writer has taken the snapshot, and a copy has confirmed it.
-	Round         *Round                 `protobuf:"bytes,6,opt,name=round,proto3" json:"round,omitempty"`
-	CreatedAt     *timestamppb.Timestamp `protobuf:"bytes,7,opt,name=created_at,json=createdAt,proto3" json:"created_at,omitempty"`
+	Round     *Round                 `protobuf:"bytes,6,opt,name=round,proto3" json:"round,omitempty"`
+	CreatedAt *timestamppb.Timestamp `protobuf:"bytes,7,opt,name=created_at,json=createdAt,proto3" json:"created_at,omitempty"`
+	// of_checkpoint is true while the workspace keeps the checkpoint with this ID. Then app and version name the first
+	// deployment of its job that mounts the volume, if there is one.
+	OfCheckpoint bool `protobuf:"varint,720,opt,name=of_checkpoint,json=ofCheckpoint,proto3" json:"of_checkpoint,omitempty"`
+	// deployments names all that the checkpoint's job has begun, such as "web/v12".
+	Deployments []string `protobuf:"bytes,721,rep,name=deployments,proto3" json:"deployments,omitempty"`
+	// initial is true if no app had used the volume yet. The snapshot stands in for checkpoints that are older.
+	Initial bool `protobuf:"varint,722,opt,name=initial,proto3" json:"initial,omitempty"`
+	// of_update is true for the files that an atomic update has replaced.
+	OfUpdate      bool `protobuf:"varint,723,opt,name=of_update,json=ofUpdate,proto3" json:"of_update,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1496,6 +1523,34 @@ func (x *Snapshot) GetCreatedAt() *timestamppb.Timestamp {
 		return x.CreatedAt
 	}
 	return nil
+}
+
+func (x *Snapshot) GetOfCheckpoint() bool {
+	if x != nil {
+		return x.OfCheckpoint
+	}
+	return false
+}
+
+func (x *Snapshot) GetDeployments() []string {
+	if x != nil {
+		return x.Deployments
+	}
+	return nil
+}
+
+func (x *Snapshot) GetInitial() bool {
+	if x != nil {
+		return x.Initial
+	}
+	return false
+}
+
+func (x *Snapshot) GetOfUpdate() bool {
+	if x != nil {
+		return x.OfUpdate
+	}
+	return false
 }
 
 // SnapshotSize is the room that a snapshot takes in the writer's store, after compression.
@@ -2928,7 +2983,7 @@ const file_api_copiespb_copies_proto_rawDesc = "" +
 	"\x06Holder\x12\x18\n" +
 	"\amachine\x18\x01 \x01(\tR\amachine\x122\n" +
 	"\aholding\x18\x02 \x01(\v2\x18.waypoint.copies.HoldingR\aholding\x12\x18\n" +
-	"\aleaving\x18\x03 \x01(\bR\aleaving\"\xa9\x06\n" +
+	"\aleaving\x18\x03 \x01(\bR\aleaving\"\xd7\x06\n" +
 	"\aHolding\x12\x1e\n" +
 	"\n" +
 	"generation\x18\x01 \x01(\x04R\n" +
@@ -2952,7 +3007,8 @@ const file_api_copiespb_copies_proto_rawDesc = "" +
 	"filledPass\x12,\n" +
 	"\x0elost_snapshots\x18\f \x03(\tB\x05\x80\xe1\x18\x80\x02R\rlostSnapshots\x12;\n" +
 	"\bsubpaths\x18\x17 \x03(\v2\x18.waypoint.copies.SubpathB\x05\x80\xe1\x18\x80\x01R\bsubpaths\x125\n" +
-	"\bshortage\x18\x1e \x01(\v2\x19.waypoint.copies.ShortageR\bshortage\"\xaa\x02\n" +
+	"\bshortage\x18\x1e \x01(\v2\x19.waypoint.copies.ShortageR\bshortage\x12,\n" +
+	"\x11copied_checkpoint\x18\xd0\x05 \x01(\tR\x10copiedCheckpoint\"\xaa\x02\n" +
 	"\bShortage\x125\n" +
 	"\x05stage\x18\x01 \x01(\x0e2\x1f.waypoint.copies.Shortage.StageR\x05stage\x12\x19\n" +
 	"\bof_store\x18\x02 \x01(\bR\aofStore\x123\n" +
@@ -2985,7 +3041,7 @@ const file_api_copiespb_copies_proto_rawDesc = "" +
 	"\x05Aside\x12\x19\n" +
 	"\x04path\x18\x01 \x01(\tB\x05\xf8\xe0\x18\x80\bR\x04path\x129\n" +
 	"\n" +
-	"kept_until\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\tkeptUntil\"\x8f\x03\n" +
+	"kept_until\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\tkeptUntil\"\xad\x03\n" +
 	"\bHandover\x128\n" +
 	"\x06reason\x18\x01 \x01(\x0e2 .waypoint.copies.Handover.ReasonR\x06reason\x12\x12\n" +
 	"\x04from\x18\x02 \x01(\tR\x04from\x12\x0e\n" +
@@ -2995,14 +3051,15 @@ const file_api_copiespb_copies_proto_rawDesc = "" +
 	"\x05round\x18\x05 \x01(\v2\x16.waypoint.copies.RoundR\x05round\x12\x16\n" +
 	"\x06source\x18\x06 \x01(\tR\x06source\x12\x1f\n" +
 	"\vsnapshot_id\x18\a \x01(\tR\n" +
-	"snapshotId\"\x82\x01\n" +
+	"snapshotId\x12\x1c\n" +
+	"\tof_update\x18\xd0\x05 \x01(\bR\bofUpdate\"\x82\x01\n" +
 	"\x06Reason\x12\x16\n" +
 	"\x12REASON_UNSPECIFIED\x10\x00\x12\x0f\n" +
 	"\vREASON_MOVE\x10\x01\x12\x13\n" +
 	"\x0fREASON_TAKEOVER\x10\x02\x12\x11\n" +
 	"\rREASON_FORCED\x10\x03\x12\x12\n" +
 	"\x0eREASON_RESTORE\x10\x04\x12\x13\n" +
-	"\x0fREASON_RECOVERY\x10\x05\"\xe3\x02\n" +
+	"\x0fREASON_RECOVERY\x10\x05\"\xeb\x03\n" +
 	"\bSnapshot\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x122\n" +
 	"\x04kind\x18\x02 \x01(\x0e2\x1e.waypoint.copies.Snapshot.KindR\x04kind\x12\x10\n" +
@@ -3011,7 +3068,11 @@ const file_api_copiespb_copies_proto_rawDesc = "" +
 	"\x06job_id\x18\x05 \x01(\tR\x05jobId\x12,\n" +
 	"\x05round\x18\x06 \x01(\v2\x16.waypoint.copies.RoundR\x05round\x129\n" +
 	"\n" +
-	"created_at\x18\a \x01(\v2\x1a.google.protobuf.TimestampR\tcreatedAt\"g\n" +
+	"created_at\x18\a \x01(\v2\x1a.google.protobuf.TimestampR\tcreatedAt\x12$\n" +
+	"\rof_checkpoint\x18\xd0\x05 \x01(\bR\fofCheckpoint\x12'\n" +
+	"\vdeployments\x18\xd1\x05 \x03(\tB\x04\x80\xe1\x18@R\vdeployments\x12\x19\n" +
+	"\ainitial\x18\xd2\x05 \x01(\bR\ainitial\x12\x1c\n" +
+	"\tof_update\x18\xd3\x05 \x01(\bR\bofUpdate\"g\n" +
 	"\x04Kind\x12\x14\n" +
 	"\x10KIND_UNSPECIFIED\x10\x00\x12\x13\n" +
 	"\x0fKIND_DEPLOYMENT\x10\x01\x12\x10\n" +
@@ -3124,7 +3185,7 @@ const file_api_copiespb_copies_proto_rawDesc = "" +
 	"page_token\x18\x04 \x01(\tB\x05\xf8\xe0\x18\x80\bR\tpageToken\"i\n" +
 	"\fListResponse\x121\n" +
 	"\avolumes\x18\x01 \x03(\v2\x17.waypoint.copies.VolumeR\avolumes\x12&\n" +
-	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken2\xba\t\n" +
+	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken2\xbb\t\n" +
 	"\rCopiesService\x12S\n" +
 	"\x03Get\x12\x1b.waypoint.copies.GetRequest\x1a\x1f.waypoint.copies.VolumeResponse\"\x0e\xea\xe0\x18\n" +
 	"\n" +
@@ -3136,9 +3197,9 @@ const file_api_copiespb_copies_proto_rawDesc = "" +
 	"\x02\x02\x06\x10\x02(\x04\x12d\n" +
 	"\n" +
 	"PlanSpread\x12\".waypoint.copies.PlanSpreadRequest\x1a#.waypoint.copies.PlanSpreadResponse\"\r\xea\xe0\x18\t\n" +
-	"\x01\x02\x10\x02\x18\x01(\x05\x12X\n" +
-	"\aRestore\x12\x1f.waypoint.copies.RestoreRequest\x1a\x1f.waypoint.copies.VolumeResponse\"\v\xea\xe0\x18\a\n" +
-	"\x01\x02\x10\x02(\x04\x12h\n" +
+	"\x01\x02\x10\x02\x18\x01(\x05\x12Y\n" +
+	"\aRestore\x12\x1f.waypoint.copies.RestoreRequest\x1a\x1f.waypoint.copies.VolumeResponse\"\f\xea\xe0\x18\b\n" +
+	"\x02\x02\x06\x10\x02(\x04\x12h\n" +
 	"\x0fDeleteSnapshots\x12'.waypoint.copies.DeleteSnapshotsRequest\x1a\x1f.waypoint.copies.VolumeResponse\"\v\xea\xe0\x18\a\n" +
 	"\x01\x02\x10\x02(\x04\x12V\n" +
 	"\x06Remove\x12\x1e.waypoint.copies.RemoveRequest\x1a\x1f.waypoint.copies.VolumeResponse\"\v\xea\xe0\x18\a\n" +

@@ -63,6 +63,12 @@ func (x *Spec) SavesCheckpoint() bool {
 // Reverts reports whether the job undoes an atomic update that another job has left behind.
 func (x *Spec) Reverts() bool { return x.GetOperation() == Operation_OPERATION_REVERT }
 
+// KeepsCheckpoint reports whether the job takes a checkpoint before it changes its workspace, which outlives the job.
+func (x *Spec) KeepsCheckpoint() bool { return x.Deploys() || x.has(keepsCheckpoint) }
+
+// RollsBackData reports whether the job returns its workspace to the kept checkpoint that it names.
+func (x *Spec) RollsBackData() bool { return x.GetOperation() == Operation_OPERATION_DATA_ROLLBACK }
+
 // AboutMachine reports whether the job moves the swarm's instances off a machine or onto it.
 func (x *Spec) AboutMachine() bool { return x.GetOperation() == Operation_OPERATION_MACHINE }
 

@@ -15,6 +15,7 @@ const (
 	aboutDatabase
 	aboutVolume
 	hasParts
+	keepsCheckpoint
 )
 
 // operationTraits has a row for each operation. The state machine decides by these rows, so servers of different
@@ -34,6 +35,8 @@ var operationTraits = map[Operation]traits{
 	Operation_OPERATION_SCALE:       0,
 	Operation_OPERATION_SWARM:       0,
 	Operation_OPERATION_MACHINE:     0,
+
+	Operation_OPERATION_DATA_ROLLBACK: changesVersion | keepsCheckpoint,
 
 	Operation_OPERATION_DATABASE_RESTORE: aboutDatabase,
 	Operation_OPERATION_DATABASE_DESTROY: aboutDatabase,

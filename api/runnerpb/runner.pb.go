@@ -2000,6 +2000,8 @@ type Registration struct {
 	WithheldConfig      []string               `protobuf:"bytes,451,rep,name=withheld_config,json=withheldConfig,proto3" json:"withheld_config,omitempty"`                 // names of configuration variables that the job's apps do not get
 	Forbidden           []string               `protobuf:"bytes,560,rep,name=forbidden,proto3" json:"forbidden,omitempty"`                                                 // the allowances that a confined job must do without, sorted; empty for other jobs
 	UnguardedHosts      []string               `protobuf:"bytes,565,rep,name=unguarded_hosts,json=unguardedHosts,proto3" json:"unguarded_hosts,omitempty"`                 // for a confined job: the machines without rules for confined containers, sorted
+	NeedsCheckpoint     bool                   `protobuf:"varint,720,opt,name=needs_checkpoint,json=needsCheckpoint,proto3" json:"needs_checkpoint,omitempty"`             // the workspace has data, and the servers keep checkpoints
+	KeptImages          []string               `protobuf:"bytes,721,rep,name=kept_images,json=keptImages,proto3" json:"kept_images,omitempty"`                             // of the apps in the workspace's kept checkpoints
 	Offline             bool                   `protobuf:"varint,650,opt,name=offline,proto3" json:"offline,omitempty"`                                                    // the job's containers must reach nothing outside of their workspace
 	OnlyMarkedValues    bool                   `protobuf:"varint,561,opt,name=only_marked_values,json=onlyMarkedValues,proto3" json:"only_marked_values,omitempty"`        // see waypoint.deployment.Deployment; also for the project's variables
 	Preview             *previewpb.Preview     `protobuf:"bytes,300,opt,name=preview,proto3" json:"preview,omitempty"`                                                     // unset: the job's workspace is no preview
@@ -2155,6 +2157,20 @@ func (x *Registration) GetForbidden() []string {
 func (x *Registration) GetUnguardedHosts() []string {
 	if x != nil {
 		return x.UnguardedHosts
+	}
+	return nil
+}
+
+func (x *Registration) GetNeedsCheckpoint() bool {
+	if x != nil {
+		return x.NeedsCheckpoint
+	}
+	return false
+}
+
+func (x *Registration) GetKeptImages() []string {
+	if x != nil {
+		return x.KeptImages
 	}
 	return nil
 }
@@ -2744,7 +2760,7 @@ const file_api_runnerpb_runner_proto_rawDesc = "" +
 	"isTemplate\x1aC\n" +
 	"\x15ProjectVariablesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xbf\b\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x8d\t\n" +
 	"\fRegistration\x12\x12\n" +
 	"\x04apps\x18\x01 \x03(\tR\x04apps\x125\n" +
 	"\avolumes\x18\x02 \x03(\v2\x1b.waypoint.deployment.VolumeR\avolumes\x12'\n" +
@@ -2765,7 +2781,10 @@ const file_api_runnerpb_runner_proto_rawDesc = "" +
 	"\x12withheld_variables\x18\xc2\x03 \x03(\tR\x11withheldVariables\x12(\n" +
 	"\x0fwithheld_config\x18\xc3\x03 \x03(\tR\x0ewithheldConfig\x12\x1d\n" +
 	"\tforbidden\x18\xb0\x04 \x03(\tR\tforbidden\x12(\n" +
-	"\x0funguarded_hosts\x18\xb5\x04 \x03(\tR\x0eunguardedHosts\x12\x19\n" +
+	"\x0funguarded_hosts\x18\xb5\x04 \x03(\tR\x0eunguardedHosts\x12*\n" +
+	"\x10needs_checkpoint\x18\xd0\x05 \x01(\bR\x0fneedsCheckpoint\x12 \n" +
+	"\vkept_images\x18\xd1\x05 \x03(\tR\n" +
+	"keptImages\x12\x19\n" +
 	"\aoffline\x18\x8a\x05 \x01(\bR\aoffline\x12-\n" +
 	"\x12only_marked_values\x18\xb1\x04 \x01(\bR\x10onlyMarkedValues\x124\n" +
 	"\apreview\x18\xac\x02 \x01(\v2\x19.waypoint.preview.PreviewR\apreview\x120\n" +

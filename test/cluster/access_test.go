@@ -188,13 +188,14 @@ var admitted = map[string]string{
 	"waypoint.machine.MachineService/Report":      "machine",
 	"waypoint.machine.MachineService/Watch":       "machine",
 
-	"waypoint.checkpoint.CheckpointService/Take": "job",
+	"waypoint.checkpoint.CheckpointService/Take":          "job",
+	"waypoint.checkpoint.CheckpointService/ListRollbacks": "user job",
 
 	"waypoint.copies.CopiesService/Get":             "user job",
 	"waypoint.copies.CopiesService/List":            "user job",
 	"waypoint.copies.CopiesService/PlanSpread":      "user",
 	"waypoint.copies.CopiesService/Move":            "user job",
-	"waypoint.copies.CopiesService/Restore":         "user",
+	"waypoint.copies.CopiesService/Restore":         "user job",
 	"waypoint.copies.CopiesService/DeleteSnapshots": "user",
 	"waypoint.copies.CopiesService/Remove":          "user",
 	"waypoint.copies.CopiesService/Provide":         "job",

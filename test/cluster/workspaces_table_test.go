@@ -38,6 +38,7 @@ var confinements = []struct {
 	{"Auth/WhoAmI", exempt, ofCaller},
 
 	{"CheckpointService/Take", otherJobs, `$FENCE`},
+	{"CheckpointService/ListRollbacks", exempt, byView},
 
 	{"BackupService/Status", hides, `project:"shop"`},
 	{"BackupService/Finish", exempt, ofJob},
