@@ -1,8 +1,6 @@
 package fsm
 
 import (
-	"slices"
-
 	"google.golang.org/protobuf/proto"
 
 	"waypoint/api/checkpointpb"
@@ -25,14 +23,22 @@ func checkpointRecord(o *op, c *commandpb.CheckpointRecord) (*commandpb.Result, 
 	source := state.CheckpointSource(job.GetSpec())
 	switch {
 	case source == "" || row.GetWorkspace() != source || row.GetProject() != job.GetSpec().GetProject():
-		return nil, errs.New(errs.PermissionDenied, "only a job that backs up or forks a workspace takes its checkpoints")
+		return nil, errs.New(errs.PermissionDenied, "only a job that backs up, forks or changes a workspace takes its checkpoints")
 	case row.GetId() == "" || o.Checkpoint(row.GetId()) != nil:
 		return nil, errs.New(errs.AlreadyExists, "checkpoint id %q is empty or already in use", row.GetId())
 	}
 	if err := checkRestored(o, row.GetProject(), source); err != nil {
 		return nil, err
 	}
-	releaseCheckpointOf(o, job)
+	if job.GetSpec().KeepsCheckpoint() {
+		kept, err := beginChange(o, job)
+		if err != nil {
+			return nil, err
+		}
+		row.Kept = kept
+	} else {
+		releaseCheckpointOf(o, job)
+	}
 	row.JobId = job.GetId()
 	for _, app := range row.GetApps() {
 		app.HasRecipe = o.Recipe(app.GetDeploymentId()) != nil // The deployment may have been destroyed since the pause.
@@ -63,7 +69,15 @@ func addCheckpointSnapshot(o *op, c *checkpointpb.Checkpoint, volume *checkpoint
 	if v.GetId() != volume.GetId() || (round != nil && round.GetGeneration() != v.GetGeneration()) {
 		return errs.New(errs.Conflict, "volume %s has changed its writer during the checkpoint: try again", volume.GetName())
 	}
-	snapshot := &copiespb.Snapshot{Id: volume.GetSnapshotId(), Kind: copiespb.Snapshot_KIND_BACKUP, Round: round}
+	snapshot := &copiespb.Snapshot{Id: volume.GetSnapshotId(), Round: round, OfCheckpoint: c.GetKept() != nil}
+	switch {
+	case c.GetKept() == nil:
+		snapshot.Kind = copiespb.Snapshot_KIND_BACKUP
+	case c.GetKept().GetUndo():
+		snapshot.Kind = copiespb.Snapshot_KIND_RESTORE
+	default:
+		snapshot.Kind = copiespb.Snapshot_KIND_DEPLOYMENT
+	}
 	if err := addSnapshot(o, v, snapshot); err != nil {
 		return err
 	}
@@ -71,19 +85,17 @@ func addCheckpointSnapshot(o *op, c *checkpointpb.Checkpoint, volume *checkpoint
 	return nil
 }
 
-// releaseCheckpointOf drops the snapshots of a job's checkpoint, and the checkpoint too unless it is saved.
+// releaseCheckpointOf drops what only a job has needed of its checkpoint.
 func releaseCheckpointOf(o *op, job *jobpb.Job) {
 	c := o.CheckpointOf(job)
-	for _, volume := range c.GetVolumes() {
-		if v := proto.CloneOf(o.Copies(volume.GetId())); v != nil {
-			v.Snapshots = slices.DeleteFunc(v.Snapshots, func(s *copiespb.Snapshot) bool {
-				return s.GetId() == volume.GetSnapshotId()
-			})
-			putCopies(o, v)
-		}
-	}
-	if c != nil && c.GetSavedAt() == nil {
-		deleteCheckpoint(o, c)
+	switch {
+	case c == nil:
+	case c.GetKept() != nil:
+		endChangeOf(o, job, c)
+	case c.GetSavedAt() != nil:
+		dropSnapshots(o, c)
+	default:
+		discardCheckpoint(o, c)
 	}
 }
 

@@ -19,7 +19,9 @@ func (m *machine) checkpointBy(job, id string, generation uint64) *commandpb.Che
 
 func TestAJobHasOneCheckpointWhichEndsWithIt(t *testing.T) {
 	m := newStores(t).withCopies("data")
-	m.refused(errs.PermissionDenied, m.asUp(m.checkpointBy("up", "stolen", 1)))
+	m.endUp()
+	m.running("build", "new", spec(jobpb.Operation_OPERATION_BUILD))
+	m.refused(errs.PermissionDenied, m.as(commandpb.JobTokenID("build", 1), m.checkpointBy("build", "stolen", 1)))
 	m.running("fork", "new", inTrial(jobpb.Operation_OPERATION_WORKSPACE_FORK))
 	token := commandpb.JobTokenID("fork", 1)
 	m.ok(m.as(token, m.checkpointBy("fork", "first", 1)))

@@ -258,6 +258,7 @@ func copiesSnapshot(o *op, c *commandpb.CopiesSnapshot) (*commandpb.Result, erro
 		return nil, errs.New(errs.NotFound, "project %q has no app %q", v.GetProject(), asked.GetApp())
 	}
 	snapshot := &copiespb.Snapshot{Id: asked.GetId(), Kind: kind, App: asked.GetApp(), Version: asked.GetVersion()}
+	snapshot.Initial = kind == copiespb.Snapshot_KIND_DEPLOYMENT && isInitialSnapshot(o, v)
 	if err := addSnapshot(o, v, snapshot); err != nil {
 		return nil, err
 	}

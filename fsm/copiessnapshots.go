@@ -36,8 +36,15 @@ func copiesDeleteSnapshots(o *op, c *commandpb.CopiesDeleteSnapshots) (*commandp
 }
 
 // jobNeeding finds the job that has taken a snapshot of a volume and still runs, or a fork that may choose the snapshot.
+// It also finds a job that may return the workspace to the snapshot.
 func jobNeeding(o *op, v *copiespb.Volume) handover.JobNeeding {
 	return func(s *copiespb.Snapshot) string {
+		for _, c := range state.KeptCheckpoints(o.Tx, v.GetProject(), v.GetWorkspace()) {
+			returnsToIt := c.GetId() == s.GetId() || (s.GetInitial() && c.Volume(v.GetName()) == nil)
+			if job := jobNeedingCheckpoint(o, c); returnsToIt && job != "" {
+				return job
+			}
+		}
 		for _, job := range o.JobsOfProject(v.GetProject()) {
 			fork := job.GetSpec().GetFork()
 			mayChoose := fork.GetFrom() == v.GetWorkspace() && fork.GetAt() != nil &&

@@ -27,6 +27,10 @@ func aboutMove(o *op, c *commandpb.CopiesMove) ([]subject, error) {
 }
 
 func aboutRestoredCopies(o *op, c *commandpb.CopiesRestore) ([]subject, error) {
+	update := o.Update(c.GetRequest().GetProject(), c.GetRequest().GetWorkspace())
+	if o.caller.job != nil && update.GetJobId() == o.caller.job.GetId() {
+		return aboutCallingJob(o, c)
+	}
 	if o.caller.kind() != authpb.TokenKind_TOKEN_KIND_USER {
 		return nil, errs.New(errs.PermissionDenied, "only users set volumes back")
 	}
@@ -124,6 +128,10 @@ func copiesRestore(o *op, c *commandpb.CopiesRestore) (*commandpb.Result, error)
 	if err := world(o, v).Restore(row, request.GetSnapshotId(), c.GetSnapshotId()); err != nil {
 		return nil, err
 	}
+	if o.caller.job != nil {
+		row.Handover.OfUpdate = true
+		handover.FindSnapshot(row, c.GetSnapshotId()).OfUpdate = true
+	}
 	return saveCopies(o, row), nil
 }
 
@@ -160,6 +168,9 @@ func checkRemovable(o *op, v *copiespb.Volume) error {
 				"\"waypoint destroy -app=%[2]s -deployment=v%[1]d\"",
 				d.GetSequence(), d.GetApp().GetApp(), v.GetName())
 		}
+	}
+	if update := o.Update(v.GetProject(), v.GetWorkspace()); update != nil {
+		return errs.New(errs.Conflict, "job %s may have to set volume %s back: wait for it", update.GetJobId(), v.GetName())
 	}
 	for _, job := range o.JobsOfProject(v.GetProject()) {
 		spec := job.GetSpec()

@@ -66,6 +66,7 @@ func deploymentCreate(o *op, c *commandpb.DeploymentCreate) (*commandpb.Result, 
 		return nil, err
 	}
 	state.Put(o.WriteTx, row)
+	noteDeployment(o, row)
 	assignLabel(o, row)
 	claimPorts(o, row.GetApp())
 	return &commandpb.Result{Ids: []string{row.GetId()}, Sequence: row.GetSequence()}, nil

@@ -96,6 +96,9 @@ func dropRecords(o *op, ref *apppb.Ref) {
 		return isOther(v.GetScope().GetApp(), v.GetScope().GetWorkspace())
 	})
 	deleteVariables(o, variables...)
+	if ref.GetApp() == "" {
+		expireCheckpoints(o, ref.GetProject(), ref.GetWorkspace())
+	}
 	drop(o, o.Builds(ref, 0))
 	drop(o, o.Artifacts(ref, 0))
 	drop(o, o.Releases(ref, 0))

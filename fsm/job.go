@@ -158,6 +158,9 @@ func checkSpec(o *op, c *commandpb.JobSubmit) error {
 	if spec.IsPart() && o.active(nodeVersion5) {
 		return checkPart(o, spec)
 	}
+	if spec.RollsBackData() && o.active(nodeVersion6) {
+		return checkDataRollback(o, spec)
+	}
 	if spec.BacksUpWorkspace() && o.active(nodeVersion6) {
 		return checkBackupJob(o, spec)
 	}

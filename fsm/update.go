@@ -48,6 +48,7 @@ func updateAdvance(o *op, c *commandpb.UpdateAdvance) (*commandpb.Result, error)
 	case row == nil:
 		return unchanged(), nil
 	case next == updatepb.Phase_PHASE_UNSPECIFIED:
+		settleCheckpoint(o, row, c.GetStep())
 		endUpdate(o, o.UpdateOf(o.caller.job))
 		return done(row.GetId()), nil
 	}
@@ -140,6 +141,7 @@ func revertAfter(o *op, ended *jobpb.Job) {
 		return
 	}
 	if ended.GetSpec().Reverts() && ended.GetCancelRequested() {
+		settleCheckpoint(o, u, updatepb.Step_STEP_FAIL)
 		endUpdate(o, u)
 		return
 	}

@@ -172,6 +172,7 @@ func (o *operation) appOf(ref *apppb.Ref) plugin.App {
 		Generation: o.attempt.registration.GetPredecessor().NextGeneration(),
 
 		WorkspaceGeneration: o.attempt.registration.GetWorkspaceGeneration(),
+		KeptImages:          o.attempt.registration.GetKeptImages(),
 
 		Forbidden: o.attempt.registration.GetForbidden(),
 		Offline:   o.attempt.registration.GetOffline(),

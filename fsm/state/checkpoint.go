@@ -7,6 +7,7 @@ import (
 	"waypoint/api/checkpointpb"
 	"waypoint/api/databasepb"
 	"waypoint/api/jobpb"
+	"waypoint/errs"
 	"waypoint/fsm/state/handover"
 )
 
@@ -70,6 +71,41 @@ func (tx *Tx) HasSnapshotOf(v *checkpointpb.Volume) bool {
 	return handover.FindSnapshot(tx.Copies(v.GetId()), v.GetSnapshotId()).GetRound() != nil
 }
 
+// KeptCheckpoints is like Checkpoints for those that outlive their jobs without a bucket, in the reverse order.
+func KeptCheckpoints(tx *Tx, project, workspace string) []*checkpointpb.Checkpoint {
+	all := tx.Checkpoints(project, workspace)
+	slices.Reverse(all)
+	return slices.DeleteFunc(all, func(c *checkpointpb.Checkpoint) bool { return c.GetKept() == nil })
+}
+
+// KeptImages returns the sorted names of the images that the apps of kept checkpoints ran. Empty names match all.
+func KeptImages(tx *Tx, project, workspace string) (images []string) {
+	for _, c := range KeptCheckpoints(tx, project, workspace) {
+		for _, app := range c.GetApps() {
+			if recipe := tx.Recipe(app.GetDeploymentId()); recipe != nil {
+				images = append(images, recipe.GetImage())
+			}
+		}
+	}
+	slices.Sort(images)
+	return slices.Compact(images)
+}
+
+// CheckSnapshots returns an error that names the first volume which lacks its snapshot of a checkpoint.
+func CheckSnapshots(tx *Tx, c *checkpointpb.Checkpoint) error {
+	for _, volume := range c.GetVolumes() {
+		v := tx.Copies(volume.GetId())
+		switch {
+		case volume.GetId() == "":
+		case v == nil || v.GetRemoved():
+			return errs.New(errs.Conflict, "volume %s was removed after the checkpoint", volume.GetName())
+		case !tx.HasSnapshotOf(volume):
+			return errs.New(errs.Conflict, "volume %s no longer has its snapshot of the checkpoint", volume.GetName())
+		}
+	}
+	return nil
+}
+
 // CheckpointSource returns the workspace of which a job may take checkpoints, or "".
 func CheckpointSource(spec *jobpb.Spec) string {
 	switch spec.GetOperation() {
@@ -77,6 +113,9 @@ func CheckpointSource(spec *jobpb.Spec) string {
 		return spec.GetWorkspace()
 	case jobpb.Operation_OPERATION_WORKSPACE_FORK:
 		return spec.GetFork().GetFrom()
+	}
+	if spec.KeepsCheckpoint() {
+		return spec.GetWorkspace()
 	}
 	return ""
 }

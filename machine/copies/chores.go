@@ -37,13 +37,19 @@ func (w *writer) publish(ctx context.Context) error {
 		var lags []*copiespb.Lag
 		w.ledger.read(func(l *ledger) { lags = l.lags(time.Now()) })
 		isBroken, trouble := w.history.trouble()
+		copied, isCopying := copiedCheckpoint(v, w.history)
 		w.report(func(h *copiespb.Holding) {
 			h.Writing = !isBroken
 			h.Broken = isBroken
 			h.Problem = describe(errors.Join(trouble, w.fillFailure.get()))
 			h.Lags = lags
 			h.LostSnapshots = lostSnapshots(shown, w.history.all())
+			h.CopiedCheckpoint = copied
 		})
+		if isCopying {
+			w.awaitNews(ctx, v, retryPause) // An update holds its visitors meanwhile.
+			continue
+		}
 		w.awaitNews(ctx, v, pollInterval)
 		if trouble == nil && len(lags) == 0 {
 			w.rest(ctx, began, (*ledger).isWaiting)
@@ -76,6 +82,21 @@ func (l *ledger) lags(now time.Time) []*copiespb.Lag {
 		}
 	}
 	return lags
+}
+
+// copiedCheckpoint returns the ID of the newest snapshot of a checkpoint, unless a confirmer still lacks its round.
+func copiedCheckpoint(v *copiespb.Volume, h *history) (id string, isCopying bool) {
+	for _, s := range slices.Backward(keptSnapshots(v)) {
+		if !s.GetOfCheckpoint() {
+			continue
+		}
+		lacksIt := func(machine string) bool { return !h.has(machine, roundOf(s.GetRound())) }
+		if slices.ContainsFunc(v.GetConfirmers(), lacksIt) {
+			return "", true
+		}
+		return s.GetId(), false
+	}
+	return "", false
 }
 
 func lostSnapshots(v *copiespb.Volume, stored rounds) (ids []string) {

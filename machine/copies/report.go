@@ -111,6 +111,7 @@ func agrees(a, b *copiespb.Holding) bool {
 	return a.GetGeneration() == b.GetGeneration() && a.GetRound().Compare(b.GetRound()) == 0 &&
 		a.GetHung() == b.GetHung() && proto.Equal(a.GetIntegrity(), b.GetIntegrity()) &&
 		equalSubpaths(a.GetSubpaths(), b.GetSubpaths()) && a.GetShortage().GetStage() == b.GetShortage().GetStage() &&
+		a.GetCopiedCheckpoint() == b.GetCopiedCheckpoint() &&
 		a.GetWriting() == b.GetWriting() && a.GetBroken() == b.GetBroken() && a.GetDeleted() == b.GetDeleted()
 }
 

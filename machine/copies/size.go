@@ -138,7 +138,7 @@ func (k *sizeKeeper) step(ctx context.Context, v *copiespb.Volume, room roomRead
 
 func newestDeployment(v *copiespb.Volume) (snapshotID string) {
 	for _, s := range v.GetSnapshots() {
-		if s.GetKind() == copiespb.Snapshot_KIND_DEPLOYMENT {
+		if s.GetKind() == copiespb.Snapshot_KIND_DEPLOYMENT && (!s.GetOfCheckpoint() || s.GetApp() != "") {
 			snapshotID = max(snapshotID, s.GetId())
 		}
 	}

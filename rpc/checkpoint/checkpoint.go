@@ -77,7 +77,7 @@ func (s *Service) Take(ctx context.Context, req *checkpointpb.TakeRequest) (*che
 		skipsBroken := req.GetSkipBroken() && spec.BacksUpWorkspace()
 		switch {
 		case workspace == "":
-			return nil, errs.New(errs.Invalid, "only a running job that backs up or forks a workspace can do this")
+			return nil, errs.New(errs.Invalid, "only a running job that backs up, forks or changes a workspace can do this")
 		case tx.Checkpoint(id) != nil: // The last attempt has recorded it, or another server before the call was repeated.
 			return s.awaitSnapshots(ctx, tx.Checkpoint(id).WithoutSecrets(), skipsBroken)
 		case number > maxAttempts:

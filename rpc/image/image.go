@@ -6,6 +6,7 @@ package image
 import (
 	"cmp"
 	"context"
+	"strings"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -14,6 +15,7 @@ import (
 	"waypoint/api/imagepb"
 	"waypoint/api/policypb"
 	"waypoint/errs"
+	"waypoint/fsm/state"
 	"waypoint/rpc/call"
 	"waypoint/rpc/session/attach"
 )
@@ -102,6 +104,13 @@ func (s *Service) InUse(ctx context.Context, req *imagepb.InUseRequest) (*imagep
 		return nil, err
 	}
 	reply.NextPageToken = next
+	if next == "" {
+		for _, name := range state.KeptImages(tx, "", "") {
+			if _, digest, hasDigest := strings.Cut(name, "@"); hasDigest {
+				reply.Digests = append(reply.Digests, digest)
+			}
+		}
+	}
 	for _, d := range list {
 		reply.Deployments = append(reply.Deployments, d.GetId())
 		if digest := tx.Artifact(d.GetArtifactId()).GetImage().GetDigest(); digest != "" {

@@ -164,12 +164,17 @@ func checkWorkspaceJob(spec *jobpb.Spec) error {
 	return names.Check("workspace", work.GetFrom())
 }
 
-// checkCheckpoint lets only a restore name a checkpoint, since a job may read the one that it names. The state machine
-// checks the rights to that checkpoint, and compares a part with its job.
+// checkCheckpoint lets only a restore or a rollback name a checkpoint, since a job may read the one that it names. The
+// state machine checks the rights to that checkpoint, and compares a part with its job.
 func checkCheckpoint(spec *jobpb.Spec) error {
 	work := spec.GetCheckpoint()
 	isForParts := work.GetSave() || work.GetStep() != jobpb.CheckpointWork_STEP_UNSPECIFIED || spec.GetVolume() != ""
+	hasOnlyID := work.GetId() != "" && proto.Equal(work, &jobpb.CheckpointWork{Id: work.GetId()})
 	switch {
+	case spec.RollsBackData() && (!hasOnlyID || spec.GetApp() != "" || spec.GetFork() != nil || isForParts):
+		return errs.New(errs.Invalid, "a rollback of data needs the ID of a checkpoint, and no app, fork or volume")
+	case spec.RollsBackData():
+		return nil
 	case spec.IsPart() || work == nil && !spec.RestoresWorkspace():
 		return nil
 	case !spec.RestoresWorkspace():

@@ -51,6 +51,9 @@ func unusedImages(app plugin.App, images []imagetypes.Summary, used map[string]b
 	var unused [][]string
 	var builds []string
 	for _, i := range images {
+		if slices.Contains(app.KeptImages, i.ID) {
+			continue
+		}
 		builtForApp := i.Labels[image.BuildLabel] == image.BuildID(app)
 		belongsToApp := builtForApp || slices.Contains(former, i.ID)
 		tags, digests := namesOf(i)

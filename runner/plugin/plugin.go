@@ -84,6 +84,8 @@ type App struct {
 	PreviewLimits *Limits
 	// Forbidden has the allowances that the job must do without. It is empty unless the servers confine the job.
 	Forbidden []string
+	// KeptImages must not be removed, because the workspace may return to a checkpoint that has run them.
+	KeptImages []string
 	// Offline says that the instances must reach nothing outside of their workspace, except for the servers.
 	Offline bool
 	// CheckPath is like that of Preview. It is nil unless the job has a project file, and lacks the runner's user.

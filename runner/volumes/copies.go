@@ -333,9 +333,14 @@ func (c *Copies) Move(ctx context.Context, volumeIDs []string, writer string) er
 	return nil
 }
 
-// Snapshot implements plugin.Copies.
+// Snapshot implements plugin.Copies. It leaves out the volumes that the job has in a checkpoint.
 func (c *Copies) Snapshot(ctx context.Context, volumeIDs []string, app string, version uint64) error {
+	isOfJob := func(s *copiespb.Snapshot) bool { return s.GetOfCheckpoint() && s.GetJobId() == c.Fence.GetJobId() }
 	for _, id := range volumeIDs {
+		answer, err := c.API.Get(ctx, &copiespb.GetRequest{Id: id})
+		if err == nil && slices.ContainsFunc(answer.GetVolume().GetSnapshots(), isOfJob) {
+			continue
+		}
 		snapshot := &copiespb.Snapshot{Kind: copiespb.Snapshot_KIND_DEPLOYMENT, App: app, Version: version}
 		if _, err := c.takeSnapshot(ctx, id, snapshot, snapshotLimit); err != nil {
 			return err

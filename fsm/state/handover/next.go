@@ -184,7 +184,10 @@ func (w World) open(v *copiespb.Volume) {
 	}
 	v.Writer = h.GetTo()
 	v.Base = h.GetRound()
-	v.Confirmers = nil
+	// A takeover undoes a restore that no copy has yet. An update then repeats its restore, so it keeps the confirmers.
+	if !restores || !h.GetOfUpdate() {
+		v.Confirmers = nil
+	}
 	for _, name := range keepers(v) {
 		isUnfit := !w.BeforeVersion6 && v.NeedsRebuild(name)
 		if !restores && !isUnfit && name != v.GetWriter() && hasRound(v, name) && !w.Down(v, name) {

@@ -40,12 +40,18 @@ func pruneSnapshots(v *copiespb.Volume) {
 		return
 	}
 	var kept []*copiespb.Snapshot
-	var restores, takeovers, total int
+	var restores, updates, takeovers, total int
 	byApp := map[string]int{}
 	for _, s := range slices.Backward(v.GetSnapshots()) {
 		keep := true
 		switch {
-		case s.GetRound() == nil || s.GetKind() == copiespb.Snapshot_KIND_BACKUP:
+		case s.GetRound() == nil || s.GetKind() == copiespb.Snapshot_KIND_BACKUP || s.GetInitial():
+		case s.GetOfCheckpoint(): // It ends with its checkpoint.
+			byApp[s.GetApp()]++
+			total++
+		case s.GetOfUpdate():
+			updates++
+			keep = updates <= restoreSnapshots
 		case s.GetKind() == copiespb.Snapshot_KIND_RESTORE:
 			restores++
 			keep = restores <= restoreSnapshots

@@ -40,6 +40,9 @@ func (r *Registry) assignment(tx *state.Tx, job *jobpb.Job) (*runnerpb.Assign, e
 		assign.Registration.WithheldConfig = withheldConfig(view, spec.GetProject(), spec.GetWorkspace())
 	}
 	assign.Registration.Offline = tx.IsOffline(job.GetSpec().GetProject(), job.GetSpec().GetWorkspace())
+	if spec := job.GetSpec(); spec.ChangesVersion() || spec.ReadsProjectFile() { // A destroy leaves no images behind.
+		assign.Registration.KeptImages = state.KeptImages(tx, spec.GetProject(), spec.GetWorkspace())
+	}
 	assign.Registration.Deployed = deployed(tx, job.GetSpec())
 	if len(assign.GetRegistration().GetForbidden()) > 0 {
 		assign.Registration.UnguardedHosts = unguardedHosts(tx)
@@ -114,6 +117,10 @@ func registration(tx *state.Tx, name, workspace string) *runnerpb.Registration {
 	}
 	known.WorkspaceGeneration = state.WorkspaceGeneration(project, workspace)
 	known.ForeignVolumes = state.ForeignVolumes(tx, name, workspace)
+	if nodeVersion >= 6 && name != "" {
+		draft := tx.DraftCheckpoint(name, workspace)
+		known.NeedsCheckpoint = len(draft.GetVolumes())+len(draft.GetDatabases()) > 0
+	}
 	known.LeftOutVolumes = project.LeftOut(workspace)
 	for _, app := range project.GetApps() {
 		if app.IsIn(workspace) {

@@ -1,0 +1,38 @@
+package runner
+
+import (
+	"context"
+	"errors"
+
+	"waypoint/api/checkpointpb"
+	"waypoint/internal/task"
+	"waypoint/runner/volumes"
+)
+
+// This file returns the data of a workspace to a kept checkpoint.
+
+// awaitDurable waits until the job's checkpoint would survive the loss of any machine.
+func awaitDurable(ctx context.Context, o *operation, c *checkpointpb.Checkpoint) error {
+	return o.copies(o.appRef("")).AwaitCopied(ctx, c)
+}
+
+// returnData returns the volumes with copies and the PostgreSQL databases to a checkpoint, and waits until a second
+// machine has them. The job must be in charge of an atomic update whose apps are stopped. Any runner can repeat it.
+func returnData(ctx context.Context, o *operation, c *checkpointpb.Checkpoint) error {
+	copies := o.copies(o.appRef(""))
+	plan, err := volumes.PlanReturn(ctx, copies, c)
+	if err != nil {
+		return err
+	}
+	failures := make([]error, len(plan))
+	var returning task.WaitGroup
+	for i, r := range plan {
+		returning.Go(func() {
+			failures[i] = o.stage("return volume", r.Volume.GetName(), func() (string, error) {
+				return "volume " + r.Volume.GetName() + " has its earlier files", r.Run(ctx, copies)
+			})
+		})
+	}
+	returning.Wait()
+	return errors.Join(failures...)
+}

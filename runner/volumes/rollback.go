@@ -1,0 +1,159 @@
+package volumes
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"waypoint/api/checkpointpb"
+	"waypoint/api/copiespb"
+	"waypoint/errs"
+)
+
+// This file returns volumes with copies to a checkpoint.
+
+const (
+	// returnAttempts is how often a volume is restored while it keeps changing its writer.
+	returnAttempts = 5
+	// copyLimit is how long a job waits for a current copy. Then it goes on with the writer alone, as answers do.
+	copyLimit = 10 * time.Second
+)
+
+func hasSnapshot(v *copiespb.Volume, id string) bool {
+	return slices.ContainsFunc(v.GetSnapshots(), func(s *copiespb.Snapshot) bool { return s.GetId() == id })
+}
+
+func errSnapshotLost(volume string) error {
+	return errs.New(errs.NotFound, `volume %s no longer has its snapshot of the checkpoint: `+
+		`see "waypoint volume snapshots %[1]s"`, volume)
+}
+
+// AwaitCopied waits until each machine that could take a volume over has its snapshot of a checkpoint, which must be
+// the newest one.
+func (c *Copies) AwaitCopied(ctx context.Context, checkpoint *checkpointpb.Checkpoint) error {
+	began := time.Now()
+	for _, volume := range checkpoint.GetVolumes() {
+		if volume.GetId() == "" {
+			continue
+		}
+		if err := c.awaitCopy(ctx, volume.GetId(), began); err != nil {
+			return err
+		}
+		_, err := c.await(ctx, volume.GetId(), snapshotLimit, func(v *copiespb.Volume) (string, error) {
+			switch {
+			case !hasSnapshot(v, volume.GetSnapshotId()):
+				return "", errSnapshotLost(v.GetName())
+			case v.Holder(v.GetWriter()).GetHolding().GetCopiedCheckpoint() != volume.GetSnapshotId():
+				return v.GetWriter() + " to report that the copies have the checkpoint (release 0.3 never does)", nil
+			}
+			return "", nil
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// awaitCopy waits until a volume has a current copy, if it should have one. It gives up with a warning when copyLimit
+// has passed since a time.
+func (c *Copies) awaitCopy(ctx context.Context, id string, since time.Time) error {
+	_, err := c.await(ctx, id, writerLimit, func(v *copiespb.Volume) (string, error) {
+		if len(v.GetHolders()) == 1 || len(v.GetConfirmers()) > 0 {
+			return "", nil
+		}
+		if time.Since(since) < copyLimit {
+			return "a current copy", nil
+		}
+		fmt.Fprintf(c.Output, "Warning: volume %s has no current copy, so it depends on %s.\n", v.GetName(), v.GetWriter())
+		return "", nil
+	})
+	return err
+}
+
+// Return is the way back for one volume.
+type Return struct {
+	Volume     *copiespb.Volume
+	SnapshotID string
+}
+
+// PlanReturn finds the snapshots to which the workspace's volumes go back for a checkpoint. A newer volume goes back to
+// its first files, so that no later update finds what a failed one has left. The error has the kind NotFound if a
+// snapshot of the checkpoint is gone.
+func PlanReturn(ctx context.Context, c *Copies, checkpoint *checkpointpb.Checkpoint) ([]Return, error) {
+	all, err := c.list(ctx)
+	if err != nil {
+		return nil, err
+	}
+	var plan []Return
+	for _, volume := range checkpoint.GetVolumes() {
+		if volume.GetId() == "" {
+			continue
+		}
+		at := slices.IndexFunc(all, func(v *copiespb.Volume) bool { return v.GetId() == volume.GetId() })
+		if at < 0 || !hasSnapshot(all[at], volume.GetSnapshotId()) {
+			return nil, errSnapshotLost(volume.GetName())
+		}
+		plan = append(plan, Return{Volume: all[at], SnapshotID: volume.GetSnapshotId()})
+	}
+	for _, v := range all {
+		switch {
+		case checkpoint.Volume(v.GetName()) != nil:
+		case v.InitialSnapshot() == nil:
+			fmt.Fprintf(c.Output, "Warning: volume %s is newer than the checkpoint, and keeps its files.\n", v.GetName())
+		default:
+			fmt.Fprintf(c.Output, "Volume %s is newer than the checkpoint, and goes back to before its first use. "+
+				"Its present files become a snapshot: see \"waypoint volume snapshots %[1]s\".\n", v.GetName())
+			plan = append(plan, Return{Volume: v, SnapshotID: v.InitialSnapshot().GetId()})
+		}
+	}
+	return plan, nil
+}
+
+// Run restores the snapshot, and waits until no takeover can undo that. The volume's apps must be stopped.
+func (r Return) Run(ctx context.Context, c *Copies) (err error) {
+	for range returnAttempts {
+		err = r.attempt(ctx, c)
+		if !errs.Is(err, errs.Conflict) {
+			break
+		}
+	}
+	return err
+}
+
+// attempt returns an error of the kind Conflict if the volume has changed its writer meanwhile.
+func (r Return) attempt(ctx context.Context, c *Copies) error {
+	id, name := r.Volume.GetId(), r.Volume.GetName()
+	request := &copiespb.RestoreRequest{Project: c.Project, Workspace: c.Workspace, Name: name, SnapshotId: r.SnapshotID}
+	var generation uint64
+	_, err := c.await(ctx, id, writerLimit, func(v *copiespb.Volume) (string, error) {
+		if v.GetPhase() != copiespb.Volume_PHASE_ACTIVE {
+			return "its handover to end", nil
+		}
+		answer, err := c.API.Restore(ctx, request)
+		if errs.Is(err, errs.Conflict) {
+			return "a writer that answers", nil
+		}
+		generation = answer.GetVolume().GetGeneration()
+		return "", err
+	})
+	if err != nil {
+		return err
+	}
+	if _, err := c.awaitWriter(ctx, id, writerLimit); err != nil {
+		return err
+	}
+	if err := c.awaitCopy(ctx, id, time.Now()); err != nil {
+		return err
+	}
+	// The writer takes this snapshot once a copy has confirmed the restored files.
+	v, err := c.takeSnapshot(ctx, id, &copiespb.Snapshot{Kind: copiespb.Snapshot_KIND_BACKUP}, writerLimit)
+	if err != nil {
+		return err
+	}
+	if v.GetGeneration() != generation || v.GetHandover().GetSnapshotId() != r.SnapshotID {
+		return errs.New(errs.Conflict, "volume %s has changed its writer during the restore: try again", name)
+	}
+	return nil
+}
