@@ -30,6 +30,7 @@ type jobFlags struct {
 	detach     bool
 	supersede  bool
 	shareData  bool
+	rehearses  bool
 	host       string
 	labels     map[string]string
 	folder     string
@@ -237,7 +238,7 @@ func (opts *jobFlags) submit(
 	if err := opts.follow(ctx, env, view); err != nil {
 		return err
 	}
-	if opts.conn.JSON || spec.GetOperation() != jobpb.Operation_OPERATION_UP {
+	if opts.conn.JSON || spec.GetOperation() != jobpb.Operation_OPERATION_UP || spec.GetRehearsal() {
 		return nil
 	}
 	status, err := deploymentpb.NewDeploymentServiceClient(cc).Status(ctx, &deploymentpb.StatusRequest{App: sel.Ref()})

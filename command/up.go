@@ -91,6 +91,9 @@ func (opts *jobFlags) submitWithFile(
 	if err := complete(ctx, cc, sel, spec); err != nil {
 		return err
 	}
+	if opts.rehearses {
+		return opts.rehearse(ctx, env, cc, sel, spec)
+	}
 	return opts.submit(ctx, env, cc, sel, spec)
 }
 
@@ -99,7 +102,7 @@ func upCommand() *cli.Command {
 	var retain uint
 	retainFlag(f, &retain)
 	addDeployFlags := deployFlags(f)
-	opts := newProjectJobFlags(f).withShareDataFlag(f)
+	opts := newProjectJobFlags(f).withShareDataFlag(f).withRehearseFlag(f)
 	completeSpec := func(_ context.Context, _ cli.Conn, _ *cli.Selection, spec *jobpb.Spec) error {
 		spec.PruneRetain = uint32(retain)
 		return addDeployFlags(spec)
@@ -110,6 +113,7 @@ func upCommand() *cli.Command {
 		Examples: `waypoint up
 			waypoint up -app=web -workspace=staging -var=tag=v2
 			waypoint up -remove-orphans
+			waypoint up -rehearse
 			waypoint up -local
 			waypoint up -remote -runner-label=zone=a
 			waypoint up -remote -project=shop -ref=v1.2`,

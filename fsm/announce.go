@@ -46,6 +46,9 @@ func announceJobAs(o *op, job *jobpb.Job, phase notifypb.CommitStatus_Phase) {
 	if spec.GetOperation() != jobpb.Operation_OPERATION_UP || !fromRepository {
 		return
 	}
+	if spec.GetRehearsal() && o.active(nodeVersion6) {
+		return
+	}
 	if o.Preview(spec.GetProject(), spec.GetWorkspace()) != nil {
 		return // A preview has one status for all of its jobs.
 	}

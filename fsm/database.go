@@ -87,7 +87,7 @@ func databaseApply(o *op, c *commandpb.DatabaseApply) (*commandpb.Result, error)
 
 func databaseCreate(o *op, c *commandpb.DatabaseApply) (*commandpb.Result, error) {
 	given := c.GetDatabase()
-	if err := checkStaysOffline(o, given.GetApp(), true); err != nil {
+	if err := checkStaysOffline(o, given.GetApp(), true, true); err != nil {
 		return nil, err
 	}
 	if err := checkNewDatabase(o, given); err != nil {

@@ -85,7 +85,7 @@ func checkDeployment(o *op, d *deploymentpb.Deployment) error {
 	if d.GetId() == "" || o.Deployment(d.GetId()) != nil {
 		return errs.New(errs.AlreadyExists, "deployment id %q is empty or already in use", d.GetId())
 	}
-	if err := checkStaysOffline(o, d.GetApp(), d.GetPlugin() == "docker"); err != nil {
+	if err := checkStaysOffline(o, d.GetApp(), d.GetPlugin() == "docker", false); err != nil {
 		return err
 	}
 	if err := checkConfinedDeployment(o, d); err != nil {

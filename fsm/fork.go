@@ -71,6 +71,10 @@ func forkBegin(o *op, _ *commandpb.ForkBegin) (*commandpb.Result, error) {
 		JobId:     o.caller.job.GetId(),
 		Isolated:  isolated,
 		Withheld:  old.GetWithheld(),
+
+		IsTest:           old.GetIsTest(),
+		IsRehearsal:      old.GetIsRehearsal(),
+		InternalNetworks: old.GetInternalNetworks(),
 	})
 	return done(workspace), nil
 }

@@ -58,6 +58,9 @@ func recipePut(o *op, c *commandpb.RecipePut) (*commandpb.Result, error) {
 // restoredRecipe returns the recipe from which the calling job deploys an app, or nil.
 func restoredRecipe(o *op, ref *apppb.Ref) *recipepb.Recipe {
 	checkpoint := o.Checkpoint(o.caller.job.GetSpec().GetCheckpoint().GetId())
+	if o.caller.job.GetSpec().BeginsRehearsal() {
+		checkpoint = o.CheckpointOf(o.caller.job)
+	}
 	return o.Recipe(deploymentIn(checkpoint, ref.GetApp()))
 }
 

@@ -29,14 +29,18 @@ func checkTestMayBegin(o *op, spec *jobpb.Spec, c *checkpointpb.Checkpoint) erro
 		return nil
 	}
 	project, workspace := spec.GetProject(), spec.GetWorkspace()
-	isNew := o.WorkspaceContents(project, workspace).IsEmpty() && len(o.Checkpoints(project, workspace)) == 0
-	if !isNew || !strings.HasPrefix(workspace, jobpb.TestPrefix) {
+	if !isUnused(o, project, workspace) || !strings.HasPrefix(workspace, jobpb.TestPrefix) {
 		return errs.New(errs.Invalid, "a test needs a new workspace whose name begins with %q", jobpb.TestPrefix)
 	}
 	if obstacle := o.TestObstacle(c); obstacle != "" {
 		return errs.New(errs.Conflict, "the test cannot run: %s", obstacle)
 	}
 	return nil
+}
+
+// isUnused reports whether nothing is lost if a workspace is destroyed.
+func isUnused(o *op, project, workspace string) bool {
+	return o.WorkspaceContents(project, workspace).IsEmpty() && len(o.Checkpoints(project, workspace)) == 0
 }
 
 // checkJobBesideTest keeps users' work out of the fork of a test, and the leader's removal out of users' workspaces.
@@ -48,21 +52,26 @@ func checkJobBesideTest(o *op, spec *jobpb.Spec) error {
 	switch {
 	case isRemoval && !isTest && o.Preview(project, workspace) == nil && o.active(nodeVersion6):
 		return errs.New(errs.Conflict, "workspace %s is not that of a test", workspace)
-	case isTest && !destroys && o.caller.kind() == authpb.TokenKind_TOKEN_KIND_USER:
-		return errs.New(errs.Conflict, "workspace %s tests a backup, and is removed afterward: "+
-			`for a copy that stays, use "waypoint backup restore -as=NAME"`, workspace)
+	case isTest && !destroys && !spec.GetRehearsal() && o.caller.kind() == authpb.TokenKind_TOKEN_KIND_USER:
+		return errs.New(errs.Conflict, "workspace %s tests a backup or an update, and is removed afterward: "+
+			`for a copy that stays, use "waypoint backup restore -as=NAME" or "waypoint workspace fork"`, workspace)
 	}
 	return nil
 }
 
 // checkStaysOffline refuses to start anything in an offline workspace that could reach outside.
-func checkStaysOffline(o *op, ref *apppb.Ref, inDocker bool) error {
+func checkStaysOffline(o *op, ref *apppb.Ref, inDocker, isDatabase bool) error {
 	if !o.IsOffline(ref.GetProject(), ref.GetWorkspace()) {
 		return nil
 	}
-	obstacle := o.OfflineStartObstacle(o.Runner(o.caller.job.GetRunnerId()))
-	if !inDocker {
+	obstacle := ""
+	switch {
+	case !inDocker:
 		obstacle = "only apps in Docker can be kept offline"
+	case !o.Fork(ref.GetProject(), ref.GetWorkspace()).GetInternalNetworks():
+		obstacle = o.OfflineStartObstacle(o.Runner(o.caller.job.GetRunnerId()))
+	case isDatabase:
+		obstacle = "the first database block of a workspace cannot be rehearsed: deploy that block first"
 	}
 	if obstacle != "" {
 		return errs.New(errs.Conflict, "%s cannot run in a test or a trial: %s", ref.GetApp(), obstacle)

@@ -85,7 +85,8 @@ func forgetJobs(o *op, destroy *jobpb.Job) {
 	for _, job := range o.JobsOfProject(destroy.GetSpec().GetProject()) {
 		endedBefore := state.JobEnded(job) && job.GetEndedAt().AsTime().Before(destroy.GetCreatedAt().AsTime())
 		// The output of a test is all that is left of it.
-		if endedBefore && !job.GetSpec().TestsRestore() && job.GetSpec().GetWorkspace() == destroy.GetSpec().GetWorkspace() {
+		isTest := job.GetSpec().TestsRestore() || (job.GetSpec().GetRehearsal() && o.active(nodeVersion6))
+		if endedBefore && !isTest && job.GetSpec().GetWorkspace() == destroy.GetSpec().GetWorkspace() {
 			deleteJob(o, job)
 		}
 	}

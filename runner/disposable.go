@@ -8,6 +8,7 @@ import (
 	"waypoint/api/workspacepb"
 	"waypoint/errs"
 	"waypoint/runner/confine"
+	"waypoint/runner/projectfile"
 )
 
 // isDisposable reports whether the job's workspace is a fork or a preview.
@@ -27,6 +28,11 @@ func (a *attempt) checkForkComplete() error {
 // isolate keeps the apps of a fork, a preview or a trial away from the data of other workspaces.
 func isolate(p *pipeline) error {
 	known := p.attempt.registration
+	if p.spec.GetRehearsal() {
+		for _, app := range p.project.Apps {
+			disown(app)
+		}
+	}
 	if known.GetPreview() == nil && (known.GetIsolation() != nil || known.GetOffline()) {
 		confine.Fork(p.project, known, p.folder.temp != nil, p.output())
 	}
@@ -35,6 +41,14 @@ func isolate(p *pipeline) error {
 	}
 	values := confine.Values{Known: known, Stored: p.attempt.stored, Given: p.spec.GetVariables(), Output: p.output()}
 	return values.Apply(p.project)
+}
+
+// disown takes from the blocks for a fork's source the exemptions that blocks for the fork itself have.
+func disown(app *projectfile.App) {
+	clear(app.Own)
+	if app.Deploy != nil {
+		app.Deploy.IsOwn = false
+	}
 }
 
 // adaptToDisposable takes out of the project file what a fork or a preview does not get, and says so.

@@ -74,6 +74,7 @@ func (f *projectFolder) load(
 		known := provider.op.attempt.registration
 		options.Preview = known.GetPreview().GetNumber()
 		options.Sources = known.GetIsolation().GetSources()
+		options.AsSource = known.GetFork().GetIsRehearsal()
 		options.Withheld = confine.Withheld(known)
 	}
 	return projectfile.LoadProject(projectfile.In(f.path, options), options)

@@ -176,6 +176,8 @@ func (o *operation) appOf(ref *apppb.Ref) plugin.App {
 
 		Forbidden: o.attempt.registration.GetForbidden(),
 		Offline:   o.attempt.registration.GetOffline(),
+
+		InternalNetworks: o.attempt.registration.GetFork().GetInternalNetworks(),
 	}
 }
 

@@ -366,6 +366,10 @@ func (p appPipeline) skip(name, why string) error {
 // hooks runs the hooks before or after a stage.
 func (p appPipeline) hooks(ctx context.Context, stage *projectfile.Stage, when projectfile.When) error {
 	for _, hook := range stage.HooksAt(when) {
+		if p.spec.GetRehearsal() {
+			p.printf("hook %s: skipped in a rehearsal, because the runner is not offline\n", when)
+			continue
+		}
 		p.printf("hook %s: %q\n", when, hook.Command)
 		command := subprocess.Command{Args: hook.Command, Dir: p.app.Dir, Output: p.output()}
 		err := sandbox.Run(ctx, p.pluginApp(), command)

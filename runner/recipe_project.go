@@ -122,14 +122,13 @@ func adaptRecipes(ctx context.Context, p *pipeline) (err error) {
 // outside keep their live settings, so that a test shows whether they start with these.
 func leaveSource(p *pipeline, app *projectfile.App) {
 	source := p.replay.checkpoint.GetWorkspace()
-	if projectfile.MayBeProduction(source) && !p.spec.GetCheckpoint().GetIsolated() {
+	if projectfile.MayBeProduction(source) && !p.attempt.registration.GetFork().GetIsTest() {
 		if names := recipe.DropOverrides(app); len(names) > 0 {
 			p.printf("Warning: in a fork, %s does not get what the blocks for workspace %q set: %s.\n",
 				app.Name, source, strings.Join(names, ", "))
 		}
 	}
-	clear(app.Own)
-	app.Deploy.IsOwn = false
+	disown(app)
 }
 
 // findDatabases tells the apps how to reach the databases of the job's workspace.

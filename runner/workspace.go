@@ -21,8 +21,11 @@ func (s workspaceStage) api() workspacepb.WorkspaceServiceClient {
 	return workspacepb.NewWorkspaceServiceClient(s.config.Client.Conn())
 }
 
-// fork copies the settings and the data of another workspace.
+// fork copies the settings and the data of another workspace. For a rehearsal, it also starts that workspace's apps.
 func (s workspaceStage) fork(ctx context.Context) error {
+	if s.spec.GetRehearsal() && !s.attempt.registration.GetFork().GetIsRehearsal() {
+		return errs.New(errs.Unimplemented, "%s", jobpb.RehearsalNeedsUpgrade)
+	}
 	if _, err := s.api().BeginFork(ctx, &workspacepb.BeginForkRequest{}); err != nil {
 		return err
 	}
@@ -39,11 +42,15 @@ func (s workspaceStage) fork(ctx context.Context) error {
 	if err := leftoverStage(s).removeStrays(ctx); err != nil {
 		return err
 	}
-	if err := s.forkData(ctx); err != nil {
+	checkpoint, err := s.forkData(ctx)
+	if err != nil {
 		return err
 	}
-	_, err := s.api().FinishFork(ctx, &workspacepb.FinishForkRequest{})
-	return err
+	_, err = s.api().FinishFork(ctx, &workspacepb.FinishForkRequest{})
+	if err != nil || !s.spec.GetRehearsal() {
+		return err
+	}
+	return deployRecipes(ctx, s.operation, checkpoint, nil)
 }
 
 func (s workspaceStage) copySettings(ctx context.Context) (string, error) {

@@ -18,7 +18,8 @@ import (
 type pendingCopies map[string]*databases.PendingCopy
 
 // forkData gives the job's workspace the databases and volumes of the forked workspace that it does not have yet.
-func (s workspaceStage) forkData(ctx context.Context) error {
+// It returns the checkpoint that it has copied, or nil if it has needed none.
+func (s workspaceStage) forkData(ctx context.Context) (*checkpointpb.Checkpoint, error) {
 	pending := pendingCopies{}
 	defer func() {
 		for _, c := range pending {
@@ -27,14 +28,14 @@ func (s workspaceStage) forkData(ctx context.Context) error {
 	}()
 	needsCheckpoint, err := s.forkDatabases(ctx, pending)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	if !needsCheckpoint {
-		return s.forkVolumes(ctx, nil)
+		return nil, s.forkVolumes(ctx, nil)
 	}
 	checkpoint, err := takeCheckpoint(ctx, s.operation)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	for _, db := range checkpoint.GetDatabases() {
 		if db.GetLsn() != "" && pending[db.GetName()] == nil {
@@ -46,10 +47,10 @@ func (s workspaceStage) forkData(ctx context.Context) error {
 			return pending[name].Finish(ctx, checkpoint.Database(name))
 		})
 		if err != nil {
-			return err
+			return nil, err
 		}
 	}
-	return s.forkVolumes(ctx, checkpoint)
+	return checkpoint, s.forkVolumes(ctx, checkpoint)
 }
 
 func (s workspaceStage) warnOfEarlierCopy(what string) {

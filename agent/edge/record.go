@@ -7,6 +7,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	"waypoint/api/logspb"
 )
 
@@ -89,7 +91,7 @@ func (x *exchange) end(r *http.Request) {
 	// line, which the log must not keep in memory.
 	text := method + path
 	client, _ := x.edge.clientAddr(r)
-	x.route.log.Add(&logspb.Request{
+	logged := &logspb.Request{
 		Method:     text[:len(method)],
 		Path:       text[len(method):],
 		Host:       x.route.host,
@@ -100,7 +102,22 @@ func (x *exchange) end(r *http.Request) {
 		CopyWaitNs: int64(x.answer.copyWait),
 		InstanceId: instance,
 		Failure:    x.failure,
-	})
+	}
+	if hasCredentials(r) {
+		logged.HasCredentials = proto.Bool(true)
+	}
+	x.route.log.Add(logged)
+}
+
+// hasCredentials reports whether a request may tell the app who its user is. The password of a whole site does not
+// count, because checkPassword has removed it.
+func hasCredentials(r *http.Request) bool {
+	for _, name := range [...]string{"Cookie", "Authorization", "X-Api-Key", "X-Auth-Token"} {
+		if r.Header[name] != nil {
+			return true
+		}
+	}
+	return false
 }
 
 // clientAddr returns the IP address of a request's client, which is the last hop that is not a trusted proxy.

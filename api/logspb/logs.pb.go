@@ -181,11 +181,11 @@ type Request struct {
 	InstanceId string                 `protobuf:"bytes,8,opt,name=instance_id,json=instanceId,proto3" json:"instance_id,omitempty"`  // that had the request last; empty: none
 	// Why the URL service had to answer itself: "no_instance_ready", "too_many_waiting",
 	// "no_answer", "not_copied" or "maintenance".
-	Failure       string `protobuf:"bytes,9,opt,name=failure,proto3" json:"failure,omitempty"`
-	CopyWaitNs    int64  `protobuf:"varint,10,opt,name=copy_wait_ns,json=copyWaitNs,proto3" json:"copy_wait_ns,omitempty"` // the part of the duration in which the answer has waited for the copies of volumes
-	Anonymous     bool   `protobuf:"varint,760,opt,name=anonymous,proto3" json:"anonymous,omitempty"`                      // it is a GET request that has brought the app neither cookies nor credentials
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Failure        string `protobuf:"bytes,9,opt,name=failure,proto3" json:"failure,omitempty"`
+	CopyWaitNs     int64  `protobuf:"varint,10,opt,name=copy_wait_ns,json=copyWaitNs,proto3" json:"copy_wait_ns,omitempty"`                  // the part of the duration in which the answer has waited for the copies of volumes
+	HasCredentials *bool  `protobuf:"varint,760,opt,name=has_credentials,json=hasCredentials,proto3,oneof" json:"has_credentials,omitempty"` // set if it has brought the app cookies, or a header that names a user
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *Request) Reset() {
@@ -288,9 +288,9 @@ func (x *Request) GetCopyWaitNs() int64 {
 	return 0
 }
 
-func (x *Request) GetAnonymous() bool {
-	if x != nil {
-		return x.Anonymous
+func (x *Request) GetHasCredentials() bool {
+	if x != nil && x.HasCredentials != nil {
+		return *x.HasCredentials
 	}
 	return false
 }
@@ -809,7 +809,7 @@ const file_api_logspb_logs_proto_rawDesc = "" +
 	"\x06source\x18\x03 \x01(\x0e2\x15.waypoint.logs.SourceR\x06source\x12\x18\n" +
 	"\apartial\x18\x04 \x01(\bR\apartial\x12\x1a\n" +
 	"\x04data\x18\x05 \x01(\fB\x06\xf8\xe0\x18\x80\x80\x04R\x04data\x120\n" +
-	"\arequest\x18\x06 \x01(\v2\x16.waypoint.logs.RequestR\arequest\"\xac\x02\n" +
+	"\arequest\x18\x06 \x01(\v2\x16.waypoint.logs.RequestR\arequest\"\xd0\x02\n" +
 	"\aRequest\x12\x16\n" +
 	"\x06method\x18\x01 \x01(\tR\x06method\x12\x12\n" +
 	"\x04host\x18\x02 \x01(\tR\x04host\x12\x12\n" +
@@ -824,8 +824,9 @@ const file_api_logspb_logs_proto_rawDesc = "" +
 	"\afailure\x18\t \x01(\tR\afailure\x12 \n" +
 	"\fcopy_wait_ns\x18\n" +
 	" \x01(\x03R\n" +
-	"copyWaitNs\x12\x1d\n" +
-	"\tanonymous\x18\xf8\x05 \x01(\bR\tanonymous\"\xc8\x01\n" +
+	"copyWaitNs\x12-\n" +
+	"\x0fhas_credentials\x18\xf8\x05 \x01(\bH\x00R\x0ehasCredentials\x88\x01\x01B\x12\n" +
+	"\x10_has_credentials\"\xc8\x01\n" +
 	"\x05Batch\x12\x1f\n" +
 	"\vinstance_id\x18\x01 \x01(\tR\n" +
 	"instanceId\x12)\n" +
@@ -945,6 +946,7 @@ func file_api_logspb_logs_proto_init() {
 	if File_api_logspb_logs_proto != nil {
 		return
 	}
+	file_api_logspb_logs_proto_msgTypes[1].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

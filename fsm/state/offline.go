@@ -6,6 +6,7 @@ import (
 
 	"waypoint/api/jobpb"
 	"waypoint/api/machinepb"
+	"waypoint/api/projectpb"
 	"waypoint/api/runnerpb"
 )
 
@@ -17,8 +18,12 @@ func (tx *Tx) IsOffline(project, workspace string) bool {
 	return tx.Bucket().Trial() || tx.IsTest(project, workspace)
 }
 
-// HasOffline reports whether any workspace is offline.
-func (tx *Tx) HasOffline() bool { return tx.Bucket().Trial() || tx.TestFork() != nil }
+// HasOffline reports whether the machines' firewalls must keep any workspace offline.
+func (tx *Tx) HasOffline() bool {
+	return tx.Bucket().Trial() || slices.ContainsFunc(tx.Forks(""), needsFirewall)
+}
+
+func needsFirewall(fork *projectpb.Fork) bool { return fork.GetIsTest() && !fork.GetInternalNetworks() }
 
 // OfflineObstacle says why some Docker engine of the cluster cannot keep containers offline, or returns "".
 func (tx *Tx) OfflineObstacle() string {
@@ -53,11 +58,12 @@ func (tx *Tx) OfflineStartObstacle(runner *runnerpb.Runner) string {
 	return tx.OfflineObstacle()
 }
 
-// AwaitsOfflineRules reports whether a runner must leave a restore in the queue for now. If the rules will never come,
+// AwaitsOfflineRules reports whether a runner must leave a job in the queue for now. If the rules will never come,
 // the job runs, and fails with the reason.
 func (tx *Tx) AwaitsOfflineRules(runner *runnerpb.Runner, spec *jobpb.Spec) bool {
-	return spec.RestoresWorkspace() && tx.IsOffline(spec.GetProject(), spec.GetWorkspace()) &&
-		tx.OfflineObstacle() == "" && tx.OfflineStartObstacle(runner) != ""
+	restores := spec.RestoresWorkspace() && tx.IsOffline(spec.GetProject(), spec.GetWorkspace())
+	rehearses := spec.BeginsRehearsal() && needsFirewall(tx.Fork(spec.GetProject(), spec.GetWorkspace()))
+	return (restores || rehearses) && tx.OfflineObstacle() == "" && tx.OfflineStartObstacle(runner) != ""
 }
 
 func lacksOfflineRules(host string) string {

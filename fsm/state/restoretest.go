@@ -23,13 +23,13 @@ const (
 	testDatabaseMemory = 256 << 20
 )
 
-// IsTest reports whether a workspace exists only to test a backup.
+// IsTest reports whether a workspace exists only to test a backup, or to rehearse an update.
 func (tx *Tx) IsTest(project, workspace string) bool { return tx.Fork(project, workspace).GetIsTest() }
 
 // TestFork returns the fork in which a backup is tested, or nil. A cluster has at most one.
 func (tx *Tx) TestFork() *projectpb.Fork {
 	for _, fork := range tx.Forks("") {
-		if fork.GetIsTest() {
+		if fork.GetIsTest() && !fork.GetIsRehearsal() {
 			return fork
 		}
 	}
@@ -55,16 +55,16 @@ func (tx *Tx) TestObstacle(c *checkpointpb.Checkpoint) string {
 	if fork := tx.TestFork(); fork != nil {
 		return "the test in workspace " + fork.GetWorkspace() + " must end and be removed first"
 	}
-	for _, m := range tx.Machines() {
-		if m.GetDownSince() != nil || tx.Drained(m.GetName()) || !tx.HasBackupRunner(m.GetName()) {
-			return "machine " + m.GetName() + " takes no work, so the others have no room to spare"
-		}
-	}
 	return tx.lackOfRoom(c)
 }
 
 // lackOfRoom says what the machines lack for a copy of a workspace, or returns "". Any of them may get all of it.
 func (tx *Tx) lackOfRoom(c *checkpointpb.Checkpoint) string {
+	for _, m := range tx.Machines() {
+		if m.GetDownSince() != nil || tx.Drained(m.GetName()) || !tx.HasBackupRunner(m.GetName()) {
+			return "machine " + m.GetName() + " takes no work, so the others have no room to spare"
+		}
+	}
 	var memory, disk, files uint64 = testSpareMemory, testSpareDisk, 0
 	for _, app := range c.GetApps() {
 		d := tx.Deployment(app.GetDeploymentId())

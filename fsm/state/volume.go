@@ -54,6 +54,8 @@ func FirstRelease(spec *jobpb.Spec) string {
 	switch {
 	case spec.GetOperation() >= jobpb.Operation_OPERATION_WORKSPACE_BACKUP, spec.GetCheckpoint() != nil, spec.GetAtomic():
 		return "0.4"
+	case spec.GetRehearsal():
+		return "0.4"
 	case spec.GetSkipBuild(), spec.GetFilesVersion() != 0:
 		return "0.3"
 	case spec.GetOperation() <= jobpb.Operation_OPERATION_SWARM:

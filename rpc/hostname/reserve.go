@@ -47,7 +47,7 @@ func (s *Service) ReserveURLs(
 	tx = tx.For(access.Everything())
 	answer := &hostnamepb.ReserveURLsResponse{}
 	for i, ref := range refs {
-		url, works := s.futureURL(tx, ref, i == 0)
+		url, works := s.futureURL(tx, tx.HostsOwner(ref), i == 0)
 		if url == "" {
 			return nil, errs.New(errs.NotFound, "app %s has no hostname: add one with \"waypoint hostname add\"",
 				ref.GetApp())

@@ -87,6 +87,9 @@ func (s *Service) callingJob(ctx context.Context) (*state.Tx, *jobpb.Job, error)
 
 // restoredBy returns the checkpoint that a job restores, or nil.
 func restoredBy(tx *state.Tx, job *jobpb.Job) *checkpointpb.Checkpoint {
+	if job.GetSpec().BeginsRehearsal() {
+		return tx.CheckpointOf(job)
+	}
 	if job.GetSpec().GetOperation() != jobpb.Operation_OPERATION_WORKSPACE_RESTORE {
 		return nil
 	}

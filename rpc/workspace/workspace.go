@@ -122,7 +122,8 @@ func (s *Service) GetSources(
 	data := tx.DraftCheckpoint(fork.GetProject(), fork.GetFrom())
 	hasSeveral := len(data.GetVolumes())+len(data.GetDatabases()) > 1
 	answer := &workspacepb.GetSourcesResponse{
-		NeedsCheckpoint: hasSeveral && fork.GetAt() == nil && tx.Meta().NodeVersion >= 6,
+		// A rehearsal starts the checkpoint's recipes.
+		NeedsCheckpoint: (hasSeveral || fork.GetIsRehearsal()) && fork.GetAt() == nil && tx.Meta().NodeVersion >= 6,
 	}
 	for _, db := range tx.Databases(&apppb.Ref{Project: fork.GetProject(), Workspace: fork.GetFrom()}) {
 		if db.GetState() == databasepb.State_STATE_DESTROYING {

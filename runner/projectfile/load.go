@@ -50,6 +50,11 @@ func newLoader(path string, options Options) (*loader, []byte, error) {
 	if options.Workspace == "" {
 		options.Workspace = DefaultWorkspace
 	}
+	workspace := options.Workspace
+	if last := len(options.Sources) - 1; options.AsSource && last >= 0 {
+		options.Workspace = options.Sources[last]
+		options.Sources = options.Sources[:last]
+	}
 	if options.Preview != 0 { // A project file that was made from Compose files looks for the variable there.
 		options.Environ = append(slices.Clone(options.Environ), fmt.Sprintf("%s=%d", EnvPreview, options.Preview))
 	}
@@ -60,7 +65,7 @@ func newLoader(path string, options Options) (*loader, []byte, error) {
 		project := &Project{
 			Path:      path,
 			Dir:       dir,
-			Workspace: options.Workspace,
+			Workspace: workspace,
 			Secrets:   map[string]string{},
 			evaluator: evaluator,
 		}

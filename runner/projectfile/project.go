@@ -228,6 +228,8 @@ type Options struct {
 	Preview uint64
 	// Sources are the workspaces from which a fork or a preview descends, ending with the one that it has copied.
 	Sources []string
+	// AsSource evaluates the file as for the last of Sources. Only Project.Workspace then names the fork.
+	AsSource bool
 	// Withheld are the variables whose stored values the job does not get.
 	Withheld Withheld
 	// Stored are the values of variables that the cluster keeps. Files named *.auto.wpvars override them.

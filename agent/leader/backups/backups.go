@@ -42,9 +42,10 @@ func (s Scheduler) Run(ctx context.Context, term leader.Term) error {
 		ofVolume, volumeWait := next(tx, now)
 		ofWorkspace, workspaceWait := nextOfWorkspaces(tx, now)
 		ofTest, testWait := nextOfTests(tx, now)
-		due := []commandpb.Kind{ofVolume, ofWorkspace, ofTest}
+		ofRehearsal, rehearsalWait := nextOfRehearsals(tx, now)
+		due := []commandpb.Kind{ofVolume, ofWorkspace, ofTest, ofRehearsal}
 		due = slices.DeleteFunc(due, func(k commandpb.Kind) bool { return k == nil })
-		return due, min(volumeWait, workspaceWait, testWait)
+		return due, min(volumeWait, workspaceWait, testWait, rehearsalWait)
 	})
 }
 

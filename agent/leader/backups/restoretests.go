@@ -21,6 +21,8 @@ const (
 	testLimit      = 12 * time.Hour
 	// removalRetry is the time after which a failed removal is repeated.
 	removalRetry = 5 * time.Minute
+	// abandonedAfter is how long the fork of a rehearsal stays without a job. Its command sends requests in that time.
+	abandonedAfter = 5 * time.Minute
 )
 
 // nextOfTests is like next, for the tests that restore whole workspaces.
@@ -49,6 +51,22 @@ func nextOfTests(tx *state.Tx, now time.Time) (commandpb.Kind, time.Duration) {
 	return &commandpb.Command_JobSubmit{JobSubmit: &commandpb.JobSubmit{Id: ids.New(), Spec: spec}}, 0
 }
 
+// nextOfRehearsals is like next, for removing the forks that the commands of rehearsals have left behind.
+func nextOfRehearsals(tx *state.Tx, now time.Time) (commandpb.Kind, time.Duration) {
+	wait := maxWait
+	for _, fork := range tx.Forks("") {
+		if !fork.GetIsRehearsal() {
+			continue
+		}
+		command, until := endTest(tx, fork, now)
+		if command != nil {
+			return command, 0
+		}
+		wait = min(wait, until)
+	}
+	return nil, wait
+}
+
 // testDue returns when the next test of a workspace is due.
 func testDue(b *state.WorkspaceBackup) time.Time {
 	since, passed := b.Status.GetSince().AsTime(), b.Status.GetTestedAt().AsTime()
@@ -71,11 +89,13 @@ func endTest(tx *state.Tx, fork *projectpb.Fork, now time.Time) (commandpb.Kind,
 		spec := job.GetSpec()
 		removes := spec.GetOperation() == jobpb.Operation_OPERATION_WORKSPACE_DESTROY
 		switch {
-		case spec.GetWorkspace() != fork.GetWorkspace() || !(removes || spec.TestsRestore()):
+		case spec.GetWorkspace() != fork.GetWorkspace() || !(removes || spec.TestsRestore() || spec.GetRehearsal()):
 		case !state.JobEnded(job):
 			return cancelIfLate(job, now)
 		case removes:
 			wait = max(wait, job.GetEndedAt().AsTime().Add(removalRetry).Sub(now))
+		case spec.GetRehearsal():
+			wait = max(wait, job.GetEndedAt().AsTime().Add(abandonedAfter).Sub(now))
 		}
 	}
 	if wait > 0 {
@@ -85,6 +105,7 @@ func endTest(tx *state.Tx, fork *projectpb.Fork, now time.Time) (commandpb.Kind,
 		Operation: jobpb.Operation_OPERATION_WORKSPACE_DESTROY,
 		Project:   fork.GetProject(),
 		Workspace: fork.GetWorkspace(),
+		Rehearsal: fork.GetIsRehearsal(), // The job is then refused for any other workspace of that name.
 	}
 	return &commandpb.Command_JobSubmit{JobSubmit: &commandpb.JobSubmit{Id: ids.New(), Spec: spec}}, 0
 }

@@ -33,7 +33,7 @@ func (s *scan) checkDeployments() {
 	from = later(from, s.now.Add(-jobsBack))
 	ended := state.JobFilter{States: []jobpb.State{jobpb.State_STATE_FAILED, jobpb.State_STATE_SUCCEEDED}}
 	jobs := slices.DeleteFunc(s.tx.Jobs(ended), func(j *jobpb.Job) bool {
-		return !j.GetSpec().ChangesVersion() || j.GetEndedAt().AsTime().Before(from)
+		return !j.GetSpec().ChangesVersion() || j.GetSpec().GetRehearsal() || j.GetEndedAt().AsTime().Before(from)
 	})
 	slices.SortFunc(jobs, func(a, b *jobpb.Job) int { return a.GetEndedAt().AsTime().Compare(b.GetEndedAt().AsTime()) })
 	failing := map[string]*apppb.Ref{}

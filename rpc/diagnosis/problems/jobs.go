@@ -40,7 +40,7 @@ func (s *scan) checkJobs() {
 		if spec.TestsRestore() {
 			continue // The status of the backups has its result.
 		}
-		if spec.GetOperation() == jobpb.Operation_OPERATION_INIT {
+		if spec.GetOperation() == jobpb.Operation_OPERATION_INIT || spec.GetRehearsal() {
 			continue // A check changes nothing, so it neither breaks an app nor mends one.
 		}
 		workspace := spec.GetProject() + "/" + spec.GetWorkspace()

@@ -63,7 +63,7 @@ func hostsOf(tx *state.Tx, d *deploymentpb.Deployment) []string {
 	var domains []*hostnamepb.Hostname
 	var hosts, assigned []string
 	if d != nil {
-		for _, h := range tx.Hostnames(d.GetApp()) {
+		for _, h := range tx.Hostnames(tx.HostsOwner(d.GetApp())) {
 			if state.IsLabel(h.GetName()) {
 				assigned = append(assigned, h.GetName()+"."+tx.URLSettings().GetDomain())
 			} else {

@@ -40,7 +40,8 @@ func keepOffline(req *plugin.DeployRequest, b *Body) error {
 	if !req.App.Offline {
 		return nil
 	}
-	if b.access().HostNetwork || b.access().Privileged || len(b.Networks) > 0 || req.Entrypoint.Loopback() {
+	needsMachineNetwork := req.Entrypoint.Loopback() && !req.App.InternalNetworks
+	if b.access().HostNetwork || b.access().Privileged || len(b.Networks) > 0 || needsMachineNetwork {
 		return errs.New(errs.Conflict, "the app must reach nothing outside, but would share a network with its machine "+
 			"or with other containers, so it cannot run here")
 	}

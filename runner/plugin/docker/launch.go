@@ -55,7 +55,7 @@ func newLaunch(req *plugin.DeployRequest, body *Body, image imageSettings, portT
 		return nil, err
 	}
 	// In the machine's network, an app would open its published ports beside the server that listens for it.
-	l.chooseNetwork(&req.Entrypoint, body, portTaken, req.Ports.Any())
+	l.chooseNetwork(req, body, portTaken, req.Ports.Any())
 
 	variables := map[string]string{}
 	if err := l.setLifetime(req.Lifetime, body, variables); err != nil {
@@ -118,12 +118,13 @@ func (l *launch) setClass(req *plugin.DeployRequest, body *Body) error {
 }
 
 // chooseNetwork decides how the entrypoint reaches the servers.
-func (l *launch) chooseNetwork(entrypoint *plugin.Entrypoint, body *Body, portTaken, hasPorts bool) {
+func (l *launch) chooseNetwork(req *plugin.DeployRequest, body *Body, portTaken, hasPorts bool) {
+	entrypoint := &req.Entrypoint
 	switch {
 	case body.access().HostNetwork:
 		l.hostNetwork = true
 	case entrypoint.Binary == nil:
-	case body.tuning().isIsolated() || body.networkOwner != "":
+	case req.App.InternalNetworks || body.tuning().isIsolated() || body.networkOwner != "":
 		// The network of another app may be isolated too, or may lead only into a VPN.
 		l.relay = true
 	case entrypoint.Loopback():

@@ -75,12 +75,15 @@ func (b *Body) provideOwnNetworks(ctx context.Context, e *engine.Engine, app plu
 	for i, name := range names {
 		options := client.NetworkCreateOptions{
 			Driver:   "bridge",
-			Internal: i >= firstInternal,
+			Internal: i >= firstInternal || app.InternalNetworks,
 			Labels:   engine.WorkspaceLabels(app),
 		}
 		if b.overlay {
 			options.Driver = "overlay"
 			options.Attachable = true
+		} else if app.InternalNetworks {
+			// Even in an internal network, the bridge's own address would lead to the machine's ports.
+			options.Options = map[string]string{"com.docker.network.bridge.inhibit_ipv4": "true"}
 		}
 		if err := e.ProvideNetwork(ctx, name, options); err != nil {
 			return err

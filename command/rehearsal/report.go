@@ -1,0 +1,105 @@
+package rehearsal
+
+import (
+	"fmt"
+	"io"
+	"net/http"
+	"slices"
+	"strconv"
+	"time"
+
+	"waypoint/api/jobpb"
+	"waypoint/command/output"
+	"waypoint/errs"
+	"waypoint/internal/amount"
+)
+
+// Report is the result of a rehearsal whose deployment has succeeded.
+type Report struct {
+	// Seconds is how long the apps took to be deployed and released, with migrations and without builds.
+	Seconds float64 `json:"seconds"`
+	Paths   []Path  `json:"paths"`
+}
+
+// NewReport compares the results of Request before and after a job.
+func NewReport(job *jobpb.Job, paths []Path, before, after []int) *Report {
+	r := &Report{Seconds: deployTime(job).Seconds(), Paths: slices.Clone(paths)}
+	for i := range r.Paths {
+		r.Paths[i].Before = before[i]
+		r.Paths[i].After = after[i]
+		r.Paths[i].Worse = class(after[i]) > class(before[i])
+	}
+	return r
+}
+
+// deployTime returns for how long a job has deployed or released at least one app. Stages are in the order of their
+// beginnings.
+func deployTime(job *jobpb.Job) (total time.Duration) {
+	var counted time.Time
+	for _, stage := range job.GetStages() {
+		start, end := stage.GetStartedAt().AsTime(), stage.GetEndedAt().AsTime()
+		if (stage.GetName() == "deploy" || stage.GetName() == "release") && end.After(counted) {
+			total += min(end.Sub(start), end.Sub(counted))
+			counted = end
+		}
+	}
+	return total
+}
+
+// class orders statuses from good to bad. A new redirect is bad, because apps that miss their data redirect to their
+// installers.
+func class(status int) int {
+	switch status {
+	case 0:
+		return 5
+	case http.StatusNotModified:
+		return 2
+	}
+	return status / 100
+}
+
+func describe(status int) string {
+	if status == 0 {
+		return "nothing"
+	}
+	return strconv.Itoa(status)
+}
+
+// provesNothing reports whether the serving version has already done worse in the fork than in production.
+func (p Path) provesNothing() bool { return class(p.Before) > min(class(p.Production), 4) }
+
+// Write prints the report for people.
+func (r *Report) Write(w io.Writer) error {
+	w = output.Escaping(w)
+	same := 0
+	for _, p := range r.Paths {
+		switch {
+		case p.Before != p.After:
+			fmt.Fprintf(w, "%s now answers %s instead of %s.\n", p.URL, describe(p.After), describe(p.Before))
+		case p.provesNothing():
+			fmt.Fprintf(w, "%s answers %s in the fork with both versions: it may need an outside service.\n",
+				p.URL, describe(p.Before))
+		default:
+			same++
+		}
+	}
+	took := amount.Took(time.Duration(r.Seconds * float64(time.Second)))
+	_, err := fmt.Fprintf(w, "Deploying takes %s, with migrations. Answering as before: %d of %s.\n",
+		took, same, amount.Count(len(r.Paths), "path"))
+	return err
+}
+
+// Err returns an error of kind Conflict if a status has become worse, or if no path has worked with either version.
+func (r *Report) Err() error {
+	hasWorked := func(p Path) bool { return !p.provesNothing() || class(p.After) < class(p.Before) }
+	worse := slices.IndexFunc(r.Paths, func(p Path) bool { return p.Worse })
+	switch {
+	case worse >= 0:
+		p := r.Paths[worse]
+		return errs.New(errs.Conflict, "the rehearsal has failed: %s now answers %s", p.URL, describe(p.After))
+	case len(r.Paths) > 0 && !slices.ContainsFunc(r.Paths, hasWorked):
+		return errs.New(errs.Conflict, "the rehearsal proves nothing, because no path works in the offline fork: "+
+			`for a copy that is online, use "waypoint workspace fork"`)
+	}
+	return nil
+}

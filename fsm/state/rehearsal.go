@@ -1,0 +1,46 @@
+package state
+
+import (
+	"fmt"
+
+	"waypoint/api/apppb"
+	"waypoint/api/projectpb"
+	"waypoint/api/runnerpb"
+	"waypoint/internal/access"
+)
+
+// RehearsalObstacle says why the fork of a rehearsal cannot be made now, or returns "". The runner is nil if any may
+// make it.
+func (tx *Tx) RehearsalObstacle(fork *projectpb.Fork, runner *runnerpb.Runner) string {
+	tx = tx.For(access.Everything())
+	c := tx.DraftCheckpoint(fork.GetProject(), fork.GetFrom())
+	for _, app := range c.GetApps() {
+		if !app.GetHasRecipe() {
+			return fmt.Sprintf(`v%d of %s has no recipe. Apps in Docker get one from "waypoint up"; `+
+				`try others with "waypoint workspace fork"`, app.GetVersion(), app.GetName())
+		}
+	}
+	switch {
+	case fork.GetInternalNetworks():
+	case tx.OfflineObstacle() != "":
+		return "the workspace has a database block, and " + tx.OfflineObstacle() +
+			`. For a copy that is online, use "waypoint workspace fork"`
+	case runner != nil && tx.Machine(runner.GetHost()) == nil:
+		return runner.GetHost() + " is no machine of the cluster: add -remote"
+	}
+	return tx.lackOfRoom(c)
+}
+
+// HostsOwner returns the app under whose hosts an app expects requests. That is the app itself, except in a rehearsal,
+// whose data and requests have the hosts of the source.
+func (tx *Tx) HostsOwner(ref *apppb.Ref) *apppb.Ref {
+	fork := tx.Fork(ref.GetProject(), ref.GetWorkspace())
+	if !fork.GetIsRehearsal() {
+		return ref
+	}
+	original := &apppb.Ref{Project: ref.GetProject(), App: ref.GetApp(), Workspace: fork.GetFrom()}
+	if len(tx.HostnamesAndPaths(original)) == 0 {
+		return ref
+	}
+	return original
+}
