@@ -51,18 +51,29 @@ code of "waypoint backup status".`,
 	}
 }
 
-// backUpWorkspaces runs a job for each selected workspace. One that fails does not keep back the others.
+// backUpWorkspaces runs a job for each selected workspace.
 func backUpWorkspaces(ctx context.Context, jobs *volumeJobs, ref *apppb.Ref) error {
 	status, err := backupStatus(ctx, jobs.cc, ref)
 	if err != nil {
 		return err
 	}
-	if status.GetLocation() == "" {
-		return errs.New(errs.Conflict, "%s", status.GetProblem())
-	}
 	jobs.hosts.Own = jobs.env.Host
 	if jobs.hosts.Agents, err = prepare.AgentHosts(ctx, jobs.cc); err != nil {
 		return err
+	}
+	return eachCovered(status, func(w *checkpointpb.WorkspaceStatus, name string) error {
+		fmt.Fprintf(jobs.env.Stderr, "Backing up %s.\n", output.Escape(name))
+		if err := jobs.hosts.Check(w.GetHost()); err != nil {
+			return err
+		}
+		return jobs.run(ctx, prepare.WorkspaceBackup(w.GetProject(), w.GetWorkspace(), w.GetHost()))
+	})
+}
+
+// eachCovered calls fn for each workspace that has something to back up. One that fails does not keep back the others.
+func eachCovered(status *checkpointpb.StatusResponse, fn func(w *checkpointpb.WorkspaceStatus, name string) error) error {
+	if status.GetLocation() == "" {
+		return errs.New(errs.Conflict, "%s", status.GetProblem())
 	}
 	var failures []error
 	for _, w := range status.GetWorkspaces() {
@@ -70,11 +81,7 @@ func backUpWorkspaces(ctx context.Context, jobs *volumeJobs, ref *apppb.Ref) err
 			continue
 		}
 		name := inWorkspace(w.GetProject(), w.GetWorkspace())
-		fmt.Fprintf(jobs.env.Stderr, "Backing up %s.\n", output.Escape(name))
-		err := jobs.hosts.Check(w.GetHost())
-		if err == nil {
-			err = jobs.run(ctx, prepare.WorkspaceBackup(w.GetProject(), w.GetWorkspace(), w.GetHost()))
-		}
+		err := fn(w, name)
 		if errs.Is(err, errs.Canceled) || errors.Is(err, cli.ErrInterrupted) {
 			return err
 		}

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"slices"
 	"time"
 
@@ -72,39 +71,26 @@ func setWeeklyTest(ctx context.Context, env *cli.Env, cc cli.Conn, conn *cli.Con
 	if err != nil {
 		return fmt.Errorf("turn the weekly test %s: %w", setting, err)
 	}
-	return conn.Show(env, reply, func(w io.Writer) error {
-		_, err := fmt.Fprintf(w, "The weekly test of %s is %s.\n", inWorkspace(ref.GetProject(), workspace), setting)
-		return err
-	})
+	return conn.Show(env, reply, output.Linef("The weekly test of %s is %s.", inWorkspace(ref.GetProject(), workspace), setting))
 }
 
-// testWorkspaces tests the selected workspaces one after another. One that fails does not keep back the others.
+// testWorkspaces tests the selected workspaces one after another.
 func testWorkspaces(ctx context.Context, env *cli.Env, cc cli.Conn, opts *jobFlags, ref *apppb.Ref) error {
 	status, err := backupStatus(ctx, cc, ref)
 	if err != nil {
 		return err
 	}
-	covered := slices.DeleteFunc(status.GetWorkspaces(), func(w *checkpointpb.WorkspaceStatus) bool { return !w.GetCovered() })
-	switch {
-	case status.GetLocation() == "":
-		return errs.New(errs.Conflict, "%s", status.GetProblem())
-	case len(covered) == 0:
+	if status.GetLocation() != "" && !slices.ContainsFunc(status.GetWorkspaces(), (*checkpointpb.WorkspaceStatus).GetCovered) {
 		return errs.New(errs.NotFound, `there are no backups to test: see "waypoint backup status"`)
 	}
-	var failures []error
-	for _, w := range covered {
-		name := inWorkspace(w.GetProject(), w.GetWorkspace())
+	return eachCovered(status, func(w *checkpointpb.WorkspaceStatus, name string) error {
 		fmt.Fprintf(env.Stderr, "Testing the backup of %s.\n", output.Escape(name))
-		switch err := testWorkspace(ctx, env, cc, opts, w); {
-		case errs.Is(err, errs.Canceled) || errors.Is(err, cli.ErrInterrupted):
-			return err
-		case err != nil:
-			failures = append(failures, fmt.Errorf("%s: %w", name, err))
-		case !opts.conn.JSON:
+		err := testWorkspace(ctx, env, cc, opts, w)
+		if err == nil && !opts.conn.JSON {
 			fmt.Fprintf(env.Stdout, "The test of %s has passed.\n", output.Escape(name))
 		}
-	}
-	return errors.Join(failures...)
+		return err
+	})
 }
 
 func testWorkspace(ctx context.Context, env *cli.Env, cc cli.Conn, opts *jobFlags, w *checkpointpb.WorkspaceStatus) error {

@@ -57,22 +57,15 @@ func (r *restoreOutput) addDomains(ctx context.Context, conn grpc.ClientConnInte
 		r.DNSRecords = []dnsRecord{}
 		return nil
 	}
+	list, err := hostnamepb.NewHostnameServiceClient(conn).ListHostnames(ctx, &hostnamepb.ListHostnamesRequest{})
+	if err != nil {
+		return fmt.Errorf("list the hostnames: %w", err)
+	}
 	var domains []string
-	request := &hostnamepb.ListHostnamesRequest{}
-	for {
-		page, err := hostnamepb.NewHostnameServiceClient(conn).ListHostnames(ctx, request)
-		if err != nil {
-			return fmt.Errorf("list the hostnames: %w", err)
-		}
-		for _, h := range page.GetHostnames() {
-			isInZone := strings.HasSuffix("."+h.GetName(), "."+result.URLs.GetDomain())
-			if strings.Contains(h.GetName(), ".") && !isInZone {
-				domains = append(domains, h.GetName())
-			}
-		}
-		request.PageToken = page.GetNextPageToken()
-		if request.PageToken == "" {
-			break
+	for _, h := range list.GetHostnames() {
+		isInZone := strings.HasSuffix("."+h.GetName(), "."+result.URLs.GetDomain())
+		if strings.Contains(h.GetName(), ".") && !isInZone {
+			domains = append(domains, h.GetName())
 		}
 	}
 	slices.Sort(domains)
