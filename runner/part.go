@@ -10,24 +10,25 @@ import (
 	"waypoint/errs"
 	"waypoint/internal/backoff"
 	"waypoint/internal/ids"
+	"waypoint/runner/volumes"
 )
 
 // partStartLimit is how long a part may wait for its runner. It needs no free slot, so only a missing runner delays it.
 const partStartLimit = time.Minute
 
-// partStage does, on this machine, a part of a job that forks or destroys a workspace.
+// partStage does, on this machine, a part of a job that forks, backs up, restores or destroys a workspace.
 type partStage struct{ *operation }
 
 func (s partStage) run(ctx context.Context) error {
-	if s.spec.SavesCheckpoint() {
-		return saveStage(s).runPart(ctx)
-	}
 	if s.spec.GetVolume() == "" {
 		return leftoverStage(s).runPart(ctx)
 	}
 	name := "volume " + s.spec.GetVolume()
 	err := s.stage(name, "", func() (string, error) {
-		if s.spec.GetCheckpoint().GetStep() != jobpb.CheckpointWork_STEP_UNSPECIFIED {
+		switch {
+		case s.spec.SavesCheckpoint():
+			return volumes.Save(ctx, volumeJob(s.operation, name), saveStage(s).provideTool)
+		case s.spec.GetCheckpoint().GetStep() != jobpb.CheckpointWork_STEP_UNSPECIFIED:
 			return (&recoveryStage{operation: s.operation}).runPart(ctx, name)
 		}
 		return volumeFork(s.operation, name).Here(ctx)
@@ -40,16 +41,21 @@ func (s partStage) run(ctx context.Context) error {
 func (s partStage) runOn(
 	ctx context.Context, target *jobpb.Target, volume string, progress func(string),
 ) (string, error) {
-	spec := &jobpb.Spec{
-		Operation: jobpb.Operation_OPERATION_WORKSPACE_PART,
-		Project:   s.spec.GetProject(),
-		Workspace: s.spec.GetWorkspace(),
-		Target:    target,
-		PartOf:    s.fence,
-		Volume:    volume,
-		Fork:      s.spec.GetFork(),
+	return s.follow(ctx, s.newPart(target, volume, nil), progress)
+}
+
+// newPart returns the spec of a part of this job. Only the parts of backups and restores have work.
+func (s partStage) newPart(target *jobpb.Target, volume string, work *jobpb.CheckpointWork) *jobpb.Spec {
+	return &jobpb.Spec{
+		Operation:  jobpb.Operation_OPERATION_WORKSPACE_PART,
+		Project:    s.spec.GetProject(),
+		Workspace:  s.spec.GetWorkspace(),
+		Target:     target,
+		PartOf:     s.fence,
+		Volume:     volume,
+		Fork:       s.spec.GetFork(),
+		Checkpoint: work,
 	}
-	return s.follow(ctx, spec, progress)
 }
 
 // follow submits any part, and waits for it as runOn does.

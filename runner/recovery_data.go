@@ -123,16 +123,9 @@ func (d recoveryData) discard(ctx context.Context) {
 func (d recoveryData) submitPart(
 	ctx context.Context, volume string, step jobpb.CheckpointWork_Step, progress func(string),
 ) (string, error) {
-	spec := &jobpb.Spec{
-		Operation:  jobpb.Operation_OPERATION_WORKSPACE_PART,
-		Project:    d.spec.GetProject(),
-		Workspace:  d.spec.GetWorkspace(),
-		Target:     d.targets[volume],
-		PartOf:     d.fence,
-		Volume:     volume,
-		Checkpoint: &jobpb.CheckpointWork{Id: d.spec.GetCheckpoint().GetId(), Step: step},
-	}
-	return partStage{d.operation}.follow(ctx, spec, progress)
+	parts := partStage{d.operation}
+	work := &jobpb.CheckpointWork{Id: d.spec.GetCheckpoint().GetId(), Step: step}
+	return parts.follow(ctx, parts.newPart(d.targets[volume], volume, work), progress)
 }
 
 // runPart is the other end of submitPart. It finds restic's image itself, because the submitter may be the runner of a

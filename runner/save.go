@@ -69,16 +69,9 @@ func (s saveStage) saveVolume(ctx context.Context, checkpointID string, v *check
 	}
 	v.ToolImage = work.GetBackups().GetSchedule().GetImage()
 	stage := "volume " + v.GetName()
-	part := &jobpb.Spec{
-		Operation:  jobpb.Operation_OPERATION_WORKSPACE_PART,
-		Project:    s.spec.GetProject(),
-		Workspace:  s.spec.GetWorkspace(),
-		Target:     &jobpb.Target{Host: work.GetVolume().Agent()},
-		PartOf:     s.fence,
-		Volume:     v.GetName(),
-		Checkpoint: &jobpb.CheckpointWork{Id: checkpointID, Save: true},
-	}
-	if part.GetTarget().GetHost() != s.config.Host {
+	target := &jobpb.Target{Host: work.GetVolume().Agent()}
+	part := partStage(s).newPart(target, v.GetName(), &jobpb.CheckpointWork{Id: checkpointID, Save: true})
+	if target.GetHost() != s.config.Host {
 		return partStage(s).follow(ctx, part, progressOf(s.operation, stage))
 	}
 	job := volumeJob(s.operation, stage)
@@ -88,13 +81,6 @@ func (s saveStage) saveVolume(ctx context.Context, checkpointID string, v *check
 
 func (s saveStage) provideTool(ctx context.Context, image string) (string, error) {
 	return toolImage(ctx, s.operation, image)
-}
-
-// runPart saves a volume of this machine for a backup that runs on another one.
-func (s saveStage) runPart(ctx context.Context) error {
-	name := "volume " + s.spec.GetVolume()
-	err := s.stage(name, "", func() (string, error) { return volumes.Save(ctx, volumeJob(s.operation, name), s.provideTool) })
-	return errors.Unwrap(err) // The waiting job has a stage of the same name.
 }
 
 // finish saves the images, and records that the checkpoint is saved.
