@@ -10,16 +10,14 @@ import (
 	"path"
 	"slices"
 	"strings"
-	"time"
 
 	"waypoint/errs"
 )
 
 // Object describes an object in the bucket.
 type Object struct {
-	Name     string    `xml:"Key"`
-	Size     int64     // in bytes, after encryption
-	Modified time.Time `xml:"LastModified"`
+	Name string `xml:"Key"`
+	Size int64  // in bytes, after encryption
 }
 
 // Stat describes an object.
@@ -29,8 +27,7 @@ func (c *Client) Stat(ctx context.Context, name string) (Object, error) {
 		return Object{}, fmt.Errorf("look for %s: %w", c.location(name), err)
 	}
 	defer resp.Body.Close()
-	modified, _ := http.ParseTime(resp.Header.Get("Last-Modified")) // The time stays zero if the store names none.
-	return Object{Name: name, Size: resp.ContentLength, Modified: modified}, nil
+	return Object{Name: name, Size: resp.ContentLength}, nil
 }
 
 // List yields all objects below a folder. It ends after an error.
