@@ -10,10 +10,10 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"waypoint/api/apppb"
 	"waypoint/api/backuppb"
 	"waypoint/api/checkpointpb"
 	"waypoint/api/jobpb"
+	"waypoint/api/projectpb"
 	"waypoint/api/runnerpb"
 	"waypoint/internal/access"
 	"waypoint/internal/backup"
@@ -40,24 +40,28 @@ func (tx *Tx) WorkspaceBackups(project string) (list []*WorkspaceBackup) {
 		if project != "" && p.GetName() != project {
 			continue
 		}
-		var workspaces []string
-		for _, counters := range tx.ProjectCounters(p.GetName()) {
-			workspaces = append(workspaces, counters.GetApp().GetWorkspace())
-		}
-		for _, v := range p.GetVolumes() {
-			workspaces = append(workspaces, v.GetWorkspace())
-		}
-		for _, db := range tx.Databases(&apppb.Ref{Project: p.GetName()}) {
-			workspaces = append(workspaces, db.GetApp().GetWorkspace())
-		}
-		slices.Sort(workspaces)
-		for _, workspace := range slices.Compact(workspaces) {
+		for _, workspace := range tx.usedWorkspaces(p) {
 			if tx.SeesWorkspace(p.GetName(), workspace) && !tx.IsDisposable(p.GetName(), workspace) {
 				list = append(list, tx.WorkspaceBackup(p.GetName(), workspace))
 			}
 		}
 	}
 	return list
+}
+
+// usedWorkspaces returns the sorted names of the workspaces of a project that have had apps, data or a restore.
+func (tx *Tx) usedWorkspaces(p *projectpb.Project) (names []string) {
+	for _, counters := range tx.ProjectCounters(p.GetName()) { // Databases have counters too.
+		names = append(names, counters.GetApp().GetWorkspace())
+	}
+	for _, v := range p.GetVolumes() {
+		names = append(names, v.GetWorkspace())
+	}
+	for _, r := range p.GetRestores() {
+		names = append(names, r.GetWorkspace())
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
 }
 
 // WorkspaceBackup returns the state of one workspace's backups.

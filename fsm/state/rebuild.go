@@ -13,18 +13,7 @@ import (
 // Forks and previews are left out, and so are destroyed workspaces, whose checkpoints stay for a while.
 func (tx *Tx) SitesToRestore() (sites []*bucketpb.Site) {
 	for _, project := range tx.Projects() {
-		var names []string
-		for _, c := range tx.ProjectCounters(project.GetName()) {
-			names = append(names, c.GetApp().GetWorkspace())
-		}
-		for _, v := range project.GetVolumes() {
-			names = append(names, v.GetWorkspace())
-		}
-		for _, r := range project.GetRestores() {
-			names = append(names, r.GetWorkspace())
-		}
-		slices.Sort(names)
-		for _, workspace := range slices.Compact(names) {
+		for _, workspace := range tx.usedWorkspaces(project) {
 			if site := tx.siteToRestore(project, workspace); site != nil {
 				sites = append(sites, site)
 			}
