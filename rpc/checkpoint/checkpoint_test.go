@@ -12,8 +12,10 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
 
 	"waypoint/api/apppb"
+	"waypoint/api/bucketpb"
 	"waypoint/api/checkpointpb"
 	"waypoint/api/commandpb"
 	"waypoint/api/copiespb"
@@ -21,6 +23,7 @@ import (
 	"waypoint/api/jobpb"
 	"waypoint/api/linkpb"
 	"waypoint/api/machinepb"
+	"waypoint/errs"
 	"waypoint/internal/ids"
 	"waypoint/internal/wait"
 	"waypoint/rpc/rpctest"
@@ -182,5 +185,30 @@ func TestASingleVolumeNeedsNoPause(t *testing.T) {
 	s := newSite(t, "files")
 	if c := s.take(); len(s.steps) > 0 || c.GetPause() != nil || len(c.GetInexact()) > 0 || c.Volume("files").GetSnapshotId() == "" {
 		t.Errorf("the steps %v have led to %v", s.steps, c)
+	}
+}
+
+func TestOnlyABackupGoesOnWithoutABrokenVolume(t *testing.T) {
+	s := newSite(t, "files", "rows", "broken")
+	broken := proto.CloneOf(s.Store.Read().Copies("broken"))
+	broken.Writer = "gone"
+	rpctest.Put(s.Fixture, broken)
+	rpctest.Put(s.Fixture, &bucketpb.Settings{Folder: "f"})
+	take := func(spec *jobpb.Spec) (*checkpointpb.CheckpointResponse, error) {
+		fence, token := s.Job(spec)
+		api := checkpointpb.NewCheckpointServiceClient(s.server.Dial(token))
+		return api.Take(t.Context(), &checkpointpb.TakeRequest{Fence: fence, SkipBroken: true})
+	}
+	_, err := take(&jobpb.Spec{
+		Operation: jobpb.Operation_OPERATION_WORKSPACE_FORK, Project: "shop", Workspace: "try", Fork: &jobpb.ForkWork{From: "default"},
+	})
+	rpctest.WantError(t, err, errs.Conflict, "has no writer")
+
+	answer, err := take(&jobpb.Spec{Operation: jobpb.Operation_OPERATION_WORKSPACE_BACKUP, Project: "shop", Workspace: "default"})
+	must.NoError(t, err)
+	for _, v := range answer.GetCheckpoint().GetVolumes() {
+		if isBroken := v.GetName() == "broken"; isBroken != (v.GetFailure() != "") || isBroken == s.Store.Read().HasSnapshotOf(v) {
+			t.Errorf("the checkpoint has %v", v)
+		}
 	}
 }

@@ -72,7 +72,7 @@ func (u *volumeUser) await(holds func(*volumepb.Volume) bool) *volumepb.Volume {
 func (u *volumeUser) startAgent() { runAgentUntilEnd(u.T, u.cluster) }
 
 // runAgentUntilEnd runs "waypoint runner agent" until the test ends.
-func runAgentUntilEnd(t *testing.T, c *harness.Cluster) {
+func runAgentUntilEnd(t *testing.T, c *harness.Cluster) (pid int) {
 	ctx, cancel := context.WithCancel(context.Background())
 	agent := c.Command(ctx, "runner", "agent")
 	must.NoError(t, agent.Start())
@@ -82,6 +82,7 @@ func runAgentUntilEnd(t *testing.T, c *harness.Cluster) {
 			t.Logf("the runner: %v", err)
 		}
 	})
+	return agent.Process.Pid
 }
 
 func tested(v *volumepb.Volume) bool { return v.GetBackups().GetStatus().GetTestedAt() != nil }

@@ -13,6 +13,7 @@ import (
 // Usage is what a process uses at a moment.
 type Usage struct {
 	Resident int64         // bytes
+	Peak     int64         // the most resident bytes since its start
 	CPU      time.Duration // user and system, since its start
 	Threads  int
 	Files    int // open descriptors; -1 if they may not be counted
@@ -38,6 +39,9 @@ func UsageOf(pid int) (Usage, error) {
 		case "VmRSS:":
 			kib, _ := strconv.ParseInt(fields[1], 10, 64)
 			u.Resident = kib << 10
+		case "VmHWM:":
+			kib, _ := strconv.ParseInt(fields[1], 10, 64)
+			u.Peak = kib << 10
 		case "Threads:":
 			u.Threads, _ = strconv.Atoi(fields[1])
 		}
