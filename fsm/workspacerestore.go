@@ -57,7 +57,7 @@ func beginRestore(o *op, job *jobpb.Job) error {
 	for _, other := range o.UnfinishedJobs(project, workspace) {
 		restores := other.GetSpec().RestoresWorkspace()
 		switch {
-		case restores && !isBeside && proto.Equal(other.GetSpec().GetCheckpoint(), work):
+		case restores && !isBeside && repeatsRestore(o, spec, other.GetSpec()):
 			return nil // The new job does what that one leaves.
 		case restores, isBeside, other.GetSpec().GetOperation() == jobpb.Operation_OPERATION_WORKSPACE_DESTROY:
 			return errs.New(errs.Conflict, `job %s works in workspace %s: wait for it, or run "waypoint job cancel %[1]s"`,
@@ -82,6 +82,16 @@ func beginRestore(o *op, job *jobpb.Job) error {
 	}
 	putRestore(o, project, r)
 	return nil
+}
+
+// repeatsRestore reports whether two jobs come from the same command. Once the earlier one has begun to replace the
+// workspace, the command no longer asks for that.
+func repeatsRestore(o *op, spec, earlier *jobpb.Spec) bool {
+	work := proto.CloneOf(spec.GetCheckpoint())
+	if continuesRestore(o, spec) {
+		work.Replace = earlier.GetCheckpoint().GetReplace()
+	}
+	return proto.Equal(work, earlier.GetCheckpoint())
 }
 
 // giveUpRestore lets a workspace of a restored cluster start without any backup, or without what its backup has lacked.

@@ -105,6 +105,17 @@ func TestRestoreReplacesAServingWorkspaceOnlyOnRequest(t *testing.T) {
 	m.refused(errs.Conflict, m.as(m.startAlone("fork", forkSpec("default", "try")), &commandpb.ForkBegin{}))
 }
 
+func TestAReplacementIsRepeatedBeforeItsKilledJobHasExpired(t *testing.T) {
+	m := newShop(t).withSavedCheckpoint()
+	m.deployed("d")
+	spec := restoreInto("default")
+	spec.Checkpoint.Replace = true
+	job := m.startAlone("killed", spec)
+	m.refused(errs.Conflict, m.do(&commandpb.JobSubmit{Id: "unasked", Spec: restoreInto("default")}))
+	m.ok(m.as(job, advanceTo(incomplete)))
+	m.ok(m.do(&commandpb.JobSubmit{Id: "again", Spec: restoreInto("default")}))
+}
+
 func TestAppOfALeftOutVolumeWaitsForTheUsersWord(t *testing.T) {
 	m := newShop(t).withSavedCheckpoint(&checkpointpb.Volume{Name: "cache"})
 	spec := restoreInto("default")
