@@ -11,6 +11,7 @@ import (
 	"waypoint/api/commandpb"
 	"waypoint/api/deploymentpb"
 	"waypoint/api/schedulepb"
+	"waypoint/api/updatepb"
 	"waypoint/errs"
 	"waypoint/fsm/state"
 )
@@ -21,6 +22,9 @@ import (
 // syncSchedules gives an app the schedules of the deployment that serves it. A schedule that is new, or whose
 // times have changed, begins now. Runs that have started go on.
 func syncSchedules(o *op, app *apppb.Ref) {
+	if o.UpdateHolding(app) != nil {
+		return // The release may be reverted, and must then have cost no run.
+	}
 	specs := o.ServingDeployment(app).GetSchedules()
 	for _, old := range o.Schedules(app) {
 		name := old.GetSpec().GetName()
@@ -46,6 +50,18 @@ func syncSchedules(o *op, app *apppb.Ref) {
 		}
 		row.Spec = spec
 		state.Put(o.WriteTx, row)
+	}
+}
+
+// resumeSchedules lets the schedules of a workspace go on, after the row of its update has been deleted.
+func resumeSchedules(o *op, u *updatepb.Update) {
+	for _, counters := range o.WorkspaceCounters(u.GetProject(), u.GetWorkspace()) {
+		syncSchedules(o, counters.GetApp())
+		for _, old := range o.Schedules(counters.GetApp()) {
+			row := proto.CloneOf(old)
+			row.ResumedAt = o.now
+			state.Put(o.WriteTx, row)
+		}
 	}
 }
 
@@ -82,7 +98,10 @@ func scheduleDue(o *op, c *commandpb.ScheduleDue) (*commandpb.Result, error) {
 		return nil, err
 	}
 	run.DueAt = c.GetDueAt()
-	run.Missed = c.GetMissed()
+	wasHeld := old.GetResumedAt().AsTime().After(old.GetHandledUntil().AsTime())
+	if !wasHeld {
+		run.Missed = c.GetMissed()
+	}
 	row := proto.CloneOf(old)
 	row.HandledUntil = c.GetUntil()
 	if due.After(c.GetUntil().AsTime()) {
@@ -179,8 +198,7 @@ func overlapping(o *op, s *schedulepb.Schedule) *schedulepb.Run {
 
 // tooLate reports whether a run may no longer start.
 func tooLate(o *op, run *schedulepb.Run) bool {
-	startWithin := o.Schedule(run.GetApp(), run.GetName()).GetSpec().GetStartWithin().AsDuration()
-	return o.position.time.Sub(run.GetDueAt().AsTime()) > startWithin
+	return o.position.time.After(o.StartDeadline(run))
 }
 
 // giveUp ends a run that has waited too long.

@@ -132,6 +132,7 @@ func returnRules(o *op, u *updatepb.Update) {
 // endUpdate ends the hold of a workspace, whether its update is committed, reverted or given up.
 func endUpdate(o *op, u *updatepb.Update) {
 	state.Delete(o.WriteTx, u)
+	resumeSchedules(o, u)
 }
 
 // revertAfter is called for a job that has ended. If the job leaves an update behind, it queues one that reverts it.

@@ -60,7 +60,7 @@ func (p *planner) plan(tx *state.Tx, now time.Time) (due []commandpb.Kind, wait 
 	}
 	for _, run := range tx.ActiveRuns(nil, "") {
 		expiresAt, report := expiry(tx, run)
-		if reached(expiresAt) {
+		if !tx.RunIsHeld(run) && reached(expiresAt) {
 			due = append(due, &commandpb.Command_ScheduleReport{ScheduleReport: report})
 		}
 	}
@@ -119,8 +119,7 @@ func expiry(tx *state.Tx, run *schedulepb.Run) (time.Time, *commandpb.ScheduleRe
 	}
 	if run.GetState() == schedulepb.State_STATE_PENDING {
 		report.State = schedulepb.State_STATE_MISSED
-		startWithin := tx.Schedule(run.GetApp(), run.GetName()).GetSpec().GetStartWithin().AsDuration()
-		return run.GetDueAt().AsTime().Add(startWithin), report
+		return tx.StartDeadline(run), report
 	}
 	instance := tx.Instance(run.GetInstanceId())
 	switch instance.GetState() {

@@ -2,10 +2,13 @@ package schedules
 
 import (
 	"bytes"
+	"fmt"
 	"testing"
 	"time"
 
+	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/durationpb"
+	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"waypoint/api/apppb"
 	"waypoint/api/authpb"
@@ -88,4 +91,48 @@ func TestOutputHasNoByteTwiceAndNoGap(t *testing.T) {
 	if got := o.kept(); len(got.GetTail()) != schedulepb.MaxOutput || o.ack().GetStdout() != got.GetStdout()-unacked {
 		t.Errorf("%d bytes are kept, and %v acknowledged", len(got.GetTail()), o.ack())
 	}
+}
+
+func TestTheTimesOfAnUpdateGetOneRunAfterward(t *testing.T) {
+	f := serving(t)
+	// The last time has passed for longer than start_within.
+	schedule := proto.CloneOf(f.Store.Read().Schedules(nil)[0])
+	schedule.Spec.Cron = fmt.Sprintf("%d * * * *", (time.Now().UTC().Minute()+30)%60)
+	schedule.HandledUntil = timestamppb.New(time.Now().Add(-3 * time.Hour))
+	rpctest.Put(f, schedule)
+	d := proto.CloneOf(f.Store.Read().Deployment("d"))
+	d.Schedules[0] = schedule.GetSpec()
+	rpctest.Put(f, d)
+
+	_, end := f.BeginUpdate("shop", "default")
+	if run := lead(f, time.Now()); run != nil {
+		t.Fatalf("during the update: %v", run)
+	}
+	// A version without the schedule is released, and then reverted.
+	f.Do(&commandpb.Command_DeploymentCreate{DeploymentCreate: &commandpb.DeploymentCreate{
+		Token: &authpb.Token{Id: "t2"}, Deployment: &deploymentpb.Deployment{Id: "new", App: d.GetApp(), Entrypoint: true},
+	}})
+	f.Do(&commandpb.Command_DeploymentFinish{DeploymentFinish: &commandpb.DeploymentFinish{Id: "new"}})
+	for _, id := range []string{"new", "d"} {
+		f.Do(&commandpb.Command_ReleaseCreate{ReleaseCreate: &commandpb.ReleaseCreate{Release: &deploymentpb.Release{Id: id, App: d.GetApp(), DeploymentId: id}}})
+		f.Do(&commandpb.Command_ReleaseFinish{ReleaseFinish: &commandpb.ReleaseFinish{Id: id}})
+	}
+	end()
+	for range 2 {
+		if run := lead(f, time.Now()); run.GetSequence() != 1 || !run.GetState().Active() {
+			t.Fatalf("after the update: %v", run)
+		}
+	}
+}
+
+func TestAPendingRunOutlastsAnUpdate(t *testing.T) {
+	f := serving(t)
+	lead(f, time.Now().Add(time.Hour))
+	_, end := f.BeginUpdate("shop", "default")
+	run := lead(f, time.Now().Add(5*time.Hour))
+	if instances, _ := f.Store.Read().RunInstances(run); len(instances) > 0 || !run.GetState().Active() {
+		t.Fatalf("during the update, %v may start in %v", run, instances)
+	}
+	end()
+	f.Do(&commandpb.Command_ScheduleClaim{ScheduleClaim: &commandpb.ScheduleClaim{Id: run.GetId(), InstanceId: "i", SessionId: "s"}})
 }

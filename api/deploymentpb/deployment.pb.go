@@ -4643,8 +4643,9 @@ type AppStatus struct {
 	Machines        []string               `protobuf:"bytes,14,rep,name=machines,proto3" json:"machines,omitempty"`                                       // on which the connected instances of the deployment run, as far as known; sorted
 	Volumes         []*Volume              `protobuf:"bytes,15,rep,name=volumes,proto3" json:"volumes,omitempty"`                                         // of the project that they write to, where they are now
 	Ports           []*PortStatus          `protobuf:"bytes,55,rep,name=ports,proto3" json:"ports,omitempty"`
-	Asleep          bool                   `protobuf:"varint,460,opt,name=asleep,proto3" json:"asleep,omitempty"` // the deployment sleeps, which does not make it unhealthy
-	Waking          bool                   `protobuf:"varint,461,opt,name=waking,proto3" json:"waking,omitempty"` // it has been woken, and it or an app that it calls is still starting
+	Asleep          bool                   `protobuf:"varint,460,opt,name=asleep,proto3" json:"asleep,omitempty"`                       // the deployment sleeps, which does not make it unhealthy
+	Waking          bool                   `protobuf:"varint,461,opt,name=waking,proto3" json:"waking,omitempty"`                       // it has been woken, and it or an app that it calls is still starting
+	HeldSince       *timestamppb.Timestamp `protobuf:"bytes,710,opt,name=held_since,json=heldSince,proto3" json:"held_since,omitempty"` // set while an atomic update holds its workspace
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
 }
@@ -4796,6 +4797,13 @@ func (x *AppStatus) GetWaking() bool {
 		return x.Waking
 	}
 	return false
+}
+
+func (x *AppStatus) GetHeldSince() *timestamppb.Timestamp {
+	if x != nil {
+		return x.HeldSince
+	}
+	return nil
 }
 
 // SiteStatus is what all may know of a waypoint.hostname.Site.
@@ -6141,7 +6149,7 @@ const file_api_deploymentpb_deployment_proto_rawDesc = "" +
 	"\n" +
 	"page_token\x18\x03 \x01(\tB\x05\xf8\xe0\x18\x80\bR\tpageToken\x12&\n" +
 	"\x0echeck_machines\x18\x84\x02 \x01(\bR\rcheckMachines\x12\x1b\n" +
-	"\bproblems\x18\xa6\x04 \x01(\bR\bproblems\"\xbc\x05\n" +
+	"\bproblems\x18\xa6\x04 \x01(\bR\bproblems\"\xf8\x05\n" +
 	"\tAppStatus\x12#\n" +
 	"\x03app\x18\x01 \x01(\v2\x11.waypoint.app.RefR\x03app\x120\n" +
 	"\x05build\x18\x02 \x01(\v2\x1a.waypoint.deployment.BuildR\x05build\x12?\n" +
@@ -6162,7 +6170,9 @@ const file_api_deploymentpb_deployment_proto_rawDesc = "" +
 	"\avolumes\x18\x0f \x03(\v2\x1b.waypoint.deployment.VolumeR\avolumes\x125\n" +
 	"\x05ports\x187 \x03(\v2\x1f.waypoint.deployment.PortStatusR\x05ports\x12\x17\n" +
 	"\x06asleep\x18\xcc\x03 \x01(\bR\x06asleep\x12\x17\n" +
-	"\x06waking\x18\xcd\x03 \x01(\bR\x06wakingJ\x04\b\x06\x10\a\"\xed\x01\n" +
+	"\x06waking\x18\xcd\x03 \x01(\bR\x06waking\x12:\n" +
+	"\n" +
+	"held_since\x18\xc6\x05 \x01(\v2\x1a.google.protobuf.TimestampR\theldSinceJ\x04\b\x06\x10\a\"\xed\x01\n" +
 	"\n" +
 	"SiteStatus\x12\x1a\n" +
 	"\bpassword\x18\x01 \x01(\bR\bpassword\x12\x14\n" +
@@ -6547,62 +6557,63 @@ var file_api_deploymentpb_deployment_proto_depIdxs = []int32{
 	59,  // 115: waypoint.deployment.AppStatus.site:type_name -> waypoint.deployment.SiteStatus
 	25,  // 116: waypoint.deployment.AppStatus.volumes:type_name -> waypoint.deployment.Volume
 	22,  // 117: waypoint.deployment.AppStatus.ports:type_name -> waypoint.deployment.PortStatus
-	73,  // 118: waypoint.deployment.SiteStatus.maintenance_since:type_name -> google.protobuf.Timestamp
-	58,  // 119: waypoint.deployment.StatusResponse.apps:type_name -> waypoint.deployment.AppStatus
-	65,  // 120: waypoint.deployment.StatusResponse.machine_check:type_name -> waypoint.deployment.MachineCheck
-	63,  // 121: waypoint.deployment.StatusResponse.causes:type_name -> waypoint.deployment.Cause
-	61,  // 122: waypoint.deployment.StatusResponse.problems:type_name -> waypoint.deployment.Problem
-	62,  // 123: waypoint.deployment.Problem.subject:type_name -> waypoint.deployment.Subject
-	8,   // 124: waypoint.deployment.Problem.severity:type_name -> waypoint.deployment.Problem.Severity
-	73,  // 125: waypoint.deployment.Problem.since:type_name -> google.protobuf.Timestamp
-	72,  // 126: waypoint.deployment.Subject.app:type_name -> waypoint.app.Ref
-	73,  // 127: waypoint.deployment.Cause.since:type_name -> google.protobuf.Timestamp
-	64,  // 128: waypoint.deployment.Cause.moved:type_name -> waypoint.deployment.Consequence
-	64,  // 129: waypoint.deployment.Cause.waiting:type_name -> waypoint.deployment.Consequence
-	72,  // 130: waypoint.deployment.Consequence.app:type_name -> waypoint.app.Ref
-	72,  // 131: waypoint.deployment.WatchRequest.app:type_name -> waypoint.app.Ref
-	17,  // 132: waypoint.deployment.RestartResponse.deployment:type_name -> waypoint.deployment.Deployment
-	9,   // 133: waypoint.deployment.ScaleRequest.fence:type_name -> waypoint.deployment.Fence
-	17,  // 134: waypoint.deployment.ScaleResponse.deployment:type_name -> waypoint.deployment.Deployment
-	30,  // 135: waypoint.deployment.DeploymentService.CreateBuild:input_type -> waypoint.deployment.CreateBuildRequest
-	32,  // 136: waypoint.deployment.DeploymentService.FinishBuild:input_type -> waypoint.deployment.FinishBuildRequest
-	34,  // 137: waypoint.deployment.DeploymentService.ListBuilds:input_type -> waypoint.deployment.ListBuildsRequest
-	36,  // 138: waypoint.deployment.DeploymentService.GetArtifact:input_type -> waypoint.deployment.GetArtifactRequest
-	39,  // 139: waypoint.deployment.DeploymentService.CreateDeployment:input_type -> waypoint.deployment.CreateDeploymentRequest
-	41,  // 140: waypoint.deployment.DeploymentService.FinishDeployment:input_type -> waypoint.deployment.FinishDeploymentRequest
-	43,  // 141: waypoint.deployment.DeploymentService.DestroyDeployment:input_type -> waypoint.deployment.DestroyDeploymentRequest
-	45,  // 142: waypoint.deployment.DeploymentService.GetDeployment:input_type -> waypoint.deployment.GetDeploymentRequest
-	47,  // 143: waypoint.deployment.DeploymentService.ListDeployments:input_type -> waypoint.deployment.ListDeploymentsRequest
-	49,  // 144: waypoint.deployment.DeploymentService.CreateRelease:input_type -> waypoint.deployment.CreateReleaseRequest
-	51,  // 145: waypoint.deployment.DeploymentService.FinishRelease:input_type -> waypoint.deployment.FinishReleaseRequest
-	53,  // 146: waypoint.deployment.DeploymentService.ListReleases:input_type -> waypoint.deployment.ListReleasesRequest
-	55,  // 147: waypoint.deployment.DeploymentService.ListInstances:input_type -> waypoint.deployment.ListInstancesRequest
-	57,  // 148: waypoint.deployment.DeploymentService.Status:input_type -> waypoint.deployment.StatusRequest
-	70,  // 149: waypoint.deployment.InstanceService.Scale:input_type -> waypoint.deployment.ScaleRequest
-	68,  // 150: waypoint.deployment.InstanceService.Restart:input_type -> waypoint.deployment.RestartRequest
-	66,  // 151: waypoint.deployment.WatchService.Watch:input_type -> waypoint.deployment.WatchRequest
-	31,  // 152: waypoint.deployment.DeploymentService.CreateBuild:output_type -> waypoint.deployment.CreateBuildResponse
-	33,  // 153: waypoint.deployment.DeploymentService.FinishBuild:output_type -> waypoint.deployment.FinishBuildResponse
-	35,  // 154: waypoint.deployment.DeploymentService.ListBuilds:output_type -> waypoint.deployment.ListBuildsResponse
-	37,  // 155: waypoint.deployment.DeploymentService.GetArtifact:output_type -> waypoint.deployment.GetArtifactResponse
-	40,  // 156: waypoint.deployment.DeploymentService.CreateDeployment:output_type -> waypoint.deployment.CreateDeploymentResponse
-	42,  // 157: waypoint.deployment.DeploymentService.FinishDeployment:output_type -> waypoint.deployment.FinishDeploymentResponse
-	44,  // 158: waypoint.deployment.DeploymentService.DestroyDeployment:output_type -> waypoint.deployment.DestroyDeploymentResponse
-	46,  // 159: waypoint.deployment.DeploymentService.GetDeployment:output_type -> waypoint.deployment.GetDeploymentResponse
-	48,  // 160: waypoint.deployment.DeploymentService.ListDeployments:output_type -> waypoint.deployment.ListDeploymentsResponse
-	50,  // 161: waypoint.deployment.DeploymentService.CreateRelease:output_type -> waypoint.deployment.CreateReleaseResponse
-	52,  // 162: waypoint.deployment.DeploymentService.FinishRelease:output_type -> waypoint.deployment.FinishReleaseResponse
-	54,  // 163: waypoint.deployment.DeploymentService.ListReleases:output_type -> waypoint.deployment.ListReleasesResponse
-	56,  // 164: waypoint.deployment.DeploymentService.ListInstances:output_type -> waypoint.deployment.ListInstancesResponse
-	60,  // 165: waypoint.deployment.DeploymentService.Status:output_type -> waypoint.deployment.StatusResponse
-	71,  // 166: waypoint.deployment.InstanceService.Scale:output_type -> waypoint.deployment.ScaleResponse
-	69,  // 167: waypoint.deployment.InstanceService.Restart:output_type -> waypoint.deployment.RestartResponse
-	67,  // 168: waypoint.deployment.WatchService.Watch:output_type -> waypoint.deployment.WatchResponse
-	152, // [152:169] is the sub-list for method output_type
-	135, // [135:152] is the sub-list for method input_type
-	135, // [135:135] is the sub-list for extension type_name
-	135, // [135:135] is the sub-list for extension extendee
-	0,   // [0:135] is the sub-list for field type_name
+	73,  // 118: waypoint.deployment.AppStatus.held_since:type_name -> google.protobuf.Timestamp
+	73,  // 119: waypoint.deployment.SiteStatus.maintenance_since:type_name -> google.protobuf.Timestamp
+	58,  // 120: waypoint.deployment.StatusResponse.apps:type_name -> waypoint.deployment.AppStatus
+	65,  // 121: waypoint.deployment.StatusResponse.machine_check:type_name -> waypoint.deployment.MachineCheck
+	63,  // 122: waypoint.deployment.StatusResponse.causes:type_name -> waypoint.deployment.Cause
+	61,  // 123: waypoint.deployment.StatusResponse.problems:type_name -> waypoint.deployment.Problem
+	62,  // 124: waypoint.deployment.Problem.subject:type_name -> waypoint.deployment.Subject
+	8,   // 125: waypoint.deployment.Problem.severity:type_name -> waypoint.deployment.Problem.Severity
+	73,  // 126: waypoint.deployment.Problem.since:type_name -> google.protobuf.Timestamp
+	72,  // 127: waypoint.deployment.Subject.app:type_name -> waypoint.app.Ref
+	73,  // 128: waypoint.deployment.Cause.since:type_name -> google.protobuf.Timestamp
+	64,  // 129: waypoint.deployment.Cause.moved:type_name -> waypoint.deployment.Consequence
+	64,  // 130: waypoint.deployment.Cause.waiting:type_name -> waypoint.deployment.Consequence
+	72,  // 131: waypoint.deployment.Consequence.app:type_name -> waypoint.app.Ref
+	72,  // 132: waypoint.deployment.WatchRequest.app:type_name -> waypoint.app.Ref
+	17,  // 133: waypoint.deployment.RestartResponse.deployment:type_name -> waypoint.deployment.Deployment
+	9,   // 134: waypoint.deployment.ScaleRequest.fence:type_name -> waypoint.deployment.Fence
+	17,  // 135: waypoint.deployment.ScaleResponse.deployment:type_name -> waypoint.deployment.Deployment
+	30,  // 136: waypoint.deployment.DeploymentService.CreateBuild:input_type -> waypoint.deployment.CreateBuildRequest
+	32,  // 137: waypoint.deployment.DeploymentService.FinishBuild:input_type -> waypoint.deployment.FinishBuildRequest
+	34,  // 138: waypoint.deployment.DeploymentService.ListBuilds:input_type -> waypoint.deployment.ListBuildsRequest
+	36,  // 139: waypoint.deployment.DeploymentService.GetArtifact:input_type -> waypoint.deployment.GetArtifactRequest
+	39,  // 140: waypoint.deployment.DeploymentService.CreateDeployment:input_type -> waypoint.deployment.CreateDeploymentRequest
+	41,  // 141: waypoint.deployment.DeploymentService.FinishDeployment:input_type -> waypoint.deployment.FinishDeploymentRequest
+	43,  // 142: waypoint.deployment.DeploymentService.DestroyDeployment:input_type -> waypoint.deployment.DestroyDeploymentRequest
+	45,  // 143: waypoint.deployment.DeploymentService.GetDeployment:input_type -> waypoint.deployment.GetDeploymentRequest
+	47,  // 144: waypoint.deployment.DeploymentService.ListDeployments:input_type -> waypoint.deployment.ListDeploymentsRequest
+	49,  // 145: waypoint.deployment.DeploymentService.CreateRelease:input_type -> waypoint.deployment.CreateReleaseRequest
+	51,  // 146: waypoint.deployment.DeploymentService.FinishRelease:input_type -> waypoint.deployment.FinishReleaseRequest
+	53,  // 147: waypoint.deployment.DeploymentService.ListReleases:input_type -> waypoint.deployment.ListReleasesRequest
+	55,  // 148: waypoint.deployment.DeploymentService.ListInstances:input_type -> waypoint.deployment.ListInstancesRequest
+	57,  // 149: waypoint.deployment.DeploymentService.Status:input_type -> waypoint.deployment.StatusRequest
+	70,  // 150: waypoint.deployment.InstanceService.Scale:input_type -> waypoint.deployment.ScaleRequest
+	68,  // 151: waypoint.deployment.InstanceService.Restart:input_type -> waypoint.deployment.RestartRequest
+	66,  // 152: waypoint.deployment.WatchService.Watch:input_type -> waypoint.deployment.WatchRequest
+	31,  // 153: waypoint.deployment.DeploymentService.CreateBuild:output_type -> waypoint.deployment.CreateBuildResponse
+	33,  // 154: waypoint.deployment.DeploymentService.FinishBuild:output_type -> waypoint.deployment.FinishBuildResponse
+	35,  // 155: waypoint.deployment.DeploymentService.ListBuilds:output_type -> waypoint.deployment.ListBuildsResponse
+	37,  // 156: waypoint.deployment.DeploymentService.GetArtifact:output_type -> waypoint.deployment.GetArtifactResponse
+	40,  // 157: waypoint.deployment.DeploymentService.CreateDeployment:output_type -> waypoint.deployment.CreateDeploymentResponse
+	42,  // 158: waypoint.deployment.DeploymentService.FinishDeployment:output_type -> waypoint.deployment.FinishDeploymentResponse
+	44,  // 159: waypoint.deployment.DeploymentService.DestroyDeployment:output_type -> waypoint.deployment.DestroyDeploymentResponse
+	46,  // 160: waypoint.deployment.DeploymentService.GetDeployment:output_type -> waypoint.deployment.GetDeploymentResponse
+	48,  // 161: waypoint.deployment.DeploymentService.ListDeployments:output_type -> waypoint.deployment.ListDeploymentsResponse
+	50,  // 162: waypoint.deployment.DeploymentService.CreateRelease:output_type -> waypoint.deployment.CreateReleaseResponse
+	52,  // 163: waypoint.deployment.DeploymentService.FinishRelease:output_type -> waypoint.deployment.FinishReleaseResponse
+	54,  // 164: waypoint.deployment.DeploymentService.ListReleases:output_type -> waypoint.deployment.ListReleasesResponse
+	56,  // 165: waypoint.deployment.DeploymentService.ListInstances:output_type -> waypoint.deployment.ListInstancesResponse
+	60,  // 166: waypoint.deployment.DeploymentService.Status:output_type -> waypoint.deployment.StatusResponse
+	71,  // 167: waypoint.deployment.InstanceService.Scale:output_type -> waypoint.deployment.ScaleResponse
+	69,  // 168: waypoint.deployment.InstanceService.Restart:output_type -> waypoint.deployment.RestartResponse
+	67,  // 169: waypoint.deployment.WatchService.Watch:output_type -> waypoint.deployment.WatchResponse
+	153, // [153:170] is the sub-list for method output_type
+	136, // [136:153] is the sub-list for method input_type
+	136, // [136:136] is the sub-list for extension type_name
+	136, // [136:136] is the sub-list for extension extendee
+	0,   // [0:136] is the sub-list for field type_name
 }
 
 func init() { file_api_deploymentpb_deployment_proto_init() }

@@ -1537,8 +1537,10 @@ func (x *ListCertificatesResponse) GetNextPageToken() string {
 }
 
 type DrainRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	DeploymentId  string                 `protobuf:"bytes,1,opt,name=deployment_id,json=deploymentId,proto3" json:"deployment_id,omitempty"`
+	state        protoimpl.MessageState `protogen:"open.v1"`
+	DeploymentId string                 `protobuf:"bytes,1,opt,name=deployment_id,json=deploymentId,proto3" json:"deployment_id,omitempty"`
+	// held, in place of a deployment, drains the workspace that the calling job's atomic update holds.
+	Held          bool `protobuf:"varint,710,opt,name=held,proto3" json:"held,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1578,6 +1580,13 @@ func (x *DrainRequest) GetDeploymentId() string {
 		return x.DeploymentId
 	}
 	return ""
+}
+
+func (x *DrainRequest) GetHeld() bool {
+	if x != nil {
+		return x.Held
+	}
+	return false
 }
 
 type DrainResponse struct {
@@ -1739,9 +1748,10 @@ const file_api_hostnamepb_hostname_proto_rawDesc = "" +
 	"page_token\x18\x02 \x01(\tB\x05\xf8\xe0\x18\x80\bR\tpageToken\"\x86\x01\n" +
 	"\x18ListCertificatesResponse\x12B\n" +
 	"\fcertificates\x18\x01 \x03(\v2\x1e.waypoint.hostname.CertificateR\fcertificates\x12&\n" +
-	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"3\n" +
+	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"H\n" +
 	"\fDrainRequest\x12#\n" +
-	"\rdeployment_id\x18\x01 \x01(\tR\fdeploymentId\"+\n" +
+	"\rdeployment_id\x18\x01 \x01(\tR\fdeploymentId\x12\x13\n" +
+	"\x04held\x18\xc6\x05 \x01(\bR\x04held\"+\n" +
 	"\rDrainResponse\x12\x1a\n" +
 	"\brequests\x18\x01 \x01(\rR\brequests*]\n" +
 	"\rChallengeType\x12\x17\n" +

@@ -1849,12 +1849,15 @@ func (*ConnectResponse) Descriptor() ([]byte, []int) {
 // DrainRequest waits until the node's URL service has no requests at an instance, or at
 // all instances of a deployment.
 type DrainRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	DeploymentId  string                 `protobuf:"bytes,1,opt,name=deployment_id,json=deploymentId,proto3" json:"deployment_id,omitempty"`
-	InstanceId    string                 `protobuf:"bytes,2,opt,name=instance_id,json=instanceId,proto3" json:"instance_id,omitempty"`
-	Epoch         string                 `protobuf:"bytes,3,opt,name=epoch,proto3" json:"epoch,omitempty"`        // of index
-	Index         uint64                 `protobuf:"varint,4,opt,name=index,proto3" json:"index,omitempty"`       // of the state from which on the instances get no new requests
-	Stopping      bool                   `protobuf:"varint,5,opt,name=stopping,proto3" json:"stopping,omitempty"` // the instance gets no new requests from now on, whatever the state says
+	state        protoimpl.MessageState `protogen:"open.v1"`
+	DeploymentId string                 `protobuf:"bytes,1,opt,name=deployment_id,json=deploymentId,proto3" json:"deployment_id,omitempty"`
+	InstanceId   string                 `protobuf:"bytes,2,opt,name=instance_id,json=instanceId,proto3" json:"instance_id,omitempty"`
+	Epoch        string                 `protobuf:"bytes,3,opt,name=epoch,proto3" json:"epoch,omitempty"`        // of index
+	Index        uint64                 `protobuf:"varint,4,opt,name=index,proto3" json:"index,omitempty"`       // of the state from which on the instances get no new requests
+	Stopping     bool                   `protobuf:"varint,5,opt,name=stopping,proto3" json:"stopping,omitempty"` // the instance gets no new requests from now on, whatever the state says
+	// held, in place of the IDs, names a workspace that an atomic update holds. The node waits for the requests at all
+	// of its instances, and then closes its connections to them. Since version 6.
+	Held          *apppb.Ref `protobuf:"bytes,710,opt,name=held,proto3" json:"held,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1922,6 +1925,13 @@ func (x *DrainRequest) GetStopping() bool {
 		return x.Stopping
 	}
 	return false
+}
+
+func (x *DrainRequest) GetHeld() *apppb.Ref {
+	if x != nil {
+		return x.Held
+	}
+	return nil
 }
 
 type DrainResponse struct {
@@ -2311,14 +2321,15 @@ const file_api_nodepb_node_proto_rawDesc = "" +
 	"serverAddr\x12#\n" +
 	"\rdirect_socket\x18\x06 \x01(\tR\fdirectSocket\x12\x1c\n" +
 	"\tpublished\x187 \x01(\bR\tpublished\"\x11\n" +
-	"\x0fConnectResponse\"\x9c\x01\n" +
+	"\x0fConnectResponse\"\xc4\x01\n" +
 	"\fDrainRequest\x12#\n" +
 	"\rdeployment_id\x18\x01 \x01(\tR\fdeploymentId\x12\x1f\n" +
 	"\vinstance_id\x18\x02 \x01(\tR\n" +
 	"instanceId\x12\x14\n" +
 	"\x05epoch\x18\x03 \x01(\tR\x05epoch\x12\x14\n" +
 	"\x05index\x18\x04 \x01(\x04R\x05index\x12\x1a\n" +
-	"\bstopping\x18\x05 \x01(\bR\bstopping\"+\n" +
+	"\bstopping\x18\x05 \x01(\bR\bstopping\x12&\n" +
+	"\x04held\x18\xc6\x05 \x01(\v2\x11.waypoint.app.RefR\x04held\"+\n" +
 	"\rDrainResponse\x12\x1a\n" +
 	"\brequests\x18\x01 \x01(\rR\brequests\"*\n" +
 	"\x0fProbeURLRequest\x12\x17\n" +
@@ -2466,47 +2477,48 @@ var file_api_nodepb_node_proto_depIdxs = []int32{
 	49, // 20: waypoint.node.Renewal.fence:type_name -> waypoint.deployment.Fence
 	50, // 21: waypoint.node.LogsResponse.batch:type_name -> waypoint.logs.Batch
 	51, // 22: waypoint.node.CountLinesResponse.deployments:type_name -> waypoint.logs.Volume
-	49, // 23: waypoint.node.JobOutputRequest.fence:type_name -> waypoint.deployment.Fence
-	19, // 24: waypoint.node.Vitals.CertificatesEntry.value:type_name -> waypoint.node.Validity
-	0,  // 25: waypoint.node.NodeService.Apply:input_type -> waypoint.node.ApplyRequest
-	2,  // 26: waypoint.node.NodeService.ReadIndex:input_type -> waypoint.node.ReadIndexRequest
-	4,  // 27: waypoint.node.NodeService.Confirm:input_type -> waypoint.node.ConfirmRequest
-	6,  // 28: waypoint.node.NodeService.RemoveNode:input_type -> waypoint.node.RemoveNodeRequest
-	8,  // 29: waypoint.node.NodeService.TransferLeader:input_type -> waypoint.node.TransferLeaderRequest
-	52, // 30: waypoint.node.NodeService.AcceptClock:input_type -> waypoint.cluster.AcceptClockRequest
-	10, // 31: waypoint.node.NodeService.RootKeys:input_type -> waypoint.node.RootKeysRequest
-	13, // 32: waypoint.node.NodeService.Status:input_type -> waypoint.node.StatusRequest
-	20, // 33: waypoint.node.NodeService.RenewLeases:input_type -> waypoint.node.RenewLeasesRequest
-	23, // 34: waypoint.node.NodeService.RenewLock:input_type -> waypoint.node.RenewLockRequest
-	25, // 35: waypoint.node.NodeService.Logs:input_type -> waypoint.node.LogsRequest
-	27, // 36: waypoint.node.NodeService.CountLines:input_type -> waypoint.node.CountLinesRequest
-	53, // 37: waypoint.node.NodeService.Exec:input_type -> waypoint.exec.Input
-	29, // 38: waypoint.node.NodeService.Connect:input_type -> waypoint.node.ConnectRequest
-	31, // 39: waypoint.node.NodeService.Drain:input_type -> waypoint.node.DrainRequest
-	33, // 40: waypoint.node.NodeService.ProbeURL:input_type -> waypoint.node.ProbeURLRequest
-	35, // 41: waypoint.node.NodeService.JobOutput:input_type -> waypoint.node.JobOutputRequest
-	1,  // 42: waypoint.node.NodeService.Apply:output_type -> waypoint.node.ApplyResponse
-	3,  // 43: waypoint.node.NodeService.ReadIndex:output_type -> waypoint.node.ReadIndexResponse
-	5,  // 44: waypoint.node.NodeService.Confirm:output_type -> waypoint.node.ConfirmResponse
-	7,  // 45: waypoint.node.NodeService.RemoveNode:output_type -> waypoint.node.RemoveNodeResponse
-	9,  // 46: waypoint.node.NodeService.TransferLeader:output_type -> waypoint.node.TransferLeaderResponse
-	54, // 47: waypoint.node.NodeService.AcceptClock:output_type -> waypoint.cluster.AcceptClockResponse
-	11, // 48: waypoint.node.NodeService.RootKeys:output_type -> waypoint.node.RootKeysResponse
-	15, // 49: waypoint.node.NodeService.Status:output_type -> waypoint.node.StatusResponse
-	22, // 50: waypoint.node.NodeService.RenewLeases:output_type -> waypoint.node.RenewLeasesResponse
-	24, // 51: waypoint.node.NodeService.RenewLock:output_type -> waypoint.node.RenewLockResponse
-	26, // 52: waypoint.node.NodeService.Logs:output_type -> waypoint.node.LogsResponse
-	28, // 53: waypoint.node.NodeService.CountLines:output_type -> waypoint.node.CountLinesResponse
-	55, // 54: waypoint.node.NodeService.Exec:output_type -> waypoint.exec.Output
-	30, // 55: waypoint.node.NodeService.Connect:output_type -> waypoint.node.ConnectResponse
-	32, // 56: waypoint.node.NodeService.Drain:output_type -> waypoint.node.DrainResponse
-	34, // 57: waypoint.node.NodeService.ProbeURL:output_type -> waypoint.node.ProbeURLResponse
-	36, // 58: waypoint.node.NodeService.JobOutput:output_type -> waypoint.node.JobOutputResponse
-	42, // [42:59] is the sub-list for method output_type
-	25, // [25:42] is the sub-list for method input_type
-	25, // [25:25] is the sub-list for extension type_name
-	25, // [25:25] is the sub-list for extension extendee
-	0,  // [0:25] is the sub-list for field type_name
+	48, // 23: waypoint.node.DrainRequest.held:type_name -> waypoint.app.Ref
+	49, // 24: waypoint.node.JobOutputRequest.fence:type_name -> waypoint.deployment.Fence
+	19, // 25: waypoint.node.Vitals.CertificatesEntry.value:type_name -> waypoint.node.Validity
+	0,  // 26: waypoint.node.NodeService.Apply:input_type -> waypoint.node.ApplyRequest
+	2,  // 27: waypoint.node.NodeService.ReadIndex:input_type -> waypoint.node.ReadIndexRequest
+	4,  // 28: waypoint.node.NodeService.Confirm:input_type -> waypoint.node.ConfirmRequest
+	6,  // 29: waypoint.node.NodeService.RemoveNode:input_type -> waypoint.node.RemoveNodeRequest
+	8,  // 30: waypoint.node.NodeService.TransferLeader:input_type -> waypoint.node.TransferLeaderRequest
+	52, // 31: waypoint.node.NodeService.AcceptClock:input_type -> waypoint.cluster.AcceptClockRequest
+	10, // 32: waypoint.node.NodeService.RootKeys:input_type -> waypoint.node.RootKeysRequest
+	13, // 33: waypoint.node.NodeService.Status:input_type -> waypoint.node.StatusRequest
+	20, // 34: waypoint.node.NodeService.RenewLeases:input_type -> waypoint.node.RenewLeasesRequest
+	23, // 35: waypoint.node.NodeService.RenewLock:input_type -> waypoint.node.RenewLockRequest
+	25, // 36: waypoint.node.NodeService.Logs:input_type -> waypoint.node.LogsRequest
+	27, // 37: waypoint.node.NodeService.CountLines:input_type -> waypoint.node.CountLinesRequest
+	53, // 38: waypoint.node.NodeService.Exec:input_type -> waypoint.exec.Input
+	29, // 39: waypoint.node.NodeService.Connect:input_type -> waypoint.node.ConnectRequest
+	31, // 40: waypoint.node.NodeService.Drain:input_type -> waypoint.node.DrainRequest
+	33, // 41: waypoint.node.NodeService.ProbeURL:input_type -> waypoint.node.ProbeURLRequest
+	35, // 42: waypoint.node.NodeService.JobOutput:input_type -> waypoint.node.JobOutputRequest
+	1,  // 43: waypoint.node.NodeService.Apply:output_type -> waypoint.node.ApplyResponse
+	3,  // 44: waypoint.node.NodeService.ReadIndex:output_type -> waypoint.node.ReadIndexResponse
+	5,  // 45: waypoint.node.NodeService.Confirm:output_type -> waypoint.node.ConfirmResponse
+	7,  // 46: waypoint.node.NodeService.RemoveNode:output_type -> waypoint.node.RemoveNodeResponse
+	9,  // 47: waypoint.node.NodeService.TransferLeader:output_type -> waypoint.node.TransferLeaderResponse
+	54, // 48: waypoint.node.NodeService.AcceptClock:output_type -> waypoint.cluster.AcceptClockResponse
+	11, // 49: waypoint.node.NodeService.RootKeys:output_type -> waypoint.node.RootKeysResponse
+	15, // 50: waypoint.node.NodeService.Status:output_type -> waypoint.node.StatusResponse
+	22, // 51: waypoint.node.NodeService.RenewLeases:output_type -> waypoint.node.RenewLeasesResponse
+	24, // 52: waypoint.node.NodeService.RenewLock:output_type -> waypoint.node.RenewLockResponse
+	26, // 53: waypoint.node.NodeService.Logs:output_type -> waypoint.node.LogsResponse
+	28, // 54: waypoint.node.NodeService.CountLines:output_type -> waypoint.node.CountLinesResponse
+	55, // 55: waypoint.node.NodeService.Exec:output_type -> waypoint.exec.Output
+	30, // 56: waypoint.node.NodeService.Connect:output_type -> waypoint.node.ConnectResponse
+	32, // 57: waypoint.node.NodeService.Drain:output_type -> waypoint.node.DrainResponse
+	34, // 58: waypoint.node.NodeService.ProbeURL:output_type -> waypoint.node.ProbeURLResponse
+	36, // 59: waypoint.node.NodeService.JobOutput:output_type -> waypoint.node.JobOutputResponse
+	43, // [43:60] is the sub-list for method output_type
+	26, // [26:43] is the sub-list for method input_type
+	26, // [26:26] is the sub-list for extension type_name
+	26, // [26:26] is the sub-list for extension extendee
+	0,  // [0:26] is the sub-list for field type_name
 }
 
 func init() { file_api_nodepb_node_proto_init() }

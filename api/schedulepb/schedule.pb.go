@@ -106,6 +106,7 @@ type Schedule struct {
 	CreatedAt     *timestamppb.Timestamp     `protobuf:"bytes,3,opt,name=created_at,json=createdAt,proto3" json:"created_at,omitempty"`
 	HandledUntil  *timestamppb.Timestamp     `protobuf:"bytes,4,opt,name=handled_until,json=handledUntil,proto3" json:"handled_until,omitempty"` // no time up to this one gets another run
 	SucceededAt   *timestamppb.Timestamp     `protobuf:"bytes,5,opt,name=succeeded_at,json=succeededAt,proto3" json:"succeeded_at,omitempty"`    // end of the last run that succeeded
+	ResumedAt     *timestamppb.Timestamp     `protobuf:"bytes,710,opt,name=resumed_at,json=resumedAt,proto3" json:"resumed_at,omitempty"`        // when an atomic update last ceased to hold its workspace
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -171,6 +172,13 @@ func (x *Schedule) GetHandledUntil() *timestamppb.Timestamp {
 func (x *Schedule) GetSucceededAt() *timestamppb.Timestamp {
 	if x != nil {
 		return x.SucceededAt
+	}
+	return nil
+}
+
+func (x *Schedule) GetResumedAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.ResumedAt
 	}
 	return nil
 }
@@ -1087,14 +1095,16 @@ var File_api_schedulepb_schedule_proto protoreflect.FileDescriptor
 
 const file_api_schedulepb_schedule_proto_rawDesc = "" +
 	"\n" +
-	"\x1dapi/schedulepb/schedule.proto\x12\x11waypoint.schedule\x1a\x13api/apppb/app.proto\x1a!api/deploymentpb/deployment.proto\x1a\x19api/policypb/policy.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xa1\x02\n" +
+	"\x1dapi/schedulepb/schedule.proto\x12\x11waypoint.schedule\x1a\x13api/apppb/app.proto\x1a!api/deploymentpb/deployment.proto\x1a\x19api/policypb/policy.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xdd\x02\n" +
 	"\bSchedule\x12#\n" +
 	"\x03app\x18\x01 \x01(\v2\x11.waypoint.app.RefR\x03app\x125\n" +
 	"\x04spec\x18\x02 \x01(\v2!.waypoint.deployment.ScheduleSpecR\x04spec\x129\n" +
 	"\n" +
 	"created_at\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\tcreatedAt\x12?\n" +
 	"\rhandled_until\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\fhandledUntil\x12=\n" +
-	"\fsucceeded_at\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\vsucceededAt\"\xe1\x05\n" +
+	"\fsucceeded_at\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\vsucceededAt\x12:\n" +
+	"\n" +
+	"resumed_at\x18\xc6\x05 \x01(\v2\x1a.google.protobuf.TimestampR\tresumedAt\"\xe1\x05\n" +
 	"\x03Run\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12#\n" +
 	"\x03app\x18\x02 \x01(\v2\x11.waypoint.app.RefR\x03app\x12\x12\n" +
@@ -1235,44 +1245,45 @@ var file_api_schedulepb_schedule_proto_depIdxs = []int32{
 	18, // 2: waypoint.schedule.Schedule.created_at:type_name -> google.protobuf.Timestamp
 	18, // 3: waypoint.schedule.Schedule.handled_until:type_name -> google.protobuf.Timestamp
 	18, // 4: waypoint.schedule.Schedule.succeeded_at:type_name -> google.protobuf.Timestamp
-	16, // 5: waypoint.schedule.Run.app:type_name -> waypoint.app.Ref
-	0,  // 6: waypoint.schedule.Run.state:type_name -> waypoint.schedule.State
-	18, // 7: waypoint.schedule.Run.created_at:type_name -> google.protobuf.Timestamp
-	18, // 8: waypoint.schedule.Run.due_at:type_name -> google.protobuf.Timestamp
-	18, // 9: waypoint.schedule.Run.started_at:type_name -> google.protobuf.Timestamp
-	18, // 10: waypoint.schedule.Run.ended_at:type_name -> google.protobuf.Timestamp
-	3,  // 11: waypoint.schedule.Run.execution:type_name -> waypoint.schedule.Execution
-	4,  // 12: waypoint.schedule.Run.output:type_name -> waypoint.schedule.Output
-	17, // 13: waypoint.schedule.Execution.spec:type_name -> waypoint.deployment.ScheduleSpec
-	16, // 14: waypoint.schedule.Status.app:type_name -> waypoint.app.Ref
-	17, // 15: waypoint.schedule.Status.spec:type_name -> waypoint.deployment.ScheduleSpec
-	18, // 16: waypoint.schedule.Status.next_at:type_name -> google.protobuf.Timestamp
-	2,  // 17: waypoint.schedule.Status.last_run:type_name -> waypoint.schedule.Run
-	18, // 18: waypoint.schedule.Status.succeeded_at:type_name -> google.protobuf.Timestamp
-	16, // 19: waypoint.schedule.ListRequest.app:type_name -> waypoint.app.Ref
-	5,  // 20: waypoint.schedule.ListResponse.schedules:type_name -> waypoint.schedule.Status
-	16, // 21: waypoint.schedule.ListRunsRequest.app:type_name -> waypoint.app.Ref
-	2,  // 22: waypoint.schedule.ListRunsResponse.runs:type_name -> waypoint.schedule.Run
-	16, // 23: waypoint.schedule.GetRunRequest.app:type_name -> waypoint.app.Ref
-	2,  // 24: waypoint.schedule.GetRunResponse.run:type_name -> waypoint.schedule.Run
-	16, // 25: waypoint.schedule.StartRequest.app:type_name -> waypoint.app.Ref
-	2,  // 26: waypoint.schedule.StartResponse.run:type_name -> waypoint.schedule.Run
-	16, // 27: waypoint.schedule.StopRequest.app:type_name -> waypoint.app.Ref
-	6,  // 28: waypoint.schedule.ScheduleService.List:input_type -> waypoint.schedule.ListRequest
-	8,  // 29: waypoint.schedule.ScheduleService.ListRuns:input_type -> waypoint.schedule.ListRunsRequest
-	10, // 30: waypoint.schedule.ScheduleService.GetRun:input_type -> waypoint.schedule.GetRunRequest
-	12, // 31: waypoint.schedule.ScheduleService.Start:input_type -> waypoint.schedule.StartRequest
-	14, // 32: waypoint.schedule.ScheduleService.Stop:input_type -> waypoint.schedule.StopRequest
-	7,  // 33: waypoint.schedule.ScheduleService.List:output_type -> waypoint.schedule.ListResponse
-	9,  // 34: waypoint.schedule.ScheduleService.ListRuns:output_type -> waypoint.schedule.ListRunsResponse
-	11, // 35: waypoint.schedule.ScheduleService.GetRun:output_type -> waypoint.schedule.GetRunResponse
-	13, // 36: waypoint.schedule.ScheduleService.Start:output_type -> waypoint.schedule.StartResponse
-	15, // 37: waypoint.schedule.ScheduleService.Stop:output_type -> waypoint.schedule.StopResponse
-	33, // [33:38] is the sub-list for method output_type
-	28, // [28:33] is the sub-list for method input_type
-	28, // [28:28] is the sub-list for extension type_name
-	28, // [28:28] is the sub-list for extension extendee
-	0,  // [0:28] is the sub-list for field type_name
+	18, // 5: waypoint.schedule.Schedule.resumed_at:type_name -> google.protobuf.Timestamp
+	16, // 6: waypoint.schedule.Run.app:type_name -> waypoint.app.Ref
+	0,  // 7: waypoint.schedule.Run.state:type_name -> waypoint.schedule.State
+	18, // 8: waypoint.schedule.Run.created_at:type_name -> google.protobuf.Timestamp
+	18, // 9: waypoint.schedule.Run.due_at:type_name -> google.protobuf.Timestamp
+	18, // 10: waypoint.schedule.Run.started_at:type_name -> google.protobuf.Timestamp
+	18, // 11: waypoint.schedule.Run.ended_at:type_name -> google.protobuf.Timestamp
+	3,  // 12: waypoint.schedule.Run.execution:type_name -> waypoint.schedule.Execution
+	4,  // 13: waypoint.schedule.Run.output:type_name -> waypoint.schedule.Output
+	17, // 14: waypoint.schedule.Execution.spec:type_name -> waypoint.deployment.ScheduleSpec
+	16, // 15: waypoint.schedule.Status.app:type_name -> waypoint.app.Ref
+	17, // 16: waypoint.schedule.Status.spec:type_name -> waypoint.deployment.ScheduleSpec
+	18, // 17: waypoint.schedule.Status.next_at:type_name -> google.protobuf.Timestamp
+	2,  // 18: waypoint.schedule.Status.last_run:type_name -> waypoint.schedule.Run
+	18, // 19: waypoint.schedule.Status.succeeded_at:type_name -> google.protobuf.Timestamp
+	16, // 20: waypoint.schedule.ListRequest.app:type_name -> waypoint.app.Ref
+	5,  // 21: waypoint.schedule.ListResponse.schedules:type_name -> waypoint.schedule.Status
+	16, // 22: waypoint.schedule.ListRunsRequest.app:type_name -> waypoint.app.Ref
+	2,  // 23: waypoint.schedule.ListRunsResponse.runs:type_name -> waypoint.schedule.Run
+	16, // 24: waypoint.schedule.GetRunRequest.app:type_name -> waypoint.app.Ref
+	2,  // 25: waypoint.schedule.GetRunResponse.run:type_name -> waypoint.schedule.Run
+	16, // 26: waypoint.schedule.StartRequest.app:type_name -> waypoint.app.Ref
+	2,  // 27: waypoint.schedule.StartResponse.run:type_name -> waypoint.schedule.Run
+	16, // 28: waypoint.schedule.StopRequest.app:type_name -> waypoint.app.Ref
+	6,  // 29: waypoint.schedule.ScheduleService.List:input_type -> waypoint.schedule.ListRequest
+	8,  // 30: waypoint.schedule.ScheduleService.ListRuns:input_type -> waypoint.schedule.ListRunsRequest
+	10, // 31: waypoint.schedule.ScheduleService.GetRun:input_type -> waypoint.schedule.GetRunRequest
+	12, // 32: waypoint.schedule.ScheduleService.Start:input_type -> waypoint.schedule.StartRequest
+	14, // 33: waypoint.schedule.ScheduleService.Stop:input_type -> waypoint.schedule.StopRequest
+	7,  // 34: waypoint.schedule.ScheduleService.List:output_type -> waypoint.schedule.ListResponse
+	9,  // 35: waypoint.schedule.ScheduleService.ListRuns:output_type -> waypoint.schedule.ListRunsResponse
+	11, // 36: waypoint.schedule.ScheduleService.GetRun:output_type -> waypoint.schedule.GetRunResponse
+	13, // 37: waypoint.schedule.ScheduleService.Start:output_type -> waypoint.schedule.StartResponse
+	15, // 38: waypoint.schedule.ScheduleService.Stop:output_type -> waypoint.schedule.StopResponse
+	34, // [34:39] is the sub-list for method output_type
+	29, // [29:34] is the sub-list for method input_type
+	29, // [29:29] is the sub-list for extension type_name
+	29, // [29:29] is the sub-list for extension extendee
+	0,  // [0:29] is the sub-list for field type_name
 }
 
 func init() { file_api_schedulepb_schedule_proto_init() }

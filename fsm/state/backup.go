@@ -223,6 +223,9 @@ func (tx *Tx) SavingObstacle(project, workspace string) string {
 	if restore := tx.WorkspaceRestore(project, workspace); restore.IsUnfinished() {
 		return restore.Advice(project)
 	}
+	if tx.Update(project, workspace) != nil {
+		return "workspace " + workspace + " is held for an update: try again when that has ended"
+	}
 	return tx.BucketObstacle()
 }
 

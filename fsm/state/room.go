@@ -96,7 +96,7 @@ func (tx *Tx) SpreadWriters() []handover.Step {
 		workspaces = append(workspaces, handover.Workspace{
 			World:   tx.worldWithoutLoads(project, workspace, tx.Meta().Time),
 			Volumes: tx.CopiesOfWorkspace(project, workspace),
-			Busy:    slices.ContainsFunc(tx.JobsOfProject(project), worksThere),
+			Busy:    slices.ContainsFunc(tx.JobsOfProject(project), worksThere) || tx.Update(project, workspace) != nil,
 		})
 	}
 	return handover.Spread(workspaces, tx.memoryOfMachines())

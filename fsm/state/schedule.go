@@ -59,9 +59,25 @@ func (tx *Tx) Schedules(ref *apppb.Ref) []*schedulepb.Schedule {
 }
 
 // RunsByClock reports whether a schedule gets runs at its times. Those of forks and previews run only when a user asks,
-// because they would repeat the work of the original, such as sending mail.
+// because they would repeat the work of the original, such as sending mail. The times that pass while an update holds
+// the workspace get one run afterward.
 func (tx *Tx) RunsByClock(s *schedulepb.Schedule) bool {
-	return !tx.IsDisposable(s.GetApp().GetProject(), s.GetApp().GetWorkspace())
+	return !tx.IsDisposable(s.GetApp().GetProject(), s.GetApp().GetWorkspace()) && tx.UpdateHolding(s.GetApp()) == nil
+}
+
+// StartDeadline returns until when a pending run may start. The time begins anew when an update ends.
+func (tx *Tx) StartDeadline(run *schedulepb.Run) time.Time {
+	schedule := tx.Schedule(run.GetApp(), run.GetName())
+	since := run.GetDueAt().AsTime()
+	if resumed := schedule.GetResumedAt(); resumed != nil && resumed.AsTime().After(since) {
+		since = resumed.AsTime()
+	}
+	return since.Add(schedule.GetSpec().GetStartWithin().AsDuration())
+}
+
+// RunIsHeld reports whether a run waits for the end of an update, however long that takes.
+func (tx *Tx) RunIsHeld(run *schedulepb.Run) bool {
+	return run.GetState() == schedulepb.State_STATE_PENDING && tx.UpdateHolding(run.GetApp()) != nil
 }
 
 // ScheduleRun returns a run.
@@ -105,6 +121,9 @@ func (tx *Tx) RunAhead(run *schedulepb.Run) *schedulepb.Run {
 // there is none. An instance need not be ready, because the command may be what repairs it. An instance that is
 // still starting is left out, because it may lack its files.
 func (tx *Tx) RunInstances(run *schedulepb.Run) (list []*deploymentpb.Instance, obstacle string) {
+	if tx.RunIsHeld(run) {
+		return nil, "the workspace is held for an update"
+	}
 	if ahead := tx.RunAhead(run); ahead != nil {
 		return nil, fmt.Sprintf("run %d has not ended", ahead.GetSequence())
 	}
@@ -165,7 +184,7 @@ func (tx *Tx) ScheduleProblem(s *schedulepb.Schedule, now time.Time) string {
 	for _, run := range tx.ActiveRuns(s.GetApp(), s.GetSpec().GetName()) {
 		pending := run.GetState() == schedulepb.State_STATE_PENDING
 		late := now.Sub(run.GetCreatedAt().AsTime()) > runLate
-		if pending && late && tx.RunAhead(run) == nil {
+		if pending && late && tx.RunAhead(run) == nil && !tx.RunIsHeld(run) {
 			if _, obstacle := tx.RunInstances(run); obstacle != "" {
 				return fmt.Sprintf("run %d cannot start: %s", run.GetSequence(), obstacle)
 			}

@@ -3,6 +3,7 @@ package state
 import (
 	"slices"
 
+	"waypoint/api/apppb"
 	"waypoint/api/jobpb"
 	"waypoint/api/updatepb"
 )
@@ -42,4 +43,9 @@ func (tx *Tx) AwaitedUpdate(spec *jobpb.Spec) *jobpb.Job {
 		return nil
 	}
 	return tx.Job(u.GetJobId())
+}
+
+// UpdateHolding returns the atomic update that holds the workspace of an app or a database, or nil.
+func (tx *Tx) UpdateHolding(ref *apppb.Ref) *updatepb.Update {
+	return tx.Update(ref.GetProject(), ref.GetWorkspace())
 }

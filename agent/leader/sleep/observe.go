@@ -23,10 +23,11 @@ func observe(tx *state.Tx, ref *apppb.Ref) workspace {
 		States:    []jobpb.State{jobpb.State_STATE_RUNNING},
 	})
 	hasJob := slices.ContainsFunc(running, func(j *jobpb.Job) bool { return j.GetSpec().NeedsAppsAwake() })
+	isHeld := tx.UpdateHolding(ref) != nil // The job that reverts an update may still be queued.
 	w := workspace{rows: tx.ActiveDeployments(ref)}
 	for _, d := range w.rows {
 		m := member{state: d.GetSleep().GetState(), limit: tx.IdleLimit(d)}
-		m.busy = hasJob || tx.SleepObstacle(d) != "" || runsCommands(tx, d) || !isSettled(tx, d)
+		m.busy = hasJob || isHeld || tx.SleepObstacle(d) != "" || runsCommands(tx, d) || !isSettled(tx, d)
 		for n, other := range w.rows {
 			if tx.MayCall(d, other) {
 				m.callees = append(m.callees, n)
