@@ -84,6 +84,9 @@ const (
 // instances are stopped.
 const DrainTimeout = 30 * time.Second
 
+// HeldDrainTimeout replaces DrainTimeout in an atomic update. It is shorter, because all new requests wait meanwhile.
+const HeldDrainTimeout = 10 * time.Second
+
 // OutcomeStep is the length of the steps in which a node reports what has become of its visitors' requests.
 const OutcomeStep = 20 * time.Second
 

@@ -37,6 +37,7 @@ type backend struct {
 	pace     pace
 
 	requests  atomic.Int64  // the number of requests in flight
+	streams   atomic.Int64  // how many of those may never end by themselves
 	stopping  atomic.Bool   // the instance gets no new requests
 	nearby    atomic.Bool   // the newest connection to the instance has needed no tunnel
 	trying    atomic.Bool   // dialer.tryAgain is running

@@ -81,7 +81,7 @@ func (e *Edge) release(b *backend) {
 // DrainRequests waits until this edge has no more requests at the instances that req names, for at most
 // protocol.DrainTimeout, and returns how many requests are left. From the Raft index in req on, the state
 // keeps new requests away from these instances. If req says that an instance is stopping, this edge keeps
-// new requests away from it at once.
+// new requests away from it at once. For a held workspace, see drainHeld.
 func (e *Edge) DrainRequests(ctx context.Context, req *nodepb.DrainRequest) (uint32, error) {
 	ctx, cancel := context.WithTimeout(ctx, protocol.DrainTimeout)
 	defer cancel()
@@ -90,6 +90,9 @@ func (e *Edge) DrainRequests(ctx context.Context, req *nodepb.DrainRequest) (uin
 	}
 	if err := e.cfg.Store.WaitIndex(ctx, req.GetEpoch(), req.GetIndex()); err != nil {
 		return 0, errs.New(errs.Unavailable, "drain: this node has not caught up with the state: %w", err)
+	}
+	if req.GetHeld() != nil {
+		return e.drainHeld(ctx, req.GetHeld())
 	}
 	for {
 		woken := e.idle.next()

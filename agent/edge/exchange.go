@@ -27,6 +27,7 @@ type exchange struct {
 	host     string   // the request's host, followed by the path if the path has a route of its own
 	route    *route   // the newest route of host
 	backend  *backend // the backend that has the request, or nil
+	isStream bool     // the backend counts the request among its streams
 	using    string   // the ID of the deployment that the request keeps awake, or ""
 	answer   answer
 	failure  string // why no app has answered
@@ -48,7 +49,6 @@ type sending struct {
 // RoundTrip sends a request to a ready instance and returns its answer. It tries again if
 // nothing was sent or the request is idempotent.
 func (x *exchange) RoundTrip(out *http.Request) (*http.Response, error) {
-	x.deadline = x.answer.started.Add(x.edge.cfg.Wait)
 	ctx := out.Context()
 	body := newReplay(out.Body)
 	sends := 0 // attempts that count toward maxSends
@@ -60,6 +60,9 @@ func (x *exchange) RoundTrip(out *http.Request) (*http.Response, error) {
 		response, err := x.send(out, body)
 		if err == nil {
 			x.length = response.ContentLength
+			if beginsStream(out, response) {
+				x.countAsStream()
+			}
 			if x.route.awaitsCopies(out, response) {
 				return x.hold(out, response)
 			}
@@ -162,11 +165,15 @@ func (x *exchange) choose(ctx context.Context, mayWrite bool) error {
 // wait returns when a backend of the route may be ready, and at the latest after limit.
 func (x *exchange) wait(ctx context.Context, r *route, limit time.Duration) error {
 	defer r.app.waiting.Add(-1)
-	if r.app.waiting.Add(1) > maxWaiting {
-		return tooBusy(x.host)
-	}
+	isFull := r.app.waiting.Add(1) > maxWaiting
 	now := time.Now()
-	if !now.Before(x.deadline) {
+	isLate := !now.Before(x.deadline)
+	switch {
+	case r.held && (isFull || isLate):
+		return inMaintenance(x.host)
+	case isFull:
+		return tooBusy(x.host)
+	case isLate:
 		return notReady(x.host)
 	}
 	timeout := min(x.deadline.Sub(now), limit)
@@ -179,6 +186,10 @@ func (x *exchange) wait(ctx context.Context, r *route, limit time.Duration) erro
 
 // leave releases the request's backend, if it has one.
 func (x *exchange) leave() {
+	if x.isStream {
+		x.backend.streams.Add(-1)
+		x.isStream = false
+	}
 	if x.backend != nil {
 		x.edge.release(x.backend)
 		x.backend = nil

@@ -90,7 +90,7 @@ type pending struct {
 
 // newPending counts an admitted request, if it is for the deployment that serves an app.
 func newPending(to *route, r *http.Request) pending {
-	if to.problem != nil || to.numbered {
+	if to.problem != nil || to.numbered || to.held {
 		return pending{}
 	}
 	// A stream may send its header only with its first event.

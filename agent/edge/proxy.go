@@ -20,6 +20,7 @@ func (e *Edge) serve(w http.ResponseWriter, r *http.Request) {
 		route:  e.route(host),
 		answer: answer{ResponseWriter: w, last: &e.leaving, started: time.Now()},
 	}
+	x.deadline = x.answer.started.Add(e.cfg.Wait)
 	w = &x.answer
 	defer x.end(r)
 	if !x.route.plain() && !x.admit(w, r) {

@@ -28,6 +28,7 @@ type route struct {
 	backends []*backend            // the ready instances
 	problem  *problem              // why there can be no backends
 	private  bool                  // clients need a ticket
+	held     bool                  // an update holds the workspace, so there are no backends
 	changed  *state.WatchSet       // fires when the route may be outdated
 	port     *portTarget           // nil unless this is the route of a TCP port
 	sleeper  *sleeper              // nil if the deployment never sleeps
@@ -112,6 +113,7 @@ func (e *Edge) findRoute(name string) *route {
 	if isMainRoute && len(hostname.GetPaths()) > 0 && tx.HostOf(hostname) != "" {
 		r.paths = hostname.GetPaths()
 	}
+	r.held = tx.UpdateHolding(ref) != nil
 	d := tx.ServingDeployment(ref)
 	if r.numbered {
 		d = tx.DeploymentNumbered(ref, sequence)
@@ -123,6 +125,10 @@ func (e *Edge) findRoute(name string) *route {
 		r.problem = noDeployment(name, sequence)
 	case inClusterDomain && !state.HasHostname(d), !state.Served(d):
 		r.problem = unknownHost(name)
+	}
+	if r.problem != nil && r.held && !r.numbered {
+		r.problem = nil // The update may yet release a version, or return to one.
+		return r
 	}
 	if r.problem != nil {
 		return r
@@ -136,6 +142,9 @@ func (e *Edge) findRoute(name string) *route {
 // addBackends gives a new route the ready instances of a deployment, and the volumes that they may write to.
 // The caller has locked e.mu.
 func (e *Edge) addBackends(r *route, tx *state.Tx, d *deploymentpb.Deployment) {
+	if r.held {
+		return
+	}
 	r.storage = storageOf(tx, d.GetApp(), r.changed)
 	r.changingSince = r.storage.reached.changingSince()
 	r.sleeper = e.sleeperOf(tx, d, r.storage.all)

@@ -72,7 +72,7 @@ func (r *route) rules() *hostnamepb.Rules {
 
 // plain reports whether all requests go to the route's instances, with nothing to check.
 func (r *route) plain() bool {
-	return r.site == nil && !r.private && r.redirect == "" && r.path == "" && len(r.paths) == 0
+	return r.site == nil && !r.private && !r.held && r.redirect == "" && r.path == "" && len(r.paths) == 0
 }
 
 // admit changes to the route of the request's path, and reports whether the request may go to an instance.
@@ -86,6 +86,12 @@ func (x *exchange) admit(w http.ResponseWriter, r *http.Request) bool {
 		return false
 	}
 	p := x.followPath(r)
+	if p == nil && x.awaitUpdate(r.Context()) {
+		// The paths and rules that count are those of the version that serves now.
+		x.host = hostOf(r.Host)
+		x.route = x.edge.route(x.host)
+		return x.admit(w, r)
+	}
 	if p == nil && x.route.site != nil {
 		p = x.check(w, r)
 	}

@@ -126,9 +126,14 @@ func (e *Edge) disconnectDeposedOf(project, workspace string) {
 		instance := b.instance.Load()
 		inWorkspace := instance.GetApp().GetProject() == project && instance.GetApp().GetWorkspace() == workspace
 		if inWorkspace && current.depose(instance.GetMachine()) {
-			b.open.closeAll(func(err error) { e.cfg.Logger.Error("cannot close a connection", "error", err) })
+			e.disconnect(b)
 		}
 	}
+}
+
+// disconnect closes all connections to an instance.
+func (e *Edge) disconnect(b *backend) {
+	b.open.closeAll(func(err error) { e.cfg.Logger.Error("cannot close a connection", "error", err) })
 }
 
 // connSet has all open connections to an instance, both idle and in use.

@@ -218,6 +218,9 @@ func (s *Service) start(ctx context.Context, open *execpb.Open, client *callerSt
 		return errs.New(errs.Conflict,
 			"exec: there is a record of a session %s already: use another id", open.GetSessionId())
 	}
+	if err := checkHold(ctx, tx, open.GetApp(), open.GetInstanceId()); err != nil {
+		return err
+	}
 	tried := map[*deploymentpb.Instance]bool{}
 	row, err := choose(tx, open, tried)
 	if err != nil {

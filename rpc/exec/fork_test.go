@@ -10,6 +10,7 @@ import (
 	"waypoint/api/deploymentpb"
 	"waypoint/api/execpb"
 	"waypoint/api/jobpb"
+	"waypoint/api/updatepb"
 	"waypoint/database"
 	"waypoint/internal/access"
 	"waypoint/internal/ids"
@@ -57,6 +58,11 @@ func TestForkOnlyExportsTheDatabasesOfItsSource(t *testing.T) {
 	check(false, &execpb.Open{InstanceId: "staging", Argv: database.Command(database.ActionShell, "admin")})
 	check(false, &execpb.Open{InstanceId: "staging", Argv: database.Command(database.ActionFlush)})
 	check(false, &execpb.Open{InstanceId: "staging", Argv: export, SessionId: ids.New(), Resume: &execpb.Resume{}})
+	rpctest.Put(f, &updatepb.Update{Project: "shop", Workspace: "staging", Reverts: 2})
+	tx := f.Store.Read()
+	if checkHold(reaching(ctx, tx.Instance("staging")), tx, nil, "staging") == nil {
+		t.Error("the fork may export a database in the middle of an update")
+	}
 	step(&commandpb.Command_ForkFinish{ForkFinish: &commandpb.ForkFinish{}})
 	check(false, &execpb.Open{InstanceId: "staging", Argv: export})
 }

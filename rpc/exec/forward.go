@@ -64,6 +64,9 @@ func (s *Service) connect(stream execpb.Exec_ForwardServer, open *execpb.Forward
 	if err != nil {
 		return nil, "", err
 	}
+	if err := checkHold(ctx, tx, open.GetApp(), open.GetInstanceId()); err != nil {
+		return nil, "", err
+	}
 	row, err := choose(tx, &execpb.Open{App: open.GetApp(), InstanceId: open.GetInstanceId()}, nil)
 	if err != nil {
 		return nil, "", err

@@ -3,9 +3,11 @@ package exec_test
 import (
 	"testing"
 
+	"waypoint/api/apppb"
 	"waypoint/api/execpb"
 	"waypoint/api/jobpb"
 	"waypoint/errs"
+	"waypoint/rpc/rpctest"
 	"waypoint/test/sessiontest"
 )
 
@@ -32,6 +34,22 @@ func TestJobReachesOnlyItsOwnApps(t *testing.T) {
 		}
 	}
 	caller, _ := c.startAs(t, own, &execpb.Open{App: sessiontest.Ref(), JobId: job.GetJobId(), JobAttempt: 1})
+	instance, _ := e.OpenExec()
+	converse(t, caller, instance, e)
+}
+
+func TestOnlyItsJobEntersAHeldWorkspace(t *testing.T) {
+	c := newCluster(t)
+	_, token := sessiontest.Deploy(c.f)
+	e := c.attach(t, c.b, token, "", 1)
+	job, _ := c.f.BeginUpdate("shop", "default")
+	for _, open := range []*execpb.Open{{App: &apppb.Ref{Project: "shop", App: "web"}}, {InstanceId: e.ID}} {
+		caller, _ := c.startAs(t, c.f.User, open)
+		_, err := caller.Recv()
+		rpctest.WantError(t, errs.FromStatus(err), errs.Conflict, "held for an update")
+	}
+	id := c.f.Store.Read().Update("shop", "default").GetJobId()
+	caller, _ := c.startAs(t, job, &execpb.Open{App: sessiontest.Ref(), JobId: id, JobAttempt: 1})
 	instance, _ := e.OpenExec()
 	converse(t, caller, instance, e)
 }

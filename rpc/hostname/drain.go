@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"waypoint/api/apppb"
 	"waypoint/api/deploymentpb"
 	"waypoint/api/hostnamepb"
 	"waypoint/api/nodepb"
@@ -15,6 +16,7 @@ import (
 	"waypoint/internal/access"
 	"waypoint/internal/task"
 	"waypoint/protocol"
+	"waypoint/rpc/call"
 	"waypoint/rpc/names"
 )
 
@@ -22,7 +24,7 @@ import (
 // for the backend hang on the old address, and all new requests wait meanwhile.
 const staleProxyTime = 3 * time.Second
 
-// answerTime is how long another node may take to answer after protocol.DrainTimeout.
+// answerTime is how long another node may take to answer, besides the time that it waits for requests.
 const answerTime = 2 * time.Second
 
 // Edge is this node's URL service.
@@ -42,11 +44,16 @@ func (s *Service) Drain(ctx context.Context, req *hostnamepb.DrainRequest) (*hos
 	if err != nil {
 		return nil, err
 	}
+	if req.GetHeld() {
+		return s.drainHeld(ctx, tx)
+	}
 	d := tx.Deployment(req.GetDeploymentId())
 	switch {
 	case d == nil:
 		return nil, errs.New(errs.NotFound,
 			"deployment %q does not exist: see \"waypoint deployment list\"", names.Short(req.GetDeploymentId()))
+	case tx.UpdateHolding(d.GetApp()) != nil:
+		return &hostnamepb.DrainResponse{}, nil // The update has drained all apps, and visitors are waiting.
 	case tx.ServingDeployment(d.GetApp()).GetId() == d.GetId():
 		return nil, errs.New(errs.Conflict,
 			"v%d serves the app, so its requests do not end: release another deployment first", d.GetSequence())
@@ -55,17 +62,33 @@ func (s *Service) Drain(ctx context.Context, req *hostnamepb.DrainRequest) (*hos
 	defer cancel()
 	request := &nodepb.DrainRequest{DeploymentId: d.GetId(), Epoch: tx.Meta().Epoch, Index: tx.Meta().Index}
 	left := s.awaitRequests(ctx, tx, request)
-	s.awaitRuns(bounded, d)
+	inDeployment := func(run *schedulepb.Run) bool { return run.GetDeploymentSequence() == d.GetSequence() }
+	s.awaitRuns(bounded, d.GetApp(), inDeployment)
 	return &hostnamepb.DrainResponse{Requests: left}, ctx.Err()
 }
 
-// awaitRuns waits until no scheduled command runs in a deployment, or ctx ends.
-func (s *Service) awaitRuns(ctx context.Context, d *deploymentpb.Deployment) {
-	inDeployment := func(run *schedulepb.Run) bool { return run.GetDeploymentSequence() == d.GetSequence() }
+// drainHeld is Drain for all apps of the workspace that the calling job holds.
+func (s *Service) drainHeld(ctx context.Context, tx *state.Tx) (*hostnamepb.DrainResponse, error) {
+	u := tx.UpdateOf(tx.Job(call.From(ctx).Attempt.GetJobId()))
+	if u == nil {
+		return nil, errs.New(errs.PermissionDenied, "only the job of an atomic update drains a whole workspace")
+	}
+	workspace := &apppb.Ref{Project: u.GetProject(), Workspace: u.GetWorkspace()}
+	bounded, cancel := context.WithTimeout(ctx, protocol.HeldDrainTimeout)
+	defer cancel()
+	request := &nodepb.DrainRequest{Held: workspace, Epoch: tx.Meta().Epoch, Index: tx.Meta().Index}
+	left := s.awaitRequests(ctx, tx, request)
+	hasStarted := func(run *schedulepb.Run) bool { return run.GetState() == schedulepb.State_STATE_RUNNING }
+	s.awaitRuns(bounded, workspace, hasStarted)
+	return &hostnamepb.DrainResponse{Requests: left}, ctx.Err()
+}
+
+// awaitRuns waits until none of the active runs of some apps matches, or ctx ends.
+func (s *Service) awaitRuns(ctx context.Context, apps *apppb.Ref, matches func(*schedulepb.Run) bool) {
 	for {
 		changes := state.NewWatchSet()
-		runs := s.cfg.State.ReadLocal(ctx).Watch(changes).ActiveRuns(d.GetApp(), "")
-		if !slices.ContainsFunc(runs, inDeployment) {
+		runs := s.cfg.State.ReadLocal(ctx).Watch(changes).ActiveRuns(apps, "")
+		if !slices.ContainsFunc(runs, matches) {
 			return
 		}
 		if changes.Wait(ctx) != nil {
@@ -79,6 +102,9 @@ func (s *Service) awaitRuns(ctx context.Context, d *deploymentpb.Deployment) {
 // stops the instance may not wait until the state has changed.
 func (s *Service) DrainInstance(ctx context.Context, instance *deploymentpb.Instance, stopping bool) {
 	tx := s.cfg.State.ReadLocal(ctx)
+	if tx.For(access.Everything()).UpdateHolding(instance.GetApp()) != nil {
+		return // The update drains all apps at once.
+	}
 	req := &nodepb.DrainRequest{InstanceId: instance.GetId(), Stopping: stopping}
 	if !stopping {
 		req.Epoch = tx.Meta().Epoch
@@ -119,7 +145,23 @@ func (s *Service) awaitRequestsOn(ctx context.Context, nodeID string, req *nodep
 	if nodeID == s.cfg.NodeID {
 		return s.cfg.Edge.DrainRequests(ctx, req)
 	}
-	ctx, cancel := context.WithTimeout(ctx, protocol.DrainTimeout+answerTime)
+	if req.GetHeld() == nil {
+		return s.askToDrain(ctx, nodeID, req, protocol.DrainTimeout)
+	}
+	// Visitors must not wait for a node that is dead or lags. A request that names no instances is answered as soon
+	// as the node has the state.
+	probe := &nodepb.DrainRequest{Epoch: req.GetEpoch(), Index: req.GetIndex()}
+	if _, err := s.askToDrain(ctx, nodeID, probe, 0); err != nil {
+		return 0, err
+	}
+	return s.askToDrain(ctx, nodeID, req, protocol.HeldDrainTimeout)
+}
+
+// askToDrain sends another node a request on which it may spend the time limit.
+func (s *Service) askToDrain(
+	ctx context.Context, nodeID string, req *nodepb.DrainRequest, limit time.Duration,
+) (uint32, error) {
+	ctx, cancel := context.WithTimeout(ctx, limit+answerTime)
 	defer cancel()
 	conn, err := s.cfg.Peer(nodeID)
 	if err != nil {

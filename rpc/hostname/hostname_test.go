@@ -29,9 +29,10 @@ var web = &apppb.Ref{Project: "shop", App: "web", Workspace: "default"}
 type fixture struct {
 	*rpctest.Fixture
 	hostnamepb.HostnameServiceClient
-	sites hostnamepb.SiteServiceClient
-	peers map[string]grpc.ClientConnInterface
-	edge  edge
+	sites  hostnamepb.SiteServiceClient
+	peers  map[string]grpc.ClientConnInterface
+	edge   edge
+	server *rpctest.Server
 }
 
 // edge is a URL service with so many requests that do not end.
@@ -55,6 +56,7 @@ func start(t *testing.T) *fixture {
 			}
 			return nil, errors.New("no route to host")
 		}}))
+	f.server = server
 	conn := server.Dial(f.User)
 	f.HostnameServiceClient, f.sites = hostnamepb.NewHostnameServiceClient(conn), hostnamepb.NewSiteServiceClient(conn)
 	f.Do(&commandpb.Command_ProjectApply{ProjectApply: &commandpb.ProjectApply{Name: "shop", Apps: []string{"web", "idle"}}})
@@ -217,5 +219,36 @@ func TestTicketsByHostAreForThoseWhoSeeThePreview(t *testing.T) {
 	for host, project := range map[string]string{"web-pr-7.localhost": "blog", "web.localhost": "shop", "example.com": "shop"} {
 		_, err := ask(project, host)
 		rpctest.WantError(t, err, errs.NotFound, "no preview")
+	}
+}
+
+// silentEdge is the URL service of a node that lags, or whose machine is off.
+type silentEdge struct{ askedToWait atomic.Bool }
+
+func (e *silentEdge) DrainRequests(ctx context.Context, req *nodepb.DrainRequest) (uint32, error) {
+	e.askedToWait.Store(req.GetHeld() != nil)
+	<-ctx.Done()
+	return 0, ctx.Err()
+}
+
+func TestAnUpdateDrainsOnceAndSkipsSilentNodes(t *testing.T) {
+	f := start(t)
+	silent := &silentEdge{}
+	id := ids.New()
+	f.peers[id] = f.Serve(node.New(node.Config{Edge: silent})).DialNode(f.NodeID)
+	f.Serve().DialNode(id)
+	f.edge.requests.Store(2)
+	token, _ := f.BeginUpdate("shop", "default")
+	_, err := f.Drain(t.Context(), &hostnamepb.DrainRequest{Held: true})
+	rpctest.WantError(t, err, errs.PermissionDenied, "atomic update")
+
+	job := hostnamepb.NewHostnameServiceClient(f.server.Dial(token))
+	left, err := job.Drain(t.Context(), &hostnamepb.DrainRequest{Held: true})
+	if err != nil || left.GetRequests() != 2 || silent.askedToWait.Load() {
+		t.Errorf("got %v and %v; waited for the silent node: %t", left, err, silent.askedToWait.Load())
+	}
+	left, err = job.Drain(t.Context(), &hostnamepb.DrainRequest{DeploymentId: "d1"})
+	if err != nil || left.GetRequests() != 0 {
+		t.Errorf("a deployment is drained again: %v, %v", left, err)
 	}
 }

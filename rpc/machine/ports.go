@@ -3,6 +3,7 @@ package machine
 import (
 	"slices"
 
+	"waypoint/api/apppb"
 	"waypoint/api/machinepb"
 	"waypoint/fsm/state"
 )
@@ -21,9 +22,13 @@ func openTCPPorts(tx *state.Tx, machine *machinepb.Machine) (ports []uint32) {
 	return ports
 }
 
-// closedUDPPorts returns the ports that containers publish although an admin has closed them since.
+// closedUDPPorts returns the ports that containers publish although an admin has closed them since, or an update
+// holds their workspace.
 func closedUDPPorts(tx *state.Tx) (ports []uint32) {
 	for _, app := range tx.AppsWithPorts(nil) {
+		if tx.UpdateHolding(app) != nil {
+			ports = append(ports, heldUDPPorts(tx, app)...)
+		}
 		for _, wanted := range tx.WantedPorts(app) {
 			if wanted.GetOnMachines() && tx.PortClaim(wanted.GetProtocol(), wanted.GetPublished()) == nil {
 				ports = append(ports, wanted.GetPublished())
@@ -32,4 +37,19 @@ func closedUDPPorts(tx *state.Tx) (ports []uint32) {
 	}
 	slices.Sort(ports)
 	return slices.Compact(ports)
+}
+
+// heldUDPPorts returns the ports of all deployments of an app, since a failed one runs until its update is reverted.
+// It leaves out the ports that other apps have got meanwhile.
+func heldUDPPorts(tx *state.Tx, app *apppb.Ref) (ports []uint32) {
+	for _, d := range tx.Deployments(app, false, 0) {
+		for _, spec := range d.GetPorts() {
+			claim := tx.PortClaim(spec.GetProtocol(), spec.GetPublished())
+			isOwn := claim == nil || tx.UpdateHolding(claim.GetApp()) != nil
+			if spec.GetOnMachines() && isOwn {
+				ports = append(ports, spec.GetPublished())
+			}
+		}
+	}
+	return ports
 }
