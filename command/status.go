@@ -79,7 +79,7 @@ func showStatus(w io.Writer, env *cli.Env, status *deploymentpb.StatusResponse, 
 		name := output.AppPath(a.GetApp())
 		workspace := a.GetApp().GetWorkspace()
 		mark := "!"
-		if a.GetHealthy() && !failsVisitors(status, a) {
+		if a.GetHealthy() && a.GetHeldSince() == nil && !failsVisitors(status, a) {
 			mark = "+"
 		}
 		if a.GetDeployment() == nil {

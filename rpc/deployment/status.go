@@ -59,6 +59,11 @@ func (s *Service) Status(ctx context.Context, req *deploymentpb.StatusRequest) (
 		if status.GetSite().GetMaintenanceSince() != nil {
 			status.Summary += "; in maintenance"
 		}
+		if u := tx.UpdateHolding(ref); u != nil {
+			status.HeldSince = u.GetStartedAt()
+			since := u.GetStartedAt().AsTime().Format("2006-01-02 15:04 UTC")
+			status.Summary = "held for an update since " + since + "; " + status.Summary
+		}
 		return status
 	})
 	if err != nil {

@@ -143,7 +143,8 @@ func projectExamples() map[problems.Kind]example {
 		problems.AppRestarting: {"app/shop/web/default/restarts/", "restarts again and again", func(w *world) {
 			w.exit("old1", "old2", "old3", "old4")
 		}},
-		problems.SiteFailing: {siteKey, "shop/web fails its visitors", (*world).failVisitors},
+		problems.SiteFailing:   {siteKey, "shop/web fails its visitors", (*world).failVisitors},
+		problems.WorkspaceHeld: {"app/shop//default/held/", "shop is held for an update", func(w *world) { w.hold(0) }},
 		problems.AppInMaintenance: {"app/shop/web/default/maintenance/", "shop/web is in maintenance", func(w *world) {
 			put(w, &hostnamepb.Site{App: shop("web"), Maintenance: &hostnamepb.Maintenance{Since: in(0)}})
 		}},

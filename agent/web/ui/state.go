@@ -21,6 +21,8 @@ func (s state) needsAttention() bool { return s.Kind == "warning" || s.Kind == "
 func appState(a *deploymentpb.AppStatus) state {
 	deployment := a.GetDeployment()
 	switch {
+	case a.GetHeldSince() != nil:
+		return busy(a.GetSummary())
 	case deployment == nil:
 		return inactive(a.GetSummary())
 	case a.GetAsleep() && a.GetHealthy() && a.GetSite().GetMaintenanceSince() == nil:

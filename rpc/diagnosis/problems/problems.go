@@ -110,6 +110,7 @@ func Find(in Input) *Report {
 	s.checkTokens()
 	s.checkOrders()
 	s.checkTargets()
+	s.checkHolds()
 	s.checkJobs()
 	s.checkRepositories()
 	s.checkBucket()
@@ -194,6 +195,10 @@ func (s *scan) add(p *Problem) {
 	ref := p.Subject.GetApp()
 	if s.State.IsTest(ref.GetProject(), ref.GetWorkspace()) {
 		return // The result of the test is a problem of the workspace that it tests.
+	}
+	if s.isPartOfUpdate(p) {
+		s.unknown(p.Key)
+		return
 	}
 	if s.State.IsDisposable(ref.GetProject(), ref.GetWorkspace()) {
 		p.Severity = min(p.Severity, failure) // No visitor depends on a preview or a fork.
