@@ -58,6 +58,7 @@ import (
 	"waypoint/rpc/session/instance"
 	"waypoint/rpc/session/runner"
 	"waypoint/rpc/session/tunnel"
+	"waypoint/rpc/update"
 	rpcupload "waypoint/rpc/upload"
 	rpcusage "waypoint/rpc/usage"
 	rpcversion "waypoint/rpc/version"
@@ -312,6 +313,7 @@ func (a *Agent) forwardingServices(replicated *call.State, store *state.Store) [
 		a.hostnames,
 		a.images,
 		newCheckpointService(a, replicated),
+		update.New(update.Config{State: replicated}),
 		rpcjob.New(rpcjob.Config{
 			Sealer:  keyring,
 			State:   replicated,

@@ -174,6 +174,8 @@ func showJob(w io.Writer, env *cli.Env, j *jobpb.Job) error {
 
 func jobCancelCommand() *cli.Command {
 	f := cli.NewFlags()
+	var force bool
+	f.Bool(&force, "force", "give up the revert of an atomic update: end the hold, and leave apps and data as they are")
 	conn := cli.CallFlags(f)
 	return &cli.Command{
 		Synopsis: "Cancel a job",
@@ -189,7 +191,7 @@ func jobCancelCommand() *cli.Command {
 				return err
 			}
 			return conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
-				reply, err := jobpb.NewJobServiceClient(cc).Cancel(ctx, &jobpb.CancelRequest{Id: id})
+				reply, err := jobpb.NewJobServiceClient(cc).Cancel(ctx, &jobpb.CancelRequest{Id: id, Force: force})
 				if err != nil {
 					return fmt.Errorf("cancel job %s: %w", id, err)
 				}

@@ -5,9 +5,12 @@ import (
 
 	"github.com/posener/complete"
 
+	"waypoint/api/checkpointpb"
 	"waypoint/api/deploymentpb"
 	"waypoint/api/jobpb"
+	"waypoint/api/updatepb"
 	"waypoint/command/cli"
+	"waypoint/errs"
 )
 
 // defaultRetain is how many released deployments are kept.
@@ -100,11 +103,17 @@ func (opts *jobFlags) submitWithFile(
 func upCommand() *cli.Command {
 	f := cli.NewFlags()
 	var retain uint
+	var atomic bool
+	f.Bool(&atomic, "atomic", "hold requests and stop all apps meanwhile, so that a failure returns all data and versions")
 	retainFlag(f, &retain)
 	addDeployFlags := deployFlags(f)
 	opts := newProjectJobFlags(f).withShareDataFlag(f).withRehearseFlag(f)
-	completeSpec := func(_ context.Context, _ cli.Conn, _ *cli.Selection, spec *jobpb.Spec) error {
+	completeSpec := func(ctx context.Context, cc cli.Conn, _ *cli.Selection, spec *jobpb.Spec) error {
 		spec.PruneRetain = uint32(retain)
+		spec.Atomic = atomic
+		if err := checkServersKnowAtomic(ctx, cc, spec); err != nil {
+			return err
+		}
 		return addDeployFlags(spec)
 	}
 	return &cli.Command{
@@ -114,6 +123,7 @@ func upCommand() *cli.Command {
 			waypoint up -app=web -workspace=staging -var=tag=v2
 			waypoint up -remove-orphans
 			waypoint up -rehearse
+			waypoint up -atomic
 			waypoint up -local
 			waypoint up -remote -runner-label=zone=a
 			waypoint up -remote -project=shop -ref=v1.2`,
@@ -121,6 +131,19 @@ func upCommand() *cli.Command {
 		Signals: true,
 		Run:     opts.run(jobpb.Operation_OPERATION_UP, completeSpec),
 	}
+}
+
+// checkServersKnowAtomic refuses an atomic job for a server of release 0.3, which could give it to a runner that ignores
+// the flag. Such a server does not list rollbacks either.
+func checkServersKnowAtomic(ctx context.Context, cc cli.Conn, spec *jobpb.Spec) error {
+	if !spec.GetAtomic() {
+		return nil
+	}
+	req := &checkpointpb.ListRollbacksRequest{Project: spec.GetProject(), Workspace: spec.GetWorkspace()}
+	if _, err := checkpointpb.NewCheckpointServiceClient(cc).ListRollbacks(ctx, req); errs.Is(err, errs.Unimplemented) {
+		return errs.New(errs.Unimplemented, "%s", updatepb.NeedsUpgrade)
+	}
+	return nil
 }
 
 // readyHelp describes when a deployment succeeds.

@@ -24,6 +24,8 @@ func checkpointRecord(o *op, c *commandpb.CheckpointRecord) (*commandpb.Result, 
 	switch {
 	case source == "" || row.GetWorkspace() != source || row.GetProject() != job.GetSpec().GetProject():
 		return nil, errs.New(errs.PermissionDenied, "only a job that backs up, forks or changes a workspace takes its checkpoints")
+	case o.Update(row.GetProject(), source) != nil && o.UpdateOf(job) == nil:
+		return nil, errs.New(errs.Conflict, "workspace %s is being updated: try again when that has ended", source)
 	case row.GetId() == "" || o.Checkpoint(row.GetId()) != nil:
 		return nil, errs.New(errs.AlreadyExists, "checkpoint id %q is empty or already in use", row.GetId())
 	}

@@ -368,6 +368,9 @@ func jobCancel(o *op, c *commandpb.JobCancel) (*commandpb.Result, error) {
 		return nil, errs.New(errs.Conflict, "job %s has ended already", c.GetId())
 	case job.GetCancelRequested():
 		return unchanged(c.GetId()), nil
+	case job.GetSpec().Reverts() && o.UpdateOf(job) != nil && !c.GetForce():
+		return nil, errs.New(errs.Conflict, "job %s reverts an update that has failed. To end the hold and leave apps and "+
+			"data as they are now, run \"waypoint job cancel -force %[1]s\"", c.GetId())
 	}
 	cancelJob(o, job, "canceled before it started")
 	return done(c.GetId()), nil

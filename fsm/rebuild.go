@@ -132,6 +132,7 @@ func forgetAllMachines(o *op) {
 	drop(o, o.Nodes())
 	drop(o, o.Machines())
 	drop(o, o.Runners())
+	drop(o, o.Updates())
 	for _, job := range o.Jobs(state.JobFilter{}) {
 		deleteJob(o, job)
 	}

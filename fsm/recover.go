@@ -22,6 +22,10 @@ func recoverCluster(o *op, c *commandpb.Recover) (*commandpb.Result, error) {
 	for _, lease := range o.AllLockLeases() {
 		revokeLease(o, lease.GetNamespace(), lease.GetId())
 	}
+	// An update may have been committed since, and its revert would then drop confirmed writes.
+	for _, u := range o.Updates() {
+		abandonUpdate(o, u)
+	}
 	recoverSchedules(o)
 	recoverCopies(o)
 	recoverDrain(o, c.GetNode().GetName())

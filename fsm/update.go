@@ -103,8 +103,10 @@ func checkCommit(o *op, u *updatepb.Update) error {
 // visitor has confirmed those writes, so a takeover can have dropped half of a migration.
 func checkWritesKept(o *op, u *updatepb.Update) error {
 	for _, v := range o.CopiesOfWorkspace(u.GetProject(), u.GetWorkspace()) {
-		since := max(u.GetGenerations()[v.GetId()], 1)
-		if v.GetWholeSince() > since || v.GetPhase() == copiespb.Volume_PHASE_HANDOVER {
+		hasDropped := v.GetWholeSince() > max(u.GetGenerations()[v.GetId()], 1)
+		returnsData := u.HasFailed() || o.caller.job.GetSpec().RollsBackData()
+		onPurpose := returnsData && v.GetHandover().GetReason() == copiespb.Handover_REASON_RESTORE
+		if (hasDropped && !onPurpose) || v.GetPhase() == copiespb.Volume_PHASE_HANDOVER {
 			return errs.New(errs.Conflict, "volume %s has changed its writer, and may lack the last writes: try again",
 				v.GetName())
 		}
@@ -135,6 +137,12 @@ func endUpdate(o *op, u *updatepb.Update) {
 	resumeSchedules(o, u)
 }
 
+// abandonUpdate leaves a workspace as it is. The checkpoint stays, so that a user can still return to it.
+func abandonUpdate(o *op, u *updatepb.Update) {
+	settleCheckpoint(o, u, updatepb.Step_STEP_FAIL)
+	endUpdate(o, u)
+}
+
 // revertAfter is called for a job that has ended. If the job leaves an update behind, it queues one that reverts it.
 func revertAfter(o *op, ended *jobpb.Job) {
 	u := o.UpdateOf(ended)
@@ -142,8 +150,7 @@ func revertAfter(o *op, ended *jobpb.Job) {
 		return
 	}
 	if ended.GetSpec().Reverts() && ended.GetCancelRequested() {
-		settleCheckpoint(o, u, updatepb.Step_STEP_FAIL)
-		endUpdate(o, u)
+		abandonUpdate(o, u)
 		return
 	}
 	row := proto.CloneOf(u)

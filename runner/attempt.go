@@ -60,6 +60,7 @@ type attempt struct {
 
 	mu          sync.Mutex
 	confirmed   chan struct{} // is closed by the first renewal
+	update      *atomicUpdate // nil unless the attempt holds its workspace; its stages read it without mu
 	isConfirmed bool          // confirmed is closed
 	expires     time.Time     // the end of the lease minus the margin, by this machine's clock
 	stages      []stageState
@@ -120,8 +121,22 @@ func (a *attempt) deadline() time.Time {
 	return a.expires
 }
 
-// stop cancels the attempt with a cause.
-func (a *attempt) stop(cause error) { a.cancel(cause) }
+// stop cancels the attempt with a cause. A user's cancellation lets it revert its atomic update first.
+func (a *attempt) stop(cause error) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.update != nil && errors.Is(cause, errCanceled) {
+		a.update.interrupt(cause)
+		return
+	}
+	a.cancel(cause)
+}
+
+func (a *attempt) setUpdate(u *atomicUpdate) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.update = u
+}
 
 // run runs the attempt. It waits for the first renewal, because a delayed assignment may
 // have gone to another runner in the meantime.

@@ -16,12 +16,8 @@ func (s *deployStage) configure(ctx context.Context, deployment string) error {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	if s.app.Policy != nil {
-		set := &configpb.SetPolicyRequest{Project: s.project.Name, App: s.app.Name, Policy: policyOf(s.app.Policy)}
-		_, err := s.configs.SetPolicy(ctx, set)
-		if errs.Is(err, errs.PermissionDenied) {
-			s.printf("Warning: the configuration policy stays as it is: %v.\n", err)
-		} else if err != nil {
-			return fmt.Errorf("set the configuration policy of app %s: %w", s.app.Name, err)
+		if err := afterCommit(ctx, s.operation, s.setPolicy); err != nil {
+			return err
 		}
 	}
 	changes := configChanges(s.app, s.ref(), deployment)
@@ -30,6 +26,18 @@ func (s *deployStage) configure(ctx context.Context, deployment string) error {
 	}
 	if _, err := s.configs.Set(ctx, &configpb.SetRequest{Changes: changes}); err != nil {
 		return fmt.Errorf("set the configuration of app %s: %w", s.app.Name, err)
+	}
+	return nil
+}
+
+// setPolicy says how all instances of the app take up a new configuration.
+func (s *deployStage) setPolicy(ctx context.Context) error {
+	set := &configpb.SetPolicyRequest{Project: s.project.Name, App: s.app.Name, Policy: policyOf(s.app.Policy)}
+	_, err := s.configs.SetPolicy(ctx, set)
+	if errs.Is(err, errs.PermissionDenied) {
+		s.printf("Warning: the configuration policy stays as it is: %v.\n", err)
+	} else if err != nil {
+		return fmt.Errorf("set the configuration policy of app %s: %w", s.app.Name, err)
 	}
 	return nil
 }

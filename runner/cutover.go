@@ -31,6 +31,21 @@ func (d deployment) release(
 	if err := d.prepare(ctx, h); err != nil {
 		return err
 	}
+	if err := d.switchTraffic(ctx, name, releaser, req); err != nil {
+		return err
+	}
+	d.suspendPrevious(ctx, h)
+	if len(d.row.GetPorts()) > 0 && d.spec.GetOperation() != jobpb.Operation_OPERATION_UP {
+		d.warnOfPorts(ctx, d.row.GetApp()) // An "up" warns at its end, for all of its apps.
+	}
+	d.awaitProxies(ctx)
+	return nil
+}
+
+// switchTraffic calls the releaser, and records its result.
+func (d deployment) switchTraffic(
+	ctx context.Context, name string, releaser plugin.Releaser, req *plugin.ReleaseRequest,
+) error {
 	created, err := d.deployments.CreateRelease(ctx, &deploymentpb.CreateReleaseRequest{
 		App:          d.row.GetApp(),
 		Fence:        d.fence,
@@ -57,11 +72,6 @@ func (d deployment) release(
 	if recordErr != nil {
 		return fmt.Errorf("record the release: %w", recordErr)
 	}
-	d.suspendPrevious(ctx, h)
-	if len(d.row.GetPorts()) > 0 && d.spec.GetOperation() != jobpb.Operation_OPERATION_UP {
-		d.warnOfPorts(ctx, d.row.GetApp()) // An "up" warns at its end, for all of its apps.
-	}
-	d.awaitProxies(ctx)
 	return nil
 }
 
@@ -123,7 +133,7 @@ func (d deployment) checkServing(ctx context.Context) error {
 // before that release. A failure is only printed, because the release has succeeded.
 func (d deployment) suspendPrevious(ctx context.Context, h history) {
 	last := h.serving()
-	if last == nil || last.GetDeploymentId() == d.row.GetId() {
+	if last == nil || last.GetDeploymentId() == d.row.GetId() || d.attempt.update != nil {
 		return
 	}
 	row, err := d.getDeployment(ctx, last.GetDeploymentId())

@@ -26,16 +26,18 @@ type deployStage struct {
 // run deploys an artifact. If record is nil, it deploys the artifact that the job selects, by default the latest. It
 // returns no deployment if the app has not changed and a new version would interrupt it.
 func (s *deployStage) run(ctx context.Context, record *deploymentpb.Artifact) (d *deploymentpb.Deployment, err error) {
-	s.ports, err = s.planPorts(ctx)
-	if err != nil {
+	if err := s.adaptToCluster(ctx); err != nil {
 		return nil, err
 	}
-	if err := s.keepLoopback(ctx); err != nil {
+	if err := resumeUsed(ctx, s.appPipeline); err != nil {
 		return nil, err
 	}
 	if same := s.unchanged(ctx, record); same != nil {
 		if err := s.setRules(ctx); err != nil {
 			return nil, err
+		}
+		if s.attempt.update != nil {
+			return nil, resumeUnchanged(ctx, s.operation, same)
 		}
 		cost := "would have to stop for a new version"
 		if len(same.GetStorage().GetShared()) == 0 && s.keepsAddresses(ctx) {
@@ -61,6 +63,15 @@ func (s *deployStage) run(ctx context.Context, record *deploymentpb.Artifact) (d
 		return describeDeployment(d), s.hooks(ctx, s.app.Deploy, projectfile.After)
 	})
 	return d, err
+}
+
+// adaptToCluster finds the settings of the app that depend on what the cluster has now.
+func (s *deployStage) adaptToCluster(ctx context.Context) (err error) {
+	s.ports, err = s.planPorts(ctx)
+	if err != nil || s.prepared[s.app.Name] != nil {
+		return err
+	}
+	return s.keepLoopback(ctx)
 }
 
 // describeDeployment returns a message such as "v3 on host a: 2 instances".
@@ -142,8 +153,14 @@ func (s *deployStage) deployArtifact(
 	ctx context.Context, record *deploymentpb.Artifact,
 ) (*deploymentpb.Deployment, error) {
 	platform, req, plan, err := s.plan(ctx, record, false)
+	if err == nil && s.attempt.update != nil {
+		err = checkPlanRevertible(s, plan)
+	}
 	if err != nil {
 		return nil, err
+	}
+	if prepared := s.prepared[s.app.Name]; prepared != nil {
+		req.Prepared = prepared.image
 	}
 	create := &deploymentpb.CreateDeploymentRequest{
 		App:        s.ref(),
@@ -256,7 +273,7 @@ func (s *deployStage) startInstances(
 		failed, err = s.redeploy(ctx, platform, req, d, port)
 	}
 	if err != nil {
-		s.showLastLines(ctx, d, failed)
+		showLastLines(ctx, s.operation, d, failed)
 	} else if !rulesFirst {
 		err = s.setRules(ctx)
 	}

@@ -22,17 +22,17 @@ const (
 )
 
 // showLastLines prints the last lines of the instances because of which a deployment has failed.
-func (s *deployStage) showLastLines(ctx context.Context, d *deploymentpb.Deployment, instances []instance) {
+func showLastLines(ctx context.Context, o *operation, d *deploymentpb.Deployment, instances []instance) {
 	wantsPID1 := false
 	for _, i := range instances[:min(len(instances), failedShown)] {
-		text := strings.TrimRight(s.lastOutput(ctx, i, lastLines), "\n")
+		text := strings.TrimRight(lastOutput(ctx, o, i, lastLines), "\n")
 		if text != "" {
-			s.printf("last lines of %s:\n  | %s\n", i.name, strings.ReplaceAll(text, "\n", "\n  | "))
+			o.printf("last lines of %s:\n  | %s\n", i.name, strings.ReplaceAll(text, "\n", "\n  | "))
 		}
 		wantsPID1 = wantsPID1 || asksForPID1(text)
 	}
 	if wantsPID1 && d.GetEntrypoint() {
-		s.printf("the command seems to run only as PID 1, and that is Waypoint's entrypoint: "+
+		o.printf("the command seems to run only as PID 1, and that is Waypoint's entrypoint: "+
 			"set %s=1 in the static environment of app %q\n", plugin.EnvYield, d.GetApp().GetApp())
 	}
 }
@@ -46,13 +46,13 @@ func asksForPID1(output string) bool {
 
 // lastOutput returns the last lines of an instance, as far as the cluster still has them. For an instance that the
 // cluster does not know, it returns the lines from the platform.
-func (s *deployStage) lastOutput(ctx context.Context, i instance, lines uint32) string {
+func lastOutput(ctx context.Context, o *operation, i instance, lines uint32) string {
 	if i.id == "" {
 		return i.output
 	}
 	ctx, cancel := context.WithTimeout(ctx, logsTimeout)
 	defer cancel()
-	stream, err := s.logs.Stream(ctx, &logspb.StreamRequest{InstanceId: i.id, Tail: lines})
+	stream, err := o.logs.Stream(ctx, &logspb.StreamRequest{InstanceId: i.id, Tail: lines})
 	if err != nil {
 		return ""
 	}
@@ -61,7 +61,7 @@ func (s *deployStage) lastOutput(ctx context.Context, i instance, lines uint32) 
 		answer, err := stream.Recv()
 		if err != nil {
 			if !errors.Is(err, io.EOF) {
-				s.printf("read the output of instance %s: %v\n", shortID(i.id), err)
+				o.printf("read the output of instance %s: %v\n", shortID(i.id), err)
 			}
 			return text.String()
 		}
@@ -79,6 +79,9 @@ func (s *deployStage) lastOutput(ctx context.Context, i instance, lines uint32) 
 // discard destroys a failed deployment, even if the job was canceled, unless the user wants to keep it. If the serving
 // deployment was stopped for the failed deployment, it is started again.
 func (s *deployStage) discard(ctx context.Context, d *deploymentpb.Deployment) {
+	if s.attempt.update != nil {
+		return // The serving deployment must not start before the revert has returned its data.
+	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), discardTimeout)
 	defer cancel()
 	if s.spec.GetKeepFailed() {

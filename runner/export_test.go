@@ -7,3 +7,6 @@ func (c *Config) SetReleaseWait(d time.Duration) { c.releaseWait = d }
 
 // SetAge changes how long ago the file was evaluated.
 func (p *Project) SetAge(age time.Duration) { p.loaded = time.Now().Add(-age) }
+
+// SetMinHealthyTime shortens the wait before the commit of an atomic update.
+func (c *Config) SetMinHealthyTime(d time.Duration) { c.minHealthyTime = d }

@@ -86,6 +86,8 @@ func (o *operation) run(ctx context.Context) error {
 		return scaleStage{o}.run(ctx)
 	case jobpb.Operation_OPERATION_RESTORE:
 		return restoreStage{o}.run(ctx)
+	case jobpb.Operation_OPERATION_REVERT:
+		return runRevert(ctx, o)
 	case jobpb.Operation_OPERATION_WORKSPACE_PART:
 		return partStage{o}.run(ctx)
 	case jobpb.Operation_OPERATION_WORKSPACE_BACKUP:

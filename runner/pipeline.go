@@ -35,6 +35,7 @@ type pipeline struct {
 
 	previews  map[string]*plugin.Preview // by app; empty unless the workspace is a preview
 	databases map[string]string          // the names of the databases by their URLs
+	prepared  map[string]*preparation    // by app; empty unless the update is atomic
 	replay    *replay                    // nil unless the project comes from recipes
 }
 
@@ -119,6 +120,9 @@ func (p *pipeline) deployApps(ctx context.Context, apps []*projectfile.App) erro
 			p.printf("Warning: %s\n", warning)
 		}
 	}
+	if err := checkAtomicUp(ctx, p); err != nil {
+		return err
+	}
 	if err := p.checkDemands(ctx, apps); err != nil {
 		return err
 	}
@@ -146,11 +150,14 @@ func (p *pipeline) deployApps(ctx context.Context, apps []*projectfile.App) erro
 		return err
 	}
 	// A renamed app serves under its old name until its successor can start, and keeps serving if a build fails.
-	buildsFirst := p.spec.GetRemoveOrphans() || p.isParallel(apps)
+	buildsFirst := p.spec.GetRemoveOrphans() || p.isParallel(apps) || p.isAtomic()
 	if buildsFirst && p.spec.GetOperation() == jobpb.Operation_OPERATION_UP {
 		if err := p.buildAll(ctx, apps); err != nil {
 			return err
 		}
+	}
+	if p.isAtomic() {
+		return upAtomically(ctx, p, apps, orphans)
 	}
 	if p.spec.GetRemoveOrphans() {
 		if err := orphans.remove(ctx); err != nil {
@@ -309,7 +316,7 @@ func (p appPipeline) run(ctx context.Context) error {
 		if err := (previewStage{p.operation, p.project}).prepare(ctx, p.app.Name); err != nil {
 			return err
 		}
-		return backupStage{p}.run(ctx)
+		return afterCommit(ctx, p.operation, backupStage{p}.run)
 	}
 	return errs.New(errs.Unimplemented, "this runner does not support the operation %s; upgrade it",
 		p.spec.GetOperation())

@@ -48,7 +48,7 @@ func (s *deployStage) contestedPort(ctx context.Context, ports []int, failed []i
 	if len(ports) == 0 || len(failed) == 0 {
 		return 0
 	}
-	output := s.lastOutput(ctx, failed[0], searchedLines)
+	output := lastOutput(ctx, s.operation, failed[0], searchedLines)
 	isFree := func(port int) bool { return plugin.CheckPort(strconv.Itoa(port)) == nil }
 	taken := slices.DeleteFunc(slices.Clone(ports), isFree)
 	return portInUse(output, taken)

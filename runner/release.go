@@ -46,7 +46,8 @@ func (s releaseStage) run(ctx context.Context, d *deploymentpb.Deployment) error
 	if err != nil {
 		return err
 	}
-	return destroyStage{s.operation}.prune(ctx, s.ref())
+	prune := func(ctx context.Context) error { return destroyStage{s.operation}.prune(ctx, s.ref()) }
+	return afterCommit(ctx, s.operation, prune)
 }
 
 func (s releaseStage) findDeployment(ctx context.Context) (*deploymentpb.Deployment, error) {

@@ -64,7 +64,7 @@ func (s *deployStage) awaitTask(ctx context.Context, platform plugin.Platform, d
 	failed, err := r.await(ctx)
 	output.print(ctx)
 	if err != nil && len(output.after) == 0 {
-		s.showLastLines(ctx, d.row, failed)
+		showLastLines(ctx, s.operation, d.row, failed)
 	}
 	return err
 }

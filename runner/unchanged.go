@@ -29,6 +29,9 @@ func (s *deployStage) unchanged(ctx context.Context, record *deploymentpb.Artifa
 	}
 	status := answer.GetApps()[0]
 	s.hadRules = status.GetSite() != nil
+	if s.prepared[s.app.Name] != nil {
+		return stillUnchanged(ctx, s, record)
+	}
 	d := status.GetReleased()
 	servesAndIsNewest := d.GetId() != "" && d.GetId() == status.GetDeployment().GetId()
 	if !servesAndIsNewest || !status.GetHealthy() {
@@ -66,7 +69,7 @@ func (s *deployStage) unchanged(ctx context.Context, record *deploymentpb.Artifa
 	if !d.GetEntrypoint() && !allInstancesReady(ctx, platform, serving.describe()) {
 		return nil
 	}
-	req.KeepAddresses = s.keepsAddresses(ctx)
+	req.KeepAddresses = s.isAtomic() || s.keepsAddresses(ctx) // Any new version would hold the workspace.
 	// Otherwise a database would restart each time that an admin and a limited token take turns.
 	forbidden := allowance.Forbidden(s.attempt.registration.GetAllowances())
 	req.KeepConfined = slices.Contains(forbidden, allowance.MachineAddresses)

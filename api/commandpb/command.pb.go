@@ -8096,6 +8096,7 @@ func (x *JobFinish) GetInterrupted() bool {
 type JobCancel struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	Force         bool                   `protobuf:"varint,700,opt,name=force,proto3" json:"force,omitempty"` // see waypoint.job.CancelRequest; since node version 6
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -8135,6 +8136,13 @@ func (x *JobCancel) GetId() string {
 		return x.Id
 	}
 	return ""
+}
+
+func (x *JobCancel) GetForce() bool {
+	if x != nil {
+		return x.Force
+	}
+	return false
 }
 
 // JobExpire ends an attempt whose lease ran out: the job is queued again if
@@ -12189,9 +12197,10 @@ const file_api_commandpb_command_proto_rawDesc = "" +
 	"\x10output_truncated\x18\x06 \x01(\bR\x0foutputTruncated\x12$\n" +
 	"\rsealed_tokens\x18\xfa\x01 \x01(\fR\fsealedTokens\x12-\n" +
 	"\x06report\x18\xa2\x02 \x01(\v2\x14.waypoint.job.ReportR\x06report\x12!\n" +
-	"\vinterrupted\x18\xb8\x03 \x01(\bR\vinterrupted\"\x1b\n" +
+	"\vinterrupted\x18\xb8\x03 \x01(\bR\vinterrupted\"2\n" +
 	"\tJobCancel\x12\x0e\n" +
-	"\x02id\x18\x01 \x01(\tR\x02id\"\x92\x01\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12\x15\n" +
+	"\x05force\x18\xbc\x05 \x01(\bR\x05force\"\x92\x01\n" +
 	"\tJobExpire\x120\n" +
 	"\x05fence\x18\x01 \x01(\v2\x1a.waypoint.deployment.FenceR\x05fence\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x1d\n" +

@@ -1,5 +1,8 @@
 package updatepb
 
+// NeedsUpgrade is the message for a cluster that is too old for atomic updates.
+const NeedsUpgrade = `atomic updates need release 0.4 on all servers: see "waypoint operator upgrade check"`
+
 // Next returns the phase after a step, and whether the step is allowed. PHASE_UNSPECIFIED stands for no update.
 //
 // STEP_FAIL is always allowed, and never undoes a commit. So whoever does not know how far an update has come takes

@@ -78,6 +78,12 @@ func checkOperation(ctx context.Context, spec *jobpb.Spec) error {
 	if call.From(ctx).Caller == policypb.Caller_CALLER_JOB && op != jobpb.Operation_OPERATION_DESTROY {
 		return errs.New(errs.PermissionDenied, "a job may only submit jobs that destroy deployments")
 	}
+	if spec.Reverts() {
+		return errs.New(errs.Invalid, `only the cluster makes jobs that revert an update: use "waypoint rollback -data"`)
+	}
+	if spec.GetAtomic() && op != jobpb.Operation_OPERATION_UP {
+		return errs.New(errs.Invalid, `a job %q cannot be atomic: use "up"`, spec.Verb())
+	}
 	if spec.GetLost() != nil {
 		return errs.New(errs.Invalid, "only the cluster makes jobs that follow a lost runner: leave out lost")
 	}

@@ -18,6 +18,7 @@ import (
 	"waypoint/api/jobpb"
 	"waypoint/api/nodepb"
 	"waypoint/api/policypb"
+	"waypoint/api/updatepb"
 	"waypoint/errs"
 	"waypoint/fsm/state"
 	"waypoint/internal/access"
@@ -104,6 +105,9 @@ func (s *Service) Submit(ctx context.Context, req *jobpb.SubmitRequest) (*jobpb.
 		return nil, errs.New(errs.Unimplemented,
 			`backups of workspaces need release 0.4 on all servers: see "waypoint operator upgrade check"`)
 	}
+	if spec.GetAtomic() && s.cfg.State.ReadLocal(ctx).Meta().NodeVersion < 6 {
+		return nil, errs.New(errs.Unimplemented, "%s", updatepb.NeedsUpgrade)
+	}
 	id := req.GetId()
 	if id == "" {
 		id = call.ID(ctx, 0)
@@ -146,7 +150,7 @@ func (s *Service) withDeploymentApp(ctx context.Context, spec *jobpb.Spec) (*job
 
 // Cancel ends a queued job and requests the cancellation of a running one.
 func (s *Service) Cancel(ctx context.Context, req *jobpb.CancelRequest) (*jobpb.CancelResponse, error) {
-	cancel := &commandpb.JobCancel{Id: req.GetId()}
+	cancel := &commandpb.JobCancel{Id: req.GetId(), Force: req.GetForce()}
 	job, err := s.write(ctx, req.GetId(), &commandpb.Command_JobCancel{JobCancel: cancel})
 	if err != nil {
 		return nil, err

@@ -24,6 +24,7 @@ import (
 	_ "waypoint/api/recipepb"
 	_ "waypoint/api/runnerpb"
 	_ "waypoint/api/ssopb"
+	_ "waypoint/api/updatepb"
 	_ "waypoint/api/uploadpb"
 	_ "waypoint/api/usagepb"
 	_ "waypoint/api/workspacepb"

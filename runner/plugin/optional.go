@@ -76,6 +76,13 @@ type Comparer interface {
 	Unchanged(ctx context.Context, current *Deployment, req *DeployRequest) (bool, error)
 }
 
+// Preparer is a Platform that can do the slow part of Deploy while the app's other versions still run.
+type Preparer interface {
+	// Prepare brings the request's image to the machines. The request has the data of its plan, and an ID that no
+	// deployment has. The result is for DeployRequest.Prepared, and may be nil.
+	Prepare(ctx context.Context, req *DeployRequest) (*Artifact, error)
+}
+
 // Restorer is a Platform whose instances do not come back by themselves when their
 // machine has rebooted.
 type Restorer interface {
@@ -110,6 +117,8 @@ type Suspender interface {
 // SuspendRequest is the input of Suspend.
 type SuspendRequest struct {
 	Deployment
+	// AtOnce says that no other version takes over, so the other apps need no time to find one.
+	AtOnce bool
 	Output io.Writer
 }
 

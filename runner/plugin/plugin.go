@@ -213,6 +213,8 @@ type DeployRequest struct {
 	App      App
 	Body     Body
 	Artifact *Artifact
+	// Prepared is what a Preparer has made of the artifact, or nil.
+	Prepared *Artifact
 	// Port is the port that the app listens on, which the instances get as PORT. If it is 0, any free port will do.
 	Port int
 	// Ports are the further ports at which clients reach the app.

@@ -29,6 +29,9 @@ type rootBlock struct {
 	// Parallel builds the apps side by side, and [starts them together](../guides/tasks.md#the-order-of-apps) unless
 	// `depends_on` says otherwise. The default is false: one app is built and started after the other.
 	Parallel boolExpr `hcl:"parallel,optional"`
+	// Atomic makes each `up` an [atomic update](../guides/updates.md), also one from Git or the web UI. It does not apply
+	// to the first `up` of a workspace, to forks or to previews. The default is false.
+	Atomic boolExpr `hcl:"atomic,optional"`
 
 	Variables []variableBlock `hcl:"variable,block"`
 	// The `config` block at the top level has the same attributes as that of an app, and applies to all apps.

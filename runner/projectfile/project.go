@@ -37,6 +37,8 @@ type Project struct {
 	Volumes   []Volume
 	// Parallel says that apps are built side by side, and start together unless one depends on another.
 	Parallel bool
+	// Atomic says that "up" changes all apps and data, or nothing.
+	Atomic bool
 	// Previews is the preview block, or nil.
 	Previews *previewpb.Settings
 	// Disabled are the services of Compose files whose profiles are not selected. They are not among the apps, but

@@ -26,6 +26,8 @@ const (
 	writerLimit = 3 * time.Minute
 	// snapshotLimit is how long a job waits until a copy has a snapshot. An app may be stopped meanwhile.
 	snapshotLimit = time.Minute
+	// flushLimit is how long a job waits until a copy has what a migration has written.
+	flushLimit = 15 * time.Minute
 	// transferLimit is how long a job waits for something that may copy a whole volume.
 	transferLimit = 12 * time.Hour
 	// noticeInterval is the time between two lines that say what a job is still waiting for.

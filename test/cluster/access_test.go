@@ -188,6 +188,8 @@ var admitted = map[string]string{
 	"waypoint.machine.MachineService/Report":      "machine",
 	"waypoint.machine.MachineService/Watch":       "machine",
 
+	"waypoint.update.UpdateService/Advance": "job",
+
 	"waypoint.checkpoint.CheckpointService/Take":          "job",
 	"waypoint.checkpoint.CheckpointService/ListRollbacks": "user job",
 

@@ -37,6 +37,7 @@ var confinements = []struct {
 	{"Auth/RevokeToken", refuses, `id:"$TOKEN"`},
 	{"Auth/WhoAmI", exempt, ofCaller},
 
+	{"UpdateService/Advance", otherJobs, `$FENCE`},
 	{"CheckpointService/Take", otherJobs, `$FENCE`},
 	{"CheckpointService/ListRollbacks", exempt, byView},
 

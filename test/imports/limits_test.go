@@ -35,6 +35,7 @@ import (
 	_ "waypoint/api/runnerpb"
 	_ "waypoint/api/schedulepb"
 	_ "waypoint/api/ssopb"
+	_ "waypoint/api/updatepb"
 	_ "waypoint/api/uploadpb"
 	_ "waypoint/api/usagepb"
 	_ "waypoint/api/versionpb"

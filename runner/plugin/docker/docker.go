@@ -37,6 +37,7 @@ var (
 	_ plugin.Sharer         = Platform{}
 	_ plugin.Comparer       = Platform{}
 	_ plugin.Recorder       = Platform{}
+	_ plugin.Preparer       = Platform{}
 	_ plugin.Placer         = Platform{}
 )
 
@@ -214,6 +215,7 @@ func (Platform) Destroy(ctx context.Context, req *plugin.DestroyRequest) error {
 		}
 	}
 	if s, isService := found.(service); isService {
+		removePulls(ctx, e, req.App)
 		if err := e.UnlabelUnused(ctx, s.Copies()); err != nil {
 			return err
 		}

@@ -56,6 +56,9 @@ func (l *launch) networkVariable(ctx context.Context, e *engine.Engine, name str
 
 // awaitNames waits until other apps no longer resolve the app's name to a deployment that was replaced and still runs.
 func awaitNames(ctx context.Context, e *engine.Engine, req *plugin.SuspendRequest) error {
+	if req.AtOnce {
+		return nil
+	}
 	labels := engine.WorkspaceLabels(req.App)
 	labels[engine.LabelNames] = "true"
 	running, err := findRivals(ctx, e, labels)

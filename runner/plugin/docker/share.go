@@ -21,6 +21,9 @@ type swarmImage struct {
 
 // shareImage returns the image of a deployment under a name by which all machines of the swarm get it.
 func shareImage(ctx context.Context, e *engine.Engine, req *plugin.DeployRequest, body *Body) (swarmImage, error) {
+	if req.Prepared != nil {
+		return shareArtifact(ctx, req, req.Prepared)
+	}
 	if body.spec().NeedsBaking() {
 		var shared swarmImage
 		err := storage.Bake(ctx, e, storageRequest(req, body), func(baked *engine.Image) (err error) {

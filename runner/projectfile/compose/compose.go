@@ -186,6 +186,7 @@ func (t *translator) translate() *Translation {
 	w.line("# Run \"waypoint up\" to build, deploy and release the apps.")
 	w.line("project = %s", quote(result.Name))
 	w.flag("parallel", len(result.Apps) > 1)
+	writeAtomic(t, &w)
 	result.Values = t.vars.declare(&w, t.input)
 	t.writeVolumes(&w)
 	t.writePreview(&w)

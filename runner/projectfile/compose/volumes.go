@@ -24,8 +24,8 @@ func (t *translator) writeVolumes(w *writer) {
 	}
 	top := t.mapping(t.project.Extensions[extension], extension)
 	for _, key := range slices.Sorted(maps.Keys(top)) {
-		if key != "volumes" && key != "preview" {
-			t.refuseAt("", t.files.find(extension, key), extension+" has no key "+key+": it can have volumes and preview")
+		if key != "volumes" && key != "preview" && key != "atomic" {
+			t.refuseAt("", t.files.find(extension, key), extension+" has no key "+key+": it can have atomic, volumes and preview")
 		}
 	}
 	volumes := t.mapping(top["volumes"], extension, "volumes")
@@ -59,6 +59,15 @@ func (t *translator) writeVolume(w *writer, name string, settings any, path ...s
 			w.set(key, t.scalar(values[key]))
 		}
 	})
+}
+
+// writeAtomic writes the attribute of that name from the extension of the top level.
+func writeAtomic(t *translator, w *writer) {
+	top, _ := t.project.Extensions[extension].(map[string]any)
+	if value, found := top["atomic"]; found {
+		w.at = t.files.find(extension, "atomic")
+		w.set("atomic", t.scalar(value))
+	}
 }
 
 // scalar returns the expression for a setting of the extension.

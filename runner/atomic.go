@@ -1,0 +1,163 @@
+package runner
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+
+	"waypoint/api/checkpointpb"
+	"waypoint/api/updatepb"
+	"waypoint/errs"
+)
+
+// This file leads an atomic update to its commit, and atomic_revert.go leads it back.
+
+// atomicUpdate is what the stages of an attempt share while its workspace is held.
+type atomicUpdate struct {
+	id         string                   // of the job that has begun the update
+	checkpoint *checkpointpb.Checkpoint // nil until it is taken
+	wasUnready map[string]bool          // the IDs of the deployments that were not ready before the update
+	started    sync.Map                 // has the IDs of the deployments that run again
+	retired    sync.Map                 // has the IDs of the deployments that must stay stopped although they serve
+	// interrupt takes the place of the attempt's cancellation, so that the attempt can still revert the update.
+	interrupt context.CancelCauseFunc
+
+	mu        sync.Mutex
+	postponed []func(context.Context) error
+}
+
+// atomically holds the job's workspace, stops its apps, and calls change. Afterward it starts the apps that are still
+// stopped. Unless all of that succeeds and the apps keep running, all data and all releases return to what they were.
+func atomically(ctx context.Context, o *operation, change func(context.Context) error) error {
+	if err := checkRevertible(ctx, o); err != nil {
+		return err
+	}
+	// Visitors should not have to wait for a copy that is far behind.
+	if err := o.copies(o.appRef("")).Flush(ctx); err != nil {
+		return err
+	}
+	unready, err := findUnready(ctx, o)
+	if err != nil {
+		return err
+	}
+	changeCtx, interrupt := context.WithCancelCause(ctx)
+	defer interrupt(nil)
+	u := &atomicUpdate{id: o.fence.GetJobId(), wasUnready: unready, interrupt: interrupt}
+	o.attempt.setUpdate(u)
+	err = tryChange(changeCtx, o, change)
+	if err == nil {
+		err = o.stage("commit", "", func() (string, error) { return "the workspace serves again", commit(ctx, o) })
+	}
+	if err != nil {
+		err = revertAfter(ctx, o, err)
+	}
+	o.attempt.setUpdate(nil)
+	if err == nil {
+		return u.runPostponed(ctx)
+	}
+	if cause := context.Cause(changeCtx); cause != nil {
+		o.attempt.stop(cause)
+	}
+	return err
+}
+
+// tryChange does all that comes before the commit.
+func tryChange(ctx context.Context, o *operation, change func(context.Context) error) error {
+	err := o.stage("hold", "", func() (string, error) {
+		if _, err := advanceUpdate(ctx, o, updatepb.Step_STEP_BEGIN); err != nil {
+			return "", err
+		}
+		return "requests, connections and schedules wait", awaitHeld(ctx, o)
+	})
+	if err != nil {
+		return err
+	}
+	if err := o.stage("stop apps", "", func() (string, error) { return stopApps(ctx, o) }); err != nil {
+		return err
+	}
+	c, err := takeCheckpoint(ctx, o)
+	if err != nil {
+		return err
+	}
+	o.attempt.update.checkpoint = c
+	err = o.stage("copy checkpoint", "", func() (string, error) {
+		if err := awaitDurable(ctx, o, c); err != nil {
+			return "", err
+		}
+		_, err := advanceUpdate(ctx, o, updatepb.Step_STEP_CHANGE)
+		return "a failure returns to checkpoint " + c.GetId(), err
+	})
+	if err != nil {
+		return err
+	}
+	if err := change(ctx); err != nil {
+		return err
+	}
+	if err := resumeApps(ctx, o); err != nil {
+		return err
+	}
+	return o.stage("verify", "", func() (string, error) { return verifyApps(ctx, o) })
+}
+
+// commit makes the update final, once a takeover would keep what the new versions have written.
+func commit(ctx context.Context, o *operation) error {
+	if err := o.copies(o.appRef("")).Flush(ctx); err != nil {
+		return err
+	}
+	_, err := advanceUpdate(ctx, o, updatepb.Step_STEP_COMMIT)
+	if err == nil || errs.Is(err, errs.Conflict) {
+		return err
+	}
+	// The commit may have been applied, or may still be on its way. This step decides that for good.
+	left, failErr := advanceUpdate(ctx, o, updatepb.Step_STEP_FAIL)
+	if failErr != nil {
+		return fmt.Errorf("%w; %w", err, errUndecided)
+	}
+	if left.GetUpdate() == nil {
+		return nil
+	}
+	return err
+}
+
+var errUndecided = errors.New(`the cluster reverts the update unless it has got the commit: see "waypoint status"`)
+
+// advanceUpdate records a step of the job's update.
+func advanceUpdate(ctx context.Context, o *operation, step updatepb.Step) (*updatepb.AdvanceResponse, error) {
+	// A step that is interrupted could be applied after the next one.
+	ctx, cancel := recordContext(ctx)
+	defer cancel()
+	api := updatepb.NewUpdateServiceClient(o.config.Client.Conn())
+	answer, err := api.Advance(ctx, &updatepb.AdvanceRequest{Fence: o.fence, Step: step})
+	if errs.Is(err, errs.Unimplemented) {
+		return nil, errs.New(errs.Unimplemented, "%s", updatepb.NeedsUpgrade)
+	}
+	return answer, err
+}
+
+// afterCommit does something that a revert could not undo. Outside of an atomic update it calls fn at once.
+func afterCommit(ctx context.Context, o *operation, fn func(context.Context) error) error {
+	u := o.attempt.update
+	if u == nil {
+		return fn(ctx)
+	}
+	u.postpone(fn)
+	return nil
+}
+
+func (u *atomicUpdate) postpone(fn func(context.Context) error) {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	u.postponed = append(u.postponed, fn)
+}
+
+func (u *atomicUpdate) runPostponed(ctx context.Context) error {
+	var failures []error
+	for _, fn := range u.postponed {
+		failures = append(failures, fn(ctx))
+	}
+	if err := errors.Join(failures...); err != nil {
+		return fmt.Errorf("the update is committed, but a later step has failed: %w", err)
+	}
+	return nil
+}

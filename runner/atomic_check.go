@@ -1,0 +1,106 @@
+package runner
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"waypoint/api/databasepb"
+	"waypoint/api/deploymentpb"
+	"waypoint/database/engines"
+	"waypoint/errs"
+	"waypoint/internal/allowance"
+	"waypoint/runner/plugin"
+)
+
+// This file refuses the atomic updates that a failure could not revert.
+
+// checkRevertible names all that the job's workspace has now, and that cannot be held, stopped or returned.
+func checkRevertible(ctx context.Context, o *operation) error {
+	status, err := o.deployments.Status(ctx, &deploymentpb.StatusRequest{App: o.appRef("")})
+	if err != nil {
+		return fmt.Errorf("list the apps: %w", err)
+	}
+	var obstacles []string
+	for _, app := range status.GetApps() {
+		if d := app.GetReleased(); d.GetStatus() == deploymentpb.Status_STATUS_SUCCEEDED {
+			obstacles = append(obstacles, obstaclesOf(o.deployment(d), app.GetRelease().GetPlugin())...)
+		}
+	}
+	if o.spec.RollsBackData() {
+		return refuseAtomic(obstacles)
+	}
+	api := databasepb.NewDatabaseServiceClient(o.config.Client.Conn())
+	answer, err := api.ListDatabases(ctx, &databasepb.ListDatabasesRequest{App: o.appRef("")})
+	if err != nil {
+		return fmt.Errorf("list the databases: %w", err)
+	}
+	for _, status := range answer.GetDatabases() {
+		db := status.GetDatabase()
+		obstacles = append(obstacles, obstaclesOfDatabase(db.Name(), db.GetSpec().GetEngine())...)
+	}
+	return refuseAtomic(obstacles)
+}
+
+// checkPlanRevertible is checkRevertible for a deployment that is still to be made.
+func checkPlanRevertible(s *deployStage, plan *plugin.Plan) error {
+	planned := &deploymentpb.Deployment{
+		App:     s.ref(),
+		Plugin:  pluginName(s.app.Deploy),
+		Storage: storageRecord(plan, true),
+		Demands: demandsRecord(plan.Demands),
+		Ports:   s.ports,
+	}
+	return refuseAtomic(obstaclesOf(s.deployment(planned), pluginName(s.app.Release)))
+}
+
+func refuseAtomic(obstacles []string) error {
+	if len(obstacles) == 0 {
+		return nil
+	}
+	return errs.New(errs.Conflict, `a failure could not be reverted: %s. Change that, or use "waypoint up" without `+
+		"the flag and the setting atomic", strings.Join(obstacles, "; "))
+}
+
+func obstaclesOfDatabase(name, engine string) []string {
+	if found, err := engines.Find(engine); err != nil || !found.Traits().Snapshots {
+		return nil
+	}
+	return []string{"database " + name + " is Redis, which cannot return to an instant"}
+}
+
+// obstaclesOf describes what keeps a deployment with this releaser out of an atomic update.
+func obstaclesOf(d deployment, releaser string) (all []string) {
+	add := func(applies bool, format string, args ...any) {
+		if applies {
+			all = append(all, "app "+d.row.GetApp().GetApp()+" "+fmt.Sprintf(format, args...))
+		}
+	}
+	add(d.suspender() == nil, "is on the platform %q, which cannot stop it", d.row.GetPlugin())
+	add(!d.isHere(), "can be stopped only by a runner on %s", d.row.GetHost())
+	if d.spec.RollsBackData() {
+		return all // The user has been told what stays, and gives up the last writes anyway.
+	}
+	add(releaser != noopPlugin, "gets requests through the releaser %q, which the servers cannot hold", releaser)
+	add(slices.Contains(d.row.GetDemands().GetAllowances(), allowance.HostNetwork),
+		"listens in its machine's network, which the servers cannot hold")
+	for _, port := range d.row.GetPorts() {
+		add(port.GetOnMachines(), "publishes port %s, which the servers cannot hold", port.Label())
+	}
+	var ofProject []string
+	for _, v := range d.row.GetStorage().GetVolumes() {
+		add(!v.GetHasCopies(), "writes to the plain volume %s, which has no snapshots", v.GetName())
+		ofProject = append(ofProject, "volume "+v.GetName(), "volume "+v.GetSource())
+	}
+	for _, item := range d.row.GetStorage().GetShared() {
+		add(!slices.Contains(ofProject, item) && !isVolatile(item), "writes to the %s of its machine", item)
+	}
+	return all
+}
+
+// isVolatile reports whether an item of plugin.Plan.Shared is a directory for devices or sockets, which keeps no data.
+func isVolatile(item string) bool {
+	isInside := func(dir string) bool { return strings.HasPrefix(item+"/", "directory "+dir+"/") }
+	return slices.ContainsFunc([]string{"/dev", "/proc", "/run", "/sys", "/var/run"}, isInside)
+}

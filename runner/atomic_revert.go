@@ -1,0 +1,183 @@
+package runner
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"waypoint/api/checkpointpb"
+	"waypoint/api/deploymentpb"
+	"waypoint/api/updatepb"
+	"waypoint/errs"
+	"waypoint/internal/task"
+	"waypoint/runner/plugin"
+)
+
+// maxRevertPause bounds the pause before a job tries again what earlier jobs have failed to revert.
+const maxRevertPause = 5 * time.Minute
+
+// revertAfter reverts the job's own update, and adds the outcome to the failure that is the reason.
+func revertAfter(ctx context.Context, o *operation, failure error) error {
+	if errors.Is(failure, errUndecided) || ctx.Err() != nil {
+		return failure
+	}
+	left, err := advanceUpdate(ctx, o, updatepb.Step_STEP_FAIL)
+	if errs.Is(err, errs.Unimplemented) || (err == nil && left.GetUpdate() == nil) {
+		return failure
+	}
+	if err == nil {
+		err = revert(ctx, o, left)
+	}
+	if err != nil {
+		return fmt.Errorf(`%w; the workspace stays held until another job has reverted the update `+
+			`(see "waypoint status"), because this one could not: %v`, failure, err)
+	}
+	return fmt.Errorf("%w; the update is reverted, and all apps and data are as before", failure)
+}
+
+// runRevert is the job that reverts the update which another job has left behind.
+func runRevert(ctx context.Context, o *operation) error {
+	left, err := advanceUpdate(ctx, o, updatepb.Step_STEP_FAIL)
+	u := left.GetUpdate()
+	if u == nil {
+		return err
+	}
+	o.printf("job %s has not finished its update\n", u.GetId())
+	if earlier := time.Duration(u.GetReverts() - 1); earlier > 0 && !o.config.Local {
+		pause := min(earlier*earlier*time.Second, maxRevertPause)
+		o.printf("trying again in %s, after: %s\n", pause, u.GetError())
+		if err := task.Sleep(ctx, pause); err != nil {
+			return err
+		}
+	}
+	o.attempt.setUpdate(&atomicUpdate{id: u.GetId(), checkpoint: left.GetCheckpoint(), interrupt: o.attempt.cancel})
+	return revert(ctx, o, left)
+}
+
+// revert does what is left to do for an update that has failed. Any runner can repeat it from any point.
+func revert(ctx context.Context, o *operation, left *updatepb.AdvanceResponse) error {
+	u := o.attempt.update
+	u.started.Clear()
+	u.retired.Clear()
+	c := left.GetCheckpoint()
+	if id := left.GetUpdate().GetCheckpointId(); id != c.GetId() {
+		return errs.New(errs.NotFound, "checkpoint %s no longer exists", id)
+	}
+	if left.GetUpdate().GetPhase() == updatepb.Phase_PHASE_REVERTING {
+		if err := revertData(ctx, o, c); err != nil {
+			return err
+		}
+	}
+	if c != nil {
+		if err := returnReleases(ctx, o, c); err != nil {
+			return err
+		}
+	}
+	if err := resumeApps(ctx, o); err != nil {
+		return err
+	}
+	return o.stage("end hold", "", func() (string, error) {
+		// From here on a failure is only printed, because a longer hold would not mend it.
+		if err := errors.Join(destroyNewVersions(ctx, o), awaitApps(ctx, o)); err != nil {
+			o.printf("Warning: %v\n", err)
+		}
+		_, err := advanceUpdate(ctx, o, updatepb.Step_STEP_END)
+		return "the earlier versions serve again", err
+	})
+}
+
+// revertData stops the apps, and records that their data has returned once no takeover can undo that.
+func revertData(ctx context.Context, o *operation, c *checkpointpb.Checkpoint) error {
+	if err := o.stage("stop new versions", "", func() (string, error) { return stopApps(ctx, o) }); err != nil {
+		return err
+	}
+	if err := returnData(ctx, o, c); err != nil {
+		return err
+	}
+	_, err := advanceUpdate(ctx, o, updatepb.Step_STEP_RESTART)
+	return err
+}
+
+func destroyNewVersions(ctx context.Context, o *operation) error {
+	list, err := o.listDeployments(ctx, o.appRef(""))
+	if err != nil {
+		return err
+	}
+	isOld := func(d *deploymentpb.Deployment) bool { return !o.attempt.update.hasMade(d) }
+	_, err = destroyStage{o}.destroyAll(ctx, slices.DeleteFunc(list, isOld))
+	return err
+}
+
+// returnReleases makes the deployments of a checkpoint serve, in an atomic update whose apps are stopped and have the
+// checkpoint's data. A deployment that is gone comes from its recipe. Apps that the checkpoint lacks stay stopped, and
+// are destroyed after the commit.
+func returnReleases(ctx context.Context, o *operation, c *checkpointpb.Checkpoint) error {
+	gone := proto.CloneOf(c)
+	gone.Apps = nil
+	err := o.stage("return releases", "", func() (string, error) {
+		if err := retireNewer(ctx, o, c); err != nil {
+			return "", err
+		}
+		for _, app := range c.GetApps() {
+			d, err := o.getDeployment(ctx, app.GetDeploymentId())
+			if errs.Is(err, errs.NotFound) || d.GetStatus() == deploymentpb.Status_STATUS_DESTROYED {
+				gone.Apps = append(gone.Apps, app)
+				continue
+			}
+			isRevert := c.GetId() == o.attempt.update.checkpoint.GetId()
+			if err == nil && !isRevert {
+				err = cmp.Or(o.deployment(d).checkAllowed(), o.deployment(d).checkUDPPorts(ctx))
+			}
+			if err == nil {
+				err = releaseStopped(ctx, o.deployment(d))
+			}
+			if err != nil {
+				return "", fmt.Errorf("v%d of %s: %w", app.GetVersion(), app.GetName(), err)
+			}
+		}
+		return "the releases are those of checkpoint " + c.GetId(), nil
+	})
+	if err != nil || len(gone.GetApps()) == 0 {
+		return err
+	}
+	return deployRecipes(ctx, o, gone, nil)
+}
+
+// retireNewer keeps the serving deployments that a checkpoint does not name from starting on its data.
+func retireNewer(ctx context.Context, o *operation, c *checkpointpb.Checkpoint) error {
+	serving, err := servingDeployments(ctx, o)
+	for _, d := range serving {
+		name := d.GetApp().GetApp()
+		at := slices.IndexFunc(c.GetApps(), func(app *checkpointpb.App) bool { return app.GetName() == name })
+		if at < 0 || c.GetApps()[at].GetDeploymentId() != d.GetId() {
+			o.attempt.update.retired.Store(d.GetId(), true)
+		}
+		if at < 0 {
+			o.attempt.update.postpone(func(ctx context.Context) error {
+				return o.stage("destroy", name, func() (string, error) { return destroyStage{o}.destroyListed(ctx, name) })
+			})
+		}
+	}
+	return err
+}
+
+// releaseStopped repeats the last release of a deployment without waiting for instances, unless the deployment serves.
+func releaseStopped(ctx context.Context, d deployment) error {
+	h, err := d.history(ctx, d.row.GetApp())
+	if err != nil || h.serving().GetDeploymentId() == d.row.GetId() {
+		return err
+	}
+	last := cmp.Or(h.releaseOf(d.row.GetId()), h.serving())
+	releaser, err := d.config.Plugins.Releaser(last.GetPlugin())
+	if err != nil {
+		return err
+	}
+	d.printf("%s returns to v%d\n", d.row.GetApp().GetApp(), d.row.GetSequence())
+	req := &plugin.ReleaseRequest{Deployment: *d.describe(), Repeat: last.GetData()}
+	return d.switchTraffic(ctx, last.GetPlugin(), releaser, req)
+}

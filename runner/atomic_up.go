@@ -1,0 +1,160 @@
+package runner
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+
+	"waypoint/api/deploymentpb"
+	"waypoint/api/jobpb"
+	"waypoint/errs"
+	"waypoint/internal/ids"
+	"waypoint/runner/plugin"
+	"waypoint/runner/projectfile"
+)
+
+// This file makes an atomic update of the operation "up".
+
+// preparation is what was decided and done for an app while the apps still ran.
+type preparation struct {
+	same  *deploymentpb.Deployment // the serving deployment, if the app has not changed
+	image *plugin.Artifact         // see plugin.DeployRequest.Prepared
+}
+
+// isAtomic reports whether the job is an atomic "up". The project's setting applies where there is something to protect.
+func (p *pipeline) isAtomic() bool {
+	if p.spec.GetOperation() != jobpb.Operation_OPERATION_UP || p.spec.GetRehearsal() {
+		return false
+	}
+	known := p.attempt.registration
+	isFirst := len(known.GetDeployed().GetApps()) == 0
+	return p.spec.GetAtomic() || (p.project.Atomic && !isFirst && !p.attempt.isDisposable())
+}
+
+// checkAtomicUp refuses what it can before anything is built.
+func checkAtomicUp(ctx context.Context, p *pipeline) error {
+	if !p.isAtomic() {
+		return nil
+	}
+	if p.spec.GetApp() != "" || p.spec.GetKeepFailed() {
+		return errs.New(errs.Invalid, "an atomic update covers all apps, and keeps no version that fails: "+
+			`leave out -app and -keep-failed, or use "waypoint build", "deploy" and "release", which are never atomic`)
+	}
+	var obstacles []string
+	for _, block := range p.project.Databases {
+		obstacles = append(obstacles, obstaclesOfDatabase(block.Name, block.Use.Plugin)...)
+	}
+	return cmp.Or(checkRevertible(ctx, p.operation), refuseAtomic(obstacles))
+}
+
+// upAtomically deploys apps that have been built. Orphans that are to be removed stay stopped until the commit.
+func upAtomically(ctx context.Context, p *pipeline, apps []*projectfile.App, orphans *orphans) error {
+	changes, err := prepareApps(ctx, p, apps)
+	if err != nil {
+		return err
+	}
+	deploy := func(ctx context.Context) error {
+		if p.spec.GetRemoveOrphans() {
+			if err := orphans.retire(ctx); err != nil {
+				return err
+			}
+		}
+		return p.startApps(ctx, apps)
+	}
+	if !changes {
+		return deploy(ctx)
+	}
+	return atomically(ctx, p.operation, deploy)
+}
+
+// retire removes the orphans, but not before the commit of an atomic update.
+func (o *orphans) retire(ctx context.Context) error {
+	u := o.attempt.update
+	if u == nil {
+		return o.remove(ctx)
+	}
+	serving, err := servingDeployments(ctx, o.operation)
+	for _, app := range o.apps {
+		for _, d := range ofApps(serving, []string{app.GetName()}) {
+			u.retired.Store(d.GetId(), true)
+		}
+	}
+	u.postpone(o.remove)
+	return err
+}
+
+// prepareApps does all that needs no hold with the artifacts in p.built, and reports whether any app is to be deployed.
+func prepareApps(ctx context.Context, p *pipeline, apps []*projectfile.App) (changes bool, err error) {
+	p.prepared = map[string]*preparation{}
+	hasNoArtifact := func(app *projectfile.App) bool { return app.Deploy == nil || p.built[app.Name] == nil }
+	for _, app := range slices.DeleteFunc(slices.Clone(apps), hasNoArtifact) {
+		s := &deployStage{appPipeline: appPipeline{p, app}}
+		prepared := &preparation{}
+		err := p.stage("prepare", app.Name, func() (_ string, err error) {
+			if err := s.adaptToCluster(ctx); err != nil {
+				return "", err
+			}
+			prepared.same = s.unchanged(ctx, p.built[app.Name])
+			if prepared.same != nil {
+				return fmt.Sprintf("v%d has not changed", prepared.same.GetSequence()), nil
+			}
+			changes = true
+			prepared.image, err = prepareDeployment(ctx, s, p.built[app.Name])
+			return "ready to be deployed", err
+		})
+		if err != nil {
+			return false, err
+		}
+		p.prepared[app.Name] = prepared
+	}
+	return changes, nil
+}
+
+// prepareDeployment checks the plan for an artifact, and brings its image to the machines.
+func prepareDeployment(ctx context.Context, s *deployStage, record *deploymentpb.Artifact) (*plugin.Artifact, error) {
+	platform, req, plan, err := s.plan(ctx, record, true)
+	if err != nil {
+		// New volumes are created now, so that the checkpoint has them.
+		platform, req, plan, err = s.plan(ctx, record, false)
+	}
+	// The plan may need an orphan to stop, or the app whose network it joins to start.
+	mayWorkLater := s.spec.GetRemoveOrphans() || len(s.app.Dependencies) > 0
+	if mayWorkLater && (errs.Is(err, errs.Conflict) || errs.Is(err, errs.NotFound)) {
+		return nil, nil
+	}
+	if err == nil {
+		err = checkPlanRevertible(s, plan)
+	}
+	preparer, ok := platform.(plugin.Preparer)
+	if err != nil || !ok {
+		return nil, err
+	}
+	req.ID = ids.New()
+	req.Data = plan.Data
+	return preparer.Prepare(ctx, req)
+}
+
+// stillUnchanged is deployStage.unchanged for an app that was prepared, and that may be stopped by now.
+func stillUnchanged(ctx context.Context, s *deployStage, record *deploymentpb.Artifact) *deploymentpb.Deployment {
+	same := s.prepared[s.app.Name].same
+	if same.GetHost() == "" || s.attempt.update == nil {
+		return same
+	}
+	// A container may have joined the network of one that has been replaced since.
+	if _, _, plan, err := s.plan(ctx, record, true); err == nil && !bytes.Equal(plan.Data, same.GetData()) {
+		return nil
+	}
+	return same
+}
+
+// resumeUnchanged starts the deployment of an app that an atomic update has stopped and does not change.
+func resumeUnchanged(ctx context.Context, o *operation, d *deploymentpb.Deployment) error {
+	only := []*deploymentpb.Deployment{d}
+	if err := resumeInOrder(ctx, o, only); err != nil {
+		return err
+	}
+	o.member.noteStarted()
+	return awaitRunning(ctx, o, only)
+}

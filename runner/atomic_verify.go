@@ -1,0 +1,163 @@
+package runner
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"waypoint/api/deploymentpb"
+	"waypoint/errs"
+	"waypoint/internal/task"
+	"waypoint/runner/plugin"
+)
+
+// This file finds out whether the apps of a held workspace work.
+
+const (
+	// minHealthyTime is how long all apps must stay ready before a commit. A worker is ready as soon as it has started.
+	minHealthyTime = 10 * time.Second
+	// healthyDeadline is how long apps that have been ready may take for that.
+	healthyDeadline = time.Minute
+)
+
+// vitals is one look at the instances of a deployment.
+type vitals struct {
+	isReady   bool
+	instances []instance
+	// crashes has counters that rise when an instance ends by itself. Their keys are unique in the workspace.
+	crashes map[string]int
+}
+
+func readVitals(ctx context.Context, o *operation, id string) (vitals, error) {
+	row, err := o.getDeployment(ctx, id) // Instances that have completed no longer count in it.
+	if err != nil {
+		return vitals{}, err
+	}
+	d := o.deployment(row)
+	v := vitals{crashes: map[string]int{id: 0}}
+	reporter, reports := d.suspender().(plugin.StatusReporter)
+	switch {
+	case row.GetEntrypoint():
+		var rows []*deploymentpb.Instance
+		rows, err = d.instances(ctx, true)
+		v.instances = fromRows(rows, map[string]bool{})
+		for _, i := range rows {
+			// A restart for a new configuration, such as the new address of a backend, begins a new counter.
+			v.crashes[i.GetId()+string(i.GetChildConfig())] = int(i.GetChildStarts())
+			wasToEnd := i.GetAskedToEnd() || (row.MayEnd() && i.HasSucceeded())
+			if i.GetState() == deploymentpb.InstanceState_INSTANCE_STATE_EXITED && !wasToEnd {
+				v.crashes[id]++
+			}
+		}
+	case reports:
+		var list []plugin.InstanceStatus
+		list, err = reporter.Status(ctx, d.describe())
+		for _, status := range list {
+			i := fromPlatform(status)
+			i.ready = i.ready || (status.Completed && row.MayEnd())
+			v.instances = append(v.instances, i)
+			v.crashes[id] += status.Exits
+		}
+	default:
+		return vitals{isReady: true}, nil
+	}
+	v.isReady = countReady(v.instances) >= int(row.GetInstances())
+	return v, err
+}
+
+// findUnready returns the IDs of the serving deployments that lack ready instances.
+func findUnready(ctx context.Context, o *operation) (map[string]bool, error) {
+	serving, err := servingDeployments(ctx, o)
+	unready := map[string]bool{}
+	for _, d := range serving {
+		v, err := readVitals(ctx, o, d.GetId())
+		if err != nil {
+			return nil, fmt.Errorf("check the instances of %s: %w", d.GetApp().GetApp(), err)
+		}
+		unready[d.GetId()] = !v.isReady
+	}
+	return unready, err
+}
+
+// expectedReady leaves out the deployments that stay stopped, and those that were broken before the update.
+func (u *atomicUpdate) expectedReady(list []*deploymentpb.Deployment) []*deploymentpb.Deployment {
+	isExcused := func(d *deploymentpb.Deployment) bool { return !u.shouldRun(d) || u.wasUnready[d.GetId()] }
+	return slices.DeleteFunc(slices.Clone(list), isExcused)
+}
+
+// awaitRunning waits until deployments that have been started are ready.
+func awaitRunning(ctx context.Context, o *operation, list []*deploymentpb.Deployment) error {
+	for _, d := range o.attempt.update.expectedReady(list) {
+		isReady := func() bool {
+			v, err := readVitals(ctx, o, d.GetId())
+			return err == nil && v.isReady
+		}
+		if !waitUntil(ctx, o.deployment(d).startLimit(), []watcher{pollEvery(readyPoll)}, isReady) {
+			return cmp.Or(context.Cause(ctx), errUnwell(d, "has not become ready"))
+		}
+	}
+	return nil
+}
+
+// awaitApps is awaitRunning for the whole workspace.
+func awaitApps(ctx context.Context, o *operation) error {
+	serving, err := servingDeployments(ctx, o)
+	if err != nil {
+		return err
+	}
+	return awaitRunning(ctx, o, serving)
+}
+
+// verifyApps waits until all apps have been ready for minHealthyTime. It fails as soon as an instance crashes.
+func verifyApps(ctx context.Context, o *operation) (string, error) {
+	serving, err := servingDeployments(ctx, o)
+	if err != nil {
+		return "", err
+	}
+	if err := awaitRunning(ctx, o, serving); err != nil {
+		return "", err
+	}
+	wanted := cmp.Or(o.config.minHealthyTime, minHealthyTime)
+	readySince := time.Now()
+	deadline := readySince.Add(healthyDeadline)
+	crashes := map[string]int{}
+	for {
+		for _, d := range o.attempt.update.expectedReady(serving) {
+			v, err := readVitals(ctx, o, d.GetId())
+			switch {
+			case err == nil && hasRisen(crashes, v.crashes):
+				showLastLines(ctx, o, d, slices.DeleteFunc(v.instances, func(i instance) bool { return i.exits == 0 }))
+				return "", errUnwell(d, "has crashed after it was ready")
+			case err == nil && v.isReady:
+				maps.Copy(crashes, v.crashes)
+			case time.Now().After(deadline):
+				return "", cmp.Or(err, errUnwell(d, "has not stayed ready"))
+			default:
+				readySince = time.Now()
+			}
+		}
+		if time.Since(readySince) >= wanted {
+			return fmt.Sprintf("the apps have stayed ready for %s", wanted), nil
+		}
+		if task.Sleep(ctx, readyPoll) != nil {
+			return "", context.Cause(ctx)
+		}
+	}
+}
+
+// hasRisen reports whether a counter is higher than it was before.
+func hasRisen(before, now map[string]int) bool {
+	for key, count := range before {
+		if now[key] > count {
+			return true
+		}
+	}
+	return false
+}
+
+func errUnwell(d *deploymentpb.Deployment, what string) error {
+	return errs.New(errs.Conflict, `v%d of %s %s: see "waypoint logs -app=%[2]s"`, d.GetSequence(), d.GetApp().GetApp(), what)
+}
