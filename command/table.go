@@ -110,6 +110,7 @@ func appCommands() cli.Table {
 		{Name: "database backup", New: databaseBackupCommand},
 		{Name: "database restore", New: databaseRestoreCommand},
 		{Name: "database replace", New: databaseReplaceCommand},
+		{Name: "database upgrade", New: databaseUpgradeCommand},
 		{Name: "database repair", New: databaseRepairCommand},
 		{Name: "database switchover", New: databaseSwitchoverCommand},
 		{Name: "database import", New: databaseImportCommand},

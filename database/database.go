@@ -78,7 +78,16 @@ const (
 	// ActionReplay takes the output of ActionChanges, before the "end" of ActionReceive. The member will apply the
 	// changes up to the LSN that is the action's argument.
 	ActionReplay = "replay"
+	// ActionMirror lets a replica copy the backups on the primary's machine now.
+	ActionMirror = "mirror"
+	// ActionUnchanged ends the sessions of clients on the primary. It then fails unless it can prove that nothing was
+	// committed since the LSN and the timeline that are its arguments.
+	ActionUnchanged = "unchanged"
 )
+
+// ActionUpgrade is for an engine with Traits.Upgrades. With "check" it fails if a dump would be incomplete. With "block"
+// it waits until a member of a blocked database has no clients. "dump" prints all data, for "load" in a new database.
+const ActionUpgrade = "upgrade"
 
 // Command returns the command line for an action.
 func Command(action string, args ...string) []string {
@@ -128,6 +137,8 @@ type Traits struct {
 	// Restores reports whether an image with the second format can restore backups that were made with the first
 	// format.
 	Restores func(backups, image string) bool
+	// Upgrades reports whether ActionUpgrade leads from one format to another. It is nil if the engine lacks that action.
+	Upgrades func(from, to string) bool
 	// Client is the program for users. It is given the URL without the password, which is in PasswordVariable.
 	Client           []string
 	PasswordVariable string

@@ -122,6 +122,7 @@ func endJob(o *op, row *jobpb.Job, to jobpb.State, failure string) {
 	state.Put(o.WriteTx, row)
 	announceJob(o, row)
 	revertAfter(o, row)
+	settleUpgradeAfter(o, row)
 	dropSnapshotsOf(o, row)
 	dropEarlierBackups(o, row)
 	recordRestoreTest(o, row)

@@ -1,13 +1,18 @@
 package fsm
 
 import (
+	"cmp"
+	"slices"
+
 	"google.golang.org/protobuf/proto"
 
 	"waypoint/api/apppb"
 	"waypoint/api/commandpb"
 	"waypoint/api/databasepb"
+	"waypoint/api/jobpb"
 	"waypoint/errs"
 	"waypoint/fsm/state"
+	"waypoint/internal/ids"
 )
 
 // databaseReplace gives the name and the address of a database to its successor. Both databases keep their IDs,
@@ -28,6 +33,11 @@ func databaseReplace(o *op, c *commandpb.DatabaseReplace) (*commandpb.Result, er
 	if a.SharesNetwork(b) {
 		a.HostPort, b.HostPort = b.GetHostPort(), a.GetHostPort()
 		a.ProxyIp, b.ProxyIp = b.GetProxyIp(), a.GetProxyIp()
+	}
+	if o.active(nodeVersion6) && former.GetSpec() != nil && successor.GetSpec() != nil {
+		successor.Confined = successor.GetConfined() || former.GetConfined()
+		successor.Spec.Replaced = former.IsFormer()
+		former.Spec.Replaced = true
 	}
 	name := former.Name()
 	renameDatabase(o, former, c.GetFormerName(), successor.GetId())
@@ -84,4 +94,43 @@ func checkKnowsRename(old, given *databasepb.Database) error {
 			"only release 0.3 or later can change it, so upgrade the command line or runner", old.Name())
 	}
 	return nil
+}
+
+// maxSettlings is how many jobs in a row try to settle an upgrade.
+const maxSettlings = 5
+
+// settleUpgradeAfter is called for a job that has ended. If that was an upgrade which has left a copy or half of a
+// replacement behind, it queues a job that removes the copy or finishes the replacement.
+func settleUpgradeAfter(o *op, ended *jobpb.Job) {
+	last := ended.GetSpec()
+	isUpgrade := o.active(nodeVersion6) && last.GetOperation() == jobpb.Operation_OPERATION_DATABASE_UPGRADE
+	isGivenUp := last.GetLost() != nil && ended.GetCancelRequested()
+	if !isUpgrade || isGivenUp || ended.GetAttempt() == 0 || ended.GetState() == jobpb.State_STATE_SUCCEEDED {
+		return
+	}
+	name := last.GetDatabase().GetName()
+	all := o.Databases(&apppb.Ref{Project: last.GetProject(), Workspace: last.GetWorkspace()})
+	left := slices.IndexFunc(all, func(db *databasepb.Database) bool {
+		isPartner := db.Name() == name || db.GetRename().GetPreviousName() == name
+		return db.IsUpgradeOf(name) || isPartner && db.GetRename().GetPending()
+	})
+	if left < 0 {
+		return
+	}
+	spec := &jobpb.Spec{
+		Operation: last.GetOperation(),
+		Project:   last.GetProject(),
+		Workspace: last.GetWorkspace(),
+		Database:  last.GetDatabase(),
+		Target:    &jobpb.Target{Host: all[left].GetSpec().GetPlacement().GetRunnerHost()},
+		Lost:      cmp.Or(last.GetLost(), &jobpb.Lost{JobId: ended.GetId(), Host: o.Runner(ended.GetRunnerId()).GetHost()}),
+	}
+	id := spec.GetLost().GetJobId()
+	for range maxSettlings {
+		id = ids.Derive(id, 0)
+		if o.Job(id) == nil {
+			queueAfter(o, ended, id, spec)
+			return
+		}
+	}
 }

@@ -131,6 +131,7 @@ func cancelQueued(o *op, job *jobpb.Job, reason string) {
 	state.Put(o.WriteTx, row)
 	announceJob(o, row)
 	revertAfter(o, row)
+	settleUpgradeAfter(o, row)
 	recordRestoreTest(o, row)
 	releaseCheckpointOf(o, row) // An earlier attempt may have taken one.
 }

@@ -161,9 +161,14 @@ func revertAfter(o *op, ended *jobpb.Job) {
 		row.JobId = ids.Derive(row.GetJobId(), 0)
 	}
 	state.Put(o.WriteTx, row)
+	queueAfter(o, ended, row.GetJobId(), revertSpec(o, ended))
+}
+
+// queueAfter queues a job that cleans up after another one, and has no more rights than that.
+func queueAfter(o *op, ended *jobpb.Job, id string, spec *jobpb.Spec) {
 	state.Put(o.WriteTx, &jobpb.Job{
-		Id:        row.GetJobId(),
-		Spec:      revertSpec(o, ended),
+		Id:        id,
+		Spec:      spec,
 		State:     jobpb.State_STATE_QUEUED,
 		CreatedAt: o.now,
 		Actor:     automaticActor(o, actorpb.Kind_KIND_CLUSTER),

@@ -47,6 +47,8 @@ func (s databaseStage) run(ctx context.Context) error {
 		})
 	case jobpb.Operation_OPERATION_DATABASE_REPLACE:
 		return s.stage("replace", work.GetName(), func() (string, error) { return s.job().Replace(ctx, work) })
+	case jobpb.Operation_OPERATION_DATABASE_UPGRADE:
+		return s.upgrade(ctx, work)
 	case jobpb.Operation_OPERATION_DATABASE_REPAIR:
 		return s.stage("repair", work.GetName(), func() (string, error) {
 			return s.job().Repair(ctx, work.GetName(), work.GetForce())
@@ -56,6 +58,26 @@ func (s databaseStage) run(ctx context.Context) error {
 		status, err := s.job().Restore(ctx, work)
 		return status.GetSummary(), err
 	})
+}
+
+// upgrade takes a database to a newer major version, or settles an upgrade whose job has ended early.
+func (s databaseStage) upgrade(ctx context.Context, work *jobpb.DatabaseWork) error {
+	u := &databases.Upgrade{Job: s.job(), Name: work.GetName(), Image: work.GetImage()}
+	step := func(name string, do func(context.Context) (string, error)) error {
+		return s.stage(name, work.GetName(), func() (string, error) { return do(ctx) })
+	}
+	if s.spec.GetLost() != nil {
+		return step("settle", u.Settle)
+	}
+	err := step("prepare", u.Prepare)
+	if err == nil {
+		err = step("copy", u.Copy)
+	}
+	if err != nil {
+		u.Discard(ctx)
+		return fmt.Errorf("%w; the database stays as it was", err)
+	}
+	return step("replace", u.Switch)
 }
 
 // provide makes the databases what the project file says, and tells the file's apps how to reach them.

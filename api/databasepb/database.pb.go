@@ -342,7 +342,14 @@ type Spec struct {
 	Login         *Login  `protobuf:"bytes,340,opt,name=login,proto3" json:"login,omitempty"`            // unset: the engine's defaults. Since node version 5
 	Disposable    bool    `protobuf:"varint,420,opt,name=disposable,proto3" json:"disposable,omitempty"` // it is in a fork or a preview, and has one member and no backups. Since node version 5
 	// left_out keeps the database's backups out of the cluster's bucket. Since node version 6.
-	LeftOut       bool `protobuf:"varint,590,opt,name=left_out,json=leftOut,proto3" json:"left_out,omitempty"`
+	LeftOut bool `protobuf:"varint,590,opt,name=left_out,json=leftOut,proto3" json:"left_out,omitempty"`
+	// replaced is true if another database has taken its place, and no block has described it since. Since node version
+	// 6, as are the next two.
+	Replaced bool `protobuf:"varint,730,opt,name=replaced,proto3" json:"replaced,omitempty"`
+	// blocked_by is the ID of a job that upgrades the database. While that job runs, the members admit no clients.
+	BlockedBy string `protobuf:"bytes,731,opt,name=blocked_by,json=blockedBy,proto3" json:"blocked_by,omitempty"`
+	// upgrade_of is the name of the database whose upgrade has made this one.
+	UpgradeOf     string `protobuf:"bytes,732,opt,name=upgrade_of,json=upgradeOf,proto3" json:"upgrade_of,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -487,6 +494,27 @@ func (x *Spec) GetLeftOut() bool {
 		return x.LeftOut
 	}
 	return false
+}
+
+func (x *Spec) GetReplaced() bool {
+	if x != nil {
+		return x.Replaced
+	}
+	return false
+}
+
+func (x *Spec) GetBlockedBy() string {
+	if x != nil {
+		return x.BlockedBy
+	}
+	return ""
+}
+
+func (x *Spec) GetUpgradeOf() string {
+	if x != nil {
+		return x.UpgradeOf
+	}
+	return ""
 }
 
 // Login is how apps log in, if the project file says so.
@@ -713,9 +741,14 @@ type Origin struct {
 	// lsn and timeline are where PostgreSQL's recovery stops, instead of at. Since node version 6, as is the next.
 	Lsn      string `protobuf:"bytes,630,opt,name=lsn,proto3" json:"lsn,omitempty"`
 	Timeline uint64 `protobuf:"varint,631,opt,name=timeline,proto3" json:"timeline,omitempty"`
-	// restore_id is that of the workspace's restore that has made the database.
-	RestoreId     string `protobuf:"bytes,632,opt,name=restore_id,json=restoreId,proto3" json:"restore_id,omitempty"`
-	Streamed      bool   `protobuf:"varint,420,opt,name=streamed,proto3" json:"streamed,omitempty"` // instead of a backup, a job has sent it the data of the running database
+	// restore_id is that of the workspace's restore, or of the return to a checkpoint, that has made the database.
+	RestoreId string `protobuf:"bytes,632,opt,name=restore_id,json=restoreId,proto3" json:"restore_id,omitempty"`
+	Streamed  bool   `protobuf:"varint,420,opt,name=streamed,proto3" json:"streamed,omitempty"` // instead of a backup, a job has sent it the data of the running database
+	// predecessors are the repositories of the databases that failed updates have left, oldest first. Since node
+	// version 6, as is the next.
+	Predecessors []*Archive `protobuf:"bytes,730,rep,name=predecessors,proto3" json:"predecessors,omitempty"`
+	// predecessor_id selects the backups of a predecessor in the volume.
+	PredecessorId string `protobuf:"bytes,731,opt,name=predecessor_id,json=predecessorId,proto3" json:"predecessor_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -806,6 +839,83 @@ func (x *Origin) GetStreamed() bool {
 	return false
 }
 
+func (x *Origin) GetPredecessors() []*Archive {
+	if x != nil {
+		return x.Predecessors
+	}
+	return nil
+}
+
+func (x *Origin) GetPredecessorId() string {
+	if x != nil {
+		return x.PredecessorId
+	}
+	return ""
+}
+
+// Archive is a repository with the backups and the changes of a database.
+type Archive struct {
+	state      protoimpl.MessageState `protogen:"open.v1"`
+	DatabaseId string                 `protobuf:"bytes,1,opt,name=database_id,json=databaseId,proto3" json:"database_id,omitempty"`
+	// store has no secrets. It is unset if the repository is on the members' machines.
+	Store *backuppb.Store `protobuf:"bytes,2,opt,name=store,proto3" json:"store,omitempty"`
+	// until is the last time that can be restored. It is unset while the repository is in use.
+	Until         *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=until,proto3" json:"until,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Archive) Reset() {
+	*x = Archive{}
+	mi := &file_api_databasepb_database_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Archive) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Archive) ProtoMessage() {}
+
+func (x *Archive) ProtoReflect() protoreflect.Message {
+	mi := &file_api_databasepb_database_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Archive.ProtoReflect.Descriptor instead.
+func (*Archive) Descriptor() ([]byte, []int) {
+	return file_api_databasepb_database_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *Archive) GetDatabaseId() string {
+	if x != nil {
+		return x.DatabaseId
+	}
+	return ""
+}
+
+func (x *Archive) GetStore() *backuppb.Store {
+	if x != nil {
+		return x.Store
+	}
+	return nil
+}
+
+func (x *Archive) GetUntil() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Until
+	}
+	return nil
+}
+
 type Secrets struct {
 	state               protoimpl.MessageState `protogen:"open.v1"`
 	EntrypointToken     string                 `protobuf:"bytes,1,opt,name=entrypoint_token,json=entrypointToken,proto3" json:"entrypoint_token,omitempty"`
@@ -820,7 +930,7 @@ type Secrets struct {
 
 func (x *Secrets) Reset() {
 	*x = Secrets{}
-	mi := &file_api_databasepb_database_proto_msgTypes[7]
+	mi := &file_api_databasepb_database_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -832,7 +942,7 @@ func (x *Secrets) String() string {
 func (*Secrets) ProtoMessage() {}
 
 func (x *Secrets) ProtoReflect() protoreflect.Message {
-	mi := &file_api_databasepb_database_proto_msgTypes[7]
+	mi := &file_api_databasepb_database_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -845,7 +955,7 @@ func (x *Secrets) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Secrets.ProtoReflect.Descriptor instead.
 func (*Secrets) Descriptor() ([]byte, []int) {
-	return file_api_databasepb_database_proto_rawDescGZIP(), []int{7}
+	return file_api_databasepb_database_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Secrets) GetEntrypointToken() string {
@@ -910,7 +1020,7 @@ type Backups struct {
 
 func (x *Backups) Reset() {
 	*x = Backups{}
-	mi := &file_api_databasepb_database_proto_msgTypes[8]
+	mi := &file_api_databasepb_database_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -922,7 +1032,7 @@ func (x *Backups) String() string {
 func (*Backups) ProtoMessage() {}
 
 func (x *Backups) ProtoReflect() protoreflect.Message {
-	mi := &file_api_databasepb_database_proto_msgTypes[8]
+	mi := &file_api_databasepb_database_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -935,7 +1045,7 @@ func (x *Backups) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Backups.ProtoReflect.Descriptor instead.
 func (*Backups) Descriptor() ([]byte, []int) {
-	return file_api_databasepb_database_proto_rawDescGZIP(), []int{8}
+	return file_api_databasepb_database_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Backups) GetStatus() *backuppb.Status {
@@ -1019,7 +1129,7 @@ type MemberStatus struct {
 
 func (x *MemberStatus) Reset() {
 	*x = MemberStatus{}
-	mi := &file_api_databasepb_database_proto_msgTypes[9]
+	mi := &file_api_databasepb_database_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1031,7 +1141,7 @@ func (x *MemberStatus) String() string {
 func (*MemberStatus) ProtoMessage() {}
 
 func (x *MemberStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_databasepb_database_proto_msgTypes[9]
+	mi := &file_api_databasepb_database_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1044,7 +1154,7 @@ func (x *MemberStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MemberStatus.ProtoReflect.Descriptor instead.
 func (*MemberStatus) Descriptor() ([]byte, []int) {
-	return file_api_databasepb_database_proto_rawDescGZIP(), []int{9}
+	return file_api_databasepb_database_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *MemberStatus) GetMember() *Member {
@@ -1131,7 +1241,7 @@ type Status struct {
 
 func (x *Status) Reset() {
 	*x = Status{}
-	mi := &file_api_databasepb_database_proto_msgTypes[10]
+	mi := &file_api_databasepb_database_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1143,7 +1253,7 @@ func (x *Status) String() string {
 func (*Status) ProtoMessage() {}
 
 func (x *Status) ProtoReflect() protoreflect.Message {
-	mi := &file_api_databasepb_database_proto_msgTypes[10]
+	mi := &file_api_databasepb_database_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1156,7 +1266,7 @@ func (x *Status) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Status.ProtoReflect.Descriptor instead.
 func (*Status) Descriptor() ([]byte, []int) {
-	return file_api_databasepb_database_proto_rawDescGZIP(), []int{10}
+	return file_api_databasepb_database_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Status) GetDatabase() *Database {
@@ -1212,7 +1322,7 @@ type ListDatabasesRequest struct {
 
 func (x *ListDatabasesRequest) Reset() {
 	*x = ListDatabasesRequest{}
-	mi := &file_api_databasepb_database_proto_msgTypes[11]
+	mi := &file_api_databasepb_database_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1224,7 +1334,7 @@ func (x *ListDatabasesRequest) String() string {
 func (*ListDatabasesRequest) ProtoMessage() {}
 
 func (x *ListDatabasesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_databasepb_database_proto_msgTypes[11]
+	mi := &file_api_databasepb_database_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1237,7 +1347,7 @@ func (x *ListDatabasesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDatabasesRequest.ProtoReflect.Descriptor instead.
 func (*ListDatabasesRequest) Descriptor() ([]byte, []int) {
-	return file_api_databasepb_database_proto_rawDescGZIP(), []int{11}
+	return file_api_databasepb_database_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *ListDatabasesRequest) GetApp() *apppb.Ref {
@@ -1271,7 +1381,7 @@ type ListDatabasesResponse struct {
 
 func (x *ListDatabasesResponse) Reset() {
 	*x = ListDatabasesResponse{}
-	mi := &file_api_databasepb_database_proto_msgTypes[12]
+	mi := &file_api_databasepb_database_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1283,7 +1393,7 @@ func (x *ListDatabasesResponse) String() string {
 func (*ListDatabasesResponse) ProtoMessage() {}
 
 func (x *ListDatabasesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_databasepb_database_proto_msgTypes[12]
+	mi := &file_api_databasepb_database_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1296,7 +1406,7 @@ func (x *ListDatabasesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDatabasesResponse.ProtoReflect.Descriptor instead.
 func (*ListDatabasesResponse) Descriptor() ([]byte, []int) {
-	return file_api_databasepb_database_proto_rawDescGZIP(), []int{12}
+	return file_api_databasepb_database_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *ListDatabasesResponse) GetDatabases() []*Status {
@@ -1328,7 +1438,7 @@ type ApplyDatabaseRequest struct {
 
 func (x *ApplyDatabaseRequest) Reset() {
 	*x = ApplyDatabaseRequest{}
-	mi := &file_api_databasepb_database_proto_msgTypes[13]
+	mi := &file_api_databasepb_database_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1340,7 +1450,7 @@ func (x *ApplyDatabaseRequest) String() string {
 func (*ApplyDatabaseRequest) ProtoMessage() {}
 
 func (x *ApplyDatabaseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_databasepb_database_proto_msgTypes[13]
+	mi := &file_api_databasepb_database_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1353,7 +1463,7 @@ func (x *ApplyDatabaseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ApplyDatabaseRequest.ProtoReflect.Descriptor instead.
 func (*ApplyDatabaseRequest) Descriptor() ([]byte, []int) {
-	return file_api_databasepb_database_proto_rawDescGZIP(), []int{13}
+	return file_api_databasepb_database_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *ApplyDatabaseRequest) GetFence() *deploymentpb.Fence {
@@ -1418,7 +1528,7 @@ type ApplyDatabaseResponse struct {
 
 func (x *ApplyDatabaseResponse) Reset() {
 	*x = ApplyDatabaseResponse{}
-	mi := &file_api_databasepb_database_proto_msgTypes[14]
+	mi := &file_api_databasepb_database_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1430,7 +1540,7 @@ func (x *ApplyDatabaseResponse) String() string {
 func (*ApplyDatabaseResponse) ProtoMessage() {}
 
 func (x *ApplyDatabaseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_databasepb_database_proto_msgTypes[14]
+	mi := &file_api_databasepb_database_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1443,7 +1553,7 @@ func (x *ApplyDatabaseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ApplyDatabaseResponse.ProtoReflect.Descriptor instead.
 func (*ApplyDatabaseResponse) Descriptor() ([]byte, []int) {
-	return file_api_databasepb_database_proto_rawDescGZIP(), []int{14}
+	return file_api_databasepb_database_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *ApplyDatabaseResponse) GetServerAddrs() []string {
@@ -1477,7 +1587,7 @@ type DeleteDatabaseRequest struct {
 
 func (x *DeleteDatabaseRequest) Reset() {
 	*x = DeleteDatabaseRequest{}
-	mi := &file_api_databasepb_database_proto_msgTypes[15]
+	mi := &file_api_databasepb_database_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1489,7 +1599,7 @@ func (x *DeleteDatabaseRequest) String() string {
 func (*DeleteDatabaseRequest) ProtoMessage() {}
 
 func (x *DeleteDatabaseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_databasepb_database_proto_msgTypes[15]
+	mi := &file_api_databasepb_database_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1502,7 +1612,7 @@ func (x *DeleteDatabaseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteDatabaseRequest.ProtoReflect.Descriptor instead.
 func (*DeleteDatabaseRequest) Descriptor() ([]byte, []int) {
-	return file_api_databasepb_database_proto_rawDescGZIP(), []int{15}
+	return file_api_databasepb_database_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *DeleteDatabaseRequest) GetFence() *deploymentpb.Fence {
@@ -1527,7 +1637,7 @@ type DeleteDatabaseResponse struct {
 
 func (x *DeleteDatabaseResponse) Reset() {
 	*x = DeleteDatabaseResponse{}
-	mi := &file_api_databasepb_database_proto_msgTypes[16]
+	mi := &file_api_databasepb_database_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1539,7 +1649,7 @@ func (x *DeleteDatabaseResponse) String() string {
 func (*DeleteDatabaseResponse) ProtoMessage() {}
 
 func (x *DeleteDatabaseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_databasepb_database_proto_msgTypes[16]
+	mi := &file_api_databasepb_database_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1552,7 +1662,7 @@ func (x *DeleteDatabaseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteDatabaseResponse.ProtoReflect.Descriptor instead.
 func (*DeleteDatabaseResponse) Descriptor() ([]byte, []int) {
-	return file_api_databasepb_database_proto_rawDescGZIP(), []int{16}
+	return file_api_databasepb_database_proto_rawDescGZIP(), []int{17}
 }
 
 type ReplaceDatabaseRequest struct {
@@ -1568,7 +1678,7 @@ type ReplaceDatabaseRequest struct {
 
 func (x *ReplaceDatabaseRequest) Reset() {
 	*x = ReplaceDatabaseRequest{}
-	mi := &file_api_databasepb_database_proto_msgTypes[17]
+	mi := &file_api_databasepb_database_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1580,7 +1690,7 @@ func (x *ReplaceDatabaseRequest) String() string {
 func (*ReplaceDatabaseRequest) ProtoMessage() {}
 
 func (x *ReplaceDatabaseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_databasepb_database_proto_msgTypes[17]
+	mi := &file_api_databasepb_database_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1593,7 +1703,7 @@ func (x *ReplaceDatabaseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceDatabaseRequest.ProtoReflect.Descriptor instead.
 func (*ReplaceDatabaseRequest) Descriptor() ([]byte, []int) {
-	return file_api_databasepb_database_proto_rawDescGZIP(), []int{17}
+	return file_api_databasepb_database_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *ReplaceDatabaseRequest) GetFence() *deploymentpb.Fence {
@@ -1639,7 +1749,7 @@ type ReplaceDatabaseResponse struct {
 
 func (x *ReplaceDatabaseResponse) Reset() {
 	*x = ReplaceDatabaseResponse{}
-	mi := &file_api_databasepb_database_proto_msgTypes[18]
+	mi := &file_api_databasepb_database_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1651,7 +1761,7 @@ func (x *ReplaceDatabaseResponse) String() string {
 func (*ReplaceDatabaseResponse) ProtoMessage() {}
 
 func (x *ReplaceDatabaseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_databasepb_database_proto_msgTypes[18]
+	mi := &file_api_databasepb_database_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1664,7 +1774,7 @@ func (x *ReplaceDatabaseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceDatabaseResponse.ProtoReflect.Descriptor instead.
 func (*ReplaceDatabaseResponse) Descriptor() ([]byte, []int) {
-	return file_api_databasepb_database_proto_rawDescGZIP(), []int{18}
+	return file_api_databasepb_database_proto_rawDescGZIP(), []int{19}
 }
 
 type GetUsesRequest struct {
@@ -1676,7 +1786,7 @@ type GetUsesRequest struct {
 
 func (x *GetUsesRequest) Reset() {
 	*x = GetUsesRequest{}
-	mi := &file_api_databasepb_database_proto_msgTypes[19]
+	mi := &file_api_databasepb_database_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1688,7 +1798,7 @@ func (x *GetUsesRequest) String() string {
 func (*GetUsesRequest) ProtoMessage() {}
 
 func (x *GetUsesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_databasepb_database_proto_msgTypes[19]
+	mi := &file_api_databasepb_database_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1701,7 +1811,7 @@ func (x *GetUsesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetUsesRequest.ProtoReflect.Descriptor instead.
 func (*GetUsesRequest) Descriptor() ([]byte, []int) {
-	return file_api_databasepb_database_proto_rawDescGZIP(), []int{19}
+	return file_api_databasepb_database_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *GetUsesRequest) GetDeploymentId() string {
@@ -1720,7 +1830,7 @@ type GetUsesResponse struct {
 
 func (x *GetUsesResponse) Reset() {
 	*x = GetUsesResponse{}
-	mi := &file_api_databasepb_database_proto_msgTypes[20]
+	mi := &file_api_databasepb_database_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1732,7 +1842,7 @@ func (x *GetUsesResponse) String() string {
 func (*GetUsesResponse) ProtoMessage() {}
 
 func (x *GetUsesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_databasepb_database_proto_msgTypes[20]
+	mi := &file_api_databasepb_database_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1745,7 +1855,7 @@ func (x *GetUsesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetUsesResponse.ProtoReflect.Descriptor instead.
 func (*GetUsesResponse) Descriptor() ([]byte, []int) {
-	return file_api_databasepb_database_proto_rawDescGZIP(), []int{20}
+	return file_api_databasepb_database_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *GetUsesResponse) GetUses() []*Use {
@@ -1767,7 +1877,7 @@ type Use struct {
 
 func (x *Use) Reset() {
 	*x = Use{}
-	mi := &file_api_databasepb_database_proto_msgTypes[21]
+	mi := &file_api_databasepb_database_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1779,7 +1889,7 @@ func (x *Use) String() string {
 func (*Use) ProtoMessage() {}
 
 func (x *Use) ProtoReflect() protoreflect.Message {
-	mi := &file_api_databasepb_database_proto_msgTypes[21]
+	mi := &file_api_databasepb_database_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1792,7 +1902,7 @@ func (x *Use) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Use.ProtoReflect.Descriptor instead.
 func (*Use) Descriptor() ([]byte, []int) {
-	return file_api_databasepb_database_proto_rawDescGZIP(), []int{21}
+	return file_api_databasepb_database_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Use) GetVariable() string {
@@ -1825,7 +1935,7 @@ type GetSecretsRequest struct {
 
 func (x *GetSecretsRequest) Reset() {
 	*x = GetSecretsRequest{}
-	mi := &file_api_databasepb_database_proto_msgTypes[22]
+	mi := &file_api_databasepb_database_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1837,7 +1947,7 @@ func (x *GetSecretsRequest) String() string {
 func (*GetSecretsRequest) ProtoMessage() {}
 
 func (x *GetSecretsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_databasepb_database_proto_msgTypes[22]
+	mi := &file_api_databasepb_database_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1850,7 +1960,7 @@ func (x *GetSecretsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSecretsRequest.ProtoReflect.Descriptor instead.
 func (*GetSecretsRequest) Descriptor() ([]byte, []int) {
-	return file_api_databasepb_database_proto_rawDescGZIP(), []int{22}
+	return file_api_databasepb_database_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *GetSecretsRequest) GetId() string {
@@ -1869,7 +1979,7 @@ type GetSecretsResponse struct {
 
 func (x *GetSecretsResponse) Reset() {
 	*x = GetSecretsResponse{}
-	mi := &file_api_databasepb_database_proto_msgTypes[23]
+	mi := &file_api_databasepb_database_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1881,7 +1991,7 @@ func (x *GetSecretsResponse) String() string {
 func (*GetSecretsResponse) ProtoMessage() {}
 
 func (x *GetSecretsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_databasepb_database_proto_msgTypes[23]
+	mi := &file_api_databasepb_database_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1894,7 +2004,7 @@ func (x *GetSecretsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSecretsResponse.ProtoReflect.Descriptor instead.
 func (*GetSecretsResponse) Descriptor() ([]byte, []int) {
-	return file_api_databasepb_database_proto_rawDescGZIP(), []int{23}
+	return file_api_databasepb_database_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *GetSecretsResponse) GetSecrets() *Secrets {
@@ -1913,7 +2023,7 @@ type GetURLRequest struct {
 
 func (x *GetURLRequest) Reset() {
 	*x = GetURLRequest{}
-	mi := &file_api_databasepb_database_proto_msgTypes[24]
+	mi := &file_api_databasepb_database_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1925,7 +2035,7 @@ func (x *GetURLRequest) String() string {
 func (*GetURLRequest) ProtoMessage() {}
 
 func (x *GetURLRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_databasepb_database_proto_msgTypes[24]
+	mi := &file_api_databasepb_database_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1938,7 +2048,7 @@ func (x *GetURLRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetURLRequest.ProtoReflect.Descriptor instead.
 func (*GetURLRequest) Descriptor() ([]byte, []int) {
-	return file_api_databasepb_database_proto_rawDescGZIP(), []int{24}
+	return file_api_databasepb_database_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *GetURLRequest) GetId() string {
@@ -1957,7 +2067,7 @@ type GetURLResponse struct {
 
 func (x *GetURLResponse) Reset() {
 	*x = GetURLResponse{}
-	mi := &file_api_databasepb_database_proto_msgTypes[25]
+	mi := &file_api_databasepb_database_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1969,7 +2079,7 @@ func (x *GetURLResponse) String() string {
 func (*GetURLResponse) ProtoMessage() {}
 
 func (x *GetURLResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_databasepb_database_proto_msgTypes[25]
+	mi := &file_api_databasepb_database_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1982,7 +2092,7 @@ func (x *GetURLResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetURLResponse.ProtoReflect.Descriptor instead.
 func (*GetURLResponse) Descriptor() ([]byte, []int) {
-	return file_api_databasepb_database_proto_rawDescGZIP(), []int{25}
+	return file_api_databasepb_database_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *GetURLResponse) GetUrl() string {
@@ -2002,7 +2112,7 @@ type RequestBackupRequest struct {
 
 func (x *RequestBackupRequest) Reset() {
 	*x = RequestBackupRequest{}
-	mi := &file_api_databasepb_database_proto_msgTypes[26]
+	mi := &file_api_databasepb_database_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2014,7 +2124,7 @@ func (x *RequestBackupRequest) String() string {
 func (*RequestBackupRequest) ProtoMessage() {}
 
 func (x *RequestBackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_databasepb_database_proto_msgTypes[26]
+	mi := &file_api_databasepb_database_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2027,7 +2137,7 @@ func (x *RequestBackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequestBackupRequest.ProtoReflect.Descriptor instead.
 func (*RequestBackupRequest) Descriptor() ([]byte, []int) {
-	return file_api_databasepb_database_proto_rawDescGZIP(), []int{26}
+	return file_api_databasepb_database_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *RequestBackupRequest) GetId() string {
@@ -2053,7 +2163,7 @@ type RequestBackupResponse struct {
 
 func (x *RequestBackupResponse) Reset() {
 	*x = RequestBackupResponse{}
-	mi := &file_api_databasepb_database_proto_msgTypes[27]
+	mi := &file_api_databasepb_database_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2065,7 +2175,7 @@ func (x *RequestBackupResponse) String() string {
 func (*RequestBackupResponse) ProtoMessage() {}
 
 func (x *RequestBackupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_databasepb_database_proto_msgTypes[27]
+	mi := &file_api_databasepb_database_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2078,7 +2188,7 @@ func (x *RequestBackupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequestBackupResponse.ProtoReflect.Descriptor instead.
 func (*RequestBackupResponse) Descriptor() ([]byte, []int) {
-	return file_api_databasepb_database_proto_rawDescGZIP(), []int{27}
+	return file_api_databasepb_database_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *RequestBackupResponse) GetBackups() *Backups {
@@ -2098,7 +2208,7 @@ type ReportContainerRequest struct {
 
 func (x *ReportContainerRequest) Reset() {
 	*x = ReportContainerRequest{}
-	mi := &file_api_databasepb_database_proto_msgTypes[28]
+	mi := &file_api_databasepb_database_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2110,7 +2220,7 @@ func (x *ReportContainerRequest) String() string {
 func (*ReportContainerRequest) ProtoMessage() {}
 
 func (x *ReportContainerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_databasepb_database_proto_msgTypes[28]
+	mi := &file_api_databasepb_database_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2123,7 +2233,7 @@ func (x *ReportContainerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportContainerRequest.ProtoReflect.Descriptor instead.
 func (*ReportContainerRequest) Descriptor() ([]byte, []int) {
-	return file_api_databasepb_database_proto_rawDescGZIP(), []int{28}
+	return file_api_databasepb_database_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *ReportContainerRequest) GetId() string {
@@ -2149,7 +2259,7 @@ type ReportContainerResponse struct {
 
 func (x *ReportContainerResponse) Reset() {
 	*x = ReportContainerResponse{}
-	mi := &file_api_databasepb_database_proto_msgTypes[29]
+	mi := &file_api_databasepb_database_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2161,7 +2271,7 @@ func (x *ReportContainerResponse) String() string {
 func (*ReportContainerResponse) ProtoMessage() {}
 
 func (x *ReportContainerResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_databasepb_database_proto_msgTypes[29]
+	mi := &file_api_databasepb_database_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2174,7 +2284,7 @@ func (x *ReportContainerResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportContainerResponse.ProtoReflect.Descriptor instead.
 func (*ReportContainerResponse) Descriptor() ([]byte, []int) {
-	return file_api_databasepb_database_proto_rawDescGZIP(), []int{29}
+	return file_api_databasepb_database_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *ReportContainerResponse) GetDestroyed() bool {
@@ -2207,7 +2317,7 @@ const file_api_databasepb_database_proto_rawDesc = "" +
 	"\rprevious_name\x18\x02 \x01(\tR\fpreviousName\x12\x1d\n" +
 	"\n" +
 	"partner_id\x18\x03 \x01(\tR\tpartnerId\x12\x18\n" +
-	"\apending\x18\x04 \x01(\bR\apending\"\x84\a\n" +
+	"\apending\x18\x04 \x01(\bR\apending\"\xe1\a\n" +
 	"\x04Spec\x12\x16\n" +
 	"\x06engine\x18\x01 \x01(\tR\x06engine\x12$\n" +
 	"\n" +
@@ -2234,7 +2344,12 @@ const file_api_databasepb_database_proto_rawDesc = "" +
 	"\n" +
 	"disposable\x18\xa4\x03 \x01(\bR\n" +
 	"disposable\x12\x1a\n" +
-	"\bleft_out\x18\xce\x04 \x01(\bR\aleftOut\x1a=\n" +
+	"\bleft_out\x18\xce\x04 \x01(\bR\aleftOut\x12\x1b\n" +
+	"\breplaced\x18\xda\x05 \x01(\bR\breplaced\x12\x1e\n" +
+	"\n" +
+	"blocked_by\x18\xdb\x05 \x01(\tR\tblockedBy\x12\x1e\n" +
+	"\n" +
+	"upgrade_of\x18\xdc\x05 \x01(\tR\tupgradeOf\x1a=\n" +
 	"\x0fParametersEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a<\n" +
@@ -2259,7 +2374,7 @@ const file_api_databasepb_database_proto_rawDesc = "" +
 	"\x06Member\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04host\x18\x02 \x01(\tR\x04host\x12\x18\n" +
-	"\amachine\x18\x03 \x01(\tR\amachine\"\x82\x02\n" +
+	"\amachine\x18\x03 \x01(\tR\amachine\"\xf1\x02\n" +
 	"\x06Origin\x12\x19\n" +
 	"\x04name\x18\x01 \x01(\tB\x05\xf8\xe0\x18\x80\x10R\x04name\x12,\n" +
 	"\x05store\x18\x02 \x01(\v2\x16.waypoint.backup.StoreR\x05store\x12\x16\n" +
@@ -2269,7 +2384,14 @@ const file_api_databasepb_database_proto_rawDesc = "" +
 	"\btimeline\x18\xf7\x04 \x01(\x04R\btimeline\x12\x1e\n" +
 	"\n" +
 	"restore_id\x18\xf8\x04 \x01(\tR\trestoreId\x12\x1b\n" +
-	"\bstreamed\x18\xa4\x03 \x01(\bR\bstreamed\"\xf7\x01\n" +
+	"\bstreamed\x18\xa4\x03 \x01(\bR\bstreamed\x12E\n" +
+	"\fpredecessors\x18\xda\x05 \x03(\v2\x1a.waypoint.database.ArchiveB\x04\x80\xe1\x18@R\fpredecessors\x12&\n" +
+	"\x0epredecessor_id\x18\xdb\x05 \x01(\tR\rpredecessorId\"\x8a\x01\n" +
+	"\aArchive\x12\x1f\n" +
+	"\vdatabase_id\x18\x01 \x01(\tR\n" +
+	"databaseId\x12,\n" +
+	"\x05store\x18\x02 \x01(\v2\x16.waypoint.backup.StoreR\x05store\x120\n" +
+	"\x05until\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\x05until\"\xf7\x01\n" +
 	"\aSecrets\x12)\n" +
 	"\x10entrypoint_token\x18\x01 \x01(\tR\x0fentrypointToken\x12\x1d\n" +
 	"\n" +
@@ -2412,7 +2534,7 @@ func file_api_databasepb_database_proto_rawDescGZIP() []byte {
 }
 
 var file_api_databasepb_database_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_api_databasepb_database_proto_msgTypes = make([]protoimpl.MessageInfo, 32)
+var file_api_databasepb_database_proto_msgTypes = make([]protoimpl.MessageInfo, 33)
 var file_api_databasepb_database_proto_goTypes = []any{
 	(State)(0),                      // 0: waypoint.database.State
 	(Role)(0),                       // 1: waypoint.database.Role
@@ -2423,101 +2545,105 @@ var file_api_databasepb_database_proto_goTypes = []any{
 	(*Placement)(nil),               // 6: waypoint.database.Placement
 	(*Member)(nil),                  // 7: waypoint.database.Member
 	(*Origin)(nil),                  // 8: waypoint.database.Origin
-	(*Secrets)(nil),                 // 9: waypoint.database.Secrets
-	(*Backups)(nil),                 // 10: waypoint.database.Backups
-	(*MemberStatus)(nil),            // 11: waypoint.database.MemberStatus
-	(*Status)(nil),                  // 12: waypoint.database.Status
-	(*ListDatabasesRequest)(nil),    // 13: waypoint.database.ListDatabasesRequest
-	(*ListDatabasesResponse)(nil),   // 14: waypoint.database.ListDatabasesResponse
-	(*ApplyDatabaseRequest)(nil),    // 15: waypoint.database.ApplyDatabaseRequest
-	(*ApplyDatabaseResponse)(nil),   // 16: waypoint.database.ApplyDatabaseResponse
-	(*DeleteDatabaseRequest)(nil),   // 17: waypoint.database.DeleteDatabaseRequest
-	(*DeleteDatabaseResponse)(nil),  // 18: waypoint.database.DeleteDatabaseResponse
-	(*ReplaceDatabaseRequest)(nil),  // 19: waypoint.database.ReplaceDatabaseRequest
-	(*ReplaceDatabaseResponse)(nil), // 20: waypoint.database.ReplaceDatabaseResponse
-	(*GetUsesRequest)(nil),          // 21: waypoint.database.GetUsesRequest
-	(*GetUsesResponse)(nil),         // 22: waypoint.database.GetUsesResponse
-	(*Use)(nil),                     // 23: waypoint.database.Use
-	(*GetSecretsRequest)(nil),       // 24: waypoint.database.GetSecretsRequest
-	(*GetSecretsResponse)(nil),      // 25: waypoint.database.GetSecretsResponse
-	(*GetURLRequest)(nil),           // 26: waypoint.database.GetURLRequest
-	(*GetURLResponse)(nil),          // 27: waypoint.database.GetURLResponse
-	(*RequestBackupRequest)(nil),    // 28: waypoint.database.RequestBackupRequest
-	(*RequestBackupResponse)(nil),   // 29: waypoint.database.RequestBackupResponse
-	(*ReportContainerRequest)(nil),  // 30: waypoint.database.ReportContainerRequest
-	(*ReportContainerResponse)(nil), // 31: waypoint.database.ReportContainerResponse
-	nil,                             // 32: waypoint.database.Spec.ParametersEntry
-	nil,                             // 33: waypoint.database.Spec.ResourcesEntry
-	(*apppb.Ref)(nil),               // 34: waypoint.app.Ref
-	(*timestamppb.Timestamp)(nil),   // 35: google.protobuf.Timestamp
-	(*backuppb.Store)(nil),          // 36: waypoint.backup.Store
-	(*durationpb.Duration)(nil),     // 37: google.protobuf.Duration
-	(*backuppb.Status)(nil),         // 38: waypoint.backup.Status
-	(*deploymentpb.Fence)(nil),      // 39: waypoint.deployment.Fence
+	(*Archive)(nil),                 // 9: waypoint.database.Archive
+	(*Secrets)(nil),                 // 10: waypoint.database.Secrets
+	(*Backups)(nil),                 // 11: waypoint.database.Backups
+	(*MemberStatus)(nil),            // 12: waypoint.database.MemberStatus
+	(*Status)(nil),                  // 13: waypoint.database.Status
+	(*ListDatabasesRequest)(nil),    // 14: waypoint.database.ListDatabasesRequest
+	(*ListDatabasesResponse)(nil),   // 15: waypoint.database.ListDatabasesResponse
+	(*ApplyDatabaseRequest)(nil),    // 16: waypoint.database.ApplyDatabaseRequest
+	(*ApplyDatabaseResponse)(nil),   // 17: waypoint.database.ApplyDatabaseResponse
+	(*DeleteDatabaseRequest)(nil),   // 18: waypoint.database.DeleteDatabaseRequest
+	(*DeleteDatabaseResponse)(nil),  // 19: waypoint.database.DeleteDatabaseResponse
+	(*ReplaceDatabaseRequest)(nil),  // 20: waypoint.database.ReplaceDatabaseRequest
+	(*ReplaceDatabaseResponse)(nil), // 21: waypoint.database.ReplaceDatabaseResponse
+	(*GetUsesRequest)(nil),          // 22: waypoint.database.GetUsesRequest
+	(*GetUsesResponse)(nil),         // 23: waypoint.database.GetUsesResponse
+	(*Use)(nil),                     // 24: waypoint.database.Use
+	(*GetSecretsRequest)(nil),       // 25: waypoint.database.GetSecretsRequest
+	(*GetSecretsResponse)(nil),      // 26: waypoint.database.GetSecretsResponse
+	(*GetURLRequest)(nil),           // 27: waypoint.database.GetURLRequest
+	(*GetURLResponse)(nil),          // 28: waypoint.database.GetURLResponse
+	(*RequestBackupRequest)(nil),    // 29: waypoint.database.RequestBackupRequest
+	(*RequestBackupResponse)(nil),   // 30: waypoint.database.RequestBackupResponse
+	(*ReportContainerRequest)(nil),  // 31: waypoint.database.ReportContainerRequest
+	(*ReportContainerResponse)(nil), // 32: waypoint.database.ReportContainerResponse
+	nil,                             // 33: waypoint.database.Spec.ParametersEntry
+	nil,                             // 34: waypoint.database.Spec.ResourcesEntry
+	(*apppb.Ref)(nil),               // 35: waypoint.app.Ref
+	(*timestamppb.Timestamp)(nil),   // 36: google.protobuf.Timestamp
+	(*backuppb.Store)(nil),          // 37: waypoint.backup.Store
+	(*durationpb.Duration)(nil),     // 38: google.protobuf.Duration
+	(*backuppb.Status)(nil),         // 39: waypoint.backup.Status
+	(*deploymentpb.Fence)(nil),      // 40: waypoint.deployment.Fence
 }
 var file_api_databasepb_database_proto_depIdxs = []int32{
-	34, // 0: waypoint.database.Database.app:type_name -> waypoint.app.Ref
+	35, // 0: waypoint.database.Database.app:type_name -> waypoint.app.Ref
 	4,  // 1: waypoint.database.Database.spec:type_name -> waypoint.database.Spec
 	0,  // 2: waypoint.database.Database.state:type_name -> waypoint.database.State
-	10, // 3: waypoint.database.Database.backups:type_name -> waypoint.database.Backups
-	35, // 4: waypoint.database.Database.created_at:type_name -> google.protobuf.Timestamp
+	11, // 3: waypoint.database.Database.backups:type_name -> waypoint.database.Backups
+	36, // 4: waypoint.database.Database.created_at:type_name -> google.protobuf.Timestamp
 	3,  // 5: waypoint.database.Database.rename:type_name -> waypoint.database.Rename
-	32, // 6: waypoint.database.Spec.parameters:type_name -> waypoint.database.Spec.ParametersEntry
-	33, // 7: waypoint.database.Spec.resources:type_name -> waypoint.database.Spec.ResourcesEntry
-	36, // 8: waypoint.database.Spec.store:type_name -> waypoint.backup.Store
-	37, // 9: waypoint.database.Spec.backup_every:type_name -> google.protobuf.Duration
-	37, // 10: waypoint.database.Spec.backup_keep:type_name -> google.protobuf.Duration
+	33, // 6: waypoint.database.Spec.parameters:type_name -> waypoint.database.Spec.ParametersEntry
+	34, // 7: waypoint.database.Spec.resources:type_name -> waypoint.database.Spec.ResourcesEntry
+	37, // 8: waypoint.database.Spec.store:type_name -> waypoint.backup.Store
+	38, // 9: waypoint.database.Spec.backup_every:type_name -> google.protobuf.Duration
+	38, // 10: waypoint.database.Spec.backup_keep:type_name -> google.protobuf.Duration
 	6,  // 11: waypoint.database.Spec.placement:type_name -> waypoint.database.Placement
 	8,  // 12: waypoint.database.Spec.origin:type_name -> waypoint.database.Origin
 	5,  // 13: waypoint.database.Spec.login:type_name -> waypoint.database.Login
 	7,  // 14: waypoint.database.Placement.members:type_name -> waypoint.database.Member
-	36, // 15: waypoint.database.Origin.store:type_name -> waypoint.backup.Store
-	35, // 16: waypoint.database.Origin.at:type_name -> google.protobuf.Timestamp
-	36, // 17: waypoint.database.Secrets.store:type_name -> waypoint.backup.Store
-	38, // 18: waypoint.database.Backups.status:type_name -> waypoint.backup.Status
-	35, // 19: waypoint.database.Backups.full_at:type_name -> google.protobuf.Timestamp
-	35, // 20: waypoint.database.Backups.first_at:type_name -> google.protobuf.Timestamp
-	35, // 21: waypoint.database.Backups.local_until:type_name -> google.protobuf.Timestamp
-	7,  // 22: waypoint.database.MemberStatus.member:type_name -> waypoint.database.Member
-	1,  // 23: waypoint.database.MemberStatus.role:type_name -> waypoint.database.Role
-	2,  // 24: waypoint.database.Status.database:type_name -> waypoint.database.Database
-	11, // 25: waypoint.database.Status.members:type_name -> waypoint.database.MemberStatus
-	34, // 26: waypoint.database.ListDatabasesRequest.app:type_name -> waypoint.app.Ref
-	12, // 27: waypoint.database.ListDatabasesResponse.databases:type_name -> waypoint.database.Status
-	39, // 28: waypoint.database.ApplyDatabaseRequest.fence:type_name -> waypoint.deployment.Fence
-	34, // 29: waypoint.database.ApplyDatabaseRequest.app:type_name -> waypoint.app.Ref
-	4,  // 30: waypoint.database.ApplyDatabaseRequest.spec:type_name -> waypoint.database.Spec
-	0,  // 31: waypoint.database.ApplyDatabaseRequest.state:type_name -> waypoint.database.State
-	9,  // 32: waypoint.database.ApplyDatabaseRequest.secrets:type_name -> waypoint.database.Secrets
-	3,  // 33: waypoint.database.ApplyDatabaseRequest.rename:type_name -> waypoint.database.Rename
-	39, // 34: waypoint.database.DeleteDatabaseRequest.fence:type_name -> waypoint.deployment.Fence
-	39, // 35: waypoint.database.ReplaceDatabaseRequest.fence:type_name -> waypoint.deployment.Fence
-	23, // 36: waypoint.database.GetUsesResponse.uses:type_name -> waypoint.database.Use
-	9,  // 37: waypoint.database.GetSecretsResponse.secrets:type_name -> waypoint.database.Secrets
-	10, // 38: waypoint.database.RequestBackupResponse.backups:type_name -> waypoint.database.Backups
-	13, // 39: waypoint.database.DatabaseService.ListDatabases:input_type -> waypoint.database.ListDatabasesRequest
-	15, // 40: waypoint.database.DatabaseService.ApplyDatabase:input_type -> waypoint.database.ApplyDatabaseRequest
-	17, // 41: waypoint.database.DatabaseService.DeleteDatabase:input_type -> waypoint.database.DeleteDatabaseRequest
-	19, // 42: waypoint.database.DatabaseService.ReplaceDatabase:input_type -> waypoint.database.ReplaceDatabaseRequest
-	21, // 43: waypoint.database.DatabaseService.GetUses:input_type -> waypoint.database.GetUsesRequest
-	24, // 44: waypoint.database.DatabaseService.GetSecrets:input_type -> waypoint.database.GetSecretsRequest
-	26, // 45: waypoint.database.DatabaseService.GetURL:input_type -> waypoint.database.GetURLRequest
-	28, // 46: waypoint.database.DatabaseService.RequestBackup:input_type -> waypoint.database.RequestBackupRequest
-	30, // 47: waypoint.database.DatabaseService.ReportContainer:input_type -> waypoint.database.ReportContainerRequest
-	14, // 48: waypoint.database.DatabaseService.ListDatabases:output_type -> waypoint.database.ListDatabasesResponse
-	16, // 49: waypoint.database.DatabaseService.ApplyDatabase:output_type -> waypoint.database.ApplyDatabaseResponse
-	18, // 50: waypoint.database.DatabaseService.DeleteDatabase:output_type -> waypoint.database.DeleteDatabaseResponse
-	20, // 51: waypoint.database.DatabaseService.ReplaceDatabase:output_type -> waypoint.database.ReplaceDatabaseResponse
-	22, // 52: waypoint.database.DatabaseService.GetUses:output_type -> waypoint.database.GetUsesResponse
-	25, // 53: waypoint.database.DatabaseService.GetSecrets:output_type -> waypoint.database.GetSecretsResponse
-	27, // 54: waypoint.database.DatabaseService.GetURL:output_type -> waypoint.database.GetURLResponse
-	29, // 55: waypoint.database.DatabaseService.RequestBackup:output_type -> waypoint.database.RequestBackupResponse
-	31, // 56: waypoint.database.DatabaseService.ReportContainer:output_type -> waypoint.database.ReportContainerResponse
-	48, // [48:57] is the sub-list for method output_type
-	39, // [39:48] is the sub-list for method input_type
-	39, // [39:39] is the sub-list for extension type_name
-	39, // [39:39] is the sub-list for extension extendee
-	0,  // [0:39] is the sub-list for field type_name
+	37, // 15: waypoint.database.Origin.store:type_name -> waypoint.backup.Store
+	36, // 16: waypoint.database.Origin.at:type_name -> google.protobuf.Timestamp
+	9,  // 17: waypoint.database.Origin.predecessors:type_name -> waypoint.database.Archive
+	37, // 18: waypoint.database.Archive.store:type_name -> waypoint.backup.Store
+	36, // 19: waypoint.database.Archive.until:type_name -> google.protobuf.Timestamp
+	37, // 20: waypoint.database.Secrets.store:type_name -> waypoint.backup.Store
+	39, // 21: waypoint.database.Backups.status:type_name -> waypoint.backup.Status
+	36, // 22: waypoint.database.Backups.full_at:type_name -> google.protobuf.Timestamp
+	36, // 23: waypoint.database.Backups.first_at:type_name -> google.protobuf.Timestamp
+	36, // 24: waypoint.database.Backups.local_until:type_name -> google.protobuf.Timestamp
+	7,  // 25: waypoint.database.MemberStatus.member:type_name -> waypoint.database.Member
+	1,  // 26: waypoint.database.MemberStatus.role:type_name -> waypoint.database.Role
+	2,  // 27: waypoint.database.Status.database:type_name -> waypoint.database.Database
+	12, // 28: waypoint.database.Status.members:type_name -> waypoint.database.MemberStatus
+	35, // 29: waypoint.database.ListDatabasesRequest.app:type_name -> waypoint.app.Ref
+	13, // 30: waypoint.database.ListDatabasesResponse.databases:type_name -> waypoint.database.Status
+	40, // 31: waypoint.database.ApplyDatabaseRequest.fence:type_name -> waypoint.deployment.Fence
+	35, // 32: waypoint.database.ApplyDatabaseRequest.app:type_name -> waypoint.app.Ref
+	4,  // 33: waypoint.database.ApplyDatabaseRequest.spec:type_name -> waypoint.database.Spec
+	0,  // 34: waypoint.database.ApplyDatabaseRequest.state:type_name -> waypoint.database.State
+	10, // 35: waypoint.database.ApplyDatabaseRequest.secrets:type_name -> waypoint.database.Secrets
+	3,  // 36: waypoint.database.ApplyDatabaseRequest.rename:type_name -> waypoint.database.Rename
+	40, // 37: waypoint.database.DeleteDatabaseRequest.fence:type_name -> waypoint.deployment.Fence
+	40, // 38: waypoint.database.ReplaceDatabaseRequest.fence:type_name -> waypoint.deployment.Fence
+	24, // 39: waypoint.database.GetUsesResponse.uses:type_name -> waypoint.database.Use
+	10, // 40: waypoint.database.GetSecretsResponse.secrets:type_name -> waypoint.database.Secrets
+	11, // 41: waypoint.database.RequestBackupResponse.backups:type_name -> waypoint.database.Backups
+	14, // 42: waypoint.database.DatabaseService.ListDatabases:input_type -> waypoint.database.ListDatabasesRequest
+	16, // 43: waypoint.database.DatabaseService.ApplyDatabase:input_type -> waypoint.database.ApplyDatabaseRequest
+	18, // 44: waypoint.database.DatabaseService.DeleteDatabase:input_type -> waypoint.database.DeleteDatabaseRequest
+	20, // 45: waypoint.database.DatabaseService.ReplaceDatabase:input_type -> waypoint.database.ReplaceDatabaseRequest
+	22, // 46: waypoint.database.DatabaseService.GetUses:input_type -> waypoint.database.GetUsesRequest
+	25, // 47: waypoint.database.DatabaseService.GetSecrets:input_type -> waypoint.database.GetSecretsRequest
+	27, // 48: waypoint.database.DatabaseService.GetURL:input_type -> waypoint.database.GetURLRequest
+	29, // 49: waypoint.database.DatabaseService.RequestBackup:input_type -> waypoint.database.RequestBackupRequest
+	31, // 50: waypoint.database.DatabaseService.ReportContainer:input_type -> waypoint.database.ReportContainerRequest
+	15, // 51: waypoint.database.DatabaseService.ListDatabases:output_type -> waypoint.database.ListDatabasesResponse
+	17, // 52: waypoint.database.DatabaseService.ApplyDatabase:output_type -> waypoint.database.ApplyDatabaseResponse
+	19, // 53: waypoint.database.DatabaseService.DeleteDatabase:output_type -> waypoint.database.DeleteDatabaseResponse
+	21, // 54: waypoint.database.DatabaseService.ReplaceDatabase:output_type -> waypoint.database.ReplaceDatabaseResponse
+	23, // 55: waypoint.database.DatabaseService.GetUses:output_type -> waypoint.database.GetUsesResponse
+	26, // 56: waypoint.database.DatabaseService.GetSecrets:output_type -> waypoint.database.GetSecretsResponse
+	28, // 57: waypoint.database.DatabaseService.GetURL:output_type -> waypoint.database.GetURLResponse
+	30, // 58: waypoint.database.DatabaseService.RequestBackup:output_type -> waypoint.database.RequestBackupResponse
+	32, // 59: waypoint.database.DatabaseService.ReportContainer:output_type -> waypoint.database.ReportContainerResponse
+	51, // [51:60] is the sub-list for method output_type
+	42, // [42:51] is the sub-list for method input_type
+	42, // [42:42] is the sub-list for extension type_name
+	42, // [42:42] is the sub-list for extension extendee
+	0,  // [0:42] is the sub-list for field type_name
 }
 
 func init() { file_api_databasepb_database_proto_init() }
@@ -2532,7 +2658,7 @@ func file_api_databasepb_database_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_databasepb_database_proto_rawDesc), len(file_api_databasepb_database_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   32,
+			NumMessages:   33,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -48,6 +48,7 @@ const (
 	Operation_OPERATION_DATABASE_DESTROY  Operation = 16
 	Operation_OPERATION_DATABASE_REPLACE  Operation = 230 // put another database in the place of one
 	Operation_OPERATION_DATABASE_REPAIR   Operation = 260 // give a database a member on each machine that should have one; needs no project file
+	Operation_OPERATION_DATABASE_UPGRADE  Operation = 730 // copy a database to a newer major version, and replace it; since node version 6
 	Operation_OPERATION_MACHINE           Operation = 261 // move the swarm's instances off a machine or onto it; without a project, made by the cluster
 	Operation_OPERATION_VOLUME_PLACE      Operation = 270 // send the apps of a workspace to the writers of their volumes; without an app, made by the cluster
 	Operation_OPERATION_INIT              Operation = 290 // check the project's files as "waypoint init" does, and end with a report; changes nothing
@@ -81,6 +82,7 @@ var (
 		16:  "OPERATION_DATABASE_DESTROY",
 		230: "OPERATION_DATABASE_REPLACE",
 		260: "OPERATION_DATABASE_REPAIR",
+		730: "OPERATION_DATABASE_UPGRADE",
 		261: "OPERATION_MACHINE",
 		270: "OPERATION_VOLUME_PLACE",
 		290: "OPERATION_INIT",
@@ -111,6 +113,7 @@ var (
 		"OPERATION_DATABASE_DESTROY":  16,
 		"OPERATION_DATABASE_REPLACE":  230,
 		"OPERATION_DATABASE_REPAIR":   260,
+		"OPERATION_DATABASE_UPGRADE":  730,
 		"OPERATION_MACHINE":           261,
 		"OPERATION_VOLUME_PLACE":      270,
 		"OPERATION_INIT":              290,
@@ -1035,7 +1038,7 @@ type DatabaseWork struct {
 	As            string                 `protobuf:"bytes,2,opt,name=as,proto3" json:"as,omitempty"`        // for restore: the name of the new one; for replace: the new name of the former one, or empty
 	At            *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=at,proto3" json:"at,omitempty"`        // for restore; unset: the end of the archive
 	From          string                 `protobuf:"bytes,4,opt,name=from,proto3" json:"from,omitempty"`    // for restore: "s3://BUCKET/PATH" in its store, instead of its own backups
-	Image         string                 `protobuf:"bytes,5,opt,name=image,proto3" json:"image,omitempty"`  // for restore: the base image; empty: that of the database
+	Image         string                 `protobuf:"bytes,5,opt,name=image,proto3" json:"image,omitempty"`  // for restore and upgrade: the base image; empty: that of the database
 	With          string                 `protobuf:"bytes,6,opt,name=with,proto3" json:"with,omitempty"`    // for replace: the database that takes its place
 	Force         bool                   `protobuf:"varint,7,opt,name=force,proto3" json:"force,omitempty"` // for replace and destroy: go on although apps lose their database
 	unknownFields protoimpl.UnknownFields
@@ -2595,7 +2598,7 @@ const file_api_jobpb_job_proto_rawDesc = "" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x15\n" +
 	"\x05force\x18\xbc\x05 \x01(\bR\x05force\"5\n" +
 	"\x0eCancelResponse\x12#\n" +
-	"\x03job\x18\x01 \x01(\v2\x11.waypoint.job.JobR\x03job*\xf7\x05\n" +
+	"\x03job\x18\x01 \x01(\v2\x11.waypoint.job.JobR\x03job*\x98\x06\n" +
 	"\tOperation\x12\x19\n" +
 	"\x15OPERATION_UNSPECIFIED\x10\x00\x12\x12\n" +
 	"\x0eOPERATION_NOOP\x10\x01\x12\x13\n" +
@@ -2615,7 +2618,8 @@ const file_api_jobpb_job_proto_rawDesc = "" +
 	"\x1aOPERATION_DATABASE_RESTORE\x10\x0f\x12\x1e\n" +
 	"\x1aOPERATION_DATABASE_DESTROY\x10\x10\x12\x1f\n" +
 	"\x1aOPERATION_DATABASE_REPLACE\x10\xe6\x01\x12\x1e\n" +
-	"\x19OPERATION_DATABASE_REPAIR\x10\x84\x02\x12\x16\n" +
+	"\x19OPERATION_DATABASE_REPAIR\x10\x84\x02\x12\x1f\n" +
+	"\x1aOPERATION_DATABASE_UPGRADE\x10\xda\x05\x12\x16\n" +
 	"\x11OPERATION_MACHINE\x10\x85\x02\x12\x1b\n" +
 	"\x16OPERATION_VOLUME_PLACE\x10\x8e\x02\x12\x13\n" +
 	"\x0eOPERATION_INIT\x10\xa2\x02\x12\x1d\n" +

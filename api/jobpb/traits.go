@@ -41,6 +41,7 @@ var operationTraits = map[Operation]traits{
 	Operation_OPERATION_DATABASE_RESTORE: aboutDatabase,
 	Operation_OPERATION_DATABASE_DESTROY: aboutDatabase,
 	Operation_OPERATION_DATABASE_REPLACE: aboutDatabase,
+	Operation_OPERATION_DATABASE_UPGRADE: aboutDatabase,
 	Operation_OPERATION_DATABASE_REPAIR:  aboutDatabase | letsAppsSleep,
 
 	Operation_OPERATION_VOLUME_BACKUP:  aboutVolume | leavesInstances,

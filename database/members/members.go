@@ -51,7 +51,11 @@ func Config(
 		return nil, err
 	}
 	config := &entrypointpb.Config{Reload: entrypointpb.Reload_RELOAD_SIGNAL, Signal: int32(syscall.SIGHUP)}
-	files := engine.Files(withGateway(tx, db, grant), secrets, lock)
+	effective := withGateway(tx, db, grant)
+	if !tx.IsBlocked(db) {
+		effective.Spec.BlockedBy = ""
+	}
+	files := engine.Files(effective, secrets, lock)
 	maps.Copy(files, engine.DrainFiles(db, Draining(tx, db).GetName()))
 	if store := db.GetSpec().GetStore(); store.GetGateway() {
 		// Files are written in the order of their names, so this one follows all others that describe the store.

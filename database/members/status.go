@@ -44,6 +44,9 @@ func Status(tx *state.Tx, db *databasepb.Database, now time.Time) *databasepb.St
 		status.Members = append(status.Members, s)
 	}
 	status.Summary, status.Healthy = summarize(status)
+	if tx.IsBlocked(db) {
+		status.Summary += "; an upgrade keeps its clients out"
+	}
 	return status
 }
 

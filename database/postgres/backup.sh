@@ -11,6 +11,7 @@ backup() {
 	maintenance pgbackrest stanza-create --lock-path=/tmp/pgbackrest-stanza # it would fail whenever a segment is being archived
 	archive_inherited || inherited=$?
 	rm -f $volume/gap
+	expire_predecessors
 	maintenance pgbackrest backup --type="$1" --log-level-stderr=error
 	((inherited == 0)) || fail "the last changes before a failover could not be archived (error $inherited of pgBackRest)"
 }
@@ -53,9 +54,12 @@ archiving() {
 	((waiting == 0)) || fail "changes do not reach the backups: $(pgbackrest repo-ls --io-timeout=5 2>&1 | grep -m1 ERROR || echo "$waiting WAL segments wait")"
 }
 
+# mark_wal commits a message that changes no data, and prints its LSN.
+mark_wal() { sql --command='SET synchronous_commit = local' --command="SELECT pg_logical_emit_message(true, 'waypoint', 'mark')"; }
+
 # flush commits something first, because recovery fails if no commit follows the time at which it is to stop.
 flush() {
-	sql --command='SET synchronous_commit = local' --command='SELECT txid_current()' >/dev/null
+	mark_wal >/dev/null
 	maintenance pgbackrest check
 }
 
@@ -85,8 +89,28 @@ restore() {
 	elif [[ -n $restore_target ]]; then
 		options+=(--type=time --target="$restore_target" --target-action=promote)
 	fi
+	[[ -z $predecessor ]] || inherit_backups
 	pgbackrest restore "${options[@]}"
 	[[ -n $restore_target ]] || repository 'archive.max' "${options[0]}" >/tmp/restore.last
+}
+
+# inherit_backups keeps the backups of a database that is about to be destroyed, and those that it has inherited itself.
+inherit_backups() {
+	local origin=/waypoint/origin own=$backups/predecessors
+	mkdir -p $own
+	# Code 24: a file has expired meanwhile.
+	[[ ! -e $origin/predecessors ]] || rsync --archive $origin/predecessors/ $own/ || (($? == 24))
+	rsync --archive --no-perms --exclude=/predecessors --exclude='*.pgbackrest.tmp' $origin/ "$own/$predecessor/" || (($? == 24))
+	touch "$own/$predecessor"
+	sync --file-system $own
+}
+
+# expire_predecessors deletes the inherited backups that end before the time for which backups are kept.
+expire_predecessors() {
+	local days
+	[[ -e $backups/predecessors ]] || return 0
+	days=$(sed -n 's/^repo1-retention-full=//p' "$PGBACKREST_CONFIG")
+	find $backups/predecessors -mindepth 1 -maxdepth 1 -mtime "+$days" -exec rm -rf {} +
 }
 
 # target_timeline OPTION prints the timeline on which $restore_lsn lies, since a failover can give that LSN to other changes.
@@ -193,7 +217,8 @@ mirror_backups() (
 	# Code 24: a file has expired meanwhile.
 	RSYNC_PASSWORD=$replication_password rsync --archive --delay-updates --exclude='*.pgbackrest.tmp' --contimeout=5 --timeout=60 \
 		"rsync://member@$1:8873/backups/" $backups/ || (($? == 24))
-	if [[ -e $backups/backup/db/backup.info && -z $(find /tmp/expired -mmin -60 2>/dev/null) ]]; then
+	expire_predecessors
+	if [[ -z $bucket && -e $backups/backup/db/backup.info && -z $(find /tmp/expired -mmin -60 2>/dev/null) ]]; then
 		pgbackrest expire --log-level-stderr=error
 		touch /tmp/expired
 	fi

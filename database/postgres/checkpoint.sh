@@ -47,3 +47,17 @@ replay() {
 	EOS
 	touch $received.part/recovery.signal
 }
+
+# unchanged LSN TIMELINE reads the WAL since then. Only transactions with one of our own messages may have committed. A rollback
+# does not undo the change of a sequence. If the WAL is gone, pg_waldump fails.
+unchanged() {
+	local end file
+	end_sessions
+	end=$(mark_wal)
+	file=$(sql --command="SELECT pg_walfile_name('$end')")
+	((16#${file:0:8} == $2)) || fail "the primary has changed"
+	LC_ALL=C pg_waldump --path="$data/pg_wal" --timeline="$2" --start="$1" --end="$end" | awk '
+		{ match($0, /tx: *[0-9]+/); transaction = substr($0, RSTART, RLENGTH) }
+		$2 == "LogicalMessage" && /prefix "waypoint"/ { ours[transaction] = 1 }
+		$2 == "Sequence" || $2 == "Transaction" && /desc: (COMMIT|PREPARE)/ && !(transaction in ours) { exit 1 }'
+}

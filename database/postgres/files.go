@@ -36,6 +36,8 @@ var (
 	sqlScanner string
 	//go:embed replica.sh
 	replicaScript string
+	//go:embed upgrade.sh
+	upgradeScript string
 )
 
 // pythonHook has the placeholder @SERVER_NAME@.
@@ -56,6 +58,7 @@ func (e Engine) Files(db *databasepb.Database, secrets *databasepb.Secrets, lock
 		"backup.sh":       backupScript,
 		"checkpoint.sh":   checkpointScript,
 		"replica.sh":      replicaScript,
+		"upgrade.sh":      upgradeScript,
 		"import.sh":       importScript,
 		"transfer.sh":     database.TransferScript,
 		"import.sql":      importFunctions,
@@ -77,7 +80,11 @@ func (e Engine) Files(db *databasepb.Database, secrets *databasepb.Secrets, lock
 	if origin := spec.GetOrigin(); origin != nil && db.GetState() == databasepb.State_STATE_CREATING {
 		from := database.WithSecrets(origin.GetStore(), secrets)
 		files["origin-ca.pem"] = from.GetCa()
-		files["origin.conf"] = pgBackRestConfig(spec, from, "origin-ca.pem", database.OriginDir)
+		dir := database.OriginDir
+		if id := origin.GetPredecessorId(); id != "" {
+			dir += "/predecessors/" + url.PathEscape(id)
+		}
+		files["origin.conf"] = pgBackRestConfig(spec, from, "origin-ca.pem", dir)
 	}
 	return files
 }
@@ -114,6 +121,10 @@ func (e Engine) scriptSettings(db *databasepb.Database, secrets *databasepb.Secr
 	if db.GetState() == databasepb.State_STATE_CREATING && len(members) > 0 {
 		creates = members[0]
 	}
+	predecessor := "" // the database whose backups this one inherits
+	if list := spec.GetOrigin().GetPredecessors(); len(list) > 0 && spec.GetOrigin().GetVolume() != "" {
+		predecessor = url.PathEscape(list[len(list)-1].GetDatabaseId())
+	}
 	var text strings.Builder
 	for _, pair := range [][2]string{
 		{"listen", listen},
@@ -136,6 +147,8 @@ func (e Engine) scriptSettings(db *databasepb.Database, secrets *databasepb.Secr
 		{"restore_timeline", strconv.FormatUint(spec.GetOrigin().GetTimeline(), 10)},
 		{"streamed", strconv.FormatBool(spec.GetOrigin().GetStreamed())},
 		{"creates", creates},
+		{"predecessor", predecessor},
+		{"blocked_by", spec.GetBlockedBy()},
 	} {
 		fmt.Fprintf(&text, "%s=%s\n", pair[0], database.Quote(pair[1]))
 	}

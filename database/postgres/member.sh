@@ -9,7 +9,7 @@ renewals=$config/renewals
 supervisor=/.waypoint/waypoint-member
 # The servers set these variables: see scriptSettings in files.go.
 declare listen port api_port members creates bucket restore_target restore_lsn restore_timeline streamed app_password admin_password replication_password
-declare app_user app_database app_rights
+declare app_user app_database app_rights predecessor='' blocked_by=''
 # shellcheck source=/dev/null
 source $config/settings
 source $config/sessions.sh
@@ -227,6 +227,18 @@ is_empty() {
 	echo yes
 }
 
+# end_sessions ends the sessions of apps and users, and waits until they can commit nothing more.
+end_sessions() {
+	local clients="FROM pg_stat_activity WHERE backend_type = 'client backend' AND pid <> pg_backend_pid() AND usename <> 'replicator'
+		AND (client_addr IS NOT NULL OR application_name !~ '^(Patroni|pgBackRest)')"
+	local pids deadline=$((SECONDS + 60))
+	pids=$(sql --command="SELECT coalesce(array_agg(pid), '{}') $clients")
+	until [[ $(sql --command="SELECT count(pg_terminate_backend(pid)) $clients AND pid = ANY ('$pids')") == 0 ]]; do
+		((SECONDS < deadline)) || fail "a session on $MEMBER does not end"
+		sleep 0.1
+	done
+}
+
 shell() {
 	local user=$app_user
 	[[ $1 != admin ]] || user=postgres
@@ -234,8 +246,17 @@ shell() {
 }
 
 case $1 in
-start | maintain | configure | switchover | alone | shell | archiving | flush | restore | import | receive) "$@" ;;
-position | changes | replay)
+start | maintain | configure | switchover | alone | archiving | flush | restore | receive) "$@" ;;
+shell | import)
+	[[ -z $blocked_by ]] || fail "the database is being upgraded: wait for job $blocked_by"
+	"$@"
+	;;
+upgrade)
+	source $config/upgrade.sh
+	"upgrade_$2"
+	;;
+mirror) mirror_backups "$(primary_host)" ;;
+position | changes | replay | unchanged)
 	source $config/checkpoint.sh
 	"$@"
 	;;

@@ -131,13 +131,23 @@ func patroniConfig(db *databasepb.Database, secrets *databasepb.Secrets, lock da
 			},
 			"pre_promote": script("create-slots"),
 			"basebackup":  object{"checkpoint": "fast"},
-			"pg_hba": []string{
-				"local all all trust",
-				"host all all all scram-sha-256",
-				"host replication " + replicationUser + " all scram-sha-256",
-			},
+			"pg_hba":      accessRules(db.GetSpec()),
 		},
 	})
+}
+
+// accessRules returns the lines of pg_hba.conf. A blocked database admits no clients at all, because any session can
+// leave the read-only mode, and no privilege or limit applies to superusers.
+func accessRules(spec *databasepb.Spec) []string {
+	users := "all"
+	if spec.GetBlockedBy() != "" {
+		users = replicationUser
+	}
+	return []string{
+		"local all all trust",
+		"host all " + users + " all scram-sha-256",
+		"host replication " + replicationUser + " all scram-sha-256",
+	}
 }
 
 // script returns the command line of an action for Patroni.

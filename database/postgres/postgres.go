@@ -127,6 +127,7 @@ func (Engine) Traits() database.Traits {
 		Format: `echo "PostgreSQL $(postgres --version | sed -E 's/[^0-9]*([0-9]+).*/\1/'), ` +
 			`glibc $(getent --version | sed -nE '1s/.* //p')"`,
 		Restores:         restores,
+		Upgrades:         upgrades,
 		Client:           []string{"psql"},
 		PasswordVariable: "PGPASSWORD",
 	}
@@ -139,6 +140,16 @@ func restores(backups, image string) bool {
 		return program
 	}
 	return major(backups) == major(image)
+}
+
+// upgrades reports whether the second format is of a newer major version.
+func upgrades(from, to string) bool {
+	var older, newer int
+	_, err := fmt.Sscanf(from, "PostgreSQL %d", &older)
+	if err == nil {
+		_, err = fmt.Sscanf(to, "PostgreSQL %d", &newer)
+	}
+	return err == nil && older < newer
 }
 
 // URL implements database.Engine. Some drivers insist on TLS unless the URL says otherwise.

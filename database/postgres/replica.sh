@@ -9,7 +9,7 @@ maintain() {
 	link_tags # for a member that has run since before release 0.3
 	[[ -e $data/standby.signal ]] && primary=$(primary_host 2>/dev/null) || return 0
 	clone_if_behind "$primary"
-	[[ -n $bucket ]] || mirror_backups "$primary"
+	[[ -n $bucket && -z $predecessor ]] || mirror_backups "$primary"
 }
 
 # clone_if_behind PRIMARY copies the primary's data again if that has dropped the WAL which this replica needs next.

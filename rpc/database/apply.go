@@ -40,6 +40,11 @@ func (s *Service) ApplyDatabase(
 		return nil, errs.New(errs.Unimplemented, "a user, a database or a password of its own needs release 0.3 "+
 			`on all servers: see "waypoint operator upgrade check"`)
 	}
+	// A server of release 0.3 would not keep the clients out.
+	if req.GetSpec().GetUpgradeOf() != "" && local.Meta().NodeVersion < 6 {
+		return nil, errs.New(errs.Unimplemented,
+			`the upgrade of a database needs release 0.4 on all servers: see "waypoint operator upgrade check"`)
+	}
 	db := &databasepb.Database{
 		Id:     req.GetId(),
 		App:    ref,

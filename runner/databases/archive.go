@@ -12,9 +12,9 @@ import (
 	"waypoint/api/checkpointpb"
 	"waypoint/api/databasepb"
 	"waypoint/database"
+	"waypoint/database/engines"
 	"waypoint/errs"
 	"waypoint/internal/amount"
-	"waypoint/internal/shorten"
 	"waypoint/internal/task"
 )
 
@@ -36,6 +36,9 @@ func (j *Job) AwaitBaseBackups(ctx context.Context) error {
 	}
 	var failures []error
 	for _, status := range list {
+		if status.GetDatabase().GetSpec().GetLeftOut() {
+			continue
+		}
 		if err := j.awaitBaseBackup(ctx, status); err != nil {
 			failures = append(failures, fmt.Errorf("database %s: %w", status.GetDatabase().Name(), err))
 		}
@@ -71,8 +74,7 @@ func (j *Job) awaitBaseBackup(ctx context.Context, status *databasepb.Status) (e
 
 func lacksBaseBackup(status *databasepb.Status) bool {
 	db := status.GetDatabase()
-	isCovered := db.GetState() == databasepb.State_STATE_READY && !db.GetSpec().GetLeftOut()
-	return isCovered && !isUnbroken(db.GetBackups(), status)
+	return db.GetState() == databasepb.State_STATE_READY && !isUnbroken(db.GetBackups(), status)
 }
 
 // isUnbroken reports whether there is a backup after which neither a failover nor a failure may have left a gap.
@@ -103,15 +105,107 @@ func (j *Job) Archive(ctx context.Context, taken *checkpointpb.Database) (string
 		return "", errs.New(errs.Conflict, "no backup of its present primary leads to the checkpoint yet: try again")
 	}
 	t := &target{Job: j, db: record}
-	// The second action notices changes that were dropped while the store was away.
-	for _, action := range []string{database.ActionFlush, database.ActionArchiving} {
-		var said strings.Builder
-		if err := t.execIn(ctx, primary, database.Command(action), nil, io.Discard, &said); err != nil {
-			return "", fmt.Errorf("archive its newest changes: %w: %s", err, shorten.Line(said.String(), maxComplaint))
-		}
+	if err := j.flush(ctx, status); err != nil {
+		return "", err
 	}
 	taken.Bytes = t.dataSize(ctx, primary)
 	return amount.Bytes(taken.GetBytes()) + " in " + record.GetSpec().Location(), nil
+}
+
+// CheckReversible refuses a PostgreSQL database that could not go back to a checkpoint which is taken now. It waits for a
+// backup that is due.
+func (j *Job) CheckReversible(ctx context.Context) error {
+	list, err := j.list(ctx)
+	for _, status := range list {
+		db := status.GetDatabase()
+		if db.GetState() != databasepb.State_STATE_READY || db.IsFormer() || engines.TraitsOf(db).Snapshots {
+			continue
+		}
+		if err := j.checkReversible(ctx, status); err != nil {
+			return fmt.Errorf("database %s could not go back: %w", db.Name(), err)
+		}
+	}
+	return err
+}
+
+func (j *Job) checkReversible(ctx context.Context, status *databasepb.Status) error {
+	t, err := j.open(ctx, status.GetDatabase().Name())
+	switch {
+	case err != nil:
+		return err
+	case t.db.GetSpec().GetDisposable():
+		return errs.New(errs.Conflict, "a fork or a preview has no backups")
+	case t.db.GetRename().GetPending():
+		return errs.New(errs.Conflict, "%s", status.GetSummary())
+	}
+	if err := t.checkReach(); err != nil {
+		return err
+	}
+	if err := j.awaitBaseBackup(ctx, status); err != nil {
+		return err
+	}
+	// This finds a broken archive, and leaves little to copy while visitors wait.
+	return j.secure(ctx, t.db.Name(), 0)
+}
+
+// Secure returns when the archives of all PostgreSQL databases reach a checkpoint, and survive the loss of a machine.
+func (j *Job) Secure(ctx context.Context, c *checkpointpb.Checkpoint) error {
+	for _, saved := range c.GetDatabases() {
+		record := saved.GetRecord()
+		if saved.GetLsn() == "" || record.IsFormer() || record.GetSpec().GetDisposable() {
+			continue
+		}
+		if err := j.secure(ctx, saved.GetName(), saved.GetTimeline()); err != nil {
+			return fmt.Errorf("database %s: %w", saved.GetName(), err)
+		}
+	}
+	return nil
+}
+
+// secure archives all changes of a database. Its primary must still be on a timeline, unless that is 0.
+func (j *Job) secure(ctx context.Context, name string, timeline uint64) error {
+	status, err := j.Find(ctx, name)
+	if err != nil {
+		return err
+	}
+	t := &target{Job: j, db: status.GetDatabase()}
+	failedOver := timeline != 0 && status.With(databasepb.Role_ROLE_PRIMARY).GetTimeline() != timeline
+	if failedOver || !isUnbroken(t.db.GetBackups(), status) {
+		return errs.New(errs.Conflict, `it has no backup since its last failure or failover: see "waypoint database status"`)
+	}
+	if err := j.flush(ctx, status); err != nil || t.db.GetSpec().Location() != "" {
+		return err
+	}
+	return t.mirror(ctx, status)
+}
+
+// flush waits until the archive has all changes. The second action notices those that were dropped while the store was
+// away.
+func (j *Job) flush(ctx context.Context, status *databasepb.Status) error {
+	for _, action := range []string{database.ActionFlush, database.ActionArchiving} {
+		if err := j.demand(ctx, status, action); err != nil {
+			return fmt.Errorf("archive its newest changes: %w", err)
+		}
+	}
+	return nil
+}
+
+// mirror lets each replica that serves copy the backups on the primary's machine.
+func (t *target) mirror(ctx context.Context, status *databasepb.Status) error {
+	members := serving(status)
+	if len(members) < min(2, len(status.GetMembers())) {
+		return errs.New(errs.Unavailable, "no replica can copy its backups: %s", status.GetSummary())
+	}
+	for _, m := range members {
+		if m.GetRole() == databasepb.Role_ROLE_PRIMARY {
+			continue
+		}
+		err := t.execIn(ctx, m.GetInstanceId(), database.Command(database.ActionMirror), nil, t.Output, t.Output)
+		if err != nil {
+			return fmt.Errorf("copy its backups to %s: %w", m.GetMember().GetHost(), err)
+		}
+	}
+	return nil
 }
 
 // dataSize returns how many bytes the data of a member takes, without WAL and restore tests. It is 0 if that is not known.

@@ -15,6 +15,8 @@ import (
 	"waypoint/client/exec"
 	"waypoint/database"
 	"waypoint/errs"
+	"waypoint/internal/shorten"
+	"waypoint/runner/databases/containers"
 )
 
 const (
@@ -64,6 +66,11 @@ func (t *target) await(
 			return nil, errs.New(errs.Conflict,
 				`%s does not start: if its parameters are the reason, correct them and run "waypoint up" again`,
 				started[failed])
+		}
+		if time.Since(progressAt) > staleLimit {
+			if err := t.checkMachines(ctx, status, started); err != nil {
+				return nil, err
+			}
 		}
 		if stalled {
 			return nil, errs.New(errs.Deadline, "waited %s until %s: %s; "+
@@ -138,12 +145,14 @@ func (t *target) checkStarted(ctx context.Context, names []string, showAll bool)
 }
 
 // exec runs an action of the members' script on the primary.
-func (t *target) exec(ctx context.Context, status *databasepb.Status, input io.Reader, action string) error {
+func (t *target) exec(
+	ctx context.Context, status *databasepb.Status, input io.Reader, action string, args ...string,
+) error {
 	id := status.With(databasepb.Role_ROLE_PRIMARY).GetInstanceId()
 	if id == "" {
 		return errs.New(errs.Unavailable, "%s", status.GetSummary())
 	}
-	return t.execIn(ctx, id, database.Command(action), input, t.Output, t.Output)
+	return t.execIn(ctx, id, database.Command(action, args...), input, t.Output, t.Output)
 }
 
 // execIn runs a command in the member with an instance ID.
@@ -170,11 +179,37 @@ func (t *target) execIn(
 }
 
 // ask is exec for any database of the workspace. It returns what the action prints, instead of showing it to users.
-func (j *Job) ask(ctx context.Context, status *databasepb.Status, input io.Reader, action string) (string, error) {
+func (j *Job) ask(
+	ctx context.Context, status *databasepb.Status, input io.Reader, action string, args ...string,
+) (string, error) {
 	var output strings.Builder
 	quiet := *j
 	quiet.Output = &output
 	other := &target{Job: &quiet, db: status.GetDatabase()}
-	err := other.exec(ctx, status, input, action)
+	err := other.exec(ctx, status, input, action, args...)
 	return strings.TrimSpace(output.String()), err
+}
+
+// demand is ask for an action that prints only why it fails.
+func (j *Job) demand(ctx context.Context, status *databasepb.Status, action string, args ...string) error {
+	said, err := j.ask(ctx, status, nil, action, args...)
+	if errors.Is(err, errExited) && said != "" {
+		return errs.New(errs.Conflict, "%s", shorten.Line(said, maxComplaint))
+	}
+	return err
+}
+
+// checkMachines returns an error if the machine of a member that is to start has gone down.
+func (t *target) checkMachines(ctx context.Context, status *databasepb.Status, started []string) error {
+	for _, name := range started {
+		m := status.Member(name)
+		if m.GetInstanceId() != "" {
+			continue
+		}
+		down := containers.Machine{ID: m.GetMember().GetMachine(), Host: m.GetMember().GetHost()}
+		if pool, err := containers.FindPool(ctx); err == nil && slices.Contains(pool.Machines, down) {
+			return errs.New(errs.Unavailable, "%s cannot start, because %s is down: try again", name, down.Host)
+		}
+	}
+	return nil
 }

@@ -114,6 +114,7 @@ type target struct {
 	hadPrimary bool // the database had a primary at that time
 	// earlierOrigin is the volume with backups that the record named at that time.
 	earlierOrigin string
+	earlierImage  string // the base image at that time
 
 	recorded *databasepb.ApplyDatabaseResponse // what the servers have answered to the last call of record
 	keyNote  string                            // what chooseKey has decided, for users
@@ -140,6 +141,7 @@ func (j *Job) open(ctx context.Context, name string) (*target, error) {
 		hadPrimary: status.With(databasepb.Role_ROLE_PRIMARY) != nil,
 
 		earlierOrigin: status.GetDatabase().GetSpec().GetOrigin().GetVolume(),
+		earlierImage:  status.GetDatabase().GetSpec().GetBaseImage(),
 	}
 	if t.engine, err = engines.Find(t.db.GetSpec().GetEngine()); err != nil {
 		return nil, err

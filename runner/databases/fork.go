@@ -1,12 +1,12 @@
 package databases
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
 	"time"
 
-	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"waypoint/api/backuppb"
@@ -121,7 +121,7 @@ func (j *Job) planCopy(ctx context.Context, source original, at *timestamppb.Tim
 	if err != nil {
 		return nil, err
 	}
-	spec := proto.CloneOf(source.db.GetSpec())
+	spec := copySettings(source.db.GetSpec())
 	makeDisposable(spec)
 	name := source.db.Name() + " in workspace " + source.db.GetApp().GetWorkspace()
 	spec.Origin = &databasepb.Origin{Name: name, At: at, Streamed: at == nil}
@@ -143,20 +143,17 @@ func (j *Job) planCopy(ctx context.Context, source original, at *timestamppb.Tim
 
 // readFromBackups lets a copy read the backups of its source, until finishCopy.
 func (t *target) readFromBackups(ctx context.Context, source original) error {
-	origin := t.db.GetSpec().GetOrigin()
-	onMachines := source.usesEarlierBackups(origin.GetAt())
-	if !onMachines && !t.engine.Traits().Snapshots { // A new snapshot would be too late for any time in the past.
+	archive := source.archiveAt(t.db.GetSpec().GetOrigin().GetAt())
+	// A new snapshot would be too late for any time in the past.
+	if archive.GetUntil() == nil && !t.engine.Traits().Snapshots {
 		if err := source.completeArchive(ctx, source.status); err != nil {
 			return err
 		}
 	}
-	if !onMachines && source.db.GetSpec().Location() != "" {
-		origin.Store = source.db.GetSpec().GetStore()
+	if archive.GetStore() != nil {
 		t.secrets.Store = source.secrets.GetStore()
-		return nil
 	}
-	origin.Volume = source.containers().Volume(backupsVolume)
-	return t.beginAt(source.target, source.status)
+	return t.readFrom(archive, source.target, source.status)
 }
 
 // finishCopy takes from a copy all means of reaching the backups of its source, and makes it reachable for apps.
@@ -238,7 +235,8 @@ func (r *receiver) transfer(ctx context.Context, read func(context.Context, io.W
 	reading.Go(func() {
 		defer writer.Close()
 		if err := read(ctx, progress); err != nil {
-			fail(fmt.Errorf("read the data of %s: %w", r.target.db.GetSpec().GetOrigin().GetName(), err))
+			spec := r.target.db.GetSpec()
+			fail(fmt.Errorf("read the data of %s: %w", cmp.Or(spec.GetOrigin().GetName(), spec.GetUpgradeOf()), err))
 		}
 	})
 	if err := r.target.execIn(ctx, r.instance, store, reader, r.target.Output, r.target.Output); err != nil {

@@ -69,6 +69,29 @@ func (t *target) place(old *databasepb.Placement, wanted int) (*databasepb.Place
 	return p, t.chooseNetwork(p, old)
 }
 
+// placeBeside gives a new database as many members as the one that it is to replace. If too few machines are ready for
+// that, it counts on those of the other database that are down.
+func (t *target) placeBeside(other *target) error {
+	p, err := t.place(nil, other.membersToKeep())
+	if err != nil {
+		return err
+	}
+	old := other.db.GetSpec().GetPlacement()
+	machines := slices.DeleteFunc(slices.Clone(t.pool.Machines), func(m containers.Machine) bool { return !m.Ready })
+	for _, m := range old.GetMembers() {
+		if machine, found := t.machineOf(m, old); found {
+			machines = append(machines, machine)
+		}
+	}
+	for _, machine := range machines {
+		if len(p.Members) < len(old.GetMembers()) && !hasMember(p, machine) {
+			p.Members = append(p.Members, &databasepb.Member{Name: t.unusedName(p), Machine: machine.ID, Host: machine.Host})
+		}
+	}
+	t.db.Spec.Placement = p
+	return nil
+}
+
 // errDataIsGone is the error for a database all of whose members were on machines that have left the swarm.
 func errDataIsGone(m *databasepb.Member) error {
 	return errs.New(errs.Conflict, "its data is on %s, which is not in the swarm: "+

@@ -32,8 +32,10 @@ type Recovery struct {
 func (r Recovery) restoreID() string { return r.Work.GetRestore().GetId() }
 
 // spareName returns the name that the restored database has while the present one still has its own.
-func (r Recovery) spareName() string {
-	name, id := r.Saved.GetName(), r.restoreID()
+func (r Recovery) spareName() string { return spareName(r.Saved.GetName(), r.restoreID()) }
+
+// spareName returns a name for a database that is to replace the named one. It ends like an ID.
+func spareName(name, id string) string {
 	suffix := "-r" + strings.ToLower(id[max(0, len(id)-4):])
 	return name[:min(len(name), projectfile.MaxDatabaseName-len(suffix))] + suffix
 }
@@ -108,7 +110,7 @@ func (r Recovery) prepareToReplace(ctx context.Context, present *target) error {
 
 // create makes the database, and returns when its first member has all data. After a failure nothing of it is left.
 func (r Recovery) create(ctx context.Context, name string) (*target, error) {
-	spec := proto.CloneOf(r.Saved.GetRecord().GetSpec())
+	spec := copySettings(r.Saved.GetRecord().GetSpec())
 	engine, err := engines.Find(spec.GetEngine())
 	if err != nil {
 		return nil, err
@@ -120,6 +122,7 @@ func (r Recovery) create(ctx context.Context, name string) (*target, error) {
 	proto.Merge(t.secrets, r.Work.GetDatabaseSecrets()[r.Saved.GetName()])
 	t.db.Spec = spec
 	spec.Origin = r.origin(engine)
+	spec.Replaced = r.Saved.GetRecord().IsFormer()
 	switch {
 	case t.Disposable:
 		makeDisposable(spec)

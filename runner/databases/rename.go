@@ -50,11 +50,28 @@ func (t *target) renameAndConverge(ctx context.Context) (*databasepb.Status, err
 	if err != nil {
 		return nil, errors.Join(err, failure)
 	}
+	if err := t.scheduleAbsent(ctx); err != nil {
+		return nil, err
+	}
 	t.db.Rename.Pending = false
 	if err := t.record(ctx, false); err != nil {
 		return nil, err
 	}
 	return t.Find(ctx, t.db.Name())
+}
+
+// scheduleAbsent lets the swarm start the members whose machines are down as soon as those return.
+func (t *target) scheduleAbsent(ctx context.Context) error {
+	p := t.db.GetSpec().GetPlacement()
+	for _, m := range p.GetMembers() {
+		if machine, found := t.machineOf(m, p); found && !machine.Ready {
+			t.printf("%s starts when %s is back", m.GetName(), m.GetHost())
+			if err := t.containers().Start(ctx, t.describe(m)); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
 }
 
 func (t *target) setPassword(ctx context.Context, status *databasepb.Status) error {

@@ -50,12 +50,6 @@ func (j *Job) Replace(ctx context.Context, work *jobpb.DatabaseWork) (string, er
 		}
 		return "", fmt.Errorf("%w; no data is lost: %s", err, advice)
 	}
-	for _, m := range status.GetMembers() {
-		if m.GetInstanceId() == "" {
-			j.printf(`%s does not run: when %s is back, run "waypoint up"`,
-				m.GetMember().GetName(), m.GetMember().GetHost())
-		}
-	}
 	switch {
 	case former == nil || !former.GetRename().GetPending():
 	case formerIsStranded:

@@ -50,7 +50,7 @@ func (j *Job) Restore(ctx context.Context, work *jobpb.DatabaseWork) (*databasep
 	if err != nil {
 		return nil, err
 	}
-	t, err := j.create(ctx, work.GetAs(), source.engine)
+	t, err := source.newSibling(ctx, work.GetAs())
 	if err != nil {
 		return nil, err
 	}
@@ -82,16 +82,36 @@ func (t *target) discard(ctx context.Context) {
 	}
 }
 
-// inherit sets the spec of a restored database.
-func (t *target) inherit(ctx context.Context, source *target, work *jobpb.DatabaseWork) (err error) {
-	from := source.db.GetSpec()
-	spec := proto.CloneOf(from)
-	t.db.Spec = spec
-	t.secrets.Store = source.secrets.GetStore()
-	spec.Origin = &databasepb.Origin{Name: source.db.Name(), Store: proto.CloneOf(from.GetStore()), At: work.GetAt()}
-	if from.Location() != "" {
-		spec.Store.Path = path.Join(path.Dir(from.GetStore().GetPath()), t.db.Name()+"-"+t.db.GetId())
+// newSibling returns a new database with the settings of this one, and a repository of its own. It is not recorded yet.
+func (t *target) newSibling(ctx context.Context, name string) (*target, error) {
+	sibling, err := t.create(ctx, name, t.engine)
+	if err != nil {
+		return nil, err
 	}
+	spec := copySettings(t.db.GetSpec())
+	if spec.Location() != "" {
+		spec.Store.Path = path.Join(path.Dir(spec.GetStore().GetPath()), name+"-"+sibling.db.GetId())
+	}
+	sibling.db.Spec = spec
+	sibling.secrets.Store = t.secrets.GetStore()
+	return sibling, nil
+}
+
+// copySettings returns a copy of a spec without the history of its database.
+func copySettings(from *databasepb.Spec) *databasepb.Spec {
+	spec := proto.CloneOf(from)
+	spec.Origin = nil
+	spec.Replaced = false
+	spec.BlockedBy = ""
+	spec.UpgradeOf = ""
+	return spec
+}
+
+// inherit sets the origin, the place and the image of a restored database.
+func (t *target) inherit(ctx context.Context, source *target, work *jobpb.DatabaseWork) (err error) {
+	spec := t.db.GetSpec()
+	store := proto.CloneOf(source.db.GetSpec().GetStore())
+	spec.Origin = &databasepb.Origin{Name: source.db.Name(), Store: store, At: work.GetAt()}
 	status, err := t.Find(ctx, source.db.Name())
 	if err != nil {
 		return err
@@ -99,14 +119,12 @@ func (t *target) inherit(ctx context.Context, source *target, work *jobpb.Databa
 	if work.GetFrom() != "" {
 		err = setLocation(spec.Origin, work.GetFrom())
 	} else {
-		onMachines := source.usesEarlierBackups(work.GetAt())
-		if !onMachines {
+		archive := source.archiveAt(work.GetAt())
+		if archive.GetUntil() == nil {
 			err = source.completeArchive(ctx, status)
 		}
-		if err == nil && (onMachines || from.Location() == "") {
-			spec.Origin.Store = nil
-			spec.Origin.Volume = source.containers().Volume(backupsVolume)
-			err = t.beginAt(source, status)
+		if err == nil {
+			err = t.readFrom(archive, source, status)
 		}
 	}
 	if err != nil {
@@ -168,6 +186,36 @@ func setLocation(origin *databasepb.Origin, location string) error {
 	origin.Store.Bucket = bucket
 	origin.Store.Path = dir
 	return nil
+}
+
+// archiveAt returns the repository from which a time is restored. A nil time stands for the newest data.
+func (t *target) archiveAt(at *timestamppb.Timestamp) *databasepb.Archive {
+	for _, a := range t.db.GetSpec().GetOrigin().GetPredecessors() {
+		if at != nil && !at.AsTime().After(a.GetUntil().AsTime()) {
+			return a
+		}
+	}
+	all := t.db.Archives()
+	if t.usesEarlierBackups(at) {
+		return all[len(all)-2]
+	}
+	return all[len(all)-1]
+}
+
+// readFrom points the origin at a repository of its source. If that, or one to inherit, is on the source's machines, the
+// first member is placed there.
+func (t *target) readFrom(archive *databasepb.Archive, source *target, status *databasepb.Status) error {
+	origin := t.db.GetSpec().GetOrigin()
+	origin.Store = archive.GetStore()
+	if archive.GetDatabaseId() != source.db.GetId() {
+		origin.PredecessorId = archive.GetDatabaseId()
+	}
+	isOnMachines := func(a *databasepb.Archive) bool { return a.GetStore() == nil }
+	if !isOnMachines(archive) && !slices.ContainsFunc(origin.GetPredecessors(), isOnMachines) {
+		return nil
+	}
+	origin.Volume = source.containers().Volume(backupsVolume)
+	return t.beginAt(source, status)
 }
 
 // usesEarlierBackups reports whether a time lies before the database's first backup to the cluster's bucket, while its
@@ -232,6 +280,15 @@ func (t *target) checkFormat(format string) error {
 	hasData := t.db.GetState() == databasepb.State_STATE_READY || spec.GetOrigin() != nil
 	if !hasData || spec.GetFormat() == "" || spec.GetFormat() == format {
 		return nil
+	}
+	upgrades := t.engine.Traits().Upgrades
+	switch {
+	case upgrades != nil && upgrades(spec.GetFormat(), format):
+		return errs.New(errs.Conflict, `its data is for %s, and %s has %s: first run "waypoint database upgrade %s `+
+			`-image=%[2]s -workspace=%[5]s"`, spec.GetFormat(), spec.GetBaseImage(), format, t.db.Name(), t.Workspace)
+	case upgrades != nil && upgrades(format, spec.GetFormat()):
+		return errs.New(errs.Conflict, "its data is for %s, and %s has the older %s: set the version or the image in "+
+			"its block to that of %s", spec.GetFormat(), spec.GetBaseImage(), format, t.earlierImage)
 	}
 	how := "add a database with another name, copy the data with \"waypoint database import\""
 	if t.engine.Traits().Restores(spec.GetFormat(), format) {
