@@ -61,12 +61,11 @@ func (s *scan) holdProblem(ref *apppb.Ref, u *updatepb.Update) *Problem {
 	p.Severity = outage
 	p.Hold = Grace
 	p.Detail = "the update has failed, and is not reverted yet: " + shorten.Line(u.GetError(), maxError)
-	p.Impact += fmt.Sprintf(` As a last resort, "waypoint job cancel -force %s" ends the hold, `+
-		"with apps and data that may be half changed.", u.GetJobId())
 	if job.GetState() == jobpb.State_STATE_QUEUED {
-		p.Impact += fmt.Sprintf(` If that job lacks a runner, run "waypoint runner agent" on %s.`,
-			job.GetSpec().GetLost().GetHost())
+		p.Remedy += `; if that job lacks a runner, run "waypoint runner agent" on ` + job.GetSpec().GetLost().GetHost()
 	}
+	p.Remedy += fmt.Sprintf(`; as a last resort, "waypoint job cancel -force %s" ends the hold `+
+		"with apps and data that may be half changed", u.GetJobId())
 	return p
 }
 
