@@ -32,6 +32,26 @@ type Image struct {
 	// does not download a layer that it has unpacked before, even if the earlier layer was compressed differently (moby
 	// issue 49784).
 	Incomplete bool
+	// PulledDigest is the digest that the registry has just given for the image, if it was asked.
+	PulledDigest string
+}
+
+// DigestIn returns the image's digest in the repository of a name, or "". An image can have had several.
+func (i *Image) DigestIn(name string) string {
+	for _, known := range i.RepoDigests {
+		if _, digest, _ := strings.Cut(known, "@"); repositoryOf(known) == repositoryOf(name) {
+			return cmp.Or(i.PulledDigest, digest)
+		}
+	}
+	return i.PulledDigest
+}
+
+// WithDigest replaces the tag in a name by a digest. Without a digest, it returns "".
+func WithDigest(name, digest string) string {
+	if digest == "" {
+		return ""
+	}
+	return withoutTag(name) + "@" + digest
 }
 
 // ImageName returns the name by which the engine knows an artifact's image, or can pull it.
@@ -44,7 +64,7 @@ func ImageName(a *plugin.Artifact) (string, error) {
 		return "", errs.New(errs.Invalid, `use "docker": the build has made %s, not a container image: `+
 			`use "docker" in the build block too`, a.Description)
 	case i.Pushed && i.Digest != "" && !strings.Contains(i.Name, "@"):
-		return withoutTag(i.Name) + "@" + i.Digest, nil
+		return WithDigest(i.Name, i.Digest), nil
 	default:
 		return i.Name, nil
 	}
@@ -65,6 +85,9 @@ func (s ImageStore) Provide(ctx context.Context, a *plugin.Artifact, output io.W
 	if err != nil {
 		return nil, err
 	}
+	if a.Image != nil && a.Image.Chosen != nil {
+		return s.provideChosen(ctx, a, output)
+	}
 	if renamed := s.Renamed(ctx, a); renamed != nil {
 		return renamed, nil
 	}
@@ -73,6 +96,35 @@ func (s ImageStore) Provide(ctx context.Context, a *plugin.Artifact, output io.W
 		return found, err
 	}
 	if err := s.fetch(ctx, name, a, output); err != nil {
+		return nil, err
+	}
+	return s.Inspect(ctx, name)
+}
+
+// provideChosen returns the build that was chosen for a tag. Its name is the tag only if that still means this build.
+func (s ImageStore) provideChosen(ctx context.Context, a *plugin.Artifact, output io.Writer) (*Image, error) {
+	chosen := a.Image.Chosen
+	if tagged, err := s.Inspect(ctx, a.Image.Name); err == nil && tagged.ID == chosen.ID {
+		return tagged, nil
+	}
+	found, err := s.Inspect(ctx, chosen.ID)
+	if err != nil && chosen.Source != "" {
+		return s.Find(ctx, chosen.Source, a, output) // A job that has pulled the tag since has removed the image.
+	}
+	return found, err
+}
+
+// Find returns an image by its ID, or by a name with a digest, which it pulls if necessary with an artifact's login.
+func (s ImageStore) Find(ctx context.Context, name string, a *plugin.Artifact, output io.Writer) (*Image, error) {
+	hasDigest := strings.Contains(name, "@")
+	if !hasDigest && !strings.HasPrefix(name, "sha256:") {
+		return nil, errs.New(errs.NotFound, "the digest of the image is not known")
+	}
+	found, err := s.Inspect(ctx, name)
+	if err == nil || !hasDigest {
+		return found, err
+	}
+	if _, err := s.Pull(ctx, name, a, registryTimeout, output); err != nil {
 		return nil, err
 	}
 	return s.Inspect(ctx, name)
@@ -119,7 +171,7 @@ func HasOnlyTag(a *plugin.Artifact) bool {
 }
 
 // Refresh is like Provide, but it pulls a tag again, because the tag may have moved. If the pull fails, Refresh returns
-// the image that the engine has, and prints a note.
+// the image that the engine has, and prints a note. It pulls no tag for which a build is chosen.
 func (s ImageStore) Refresh(
 	ctx context.Context, a *plugin.Artifact, output io.Writer,
 ) (found *Image, pulled bool, err error) {
@@ -127,13 +179,18 @@ func (s ImageStore) Refresh(
 		found, err = s.Provide(ctx, a, output)
 		return found, false, err
 	}
+	if chosen := a.Image.Chosen; chosen != nil {
+		found, err = s.provideChosen(ctx, a, output)
+		return found, chosen.Pulled, err
+	}
 	name := a.Image.Name
 	previous, _ := s.Inspect(ctx, name) // If the error matters, the pull fails with it too.
 	var timeout time.Duration
 	if previous != nil {
 		timeout = registryTimeout
 	}
-	if err := s.Pull(ctx, name, a, timeout, output); err != nil {
+	digest, err := s.Pull(ctx, name, a, timeout, output)
+	if err != nil {
 		if previous == nil || ctx.Err() != nil {
 			return nil, false, err
 		}
@@ -144,6 +201,7 @@ func (s ImageStore) Refresh(
 	if err != nil {
 		return nil, false, err
 	}
+	found.PulledDigest = digest
 	tagHasMoved := previous != nil && previous.ID != found.ID
 	if tagHasMoved {
 		if s.inRegistry(ctx, previous, a) {
@@ -182,17 +240,18 @@ func (s ImageStore) fetch(ctx context.Context, name string, a *plugin.Artifact, 
 		return errs.New(errs.NotFound,
 			"image %s is no longer in the Docker engine: build it again with \"waypoint up\"", name)
 	}
-	return s.Pull(ctx, name, a, 0, output)
+	_, err := s.Pull(ctx, name, a, 0, output)
+	return err
 }
 
 // Pull pulls an artifact's image by a name. Unless timeout is 0, Pull gives up if the registry has not found the image
-// within that time. The download itself has no time limit.
+// within that time. The download itself has no time limit. The digest is empty if the engine does not report it.
 func (s ImageStore) Pull(
 	ctx context.Context, name string, a *plugin.Artifact, timeout time.Duration, output io.Writer,
-) error {
+) (digest string, err error) {
 	login, err := registry.JobLogin(ctx, name, a)
 	if err != nil {
-		return err
+		return "", err
 	}
 	fmt.Fprintf(output, "pull %s\n", name)
 	ctx, cancel := context.WithCancelCause(ctx)
@@ -209,14 +268,29 @@ func (s ImageStore) Pull(
 		timer.Stop()
 	}
 	if err == nil {
-		err = pull.Wait(ctx)
+		digest, err = awaitPull(ctx, pull)
 	}
 	if err != nil {
 		cause := cmp.Or(context.Cause(ctx), err)
 		remedy := cmp.Or(pullRemedy(name, err), plugin.LoginsHint(ctx, err.Error()))
-		return errs.New(errs.Invalid, "pull image %s: %w%s", name, cause, remedy)
+		return "", errs.New(errs.Invalid, "pull image %s: %w%s", name, cause, remedy)
 	}
-	return nil
+	return digest, nil
+}
+
+func awaitPull(ctx context.Context, pull client.ImagePullResponse) (digest string, err error) {
+	for message, err := range pull.JSONMessages(ctx) {
+		if err != nil {
+			return "", err
+		}
+		if message.Error != nil {
+			return "", message.Error
+		}
+		if reported, ok := strings.CutPrefix(message.Status, "Digest: "); ok {
+			digest = reported
+		}
+	}
+	return digest, nil
 }
 
 // pullRemedy returns the end of a message that says what to set if the engine does not trust a registry. It has to look

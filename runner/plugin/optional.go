@@ -155,6 +155,8 @@ type Recipe struct {
 	Files []File
 	// LeftOut describes the mounts that are neither in the recipe nor volumes of the project.
 	LeftOut []string
+	// AddedPaths are the paths at which the deployment has added files of the project to the image.
+	AddedPaths []string
 }
 
 // File is a text file in an instance.

@@ -134,6 +134,8 @@ type Image struct {
 	Entrypoint bool
 	// Built is the digest that the image had before it was pushed, which may have added the entrypoint.
 	Built string
+	// Chosen is nil unless the job has decided which build the tag means. Built then identifies that build.
+	Chosen *Chosen
 	// Ports is zero if only the platform can read the image.
 	Ports ImagePorts
 	// Login is the project file's login to the image's registry, as base64 of Docker's AuthConfig. It is secret and

@@ -136,7 +136,7 @@ func TestSilentRegistryIsGivenUp(t *testing.T) {
 	must.NoError(t, err)
 	defer silent.Close()
 	ref := reference(b, fmt.Sprint(silent.Addr(), "/web"))
-	if err := b.engine().Images.Pull(t.Context(), ref.Image.Name, ref, 50*time.Millisecond, io.Discard); err == nil || !strings.Contains(err.Error(), "not answered within") {
+	if _, err := b.engine().Images.Pull(t.Context(), ref.Image.Name, ref, 50*time.Millisecond, io.Discard); err == nil || !strings.Contains(err.Error(), "not answered within") {
 		t.Errorf("error is %v", err)
 	}
 }

@@ -75,6 +75,7 @@ func TestServices(t *testing.T) {
 	t.Run("scale", func(t *testing.T) { testResizedService(newFixture(t)) })
 	t.Run("election", func(t *testing.T) { testElection(newFixture(t)) })
 	t.Run("tag", func(t *testing.T) { testServiceOfATag(newFixture(t)) })
+	t.Run("chosen build", func(t *testing.T) { testChosenBuild(newFixture(t)) })
 	t.Run("login that expires", func(t *testing.T) { testLoginThatExpires(newFixture(t)) })
 	t.Run("interrupted", testInterrupted)
 }

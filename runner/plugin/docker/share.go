@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/moby/moby/api/types/swarm"
 
@@ -24,7 +25,7 @@ func shareImage(ctx context.Context, e *engine.Engine, req *plugin.DeployRequest
 	if req.Prepared != nil {
 		return shareArtifact(ctx, req, req.Prepared)
 	}
-	if body.spec().NeedsBaking() {
+	if body.spec().NeedsBaking() || len(req.Artifact.Chosen().Paths) > 0 {
 		var shared swarmImage
 		err := storage.Bake(ctx, e, storageRequest(req, body), func(baked *engine.Image) (err error) {
 			shared, err = shareOwn(ctx, req, baked)
@@ -56,6 +57,16 @@ func shareImage(ctx context.Context, e *engine.Engine, req *plugin.DeployRequest
 // shareTag is shareImage for an image that is known only by its tag. This engine decides which image the tag means.
 func shareTag(ctx context.Context, e *engine.Engine, req *plugin.DeployRequest) (swarmImage, error) {
 	own, pulled, err := e.Images.Refresh(ctx, req.Artifact, req.Output)
+	chosen := req.Artifact.Chosen()
+	source := req.Artifact
+	if _, digest, ok := strings.Cut(chosen.Source, "@"); ok {
+		pinned := *source
+		pinned.Image = &plugin.Image{Name: chosen.Source, Digest: digest, Pushed: true, Login: source.Image.Login}
+		source = &pinned
+	}
+	if err != nil && chosen.ID != "" {
+		return swarmImage{}, err
+	}
 	if err != nil {
 		// The runner may reach a registry that the engine does not, and the image may be only for other machines.
 		shared, shareErr := shareArtifact(ctx, req, req.Artifact)
@@ -66,20 +77,28 @@ func shareTag(ctx context.Context, e *engine.Engine, req *plugin.DeployRequest) 
 			req.Artifact.Description, err)
 		return shared, nil
 	}
-	if pulled && isMixedSwarm(ctx, e) {
+	inRegistry := pulled || chosen.Source != ""
+	if inRegistry && isMixedSwarm(ctx, e) {
 		// The engine has pulled the image only for its own architecture.
-		return shareArtifact(ctx, req, req.Artifact)
+		shared, err := shareArtifact(ctx, req, source)
+		if err == nil || pulled {
+			return shared, err
+		}
+		engine.ReportFallback(req.Output, own, err)
 	}
 	othersCanPull := pulled && !registry.LoginExpires(req.Artifact)
 	needsEntrypointLayer := req.Entrypoint.Binary != nil
 	if needsEntrypointLayer || (!othersCanPull && registry.ServesLoopback(ctx)) {
-		if pulled && own.Incomplete {
-			return shareArtifact(ctx, req, req.Artifact) // The engine cannot save its copy.
+		if inRegistry && own.Incomplete {
+			return shareArtifact(ctx, req, source) // The engine cannot save its copy.
 		}
 		return shareOwn(ctx, req, own)
 	}
+	if !inRegistry && own.Name != source.Image.Name {
+		source = &plugin.Artifact{Image: &plugin.Image{Name: own.ID}} // The tag has moved on.
+	}
 	unchanged := &registry.Shared{
-		Artifact:   req.Artifact,
+		Artifact:   source,
 		Entrypoint: own.Config.Entrypoint,
 		Command:    own.Config.Cmd,
 		Ports:      plugin.PortsOf(own.Config.Env, own.Config.ExposedPorts),

@@ -96,7 +96,7 @@ func settingsDigest(ctx context.Context, e *engine.Engine, req *plugin.DeployReq
 
 // imageIdentity returns the digest of an artifact's image, or "" if the engine does not have it yet.
 func imageIdentity(ctx context.Context, e *engine.Engine, a *plugin.Artifact) string {
-	if i := a.Image; i != nil && i.Digest != "" {
+	if i := a.Image; i != nil && (i.Built != "" || i.Digest != "") {
 		return cmp.Or(i.Built, i.Digest)
 	}
 	name, err := engine.ImageName(a)

@@ -1,6 +1,9 @@
 package registry
 
 import (
+	"cmp"
+	"strings"
+
 	"waypoint/errs"
 	"waypoint/runner/plugin"
 )
@@ -10,12 +13,17 @@ func (b *PullBody) Check(req *plugin.CheckRequest) error {
 	if err := CheckName("docker-pull", join(knownImage(b.Image, req), b.Tag, b.Digest)); err != nil {
 		return err
 	}
-	return checkLogin(b.EncodedAuth)
+	policy := plugin.PullPolicy(b.PullPolicy)
+	if policy == plugin.PullNever {
+		return errs.New(errs.Invalid, `use "docker-pull" needs a registry: for pull_policy "never", use "docker-ref"`)
+	}
+	return cmp.Or(policy.Check(), checkLogin(b.EncodedAuth))
 }
 
 // Check implements plugin.Checker.
 func (b *RefBody) Check(req *plugin.CheckRequest) error {
-	return CheckName("docker-ref", join(knownImage(b.Image, req), b.Tag, ""))
+	name := join(knownImage(b.Image, req), b.Tag, "")
+	return cmp.Or(CheckName("docker-ref", name), plugin.PullPolicy(b.PullPolicy).Check())
 }
 
 // Check implements plugin.Checker.
@@ -45,6 +53,25 @@ func (b *PullBody) ImageName() string { return join(b.Image, b.Tag, b.Digest) }
 
 // ImageName implements plugin.ImageNamer.
 func (b *RefBody) ImageName() string { return join(b.Image, b.Tag, "") }
+
+// Pulls implements plugin.Puller.
+func (b *PullBody) Pulls() (string, plugin.PullPolicy) {
+	return movingTag(b.ImageName()), plugin.PullPolicy(b.PullPolicy)
+}
+
+// Pulls implements plugin.Puller.
+func (b *RefBody) Pulls() (string, plugin.PullPolicy) {
+	return movingTag(b.ImageName()), plugin.PullPolicy(b.PullPolicy)
+}
+
+// movingTag returns an image's name as its artifact has it, or "" if it has a digest.
+func movingTag(image string) string {
+	ref, err := parse("docker-ref", image)
+	if err != nil || strings.Contains(image, "@") {
+		return ""
+	}
+	return artifact(image, ref, "").Image.Name
+}
 
 // CheckName returns an error if no image can have this name. Use is the plugin, for the message.
 func CheckName(use, image string) error {

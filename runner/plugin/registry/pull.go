@@ -21,7 +21,7 @@ type Pull struct {
 }
 
 // Ref is the builder "docker-ref": it passes the name of an existing image on to the platform, without contacting the
-// registry. A Docker engine pulls the image for each deployment, and uses its own copy if the pull fails.
+// registry. By default, a Docker engine pulls the image for each deployment, and uses its own copy if the pull fails.
 type Ref struct{}
 
 var (
@@ -40,6 +40,8 @@ type PullBody struct {
 	Tag string `hcl:"tag,optional"`
 	// Digest selects one exact image, and is written as `"sha256:HEX"`. By default, the tag selects the image.
 	Digest string `hcl:"digest,optional"`
+	// PullPolicy is as in `docker-ref`, but cannot be `"never"`. By default, each build asks the registry.
+	PullPolicy string `hcl:"pull_policy,optional"`
 	// Insecure allows plain HTTP and any certificate for the registry. A registry with HTTP at a private IPv4 address
 	// works without this attribute. The default is false.
 	Insecure bool `hcl:"insecure,optional"`
@@ -59,6 +61,10 @@ type RefBody struct {
 	Image string `hcl:"image"`
 	// Tag is the tag of the image, unless `image` includes it. The default is `"latest"`.
 	Tag string `hcl:"tag,optional"`
+	// PullPolicy says when the tag is pulled: `"always"`, `"missing"`, `"never"`, `"daily"`, `"weekly"`, or after a
+	// period such as `"every_12h"`. With `"missing"`, a workspace keeps the build that it serves. By default, the tag is
+	// always pulled, and a user at a terminal confirms a new build.
+	PullPolicy string `hcl:"pull_policy,optional"`
 }
 
 // NewBody implements plugin.Configurable.

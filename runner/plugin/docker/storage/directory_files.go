@@ -226,7 +226,12 @@ func Bake(ctx context.Context, e *engine.Engine, req Request, share func(*engine
 	}
 	name := "waypoint-files:" + strings.ToLower(req.ID)
 	err = withContainer(ctx, e, base, nil, func(id string) error {
-		write := func(w *tar.Writer) error { return writeBinds(w, req.Known.ProjectDir, binds) }
+		write := func(w *tar.Writer) error {
+			if chosen := req.Artifact.Chosen(); len(chosen.Paths) > 0 {
+				return writeFromImage(ctx, e, w, chosen.FilesFrom, chosen.Paths)
+			}
+			return writeBinds(w, req.Known.ProjectDir, binds)
+		}
 		if err := copyFiles(ctx, e, id, write); err != nil {
 			return err
 		}
@@ -242,6 +247,59 @@ func Bake(ctx context.Context, e *engine.Engine, req Request, share func(*engine
 		fmt.Fprintf(req.Output, "./%s is added to the image, at %s\n", b.path, b.target)
 	}
 	return share(&engine.Image{Name: name})
+}
+
+// BakedPaths returns the paths at which Bake adds the project's files.
+func (s Spec) BakedPaths(req *plugin.DeployRequest) (paths []string) {
+	for _, b := range projectBinds(req.App, req.Known.ProjectDir, s.baked) {
+		paths = append(paths, path.Clean(b.target))
+	}
+	return paths
+}
+
+// writeFromImage writes files and directories of an image to an archive.
+func writeFromImage(ctx context.Context, e *engine.Engine, archive *tar.Writer, name string, paths []string) error {
+	image, err := e.Images.Inspect(ctx, name)
+	if err != nil {
+		return err
+	}
+	return withContainer(ctx, e, image, nil, func(id string) error {
+		for _, source := range paths {
+			found, err := e.CopyFromContainer(ctx, id, client.CopyFromContainerOptions{SourcePath: source})
+			if err != nil {
+				return err
+			}
+			err = copyEntries(archive, tar.NewReader(found.Content), path.Dir(source))
+			if err := errors.Join(err, found.Content.Close()); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+}
+
+// copyEntries copies the entries of one archive into a directory of another one.
+func copyEntries(to *tar.Writer, from *tar.Reader, dir string) error {
+	for {
+		header, err := from.Next()
+		if errors.Is(err, io.EOF) {
+			return nil
+		}
+		if err != nil {
+			return err
+		}
+		header.Name = path.Join(".", dir, header.Name)
+		header.Format = tar.FormatPAX // The name may have become too long for its format.
+		if header.Typeflag == tar.TypeLink {
+			header.Linkname = path.Join(".", dir, header.Linkname)
+		}
+		if err := to.WriteHeader(header); err != nil {
+			return err
+		}
+		if _, err := io.Copy(to, from); err != nil {
+			return err
+		}
+	}
 }
 
 // provideBase returns the image of a deployment in this engine.

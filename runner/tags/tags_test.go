@@ -1,0 +1,55 @@
+package tags
+
+import (
+	"strings"
+	"testing"
+
+	"waypoint/api/deploymentpb"
+)
+
+func TestDatabasesAreRecognized(t *testing.T) {
+	for image, want := range map[string]string{
+		"postgres:latest PG_MAJOR=18 PG_VERSION=18.1-1.pgdg13+2":    "PostgreSQL 18",
+		"example.com:5000/own:3 PG_MAJOR=9.6":                       "PostgreSQL 9.6",
+		"postgres:15 PG_MAJOR=16":                                   "PostgreSQL 16",
+		"supabase/postgres:15.8.1.060@sha256:00":                    "PostgreSQL 15",
+		"pgvector/pgvector:0.8.0-pg17":                              "PostgreSQL 17",
+		"own BITNAMI_APP_NAME=postgresql APP_VERSION=15.6.0":        "PostgreSQL 15",
+		"mysql MYSQL_MAJOR=innovation MYSQL_VERSION=9.4.0-1.el9":    "MySQL 9.4",
+		"mysql:8 MYSQL_MAJOR=8.4":                                   "MySQL 8.4",
+		"mariadb:11 MARIADB_VERSION=1:11.4.2+maria~ubu2404":         "MariaDB 11.4",
+		"mongo:8 MONGO_MAJOR=8.0":                                   "MongoDB 8.0",
+		"influxdb INFLUXDB_VERSION=2.9.1":                           "InfluxDB 2",
+		"neo4j NEO4J_TARBALL=neo4j-community-4.4.40-unix.tar.gz":    "Neo4j 4",
+		"neo4j NEO4J_TARBALL=neo4j-community-2026.05.0-unix.tar.gz": "",
+		"opensearchproject/opensearch:2.19.1":                       "OpenSearch 2",
+		"postgres:latest":                                           "",
+		"postgrest/postgrest:v12.2":                                 "",
+		"redis:7 REDIS_VERSION=7.4.1":                               "",
+	} {
+		words := strings.Fields(image)
+		if got := Database(words[0], words[1:], nil); got != want {
+			t.Errorf("%s has %q, want %q", image, got, want)
+		}
+	}
+	labels := map[string]string{"org.label-schema.name": "Elasticsearch", "org.label-schema.version": "8.15.0"}
+	if got := Database("search", nil, labels); got != "Elasticsearch 8" {
+		t.Errorf("the labels say %q", got)
+	}
+}
+
+func TestOnlyAnotherBuildOfTheSameTagIsAMove(t *testing.T) {
+	served := Served{Origin: &deploymentpb.Origin{Name: "web:1", Id: "a", Digest: "x"}}
+	for to, want := range map[*deploymentpb.Origin]string{
+		{Name: "web:1", Id: "b", Digest: "y"}: "web:1 has moved from x to y",
+		{Name: "web:1", Id: "b"}:              "web:1 has moved from x to b",
+		{Name: "web:1", Id: "b", Digest: "x"}: "",
+		{Name: "web:1", Id: "a", Digest: "y"}: "",
+		{Name: "web:2", Id: "b", Digest: "y"}: "",
+		{Name: "web:1"}:                       "",
+	} {
+		if got := served.Move(to); got != want {
+			t.Errorf("%v: %q, want %q", to, got, want)
+		}
+	}
+}
