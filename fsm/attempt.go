@@ -25,7 +25,8 @@ func jobFinish(o *op, c *commandpb.JobFinish) (*commandpb.Result, error) {
 	switch c.GetState() {
 	case jobpb.State_STATE_SUCCEEDED, jobpb.State_STATE_FAILED:
 	case jobpb.State_STATE_CANCELED:
-		if !job.GetCancelRequested() {
+		mayAsk := job.GetSpec().GetAskImages() && o.active(nodeVersion6)
+		if !job.GetCancelRequested() && !mayAsk {
 			return nil, errs.New(errs.Conflict, "no one has canceled job %s", job.GetId())
 		}
 	default:

@@ -40,6 +40,7 @@ func recipePut(o *op, c *commandpb.RecipePut) (*commandpb.Result, error) {
 		Task:        d.IsTask(),
 		Image:       cmp.Or(old.GetImage(), given.GetImage()), // Checkpoints have saved the image under this name.
 		SourceImage: given.GetSourceImage(),
+		Origin:      given.GetOrigin(),
 		LeftOut:     given.GetLeftOut(),
 		Confined:    o.hasLimitedToken() || origin.GetConfined(),
 		Limited:     o.caller.isLimited() || origin.GetLimited(),
@@ -120,6 +121,7 @@ func pinArtifacts(o *op, fork *projectpb.Fork) {
 		if row.GetImage().GetDigest() == "" && running.GetDigest() != "" {
 			row.Image = running
 			row.Host = d.GetHost()
+			row.Origin = o.Recipe(d.GetId()).GetOrigin()
 		}
 		state.Put(o.WriteTx, row)
 	}

@@ -90,6 +90,9 @@ func newArtifact(ctx context.Context, req *deploymentpb.FinishBuildRequest) (*de
 	if err := checkImage(made.GetImage()); err != nil {
 		return nil, err
 	}
+	if err := names.Origin(made.GetOrigin()); err != nil {
+		return nil, err
+	}
 	return &deploymentpb.Artifact{
 		Id:          call.ID(ctx, 0),
 		Plugin:      made.GetPlugin(),
@@ -97,6 +100,7 @@ func newArtifact(ctx context.Context, req *deploymentpb.FinishBuildRequest) (*de
 		Description: made.GetDescription(),
 		Data:        made.GetData(),
 		Image:       made.GetImage(),
+		Origin:      made.GetOrigin(),
 	}, nil
 }
 

@@ -108,6 +108,8 @@ func (s *Service) Submit(ctx context.Context, req *jobpb.SubmitRequest) (*jobpb.
 	if spec.GetAtomic() && s.cfg.State.ReadLocal(ctx).Meta().NodeVersion < 6 {
 		return nil, errs.New(errs.Unimplemented, "%s", updatepb.NeedsUpgrade)
 	}
+	// Older servers do not let a runner end its job for a question.
+	spec.AskImages = spec.GetAskImages() && s.cfg.State.ReadLocal(ctx).Meta().NodeVersion >= 6
 	id := req.GetId()
 	if id == "" {
 		id = call.ID(ctx, 0)

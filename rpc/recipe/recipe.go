@@ -54,18 +54,22 @@ func (s *Service) Put(ctx context.Context, req *recipepb.PutRequest) (*recipepb.
 			return nil, err
 		}
 	}
+	if err := names.Origin(given.GetOrigin()); err != nil {
+		return nil, err
+	}
 	tx, err := s.cfg.State.Read(ctx)
 	if err != nil {
 		return nil, err
 	}
 	aad := state.RecipeAAD(given.GetId())
-	if old := tx.Recipe(given.GetId()); old != nil {
+	if old := tx.Recipe(given.GetId()); old != nil && proto.Equal(old.GetOrigin(), given.GetOrigin()) {
 		content, err := s.cfg.Keyring.Open(old.GetSealed(), aad)
 		if err == nil && bytes.Equal(content, req.GetContent()) {
 			return &recipepb.PutResponse{}, nil
 		}
 	}
 	row := &recipepb.Recipe{Image: given.GetImage(), SourceImage: given.GetSourceImage(), LeftOut: given.GetLeftOut()}
+	row.Origin = given.GetOrigin()
 	row.Sealed, err = s.cfg.Keyring.Seal(req.GetContent(), aad, call.From(ctx).RequestID)
 	if err != nil {
 		return nil, fmt.Errorf("encrypt the recipe: %w", err)
@@ -102,6 +106,9 @@ func (s *Service) List(ctx context.Context, req *recipepb.ListRequest) (*recipep
 	if err != nil {
 		return nil, err
 	}
+	if req.GetCheckpointId() == "" {
+		return servingRecipes(tx, job.GetSpec()), nil
+	}
 	c := tx.Checkpoint(req.GetCheckpointId())
 	spec := job.GetSpec()
 	isInWorkspace := c.GetProject() == spec.GetProject() && c.GetWorkspace() == spec.GetWorkspace()
@@ -116,6 +123,18 @@ func (s *Service) List(ctx context.Context, req *recipepb.ListRequest) (*recipep
 		}
 	}
 	return answer, nil
+}
+
+// servingRecipes lists the recipes that serve in a job's workspace.
+func servingRecipes(tx *state.Tx, spec *jobpb.Spec) *recipepb.ListResponse {
+	answer := &recipepb.ListResponse{}
+	for _, counters := range tx.WorkspaceCounters(spec.GetProject(), spec.GetWorkspace()) {
+		if row := proto.CloneOf(tx.Recipe(tx.ServingDeployment(counters.GetApp()).GetId())); row != nil {
+			row.Sealed = nil
+			answer.Recipes = append(answer.Recipes, row)
+		}
+	}
+	return answer
 }
 
 // Open returns the content of a recipe.

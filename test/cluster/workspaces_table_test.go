@@ -93,7 +93,7 @@ var confinements = []struct {
 	{"DeploymentService/FinishRelease", refuses, `$FENCE id:"$RELEASE"`},
 
 	{"RecipeService/Put", refuses, `$FENCE recipe:{id:"$DEPLOYMENT" image:"shop"} content:"x"`},
-	{"RecipeService/List", otherJobs, ``},
+	{"RecipeService/List", otherJobs, `checkpoint_id:"other"`},
 	{"RecipeService/Open", otherJobs, ``},
 	{"InstanceService/Scale", refuses, `$FENCE deployment_id:"$DEPLOYMENT" instances:2`},
 	{"InstanceService/Restart", refuses, `deployment_id:"$DEPLOYMENT"`},
