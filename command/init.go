@@ -174,7 +174,7 @@ func (opts *initFlags) translate(env *cli.Env) (*projectfile.Draft, error) {
 	if opts.name != "" {
 		values[compose.EnvName] = opts.name
 	}
-	options := compose.Options{Values: values, IsTemplate: opts.from != ""}
+	options := compose.Options{Values: values, IsTemplate: opts.from != "", KeepsBuilds: true}
 	if opts.databases {
 		options.CheckDatabase = databases.CheckService
 	}

@@ -36,6 +36,7 @@ type jobFlags struct {
 	folder     string
 	ref        string
 	entrypoint string
+	approval   *cli.Approval // nil unless the command asks about images that have moved
 	// The following fields are not flags. They are set while the job is prepared.
 	sendsFolder bool            // the project's directory is sent to the cluster for the job
 	neededFiles []string        // files that are sent with the directory even if they are ignored
@@ -276,6 +277,9 @@ func (opts *jobFlags) follow(ctx context.Context, env *cli.Env, view *jobView) e
 	job, err := view.run(ctx)
 	if err != nil {
 		return err
+	}
+	if moves := job.MovesToConfirm(); len(moves) > 0 {
+		return &movedImagesError{jobError(job), moves}
 	}
 	if job.GetReport() != nil {
 		return showReport(env, job.GetReport(), opts.conn.JSON)

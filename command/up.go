@@ -33,11 +33,14 @@ func deployFlags(f *cli.Flags) func(*jobpb.Spec) error {
 	f.Bool(&skipStoreCheck, "skip-store-check",
 		"keep new keys and settings of backups without trying their bucket, as when the runner cannot reach it")
 	switchDatabaseFlag(f, &switchDatabase)
+	var allowMajor []string
+	allowMajorFlag(f, &allowMajor)
 	removeOrphans := removeOrphansFlag(f)
 	return func(spec *jobpb.Spec) error {
 		spec.KeepFailed = keepFailed
 		spec.VolumesHere = volumesHere
 		spec.Force = force
+		spec.AllowMajor = allowMajor
 		spec.SkipStoreCheck = skipStoreCheck
 		spec.SwitchDatabase = switchDatabase
 		return removeOrphans(spec)
@@ -97,7 +100,7 @@ func (opts *jobFlags) submitWithFile(
 	if opts.rehearses {
 		return opts.rehearse(ctx, env, cc, sel, spec)
 	}
-	return opts.submit(ctx, env, cc, sel, spec)
+	return opts.submitAsking(ctx, env, cc, sel, spec)
 }
 
 func upCommand() *cli.Command {
@@ -107,7 +110,7 @@ func upCommand() *cli.Command {
 	f.Bool(&atomic, "atomic", "hold requests and stop all apps meanwhile, so that a failure returns all data and versions")
 	retainFlag(f, &retain)
 	addDeployFlags := deployFlags(f)
-	opts := newProjectJobFlags(f).withShareDataFlag(f).withRehearseFlag(f)
+	opts := newProjectJobFlags(f).withShareDataFlag(f).withRehearseFlag(f).withImageQuestion(f)
 	completeSpec := func(ctx context.Context, cc cli.Conn, _ *cli.Selection, spec *jobpb.Spec) error {
 		spec.PruneRetain = uint32(retain)
 		spec.Atomic = atomic
@@ -118,7 +121,7 @@ func upCommand() *cli.Command {
 	}
 	return &cli.Command{
 		Synopsis: "Build, deploy and release the project's apps",
-		Help:     readyHelp + "\n\n" + orphansHelp + "\n\n" + operationHelp,
+		Help:     readyHelp + "\n\n" + imagesHelp + "\n\n" + orphansHelp + "\n\n" + operationHelp,
 		Examples: `waypoint up
 			waypoint up -app=web -workspace=staging -var=tag=v2
 			waypoint up -remove-orphans
@@ -177,7 +180,7 @@ func deployCommand() *cli.Command {
 	addDeployFlags := deployFlags(f)
 	f.String(&artifact, "artifact", "", complete.PredictAnything,
 		"the artifact with this `ID` from \"waypoint build list\"; default: the latest")
-	opts := newProjectJobFlags(f).withShareDataFlag(f)
+	opts := newProjectJobFlags(f).withShareDataFlag(f).withImageQuestion(f)
 	completeSpec := func(_ context.Context, _ cli.Conn, sel *cli.Selection, spec *jobpb.Spec) error {
 		if artifact != "" {
 			ref, err := sel.OneApp()

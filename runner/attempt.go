@@ -57,6 +57,8 @@ type attempt struct {
 	// deploying is held while a platform deploys or destroys. Apps share things such as networks, and a platform
 	// removes those that seem unused.
 	deploying sync.Mutex
+	// choices has a tags.Choice by the ID of an artifact, or of a recipe that is to get another build.
+	choices sync.Map
 
 	mu          sync.Mutex
 	confirmed   chan struct{} // is closed by the first renewal
@@ -199,6 +201,9 @@ func (a *attempt) end(ctx context.Context, err error) {
 	case errors.Is(cause, errCanceled):
 		finish.State = jobpb.State_STATE_CANCELED
 		finish.Error = cause.Error()
+	case errors.Is(err, errUnconfirmed):
+		finish.State = jobpb.State_STATE_CANCELED
+		finish.Error = errUnconfirmed.Error()
 	case errors.Is(cause, errStopped):
 		finish.State = jobpb.State_STATE_FAILED
 		finish.Error = cause.Error()

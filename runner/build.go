@@ -22,6 +22,9 @@ func (s buildStage) run(ctx context.Context) (*deploymentpb.Artifact, error) {
 	if existing, err := s.existingArtifact(ctx); existing != nil || err != nil {
 		return existing, err
 	}
+	if kept, err := keptArtifact(ctx, s.appPipeline); kept != nil || err != nil {
+		return kept, err
+	}
 	name := pluginName(s.app.Build)
 	created, err := s.deployments.CreateBuild(ctx, &deploymentpb.CreateBuildRequest{
 		App:    s.ref(),
@@ -113,6 +116,7 @@ func (s buildStage) toRecord(artifact *plugin.Artifact, builder string) (*deploy
 	description := s.attempt.output.Text(artifact.Description)
 	description = description[:min(len(description), maxDescription)]
 	record := &deploymentpb.Artifact{Plugin: builder, Description: recordText(description), Data: data}
+	record.Origin = builtOrigin(s.appPipeline, artifact)
 	if artifact.HostBound {
 		record.Host = s.config.Host
 	}

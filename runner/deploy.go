@@ -21,6 +21,7 @@ type deployStage struct {
 	replaced bool                     // the platform has stopped other deployments for the new one
 	hadRules bool                     // the cluster had rules for the app's URLs when the deployment began
 	ports    []*deploymentpb.PortSpec // of the new deployment
+	origin   *deploymentpb.Origin     // of the image in the last plan
 }
 
 // run deploys an artifact. If record is nil, it deploys the artifact that the job selects, by default the latest. It
@@ -55,6 +56,9 @@ func (s *deployStage) run(ctx context.Context, record *deploymentpb.Artifact) (d
 		}
 		if err := s.hooks(ctx, s.app.Deploy, projectfile.Before); err != nil {
 			return "", err
+		}
+		if len(s.app.Deploy.HooksAt(projectfile.Before)) > 0 && s.prepared == nil {
+			s.attempt.choices.Delete(record.GetId()) // A hook may have made the image, or have logged in to its registry.
 		}
 		d, err = s.deployArtifact(ctx, record)
 		if err != nil {
@@ -118,6 +122,12 @@ func (s *deployStage) plan(
 		return nil, nil, nil, err
 	}
 	s.setLogin(artifact)
+	choice, err := chooseImage(ctx, s, record)
+	if err != nil {
+		return nil, nil, nil, err
+	}
+	choice.Apply(artifact)
+	s.origin = choice.Origin
 	req := &plugin.DeployRequest{
 		App:        s.pluginApp(),
 		Body:       confine.Steady(s.pluginApp(), body),
@@ -182,6 +192,7 @@ func (s *deployStage) deployArtifact(
 		SleepSpec:   sleepRecord(s.app, plan),
 		FileFormat:  s.project.Format(),
 	}
+	create.Storage.Database = s.origin.GetDatabase()
 	if plan.HostBound {
 		create.Host = s.config.Host
 	}

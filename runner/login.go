@@ -8,13 +8,17 @@ import (
 // setLogin gives an artifact the login that the project file has for the registry of its image. The cluster's records
 // of artifacts have no secrets, so each deployment reads the login from the file again.
 func (s *deployStage) setLogin(artifact *plugin.Artifact) {
-	if artifact.Image == nil || !artifact.Image.Pushed {
+	if artifact.Image == nil {
 		return
 	}
 	if s.replay != nil {
-		if r := s.replay.recipes[s.app.Name]; r.GetImage() == artifact.Image.Name {
+		// The new recipe inherits the login for its tag.
+		if r := s.replay.recipes[s.app.Name]; r.GetImage() == artifact.Image.Name || r.GetOrigin().GetName() != "" {
 			artifact.Image.Login = r.Login()
 		}
+		return
+	}
+	if !artifact.Image.Pushed {
 		return
 	}
 	login, err := findLogin(s.app.Registry, s.config.Plugins.Registry, artifact)

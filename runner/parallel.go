@@ -23,8 +23,11 @@ func (p *pipeline) isParallel(apps []*projectfile.App) bool {
 }
 
 // buildAll builds apps before any of them is deployed, side by side if the project file allows that. After a failure,
-// it lets the running builds end and begins no more.
+// it lets the running builds end and begins no more. A second call does nothing.
 func (p *pipeline) buildAll(ctx context.Context, apps []*projectfile.App) error {
+	if p.built != nil {
+		return nil
+	}
 	slots := make(chan struct{}, 1)
 	if p.isParallel(apps) {
 		slots = make(chan struct{}, maxBuilds)

@@ -137,6 +137,9 @@ func (p *pipeline) deployApps(ctx context.Context, apps []*projectfile.App) erro
 	if slices.ContainsFunc(apps, func(app *projectfile.App) bool { return len(app.Ports) > 0 }) {
 		defer p.warnOfPorts(ctx, p.appRef(p.spec.GetApp()))
 	}
+	if err := chooseImages(ctx, p, apps); err != nil {
+		return err
+	}
 	if err := p.chooseBackupKeys(ctx, apps); err != nil {
 		return err
 	}

@@ -7,6 +7,8 @@ import (
 	"maps"
 	"slices"
 
+	"google.golang.org/protobuf/proto"
+
 	"waypoint/api/checkpointpb"
 	"waypoint/api/deploymentpb"
 	"waypoint/api/recipepb"
@@ -42,11 +44,16 @@ func (s *deployStage) storeRecipe(
 
 func (s *deployStage) putRecipe(ctx context.Context, id string, artifact *plugin.Artifact, part *plugin.Recipe) error {
 	source := recipe.Source{Project: s.project, App: s.app, Artifact: artifact, Platform: part, Databases: s.databases}
+	source.FollowsTag = s.origin.GetName() != ""
 	content, err := recipe.Encode(source.Content())
 	if err != nil {
 		return err
 	}
 	row := &recipepb.Recipe{Id: id, Image: part.Image, SourceImage: artifact.Description}
+	row.Origin = proto.CloneOf(s.origin)
+	if source.FollowsTag && len(part.AddedPaths) > 0 {
+		row.Origin.AddedPaths = part.AddedPaths
+	}
 	for _, text := range part.LeftOut {
 		row.LeftOut = append(row.LeftOut, s.attempt.output.Text(text))
 	}

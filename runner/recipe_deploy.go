@@ -81,7 +81,14 @@ func recordImage(ctx context.Context, p appPipeline, r recipe.Opened) (*deployme
 	// Otherwise a swarm pushes the image under the new deployment's ID, which keeps it in the runners' registries.
 	image.Entrypoint = r.Content.GetImageHasEntrypoint() && image.GetName() == r.GetImage()
 	artifact := &deploymentpb.Artifact{Plugin: recipeBuilder, Description: r.GetSourceImage(), Data: data, Image: image}
-	if !image.GetPushed() {
+	artifact.Origin = r.GetOrigin()
+	newer, isUpdate := p.attempt.choices.LoadAndDelete(r.GetId()) // See pullBuild.
+	if isUpdate {
+		// As with "docker-ref", only the new recipe says which image the platform has made of the tag.
+		artifact.Image = &deploymentpb.Image{Name: r.GetOrigin().GetName(), Pushed: true}
+		artifact.Origin = nil
+	}
+	if !artifact.GetImage().GetPushed() {
 		artifact.Host = p.config.Host
 	}
 	create := &deploymentpb.CreateBuildRequest{App: p.ref(), Fence: p.fence, Plugin: recipeBuilder}
@@ -93,6 +100,9 @@ func recordImage(ctx context.Context, p appPipeline, r recipe.Opened) (*deployme
 	finished, err := p.deployments.FinishBuild(ctx, finish)
 	if err != nil {
 		return nil, fmt.Errorf("record the build: %w", err)
+	}
+	if isUpdate {
+		p.attempt.choices.Store(finished.GetArtifact().GetId(), newer)
 	}
 	return finished.GetArtifact(), nil
 }

@@ -24,6 +24,8 @@ type Source struct {
 	Platform *plugin.Recipe
 	// Databases has the names of the workspace's databases by their URLs.
 	Databases map[string]string
+	// FollowsTag says that an update pulls the image's tag again.
+	FollowsTag bool
 }
 
 // Content returns the content of the deployment's recipe.
@@ -102,7 +104,7 @@ func (s Source) project(c *recipepb.Content) *recipepb.Project {
 	maps.DeleteFunc(p.Secrets, func(_, secret string) bool { return !mentions(c, secret) })
 	image := s.Platform.Image
 	isInOutsideRegistry := strings.Contains(image, "@") && !strings.HasPrefix(image, registry.LoopbackAddr+"/")
-	if isInOutsideRegistry && s.Artifact.Image != nil && s.Artifact.Image.Login != "" {
+	if (isInOutsideRegistry || s.FollowsTag) && s.Artifact.Image != nil && s.Artifact.Image.Login != "" {
 		p.Secrets[loginSecret] = s.Artifact.Image.Login
 	}
 	for _, v := range s.Project.Volumes {

@@ -32,15 +32,43 @@ func (s *service) writeBuild(w *writer) {
 		if s.config.Platform != "" {
 			s.warn("platform has no effect without build: the engine pulls the image for its own", "platform")
 		}
-		if policy := s.config.PullPolicy; policy != "" && policy != types.PullPolicyAlways {
-			s.warn("pull_policy has no effect: each deployment pulls the image if it can", "pull_policy")
-		}
 		w.at = s.at("image")
-		w.block(`use "docker-ref"`, func() { w.set("image", s.vars.expression(s.config.Image)) })
+		w.block(`use "docker-ref"`, func() {
+			w.set("image", s.vars.expression(s.config.Image))
+			w.text("pull_policy", s.pullPolicy())
+		})
 		return
+	}
+	builds := []string{"", types.PullPolicyBuild, types.PullPolicyNever}
+	if s.config.Image != "" && !slices.Contains(builds, s.vars.value(s.config.PullPolicy)) {
+		s.warn("pull_policy has no effect, because the project builds this image: remove build to pull it", "pull_policy")
 	}
 	w.at = builder.at("build")
 	w.block(`use "docker"`, func() { builder.writeDockerBuild(w) })
+}
+
+// pullPolicy returns the policy of a service whose image is not built.
+func (s *service) pullPolicy() string {
+	policy := s.vars.value(s.config.PullPolicy)
+	switch policy {
+	case types.PullPolicyIfNotPresent:
+		return types.PullPolicyMissing
+	case types.PullPolicyBuild:
+		return types.PullPolicyNever
+	case types.PullPolicyRefresh:
+		return types.PullPolicyAlways // Docker Compose gives it a period of 0, whatever pull_refresh_after says.
+	case "":
+		if s.options.KeepsBuilds && s.hasData() {
+			return types.PullPolicyMissing
+		}
+	}
+	return policy
+}
+
+// hasData reports whether the service writes to a volume or a directory, or is a database, whose image declares one.
+func (s *service) hasData() bool {
+	isForData := func(m mount) bool { return keepsData(m.config) && !strings.HasSuffix(m.config.Source, ".sock") }
+	return slices.ContainsFunc(s.mounts(), isForData) || (s.isDatabase() && !s.isImage(caches))
 }
 
 // buildPaths returns the context and the Dockerfile of the service's build, as the project file has them.

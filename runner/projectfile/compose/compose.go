@@ -40,6 +40,8 @@ type Options struct {
 	// IsTemplate says that nothing has been deployed from the files, so that a template's values count even where the
 	// Compose file has defaults.
 	IsTemplate bool
+	// KeepsBuilds gives the services with data the pull policy "missing", unless they have one.
+	KeepsBuilds bool
 	// Confined refuses files that read anything outside of their directory. Their Values are not from a shell.
 	Confined bool
 	// Root, if it is set, has the files of a confined job. Files outside of it are not read.
