@@ -11,6 +11,7 @@ func rollbackCommand() *cli.Command {
 	f := cli.NewFlags()
 	var switchDatabase bool
 	switchDatabaseFlag(f, &switchDatabase)
+	data := dataRollbackFlags(f)
 	opts := newJobFlags(f).withShareDataFlag(f)
 	return &cli.Command{
 		Synopsis: "Go back to the deployment released before",
@@ -19,20 +20,30 @@ before and is older than the serving one. That deployment still runs, or its con
 the configuration from its own project file, so this takes seconds. It refuses if that deployment uses another
 database than the serving one.
 
+` + dataRollbackHelp + `
+
 It does not need the project's directory: select another project with -p.
 
 ` + operationHelp,
 		Examples: `waypoint rollback
-			waypoint rollback -p=shop -app=web`,
+			waypoint rollback -p=shop -app=web
+			waypoint rollback -data
+			waypoint rollback -data -list`,
 		Flags:   f,
 		Signals: true,
-		Run: func(ctx context.Context, env *cli.Env, _ []string) error {
+		Run: func(ctx context.Context, env *cli.Env, args []string) error {
+			if err := data.check(f, args); err != nil {
+				return err
+			}
 			sel, err := opts.scope.Select(env)
 			if err != nil {
 				return err
 			}
 			sel.File = nil // The job does not evaluate the project file, so its variables need no values.
 			return opts.connect(ctx, env, func(ctx context.Context, cc cli.Conn) error {
+				if data.isWanted {
+					return data.run(ctx, env, cc, opts, sel)
+				}
 				spec, err := opts.spec(env, jobpb.Operation_OPERATION_ROLLBACK, sel)
 				if err != nil {
 					return err

@@ -1,6 +1,7 @@
 package command
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -34,7 +35,7 @@ func volumeSnapshotsCommand() *cli.Command {
 	return &cli.Command{
 		Synopsis: "List the snapshots of a volume",
 		Args:     "VOLUME",
-		Help: `A volume with copies gets a snapshot before each deployment that mounts it, and before each restore.
+		Help: `A volume with copies gets a snapshot before each update of its workspace, and before each restore.
 When a copy takes over from a lost machine, its last states before the newest one become snapshots too.
 The last few are kept, and the list begins with the newest. "waypoint volume restore -before" takes a value of the
 column BEFORE, or an ID.
@@ -105,6 +106,9 @@ func snapshotName(s *copiespb.Snapshot) string {
 	case copiespb.Snapshot_KIND_TAKEOVER:
 		return beforeTakeover
 	}
+	if s.GetApp() == "" { // The update has deployed only apps without this volume, or none.
+		return cmp.Or(cmp.Or(s.GetDeployments()...), "update")
+	}
 	return s.GetApp() + "/" + output.Version(s.GetVersion())
 }
 
@@ -120,12 +124,44 @@ func snapshotNames(ctx context.Context, cc cli.Conn, ref *apppb.Ref) (names []st
 	return slices.Compact(names)
 }
 
-// snapshotsNamed returns the snapshots that a value of -before names, newest first.
+// snapshotsNamed returns the snapshots that a value of -before names, newest first. A version without an app is that of
+// one of the volume's own apps, if they have such a version.
 func snapshotsNamed(v *copiespb.Volume, before string) []*copiespb.Snapshot {
-	return slices.DeleteFunc(prepare.Restorable(v), func(s *copiespb.Snapshot) bool {
-		name := snapshotName(s)
-		return before != name && before != s.GetId() && !strings.HasSuffix(name, "/"+before)
-	})
+	var own, others []*copiespb.Snapshot
+	for _, s := range prepare.Restorable(v) {
+		name := matchingName(s, before)
+		switch {
+		case name == "":
+		case name == snapshotName(s) && s.GetApp() != "":
+			own = append(own, s)
+		default:
+			others = append(others, s)
+		}
+	}
+	if len(own) > 0 {
+		return own
+	}
+	return others
+}
+
+// matchingName returns the name of a snapshot that a value of -before stands for, or "".
+func matchingName(s *copiespb.Snapshot, before string) string {
+	for _, name := range append([]string{snapshotName(s), s.GetId()}, s.GetDeployments()...) {
+		if name == before || strings.HasSuffix(name, "/"+before) {
+			return name
+		}
+	}
+	return ""
+}
+
+// checkOneDate refuses to mix the snapshots of two updates, as when two apps have had the same version.
+func checkOneDate(a, b *copiespb.Snapshot, before string) error {
+	isOfUpdate := len(a.GetDeployments())+len(b.GetDeployments()) > 0
+	if isOfUpdate && a.GetJobId() != b.GetJobId() {
+		return cli.Usagef("-before=%s would take the volumes to different times: use -before=%s or -before=%s",
+			before, matchingName(a, before), matchingName(b, before))
+	}
+	return nil
 }
 
 // findSnapshot returns the newest snapshot that a value of -before names.
@@ -137,9 +173,9 @@ func findSnapshot(v *copiespb.Volume, before string) (*copiespb.Snapshot, error)
 	}
 	newest := matches[0]
 	for _, other := range matches {
-		if other.GetApp() != newest.GetApp() {
+		if matchingName(other, before) != matchingName(newest, before) {
 			return nil, cli.Usagef("several apps with volume %s have a %s: use -before=%s or -before=%s",
-				v.GetName(), before, snapshotName(newest), snapshotName(other))
+				v.GetName(), before, matchingName(newest, before), matchingName(other, before))
 		}
 	}
 	return newest, nil
@@ -169,11 +205,30 @@ func restoreSnapshots(
 	return err
 }
 
+// qualify adds the app to a value of -before, if only one of the apps that mount the volumes has that version.
+func (h *handovers) qualify(names []string, before string) string {
+	var matches []string
+	for _, name := range names {
+		v, _ := findCopies(h.before, name, h.sel) // The caller meets the error again.
+		for _, s := range prepare.Restorable(v) {
+			if s.GetApp() != "" && output.Version(s.GetVersion()) == before {
+				matches = append(matches, snapshotName(s))
+			}
+		}
+	}
+	if len(slices.Compact(matches)) != 1 {
+		return before
+	}
+	return matches[0]
+}
+
 // restore checks all volumes and asks once, so that a mistake in the last name leaves the first volume as it is.
 func (h *handovers) restore(ctx context.Context, names []string, before string, approve *cli.Approval) error {
 	var volumes []*copiespb.Volume
 	var requests []*copiespb.RestoreRequest
 	var question strings.Builder
+	var first *copiespb.Snapshot
+	before = h.qualify(names, before)
 	for _, name := range names {
 		v, err := findCopies(h.before, name, h.sel)
 		if err != nil {
@@ -181,6 +236,10 @@ func (h *handovers) restore(ctx context.Context, names []string, before string, 
 		}
 		snapshot, err := findSnapshot(v, before)
 		if err != nil {
+			return err
+		}
+		first = cmp.Or(first, snapshot)
+		if err := checkOneDate(first, snapshot, before); err != nil {
 			return err
 		}
 		volumes = append(volumes, v)

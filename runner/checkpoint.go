@@ -19,7 +19,11 @@ const (
 	checkpointLimit = 5 * time.Minute
 )
 
-// takeCheckpoint is the stage that takes a checkpoint of the workspace which a job backs up or forks.
+func checkpointAPI(o *operation) checkpointpb.CheckpointServiceClient {
+	return checkpointpb.NewCheckpointServiceClient(o.config.Client.Conn())
+}
+
+// takeCheckpoint is the stage that takes a checkpoint of the workspace which a job backs up, forks or updates.
 func takeCheckpoint(ctx context.Context, o *operation) (c *checkpointpb.Checkpoint, err error) {
 	err = o.stage("take checkpoint", "", func() (string, error) {
 		c, err = askForCheckpoint(ctx, o)
@@ -40,12 +44,11 @@ func takeCheckpoint(ctx context.Context, o *operation) (c *checkpointpb.Checkpoi
 func askForCheckpoint(ctx context.Context, o *operation) (*checkpointpb.Checkpoint, error) {
 	ctx, cancel := context.WithTimeout(ctx, checkpointLimit)
 	defer cancel()
-	api := checkpointpb.NewCheckpointServiceClient(o.config.Client.Conn())
 	deadline := time.Now().Add(failoverLimit)
 	for {
 		isLast := time.Now().After(deadline)
 		request := &checkpointpb.TakeRequest{Fence: o.fence, SkipBroken: isLast && o.spec.BacksUpWorkspace()}
-		answer, err := api.Take(ctx, request, client.Waits(checkpointLimit))
+		answer, err := checkpointAPI(o).Take(ctx, request, client.Waits(checkpointLimit))
 		if !errs.Is(err, errs.Conflict) || isLast || task.Sleep(ctx, failoverPoll) != nil {
 			return answer.GetCheckpoint(), err
 		}

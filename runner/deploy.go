@@ -47,6 +47,7 @@ func (s *deployStage) run(ctx context.Context, record *deploymentpb.Artifact) (d
 		why := fmt.Sprintf("v%d has not changed, and %s; deploy it anyway with -force", same.GetSequence(), cost)
 		return nil, s.skip("deploy", why)
 	}
+	beforeChange(ctx, s.pipeline)
 	err = s.stage("deploy", s.app.Name, func() (_ string, err error) {
 		if record == nil {
 			record, err = s.findArtifact(ctx)

@@ -82,6 +82,8 @@ func (o *operation) run(ctx context.Context) error {
 		return destroyStage{o}.run(ctx)
 	case jobpb.Operation_OPERATION_ROLLBACK:
 		return rollbackStage{o}.run(ctx)
+	case jobpb.Operation_OPERATION_DATA_ROLLBACK:
+		return rollBackData(ctx, o)
 	case jobpb.Operation_OPERATION_SCALE:
 		return scaleStage{o}.run(ctx)
 	case jobpb.Operation_OPERATION_RESTORE:

@@ -58,6 +58,9 @@ func (p *pipeline) findOrphans() (*orphans, error) {
 // remove destroys the deployments of the orphaned apps, and takes each destroyed app off the list that warn prints.
 // The apps' volumes, variables and hostnames stay, and so do the databases.
 func (o *orphans) remove(ctx context.Context) error {
+	if len(o.apps) > 0 {
+		beforeChange(ctx, o.pipeline)
+	}
 	return o.stage(OrphansStage, "", func() (string, error) {
 		if len(o.apps) == 0 {
 			return "there are none", nil

@@ -37,6 +37,8 @@ type pipeline struct {
 	databases map[string]string          // the names of the databases by their URLs
 	prepared  map[string]*preparation    // by app; empty unless the update is atomic
 	replay    *replay                    // nil unless the project comes from recipes
+
+	checkpoint *upCheckpoint // nil unless the job deploys from files, and is not atomic
 }
 
 // run gets and evaluates the project file, and runs the job's operation with it.
@@ -106,7 +108,7 @@ func (p *pipeline) runProject(ctx context.Context) error {
 		if err := (previewStage{p.operation, p.project}).begin(ctx, apps); err != nil {
 			return err
 		}
-		return p.deployApps(ctx, apps)
+		return withWayBack(p, func() error { return p.deployApps(ctx, apps) })
 	}
 	return p.runApps(ctx, apps)
 }

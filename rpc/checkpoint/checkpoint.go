@@ -2,7 +2,7 @@
 // the machine services, has the volumes' writers take snapshots, notes the position of each PostgreSQL, and resumes the
 // apps. All connections and sessions are opened before the pause, and Raft records the result after it.
 //
-// It must not know what a checkpoint is taken for.
+// It also describes the returns to kept checkpoints. It must not know how a job uses a checkpoint.
 package checkpoint
 
 import (

@@ -94,7 +94,7 @@ func restoredBy(tx *state.Tx, job *jobpb.Job) *checkpointpb.Checkpoint {
 	if job.GetSpec().BeginsRehearsal() {
 		return tx.CheckpointOf(job)
 	}
-	if job.GetSpec().GetOperation() != jobpb.Operation_OPERATION_WORKSPACE_RESTORE {
+	if !job.GetSpec().RestoresWorkspace() && !job.GetSpec().RollsBackData() {
 		return nil
 	}
 	return tx.Checkpoint(job.GetSpec().GetCheckpoint().GetId())

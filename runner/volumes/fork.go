@@ -135,6 +135,9 @@ func describeSnapshot(s *copiespb.Snapshot) string {
 		occasion = "a takeover"
 	case copiespb.Snapshot_KIND_DEPLOYMENT:
 		occasion = fmt.Sprintf("v%d of %s", s.GetVersion(), s.GetApp())
+		if s.GetApp() == "" {
+			occasion = "an update of other apps"
+		}
 	}
 	return fmt.Sprintf("the snapshot of %s (before %s)", TimeText(s.GetCreatedAt().AsTime()), occasion)
 }

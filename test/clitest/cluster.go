@@ -68,6 +68,7 @@ func newFakeCluster(t *testing.T) *Cluster {
 	}
 	server := grpc.NewServer(grpc.UnaryInterceptor(f.unary), grpc.StreamInterceptor(f.stream))
 	authpb.RegisterAuthServer(server, authpb.UnimplementedAuthServer{})
+	checkpointpb.RegisterCheckpointServiceServer(server, checkpointpb.UnimplementedCheckpointServiceServer{})
 	checkpointpb.RegisterBackupServiceServer(server, checkpointpb.UnimplementedBackupServiceServer{})
 	clusterpb.RegisterClusterServer(server, clusterpb.UnimplementedClusterServer{})
 	nodepb.RegisterNodeServiceServer(server, nodepb.UnimplementedNodeServiceServer{})

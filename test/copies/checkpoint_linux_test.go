@@ -65,3 +65,33 @@ func TestACheckpointKeepsItsRoundUntilTheClusterNamesIt(t *testing.T) {
 	}
 	wantFiles(t, filepath.Join(writer.config.Links, volumeID+".S"), "unsynced")
 }
+
+func TestACopiedCheckpointIsRestoredWithoutGivingUpTheConfirmers(t *testing.T) {
+	t.Parallel()
+	c := start(t)
+	c.post("before")
+	c.do(func(handover.World) {
+		c.volume.Snapshots = []*copiespb.Snapshot{{Id: "S", Kind: copiespb.Snapshot_KIND_DEPLOYMENT, OfCheckpoint: true}}
+	})
+	c.await("the copies of the checkpoint", func(v *copiespb.Volume) bool {
+		return v.Holder("a").GetHolding().GetCopiedCheckpoint() == "S"
+	})
+	c.post("damage")
+	var err error
+	c.do(func(w handover.World) {
+		err = w.Restore(c.volume, "S", "UNDO")
+		c.volume.Handover.OfUpdate = true
+	})
+	must.NoError(t, err)
+	isWrittenOn := func(name string) func(*copiespb.Volume) bool {
+		return func(v *copiespb.Volume) bool {
+			return v.GetWriter() == name && v.GetPhase() == copiespb.Volume_PHASE_ACTIVE
+		}
+	}
+	c.await("the restore", isWrittenOn("a"))
+	c.snapshot("CONFIRMED")
+	c.await("both copies", func(v *copiespb.Volume) bool { return len(v.GetConfirmers()) == 2 })
+	c.move("b")
+	c.await("the move", isWrittenOn("b"))
+	wantFiles(t, c.machine("b").path(""), "before")
+}

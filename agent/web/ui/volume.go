@@ -127,6 +127,9 @@ func snapshotOccasion(s *copiespb.Snapshot) string {
 	case copiespb.Snapshot_KIND_TAKEOVER:
 		return "a takeover"
 	}
+	if s.GetApp() == "" {
+		return "an update of other apps"
+	}
 	return s.GetApp() + " " + version(s.GetVersion())
 }
 

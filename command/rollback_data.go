@@ -1,0 +1,154 @@
+package command
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"strings"
+
+	"github.com/posener/complete"
+
+	"waypoint/api/checkpointpb"
+	"waypoint/api/jobpb"
+	"waypoint/api/workspacepb"
+	"waypoint/command/cli"
+	"waypoint/command/output"
+	"waypoint/errs"
+)
+
+const dataRollbackHelp = `With -data, all apps, volumes with copies and PostgreSQL databases of the workspace return to the
+checkpoint from before the last update. After several failed updates, that is the checkpoint from before the first one.
+The command says which writes that drops, and asks. Requests wait while the apps restart, and a failure changes nothing.
+The present versions and data become a checkpoint too, and the command says how to return to it.`
+
+// dataRollback has the flags of "waypoint rollback -data".
+type dataRollback struct {
+	isWanted, lists bool
+	id              string
+	approval        *cli.Approval
+}
+
+func dataRollbackFlags(f *cli.Flags) *dataRollback {
+	r := &dataRollback{}
+	f.Bool(&r.isWanted, "data", "return the data too, and all apps, to the checkpoint from before the last update")
+	f.Bool(&r.lists, "list", "with -data: only list the checkpoints")
+	f.String(&r.id, "checkpoint", "", complete.PredictAnything, "with -data: return to the checkpoint with this `ID`")
+	r.approval = cli.ApprovalFlag(f)
+	return r
+}
+
+func (r *dataRollback) check(f *cli.Flags, args []string) error {
+	switch {
+	case !r.isWanted && (r.lists || f.IsSet("checkpoint")):
+		return cli.Usagef("-list and -checkpoint need -data")
+	case !r.isWanted:
+		return nil
+	case f.IsSet("checkpoint") && r.id == "": // An unset variable in a script must not choose another checkpoint.
+		return cli.Usagef(`-checkpoint needs an ID: see "waypoint rollback -data -list"`)
+	}
+	return cli.NoArgs(args)
+}
+
+func (r *dataRollback) run(ctx context.Context, env *cli.Env, cc cli.Conn, opts *jobFlags, sel *cli.Selection) error {
+	if sel.App != "" {
+		return cli.Usagef("-data returns all apps of a workspace, because they share its data: leave out -app")
+	}
+	sel.Workspace = cmp.Or(sel.Workspace, "default")
+	request := &checkpointpb.ListRollbacksRequest{Project: sel.Project, Workspace: sel.Workspace}
+	reply, err := checkpointpb.NewCheckpointServiceClient(cc).ListRollbacks(ctx, request)
+	switch {
+	case errs.Is(err, errs.Unimplemented):
+		return errs.New(errs.Unimplemented, `-data needs release 0.4 on all servers: see "waypoint operator upgrade check"`)
+	case err != nil:
+		return fmt.Errorf("list the checkpoints of workspace %s: %w", sel.Workspace, err)
+	case r.lists:
+		const hint = `No checkpoints. Each "waypoint up" that changes a workspace with data takes one.`
+		return opts.conn.Show(env, reply, output.TableOrHint(checkpointTable(env, reply), hint))
+	}
+	chosen := reply.Find(strings.ToUpper(r.id))
+	c := chosen.GetCheckpoint()
+	switch {
+	case chosen == nil:
+		return errs.New(errs.NotFound, `workspace %s has no checkpoint %s: see "waypoint rollback -data -list"`,
+			sel.Workspace, cmp.Or(r.id, "from before an update"))
+	case chosen.GetObstacle() != "":
+		return errs.New(errs.Conflict, `cannot return to checkpoint %s: %s; see "waypoint rollback -data -list" and `+
+			`"waypoint backup list"`, c.GetId(), chosen.GetObstacle())
+	}
+	showRollback(env, chosen)
+	if r.id == "" && chosen != reply.GetRollbacks()[0] {
+		fmt.Fprintln(env.Stderr, `There are newer checkpoints: see "waypoint rollback -data -list".`)
+	}
+	warnOfChangedSecrets(ctx, env, cc, sel.Ref(), c.GetTakenAt().AsTime())
+	if err := r.approval.Confirm(env, "Roll back?"); err != nil {
+		return err
+	}
+	inspect := &workspacepb.InspectRequest{Project: sel.Project, Workspace: sel.Workspace}
+	target, err := workspacepb.NewWorkspaceServiceClient(cc).Inspect(ctx, inspect)
+	if err != nil {
+		return fmt.Errorf("look up workspace %s: %w", sel.Workspace, err)
+	}
+	spec := &jobpb.Spec{Operation: jobpb.Operation_OPERATION_DATA_ROLLBACK, Checkpoint: &jobpb.CheckpointWork{Id: c.GetId()}}
+	return opts.onHost(env, target.GetHost()).submitForWorkspace(ctx, env, cc, sel, spec)
+}
+
+func checkpointTable(env *cli.Env, reply *checkpointpb.ListRollbacksResponse) *output.Table {
+	table := output.NewTable("ID", "TAKEN", "BEFORE", "APPS", "NOTE")
+	for _, r := range reply.GetRollbacks() {
+		c := r.GetCheckpoint()
+		note := "-"
+		switch {
+		case r.GetObstacle() != "":
+			note = r.GetObstacle()
+		case r.GetPreferred():
+			note = "default"
+		case c.GetKept().GetAfterFailure():
+			note = "taken after a failure"
+		}
+		table.Row(c.GetId(), takenAt(env, c), checkpointOccasion(c.GetKept()), savedApps(c), note)
+	}
+	return table
+}
+
+// checkpointOccasion returns a text such as "failed up of web/v12, worker/v7".
+func checkpointOccasion(kept *checkpointpb.Kept) string {
+	text := kept.GetVerb()
+	if kept.HasFailed() {
+		text = "failed " + text
+	}
+	if len(kept.GetDeployments()) > 0 {
+		text += " of " + strings.Join(kept.GetDeployments(), ", ")
+	}
+	return text
+}
+
+// showRollback says which versions come back, which writes are dropped, and what stays.
+func showRollback(env *cli.Env, r *checkpointpb.Rollback) {
+	w := output.Escaping(env.Stderr)
+	list := func(heading string, items []string) {
+		if len(items) > 0 {
+			fmt.Fprintf(w, "%s:\n  %s\n", heading, strings.Join(items, "\n  "))
+		}
+	}
+	c := r.GetCheckpoint()
+	fmt.Fprintf(w, "Workspace %s of project %s returns to before the %s.\n",
+		c.GetWorkspace(), c.GetProject(), checkpointOccasion(c.GetKept()))
+	list("Apps", r.GetApps())
+	var dropped []string
+	for _, name := range r.GetDatabases() {
+		dropped = append(dropped, "database "+name)
+	}
+	for _, name := range r.GetVolumes() {
+		dropped = append(dropped, "volume "+name)
+	}
+	for _, name := range r.GetNewerVolumes() {
+		dropped = append(dropped, "volume "+name+", which is newer, and loses all that apps have written")
+	}
+	since := fmt.Sprintf("%s (%s)", takenAt(env, c), output.Ago(env.Now(), c.GetTakenAt()))
+	list("All writes since "+since+" are dropped from", dropped)
+	list("This does not go back", r.GetStays())
+	if len(dropped) > 1 {
+		list("The data is not all of one instant", c.GetInexact())
+	}
+	fmt.Fprintln(w, "The present versions and data become a checkpoint, so you can undo this.")
+}

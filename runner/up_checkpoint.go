@@ -1,0 +1,99 @@
+package runner
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"waypoint/api/checkpointpb"
+	"waypoint/api/jobpb"
+	"waypoint/client"
+	"waypoint/runner/projectfile"
+)
+
+// This file gives an "up" that is not atomic a way back.
+
+// upCheckpointLimit is how long a checkpoint can delay a deployment, which may be the one that repairs the site.
+const upCheckpointLimit = 45 * time.Second
+
+// upCheckpoint is the checkpoint that an "up" or a "deploy" takes before its first change.
+type upCheckpoint struct {
+	once  sync.Once
+	taken *checkpointpb.Checkpoint // nil if the job has none
+}
+
+// withWayBack runs a job's deployments. If they fail, it says what has changed, and how to undo that.
+func withWayBack(p *pipeline, deploy func() error) error {
+	if p.isAtomic() || p.spec.GetRehearsal() {
+		return deploy()
+	}
+	p.checkpoint = &upCheckpoint{}
+	err := deploy()
+	if err == nil {
+		return nil
+	}
+	p.attempt.mu.Lock()
+	defer p.attempt.mu.Unlock()
+	if text := describeAftermath(p.attempt.stages, p.checkpoint.taken); text != "" {
+		return fmt.Errorf("%w; %s", err, text)
+	}
+	return err
+}
+
+// beforeChange takes the job's checkpoint at its first call, if the workspace has data. Further calls wait for that.
+func beforeChange(ctx context.Context, p *pipeline) {
+	if p.checkpoint == nil || !p.attempt.registration.GetNeedsCheckpoint() {
+		return
+	}
+	p.checkpoint.once.Do(func() {
+		ctx, cancel := context.WithTimeout(ctx, upCheckpointLimit)
+		defer cancel()
+		_ = p.stage("take checkpoint", "", func() (string, error) { // It returns nil.
+			request := &checkpointpb.TakeRequest{Fence: p.fence}
+			answer, err := checkpointAPI(p.operation).Take(ctx, request, client.Waits(upCheckpointLimit))
+			if err != nil {
+				p.printf("Warning: \"waypoint rollback -data\" cannot undo this job, which has no checkpoint: %v\n", err)
+				return "going on without one", nil
+			}
+			p.checkpoint.taken = answer.GetCheckpoint()
+			return "checkpoint " + answer.GetCheckpoint().GetId(), nil
+		})
+	})
+}
+
+// describeAftermath says what the stages of a failed job have changed, or returns "". The checkpoint may be nil.
+func describeAftermath(stages []stageState, c *checkpointpb.Checkpoint) string {
+	var released, tried []string
+	for _, s := range stages {
+		switch {
+		case s.GetName() == "deploy" && s.GetState() != jobpb.StageState_STAGE_STATE_SKIPPED:
+			tried = append(tried, s.GetApp())
+		case s.GetName() == "release" && s.GetState() == jobpb.StageState_STAGE_STATE_SUCCEEDED:
+			tried = slices.DeleteFunc(tried, func(app string) bool { return app == s.GetApp() })
+			released = append(released, s.GetApp()+" to "+s.GetMessage())
+		}
+	}
+	var parts []string
+	if len(released) > 0 {
+		parts = append(parts, "the job has changed "+strings.Join(released, ", "))
+	}
+	if c == nil {
+		return strings.Join(parts, "; ")
+	}
+	if len(tried) > 0 {
+		parts = append(parts, "the new version of "+strings.Join(tried, ", ")+" may have changed data")
+	}
+	moment := "this job"
+	if c.GetKept().GetAfterFailure() {
+		moment = "the first of the failed jobs"
+	}
+	command := "waypoint rollback -data"
+	if c.GetWorkspace() != projectfile.DefaultWorkspace {
+		command += " -workspace=" + c.GetWorkspace()
+	}
+	parts = append(parts, fmt.Sprintf("to go back to before %s, run %q", moment, command))
+	return strings.Join(parts, "; ")
+}
