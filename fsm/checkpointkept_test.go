@@ -132,6 +132,7 @@ func TestAnUpdateRestoresItsCheckpointAlthoughItsJobAndTheWriterAreLost(t *testi
 	k.failJob("a")
 	k.evictionLeaves("a")
 	k.refused(errs.Conflict, k.do(deletionOf("data", "a")))
+	k.refused(errs.Conflict, k.do(restore))
 
 	revert := k.store.Read().Update("shop", "default").GetJobId()
 	k.ok(k.lead(&commandpb.JobAssign{Id: revert, RunnerId: "new"}))

@@ -121,6 +121,10 @@ func copiesRestore(o *op, c *commandpb.CopiesRestore) (*commandpb.Result, error)
 	if err != nil {
 		return nil, err
 	}
+	if update := o.Update(v.GetProject(), v.GetWorkspace()); update != nil && o.caller.job == nil {
+		return nil, errs.New(errs.Conflict, `job %s holds the workspace for an update: see "waypoint status"`,
+			update.GetJobId())
+	}
 	if c.GetSnapshotId() == "" || handover.FindSnapshot(v, c.GetSnapshotId()) != nil {
 		return nil, errs.New(errs.AlreadyExists, "snapshot id %q is empty or already in use", c.GetSnapshotId())
 	}

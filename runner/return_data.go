@@ -13,6 +13,9 @@ import (
 
 // awaitDurable waits until the job's checkpoint would survive the loss of any machine.
 func awaitDurable(ctx context.Context, o *operation, c *checkpointpb.Checkpoint) error {
+	if err := (databaseStage{o}).job().Secure(ctx, c); err != nil {
+		return err
+	}
 	return o.copies(o.appRef("")).AwaitCopied(ctx, c)
 }
 
@@ -33,6 +36,22 @@ func returnData(ctx context.Context, o *operation, c *checkpointpb.Checkpoint) e
 			})
 		})
 	}
+	err = returnDatabases(ctx, o, c)
 	returning.Wait()
-	return errors.Join(failures...)
+	return errors.Join(append(failures, err)...)
+}
+
+func returnDatabases(ctx context.Context, o *operation, c *checkpointpb.Checkpoint) error {
+	for _, saved := range c.GetDatabases() {
+		if saved.GetLsn() == "" || saved.GetRecord().IsFormer() {
+			continue
+		}
+		err := o.stage("return database", saved.GetName(), func() (string, error) {
+			return databaseStage{o}.job().Return(ctx, c, saved, o.attempt.update.checkpoint.GetId())
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }

@@ -3,6 +3,7 @@ package runner
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"waypoint/api/checkpointpb"
 	"waypoint/errs"
@@ -25,6 +26,8 @@ func rollBackData(ctx context.Context, o *operation) error {
 		return errs.New(errs.Conflict, `%s: see "waypoint rollback -data -list"`, rollback.GetObstacle())
 	}
 	c := rollback.GetCheckpoint()
+	// No app uses a database that was replaced, and its user may have destroyed it since.
+	c.Databases = slices.DeleteFunc(c.Databases, func(db *checkpointpb.Database) bool { return db.GetRecord().IsFormer() })
 	var undo *checkpointpb.Checkpoint
 	err = atomically(ctx, o, func(ctx context.Context) error {
 		undo = o.attempt.update.checkpoint
