@@ -28,6 +28,7 @@ func TestJobsRunWhereTheClusterSays(t *testing.T) {
 	for _, line := range []string{
 		"up", "build", "deploy", "release", "rollback", "scale web=2", "destroy -auto-approve",
 		"database restore web -as=copy", "database destroy web -confirm=web", "database repair web",
+		"database upgrade web -version=18 -auto-approve",
 	} {
 		for _, c := range []struct {
 			setting    bool

@@ -1,10 +1,15 @@
 package fsm_test
 
 import (
+	"strings"
 	"testing"
+	"time"
 
 	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"waypoint/api/backuppb"
+	"waypoint/api/checkpointpb"
 	"waypoint/api/commandpb"
 	"waypoint/api/databasepb"
 	"waypoint/errs"
@@ -88,4 +93,35 @@ func TestOnlyARunnerThatKnowsOfARenameChangesTheDatabase(t *testing.T) {
 		t.Errorf("after the replacement has ended: %v", rename)
 	}
 	m.refused(errs.Conflict, m.do(applyDatabase("b", "db", ready)))
+}
+
+func TestACheckpointNeedsTheArchiveOfItsDatabase(t *testing.T) {
+	m := newShop(t)
+	at := timestamppb.New(time.Unix(1e9, 0))
+	m.addDatabase("present", "db", func(db *databasepb.Database) {
+		db.Spec.Origin = &databasepb.Origin{Predecessors: []*databasepb.Archive{{DatabaseId: "undone", Until: at}}}
+	})
+	checkpoint := &checkpointpb.Checkpoint{Project: "shop", Workspace: "default", TakenAt: at}
+	for _, c := range []struct {
+		id, bucket string
+		fullAt     *timestamppb.Timestamp
+		age        time.Duration
+		want       string
+	}{
+		{"present", "", at, time.Hour, ""},
+		{"undone", "", at, time.Hour, ""},
+		{"undone", "", at, 25 * time.Hour, "that long"},
+		{"present", "", nil, time.Hour, "no working backups"},
+		{"present", "acme", at, time.Hour, "former bucket"},
+		{"gone", "", at, time.Hour, "destroyed database"},
+	} {
+		record := applyDatabase(c.id, "db", ready).GetDatabase()
+		record.Backups = &databasepb.Backups{FullAt: c.fullAt}
+		record.Spec.Store = &backuppb.Store{Bucket: c.bucket}
+		saved := &checkpointpb.Database{Name: "db", Record: record}
+		got := m.store.Read().DatabaseObstacle(checkpoint, saved, at.AsTime().Add(c.age))
+		if !strings.Contains(got, c.want) || (got == "") != (c.want == "") {
+			t.Errorf("%+v: got %q", c, got)
+		}
+	}
 }

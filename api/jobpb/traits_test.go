@@ -33,7 +33,7 @@ func TestReleasedOperationsKeepTheirTraits(t *testing.T) {
 			"noop, build, volume backup, volume test, volume place, init, workspace part, workspace backup"},
 		{"NeedsAppsAwake", (*Spec).NeedsAppsAwake, false,
 			"noop, build, destroy, volume backup, volume test, database repair, volume place, init, workspace destroy, workspace part, workspace backup"},
-		{"AboutDatabase", (*Spec).AboutDatabase, true, "database restore, database destroy, database replace, database repair"},
+		{"AboutDatabase", (*Spec).AboutDatabase, true, "database restore, database destroy, database replace, database repair, database upgrade"},
 		{"AboutVolume", (*Spec).AboutVolume, true, "volume backup, volume test, volume restore"},
 		{"BesideApps", (*Spec).BesideApps, true, "volume backup, volume test"},
 		{"HasParts", (*Spec).HasParts, true, "workspace fork, workspace destroy, workspace backup, workspace restore"},

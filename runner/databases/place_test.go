@@ -72,3 +72,26 @@ func TestARepairReusesTheNameOfTheMemberThatItDrops(t *testing.T) {
 		t.Errorf("got %q, %v", got, err)
 	}
 }
+
+func TestAReplacementHasAsManyMembersWhileAMachineIsDown(t *testing.T) {
+	old := &databasepb.Placement{Swarm: "s"}
+	for _, host := range []string{"a", "b", "c"} {
+		old.Members = append(old.Members, &databasepb.Member{Machine: host, Host: host})
+	}
+	for hosts, want := range map[string]string{"cab": "cba", "cabd": "cbd", "cb": "cb"} {
+		pool := &containers.Pool{Swarm: "s"}
+		for host := range strings.SplitSeq(hosts, "") {
+			pool.Machines = append(pool.Machines, containers.Machine{ID: host, Host: host, Ready: host != "a"})
+		}
+		job := &Job{Output: io.Discard, Servers: []string{"10.0.0.1:9701"}}
+		sibling := &target{Job: job, pool: pool, db: &databasepb.Database{Spec: &databasepb.Spec{}}}
+		err := sibling.placeBeside(&target{db: &databasepb.Database{Spec: &databasepb.Spec{Placement: old}}})
+		got := ""
+		for _, m := range sibling.db.GetSpec().GetPlacement().GetMembers() {
+			got += m.GetHost()
+		}
+		if err != nil || got != want {
+			t.Errorf("with the machines %s: got %s and %v, want %s", hosts, got, err, want)
+		}
+	}
+}

@@ -79,6 +79,9 @@ func (u *Upgrade) check(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if status.GetDatabase().GetState() != databasepb.State_STATE_READY {
+		return errs.New(errs.Conflict, `it is being created or destroyed: see "waypoint database status"`)
+	}
 	return u.Job.demand(ctx, status, database.ActionUpgrade, "check")
 }
 
@@ -140,7 +143,10 @@ func (u *Upgrade) Settle(ctx context.Context) (string, error) {
 		}
 	}
 	rename := withName(list, u.Name).GetDatabase().GetRename()
-	if rename.GetPending() || withID(list, rename.GetPartnerId()).GetDatabase().GetRename().GetPending() {
+	partner := withID(list, rename.GetPartnerId()).GetDatabase()
+	isReplacing := rename.GetPending() || partner.GetRename().GetPending()
+	// If a database has the previous name, Replace would begin another replacement.
+	if isReplacing && withName(list, rename.GetPreviousName()) == nil {
 		return u.Job.Replace(ctx, &jobpb.DatabaseWork{Name: u.Name, With: rename.GetPreviousName()})
 	}
 	return "it stays as it was", nil

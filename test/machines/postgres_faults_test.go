@@ -3,7 +3,9 @@
 package machines_test
 
 import (
+	"bufio"
 	"context"
+	"fmt"
 	"path/filepath"
 	"regexp"
 	"strings"
@@ -81,6 +83,54 @@ func TestPostgresGrowsWithItsMachines(t *testing.T) {
 	must.NoError(t, s.Kill(s.Cluster.Nodes[0]))
 	keepsAll("a machine off")
 	within(t, ctx, time.Minute, func() error { return showsStatus(ctx, s) })
+}
+
+// TestPostgresReturnsWithoutItsPrimary damages the rows in an atomic update, and switches off the machine that has the
+// runner, the primary and so the original of the backups.
+func TestPostgresReturnsWithoutItsPrimary(t *testing.T) {
+	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Minute)
+	t.Cleanup(cancel)
+	s := startServers(t, ctx)
+	s.OwnState = true
+	must.NoError(t, s.User.Load(ctx, dockerd.Patroni()))
+	s.Cluster.WorkDir = filepath.Join(s.Cluster.Dir, "guestbook")
+	must.NoError(t, harness.CopyGuestbook(s.Cluster.WorkDir, "../../examples/guestbook"))
+	change(t, s, `"17"`, `"`+dockerd.PostgresMajor()+`"`)
+	startRunners(t, ctx, s)
+	sees(t, ctx, s, "3 of 3 members, primary on n1", "up")
+	guest := harness.StartGuest(ctx, "web.localhost", s.Cluster.Nodes[1:]...)
+	t.Cleanup(guest.Stop)
+	must.NoError(t, guest.Await(ctx, 20, 2*time.Minute))
+
+	change(t, s, "/healthz", "/missing")
+	update := s.Cluster.Command(ctx, "up", "-atomic")
+	out, err := update.StdoutPipe()
+	must.NoError(t, err)
+	update.Stderr = update.Stdout
+	must.NoError(t, update.Start())
+	for lines := bufio.NewScanner(out); lines.Scan() && !strings.Contains(lines.Text(), "==> deploy"); {
+		t.Log(lines.Text())
+	}
+	sees(t, ctx, s, "DELETE", "database", "connect", "--", "--command=DELETE FROM entries")
+	must.NoError(t, s.Kill(s.Cluster.Nodes[0]))
+	_ = update.Process.Kill() // It may have ended with its machine.
+	_ = update.Wait()
+
+	err = guest.Await(ctx, 20, 8*time.Minute)
+	t.Log(s.Cluster.Run(ctx, "job", "list", "-json"))
+	must.NoError(t, err)
+	missing, err := guest.Missing(ctx)
+	if err != nil || len(missing) > 0 {
+		t.Errorf("%d confirmed entries are missing: %v", len(missing), err)
+	}
+	must.NoError(t, s.PowerOn(ctx, s.Cluster.Nodes[0]))
+	within(t, ctx, 4*time.Minute, func() error {
+		status, err := s.Cluster.Run(ctx, "database", "status")
+		if !strings.Contains(status, "3 of 3 members") || strings.Contains(status, "db-old") {
+			return fmt.Errorf("%v\n%s", err, status)
+		}
+		return err
+	})
 }
 
 // showsStatus returns an error unless the guide has the first line of the status, with any machine as the primary's.
