@@ -47,7 +47,7 @@ func returnDatabases(ctx context.Context, o *operation, c *checkpointpb.Checkpoi
 			continue
 		}
 		err := o.stage("return database", saved.GetName(), func() (string, error) {
-			return databaseStage{o}.job().Return(ctx, c, saved, o.attempt.update.checkpoint.GetId())
+			return databaseStage{o}.job().Return(ctx, c, saved, o.attempt.update.id)
 		})
 		if err != nil {
 			return err

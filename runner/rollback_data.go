@@ -7,6 +7,7 @@ import (
 
 	"waypoint/api/checkpointpb"
 	"waypoint/errs"
+	"waypoint/runner/databases"
 )
 
 // rollBackData returns the releases and the data of a workspace to the kept checkpoint that the job names. That is an
@@ -28,6 +29,10 @@ func rollBackData(ctx context.Context, o *operation) error {
 	c := rollback.GetCheckpoint()
 	// No app uses a database that was replaced, and its user may have destroyed it since.
 	c.Databases = slices.DeleteFunc(c.Databases, func(db *checkpointpb.Database) bool { return db.GetRecord().IsFormer() })
+	defer dropPrefetched(ctx, o, rollback)
+	if err := prefetchDatabases(ctx, o, rollback); err != nil {
+		return err
+	}
 	var undo *checkpointpb.Checkpoint
 	err = atomically(ctx, o, func(ctx context.Context) error {
 		undo = o.attempt.update.checkpoint
@@ -43,4 +48,35 @@ func rollBackData(ctx context.Context, o *operation) error {
 		return fmt.Sprintf(`to undo this, run "waypoint rollback -data -project=%s -workspace=%s -checkpoint=%s"`,
 			undo.GetProject(), undo.GetWorkspace(), undo.GetId()), nil
 	})
+}
+
+// prefetchDatabases restores the databases of a rollback before any visitor has to wait.
+func prefetchDatabases(ctx context.Context, o *operation, rollback *checkpointpb.Rollback) error {
+	if len(rollback.GetDatabases()) == 0 {
+		return nil
+	}
+	job := databaseStage{o}.job()
+	if err := job.CheckReversible(ctx); err != nil {
+		return fmt.Errorf(`the rollback could not be undone: %w; or use "waypoint database restore"`, err)
+	}
+	c := rollback.GetCheckpoint()
+	for _, name := range rollback.GetDatabases() {
+		err := o.stage("restore", name, func() (string, error) {
+			return "ready to take the database's place", databases.Prefetch(ctx, job, c, c.Database(name), o.fence.GetJobId())
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func dropPrefetched(ctx context.Context, o *operation, rollback *checkpointpb.Rollback) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), discardTimeout)
+	defer cancel()
+	for _, name := range rollback.GetDatabases() {
+		if err := databases.DropPrefetched(ctx, databaseStage{o}.job(), name); err != nil {
+			o.printf("Warning: a copy of database %s may be left (see \"waypoint database list\"): %v\n", name, err)
+		}
+	}
 }

@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"waypoint/api/checkpointpb"
@@ -26,9 +27,9 @@ type wayBack struct {
 }
 
 // Return takes a database back to a checkpoint by restore and replace, and returns a message for users. No app may run.
-// Any runner can repeat it with the same updateID, which is the ID of the running update's own checkpoint.
+// Any runner can repeat it with the same updateID, which is the ID of the job that has begun the running update.
 //
-// If that is the checkpoint to return to, the update has failed, and its writes were confirmed to nobody. The present
+// If that job has taken the checkpoint, the update has failed, and its writes were confirmed to nobody. The present
 // database is then destroyed, and leaves its backups to its successor. Otherwise it runs on under another name.
 func (j *Job) Return(
 	ctx context.Context, c *checkpointpb.Checkpoint, saved *checkpointpb.Database, updateID string,
@@ -63,7 +64,7 @@ func (j *Job) Return(
 		`until "waypoint database destroy %[1]s"`, former.Name()), ctx.Err()
 }
 
-func (w wayBack) undoesUpdate() bool { return w.checkpoint.GetId() == w.updateID }
+func (w wayBack) undoesUpdate() bool { return w.checkpoint.GetJobId() == w.updateID }
 
 // owner begins the restore IDs of all that the update makes for this database, whichever checkpoint it goes to.
 func (w wayBack) owner() string { return w.updateID + "/" + w.saved.GetName() }
@@ -86,18 +87,11 @@ func (w wayBack) isUnchanged(ctx context.Context, present *target) bool {
 // replace puts a restored database in the place of the present one, and returns it. Visitors wait, so its replicas and
 // proxies start only once, under the final name.
 func (w wayBack) replace(ctx context.Context, present *target) (*target, error) {
-	t, err := w.plan(ctx)
+	t, err := w.restore(ctx)
 	if err != nil {
 		return nil, err
 	}
-	if err := t.record(ctx, true); err != nil {
-		return nil, err
-	}
-	err = t.bootstrap(ctx)
-	if err == nil {
-		err = present.checkReplacement(ctx, t, true)
-	}
-	if err != nil {
+	if err := present.checkReplacement(ctx, t, true); err != nil {
 		t.discard(ctx)
 		return nil, fmt.Errorf("restore it: %w", err)
 	}
@@ -112,6 +106,57 @@ func (w wayBack) replace(ctx context.Context, present *target) (*target, error) 
 		_ = t.mirror(ctx, status) // After a failure, the replicas copy the inherited backups by themselves.
 	}
 	return t, err
+}
+
+// restore returns a database with the data of the checkpoint. It makes one unless Prefetch has done so.
+func (w wayBack) restore(ctx context.Context) (*target, error) {
+	list, err := w.job.list(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for _, status := range list {
+		if db := status.GetDatabase(); !w.undoesUpdate() && db.IsRestoredBy(w.restoreID()) && db.GetRename() == nil {
+			return w.job.open(ctx, db.Name())
+		}
+	}
+	t, err := w.plan(ctx)
+	if err != nil {
+		return nil, err
+	}
+	t.db.Spec.Replaced = true // No app uses it until the replacement, so updates leave it out.
+	if err := t.record(ctx, true); err != nil {
+		return nil, err
+	}
+	if err := t.bootstrap(ctx); err != nil {
+		t.discard(ctx)
+		return nil, fmt.Errorf("restore it: %w", err)
+	}
+	return t, nil
+}
+
+// Prefetch does the slow part of Return while the apps still run: it restores the database beside the present one.
+func Prefetch(
+	ctx context.Context, j *Job, c *checkpointpb.Checkpoint, saved *checkpointpb.Database, updateID string,
+) error {
+	if err := DropPrefetched(ctx, j, saved.GetName()); err != nil { // A lost job may have left one.
+		return err
+	}
+	_, err := wayBack{job: j, checkpoint: c, saved: saved, updateID: updateID}.restore(ctx)
+	return err
+}
+
+// DropPrefetched destroys what Prefetch has made for a database, unless that has taken the database's place.
+func DropPrefetched(ctx context.Context, j *Job, name string) error {
+	list, err := j.list(ctx)
+	for _, status := range list {
+		db := status.GetDatabase()
+		isForIt := strings.Contains(db.GetSpec().GetOrigin().GetRestoreId(), "/"+name+"/")
+		if isForIt && db.IsFormer() && db.GetRename() == nil {
+			_, failure := j.Destroy(ctx, db.Name(), true)
+			err = errors.Join(err, failure)
+		}
+	}
+	return err
 }
 
 // plan returns the database to restore. It is not recorded yet.
