@@ -43,7 +43,7 @@ func returnData(ctx context.Context, o *operation, c *checkpointpb.Checkpoint) e
 
 func returnDatabases(ctx context.Context, o *operation, c *checkpointpb.Checkpoint) error {
 	for _, saved := range c.GetDatabases() {
-		if saved.GetLsn() == "" || saved.GetRecord().IsFormer() {
+		if saved.GetLsn() == "" {
 			continue
 		}
 		err := o.stage("return database", saved.GetName(), func() (string, error) {

@@ -3,7 +3,6 @@ package runner
 import (
 	"context"
 	"fmt"
-	"slices"
 
 	"waypoint/api/checkpointpb"
 	"waypoint/errs"
@@ -27,8 +26,6 @@ func rollBackData(ctx context.Context, o *operation) error {
 		return errs.New(errs.Conflict, `%s: see "waypoint rollback -data -list"`, rollback.GetObstacle())
 	}
 	c := rollback.GetCheckpoint()
-	// No app uses a database that was replaced, and its user may have destroyed it since.
-	c.Databases = slices.DeleteFunc(c.Databases, func(db *checkpointpb.Database) bool { return db.GetRecord().IsFormer() })
 	defer dropPrefetched(ctx, o, rollback)
 	if err := prefetchDatabases(ctx, o, rollback); err != nil {
 		return err

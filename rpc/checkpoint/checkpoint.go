@@ -10,6 +10,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"slices"
 	"strings"
 	"time"
 
@@ -89,6 +90,10 @@ func (s *Service) Take(ctx context.Context, req *checkpointpb.TakeRequest) (*che
 			Checkpoint: tx.DraftCheckpoint(spec.GetProject(), workspace),
 		}
 		a.command.Checkpoint.Id = id
+		if spec.KeepsCheckpoint() { // No app uses a database that was replaced, so it need not go back, nor even run.
+			isFormer := func(db *checkpointpb.Database) bool { return db.GetRecord().IsFormer() }
+			a.command.Checkpoint.Databases = slices.DeleteFunc(a.command.Checkpoint.Databases, isFormer)
+		}
 		err = a.run(ctx)
 		if errors.Is(err, errVoid) {
 			err = task.Sleep(ctx, retryPause)

@@ -61,11 +61,9 @@ func compareVolumes(tx *state.Tx, r *checkpointpb.Rollback, present *checkpointp
 func compareDatabases(tx *state.Tx, r *checkpointpb.Rollback, present *checkpointpb.Checkpoint, now time.Time) {
 	c := r.GetCheckpoint()
 	for _, db := range c.GetDatabases() {
-		switch {
-		case db.GetRecord().IsFormer():
-		case db.GetLsn() == "":
+		if db.GetLsn() == "" {
 			r.Stays = append(r.Stays, "database "+db.GetName()+", because Redis cannot return to an instant")
-		default:
+		} else {
 			r.Databases = append(r.Databases, db.GetName())
 			r.Obstacle = cmp.Or(r.GetObstacle(), tx.DatabaseObstacle(c, db, now))
 		}
