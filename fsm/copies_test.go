@@ -16,6 +16,7 @@ import (
 	"waypoint/api/jobpb"
 	"waypoint/api/machinepb"
 	"waypoint/api/runnerpb"
+	"waypoint/api/updatepb"
 	"waypoint/api/versionpb"
 	"waypoint/api/volumepb"
 	"waypoint/errs"
@@ -423,6 +424,7 @@ func (d drawer) copies() proto.Message {
 			&commandpb.CheckpointSaveVolume{Fence: fence, Volume: &checkpointpb.Volume{Name: id}},
 			&commandpb.CheckpointFinish{Request: &checkpointpb.FinishRequest{Fence: fence}},
 			&commandpb.CheckpointsForget{Ids: []string{d.id("c")}},
+			&commandpb.UpdateAdvance{Fence: fence, Step: pick(d, "step", updatepb.Step_STEP_BEGIN, updatepb.Step_STEP_FAIL)},
 			&commandpb.RestoreTestSet{Project: "shop", Workspace: "default", Off: true},
 			&commandpb.VolumesLeaveOut{Request: &checkpointpb.LeaveOutRequest{Fence: fence, Volumes: []string{id}}})
 	case "placed":
@@ -442,7 +444,7 @@ func (d drawer) copies() proto.Message {
 
 func (d drawer) setCopiesCaller(command *commandpb.Command) {
 	switch command.GetKind().(type) {
-	case *commandpb.Command_CopiesProvide, *commandpb.Command_CopiesSnapshot, *commandpb.Command_CopiesPlaced,
+	case *commandpb.Command_CopiesProvide, *commandpb.Command_CopiesSnapshot, *commandpb.Command_CopiesPlaced, *commandpb.Command_UpdateAdvance,
 		*commandpb.Command_CheckpointSaveVolume, *commandpb.Command_CheckpointFinish, *commandpb.Command_VolumesLeaveOut:
 		command.TokenId = commandpb.JobTokenID("up", 1)
 	case *commandpb.Command_CheckpointRecord:

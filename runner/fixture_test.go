@@ -27,7 +27,10 @@ import (
 	"waypoint/internal/upload/store"
 	"waypoint/internal/wait"
 	"waypoint/protocol"
+	rpccheckpoint "waypoint/rpc/checkpoint"
 	rpcconfig "waypoint/rpc/config"
+	rpccopies "waypoint/rpc/copies"
+	rpcdatabase "waypoint/rpc/database"
 	rpcdeployment "waypoint/rpc/deployment"
 	rpchostname "waypoint/rpc/hostname"
 	rpcjob "waypoint/rpc/job"
@@ -38,6 +41,7 @@ import (
 	rpcschedule "waypoint/rpc/schedule"
 	"waypoint/rpc/session/attach"
 	sessionrunner "waypoint/rpc/session/runner"
+	rpcupdate "waypoint/rpc/update"
 	rpcupload "waypoint/rpc/upload"
 	"waypoint/runner"
 	"waypoint/runner/plugin"
@@ -129,6 +133,10 @@ func (b *fixture) addNode() {
 		rpcnode.New(rpcnode.Config{Outputs: n.runners}),
 		rpcupload.New(rpcupload.Config{Folders: b.uploads(), State: b.Store, NodeID: n.id, Peer: b.peer, Logger: b.Logger}),
 		rpcschedule.New(rpcschedule.Config{State: replicated, Now: time.Now}),
+		rpcupdate.New(rpcupdate.Config{State: replicated}),
+		rpccheckpoint.New(rpccheckpoint.Config{State: replicated, Now: time.Now}),
+		rpccopies.New(rpccopies.Config{State: replicated}),
+		rpcdatabase.New(rpcdatabase.Config{State: replicated, Keyring: b.Keyring, Servers: b.Servers}),
 		b.tasks,
 		b.hostnames,
 		rpchostname.NewSites(rpchostname.Config{State: replicated, Sealer: b.Keyring}),

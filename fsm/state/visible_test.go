@@ -17,6 +17,7 @@ import (
 	"waypoint/api/notifypb"
 	"waypoint/api/previewpb"
 	"waypoint/api/projectpb"
+	"waypoint/api/updatepb"
 	"waypoint/internal/access"
 )
 
@@ -33,7 +34,7 @@ func TestRowsOfOtherProjectsAreHidden(t *testing.T) {
 		"outputs"} // read with their job only
 	ofProjects := []string{"projects", "counters", "config", "builds", "artifacts", "deployments", "releases", "instances", "jobs", "exec_sessions", "hostnames", "databases", "sites",
 		"port_claims", "schedules", "schedule_runs", "notify_targets", "predecessors", "generated_secrets", "copies",
-		"previews", "forks", "host_outboxes", "checkpoints", "recipes"}
+		"previews", "forks", "host_outboxes", "checkpoints", "recipes", "updates"}
 	shop := &Tx{scope: new(scopeFor("shop"))}
 	for name, table := range newTables().byRow {
 		if slices.Contains(ofCluster, table.tableName()) {
@@ -65,6 +66,8 @@ func rowOf(t *testing.T, name protoreflect.FullName, project string) proto.Messa
 		return &projectpb.Fork{Project: project}
 	case rowName[*checkpointpb.Checkpoint]():
 		return &checkpointpb.Checkpoint{Project: project}
+	case rowName[*updatepb.Update]():
+		return &updatepb.Update{Project: project}
 	case rowName[*copiespb.Volume]():
 		return &copiespb.Volume{Project: project}
 	case rowName[*configpb.Variable]():

@@ -68,6 +68,7 @@ func TestServices(t *testing.T) {
 	t.Run("member of a database", func(t *testing.T) { testMemberIgnoresItsHealthcheck(newFixture(t)) })
 	t.Run("image without a command", func(t *testing.T) { testServiceOfABareImage(newFixture(t)) })
 	t.Run("preview", func(t *testing.T) { testServiceOfAPreview(newFixture(t), image) })
+	t.Run("prepared", func(t *testing.T) { testPreparedService(newFixture(t)) })
 	t.Run("crash", func(t *testing.T) { testCrashingService(newFixture(t)) })
 	t.Run("missing directory", func(t *testing.T) { testMissingDirectory(newFixture(t), image, true) })
 	t.Run("volumes of another machine", func(t *testing.T) { testProbe(newFixture(t)) })

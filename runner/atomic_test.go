@@ -1,0 +1,229 @@
+package runner_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"google.golang.org/grpc"
+
+	"waypoint/api/jobpb"
+	"waypoint/api/updatepb"
+	"waypoint/errs"
+	"waypoint/internal/wait"
+	"waypoint/runner"
+	"waypoint/runner/plugin"
+	"waypoint/test/must"
+)
+
+// journal is a platform that notes when versions start and stop, as "+web1" and "-web1".
+type journal struct {
+	*fixture
+	conn *cluster
+
+	mu      sync.Mutex
+	runs    map[string]bool
+	events  []string
+	plan    plugin.Plan
+	changed string                                 // the names of the apps that have changed
+	onStart map[string]func(context.Context) error // by version; each is called once
+	// onCommit takes the place of the call that commits, unless it is nil.
+	onCommit func(send func() error) error
+}
+
+// journalConn lets a journal interfere with commits.
+type journalConn struct {
+	*cluster
+	journal *journal
+}
+
+func (c journalConn) Conn() grpc.ClientConnInterface { return c }
+
+func (c journalConn) Invoke(ctx context.Context, method string, args, reply any, opts ...grpc.CallOption) error {
+	send := func() error { return c.cluster.Invoke(ctx, method, args, reply, opts...) }
+	if req, _ := args.(*updatepb.AdvanceRequest); req.GetStep() == updatepb.Step_STEP_COMMIT && c.journal.onCommit != nil {
+		return c.journal.onCommit(send)
+	}
+	return send()
+}
+
+// newJournal deploys a project with the setting atomic, in which "web" and "worker" depend on "db".
+func newJournal(t *testing.T, lease time.Duration) *journal {
+	j := &journal{fixture: newFixture(t, lease, 1), runs: map[string]bool{}, changed: "web worker"}
+	j.plan = plugin.Plan{Instances: 1}
+	j.onStart = map[string]func(context.Context) error{}
+	j.project(deployApp)
+	j.describe("worker", "web")
+	j.conn = j.connect(j.runnerToken("here"))
+	j.start(func(c *runner.Config) {
+		c.Plugins.Platforms["test"] = j
+		c.Client = journalConn{j.conn, j}
+		c.SetMinHealthyTime(time.Nanosecond)
+	})
+	j.update(jobpb.State_STATE_SUCCEEDED, "+db1 +worker1 +web1")
+	return j
+}
+
+func (j *journal) describe(apps ...string) {
+	text := "project = \"shop\"\natomic = true\n"
+	for _, app := range apps {
+		text += fmt.Sprintf("app %q {\ndepends_on = { db = \"ready\" }%s}\n", app, deployApp)
+	}
+	must.NoError(j, os.WriteFile(filepath.Join(j.dir, "waypoint.hcl"), []byte(text+`app "db" {`+deployApp+"}\n"), 0o600))
+}
+
+func (j *journal) held() *updatepb.Update { return j.Store.Read().Update("shop", "default") }
+
+// update runs "up -remove-orphans", and checks the events until the end of the hold.
+func (j *journal) update(end jobpb.State, want string) *jobpb.Job {
+	j.Helper()
+	spec := j.spec(jobpb.Operation_OPERATION_UP)
+	spec.App, spec.RemoveOrphans, spec.PruneRetain = "", true, 2
+	job := j.ended(j.submit(spec), end)
+	j.offline.Store(false)
+	j.conn.dead.Store(false)
+	wait.For(j.T, timeout, "the end of the hold", func() bool { return j.held() == nil })
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	if got := strings.Join(j.events, " "); got != want {
+		j.Fatalf("the events are\n%s, want\n%s; %s", got, want, job.GetError())
+	}
+	j.events = nil
+	return job
+}
+
+func (j *journal) set(ctx context.Context, app string, sequence uint64, runs bool) error {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	version := fmt.Sprint(app, sequence)
+	if j.runs[version] != runs {
+		j.runs[version] = runs
+		j.events = append(j.events, map[bool]string{true: "+", false: "-"}[runs]+version)
+	}
+	if fn := j.onStart[version]; fn != nil && runs {
+		delete(j.onStart, version)
+		return fn(ctx)
+	}
+	return nil
+}
+
+func (j *journal) Plan(context.Context, *plugin.DeployRequest) (*plugin.Plan, error) {
+	return &j.plan, nil
+}
+func (j *journal) Lost() ([]string, error) { return nil, nil }
+
+func (j *journal) Deploy(ctx context.Context, req *plugin.DeployRequest) (*plugin.Deployed, error) {
+	return &plugin.Deployed{Replaced: true}, j.set(ctx, req.App.Name, req.Sequence, true)
+}
+
+func (j *journal) Restore(ctx context.Context, req *plugin.RestoreRequest) error {
+	return j.set(ctx, req.App.Name, req.Sequence, true)
+}
+
+func (j *journal) Suspend(ctx context.Context, req *plugin.SuspendRequest) error {
+	return j.set(ctx, req.App.Name, req.Sequence, false)
+}
+
+func (j *journal) Destroy(ctx context.Context, req *plugin.DestroyRequest) error {
+	return j.set(ctx, req.App.Name, req.Sequence, false)
+}
+
+func (j *journal) Unchanged(_ context.Context, _ *plugin.Deployment, req *plugin.DeployRequest) (bool, error) {
+	return !strings.Contains(j.changed, req.App.Name), nil
+}
+
+func (j *journal) wantDeployments(want int) {
+	j.Helper()
+	if list := j.Store.Read().Deployments(nil, false, 0); len(list) != want {
+		j.Errorf("the deployments are %v, want %d", list, want)
+	}
+}
+
+func failToStart(context.Context) error { return errors.New("no room") }
+
+const (
+	eventsOfChange = "-web1 -worker1 -db1 +db1 +worker2 +web2"
+	eventsOfRevert = eventsOfChange + " -web2 -worker2 -db1 +db1 +worker1 +web1"
+)
+
+func TestAnAtomicUpRemovesNothingBeforeItsCommit(t *testing.T) {
+	t.Parallel()
+	j := newJournal(t, 15*time.Second)
+	j.update(jobpb.State_STATE_SUCCEEDED, eventsOfChange)
+	j.describe("web", "mail", "cron")
+	j.onStart["cron1"] = failToStart
+	j.update(jobpb.State_STATE_FAILED,
+		"-web2 -worker2 -db1 +db1 +web3 +mail1 +cron1 -cron1 -mail1 -web3 -db1 +db1 +worker2 +web2")
+	j.wantDeployments(5)
+	j.describe("web")
+	j.update(jobpb.State_STATE_SUCCEEDED, "-web2 -worker2 -db1 +db1 +web4")
+	j.wantDeployments(3)
+	j.changed = ""
+	j.update(jobpb.State_STATE_SUCCEEDED, "")
+}
+
+func TestAnAtomicUpIsRevertedWhateverEndsIt(t *testing.T) {
+	t.Parallel()
+	t.Run("a cancellation", func(t *testing.T) {
+		j := newJournal(t, 15*time.Second)
+		api := j.client(0)
+		j.onStart["web2"] = func(ctx context.Context) error {
+			_, err := api.Cancel(t.Context(), &jobpb.CancelRequest{Id: j.held().GetId()})
+			<-ctx.Done()
+			return errors.Join(err, ctx.Err())
+		}
+		stages := j.update(jobpb.State_STATE_CANCELED, eventsOfRevert).GetStages()
+		if last := stages[len(stages)-1]; last.GetName() != "end hold" {
+			t.Errorf("the job has left the revert to another one after %v", last)
+		}
+	})
+	t.Run("a lost runner", func(t *testing.T) {
+		j := newJournal(t, 3*time.Second)
+		j.onStart["web2"] = func(ctx context.Context) error {
+			j.offline.Store(true)
+			j.conn.dead.Store(true)
+			<-ctx.Done()
+			return ctx.Err()
+		}
+		j.update(jobpb.State_STATE_FAILED, eventsOfRevert)
+		j.wantDeployments(3)
+	})
+	t.Run("reverts that fail", func(t *testing.T) {
+		j := newJournal(t, 15*time.Second)
+		for _, version := range []string{"web2", "worker1", "web1"} {
+			j.onStart[version] = failToStart
+		}
+		j.update(jobpb.State_STATE_FAILED, eventsOfRevert)
+	})
+}
+
+func TestAnUnclearAnswerToACommitIsResolved(t *testing.T) {
+	t.Parallel()
+	unclear := errs.New(errs.OutcomeUnknown, "no quorum")
+	j := newJournal(t, 15*time.Second)
+	j.onCommit = func(func() error) error { return unclear }
+	j.update(jobpb.State_STATE_FAILED, eventsOfRevert)
+	j.onCommit = func(send func() error) error { return errors.Join(send(), unclear) }
+	j.update(jobpb.State_STATE_SUCCEEDED, strings.ReplaceAll(eventsOfChange, "2", "3"))
+}
+
+func TestWhatCannotGoBackIsRefusedBeforeAnythingStops(t *testing.T) {
+	t.Parallel()
+	j := newJournal(t, 15*time.Second)
+	j.plan.Volumes = []plugin.Volume{{Name: "uploads", Source: "shop_uploads"}}
+	j.plan.Shared = []string{"volume shop_uploads", "directory /srv/mail", "directory /run/dbus"}
+	const want = "app worker writes to the plain volume uploads, which has no snapshots; " +
+		"app worker writes to the directory /srv/mail of its machine. "
+	if got := j.update(jobpb.State_STATE_FAILED, "").GetError(); !strings.Contains(got, want) {
+		t.Errorf("the error is %q", got)
+	}
+	if job, _ := j.failedUp(false); !strings.Contains(job.GetError(), "leave out -app") {
+		t.Errorf("the error for one app is %q", job.GetError())
+	}
+}
