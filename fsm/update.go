@@ -53,6 +53,10 @@ func updateAdvance(o *op, c *commandpb.UpdateAdvance) (*commandpb.Result, error)
 		return done(row.GetId()), nil
 	}
 	row.Phase = next
+	row.Boots = map[string]string{}
+	for _, m := range o.Machines() {
+		row.Boots[m.GetName()] = m.GetFacts().GetBootId()
+	}
 	row.Generations = map[string]uint64{}
 	for _, v := range o.CopiesOfWorkspace(row.GetProject(), row.GetWorkspace()) {
 		row.Generations[v.GetId()] = v.GetGeneration()
@@ -95,6 +99,14 @@ func wayBack(o *op, job *jobpb.Job) (string, error) {
 func checkCommit(o *op, u *updatepb.Update) error {
 	if o.caller.job.GetCancelRequested() {
 		return errs.New(errs.Conflict, "the job has been canceled")
+	}
+	hasRebooted := func(name string) bool { return o.Machine(name).GetFacts().GetBootId() != u.GetBoots()[name] }
+	for _, v := range o.CopiesOfWorkspace(u.GetProject(), u.GetWorkspace()) {
+		hasMoved := v.GetGeneration() != u.GetGenerations()[v.GetId()]
+		if hasRebooted(v.GetWriter()) || (hasMoved && hasRebooted(v.GetHandover().GetFrom())) {
+			return errs.New(errs.Conflict, "the writer of volume %s has rebooted, and may lack the last writes: try again",
+				v.GetName())
+		}
 	}
 	return checkWritesKept(o, u)
 }
@@ -139,6 +151,9 @@ func endUpdate(o *op, u *updatepb.Update) {
 
 // abandonUpdate leaves a workspace as it is. The checkpoint stays, so that a user can still return to it.
 func abandonUpdate(o *op, u *updatepb.Update) {
+	if u.GetPhase() == updatepb.Phase_PHASE_RESTARTING {
+		returnRules(o, u)
+	}
 	settleCheckpoint(o, u, updatepb.Step_STEP_FAIL)
 	endUpdate(o, u)
 }

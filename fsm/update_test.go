@@ -7,6 +7,7 @@ import (
 	"waypoint/api/clusterpb"
 	"waypoint/api/commandpb"
 	"waypoint/api/jobpb"
+	"waypoint/api/machinepb"
 	"waypoint/api/updatepb"
 	"waypoint/errs"
 )
@@ -63,6 +64,14 @@ func TestNoUpdateGoesOnAfterATakeoverThatMayHaveDroppedItsWrites(t *testing.T) {
 	m.refused(errs.Conflict, m.updateStep("update", updatepb.Step_STEP_RESTART))
 	m.ok(m.updateStep("update", updatepb.Step_STEP_FAIL))
 	m.ok(m.updateStep("update", updatepb.Step_STEP_RESTART))
+}
+
+func TestNoUpdateIsCommittedAfterARebootOfAWriter(t *testing.T) {
+	m := newStores(t).withCopies("data").inChange()
+	writer := m.store.Read().Machine("a")
+	facts := &machinepb.Facts{BootId: "boot2", Store: writer.GetFacts().GetStore()}
+	m.ok(m.as(writer.GetTokenId(), &commandpb.MachineReport{Facts: facts}))
+	m.refused(errs.Conflict, m.updateStep("update", updatepb.Step_STEP_COMMIT))
 }
 
 func TestDataNeverGoesBackAfterAPossibleCommit(t *testing.T) {

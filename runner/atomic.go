@@ -33,6 +33,11 @@ func atomically(ctx context.Context, o *operation, change func(context.Context) 
 	if err := checkRevertible(ctx, o); err != nil {
 		return err
 	}
+	if !o.spec.RollsBackData() {
+		if err := (databaseStage{o}).job().CheckReversible(ctx); err != nil {
+			return err
+		}
+	}
 	// Visitors should not have to wait for a copy that is far behind.
 	if err := o.copies(o.appRef("")).Flush(ctx); err != nil {
 		return err
@@ -47,7 +52,7 @@ func atomically(ctx context.Context, o *operation, change func(context.Context) 
 	o.attempt.setUpdate(u)
 	err = tryChange(changeCtx, o, change)
 	if err == nil {
-		err = o.stage("commit", "", func() (string, error) { return "the workspace serves again", commit(ctx, o) })
+		err = o.stage("commit", "", func() (string, error) { return "the workspace serves again", commit(changeCtx, o) })
 	}
 	if err != nil {
 		err = revertAfter(ctx, o, err)
@@ -104,6 +109,12 @@ func tryChange(ctx context.Context, o *operation, change func(context.Context) e
 func commit(ctx context.Context, o *operation) error {
 	if err := o.copies(o.appRef("")).Flush(ctx); err != nil {
 		return err
+	}
+	if !o.spec.RollsBackData() { // A rollback has replaced the databases of its checkpoint.
+		// This fails after a failover too, which may have dropped a part of a migration.
+		if err := (databaseStage{o}).job().Secure(ctx, o.attempt.update.checkpoint); err != nil {
+			return err
+		}
 	}
 	_, err := advanceUpdate(ctx, o, updatepb.Step_STEP_COMMIT)
 	if err == nil || errs.Is(err, errs.Conflict) {

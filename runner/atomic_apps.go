@@ -2,10 +2,12 @@ package runner
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"slices"
 	"strings"
+	"time"
 
 	"waypoint/api/deploymentpb"
 	"waypoint/errs"
@@ -13,6 +15,9 @@ import (
 )
 
 // This file stops and starts the apps of a held workspace. It needs no project file.
+
+// stopLimit is how long instances may stay connected after their platform has stopped them.
+const stopLimit = 30 * time.Second
 
 // servingDeployments returns those of the job's workspace, in the order in which they start.
 func servingDeployments(ctx context.Context, o *operation) ([]*deploymentpb.Deployment, error) {
@@ -76,7 +81,24 @@ func stopApps(ctx context.Context, o *operation) (string, error) {
 			return "", fmt.Errorf("v%d of %s: %w", row.GetSequence(), row.GetApp().GetApp(), err)
 		}
 	}
-	return "no app runs", nil
+	return "no app runs", awaitDisconnected(ctx, o, list)
+}
+
+// awaitDisconnected waits until no instance of these deployments is connected. A swarm does not wait for the tasks on a
+// machine that it takes for down, although they may still reach a database.
+func awaitDisconnected(ctx context.Context, o *operation, list []*deploymentpb.Deployment) (err error) {
+	waitUntil(ctx, stopLimit, []watcher{pollEvery(readyPoll)}, func() bool {
+		var answer *deploymentpb.ListInstancesResponse
+		answer, err = o.deployments.ListInstances(ctx, &deploymentpb.ListInstancesRequest{App: o.appRef("")})
+		for _, i := range answer.GetInstances() {
+			if i.GetState() == deploymentpb.InstanceState_INSTANCE_STATE_ATTACHED && containsID(list, i.GetDeploymentId()) {
+				err = errs.New(errs.Conflict, `instance %s of %s still runs: find it with "waypoint instance list", and stop it`,
+					shortID(i.GetId()), i.GetApp().GetApp())
+			}
+		}
+		return err == nil
+	})
+	return err
 }
 
 func stopHeld(ctx context.Context, d deployment) error {
@@ -123,9 +145,10 @@ func resumeUsed(ctx context.Context, p appPipeline) error {
 	return awaitRunning(ctx, p.operation, used)
 }
 
-// resumeInOrder starts deployments, each when those are ready that it waits for.
+// resumeInOrder starts deployments, each when those are ready that it waits for. It goes on after a failure.
 func resumeInOrder(ctx context.Context, o *operation, list []*deploymentpb.Deployment) error {
 	u := o.attempt.update
+	var failures []error
 	for i, d := range list {
 		if u.hasMade(d) || !u.shouldRun(d) {
 			continue
@@ -139,10 +162,10 @@ func resumeInOrder(ctx context.Context, o *operation, list []*deploymentpb.Deplo
 			}
 			return describeDeployment(d), o.deployment(d).undoStop(ctx)
 		})
-		// An app of which the platform has nothing left must not keep the others from coming back.
-		if err != nil && !errs.Is(err, errs.NotFound) {
-			return err
+		// An app of which the platform has nothing left will never start, so a revert must not wait for it.
+		if !errs.Is(err, errs.NotFound) {
+			failures = append(failures, err)
 		}
 	}
-	return nil
+	return errors.Join(failures...)
 }

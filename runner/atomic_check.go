@@ -85,8 +85,9 @@ func obstaclesOf(d deployment, releaser string) (all []string) {
 	add(releaser != noopPlugin, "gets requests through the releaser %q, which the servers cannot hold", releaser)
 	add(slices.Contains(d.row.GetDemands().GetAllowances(), allowance.HostNetwork),
 		"listens in its machine's network, which the servers cannot hold")
+	hasFirewalls := d.attempt.registration.GetVolumeCopies() > 0 // Only a cluster with machines has this setting.
 	for _, port := range d.row.GetPorts() {
-		add(port.GetOnMachines(), "publishes port %s, which the servers cannot hold", port.Label())
+		add(port.GetOnMachines() && !hasFirewalls, "publishes port %s, which only a machine's firewall can hold", port.Label())
 	}
 	var ofProject []string
 	for _, v := range d.row.GetStorage().GetVolumes() {

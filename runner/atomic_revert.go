@@ -18,8 +18,12 @@ import (
 	"waypoint/runner/plugin"
 )
 
-// maxRevertPause bounds the pause before a job tries again what earlier jobs have failed to revert.
-const maxRevertPause = 5 * time.Minute
+const (
+	// maxRevertPause bounds the pause before a job tries again what earlier jobs have failed to revert.
+	maxRevertPause = 5 * time.Minute
+	// restartJobs is how many jobs try to start an earlier version. Then the hold ends, so that the other apps serve.
+	restartJobs = 10
+)
 
 // revertAfter reverts the job's own update, and adds the outcome to the failure that is the reason.
 func revertAfter(ctx context.Context, o *operation, failure error) error {
@@ -78,7 +82,7 @@ func revert(ctx context.Context, o *operation, left *updatepb.AdvanceResponse) e
 			return err
 		}
 	}
-	if err := resumeApps(ctx, o); err != nil {
+	if err := resumeApps(ctx, o); err != nil && left.GetUpdate().GetReverts() < restartJobs {
 		return err
 	}
 	return o.stage("end hold", "", func() (string, error) {

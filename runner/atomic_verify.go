@@ -102,8 +102,11 @@ func awaitRunning(ctx context.Context, o *operation, list []*deploymentpb.Deploy
 	return nil
 }
 
-// awaitApps is awaitRunning for the whole workspace.
+// awaitApps is awaitRunning for the whole workspace, for at most healthyDeadline.
 func awaitApps(ctx context.Context, o *operation) error {
+	late := errs.New(errs.Deadline, `some apps are not ready yet: see "waypoint status"`)
+	ctx, cancel := context.WithTimeoutCause(ctx, healthyDeadline, late)
+	defer cancel()
 	serving, err := servingDeployments(ctx, o)
 	if err != nil {
 		return err

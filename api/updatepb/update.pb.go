@@ -166,6 +166,8 @@ type Update struct {
 	Error string `protobuf:"bytes,9,opt,name=error,proto3" json:"error,omitempty"`
 	// generations has those that the volumes with copies had at the last step, by their IDs.
 	Generations map[string]uint64 `protobuf:"bytes,10,rep,name=generations,proto3" json:"generations,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
+	// boots has the boot IDs that the machines had then, by their names.
+	Boots map[string]string `protobuf:"bytes,13,rep,name=boots,proto3" json:"boots,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// sites and claims are the rows that the workspace had at the beginning. They are not in answers.
 	Sites         []*hostnamepb.Site `protobuf:"bytes,11,rep,name=sites,proto3" json:"sites,omitempty"`
 	Claims        []*portpb.Claim    `protobuf:"bytes,12,rep,name=claims,proto3" json:"claims,omitempty"`
@@ -269,6 +271,13 @@ func (x *Update) GetError() string {
 func (x *Update) GetGenerations() map[string]uint64 {
 	if x != nil {
 		return x.Generations
+	}
+	return nil
+}
+
+func (x *Update) GetBoots() map[string]string {
+	if x != nil {
+		return x.Boots
 	}
 	return nil
 }
@@ -397,7 +406,7 @@ var File_api_updatepb_update_proto protoreflect.FileDescriptor
 
 const file_api_updatepb_update_proto_rawDesc = "" +
 	"\n" +
-	"\x19api/updatepb/update.proto\x12\x0fwaypoint.update\x1a!api/checkpointpb/checkpoint.proto\x1a!api/deploymentpb/deployment.proto\x1a\x19api/hostnamepb/site.proto\x1a\x19api/policypb/policy.proto\x1a\x15api/portpb/port.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x8e\x04\n" +
+	"\x19api/updatepb/update.proto\x12\x0fwaypoint.update\x1a!api/checkpointpb/checkpoint.proto\x1a!api/deploymentpb/deployment.proto\x1a\x19api/hostnamepb/site.proto\x1a\x19api/policypb/policy.proto\x1a\x15api/portpb/port.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x82\x05\n" +
 	"\x06Update\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\aproject\x18\x02 \x01(\tR\aproject\x12\x1c\n" +
@@ -410,12 +419,17 @@ const file_api_updatepb_update_proto_rawDesc = "" +
 	"\areverts\x18\b \x01(\rR\areverts\x12\x14\n" +
 	"\x05error\x18\t \x01(\tR\x05error\x12J\n" +
 	"\vgenerations\x18\n" +
-	" \x03(\v2(.waypoint.update.Update.GenerationsEntryR\vgenerations\x12-\n" +
+	" \x03(\v2(.waypoint.update.Update.GenerationsEntryR\vgenerations\x128\n" +
+	"\x05boots\x18\r \x03(\v2\".waypoint.update.Update.BootsEntryR\x05boots\x12-\n" +
 	"\x05sites\x18\v \x03(\v2\x17.waypoint.hostname.SiteR\x05sites\x12,\n" +
 	"\x06claims\x18\f \x03(\v2\x14.waypoint.port.ClaimR\x06claims\x1a>\n" +
 	"\x10GenerationsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"m\n" +
+	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\x1a8\n" +
+	"\n" +
+	"BootsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"m\n" +
 	"\x0eAdvanceRequest\x120\n" +
 	"\x05fence\x18\x01 \x01(\v2\x1a.waypoint.deployment.FenceR\x05fence\x12)\n" +
 	"\x04step\x18\x02 \x01(\x0e2\x15.waypoint.update.StepR\x04step\"\x83\x01\n" +
@@ -456,7 +470,7 @@ func file_api_updatepb_update_proto_rawDescGZIP() []byte {
 }
 
 var file_api_updatepb_update_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_api_updatepb_update_proto_msgTypes = make([]protoimpl.MessageInfo, 4)
+var file_api_updatepb_update_proto_msgTypes = make([]protoimpl.MessageInfo, 5)
 var file_api_updatepb_update_proto_goTypes = []any{
 	(Phase)(0),                      // 0: waypoint.update.Phase
 	(Step)(0),                       // 1: waypoint.update.Step
@@ -464,29 +478,31 @@ var file_api_updatepb_update_proto_goTypes = []any{
 	(*AdvanceRequest)(nil),          // 3: waypoint.update.AdvanceRequest
 	(*AdvanceResponse)(nil),         // 4: waypoint.update.AdvanceResponse
 	nil,                             // 5: waypoint.update.Update.GenerationsEntry
-	(*timestamppb.Timestamp)(nil),   // 6: google.protobuf.Timestamp
-	(*hostnamepb.Site)(nil),         // 7: waypoint.hostname.Site
-	(*portpb.Claim)(nil),            // 8: waypoint.port.Claim
-	(*deploymentpb.Fence)(nil),      // 9: waypoint.deployment.Fence
-	(*checkpointpb.Checkpoint)(nil), // 10: waypoint.checkpoint.Checkpoint
+	nil,                             // 6: waypoint.update.Update.BootsEntry
+	(*timestamppb.Timestamp)(nil),   // 7: google.protobuf.Timestamp
+	(*hostnamepb.Site)(nil),         // 8: waypoint.hostname.Site
+	(*portpb.Claim)(nil),            // 9: waypoint.port.Claim
+	(*deploymentpb.Fence)(nil),      // 10: waypoint.deployment.Fence
+	(*checkpointpb.Checkpoint)(nil), // 11: waypoint.checkpoint.Checkpoint
 }
 var file_api_updatepb_update_proto_depIdxs = []int32{
 	0,  // 0: waypoint.update.Update.phase:type_name -> waypoint.update.Phase
-	6,  // 1: waypoint.update.Update.started_at:type_name -> google.protobuf.Timestamp
+	7,  // 1: waypoint.update.Update.started_at:type_name -> google.protobuf.Timestamp
 	5,  // 2: waypoint.update.Update.generations:type_name -> waypoint.update.Update.GenerationsEntry
-	7,  // 3: waypoint.update.Update.sites:type_name -> waypoint.hostname.Site
-	8,  // 4: waypoint.update.Update.claims:type_name -> waypoint.port.Claim
-	9,  // 5: waypoint.update.AdvanceRequest.fence:type_name -> waypoint.deployment.Fence
-	1,  // 6: waypoint.update.AdvanceRequest.step:type_name -> waypoint.update.Step
-	2,  // 7: waypoint.update.AdvanceResponse.update:type_name -> waypoint.update.Update
-	10, // 8: waypoint.update.AdvanceResponse.checkpoint:type_name -> waypoint.checkpoint.Checkpoint
-	3,  // 9: waypoint.update.UpdateService.Advance:input_type -> waypoint.update.AdvanceRequest
-	4,  // 10: waypoint.update.UpdateService.Advance:output_type -> waypoint.update.AdvanceResponse
-	10, // [10:11] is the sub-list for method output_type
-	9,  // [9:10] is the sub-list for method input_type
-	9,  // [9:9] is the sub-list for extension type_name
-	9,  // [9:9] is the sub-list for extension extendee
-	0,  // [0:9] is the sub-list for field type_name
+	6,  // 3: waypoint.update.Update.boots:type_name -> waypoint.update.Update.BootsEntry
+	8,  // 4: waypoint.update.Update.sites:type_name -> waypoint.hostname.Site
+	9,  // 5: waypoint.update.Update.claims:type_name -> waypoint.port.Claim
+	10, // 6: waypoint.update.AdvanceRequest.fence:type_name -> waypoint.deployment.Fence
+	1,  // 7: waypoint.update.AdvanceRequest.step:type_name -> waypoint.update.Step
+	2,  // 8: waypoint.update.AdvanceResponse.update:type_name -> waypoint.update.Update
+	11, // 9: waypoint.update.AdvanceResponse.checkpoint:type_name -> waypoint.checkpoint.Checkpoint
+	3,  // 10: waypoint.update.UpdateService.Advance:input_type -> waypoint.update.AdvanceRequest
+	4,  // 11: waypoint.update.UpdateService.Advance:output_type -> waypoint.update.AdvanceResponse
+	11, // [11:12] is the sub-list for method output_type
+	10, // [10:11] is the sub-list for method input_type
+	10, // [10:10] is the sub-list for extension type_name
+	10, // [10:10] is the sub-list for extension extendee
+	0,  // [0:10] is the sub-list for field type_name
 }
 
 func init() { file_api_updatepb_update_proto_init() }
@@ -500,7 +516,7 @@ func file_api_updatepb_update_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_updatepb_update_proto_rawDesc), len(file_api_updatepb_update_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   4,
+			NumMessages:   5,
 			NumExtensions: 0,
 			NumServices:   1,
 		},
