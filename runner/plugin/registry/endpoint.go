@@ -158,12 +158,15 @@ func (e endpoint) open(
 }
 
 // transport returns the HTTP transport for the endpoint, and for the servers to which the endpoint refers.
-func (e endpoint) transport() http.RoundTripper {
+func (e endpoint) transport() http.RoundTripper { return headErrors{e.guarded()} }
+
+// guarded is like transport, but never repeats a HEAD request with GET.
+func (e endpoint) guarded() http.RoundTripper {
 	var t http.RoundTripper = &privateHosts{registry: e.registry, next: newGuard(e.registry, e.insecure, checkAddr)}
 	if e.prefix != "" {
 		t = &prefixed{e, t}
 	}
-	return headErrors{t}
+	return t
 }
 
 // prefixed is the transport for a mirror whose URL has a path. It adds the path, because the library knows only hosts.
